@@ -2,9 +2,6 @@ package forwarder
 
 import (
 	"cmp"
-	"context"
-	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -14,11 +11,9 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
-	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/internal/net/silence"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -113,22 +108,6 @@ type queueKey struct {
 // idlePeer is how long a connection to a peer is kept without traffic.
 const idlePeer = 5 * time.Minute
 
-func peerKey(hop *routetable.Hop) string {
-	return fmt.Sprintf("%s|%q|%q|%t%t|%s|%d", hop.Scheme, hop.User, hop.Password, hop.HasUser, hop.HasPass, hop.Host, hop.Port)
-}
-
-// maxChosen limits the peers that senders can create by a direct URL or a capture. Once the node
-// has this many peers, senders can add no more.
-const maxChosen = 1000
-
-// mayChoose reports whether a sender may cause the hop's peer to be dialled.
-func (hs *hopSet) mayChoose(hop *routetable.Hop) bool {
-	key := peerKey(hop)
-	hs.node.mu.Lock()
-	defer hs.node.mu.Unlock()
-	return len(hs.peers) < maxChosen || hs.peers[key] != nil
-}
-
 // cutName splits a route's address, as written, where its name begins.
 func cutName(written string) (before, name string) {
 	before, name, _ = strings.Cut(strings.Replace(written, "://", "", 1), "/")
@@ -139,31 +118,6 @@ func cutName(written string) (before, name string) {
 func capturesPeer(written string) bool {
 	authority, _ := cutName(written)
 	return strings.Contains(authority, "$")
-}
-
-// peerFor returns the peer for a hop's endpoint and credentials, and creates it if necessary.
-func (hs *hopSet) peerFor(hop *routetable.Hop) *peer {
-	key := peerKey(hop)
-	hs.node.mu.Lock()
-	defer hs.node.mu.Unlock()
-	p := hs.peers[key]
-	if p == nil {
-		p = &peer{node: hs.node, key: key, endpoint: *hop, queues: map[queueKey]*sendQueue{}, count: hs.node.stats.hopCountFor(endpointText(hop))}
-		p.owner = p
-		p.wake = make(chan struct{}, 1)
-		p.followAddresses()
-		hs.peers[key] = p
-	}
-	return p
-}
-
-// queueFor returns the send queue to a dialled hop.
-func (hs *hopSet) queueFor(hop *routetable.Hop, k queueKey) *sendQueue {
-	for {
-		if q := hs.peerFor(hop).queueFor(hop, k); q != nil {
-			return q
-		}
-	}
 }
 
 // queueFor returns a send queue of the peer, or nil if the peer was removed.
@@ -266,98 +220,9 @@ func (p *peer) allQueues() []*sendQueue {
 	return queues
 }
 
-// ensureConnected keeps the peer connected while it is needed, unless the other end dials. The caller
-// holds the lock.
-func (p *peer) ensureConnected() {
-	if !p.running && (p.neighbour == nil || (p.neighbour.Dial != nil && p.leaving == 0)) {
-		p.lastUse = now()
-		p.running = p.node.start(func() { p.node.hops.redial(p.node.ctx, 5*time.Second, p.wake, p.serveOnce) })
-	}
-}
-
-// hurryRedial ends the pause before the next dial, at most once a second. Any goroutine may call it.
-func (p *peer) hurryRedial() {
-	if at := now(); at-p.wokenAt.Load() >= int64(time.Second) {
-		p.wokenAt.Store(at)
-		signal(p.wake)
-	}
-}
-
-// serveOnce dials the peer, and returns when the connection has ended. It reports whether the peer is
-// still needed.
-func (p *peer) serveOnce(retry *backoff.Backoff) (again bool) {
-	started := time.Now()
-	var opened bool
-	var err error
-	if p.neighbour != nil {
-		opened, err = p.connectBy(p.node.ctx, []amqp.DialOptions{{Open: p.neighbour.Dial, Engine: p.node.engineConfig()}}, 0, func(error) {})
-	} else {
-		opened, err = p.connect(p.node.ctx, p.ownContainerID())
-	}
-	wasDown := p.markDown(quarantine.IsSilence(err) && p.settings().IdleTimeout > 0)
-
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.recovery.redial || time.Since(started) > stableAfter {
-		retry.Reset()
-	}
-	p.failure = quarantine.RefusalOf(err)
-	p.recovery.redial = false
-	if !p.isNeeded() {
-		p.running = false
-		p.silence.verdict = silence.Verdict{}
-		// After a refusal, the next copy triggers a new dial.
-		p.down.Store(p.isUnreachable())
-		return false
-	}
-	level := slog.LevelDebug // An outage gets only one warning.
-	if (opened && !retry.Failing()) || !wasDown {
-		level = slog.LevelWarn
-	}
-	p.node.log.Log(p.node.ctx, level, "hop unreachable", "hop", p.endpoint.Text, "reason", reasonOf(err))
-	return true
-}
-
-// markDown marks the peer as down, and moves its copies to other routes where possible. The caller
-// holds no lock.
-func (p *peer) markDown(inDoubtToo bool) (wasDown bool) {
-	wasDown = p.down.Swap(true)
-	for _, q := range p.allQueues() {
-		q.failOver(inDoubtToo)
-	}
-	return wasDown
-}
-
-// isNeeded reports whether the peer is to be dialled again. The caller holds the lock.
-func (p *peer) isNeeded() bool {
-	isWanted := p.neighbour != nil || now()-p.lastUse < int64(p.node.options.DeliveryTimeout)
-	return p.node.ctx.Err() == nil && ((isWanted && p.leaving == 0) || !p.isQuiet())
-}
-
 // isQuiet reports whether no copy is queued or unsettled. The caller may hold the lock.
 func (p *peer) isQuiet() bool {
 	return !slices.ContainsFunc(p.allQueues(), func(q *sendQueue) bool { return q.Busy() > 0 })
-}
-
-func reasonOf(err error) string {
-	if err == nil {
-		return "closed by the peer"
-	}
-	return quarantine.RefusalOf(err).Reason
-}
-
-// connect dials the hop's addresses in turn, with a container id. It returns when the connection or
-// ctx has ended, and reports whether one was opened.
-func (p *peer) connect(ctx context.Context, id string) (opened bool, err error) {
-	addresses, err := p.node.hops.dialOptions(&p.endpoint)
-	for i, report := range p.node.hops.addresses.Attempts(p.node.hops.failoverHop(&p.endpoint), addresses) {
-		addresses[i] = p.node.hops.withContainerID(addresses[i], id)
-		opened, err = p.connectBy(ctx, addresses, i, report)
-		if opened || ctx.Err() != nil {
-			break
-		}
-	}
-	return opened, err
 }
 
 // opened begins a session and attaches the peer's links. The caller holds the lock.

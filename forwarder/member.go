@@ -47,7 +47,7 @@ type member struct {
 	isStale      bool   // the node was paused since the connection began
 
 	// says is what the member's answers to the latest logins imply about this router: listed,
-	// unlisted or removed. See memberremoved.go.
+	// unlisted or removed. See memberleave.go.
 	says          standing
 	unlistedSince int64 // when the member first answered that this router is not listed
 

@@ -35,7 +35,7 @@ type joining struct {
 	listUntil int64 // until when the node waits for a list that is not empty
 	holdUntil int64 // until when all messages wait
 	awaitedAt int64 // when AwaitMembers was called, or 0
-	removedAt int64 // when an empty list starts to mean removal: see memberremoved.go
+	removedAt int64 // when an empty list starts to mean removal: see memberleave.go
 }
 
 // AwaitMembers makes the node behave as a member that has not joined, until [Node.SetMembers] gives

@@ -10,7 +10,6 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder/internal/memberlogin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/failover"
-	"github.com/fingerpost/fingerpost/internal/linkroute/passthrough"
 )
 
 // The adapters of two members communicate over streams. A stream is a connection to the advertised
@@ -96,33 +95,6 @@ func (x *cluster) dialStream(ctx context.Context, all *membership, member, proto
 		return nil, err
 	}
 	return nc, nil
-}
-
-// divert returns the amqp.ListenOptions.Divert of a listener.
-func (ls *listenerSet) divert(o *ListenOptions) func(net.Conn) ([]byte, bool) {
-	takesStreams := ls.node.cluster.streams != nil && o.WebSocket == nil
-	if !o.OtherProtocols && !takesStreams {
-		return nil
-	}
-	return func(nc net.Conn) (first []byte, isServed bool) {
-		first, isOther, err := passthrough.ReadHeader(nc, amqp.HandshakeTimeout)
-		if err != nil {
-			ls.node.log.Debug("connection ended before its protocol was known", "from", nc.RemoteAddr().String(), "reason", err)
-			return nil, true
-		}
-		if isOther && takesStreams {
-			first = readStreamHeader(nc, first)
-		}
-		switch {
-		case takesStreams && string(first) == memberlogin.StreamHeader:
-			ls.node.cluster.serveStream(nc)
-		case isOther && o.OtherProtocols:
-			ls.node.passing.serveOther(nc, first, o)
-		default:
-			return first, false
-		}
-		return nil, true
-	}
 }
 
 // readStreamHeader keeps reading for as long as first is a prefix of the stream header.

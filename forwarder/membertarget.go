@@ -261,3 +261,74 @@ func (d *delivery) hasOtherRequiredCopy(c *Copy) bool {
 	}
 	return false
 }
+
+// When competing consumers are at several members, least-busy adds these penalties to their loads.
+// A local consumer with credit therefore always wins. Among the others, a consumer without credit
+// is chosen only when the consumers with credit have noCreditLoad more copies in flight. That
+// penalty is small because members announce their credit only at each tick, and a consumer that
+// asks for one message at a time is without credit most of the time.
+const (
+	elsewhereLoad = 1 << 24
+	noCreditLoad  = 32
+)
+
+// loadInCluster returns the load by which a target is chosen, if its group has byCredit set. b may
+// be nil.
+func (t *planTarget) loadInCluster(b *batch) int {
+	if t.member != nil {
+		return t.member.first.load()
+	}
+	chosen := b.count(t)
+	if t.consumer != nil {
+		return t.consumer.load(chosen)
+	}
+	return elsewhereLoad + t.busy() + chosen
+}
+
+func (in *remoteInterest) load() int {
+	if in.hasCredit.Load() {
+		return elsewhereLoad + in.Busy()
+	}
+	return elsewhereLoad + noCreditLoad + in.Busy()
+}
+
+// load returns the load of a competing consumer. coming is the number of copies already chosen for
+// it.
+func (r *receiver) load(coming int) int {
+	if int(r.spareCredit.Load()) > coming {
+		return r.Busy() + coming
+	}
+	return elsewhereLoad + noCreditLoad + r.Busy() + coming
+}
+
+// isIdle reports whether a target would send a copy at once. Any goroutine may call it.
+func (t *planTarget) isIdle() bool {
+	if t.member != nil {
+		return t.member.first.Present() && t.member.first.hasCredit.Load()
+	}
+	return t.queue != nil && t.queue.isIdle()
+}
+
+// maxRivalRoutes bounds the routes of one pattern that hasRivalElsewhere reads.
+const maxRivalRoutes = 1024
+
+// hasRivalElsewhere reports whether another member may have a consumer with credit that competes
+// with this queue's consumer. The caller holds the lock.
+func (q *sendQueue) hasRivalElsewhere() bool {
+	if !q.competes || q.link == nil || q.node.cluster.membership.Load() == nil {
+		return false
+	}
+	routes, ok := q.node.table.Snapshot().RowsOf(q.link.Context.(*receiver).pattern(), maxRivalRoutes)
+	for _, r := range routes {
+		if name, isRemote := strings.CutPrefix(r.Origin, routetable.OriginMember); isRemote {
+			if in := q.node.cluster.remoteInterest(name); in != nil && in.hasCredit.Load() {
+				return true
+			}
+		}
+	}
+	return !ok
+}
+
+// mayHandBack reports whether the copy came from a member that has other consumers for it, and that
+// awaits its outcome.
+func (c *Copy) mayHandBack() bool { return c.delivery.plan.hasRivals && !c.delivery.wantsNoOutcome() }

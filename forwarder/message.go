@@ -62,7 +62,7 @@ type messageExtras struct {
 	returned bool // the message has been at this node before
 	byTarget bool // the link's target outranks its own address
 
-	unreadable bool // a predicate needed an unreadable property: see unrouteddeclined.go
+	unreadable bool // a predicate needed an unreadable property: see unrouted.go
 
 	forgetsPasses bool // earlier passes are ignored and dropped: see source.pullMark
 

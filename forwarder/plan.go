@@ -141,7 +141,7 @@ type planGroup struct {
 	targets  []planTarget
 	rule     pick.Group
 	outer    targetRef // the target whose name led to this group
-	byCredit bool      // least-busy prefers local consumers that have credit: see memberbalance.go
+	byCredit bool      // least-busy prefers local consumers that have credit: see membertarget.go
 	isOnly   bool      // the outer name leads only to one hop of this group
 }
 

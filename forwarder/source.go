@@ -24,11 +24,11 @@ import (
 //
 //   - source.go keeps the link attached.
 //   - sourcewindow.go gives the link credit, using sourcedestination.go and sourcepace.go.
-//   - sourcehold.go holds the messages that cannot be delivered yet.
+//   - sourcehold.go holds the messages that cannot be delivered yet, and forgets those that the
+//     broker takes back.
 //   - sourceretry.go records their attempts.
 //   - sourcerefusal.go says which failures are final.
 //   - sourcepause.go pauses the source after a final failure.
-//   - sourcetakeback.go forgets the messages that the broker takes back.
 //   - sourcecarry.go has the special rules of a carrier.
 //
 // A source has its own connection. A broker counts a redelivery for every unsettled message when a

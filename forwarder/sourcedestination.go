@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -99,4 +100,23 @@ func (s *source) hasRouteBeside(destinations []destination) bool {
 		}
 	}
 	return false
+}
+
+// drainWait is how long a drain waits for a source to fetch its messages. If a drain ends with
+// credit left, the client concludes that the queue is empty.
+const drainWait = 100 * time.Millisecond
+
+// awaitPulled keeps a receiver's drain open for drainWait, if a source pulls for it. The caller holds the lock.
+func (q *sendQueue) awaitPulled() {
+	if !q.isPulledFor.Load() || q.backlog == nil {
+		return
+	}
+	at := q.conn.clock()
+	q.drainUntil = cmp.Or(q.drainUntil, at+int64(drainWait))
+	if q.link.Draining() && q.link.Credit() > 0 && at < q.drainUntil {
+		q.setAlarm(q.drainUntil)
+	} else {
+		q.drainUntil = 0
+	}
+	q.link.HoldDrain(q.drainUntil != 0)
 }

@@ -1,10 +1,12 @@
 package forwarder
 
 import (
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -274,4 +276,40 @@ func (d *delivery) cloneForRetry(o Outcome, history *pullHistory) *delivery {
 	x.forgetsPasses = d.extra.forgetsPasses
 	x.wasUnrouted = true
 	return next
+}
+
+// TakenBack settles a source's message that its broker has put back into the queue. A new link would
+// do too, but would cost all other unsettled messages a redelivery.
+func (c *conn) TakenBack(in *engine.InDelivery) {
+	l, _ := in.Link().Context.(*inboundLink)
+	if l == nil || l.source() == nil {
+		return
+	}
+	s := l.source()
+	d, isKnown := in.Context.(*delivery)
+	detachDelivery(in)
+	in.GiveBack()
+	s.noteError("the broker has taken back a message that was unsettled for too long")
+	if isKnown {
+		s.forget(d)
+	} else {
+		s.abandoned = max(s.abandoned-1, 0)
+	}
+	l.scheduleCredit()
+}
+
+// forget does for one message what the end of the link does for all. The caller holds the lock.
+func (s *source) forget(d *delivery) {
+	delete(s.missingAtHops, d.seq)
+	delete(s.window.aside, d.seq)
+	if d.extras().isTaken {
+		s.window.taken--
+	}
+	if slices.ContainsFunc(s.held(), func(h heldMessage) bool { return h.delivery == d }) {
+		d.link.unhold(d)
+		d.fail(cause.SenderGone, nil)
+		return
+	}
+	d.ensureExtras().isTakenBack.Store(true)
+	s.node.clock.schedule(s.node.withdrawCopies)
 }

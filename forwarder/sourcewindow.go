@@ -2,6 +2,8 @@ package forwarder
 
 import (
 	"cmp"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // A pulled message that waits in the router is outside the broker's control. Its lock may expire,
@@ -234,4 +236,35 @@ func (s *source) setAside(d *delivery) {
 	}
 	s.window.aside[d.seq] = struct{}{}
 	d.link.scheduleCredit()
+}
+
+// A router cannot pass its receivers' credit on to an earlier router's source. Instead, at each
+// tick it reports which pulled messages its receivers hold unsettled, using the state received
+// (AMQP 1.0 part 3, 3.4.1). The source then pulls twice that many, so a receiver that settles in
+// batches gets its whole batch.
+
+// receivedState is the state received, encoded.
+var receivedState = (&wire.State{Kind: wire.Received}).Append(nil)
+
+// reportTaken tells an earlier router's source, once, that a receiver has the copy. The caller holds the lock.
+func (q *sendQueue) reportTaken(cp *Copy) {
+	if !cp.delivery.isPulled() || !q.isClientReceiver() || cp.droppable {
+		return
+	}
+	isPulledElsewhere := cp.delivery.link.source() == nil
+	if isPulledElsewhere && !cp.extras().isReported {
+		cp.ensureExtras().isReported = true
+		w := q.conn.deferred()
+		w.progress = append(w.progress, progress{refTo(cp), receivedState})
+	}
+}
+
+// noteTaken handles a later router's report that a receiver has the message. The caller holds the
+// lock.
+func (s *source) noteTaken(d *delivery) {
+	if x := d.extra; !x.isTaken {
+		x.isTaken = true
+		s.window.taken++
+		d.link.scheduleCredit()
+	}
 }

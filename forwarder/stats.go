@@ -5,9 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/amqp/engine"
-	"github.com/fingerpost/fingerpost/internal/linkroute"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -177,61 +174,6 @@ func (n *Node) Stats() Stats {
 		}
 	}
 	return s
-}
-
-// countLinks counts the passed links by their state. Every state has an entry.
-func (pa *passing) countLinks() map[string]int64 {
-	counts := map[string]int64{admin.LinkAttaching: 0, admin.LinkAttached: 0, admin.LinkMoving: 0}
-	for _, c := range pa.node.connections() {
-		if c.hasPassed.Load() {
-			c.transport.Lock()
-			c.passed.EngineLinks(func(l *engine.Link) { counts[linkroute.StateOf(l).State]++ })
-			c.transport.Mutex().Unlock()
-		}
-	}
-	return counts
-}
-
-func (h *hopCount) stats() *HopStats {
-	f := h.failures.read()
-	return &HopStats{Hop: h.name, Copies: h.copies.Load(), Outcomes: f.report(h.accepted.Load()).Outcomes, SettleTime: h.settleHistogram()}
-}
-
-// hopStats adds up the peers that share a name, and the peers that have no series of their own.
-func (st *statistics) hopStats() []HopStats {
-	claims := st.findHopClaims()
-	st.node.mu.Lock()
-	st.reassignSeries(claims)
-	stats := make(map[*hopCount]*HopStats, len(st.hops)+1)
-	for _, h := range st.hops {
-		stats[h] = h.stats()
-	}
-	stats[&st.otherHops] = st.otherHops.stats()
-	peers := slices.Collect(maps.Values(st.node.hops.peers))
-	st.node.mu.Unlock()
-	for _, p := range peers {
-		h := stats[p.count.series()]
-		if h == nil {
-			continue // The peer is newer than stats.
-		}
-		if p.up.Load() {
-			h.Connected++
-		}
-		for _, q := range p.allQueues() {
-			h.Waiting += q.Busy()
-		}
-	}
-	for _, p := range st.node.passing.links.Hops() {
-		if h := stats[p.Counter.(passedHop).series()]; h != nil {
-			h.Connected += p.Connections
-		}
-	}
-	all := make([]HopStats, 0, len(stats))
-	for _, h := range stats {
-		all = append(all, *h)
-	}
-	slices.SortFunc(all, func(a, b HopStats) int { return strings.Compare(a.Hop, b.Hop) })
-	return all
 }
 
 // endpointText names the peer of a hop, without a password and without a target.

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -217,4 +218,11 @@ func (c *conn) countDiscarded(l *inboundLink, d *delivery, p *plan) {
 	} else {
 		c.node.stats.count.discarded.Add(1)
 	}
+}
+
+func (st *statistics) unroutedEntities() (list []Entity) {
+	for _, u := range st.node.Unrouted() {
+		list = append(list, admin.UnroutedEntity(u.Address, u.Reason, u.Count, u.First, u.Last))
+	}
+	return list
 }

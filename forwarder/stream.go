@@ -49,7 +49,7 @@ type stream struct {
 
 	// fullAt is when the rest of the message began to wait at the sender or in overflow, or 0.
 	fullAt   atomic.Int64
-	deferred atomic.Bool // nothing is sent before the last frame: see streamwhole.go
+	deferred atomic.Bool // nothing is sent before the last frame: see streamoverflow.go
 	warned   atomic.Bool // the spool has refused some of the message
 
 	overflow *overflow // may be nil; set once, under both the lock of conn and mu

@@ -1,6 +1,12 @@
 package forwarder
 
 import (
+	"math"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/store/spool"
 )
 
@@ -230,4 +236,151 @@ func (s *stream) runsLow() bool {
 		least = s.pace
 	}
 	return !s.dead && len(s.readers) > 0 && s.end-least < overflowAhead
+}
+
+// updateWindow sets a session's window by how far its streams are ahead. The caller holds the lock.
+func (c *conn) updateWindow(session *engine.Session) {
+	held := 0
+	frame := 512
+	streams := 0
+	capacity := c.node.streamWindow()
+	for _, s := range c.reassembly.streams {
+		if s.session == session {
+			streams++
+			h := s.lead()
+			if s.overflow == nil && s.holdsUpOthers(h, held+h, capacity) {
+				s.beginOverflow()
+				h = s.lead()
+			}
+			held += h
+			frame = max(frame, s.frame)
+			if h > minStreamLead {
+				c.memory.mayWait.Store(true)
+			}
+		}
+	}
+	window := uint32(math.MaxUint32)
+	if streams > 0 {
+		window = uint32(max(capacity-held, 0) / frame)
+		if window == 0 && held < capacity {
+			window = 1
+		}
+	}
+	at := c.clock()
+	for _, s := range c.reassembly.streams {
+		if s.session == session {
+			s.noteWindow(window > 0, at)
+		}
+	}
+	if isPaused(session) {
+		window = 0
+	}
+	session.SetWindow(window)
+	signal(c.memory.wakeReader)
+}
+
+// streamWindow returns how far the streams of one session may be ahead of their copies.
+func (n *Node) streamWindow() int {
+	if n.budget.Tight() {
+		return max(min(streamWindow, int(n.fairShare())), chunkSize)
+	}
+	return streamWindow
+}
+
+// lead returns how many bytes the sender is ahead of the copies, or of the spool.
+func (s *stream) lead() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.overflow != nil {
+		return s.overflow.inMemory
+	}
+	return s.end - s.pace
+}
+
+// noteWindow records whether the sender's window is open.
+func (s *stream) noteWindow(may bool, at int64) {
+	full := s.fullAt.Load()
+	switch {
+	case may && full != 0:
+		s.mu.Lock()
+		if s.overflow == nil || s.overflow.bytes == 0 {
+			s.fullAt.Store(0)
+			s.lastPartAt = at
+		}
+		s.mu.Unlock()
+	case !may && full == 0:
+		s.fullAt.Store(at)
+	}
+}
+
+// reopenWindow updates the sender's window. The caller holds no lock.
+func (s *stream) reopenWindow() {
+	s.conn.lock()
+	s.conn.updateWindow(s.session)
+	s.conn.release()
+}
+
+// isFarAhead reports whether reading has to pause for a stream's copies. The caller holds the lock.
+func (c *conn) isFarAhead() bool {
+	most := maxStreamLead
+	if pressureOf(c.node.budget) == exhausted {
+		most = minStreamLead
+	}
+	return slices.ContainsFunc(c.reassembly.streams, func(s *stream) bool { return s.lead() > most })
+}
+
+// A hop or a listener with WholeOnly gets no part of a large message before all of it has arrived.
+// Such a message is not dispatched when it is first looked up. It overflows into the spool, and is
+// looked up again after its last frame. Until then it holds up no send queue.
+
+// wantsWhole reports whether any hop of the plan takes only whole messages.
+func (p *plan) wantsWhole() bool {
+	return p.hasQueue(func(t *planTarget) bool { return t.queue.wantsWhole() })
+}
+
+// wantsWhole reports whether the hop accepts only whole messages. It needs no lock, since the
+// connection of a receiver never changes.
+func (q *sendQueue) wantsWhole() bool {
+	if q.peer != nil {
+		return q.peer.settings().WholeOnly
+	}
+	return q.conn.client.wholeOnly
+}
+
+// deferUntilWhole puts off dispatching until the last frame. The caller holds the lock of c.
+func (s *stream) deferUntilWhole() {
+	s.resetSilence() // The stream may have waited for a route with its window closed.
+	s.warned.Store(false)
+	s.deferred.Store(true)
+	s.conn.updateWindow(s.session)
+}
+
+// size returns the bytes that have arrived.
+func (s *stream) size() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.overflow != nil {
+		return s.end + s.overflow.bytes
+	}
+	return s.end
+}
+
+// refuseUnspooled ends a deferred message that does not fit in the spool, since it could never
+// arrive whole. It is released if other messages may be what fills the spool. The caller holds the
+// lock of c.
+func (s *stream) refuseUnspooled() {
+	if !s.deferred.Load() || s.fullAt.Load() == 0 {
+		return
+	}
+	n := s.conn.node
+	d := s.delivery
+	n.log.Warn("a large message for a hop with streaming: false does not fit into the spool: check limits.spool and TMPDIR",
+		"bytes", s.size())
+	switch {
+	case int64(s.size()) >= n.spool.Limit/spool.FileSize*spool.FileSize:
+		d.reject(cause.Refused, wire.CondMessageSizeExceeded,
+			"a hop of this address takes only whole messages, and this one is larger than the spool")
+	default:
+		d.fail(cause.NoMemory, nil)
+	}
 }

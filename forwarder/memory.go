@@ -2,13 +2,204 @@ package forwarder
 
 import (
 	"cmp"
+	"math/bits"
 	"slices"
 	"sync/atomic"
+	"unsafe"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/memory"
 )
+
+// The node counts the memory of its messages in the router's budget, and stays within it in three
+// steps:
+//
+// 1. Credit. A link gets credit for its share of the budget, judged by the size of its messages.
+// 2. Closing the session window, for senders that got credit earlier.
+// 3. Not reading, for senders that ignore a closed window.
+//
+// Copies that no sender's credit covers are bounded by the hard limit instead.
+
+// pressure is how much of the budget is used.
+type pressure uint8
+
+const (
+	relaxed pressure = iota
+	tight            // half is used
+	full             // three quarters are used
+	// exhausted begins at 13/16. The rest is reserved for input that is already in the sockets, and
+	// for finishing partial messages.
+	exhausted
+)
+
+func exhaustedFrom(b *memory.Budget) int64 { return b.Limit() / 16 * 13 }
+
+func pressureOf(b *memory.Budget) pressure {
+	switch {
+	case !b.Tight():
+		return relaxed
+	case !b.Full():
+		return tight
+	case b.Used() < exhaustedFrom(b):
+		return full
+	}
+	return exhausted
+}
+
+// A fair share is at most 1/largestShare and at least 1/smallestShare of the budget.
+const (
+	largestShare  = 256
+	smallestShare = 4096
+)
+
+// fairShare returns the bytes that one sender may hold under pressure. It falls from the largest
+// share to the smallest as use grows from 4/8 to 5/8 of the budget. The senders that hold the most
+// are therefore slowed first, and the others always have some share.
+func (n *Node) fairShare() int64 {
+	limit := n.budget.Limit()
+	share := (limit/8*5 - n.budget.Used()) / (largestShare / 8)
+	return max(min(share, limit/largestShare), limit/smallestShare)
+}
+
+// linkShare returns the bytes that a link may have in flight: its part of what is free before the
+// budget is tight, and at least the fair share.
+func (n *Node) linkShare() int64 {
+	links := n.stats.count.by.links[linkSender].Load() + n.stats.count.by.links[linkAnonymous].Load()
+	return max((n.budget.Limit()/2-n.budget.Used())/max(links, 1), n.fairShare())
+}
+
+// These are the sizes in bytes of a message's bookkeeping, besides its payload.
+const (
+	deliveryBytes = int64(unsafe.Sizeof(delivery{}))
+	copyBytes     = int64(unsafe.Sizeof(Copy{}))
+)
+
+// bufferBytes returns the size of the payload's buffer, or the size it will have once the payload
+// is copied.
+func (m *Message) bufferBytes() int64 {
+	switch n := len(m.Payload); {
+	case m.owned:
+		return int64(cap(m.Payload))
+	case n > maxKeptBuffer:
+		return 1 << bits.Len(uint(n-1))
+	default:
+		return int64(n)
+	}
+}
+
+// charge counts more memory of the message until it is recycled. Until it is answered, that memory
+// also counts against its sender. The caller holds the lock of d.conn.
+func (d *delivery) charge(bytes int64) {
+	d.charged += int32(bytes)
+	d.conn.memory.uncounted += bytes
+	if l := d.link; l != nil && l.session != nil && !d.relieved { // Inlets keep no such count.
+		d.conn.memory.inFlight += bytes
+		l.session.held += bytes
+	}
+}
+
+// relieveSender stops counting the message against its connection and session. The caller holds the
+// lock of d.conn.
+func (d *delivery) relieveSender() {
+	if l := d.link; l != nil && l.session != nil && !d.relieved {
+		d.conn.memory.inFlight -= int64(d.charged)
+		l.session.held -= int64(d.charged)
+		d.relieved = true
+	}
+}
+
+// countMemory adds to the budget what the connection has charged since the last call. The caller
+// holds the lock.
+func (c *conn) countMemory() {
+	if c.memory.uncounted != 0 {
+		c.node.account.Add(c.memory.uncounted)
+		c.memory.uncounted = 0
+	}
+}
+
+// countMemory updates the budget with what the stream holds beyond its first part. The caller holds
+// s.mu.
+func (s *stream) countMemory() {
+	bytes := len(s.chunks) * chunkSize
+	if s.overflow != nil {
+		bytes += s.overflow.inMemory
+	}
+	if s.forgotten {
+		bytes = 0
+	}
+	s.conn.node.account.Add(int64(bytes - s.charged))
+	s.charged = bytes
+}
+
+// The hard limit has one rule: it bounds the copies at a hop that no sender's credit covers. These
+// are optional copies, pre-settled copies that come from an inlet or whose message also goes to
+// faster hops, and copies whose sender has detached. All other copies wait, since credit holds
+// their senders back.
+//
+// The rule is applied to a copy when it arrives. It is applied again at each tick, because senders
+// detach and the limit can fall. Sent copies and queued copies are limited separately.
+
+// hardLimit returns the hop's hard limit. Under memory pressure the limit is a share of the memory
+// budget. A hop that does not keep up gets Node.fairShare, and any other hop gets at most
+// 1/largestShare of the budget.
+func (q *sendQueue) hardLimit() health.Allowance {
+	n := q.node
+	limit := health.Allowance{Copies: n.options.HardQueue, Bytes: n.options.HardQueueBytes}
+	switch level := pressureOf(n.budget); {
+	case level >= tight && q.isLagging():
+		limit.Bytes = min(limit.Bytes, int(n.fairShare()))
+	case level >= full:
+		limit.Bytes = min(limit.Bytes, int(n.budget.Limit()/largestShare))
+	}
+	return limit
+}
+
+// isLagging reports whether the queue's receiver does not keep up.
+func (q *sendQueue) isLagging() bool { return q.link == nil || !q.state().KeepsUp() }
+
+// peerQueues is the limit for all queues of a peer together, as a multiple of the hard limit.
+const peerQueues = 4
+
+// isFull reports whether the hop is at its hard limit. Senders can open many queues to one peer, so
+// a queue that is not known to keep up also counts the copies in the peer's other queues. The
+// caller holds the lock.
+func (q *sendQueue) isFull() bool {
+	copies := q.waiting.count + len(q.delayed)
+	bytes := q.bytes
+	if p := q.peer; p != nil {
+		if q.anonymous && q.isLagging() && copies > 0 {
+			copies += p.inShards - int(q.published)
+			bytes += p.inShardsBytes - int(q.level.bytes.Load())
+		}
+		if q.isLagging() || q.sent == 0 {
+			copies = max(copies, p.queued/peerQueues)
+			bytes = max(bytes, p.queuedBytes/peerQueues)
+		}
+	}
+	limit := q.hardLimit()
+	return copies >= limit.Copies || bytes >= limit.Bytes
+}
+
+// admits reports whether the queue accepts a copy. A copy that credit covers is queued even at the
+// hard limit, because on another route of its group it would arrive after later messages.
+func (q *sendQueue) admits(cp *Copy) bool {
+	exceedsShare := q.shares != nil && cp.extras().due == 0 && cp.isOverShare(q.shares)
+	if exceedsShare || (q.behind && cp.isOrdered()) {
+		return false
+	}
+	return !q.isFull() || !cp.droppable
+}
+
+// senderIsGone reports whether the message's link is detached. Any holder of a copy may call it.
+func (d *delivery) senderIsGone() bool { return d.link != nil && d.link.gone.Load() }
+
+// isUncovered reports whether no sender's credit covers the copy, and the copy may be dropped
+// without notifying its hop.
+func (c *Copy) isUncovered() bool {
+	return (c.droppable || c.delivery.senderIsGone()) && !c.mayNotMiss()
+}
 
 // Credit counts messages, and cannot safely be revoked. When the budget runs short, a sender that
 // holds too much is therefore paused by closing its session's window. Outcomes and the connection's

@@ -5,9 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/base/seriesset"
 )
 
 // maxHopSeries bounds the hops that have their own metric series. All other hops share one series.
@@ -206,4 +209,116 @@ func (h *hopCount) settleHistogram() *Histogram {
 		}
 	}
 	return x
+}
+
+// hopClaims lists the hops that exist, so that those in use can take the metric series of the others.
+// That happens when the metrics are read, and costs nothing while every hop has a series.
+type hopClaims struct {
+	claims  map[string]seriesset.Claim
+	waiting map[string][]*hopCount // the counters that add to the shared series, by the hop's name
+}
+
+func (x *hopClaims) add(h *hopCount, claim seriesset.Claim) {
+	x.claims[h.name] = max(x.claims[h.name], claim)
+	if h.series().name == otherSeries {
+		x.waiting[h.name] = append(x.waiting[h.name], h)
+	}
+}
+
+// findHopClaims looks at the node's peers, passed links, sources and routes. The caller holds no lock.
+func (st *statistics) findHopClaims() *hopClaims {
+	n := st.node
+	x := &hopClaims{claims: map[string]seriesset.Claim{}, waiting: map[string][]*hopCount{}}
+	n.mu.Lock()
+	peers := slices.Collect(maps.Values(n.hops.peers))
+	holders := slices.Collect(maps.Keys(st.hops))
+	n.mu.Unlock()
+	for _, p := range peers {
+		if p.isHop() {
+			x.add(p.count, seriesset.Lingering)
+		} else {
+			x.add(p.count, seriesset.InUse)
+		}
+	}
+	for _, h := range n.passing.links.Hops() {
+		if h.Connections > 0 {
+			x.add(h.Counter.(passedHop).hopCount, seriesset.InUse)
+		} else {
+			x.add(h.Counter.(passedHop).hopCount, seriesset.Gone)
+		}
+	}
+	if len(x.waiting) == 0 {
+		return x
+	}
+	for _, s := range n.Sources() {
+		x.claims[HopName(s.URL)] = seriesset.InUse
+	}
+	for name, isRouted := range n.hops.routed.among(slices.AppendSeq(holders, maps.Keys(x.waiting))) {
+		if isRouted {
+			x.claims[name] = seriesset.InUse
+		}
+	}
+	return x
+}
+
+// reassignSeries hands series over. The caller holds Node.mu.
+func (st *statistics) reassignSeries(x *hopClaims) {
+	hasSeries := func(name string) bool { return st.hops[name] != nil }
+	waiting := slices.DeleteFunc(slices.Collect(maps.Keys(x.waiting)), hasSeries)
+	for _, handover := range seriesset.Reassign(slices.Collect(maps.Keys(st.hops)), waiting, x.claims) {
+		st.hops[handover.From].other.Store(&st.otherHops)
+		delete(st.hops, handover.From)
+		heir := x.waiting[handover.To][0]
+		heir.other.Store(nil)
+		st.hops[handover.To] = heir
+	}
+	for name, counters := range x.waiting { // Passed links and message routes may have counted apart.
+		for _, h := range counters {
+			if holder := st.hops[name]; holder != nil && holder != h {
+				h.other.Store(holder)
+			}
+		}
+	}
+}
+
+func (h *hopCount) stats() *HopStats {
+	f := h.failures.read()
+	return &HopStats{Hop: h.name, Copies: h.copies.Load(), Outcomes: f.report(h.accepted.Load()).Outcomes, SettleTime: h.settleHistogram()}
+}
+
+// hopStats adds up the peers that share a name, and the peers that have no series of their own.
+func (st *statistics) hopStats() []HopStats {
+	claims := st.findHopClaims()
+	st.node.mu.Lock()
+	st.reassignSeries(claims)
+	stats := make(map[*hopCount]*HopStats, len(st.hops)+1)
+	for _, h := range st.hops {
+		stats[h] = h.stats()
+	}
+	stats[&st.otherHops] = st.otherHops.stats()
+	peers := slices.Collect(maps.Values(st.node.hops.peers))
+	st.node.mu.Unlock()
+	for _, p := range peers {
+		h := stats[p.count.series()]
+		if h == nil {
+			continue // The peer is newer than stats.
+		}
+		if p.up.Load() {
+			h.Connected++
+		}
+		for _, q := range p.allQueues() {
+			h.Waiting += q.Busy()
+		}
+	}
+	for _, p := range st.node.passing.links.Hops() {
+		if h := stats[p.Counter.(passedHop).series()]; h != nil {
+			h.Connected += p.Connections
+		}
+	}
+	all := make([]HopStats, 0, len(stats))
+	for _, h := range stats {
+		all = append(all, *h)
+	}
+	slices.SortFunc(all, func(a, b HopStats) int { return strings.Compare(a.Hop, b.Hop) })
+	return all
 }

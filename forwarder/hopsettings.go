@@ -2,7 +2,6 @@ package forwarder
 
 import (
 	"cmp"
-	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -11,62 +10,14 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"sync/atomic"
+	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
-	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/failover"
-	"github.com/fingerpost/fingerpost/internal/net/backoff"
-	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
-
-// hopSet has the hops that the node dials: their settings, a peer for each endpoint, and the send
-// queues of those peers.
-//
-// A peer is idle until a copy needs it. It is then dialled, and is up, or down and redialled with
-// back-off. It is removed when it has had no queue for a while. A send queue may also be slow,
-// blocked, silent or drained; its route then counts as down.
-//
-// A message's path calls queueFor when its plan is made, and reads pruned to see whether that plan
-// still holds. The clock ticks each peer. Sources, passed links and members dial by dialOptions.
-type hopSet struct {
-	node     *Node
-	settings atomic.Pointer[hopSettings]
-	pruned   atomic.Uint64 // increases when a peer's queue is replaced, which invalidates plans
-
-	// Message routes, sources and passed links share addresses, so what one of them learns of an
-	// address serves the others.
-	addresses    *failover.Tracker
-	routed       routedHops
-	shards       shardTable
-	containerIDs containerIDs
-
-	// Node.mu guards these.
-	peers  map[string]*peer // keyed by peerKey
-	queues map[*sendQueue]struct{}
-	drains pick.Drains
-}
-
-func (hs *hopSet) init(n *Node) {
-	hs.node = n
-	hs.settings.Store(newHopSettings(n.options.Hops))
-	hs.routed.table = n.table
-	hs.addresses = failover.NewTracker(failover.Options{
-		Log: n.log, Wanted: hs.routed.among, Cleared: func(hop string) { n.passing.links.EndOutage(hop) },
-	})
-	hs.shards.byTarget = map[string]targetShard{}
-	hs.peers = map[string]*peer{}
-	hs.queues = map[*sendQueue]struct{}{}
-}
-
-func (hs *hopSet) allPeers() []*peer {
-	hs.node.mu.Lock()
-	defer hs.node.mu.Unlock()
-	return slices.Collect(maps.Values(hs.peers))
-}
 
 // Hops says how the peers that routes name are dialled. The zero value dials them without a login.
 type Hops struct {
@@ -255,115 +206,87 @@ func (hs *hopSet) settingsOf(endpoint *routetable.Hop) *Hop {
 	return &Hop{}
 }
 
-// dial opens a connection to the peer. The peer uses it at once, unless isSuccessor is set.
-func (p *peer) dial(ctx context.Context, o amqp.DialOptions, isSuccessor bool) (*amqp.Conn, error) {
-	by := o
-	by.Replaces = amqp.Token{}
-	if _, err := o.LookUp(ctx); err != nil {
-		return nil, err
+// SetHops leaves open connections alone, because the node cannot tell whether new settings lead to
+// the same broker. If the broker differs, the same hop name now leads to two brokers. The node
+// therefore reports which connections still have the old settings.
+
+// destination returns the hop's dial URL, proxy, virtual host and login, for comparison.
+func (h *Hop) destination(endpoint *routetable.Hop) amqp.Destination {
+	at := cmp.Or(h.Dial, endpoint)
+	path := ""
+	proxy := ""
+	if at != endpoint {
+		path = at.Name
 	}
-	ctx, cancel := context.WithTimeout(ctx, failover.DialTimeout(&o))
-	defer cancel()
-	o.Lock = &p.mu
-	return amqp.Dial(ctx, o, func(ac *amqp.Conn) amqp.Owner {
-		return &conn{node: p.node, transport: ac, id: p.node.nextID.Add(1), dialled: p, dialledBy: &by, isSuccessor: isSuccessor}
-	})
+	if h.Proxy != nil {
+		proxy = h.Proxy.Scheme + "://" + h.Proxy.Host
+	}
+	place := fmt.Sprintf("%q %t %t", []string{HopKey(at), path, proxy, h.VirtualHost}, h.ClientLogin, h.ForceVirtualHost)
+	return amqp.Destination{Place: place, User: h.User}
 }
 
-// connectBy dials addresses[i] and returns when the connection has ended. It reports whether the peer
-// accepted the connection. report gets the result of the dial.
-func (p *peer) connectBy(ctx context.Context, addresses []amqp.DialOptions, i int, report func(error)) (opened bool, err error) {
-	o := addresses[i]
-	c, err := p.dial(ctx, o, false)
-	if ctx.Err() == nil {
-		report(err)
+// hasDestination reports whether a connection would be dialled for the same destination again. A passed
+// client that logs in as itself does not depend on the hop's user.
+func (h *Hop) hasDestination(endpoint *routetable.Hop, destination amqp.Destination, isPassed bool) bool {
+	present := h.destination(endpoint)
+	if isPassed && h.ClientLogin {
+		return destination.Place == present.Place
 	}
-	if err != nil {
-		if i > 0 || len(addresses) > 1 {
-			err = fmt.Errorf("%s: %w", o.Address, err)
-		}
-		return false, err
-	}
-	var checkPrimary <-chan time.Time
-	if i > 0 && !p.settings().Spread {
-		t := time.NewTicker(p.node.options.ReturnEvery)
-		defer t.Stop()
-		checkPrimary = t.C
-	}
-	for renewal := renewalTimer(c); ; {
-		select {
-		case <-renewal:
-			c, renewal = p.renew(ctx, c, i, o.Engine.ContainerID)
-		case <-c.Done():
-			return p.takeServed(), c.Err()
-		case <-checkPrimary:
-			if p.mayReturnFrom(o.Address) && reachable(ctx, p.node.hops.asProbe(addresses[0]), c.Done()) && p.mayReturnFrom(o.Address) {
-				p.node.hops.addresses.Note(endpointText(&p.endpoint), addresses[0].Address, nil)
-				c.Close(nil)
-				<-c.Done()
-				return true, errPrimaryBack
+	return destination == present
+}
+
+// staleConnections returns the ids of the connections that were dialled with outdated settings,
+// keyed by hop. For passed links it returns the id of the client's connection. The caller holds no
+// lock.
+func (hs *hopSet) staleConnections() map[string][]uint64 {
+	stale := map[string][]uint64{}
+	for _, c := range hs.node.listedConnections() {
+		check := func(endpoint *routetable.Hop, destination amqp.Destination, isPassed bool) {
+			// A mesh neighbour has no Place.
+			if destination.Place != "" && !hs.settingsOf(endpoint).hasDestination(endpoint, destination, isPassed) {
+				name := endpointText(endpoint)
+				stale[name] = append(stale[name], c.id)
 			}
-		case <-ctx.Done():
-			c.Close(nil)
-			<-c.Done()
-			return true, c.Err()
 		}
+		if c.dialledBy != nil && c.dialled.member == nil { // A member dials again by itself.
+			check(&c.dialled.endpoint, c.dialledBy.Destination, false)
+		}
+		if c.hasPassed.Load() {
+			c.transport.Lock()
+			c.passed.EachBroker(func(hop *routetable.Hop, destination amqp.Destination) { check(hop, destination, true) })
+			c.transport.Mutex().Unlock()
+		}
+	}
+	for name, ids := range stale { // A client has two connections to a hop during a renewal.
+		stale[name] = slices.Compact(ids)
+	}
+	return stale
+}
+
+// describeStale tells the operator what to do about stale connections.
+func describeStale(ids []uint64) string {
+	const mostListed = 20
+	list := strings.Trim(fmt.Sprint(ids[:min(len(ids), mostListed)]), "[]")
+	if len(ids) > mostListed {
+		list += fmt.Sprintf(" and %d more", len(ids)-mostListed)
+	}
+	return "open connections keep an earlier dial, proxy, virtualHost, user or login; to end them, which may repeat messages in flight, run routectl connections --close with each of these ids: " + list
+}
+
+func (hs *hopSet) warnOfStaleConnections() {
+	stale := hs.staleConnections()
+	for _, hop := range slices.Sorted(maps.Keys(stale)) {
+		hs.node.log.Warn("changed hop settings apply only to new connections", "hop", hop, "reason", describeStale(stale[hop]))
 	}
 }
 
-// mayReturnFrom reports whether the peer may leave a failover address for the first one. It stays with
-// any other connection there, which may be the sender or the consumer of its messages.
-func (p *peer) mayReturnFrom(address string) bool {
-	return p.owner.isQuiet() && p.node.hops.addresses.Connections(endpointText(&p.endpoint), address) <= 1
-}
-
-// takeServed returns peer.served and clears it.
-func (p *peer) takeServed() (served bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	served = p.served
-	p.served = false
-	return served
-}
-
-var errPrimaryBack = errors.New("its primary address is reachable again")
-
-// reachable reports whether a peer accepts a connection. It gives up when over is closed.
-func reachable(ctx context.Context, o amqp.DialOptions, over <-chan struct{}) bool {
-	ctx, cancel := context.WithTimeout(ctx, amqp.HandshakeTimeout)
-	defer cancel()
-	go func() {
-		select {
-		case <-over:
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
-	c, err := amqp.Dial(ctx, o, func(*amqp.Conn) amqp.Owner { return amqp.IdleOwner{} })
-	if err != nil {
-		return false
-	}
-	c.Close(nil)
-	<-c.Done()
-	_, refused := errors.AsType[*engine.ConnectionError](c.Err()) // AMQP refuses by an open and a close.
-	return !refused
-}
-
-// stableAfter is how long a connection to a hop or a source's broker must last to reset the back-off.
-const stableAfter = 5 * time.Second
-
-// redial calls attempt until it returns false or ctx ends. The pauses between attempts grow up to
-// longest, unless attempt resets them. SetHops cuts a pause short, and so does wake, which may be
-// nil.
-func (hs *hopSet) redial(ctx context.Context, longest time.Duration, wake <-chan struct{}, attempt func(*backoff.Backoff) (again bool)) {
-	retry := backoff.Backoff{First: 100 * time.Millisecond, Max: longest}
-	for hops := hs.settings.Load(); attempt(&retry); hops = hs.settings.Load() {
-		select {
-		case <-time.After(retry.Next()):
-		case <-hops.changed:
-		case <-wake:
-		case <-ctx.Done():
-			return
+// withStale adds the text of describeStale to each hop that has stale connections and no other problem.
+func (hs *hopSet) withStale(hops []HopState) []HopState {
+	stale := hs.staleConnections()
+	for i := range hops {
+		if ids := stale[hops[i].Hop]; ids != nil {
+			hops[i].Reason = cmp.Or(hops[i].Reason, describeStale(ids))
 		}
 	}
+	return hops
 }

@@ -1,6 +1,8 @@
 package forwarder
 
-import "github.com/fingerpost/fingerpost/forwarder/internal/cause"
+import (
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+)
 
 // SendStraight does what Send and Flush would do for n pre-settled messages to one address, without
 // encoding them as AMQP messages. It applies only if no trace is running, and if the table copies

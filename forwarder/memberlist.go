@@ -6,37 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
-	"sync"
-	"sync/atomic"
 
-	"github.com/fingerpost/fingerpost/forwarder/internal/interest"
 	"github.com/fingerpost/fingerpost/forwarder/internal/memberlogin"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/base/dedup"
 	"github.com/fingerpost/fingerpost/routetable"
 )
-
-// The members of a cluster share one address space. Each dials every other, learns which receivers are
-// attached there, and adds routes to them. The router where a message enters then does all the routing:
-// it names the receivers in a delivery annotation, and the other member looks nothing up.
-//
-//	member.go          a member is dialled, and forgotten when it is gone
-//	memberconn.go      the connection to it, and the routes that are learned over that
-//	memberinterest.go  the receivers of this router are announced to the others
-//	membertarget.go    a copy is planned for a member, and sent
-//	memberlink.go      a copy arrives from a member
-//	memberbalance.go   competing consumers share messages across members
-//	memberjoin.go      messages wait until this router knows the others' receivers
-//	membergap.go       receivers are told that they have missed messages
-//	memberleave.go     this router shuts down
-//	memberstream.go    the adapters of two members get their links
-//	memberremoved.go   this router is removed while it runs
-//
-// Replies return by the reply link that every dialled router has (reply.go). The packages interest
-// and memberlogin have the parts that need no lock.
 
 // Member is a router of a cluster.
 type Member struct {
@@ -75,47 +51,6 @@ func (m *membership) mechanism() engine.Mechanism {
 		IdleTimeout: memberIdleTimeout,
 		Start:       func() engine.Exchange { return m.Listen() },
 	}
-}
-
-// cluster is the node's state as a member of a cluster.
-//
-// A node is outside a cluster until SetMembers or AwaitMembers is called. It is then joining until it
-// knows the others' receivers, and joins again after a pause of its process. If the cluster does not
-// list it, it is unlisted and then removed.
-//
-// A message's path calls hasFastPath, and only without that inboundLink.holdForMembers. A copy from
-// another member takes inboundLink.routeFromMember instead of a lookup.
-type cluster struct {
-	node    *Node
-	process string                    // differs at each start
-	served  *dedup.Window[arrivalKey] // messages that this member has given to an interest: see membermesh.go
-
-	membership atomic.Pointer[membership] // nil outside a cluster
-	local      localInterests
-	streams    MemberStreams // set before the node listens, or nil
-
-	// fastPathUntil is the time until which messages skip holdForMembers, or notInCluster.
-	fastPathUntil atomic.Int64
-
-	isRemoved atomic.Bool // the standing at the latest heartbeat or list; if set, sources stop
-
-	storeWanted chan struct{} // wakes keepStored
-	storeMu     sync.Mutex    // orders the calls of storeMissed; taken before mu
-
-	// writeValue is the table's WriteValue, unless a test simulates a full disk. storeMu guards it.
-	writeValue func(name string, value []byte) error
-
-	mu      sync.Mutex                 // guards the fields below; Node.mu may be taken under it
-	members map[string]*member         // keyed by name; each has a goroutine; nil outside a cluster
-	remote  map[string]*remoteInterest // keyed by hop name
-	joining
-	gaps
-}
-
-func (x *cluster) init(n *Node) {
-	x.node = n
-	x.process = randomID(8)
-	x.served = dedup.NewWindow[arrivalKey](maxRepeats)
 }
 
 // SetMembers makes the node a member of a cluster with one address space. self is the node's name
@@ -208,29 +143,6 @@ func (x *cluster) applyMembership(m *membership) (shrunk bool) {
 	return shrunk
 }
 
-// MemberState describes the node's AMQP connection to another member.
-type MemberState struct {
-	// Name is the member's name.
-	Name string
-	// Connected reports that the node knows the member's receivers, and can reach them.
-	Connected bool
-	// Reason says why the member is not connected. It is empty while Connected is true.
-	Reason string
-}
-
-// Members returns the other members of the cluster, sorted by name.
-func (n *Node) Members() (all []MemberState) {
-	x := &n.cluster
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for _, name := range slices.Sorted(maps.Keys(x.members)) {
-		if m := x.members[name]; x.membership.Load().Others[name] != nil {
-			all = append(all, MemberState{Name: name, Connected: m.connected, Reason: m.reason})
-		}
-	}
-	return all
-}
-
 // admitMember sets up a connection whose client has logged in as a member. Senders were authorised
 // where their messages entered, so its account only has to cover the reply link. The caller holds the
 // lock.
@@ -267,39 +179,12 @@ func (x *cluster) closeFormerMembers() {
 	}
 }
 
-// wakeMember redials a member now if it is waiting for its next attempt.
-func (x *cluster) wakeMember(name string) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if m := x.members[name]; m != nil {
-		signal(m.changed)
+// memberSlots returns how many sockets beyond the limits are accepted for the other members. Each
+// member may have twice its usual connections, since it may redial before its old connections are
+// found dead.
+func (x *cluster) memberSlots() int {
+	if m := x.membership.Load(); m != nil {
+		return 2 * (1 + maxMemberStreams) * len(m.Others)
 	}
-}
-
-// isShared reports whether the receivers of a pattern belong to the cluster's address space. Plain
-// names and topics do: see membermesh.go. Names with any other reserved scheme do not, since they
-// travel between routers on their own protocol's links. Nor do reply addresses, which use reply
-// links.
-func (x *cluster) isShared(pattern string) bool {
-	if scheme, reserved := routetable.ReservedScheme(strings.TrimPrefix(pattern, "glob:")); reserved {
-		_, carried := routetable.NeighbourSchemes()
-		return slices.Contains(carried, scheme)
-	}
-	return !isReplyPattern(pattern)
-}
-
-// isSharedInterest is isShared for receivers. In a scheme with replay, every member gets each
-// message from its adapter, but only one of the cluster's competing consumers may get it, so
-// competing consumers are shared.
-func (x *cluster) isSharedInterest(in interest.Interest) bool {
-	scheme, _ := routetable.ReservedScheme(in.Pattern)
-	_, hasReplay := x.node.schemes[scheme].(Replayer)
-	return x.isShared(in.Pattern) || (hasReplay && in.Pick != routetable.PickAll)
-}
-
-// remoteInterest returns the receivers at another member that a link: hop names, or nil.
-func (x *cluster) remoteInterest(name string) *remoteInterest {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return x.remote[name]
+	return 0
 }

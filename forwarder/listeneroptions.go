@@ -1,0 +1,131 @@
+package forwarder
+
+import (
+	"cmp"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// ListenOptions configures a listener. Only Address is required.
+type ListenOptions struct {
+	// Address is the host:port to listen on. Port 0 picks a free port.
+	Address string
+	// TLS configures the server side of TLS. Nil means plain TCP.
+	TLS *tls.Config
+
+	// WebSocket, if not nil, makes the listener serve AMQP over WebSocket. See [WebSocketOptions].
+	WebSocket *WebSocketOptions
+
+	// ProxyFrom lists the networks of load balancers. Their connections must begin with a PROXY header,
+	// which gives the client's address, and are never local.
+	ProxyFrom []netip.Prefix
+
+	// SASL names the mechanisms to offer. Empty offers ANONYMOUS, plus SCRAM and PLAIN if there are
+	// users, plus PLAIN if there are tokens, plus EXTERNAL if the client has shown a certificate. Without
+	// ANONYMOUS every client has to log in. XOAUTH2 and MSSBCBS are offered only if they are named, and
+	// the home's hop has ClientLogin.
+	SASL []string
+
+	// IdleTimeout is announced to clients, whose connections are closed after twice that time
+	// without a frame. Zero means 60 seconds. With a Home, the broker's timeout applies instead.
+	IdleTimeout time.Duration
+
+	// AllowInsecurePlain allows PLAIN without TLS for clients that are not local.
+	AllowInsecurePlain bool
+	// Direct makes the node dial an address that is an amqp URL and matches no route.
+	Direct bool
+	// Shared makes the receivers of a plain name compete for messages (pick any), unless they ask
+	// otherwise.
+	Shared bool
+	// WholeOnly keeps a large message in the spool until all of it has arrived.
+	WholeOnly bool
+
+	// RejectFailures gives senders the outcome rejected instead of released or modified, for client
+	// libraries that treat those two as success. Other routers still get the true outcomes.
+	RejectFailures bool
+
+	// RouteWait replaces Options.RouteWait for the senders of this listener, unless it is 0. A negative
+	// value turns waiting off.
+	RouteWait time.Duration
+
+	// Home names the link route that gets every link which no configured route claims. It is looked
+	// up when a client connects. Empty means no home.
+	Home string
+
+	// OtherProtocols relays connections that are not AMQP 1.0 to the home, byte for byte. It
+	// requires Home, whose hop must have ClientLogin, and cannot be combined with WebSocket.
+	OtherProtocols bool
+
+	// Send lists the addresses that a client may send to by message routes, if the home's broker
+	// checked its login. The entries are patterns, as in a user's send list.
+	Send []string
+
+	delegated *admin.Account // the account of such a client; ListenWith builds it from Send
+}
+
+// validate refuses options that can never work.
+func (o *ListenOptions) validate() error {
+	if o.OtherProtocols && (o.Home == "" || o.WebSocket != nil) {
+		return errors.New("OtherProtocols needs Home, and does not go with WebSocket")
+	}
+	if c := o.TLS; c != nil && len(c.Certificates) == 0 && c.GetCertificate == nil && c.GetConfigForClient == nil {
+		return errors.New("TLS has no certificate: set Certificates or GetCertificate")
+	}
+	for _, name := range o.SASL {
+		if !slices.Contains(Mechanisms(), name) && !amqp.IsOnlyDelegated(name) {
+			return fmt.Errorf("SASL has the unknown mechanism %q: choose from %v", name, Mechanisms())
+		}
+	}
+	return nil
+}
+
+// mechanisms returns the names of the SASL mechanisms that the listener may offer.
+func (o *ListenOptions) mechanisms() []string {
+	if len(o.SASL) == 0 {
+		return Mechanisms()
+	}
+	return o.SASL
+}
+
+// Mechanisms returns the names of all SASL mechanisms, the most preferred first.
+func Mechanisms() []string {
+	return []string{"SCRAM-SHA-256", "SCRAM-SHA-512", "SCRAM-SHA-1", "EXTERNAL", "PLAIN", "ANONYMOUS"}
+}
+
+// Some client libraries report only rejected as an error. A listener with RejectFailures therefore
+// translates released and modified when it sends the disposition. Retries, dead letters, counters
+// and traces all see the true outcome.
+
+// These conditions name the outcome that a rejection replaces.
+const (
+	condReleased = wire.Symbol("fingerpost:released")
+	condModified = wire.Symbol("fingerpost:modified")
+)
+
+// rejectsFailures reports whether the other end is a client that gets every failure as a rejection.
+// A router never does, since it would treat a rejection as final and not try its other routes.
+func (c *conn) rejectsFailures() bool {
+	return c.client.accepted && c.peerID == "" && c.member == nil && c.node.access.Load().options(c.client.listener).RejectFailures
+}
+
+// asRejection returns the rejection that replaces a released or a modified outcome.
+func (d *delivery) asRejection(o Outcome) *wire.State {
+	why := ": " + cmp.Or(d.extra.cause.Rule().Text, "the next hop did not accept it")
+	if o.Kind == wire.Released {
+		return cause.Rejection(condReleased, "the message was not delivered"+why+"; send it again later")
+	}
+	r := cause.Rejection(condModified, "delivery failed or is in doubt"+why+"; a receiver may have the message, and would get it twice if it is sent again")
+	if list, ok := o.State.Annotations.Get(copiesKey); ok {
+		r.Error.Info = wire.Map{{Key: wire.Symbol("copies"), Value: list}}
+	}
+	return r
+}

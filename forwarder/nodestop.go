@@ -1,0 +1,101 @@
+package forwarder
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+)
+
+// Stop closes the listeners, waits until the messages in flight are settled or ctx ends, and then
+// closes all connections. A passed client is closed as soon as it has nothing in flight.
+//
+// After half of the time until the deadline of ctx, or after 5 s if it has none, clients' new unsettled
+// messages are no longer routed, except for replies. They get no outcome.
+func (n *Node) Stop(ctx context.Context) {
+	n.mu.Lock()
+	n.stopping = true
+	listeners := n.listeners.all
+	n.mu.Unlock()
+	n.StopListening()
+	n.cluster.local.leave()
+	n.draining.Store(true)
+	n.passing.links.Stop()
+	halfTime := time.AfterFunc(halfOfGrace(ctx), func() { n.finishing.Store(true) })
+	n.drain(ctx)
+	halfTime.Stop()
+	if !n.finishing.Swap(true) && ctx.Err() == nil { // A steady sender may only have paused.
+		n.drain(ctx)
+	}
+	n.awaitOutcomes(ctx)
+	n.cluster.dismissMembers()
+	n.passing.others.Stop()
+	closing, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+	defer cancel()
+	var closed sync.WaitGroup // The listeners close in parallel, since each may wait for a silent client.
+	for _, l := range listeners {
+		closed.Go(func() { l.Close(closing) })
+	}
+	closed.Wait()
+	n.cancel()
+	n.running.Wait()
+	n.embedding.releaseIfStopped()
+	n.edits.await()
+	if n.releaseTable != nil {
+		n.releaseTable()
+	}
+}
+
+// DismissPassed closes the passed and relayed clients one after another, evenly over the duration
+// spread, while the rest of the node keeps working. A passed client gets grace, from its turn, to
+// settle its messages. DismissPassed returns after the last client's turn, or when ctx ends. Call
+// it between [Node.StopListening] and [Node.Stop].
+func (n *Node) DismissPassed(ctx context.Context, spread, grace time.Duration) {
+	n.passing.links.Dismiss(ctx, spread, grace, n.passing.others.Server)
+}
+
+// halfOfGrace returns how long a stopping node still routes what senders send on their earlier credit.
+// A worker that sends on before it accepts needs that time, and the rest lets the deliveries finish.
+func halfOfGrace(ctx context.Context) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return time.Until(deadline) / 2
+	}
+	return 5 * time.Second
+}
+
+// drain waits until no copy is queued or unsettled.
+func (n *Node) drain(ctx context.Context) {
+	t := time.NewTicker(10 * time.Millisecond)
+	defer t.Stop()
+	for n.cluster.dismissClients(); n.inFlight() > 0; n.cluster.dismissClients() {
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			n.log.Warn("shutdown grace period expired with messages in flight: their senders get no outcome", "copies", n.inFlight())
+			return
+		}
+	}
+}
+
+// awaitOutcomes gives the last outcomes a moment to reach their senders. It waits only briefly,
+// because a message that waits for a route never gets an outcome.
+func (n *Node) awaitOutcomes(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
+	defer cancel()
+	waits := func(c *conn) bool {
+		c.lock()
+		defer c.release()
+		return c.memory.inFlight > 0
+	}
+	for ctx.Err() == nil && slices.ContainsFunc(n.connections(), waits) {
+		time.Sleep(5 * time.Millisecond)
+	}
+}
+
+func (n *Node) inFlight() int {
+	total := n.management.Busy() + int(n.unsentLetters.Load()) + n.passing.links.InFlight() + n.embedding.inFlight()
+	for _, q := range n.busyQueues() {
+		total += q.Busy()
+	}
+	return total
+}

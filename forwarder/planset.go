@@ -1,0 +1,257 @@
+package forwarder
+
+import (
+	"hash/maphash"
+	"math/bits"
+	"sync/atomic"
+
+	"github.com/fingerpost/fingerpost/internal/base/prefetch"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// planSet finds the plan of a message, and has the caches that all links share.
+//
+// A plan is cached in one place: in its link, in shared or in byAnswers. It stays valid until the
+// routes of a name that it has looked up change, or one of its send queues is replaced. The next
+// message then makes a new one, and the clock sweeps the old one out.
+//
+// A message's path calls find once, from inboundLink.route. Only a miss reaches makePlan.
+type planSet struct {
+	node       *Node
+	management *plan         // the plan of all management requests
+	shared     sharedPlans   // plans by address, for anonymous links except at direct listeners
+	byAnswers  sharedPlans   // the decision tree: see planquestions.go
+	branches   atomic.Uint64 // the id of the tree's latest branch
+	inLinks    atomic.Int64  // counts the plans in the caches of links
+
+	// changedSince is routetable.Snapshot.ChangedSince; tests replace it.
+	changedSince func(s *routetable.Snapshot, generation uint64, name string) bool
+}
+
+func (ps *planSet) init(n *Node) {
+	ps.node = n
+	ps.management = newManagementPlan(n.management)
+	ps.changedSince = (*routetable.Snapshot).ChangedSince
+}
+
+// find returns the plan for a message's own address or, failing that, for its link's target. It
+// makes a new plan only if no cache has one. The caller holds the lock.
+func (ps *planSet) find(l *inboundLink, m *Message) *plan {
+	return ps.findWithin(l, m, maxPlanAttempts)
+}
+
+// maxPlanAttempts bounds how often a plan is made again because the table changed meanwhile.
+const maxPlanAttempts = 4
+
+// findWithin is find with a bound on the number of plans that it makes.
+func (ps *planSet) findWithin(l *inboundLink, m *Message, attempts int) *plan {
+	s := ps.node.table.Snapshot()
+	if s.Generation() != l.plans.generation {
+		l.handleTableChange(s)
+	}
+	to, hasTo := m.lookupName()
+	shares := hasTo && !l.hasTarget && !l.conn.client.direct && l.inlet.sharesPlans()
+	if p := l.conn.reader.ahead.planFor(s, m, to, hasTo); p != nil && p.isValid(ps.node, s) {
+		return p
+	}
+	last := l.plans.last
+	// The next message of a link is usually found in the same way as the one before.
+	answersFirst := last != nil && last.isByAnswers()
+	if !answersFirst {
+		if p := ps.findByAddress(s, l, to, hasTo, shares); p != nil {
+			return p
+		}
+	} else if hasTo && l.plans.repeatsLast(to) && last.isValid(ps.node, s) {
+		return last
+	}
+	x := l.conn.inquire(s, m)
+	if p := ps.findByAnswers(x, l, view(to), hasTo); p != nil {
+		return p
+	}
+	if answersFirst {
+		if p := ps.findByAddress(s, l, to, hasTo, shares); p != nil {
+			return p
+		}
+	}
+	p, depends := ps.makePlan(x, l, string(to), hasTo)
+	if p.problem.absentHop != "" && attempts > 1 && ps.node.table.Snapshot().Generation() != s.Generation() {
+		return ps.findWithin(l, m, attempts-1) // A receiver may have left, with its route, since s.
+	}
+	switch {
+	case p.temporary, !p.anyName && len(to) > maxPlanName:
+	case p.isByAnswers():
+		ps.keepByAnswers(x, l, view(to), hasTo, depends.questions, p)
+	case !hasTo:
+		l.plans.noTo = p
+	case shares && p.found:
+		p.isShared = true
+		ps.shared.put(l.inlet.own, p.name, p)
+	default:
+		l.cachePlan(p)
+	}
+	return p
+}
+
+// findByAddress returns a valid plan that is cached by the address, or nil. It tries the link's latest
+// plan, the shared cache and the link's cache.
+func (ps *planSet) findByAddress(s *routetable.Snapshot, l *inboundLink, to []byte, hasTo, shares bool) *plan {
+	if shares {
+		if p := l.plans.last; p != nil && p.isShared && p.key == string(to) && p.isValid(ps.node, s) {
+			return p
+		}
+		if p := ps.shared.get(ps.node, s, l.inlet.own, to); p != nil {
+			return p
+		}
+	}
+	p := l.plans.noTo
+	if hasTo {
+		p = l.plans.byTo[string(to)]
+	}
+	if p == nil || !p.isValid(ps.node, s) {
+		return nil
+	}
+	return p
+}
+
+// lookupName returns the address by which a message is looked up before its link's target.
+func (m *Message) lookupName() (name []byte, ok bool) {
+	if as := m.extras().lookupAs; as != "" {
+		return bytesOf(as), true
+	}
+	return m.routedTo()
+}
+
+// planOfAddress returns a plan that becomes invalid if the routes of a pulled message have changed
+// since its attempt began. The message's own plan may not be suitable: a plan that serves many
+// addresses stays valid when one of those addresses gets its own route. The caller holds the lock.
+func (d *delivery) planOfAddress() *plan {
+	if d.plan == nil || !d.plan.anyName {
+		return d.plan
+	}
+	c := d.conn
+	to, hasTo := d.lookupName()
+	p, _ := c.node.plans.makePlan(c.inquire(c.node.table.Snapshot(), &d.Message), d.link, string(to), hasTo)
+	p.generation.Store(d.extras().attempt.generation)
+	return p
+}
+
+// sharedPlans is a fixed-size cache of plans for all links. Different links would make the same
+// plans, and one shared cache stays in the processor's cache where a cache per link would not.
+// Readers take no lock. If two writers collide, one plan is lost and made again.
+type sharedPlans struct {
+	buckets atomic.Pointer[[sharedBuckets]planBucket] // nil until the first put
+
+	// The node's clock owns these.
+	generation uint64 // the table's generation at the last sweep
+	sweptAt    int64
+}
+
+// planBucket fills one cache line. Its tags only hint at which plan to compare, and the plan's key
+// decides.
+type planBucket struct {
+	tags  atomic.Uint64 // one byte for each plan, lowest first
+	plans [bucketPlans]atomic.Pointer[plan]
+}
+
+const (
+	bucketPlans   = 7
+	sharedBuckets = 8 << 10
+)
+
+var planSeed = maphash.MakeSeed()
+
+func (x *sharedPlans) isEmpty() bool { return x.buckets.Load() == nil }
+
+// bucket returns the bucket of a key, and the key's tag, which is never 0. The bucket is nil before
+// the first put.
+func (x *sharedPlans) bucket(key []byte) (b *planBucket, tag uint8) {
+	all := x.buckets.Load()
+	if all == nil {
+		return nil, 0
+	}
+	h := maphash.Bytes(planSeed, key)
+	return &all[h%sharedBuckets], max(uint8(h>>56), 1)
+}
+
+// tagged returns a mask with the top bit set in the byte of each slot that has the tag. Rarely, the
+// byte above a match is a false positive.
+func (b *planBucket) tagged(tag uint8) uint64 {
+	const ones = 0x01010101010101 // a 1 in each slot's byte
+	x := b.tags.Load() ^ uint64(tag)*ones
+	return (x - ones) &^ x & (ones << 7)
+}
+
+// first returns the plan in the first slot that tagged found, or nil.
+func (b *planBucket) first(places uint64) *plan {
+	if places == 0 {
+		return nil
+	}
+	return b.plans[bits.TrailingZeros64(places)/8].Load()
+}
+
+// get returns the valid plan of a key for links with that InletOptions.Own, or nil.
+func (x *sharedPlans) get(n *Node, s *routetable.Snapshot, own string, key []byte) *plan {
+	b, tag := x.bucket(key)
+	if b == nil {
+		return nil
+	}
+	for places := b.tagged(tag); places != 0; places &= places - 1 {
+		p := b.first(places)
+		prefetch.ToRead(p, planHead)
+		if p != nil && p.key == string(key) && p.scheme == own && p.isValid(n, s) {
+			return p
+		}
+	}
+	return nil
+}
+
+func (x *sharedPlans) put(own, key string, p *plan) {
+	if x.buckets.Load() == nil {
+		x.buckets.CompareAndSwap(nil, new([sharedBuckets]planBucket))
+	}
+	p.scheme = own
+	p.key = key
+	if len(key) <= len(p.shortKey) {
+		p.key = view(append(p.shortKey[:0], key...))
+	}
+	b, tag := x.bucket([]byte(key))
+	at := b.placeFor(p, tag)
+	b.plans[at].Store(p)
+	b.tags.And(^(uint64(0xff) << (8 * at)))
+	b.tags.Or(uint64(tag) << (8 * at))
+}
+
+// placeFor returns the slot of a plan with the same key, else a free one, else any.
+func (b *planBucket) placeFor(p *plan, tag uint8) int {
+	at := int(tag) % bucketPlans
+	for i := bucketPlans - 1; i >= 0; i-- {
+		if old := b.plans[i].Load(); old == nil {
+			at = i
+		} else if old.key == p.key && old.scheme == p.scheme {
+			return i
+		}
+	}
+	return at
+}
+
+// sweep removes invalid plans, at most once in planSweepInterval.
+func (x *sharedPlans) sweep(n *Node, at int64) {
+	s := n.table.Snapshot()
+	if s.Generation() == x.generation || at-x.sweptAt < int64(planSweepInterval) {
+		return
+	}
+	x.generation = s.Generation()
+	x.sweptAt = at
+	all := x.buckets.Load()
+	if all == nil {
+		return
+	}
+	for i := range all {
+		for j := range bucketPlans {
+			place := &all[i].plans[j]
+			if p := place.Load(); p != nil && !p.isValid(n, s) {
+				place.CompareAndSwap(p, nil)
+			}
+		}
+	}
+}
