@@ -1,147 +1,18 @@
 package forwarder_test
 
 import (
-	"encoding/binary"
 	"fmt"
-	"io"
-	"net"
 	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
-
-// rawClient is a client that writes frames as they are, many at once, and reads what comes.
-type rawClient struct {
-	t   testing.TB
-	nc  net.Conn
-	buf []byte // to be written
-	in  []byte // read and not looked at
-}
-
-// dialRaw connects, and opens a session on channel 0.
-func dialRaw(t testing.TB, r *router) *rawClient {
-	t.Helper()
-	nc, err := networkOf(t).Dial(within(t), r.hop)
-	if err != nil {
-		t.Fatal(err)
-	}
-	nc.SetDeadline(time.Now().Add(5 * time.Minute))
-	t.Cleanup(func() { nc.Close() })
-	c := &rawClient{t: t, nc: nc, buf: []byte("AMQP\x00\x01\x00\x00")}
-	open := wire.Open{ContainerID: "raw", MaxFrameSize: 1 << 16, ChannelMax: 10}
-	c.frame(open.Append)
-	begin := wire.Begin{IncomingWindow: 1 << 20, OutgoingWindow: 1 << 20, HandleMax: 1<<32 - 1}
-	c.frame(begin.Append)
-	c.flush()
-	if _, err := io.ReadFull(nc, make([]byte, 8)); err != nil {
-		t.Fatal(err)
-	}
-	c.want(wire.CodeOpen)
-	c.want(wire.CodeBegin)
-	return c
-}
-
-// frame adds a frame to what flush writes, all in one write.
-func (c *rawClient) frame(appendTo func([]byte) []byte) {
-	buf, start := wire.BeginFrame(c.buf, wire.FrameAMQP, 0)
-	c.buf = wire.EndFrame(appendTo(buf), start)
-}
-
-func (c *rawClient) flush() {
-	c.t.Helper()
-	if _, err := c.nc.Write(c.buf); err != nil {
-		c.t.Fatal(err)
-	}
-	c.buf = c.buf[:0]
-}
-
-// attach adds an attach of a receiver.
-func (c *rawClient) attach(handle uint32, name, address string) {
-	a := wire.Attach{Name: name, Handle: handle, Role: engine.RoleReceiver, Source: &wire.Source{Address: address, HasAddress: true}, Target: &wire.Target{}}
-	c.frame(a.Append)
-}
-
-// next gives the performative of the next frame, and what is behind the frame's header.
-func (c *rawClient) next() (code uint64, body []byte) {
-	c.t.Helper()
-	for len(c.in) < 8 || len(c.in) < int(binary.BigEndian.Uint32(c.in)) {
-		more := make([]byte, 64<<10)
-		n, err := c.nc.Read(more)
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		c.in = append(c.in, more[:n]...)
-	}
-	size := int(binary.BigEndian.Uint32(c.in))
-	body, c.in = c.in[8:size:size], c.in[size:]
-	code, _, err := wire.PeekDescriptor(body)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	return code, body
-}
-
-func (c *rawClient) want(code uint64) []byte {
-	c.t.Helper()
-	got, body := c.next()
-	if got != code {
-		c.t.Fatalf("got performative %#x, want %#x", got, code)
-	}
-	return body
-}
-
-// skip reads n frames and does not look at them.
-func (c *rawClient) skip(n int) {
-	c.t.Helper()
-	buf := make([]byte, 256<<10)
-	have := copy(buf, c.in)
-	c.in = nil
-	for {
-		at := 0
-		for n > 0 && have-at >= 8 {
-			size := int(binary.BigEndian.Uint32(buf[at:]))
-			if have-at < size {
-				break
-			}
-			at += size
-			n--
-		}
-		have = copy(buf, buf[at:have])
-		if n == 0 {
-			c.in = append(c.in, buf[:have]...)
-			return
-		}
-		k, err := c.nc.Read(buf[have:])
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		have += k
-	}
-}
-
-// attachMany attaches receivers with handles from 0, each to what address says, and waits for the answers.
-func (c *rawClient) attachMany(n int, address func(i int) string) {
-	c.t.Helper()
-	for i := range n {
-		c.attach(uint32(i), fmt.Sprintf("link-%d", i), address(i))
-	}
-	done := make(chan struct{})
-	go func() { // the node stops reading a client that does not read
-		defer close(done)
-		c.nc.Write(c.buf)
-	}()
-	c.skip(n)
-	<-done
-	c.buf = c.buf[:0]
-}
 
 func heapBytes() uint64 {
 	runtime.GC()
@@ -153,82 +24,6 @@ func heapBytes() uint64 {
 
 func ownAddress(i int) string  { return fmt.Sprintf("a/b/%d", i) }
 func sameAddress(i int) string { return "news" }
-
-// detach adds a detach.
-func (c *rawClient) detach(handle uint32) {
-	d := wire.Detach{Handle: handle, Closed: true}
-	c.frame(d.Append)
-}
-
-// attachAnonymous attaches a sender that names no target, and waits for the answer.
-func (c *rawClient) attachAnonymous(handle uint32) {
-	c.t.Helper()
-	a := wire.Attach{Name: fmt.Sprintf("sender-%d", handle), Handle: handle, Role: engine.RoleSender, Source: &wire.Source{}, Target: &wire.Target{}, HasInitialDeliveryCount: true}
-	c.frame(a.Append)
-	c.flush()
-	c.want(wire.CodeAttach)
-	c.want(wire.CodeFlow)
-}
-
-// transfer adds a settled message.
-func (c *rawClient) transfer(handle, id uint32, to string) {
-	m := wire.Message{Properties: &wire.Properties{To: to, HasTo: true}, Data: [][]byte{[]byte(to)}}
-	payload, err := m.Append(nil)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	t := wire.Transfer{Handle: handle, DeliveryID: id, HasDeliveryID: true, Tag: []byte{byte(id)}, HasTag: true, Settled: true, HasSettled: true}
-	c.frame(func(b []byte) []byte { return append(t.Append(b), payload...) })
-}
-
-// credit adds a flow that gives a link credit, before anything was sent on the session.
-func (c *rawClient) credit(handle, n uint32) {
-	f := wire.Flow{HasNextIncomingID: true, IncomingWindow: 1 << 20, OutgoingWindow: 1 << 20, Handle: handle, HasHandle: true, LinkCredit: n, HasLinkCredit: true}
-	c.frame(f.Append)
-}
-
-// frames describes the next n frames, but for flows: the name of an attach and whether it is taken, the handle of a detach and its error,
-// the handle of a transfer.
-func (c *rawClient) frames(n int) (list []string) {
-	c.t.Helper()
-	for len(list) < n {
-		code, body := c.next()
-		var text string
-		switch code {
-		case wire.CodeFlow:
-			continue
-		case wire.CodeAttach:
-			var a wire.Attach
-			c.parse(a.Parse(body))
-			text = "attach " + a.Name
-			if a.Source == nil {
-				text += " refused"
-			}
-		case wire.CodeDetach:
-			var d wire.Detach
-			c.parse(d.Parse(body))
-			text = fmt.Sprintf("detach %d", d.Handle)
-			if d.Error != nil {
-				text += " " + string(d.Error.Condition)
-			}
-		case wire.CodeTransfer:
-			var t wire.Transfer
-			c.parse(t.Parse(body))
-			text = fmt.Sprintf("transfer %d", t.Handle)
-		default:
-			text = fmt.Sprintf("%#x", code)
-		}
-		list = append(list, text)
-	}
-	return list
-}
-
-func (c *rawClient) parse(_ []byte, err error) {
-	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
-}
 
 // TestWhatOneWriteHolds has a client say in one write what depends on its own words before: answers come in the order of what was asked, and
 // a message finds the receiver that attached just before it.
@@ -283,17 +78,6 @@ func TestWhatOneWriteHolds(t *testing.T) {
 				t.Errorf("the table has %d rows, want %d", n, x.rows)
 			}
 		})
-	}
-}
-
-// sync waits until the node has done all that was said: the answer to one more link.
-func (c *rawClient) sync(handle uint32) {
-	c.t.Helper()
-	c.attach(handle, "sync", "sync")
-	c.detach(handle)
-	c.flush()
-	if got := c.frames(2); got[0] != "attach sync" {
-		c.t.Errorf("got %q", got)
 	}
 }
 
@@ -355,11 +139,11 @@ func TestLinksComeAndGoUnderLoad(t *testing.T) {
 				for i := range uint32(20) {
 					c.detach(i + 1)
 				}
-				if _, err := c.nc.Write(c.buf); err != nil {
+				if _, err := c.nc.Write(c.out); err != nil {
 					t.Error(err)
 					return
 				}
-				c.buf = c.buf[:0]
+				c.out = c.out[:0]
 			}
 		})
 		running.Go(func() { // answers, and new credit
@@ -402,7 +186,7 @@ func bytesPerIdleLink(t *testing.T) float64 {
 			c.skip(round)
 		}
 	}
-	c.buf = nil
+	c.out = nil
 	return (float64(heapBytes()) - float64(before)) / n
 }
 
@@ -429,7 +213,7 @@ func BenchmarkAttach(b *testing.B) {
 			}
 			b.StopTimer()
 			for _, c := range clients {
-				c.buf = nil
+				c.out = nil
 			}
 			b.ReportMetric(float64(heapBytes()-before)/float64(b.N), "heap-B/link")
 			for _, c := range clients {
@@ -465,16 +249,15 @@ func TestAMessageOfATransactionIsRefused(t *testing.T) {
 func TestRoutesAreGoneWhenACloseIsAnswered(t *testing.T) {
 	t.Parallel()
 	r := start(t, forwarder.Options{})
-	p := dialPlain(t, r, "receiver")
-	p.in = make([]byte, 0, 256<<10)
-	p.put((&wire.Attach{Name: "r", Role: wire.RoleReceiver, Source: &wire.Source{Address: "A", HasAddress: true}, Target: &wire.Target{}}).Append)
+	p := connectRaw(t, r, "receiver")
+	p.frame((&wire.Attach{Name: "r", Role: wire.RoleReceiver, Source: &wire.Source{Address: "A", HasAddress: true}, Target: &wire.Target{}}).Append)
 	p.await(t, wire.CodeAttach)
-	p.put((&wire.Close{}).Append)
+	p.frame((&wire.Close{}).Append)
 	p.await(t, wire.CodeClose)
 	if groups := r.table.Lookup("A"); len(groups) > 0 {
 		t.Errorf("the table still has %v", groups)
 	}
-	if frame := p.next(); frame != nil {
+	if frame := p.flushAndRead(); frame != nil {
 		t.Errorf("the close is followed by %x", frame)
 	}
 }

@@ -13,31 +13,30 @@ import (
 // Messages that are looked up together go on in their order and are answered, before whatever follows them in the same read.
 func TestGatheredMessagesComeBeforeWhatFollows(t *testing.T) {
 	const burst = 97 // one whole gathering, and a part of one
-	transfer := func(p *plain, handle, id uint32, to string) {
+	transfer := func(p *rawClient, handle, id uint32, to string) {
 		payload, _ := body(to, int(id)+1).Append(nil)
 		p.out = wire.AppendTransferFrame(p.out, 0, &wire.Transfer{Handle: handle, DeliveryID: id, HasDeliveryID: true, Tag: []byte{byte(id)}, HasTag: true}, payload)
 	}
 	for _, c := range []struct {
 		name   string
-		follow func(p *plain, id uint32)
+		follow func(p *rawClient, id uint32)
 		more   int // messages for alice in that
 	}{
-		{"nothing", func(*plain, uint32) {}, 0},
-		{"a message of a link with a target", func(p *plain, id uint32) { transfer(p, 1, id, "alice") }, 1},
-		{"a detach", func(p *plain, _ uint32) { p.put((&wire.Detach{Closed: true}).Append) }, 0},
-		{"a transfer that ends the link", func(p *plain, id uint32) { p.put((&wire.Transfer{DeliveryID: id, HasDeliveryID: true}).Append) }, 0},
-		{"a transfer that ends the session", func(p *plain, id uint32) { transfer(p, 9, id, "alice") }, 0},
-		{"what is no frame", func(p *plain, _ uint32) { p.out = append(p.out, make([]byte, 8)...) }, 0},
+		{"nothing", func(*rawClient, uint32) {}, 0},
+		{"a message of a link with a target", func(p *rawClient, id uint32) { transfer(p, 1, id, "alice") }, 1},
+		{"a detach", func(p *rawClient, _ uint32) { p.frame((&wire.Detach{Closed: true}).Append) }, 0},
+		{"a transfer that ends the link", func(p *rawClient, id uint32) { p.frame((&wire.Transfer{DeliveryID: id, HasDeliveryID: true}).Append) }, 0},
+		{"a transfer that ends the session", func(p *rawClient, id uint32) { transfer(p, 9, id, "alice") }, 0},
+		{"what is no frame", func(p *rawClient, _ uint32) { p.out = append(p.out, make([]byte, 8)...) }, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := start(t, forwarder.Options{})
 			alice := r.recv("alice")
 			alice.credit(100)
 			r.recv("bob")
-			p := dialPlain(t, r, "sender")
-			p.in = make([]byte, 0, 256<<10)
+			p := connectRaw(t, r, "sender")
 			for i, target := range []string{"", "alice"} {
-				p.put((&wire.Attach{Name: "to " + target, Handle: uint32(i), Role: wire.RoleSender, Source: &wire.Source{},
+				p.frame((&wire.Attach{Name: "to " + target, Handle: uint32(i), Role: wire.RoleSender, Source: &wire.Source{},
 					Target: &wire.Target{Address: target, HasAddress: i > 0}, HasInitialDeliveryCount: true}).Append)
 				p.await(t, wire.CodeFlow)
 			}
@@ -115,19 +114,6 @@ func TestGatheredMessagesFollowTheirOwnPredicates(t *testing.T) {
 		}
 		if !slices.Equal(got, want[name]) {
 			t.Errorf("%s got the customers\n%v, want\n%v", name, got, want[name])
-		}
-	}
-}
-
-// await gives the next frame of a kind.
-func (p *plain) await(t *testing.T, want uint64) []byte {
-	t.Helper()
-	for {
-		frame := p.next()
-		if code, _, _ := wire.PeekDescriptor(frame); code == want {
-			return frame
-		} else if frame == nil || code == wire.CodeDetach || code == wire.CodeEnd {
-			t.Fatalf("got the end, want performative %#x first", want)
 		}
 	}
 }

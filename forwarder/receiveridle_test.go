@@ -87,12 +87,11 @@ func TestAReceiverThatNeverAnswersLeavesAnAnonymousLinkItsCredit(t *testing.T) {
 
 func TestASenderThatGivesItsCreditBackGetsMore(t *testing.T) {
 	r := start(t, forwarder.Options{}, "q --> null")
-	p := dialPlain(t, r, "sender")
-	p.in = make([]byte, 0, 256<<10)
-	p.put((&wire.Attach{Name: "s", Role: wire.RoleSender, Source: &wire.Source{}, Target: &wire.Target{Address: "q", HasAddress: true}, HasInitialDeliveryCount: true}).Append)
+	p := connectRaw(t, r, "sender")
+	p.frame((&wire.Attach{Name: "s", Role: wire.RoleSender, Source: &wire.Source{}, Target: &wire.Target{Address: "q", HasAddress: true}, HasInitialDeliveryCount: true}).Append)
 	var first, second wire.Flow
 	first.Parse(p.await(t, wire.CodeFlow))
-	p.put((&wire.Flow{IncomingWindow: 100, OutgoingWindow: 100, HasHandle: true, DeliveryCount: first.LinkCredit, HasDeliveryCount: true}).Append)
+	p.frame((&wire.Flow{IncomingWindow: 100, OutgoingWindow: 100, HasHandle: true, DeliveryCount: first.LinkCredit, HasDeliveryCount: true}).Append)
 	if second.Parse(p.await(t, wire.CodeFlow)); second.DeliveryCount != first.LinkCredit || second.LinkCredit == 0 {
 		t.Errorf("got %+v, want new credit", second)
 	}

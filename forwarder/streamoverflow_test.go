@@ -118,8 +118,7 @@ func TestAStreamTakesTheRoomThatAnotherLeavesInTheSpool(t *testing.T) {
 func TestAStreamThatCameUntoldHoldsNoOtherSession(t *testing.T) {
 	r := start(t, patient, "free --> null")
 	r.recv("q")
-	p := dialPlain(t, r, "sender")
-	p.in = make([]byte, 0, 256<<10)
+	p := connectRaw(t, r, "sender")
 	put := func(channel uint16, performative func([]byte) []byte) {
 		buf, start := wire.BeginFrame(p.out, wire.FrameAMQP, channel)
 		p.out = wire.EndFrame(performative(buf), start)
