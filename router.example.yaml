@@ -40,7 +40,7 @@ listeners:
     streaming: true               # forward messages over 1 MiB while they are still arriving
     routeWait: 30s                # how long a message waits for a route; default: limits.routeWait
     rejectFailures: false         # report released and modified as rejected, for go-amqp's Send
-    idleTimeout: 60s              # heartbeat interval; leave it out with a home, whose own applies
+    idleTimeout:                  # heartbeat interval; any value turns the early close off; a home has its own
     home: ""                      # a link route that takes all unclaimed links; routectl needs a listener without one
     otherProtocols: ""            # home relays AMQP 0-9-1, Core, OpenWire, STOMP and MQTT to the home
     send: []                      # message routes that clients whom the home broker logs in may use
@@ -95,7 +95,7 @@ hops:
     forceVirtualHost: false       # with login: client, it also replaces a client's own virtual host
     proxyProtocol: false          # begin each connection with a PROXY header that has the client's address
     serverName: ""                # the name that TLS verifies; default: the dialled host
-    idleTimeout: 60s              # heartbeat interval
+    idleTimeout:                  # heartbeat interval; any value turns the early close off
     streaming: true
     insecureSkipVerify: false
     allowInsecurePlain: false

@@ -191,7 +191,8 @@ func (n *Node) recheckWatched(at int64) int {
 // A link whose target matches no route has one credit. Its message waits up to Options.RouteWait
 // for a route, and so do the messages in flight when a target loses its routes. After that the
 // message is rejected. If the lost route belonged to a receiver that has left, the message is
-// released instead, since the sender may usefully try again.
+// released instead, since the sender may usefully try again. An earlier router's messages that wait
+// here slow the others on their link only if its credit is very small.
 //
 // A JMS requester often sends its request before it attaches a consumer to its temporary queue. A
 // reply therefore waits up to Options.RouteWait for that consumer. A waiting reply blocks no other

@@ -66,7 +66,7 @@ type Route struct {
 	Pick Pick
 	// Balance says how a group with PickAny chooses a route.
 	Balance Balance
-	// Fallback makes the route apply only if no other route matches.
+	// Fallback makes the route apply only if no other required route matches.
 	Fallback bool
 	// Optional means that the route's copy does not affect the sender's outcome.
 	Optional bool
