@@ -8,7 +8,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
-	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/net/silence"
 	"github.com/fingerpost/fingerpost/internal/pick"
 )
@@ -56,7 +56,7 @@ func (p *peer) checkSilence(at int64) {
 // isBroker reports whether the connected peer is known to be a broker or a router. The caller holds
 // the lock.
 func (p *peer) isBroker() bool {
-	isKnownProduct := survey.ReadOpen(p.conn.transport.Engine.Remote()).Product != ""
+	isKnownProduct := product.IsBroker(p.conn.transport.Engine.Remote())
 	return p.nodeID != "" || isKnownProduct || p.node.passing.links.HasPassedTo(endpointText(&p.endpoint))
 }
 

@@ -19,7 +19,8 @@ import (
 //
 // The broker chooses the name, and could use it to capture the messages of another broker's queue.
 // So a route without wildcards, or an address that was already in use, takes precedence over a
-// temporary address.
+// temporary address. Other members need more evidence of such use, because an early reply also puts
+// the name into their surveys: they must have seen it at another broker, and know its kind.
 
 // temporary is a dynamic node that a broker has created for a client. All fields except away are
 // immutable.
