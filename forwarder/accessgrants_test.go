@@ -11,6 +11,7 @@ import (
 	transport "github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -72,7 +73,7 @@ func TestAWatchEndsWithItsRoleOrItsConnection(t *testing.T) {
 		a.send("w", "WATCH", "", nil)
 		a.next()
 		end(r, c)
-		eventually(t, "the watch ends with its "+what, func() bool { return r.node.Kept()["watches"] == 0 })
+		poll.Eventually(t, "the watch ends with its "+what, func() bool { return r.node.Kept()["watches"] == 0 })
 	}
 }
 

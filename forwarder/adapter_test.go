@@ -11,6 +11,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -63,16 +64,14 @@ func (p *pen) Deliver(batch []*forwarder.Copy) (int, error) {
 // take gives the nth copy that came, from 0.
 func (p *pen) take(t *testing.T, n int) *forwarder.Copy {
 	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+	var kept []*forwarder.Copy
+	poll.Eventually(t, fmt.Sprintf("copy %d comes", n), func() bool {
 		p.mu.Lock()
-		if len(p.kept) > n {
-			defer p.mu.Unlock()
-			return p.kept[n]
-		}
-		p.mu.Unlock()
-	}
-	t.Fatalf("copy %d did not come", n)
-	return nil
+		defer p.mu.Unlock()
+		kept = p.kept
+		return len(kept) > n
+	})
+	return kept[n]
 }
 
 // penned is a router with the hops peer:a and peer:b.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 )
 
 var whims = flag.Int("whims", 3, "how many nodes meet peers that act on a whim")
@@ -67,7 +68,7 @@ func meetWhims(t *testing.T, seed uint64) {
 			t.Log(r.node.Kept(), rowsOf(r, ""))
 		}
 	}()
-	eventually(t, "nothing is left", func() bool {
+	poll.Eventually(t, "nothing is left", func() bool {
 		r.node.Tick()
 		return len(r.node.Kept()) == 0 && !strings.Contains(fmt.Sprint(rowsOf(r, "")), "link:")
 	})

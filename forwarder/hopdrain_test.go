@@ -7,6 +7,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -31,7 +32,7 @@ func (r *router) addPicking(pattern, address string, pick routetable.Pick) {
 
 func (r *router) awaitHop(hop, state string, waiting int) {
 	r.t.Helper()
-	eventually(r.t, hop+" is "+state, func() bool {
+	poll.Eventually(r.t, hop+" is "+state, func() bool {
 		return slices.ContainsFunc(r.node.Hops(), func(h forwarder.HopState) bool {
 			return h.Hop == hop && h.State == state && h.Waiting == waiting
 		})
@@ -60,7 +61,7 @@ func TestGroupsAvoidADrainedHop(t *testing.T) {
 	}
 	expect := func(wantA, wantB int64) {
 		t.Helper()
-		eventually(t, "all have arrived", func() bool { return atA.Load()+atB.Load() == wantA+wantB })
+		poll.Eventually(t, "all have arrived", func() bool { return atA.Load()+atB.Load() == wantA+wantB })
 		if atA.Load() != wantA {
 			t.Fatalf("a has %d and b %d, want %d and %d", atA.Load(), atB.Load(), wantA, wantB)
 		}

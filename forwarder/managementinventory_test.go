@@ -7,20 +7,10 @@ import (
 	"time"
 
 	"github.com/Azure/go-amqp"
-
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 )
-
-// until waits for a condition that other goroutines bring about.
-func until(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !holds(); <-time.After(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("not in time: %s", what)
-		}
-	}
-}
 
 func TestANodeTellsWhatIsConnected(t *testing.T) {
 	far := start(t, forwarder.Options{Name: "far"}, "B --> null")
@@ -105,7 +95,7 @@ func TestANodeTellsWhatIsConnected(t *testing.T) {
 		t.Error("a connection that is there is closed, and no other")
 	}
 	<-conn.Done()
-	until(t, "the connection is off the list", func() bool {
+	poll.Eventually(t, "the connection is off the list", func() bool {
 		s := r.node.Stats()
 		return len(r.node.Connections()) == 1 && s.Connections["client"] == 0 && s.Links["receiver"] == 0 && s.Links["sender"] == 0 && s.Links["anonymous"] == 0
 	})

@@ -16,6 +16,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin/users"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -182,7 +183,7 @@ func TestAClusterDeliversAsOneRouterDoes(t *testing.T) {
 		for _, to := range addresses {
 			for n := range 4 {
 				senders[random.IntN(3)].mustSend(withNumber(to, n), model.outcome(model.put(withNumber(to, n), false)))
-				eventually(t, fmt.Sprintf("seed %d: message %d to %s reaches the same receivers", seed, n, to), func() bool { return count(spread) == count(together) })
+				poll.Eventually(t, fmt.Sprintf("seed %d: message %d to %s reaches the same receivers", seed, n, to), func() bool { return count(spread) == count(together) })
 			}
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/admin/users"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/leaks"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -523,10 +524,8 @@ func TestIdleHopsGo(t *testing.T) {
 // until waits for what comes to be true by itself.
 func (r *router) until(what string, ok func() bool) {
 	r.t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); !ok(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			r.t.Fatalf("not yet: %s", what)
-		}
+	if !poll.Until(30*time.Second, 2*time.Millisecond, ok) {
+		r.t.Fatalf("not yet: %s", what)
 	}
 }
 

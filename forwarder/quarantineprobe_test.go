@@ -11,6 +11,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 )
 
 // briefTokens is a TokenSource whose tokens are due after 2 s.
@@ -31,9 +32,9 @@ func TestMessagesInDoubtAreNotSentWithATokenThatIsDue(t *testing.T) {
 	hop := forwarder.Hop{User: "router", Tokens: briefTokens{}, AllowInsecurePlain: true}
 	s := start(t, b.settings(hop), "JOBS --> "+b.url+"/q").send("JOBS")
 	sent := s.putAll(3)
-	eventually(t, "the broker has all messages", func() bool { return len(b.bodies()) == 3 })
+	poll.Eventually(t, "the broker has all messages", func() bool { return len(b.bodies()) == 3 })
 	b.steer(func(l *engine.Link) { endsLink(wire.CondInternalError)(nil, l) })
-	eventually(t, "the first is sent again", func() bool { return len(b.bodies()) == 4 })
+	poll.Eventually(t, "the first is sent again", func() bool { return len(b.bodies()) == 4 })
 
 	pass(3 * time.Second)
 	b.do(func() { b.script.mute = false })

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/Azure/go-amqp"
-
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 )
 
 // chain starts nodes of which each but the last sends NAME to the next; the first is the clients'.
@@ -268,7 +268,7 @@ func TestWaysBackAreBounded(t *testing.T) {
 		ask(0x2000 + n)
 	}
 	last := fmt.Sprintf("$reply/%016x/*", 0x2000+many-1)
-	eventually(t, "the last way back", func() bool { return len(rowsOf(r, last)) == 1 })
+	poll.Eventually(t, "the last way back", func() bool { return len(rowsOf(r, last)) == 1 })
 	rows := rowsOf(r, "$reply/")
 	if len(rows) > most+1 {
 		t.Errorf("got %d rows, want at most %d", len(rows), most+1)
@@ -279,7 +279,7 @@ func TestWaysBackAreBounded(t *testing.T) {
 	if err := s.Close(within(t)); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "no way back to a node that is gone", func() bool { return len(rowsOf(r, "$reply/")) == 0 })
+	poll.Eventually(t, "no way back to a node that is gone", func() bool { return len(rowsOf(r, "$reply/")) == 0 })
 }
 
 // The replies of a node go on after its connection broke, without a request in between.
@@ -291,7 +291,7 @@ func TestRepliesAfterAReconnect(t *testing.T) {
 	for i, r := range nodes[:2] {
 		before := rowsOf(nodes[i+1], "$reply/"+r.node.ID())
 		r.node.CutPeers()
-		eventually(t, "another link for replies", func() bool {
+		poll.Eventually(t, "another link for replies", func() bool {
 			rows := rowsOf(nodes[i+1], "$reply/"+r.node.ID())
 			return len(rows) > 0 && !slices.Equal(rows, before)
 		})
@@ -336,20 +336,6 @@ func TestUnknownReplyAddresses(t *testing.T) {
 		err := r.sender(c.target).Send(within(t), message(c.to, ""), nil)
 		if condition(err) != "amqp:not-found" || !strings.Contains(err.Error(), "$reply/") {
 			t.Errorf("target %q, to %q: got %v, want amqp:not-found with the address", c.target, c.to, err)
-		}
-	}
-}
-
-// eventually waits until a condition holds.
-func eventually(t testing.TB, what string, holds func() bool) {
-	t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.After(20 * time.Second); !holds(); {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("not in time: %s", what)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -40,14 +41,14 @@ func (r *router) awaitCounts(pattern, address, want string) {
 	r.t.Helper()
 	row := r.find(pattern, address)
 	got := ""
-	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+	isAsWanted := func() bool {
 		c := r.node.RowCounters(row)
 		got = fmt.Sprintf("matched %d copied %d delivered %d released %d dropped %d", c.Matched, c.Copied, c.Delivered, c.Released, c.Dropped)
-		if got == want {
-			return
-		}
+		return got == want
 	}
-	r.t.Errorf("%s --> %s: got %s, want %s", pattern, address, got, want)
+	if !poll.Until(poll.Patience, time.Millisecond, isAsWanted) {
+		r.t.Errorf("%s --> %s: got %s, want %s", pattern, address, got, want)
+	}
 }
 
 func TestRouteCounters(t *testing.T) {
