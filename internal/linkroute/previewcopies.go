@@ -45,12 +45,18 @@ func (p *preview) warnOfCopies(edit admin.LinkEdit) (warnings []string) {
 	return warnings
 }
 
+// addressUse is a way to an address, and the kind of that address.
+type addressUse struct {
+	survey.Way
+	kind survey.Kind
+}
+
 // waysOf returns the ways by which the survey's links were routed.
-func waysOf(report *survey.Report) (ways []survey.Way) {
+func waysOf(report *survey.Report) (ways []addressUse) {
 	for _, a := range report.Addresses {
 		for _, end := range slices.Concat(a.Senders, a.Receivers) {
 			if end.Way != (survey.Way{}) {
-				ways = append(ways, end.Way)
+				ways = append(ways, addressUse{end.Way, a.Kind})
 			}
 		}
 	}
@@ -59,18 +65,18 @@ func waysOf(report *survey.Report) (ways []survey.Way) {
 
 // likelyWays returns the ways of clients that may come to use the patterns. A wildcard stands for
 // itself. Names that have a scheme, or receivers at the router, are not taken for queues of a home.
-func (p *preview) likelyWays(patterns []string) (ways []survey.Way) {
+func (p *preview) likelyWays(patterns []string) (ways []addressUse) {
 	p.router.mu.Lock()
 	homes := p.router.homes
 	p.router.mu.Unlock()
 	for _, name := range patterns {
-		ways = append(ways, survey.Way{Address: name, Name: name})
+		ways = append(ways, addressUse{survey.Way{Address: name, Name: name}, survey.Queue})
 		_, hasScheme := routetable.ReservedScheme(name)
 		if hasScheme || slices.ContainsFunc(p.after.LookupUncached(nil, name, nil), pick.HasRequired) {
 			continue
 		}
 		for _, home := range homes {
-			ways = append(ways, survey.Way{Home: home, Address: name, Name: name})
+			ways = append(ways, addressUse{survey.Way{Home: home, Address: name, Name: name}, survey.Queue})
 		}
 	}
 	return ways
@@ -78,7 +84,7 @@ func (p *preview) likelyWays(patterns []string) (ways []survey.Way) {
 
 // starvationOf returns a warning if message routes take the senders of a queue, and do not lead all
 // their messages to where its receivers are passed. Otherwise it returns "".
-func (v *view) starvationOf(w survey.Way) string {
+func (v *view) starvationOf(w addressUse) string {
 	_, claim, name := v.ClaimOf(w.Link(true))
 	if claim != routetable.ClaimMessages || pick.IsManagement(name) {
 		return ""
@@ -97,7 +103,7 @@ func (v *view) starvationOf(w survey.Way) string {
 		}
 	}
 	loss := "its receivers would get none of their messages"
-	remedy := routeToQueue(name, queues[0])
+	remedy := routeToQueue(name, queues[0], w.kind)
 	if !slices.ContainsFunc(groups, pick.HasRequired) {
 		remedy += ", with --fallback if it should get only those"
 		loss = "messages that match no selector or condition would be rejected"
@@ -107,7 +113,7 @@ func (v *view) starvationOf(w survey.Way) string {
 }
 
 // idleMirrorsOf returns the configured optional routes of an address whose senders are passed.
-func (v *view) idleMirrorsOf(w survey.Way) (routes []*routetable.Route) {
+func (v *view) idleMirrorsOf(w addressUse) (routes []*routetable.Route) {
 	if len(v.Lead(w.Link(true)).Places) == 0 {
 		return nil
 	}
@@ -119,9 +125,9 @@ func (v *view) idleMirrorsOf(w survey.Way) (routes []*routetable.Route) {
 	return routes
 }
 
-func (v *view) describeIdleMirror(w survey.Way, route *routetable.Route) string {
+func (v *view) describeIdleMirror(w addressUse, route *routetable.Route) string {
 	lead := v.Lead(w.Link(true))
-	remedy := routeToQueue(w.Name, lead.Places[0])
+	remedy := routeToQueue(w.Name, lead.Places[0], w.kind)
 	if lead.Way == pick.ByLinkRoute && !lead.Group.Fallback {
 		remedy = "let the broker make it, or let the senders use a name that has a message route to each queue"
 	}
@@ -129,13 +135,18 @@ func (v *view) describeIdleMirror(w survey.Way, route *routetable.Route) string 
 		clip(route.Pattern), clip(routetable.MaskUserinfo(route.Address)), clip(w.Name), survey.PlaceOf(lead.Places[0]).Hop, remedy)
 }
 
-// routeToQueue says how to lead the messages of a name to a queue.
-func routeToQueue(name string, queue pick.Place) string {
+// routeToQueue says how to lead the messages of a name to a queue. The route's link does not have the
+// senders' capability, and without one Artemis would create a topic, which discards the messages.
+func routeToQueue(name string, queue pick.Place, kind survey.Kind) string {
 	target := queue.Address
 	if _, isLiteral := routetable.LiteralOf(name); !isLiteral && target == name {
 		target = "$0"
 	}
-	return "add a message route to the queue: " + guard.Command("add", clip(name), survey.PlaceOf(queue).Hop+"/"+clip(target))
+	words := []string{"add", clip(name), survey.PlaceOf(queue).Hop + "/" + clip(target)}
+	if kind == survey.Queue || kind == survey.Topic {
+		words = append(words, "--capabilities", string(kind))
+	}
+	return "add a message route to the queue: " + guard.Command(words...)
 }
 
 // warnOfSendList warns if the edit gives a sender to the message routes, which its client may not use.
