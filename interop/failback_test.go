@@ -80,6 +80,7 @@ func TestManualWayBackAtArtemis(t *testing.T) {
 			queue, topic := startWorkload(t, clients, name+".in"), newWorkload(t)
 			topic.read(t, clients.consume(t, "topic", name+".news"))
 			topic.feed(t, clients, "topic", name+".news")
+			newWorkload(t).feed(t, clients, "topic", name+".unread")
 			clients.send(t, "queue", name+".stored", numberedMessages(50)...)
 			first.run(t)
 			r.awaitStatus(t, "stay at the standby "+b+" although "+a)
@@ -94,8 +95,9 @@ func TestManualWayBackAtArtemis(t *testing.T) {
 			}
 			r.follow(adapt.Replace(blocks[0]))
 			r.ctl(t, "add", "unrelated", "null")
-			stored := standby.queue(t, name+".stored")
-			eventually(t, "the standby is empty", func() bool { return stored.length(t) == 0 })
+			eventually(t, "the carriers have brought everything", func() bool {
+				return strings.Contains(r.ctl(t, "move", name+".*", a, "--accept", "bindings"), "have to bring 0 messages")
+			})
 			variables, _, _ := strings.Cut(blocks[0], "\n")
 			r.follow(variables + "\n" + adapt.Replace(blocks[1]))
 
