@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/base/shownurl"
 	"gopkg.in/yaml.v3"
 )
 
@@ -86,6 +87,7 @@ func places(n *yaml.Node, path string, where map[string]pos) {
 // at prefixes an error with the position of a path in the file, or with the flag that has set it.
 // If the file lacks the path, the nearest enclosing path gives the position.
 func (c *Config) at(path string, err error) error {
+	err = shownurl.InError(err)
 	if written := strings.TrimSuffix(path, "File"); c.where[written] != (pos{}) && c.where[path] == (pos{}) { // see mergeSecretKeys
 		path = written
 	}

@@ -102,6 +102,22 @@ func TestMistakesInValuesAreNamed(t *testing.T) {
 	}
 }
 
+func TestARefusedURLIsShownWithoutItsQuery(t *testing.T) {
+	for _, text := range []string{
+		"mesh: {peers: [{url: 'ws://h:1?token=SECRET'}]}",
+		"mesh: {peers: [{url: 'ws://h:1', failovers: ['ws://h:2?token=SECRET']}]}",
+		"listeners: [{url: 'amqp://h:1?token=SECRET'}]",
+	} {
+		c, err := parseConfigIn(".", []byte(text))
+		if err == nil {
+			err = Check(c)
+		}
+		if err == nil || strings.Contains(err.Error(), "SECRET") || !strings.Contains(err.Error(), "://h:") {
+			t.Errorf("%s: got %v, want a refusal that names the URL without its query", text, err)
+		}
+	}
+}
+
 func TestEverySecretComesFromAVariableOrAFile(t *testing.T) {
 	d := newDesk(t)
 	cert, key := certs.New(t).Issue(t, "router")

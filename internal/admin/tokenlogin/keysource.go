@@ -112,6 +112,7 @@ func (s *keySource) discover(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	location = shownurl.Of(location)
 	var document struct {
 		Issuer string `json:"issuer"`
 		Keys   string `json:"jwks_uri"`

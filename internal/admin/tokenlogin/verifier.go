@@ -14,6 +14,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/jwks"
+	"github.com/fingerpost/fingerpost/internal/base/shownurl"
 )
 
 // Options say which tokens are accepted.
@@ -39,7 +40,7 @@ type Verifier struct {
 
 // Start returns a verifier, which loads the keys in the background until Close. The options must have passed Check.
 func Start(o Options, log *slog.Logger) *Verifier {
-	log = log.With("issuer", o.Issuer)
+	log = log.With("issuer", shownurl.Of(o.Issuer))
 	keys := startKeyCache(newKeySource(o).load, cmp.Or(o.Refresh, defaultRefresh), log)
 	return &Verifier{options: o, keys: keys, log: log, warned: map[string]bool{}}
 }
@@ -109,7 +110,7 @@ func (v *Verifier) Verify(ctx context.Context, token string) (*admin.Account, er
 // accountOf checks the claims of a token whose signature is good.
 func (v *Verifier) accountOf(c *claims, all map[string]any) (*admin.Account, error) {
 	if c.Issuer != v.options.Issuer {
-		return nil, fmt.Errorf("the token's issuer is %.200q, not %q", c.Issuer, v.options.Issuer)
+		return nil, fmt.Errorf("the token's issuer is %.200q, not %q", c.Issuer, shownurl.Of(v.options.Issuer))
 	}
 	if err := c.CheckAudience(v.options.Audience); err != nil {
 		return nil, err

@@ -2,8 +2,7 @@ package shownurl
 
 import (
 	"errors"
-	"fmt"
-	"net/url"
+	"regexp"
 	"strings"
 )
 
@@ -13,10 +12,12 @@ func Of(text string) string {
 	return shown
 }
 
-// InError removes the query from an error of package net/http, which quotes the whole URL.
+var query = regexp.MustCompile(`(://[^\s"?]*)\?[^\s"]*`)
+
+// InError leaves only the question mark of each query that an error quotes.
 func InError(err error) error {
-	if e, ok := errors.AsType[*url.Error](err); ok {
-		return fmt.Errorf("%s: %w", Of(e.URL), e.Err)
+	if !query.MatchString(err.Error()) {
+		return err
 	}
-	return err
+	return errors.New(query.ReplaceAllString(err.Error(), "$1?…"))
 }
