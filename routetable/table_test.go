@@ -659,11 +659,13 @@ func TestTableAgainstModel(t *testing.T) {
 				var got [][]*Route
 				for i, g := range s.LookupInto(nil, addr, property) {
 					var routes []*Route
-					for _, m := range g.Matches {
-						if (m.Hop == nil) == (m.Problem == "") || m.Route.Pattern != g.Pattern || m.Route.Pick != g.Pick {
-							t.Fatalf("a bad match of %q: %+v", addr, m)
+					for _, part := range g.Parts() { // Stand-ins have a pattern and a pick of their own.
+						for _, m := range part.Matches {
+							if (m.Hop == nil) == (m.Problem == "") || m.Route.Pattern != part.Pattern || m.Route.Pick != part.Pick {
+								t.Fatalf("a bad match of %q: %+v", addr, m)
+							}
+							routes = append(routes, m.Route)
 						}
-						routes = append(routes, m.Route)
 					}
 					if g.Number != i+1 {
 						t.Fatalf("group %d has number %d", i, g.Number)
