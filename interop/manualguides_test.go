@@ -29,7 +29,9 @@ var guides = []struct {
 	{page: "operating.md", until: "## Traces"},
 	{page: "monitoring.md"},
 	{page: "troubleshooting.md", before: map[int]string{
-		0: "router --listen $ROUTECTL_URL &\nsleep 1\nroutectl add orders null\nwhile routectl send orders x; do sleep 0.1; done &\n",
+		0: "echo 'http: {profiles: true}' >router.yaml\n" +
+			"router --config router.yaml --listen $ROUTECTL_URL --http 127.0.0.1:8080 &\nsleep 1\n" +
+			"routectl add orders null\nwhile routectl send orders x; do sleep 0.1; done &\n",
 	}},
 	{page: "http-api.md", before: map[int]string{
 		0: "router --listen $ROUTECTL_URL --http 127.0.0.1:8080 &\nsleep 1\n",
