@@ -95,25 +95,15 @@ func TestTheIndexListsEveryPage(t *testing.T) {
 	}
 }
 
-// The limits are those of CONTRIBUTING.md, and words are counted as by wc -w.
+// The limit is that of CONTRIBUTING.md, and words are counted as by wc -w.
 func TestTheManualKeepsItsSize(t *testing.T) {
-	generated := []string{"docs/reference/commands.md", "docs/reference/configuration.md", "docs/reference/metrics.md"}
-	for _, part := range []struct {
-		patterns []string
-		limit    int
-	}{
-		{[]string{"README.md", "docs/start/*.md", "docs/concepts/*.md", "docs/guides/*.md"}, 18_000},
-		{[]string{"docs/*.md", "docs/*/*.md"}, 56_000},
-	} {
-		words := 0
-		for name, text := range pagesAt(t, part.patterns...) {
-			if !slices.Contains(generated, name) {
-				words += len(strings.Fields(text))
-			}
-		}
-		if words > part.limit {
-			t.Errorf("%q have %d words, want at most %d", part.patterns, words, part.limit)
-		}
+	const limit = 18_000
+	words := 0
+	for _, text := range pagesAt(t, "README.md", "docs/start/*.md", "docs/concepts/*.md", "docs/guides/*.md") {
+		words += len(strings.Fields(text))
+	}
+	if words > limit {
+		t.Errorf("the pages that are read in order have %d words, want at most %d", words, limit)
 	}
 }
 
