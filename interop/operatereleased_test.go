@@ -17,6 +17,7 @@ var releaseCommits = map[string]string{
 	"0.4.0": "40a9f9e8",
 	"0.5.0": "8c6f0b75",
 	"0.6.0": "039e2a5d",
+	"0.7.0": "34e0306e",
 }
 
 // This test needs the built program. The other tests of the releases are in internal/dev/archtest/compat.

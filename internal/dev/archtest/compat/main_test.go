@@ -27,9 +27,10 @@ const (
 	fifth   release = "0.4.0"
 	sixth   release = "0.5.0"
 	seventh release = "0.6.0"
+	eighth  release = "0.7.0"
 )
 
-var releases = []release{first, second, third, fourth, fifth, sixth, seventh}
+var releases = []release{first, second, third, fourth, fifth, sixth, seventh, eighth}
 
 // commits has the commit of each release, which names its folders in testdata.
 var commits = map[release]string{
@@ -40,6 +41,7 @@ var commits = map[release]string{
 	fifth:   "40a9f9e8",
 	sixth:   "8c6f0b75",
 	seventh: "039e2a5d",
+	eighth:  "34e0306e",
 }
 
 // stored returns the path of something that the release stored.
