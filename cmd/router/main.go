@@ -36,7 +36,7 @@ type flags struct {
 	advertise           string
 	listen, tables      []string
 	logLevel, logFormat string
-	check               bool
+	check, example      bool
 }
 
 const help = `Router is an AMQP 1.0 message router. It looks up the address of each message in a route table, and
@@ -46,9 +46,12 @@ Without flags it listens on amqp://127.0.0.1:5672 and http://127.0.0.1:8080. Wit
 --table it loads tables/default.yaml, if that file exists. SIGHUP reloads the configuration. SIGTERM
 or Ctrl-C shuts the router down gracefully.
 
-Every flag but --check has an environment variable, such as FINGERPOST_LISTEN for --listen and
-FINGERPOST_LOG_LEVEL for --log-level. Separate the values of a list by commas. Flags override the
-environment, which overrides the configuration file.
+To see what it does, run it with --example. It then has a small table with a fan-out, a canary and a
+failover, and senders and hops of its own. The example listens on loopback only, and stores nothing.
+
+Every flag but --check and --example has an environment variable, such as FINGERPOST_LISTEN for
+--listen and FINGERPOST_LOG_LEVEL for --log-level. Separate the values of a list by commas. Flags
+override the environment, which overrides the configuration file.
 
 The exit status is 0 after a shutdown, 1 after a failure at run time, and 2 for a mistake in the
 command line, the configuration or a table file. A crash also exits with 2. For a service manager,
@@ -79,7 +82,8 @@ func command(name string, status *int) *cobra.Command {
 	var f flags
 	cmd := &cobra.Command{
 		Use: name, Short: "run an AMQP 1.0 message router", Long: help, Version: app.Version,
-		Example: fmt.Sprintf(`  %[1]s --listen amqp://127.0.0.1:5673 --table tables/router.yaml --state ./state
+		Example: fmt.Sprintf(`  %[1]s --example
+  %[1]s --listen amqp://127.0.0.1:5673 --table tables/router.yaml --state ./state
   %[1]s --config router.example.yaml --check`, name),
 		Args: noArguments, SilenceUsage: true, SilenceErrors: true,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
@@ -87,6 +91,11 @@ func command(name string, status *int) *cobra.Command {
 				return err
 			}
 			f.environment(cmd)
+			if f.example {
+				if err := checkExampleFlags(cmd.Flags()); err != nil {
+					return err
+				}
+			}
 			for name, value := range map[string]*string{"log-level": &f.logLevel, "log-format": &f.logFormat} {
 				if !cmd.Flags().Changed(name) {
 					*value = "" // A default does not override the configuration file.
@@ -113,6 +122,7 @@ func command(name string, status *int) *cobra.Command {
 	fl.StringVar(&f.logLevel, "log-level", "info", "log `LEVEL`: debug, info, warn or error")
 	fl.StringVar(&f.logFormat, "log-format", "text", "log `FORMAT`: text or json")
 	fl.BoolVar(&f.check, "check", false, "validate the configuration and the table files, and exit")
+	fl.BoolVar(&f.example, "example", false, "run a built-in table with senders and hops of its own, to try the console and routectl")
 	return cmd
 }
 
@@ -149,7 +159,7 @@ func noneEmpty(flags *pflag.FlagSet) (err error) {
 // counts as unset.
 func (f *flags) environment(cmd *cobra.Command) {
 	for _, name := range []string{"config", "name", "http", "state", "advertise", "relay-keys", "log-level", "log-format", "listen", "table"} {
-		v, ok := os.LookupEnv("FINGERPOST_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_")))
+		v, ok := os.LookupEnv(variableOf(name))
 		if !ok || v == "" || cmd.Flags().Changed(name) {
 			continue
 		}
@@ -157,6 +167,11 @@ func (f *flags) environment(cmd *cobra.Command) {
 			cmd.Flags().Set(name, part)
 		}
 	}
+}
+
+// variableOf returns the name of a flag's environment variable.
+func variableOf(flag string) string {
+	return "FINGERPOST_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
 // split returns the values of one variable. Lists are separated by commas.
@@ -169,6 +184,9 @@ func split(name, v string) []string {
 
 // load reads the configuration file and overrides it with the flags.
 func (f *flags) load() (app.Config, error) {
+	if f.example {
+		return f.exampleConfig()
+	}
 	var c app.Config
 	if f.config != "" {
 		var err error
@@ -176,6 +194,13 @@ func (f *flags) load() (app.Config, error) {
 			return c, err
 		}
 	}
+	f.override(&c)
+	f.defaults(&c)
+	return c, c.Environment(os.LookupEnv)
+}
+
+// override sets what the flags give.
+func (f *flags) override(c *app.Config) {
 	if f.name != "" {
 		c.Name = f.name
 	}
@@ -198,17 +223,18 @@ func (f *flags) load() (app.Config, error) {
 		c.Relay.Keys = f.relayKeys
 	}
 	c.SetLog(app.Log{Level: f.logLevel, Format: f.logFormat})
-	f.defaults(&c)
-	return c, c.Environment(os.LookupEnv)
 }
 
 // defaultTable is loaded if neither --config nor --table is given.
 const defaultTable = "tables/default.yaml"
 
+// defaultHTTP is the HTTP listener's address if neither --config nor --listen is given.
+const defaultHTTP = "127.0.0.1:8080"
+
 func (f *flags) defaults(c *app.Config) {
 	if f.config == "" && len(f.listen) == 0 {
 		if c.HTTP.Listen == "" {
-			c.ListenHTTP("127.0.0.1:8080")
+			c.ListenHTTP(defaultHTTP)
 		}
 	}
 	if len(c.Listeners) == 0 {
@@ -255,6 +281,14 @@ func run(f *flags) (int, error) {
 		}
 		return exitFailure, err
 	}
+	var applications runningExample
+	defer applications.stopHops()
+	if f.example {
+		if err := applications.start(a, &ready); err != nil {
+			a.Stop()
+			return exitFailure, err
+		}
+	}
 	queue.Flush(outputWait) // The log of the start comes before the lines that say "ready".
 	printBounded(os.Stdout, ready.Bytes())
 	ctx, cancel := context.WithCancel(context.Background())
@@ -265,6 +299,7 @@ func run(f *flags) (int, error) {
 	untilEnd(signals, a, log)
 	signal.Ignore(syscall.SIGHUP) // there is nothing to reload any more
 	signal.Stop(signals)          // a second SIGTERM or SIGINT ends the program at once
+	applications.stopSenders()
 	a.Stop()
 	return 0, nil
 }

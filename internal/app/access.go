@@ -105,10 +105,11 @@ func (c *Config) checkSASL(sasl []string, t TLS, plainIsSafe, hasHome bool) (key
 
 // isTrusted reports whether the clients of a listener at host:port can be local.
 func (c *Config) isTrusted(address string) bool {
-	return isLoopbackAddress(address) && !isOff(c.TrustLoopback)
+	return IsLoopbackAddress(address) && !isOff(c.TrustLoopback)
 }
 
-func isLoopbackAddress(address string) bool {
+// IsLoopbackAddress reports whether the host of HOST:PORT is on the loopback interface.
+func IsLoopbackAddress(address string) bool {
 	host, _, _ := net.SplitHostPort(address)
 	ip := net.ParseIP(host)
 	return strings.EqualFold(host, "localhost") || (ip != nil && ip.IsLoopback())

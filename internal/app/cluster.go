@@ -65,7 +65,7 @@ func (c *Config) ListenByDefault() {
 		return
 	}
 	urls := []string{local, advertised}
-	if address, _ := listenAddress(advertised); isLoopbackAddress(address) {
+	if address, _ := listenAddress(advertised); IsLoopbackAddress(address) {
 		urls = urls[1:]
 	}
 	c.Listen(urls)

@@ -32,7 +32,7 @@ func (c *Config) advertiseMistakes() (all []mistake) {
 			"add it to listeners, or correct cluster.advertise, unless a proxy or NAT forwards it to a listener",
 		})
 	}
-	if address, _ := listenAddress(advertised); isLoopbackAddress(address) && slices.ContainsFunc(c.NATS.routeAddresses(), isRemote) {
+	if address, _ := listenAddress(advertised); IsLoopbackAddress(address) && slices.ContainsFunc(c.NATS.routeAddresses(), isRemote) {
 		all = append(all, mistake{
 			"the advertised address " + advertised + " is on loopback, but nats.routes names other hosts: their members cannot reach this router's receivers",
 			"set cluster.advertise to an address that they reach, and listen there",
@@ -53,7 +53,7 @@ func (c *Config) advertiseMistakes() (all []mistake) {
 	return all
 }
 
-func isRemote(address string) bool { return !isLoopbackAddress(address) }
+func isRemote(address string) bool { return !IsLoopbackAddress(address) }
 
 func isRemoteIP(address string) bool {
 	_, err := netip.ParseAddrPort(address)
@@ -83,7 +83,7 @@ func (c *Config) serves(listener, advertised string) bool {
 	case !ip.IsValid() && isRemote(wanted):
 		return isRemote(bound) || !slices.ContainsFunc(c.NATS.routeAddresses(), isRemoteIP)
 	}
-	return isLoopbackAddress(bound) == isLoopbackAddress(wanted)
+	return IsLoopbackAddress(bound) == IsLoopbackAddress(wanted)
 }
 
 // routeAddresses returns the HOST:PORT of each entry of nats.routes.

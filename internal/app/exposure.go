@@ -120,7 +120,7 @@ func (c *Config) componentExposures() (all []exposure) {
 	}
 	if at := c.Components.Genesis; isOn(at) {
 		all = append(all, exposure{
-			listener: "components.genesis " + at, public: !isLoopbackAddress(at),
+			listener: "components.genesis " + at, public: !IsLoopbackAddress(at),
 			allows: "send HTTP requests to components", remedy: "authenticate requests in the components, or in a proxy",
 		})
 	}
@@ -141,7 +141,7 @@ func (c *Config) natsExposures() (all []exposure) {
 	for _, at := range []string{inURL, n.Listen, n.Cluster} {
 		if at != "" {
 			all = append(all, exposure{
-				listener: "nats://" + at, public: !isLoopbackAddress(at),
+				listener: "nats://" + at, public: !IsLoopbackAddress(at),
 				allows: allows, remedy: "set nats.user and nats.passwordFile",
 			})
 		}

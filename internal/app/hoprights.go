@@ -72,7 +72,7 @@ func (c *Config) warnOfLoopbackLogins(log *slog.Logger) {
 	}
 	isOnLoopback := func(at *routetable.Hop) bool {
 		_, hostAndPort, _ := strings.Cut(forwarder.HopKey(at), "://")
-		return isLoopbackAddress(hostAndPort)
+		return IsLoopbackAddress(hostAndPort)
 	}
 	for _, h := range c.Hops {
 		addresses, _, _ := h.addresses()

@@ -48,5 +48,5 @@ func (p *ProxyProtocol) covers(address string) bool {
 
 // isPublic reports whether the clients of a listener at HOST:PORT can be on other hosts.
 func isPublic(address string, p ProxyProtocol) bool {
-	return p.From != nil || !isLoopbackAddress(address)
+	return p.From != nil || !IsLoopbackAddress(address)
 }

@@ -412,6 +412,17 @@ func (a *App) listen() (lines []string, err error) {
 	return lines, nil
 }
 
+// LoadTable replaces the configured routes with those of a text, as an operator's load does. source
+// names the text in errors and in the history.
+func (a *App) LoadTable(source string, text []byte) error {
+	file, err := routetable.ParseFile(source, text)
+	if err != nil {
+		return err
+	}
+	_, err = a.core.Do(admin.Caller{Via: source, Role: admin.RoleOperator}, admin.Load{File: file, Mode: routetable.LoadReplace, Source: source})
+	return err
+}
+
 // Reload reads the configuration and the table files again. Tables, users, hops, certificates, the
 // access policy and the limits of connections, sessions and links change at once, all or nothing.
 // Other changes need a restart, and are listed as problems. An invalid file changes nothing, and an

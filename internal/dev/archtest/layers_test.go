@@ -51,7 +51,7 @@ var packagesByLayer = [][]string{
 		"internal/adapter/handover", "internal/adapter/memberlinks",
 	},
 	6: {
-		"forwarder",
+		"forwarder", "internal/example",
 	},
 	5: {
 		"internal/admin/backup", "internal/admin/tokenlogin", "internal/admin/users", "internal/amqp/oauthclient",
