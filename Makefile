@@ -7,6 +7,7 @@ MAKEFLAGS   += --no-print-directory
 
 PYTHON      ?= /usr/bin/python3
 SIM         ?= 10m
+COMPARE     ?= 5m
 SOAK        ?= 10m
 SOAKRUN     ?= ^TestSoak
 FUZZTIME    ?= 60s
@@ -25,7 +26,7 @@ VERTX       ?= $(CURDIR)/.tools/vertx
 export PYTHON RABBITMQ ARTEMIS JMS BROKER_JARS OIDC_JARS VERTX
 
 # With their profile, the programs' dependencies are compiled once more for them alone. Checks do without.
-docs check test smoke interop soak fuzz lint vet-platforms: export GOFLAGS := $(shell go env GOFLAGS) -pgo=off
+docs check test smoke interop compare soak fuzz lint vet-platforms: export GOFLAGS := $(shell go env GOFLAGS) -pgo=off
 
 # By default the race detector sleeps for a second at each exit. It also maps fresh memory for each allocation over 64 KiB,
 # whose page faults cost tests with large messages a third of their time.
@@ -71,7 +72,7 @@ CONSOLE_LIBS = preact/dist/preact.mjs=preact.js preact/hooks/dist/hooks.mjs=prea
 	uplot/dist/uPlot.esm.js=uplot.js uplot/dist/uPlot.min.css=uplot.css uplot/LICENSE=uplot.LICENSE
 
 .PHONY: help check vulncheck vet-platforms console-tools console-libs lint-console lint-clients lint-python java jms vertx artemis rabbitmq embedded-brokers
-.PHONY: build cluster demo docs test smoke interop sim sim-mutants soak bench bench-all bench-release bench-bulk bench-table bench-router bench-goals pgo bench-links bench-clients bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
+.PHONY: build cluster demo docs test smoke interop sim sim-mutants compare soak bench bench-all bench-release bench-bulk bench-table bench-router bench-goals pgo bench-links bench-clients bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
 
 ##@ Build and try
 
@@ -136,6 +137,9 @@ endif
 
 sim-mutants: ## whether the simulator finds each fault of internal/dev/sim/testdata/mutants: all, or MUTANT=regexp
 	@$(SIMULATE) -tags mutants -run 'TestMutants/($(MUTANT))'
+
+compare: ## whether this tree, or commit TREE, is worse than commit RELEASE: new seeds for COMPARE=5m, or one by SEED=n
+	@go run ./internal/dev/compare -release '$(RELEASE)' -tree '$(TREE)' $(if $(SEED),-seed $(SEED),-for $(COMPARE)) $(COMPAREFLAGS)
 
 fuzz: ## every fuzz target in turn, FUZZTIME=60s each
 	@for p in $$(go list ./...); do \

@@ -140,7 +140,7 @@ var dependencies = map[string][]string{
 	"google.golang.org/grpc":                {"internal/adapter/components", "messenger/component", "messenger/component/brokerpb"},
 	"google.golang.org/protobuf":            {"internal/codec/kubefox/proto", "messenger/component/brokerpb"},
 	"github.com/prometheus/client_golang":   {"internal/web"},
-	"github.com/Azure/go-amqp":              {"internal/ctl", "internal/dev/demo"},
+	"github.com/Azure/go-amqp":              {"internal/ctl", "internal/dev/compare/player", "internal/dev/demo"},
 	"github.com/spf13/cobra":                {"cmd/router", "cmd/routectl", "internal/ctl"},
 	"github.com/coreos/go-systemd/v22":      {"cmd/router"},
 	"go.uber.org/goleak":                    {"internal/dev/testutil/leaks"},

@@ -1,0 +1,70 @@
+package main
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/dev/compare/workload"
+)
+
+// upgradingPage tells users of each intended difference.
+const upgradingPage = "docs/guides/upgrading.md"
+
+// difference is a way in which a version is meant to be worse than the one before.
+type difference struct {
+	line     string // the words with which upgradingPage announces it
+	measures []string
+	applies  func(w workload.Workload, tree, release workload.Counts) bool
+}
+
+// differences lists all that are intended. Keep each as narrow as its line.
+var differences = []difference{
+	{
+		// More jobs meet the outage, and each is tried. A queue must still give none up.
+		line:     "`Consume` goes on while failed jobs wait.",
+		measures: []string{attempts},
+		applies:  func(w workload.Workload, _, _ workload.Counts) bool { return hasFailingConsume(w) },
+	},
+	{
+		// A router tries no job again, so each that meets the outage ends there.
+		line:     "`Consume` goes on while failed jobs wait.",
+		measures: []string{lost, stranded, failed},
+		applies: func(w workload.Workload, _, _ workload.Counts) bool {
+			return hasFailingConsume(w) && w.Path == workload.Router
+		},
+	},
+	{
+		// Without dead-letter, invalid jobs stay until they fill the prefetch.
+		line:     "a queue's undeliverable messages.",
+		measures: []string{stranded, failed},
+		applies: func(w workload.Workload, _, _ workload.Counts) bool {
+			const prefetch = 100
+			x := w.Workers
+			keepsInvalid := x.Client == workload.Forward && w.Path != workload.Router && x.BadEvery > 0 && !x.DeadLetter
+			return keepsInvalid && w.Jobs()/x.BadEvery >= prefetch
+		},
+	},
+	{
+		line:     "**A crashed hop's messages fail over.**",
+		measures: []string{doubled},
+		applies: func(w workload.Workload, tree, release workload.Counts) bool {
+			hasStandby := w.Path == workload.Hops && w.Group != ""
+			return hasStandby && w.Has(workload.Kill) && !isClearlyWorse(tree.Doubled, release.Doubled+release.Failed)
+		},
+	},
+}
+
+func hasFailingConsume(w workload.Workload) bool {
+	return w.Workers.Client == workload.Consume && w.Workers.FailEvery > 0
+}
+
+func (d difference) covers(measure string, w workload.Workload, tree, release workload.Counts) bool {
+	return slices.Contains(d.measures, measure) && d.applies(w, tree, release)
+}
+
+// intendedBetween returns the differences that the tree's page announces, and the release's does not.
+func intendedBetween(releasePage, treePage string) []difference {
+	return slices.DeleteFunc(slices.Clone(differences), func(d difference) bool {
+		return strings.Contains(releasePage, d.line) || !strings.Contains(treePage, d.line)
+	})
+}

@@ -1,0 +1,79 @@
+package main
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/dev/compare/workload"
+)
+
+type results []workload.Counts
+
+// play returns the results in turn, and then again.
+func (r results) play() playFunc {
+	calls := 0
+	return func() (workload.Counts, error) {
+		calls++
+		return r[(calls-1)%len(r)], nil
+	}
+}
+
+func TestJudge(t *testing.T) {
+	intended := []difference{{
+		line:     "Failures become doubles.",
+		measures: []string{doubled},
+		applies:  func(_ workload.Workload, tree, release workload.Counts) bool { return tree.Doubled <= release.Failed },
+	}}
+	for name, tc := range map[string]struct {
+		tree, release results
+		worse         []string
+		rounds        int
+	}{
+		"equal sides play once":          {results{{Lost: 50}}, results{{Lost: 50}}, nil, 1},
+		"a few more are not clear":       {results{{Lost: 3, Attempts: 120}}, results{{Attempts: 100}}, nil, 1},
+		"a milder fate is not worse":     {results{{Failed: 50}}, results{{Lost: 50}}, nil, 1},
+		"a graver fate is worse":         {results{{Stranded: 50}}, results{{Failed: 50}}, []string{stranded}, rounds},
+		"a gain pays for no other loss":  {results{{Reordered: 9}}, results{{Lost: 50}}, []string{reordered}, rounds},
+		"one good round clears the tree": {results{{Failed: 50}, {Failed: 50}, {}}, results{{}}, nil, 3},
+		"a race in the release is noise": {results{{Failed: 50}}, results{{}, {Failed: 50}}, nil, 2},
+		"an intended difference":         {results{{Doubled: 9}}, results{{Failed: 9}}, nil, 1},
+		"more than is intended":          {results{{Doubled: 20}}, results{{Failed: 9}}, []string{doubled}, rounds},
+		"it covers only its measures":    {results{{Doubled: 9, Attempts: 9}}, results{{Failed: 9}}, []string{attempts}, rounds},
+	} {
+		v, err := judge(workload.Workload{}, intended, tc.tree.play(), tc.release.play())
+		if err != nil || !slices.Equal(v.worse, tc.worse) || v.rounds != tc.rounds {
+			t.Errorf("%s: got %q after %d rounds and error %v, want %q after %d", name, v.worse, v.rounds, err, tc.worse, tc.rounds)
+		}
+	}
+}
+
+func TestAPlayerWithoutAResultIsAnError(t *testing.T) {
+	crash := errors.New("crashed")
+	_, err := judge(workload.Workload{}, nil, func() (workload.Counts, error) { return workload.Counts{}, crash }, results{{}}.play())
+	if err != crash {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestEachIntendedDifferenceIsAnnounced(t *testing.T) {
+	text, err := os.ReadFile(filepath.Join("..", "..", "..", upgradingPage))
+	if err != nil {
+		t.Fatal(err)
+	}
+	page := string(text)
+	for _, d := range differences {
+		if strings.Count(page, d.line) != 1 {
+			t.Errorf("%s does not have %q once: mend the entry, or delete it", upgradingPage, d.line)
+		}
+	}
+	if got := intendedBetween("", page); len(got) != len(differences) {
+		t.Errorf("%d of %d differences hold against a release that announces none", len(got), len(differences))
+	}
+	if got := intendedBetween(page, page); len(got) > 0 {
+		t.Errorf("%q holds between equal sides", got[0].line)
+	}
+}

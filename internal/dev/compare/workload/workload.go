@@ -1,0 +1,171 @@
+package workload
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Workload is one use of the product. Its times count from the start of the run.
+type Workload struct {
+	Path    Path
+	Group   string        // the pick of a group of both brokers; if it is empty, only the first is used
+	Product Product       // what the brokers behave like
+	Confirm time.Duration // how long a broker takes to confirm a message
+	Timeout time.Duration // the router's delivery timeout
+	Senders []Sender
+	Workers Workers
+	Events  []Event
+}
+
+// Path says what lies between the senders and the workers.
+type Path string
+
+// The paths.
+const (
+	Router Path = "a router"                // all clients are attached to a router, and there is no broker
+	Hops   Path = "a router's dialled hops" // senders use a router, and each broker has its own workers
+	Home   Path = "a router's home"         // all clients reach the brokers by a link route
+	Queue  Path = "a queue"                 // all clients dial the brokers, and there is no router
+)
+
+// Product is a kind of broker, named as in its open frame.
+type Product string
+
+// The products.
+const (
+	Artemis  Product = "apache-activemq-artemis" // gives a job 10 attempts
+	RabbitMQ Product = "RabbitMQ"                // gives a job 20 attempts, and counts a release as one
+)
+
+// Sender is a client with one session. It reconnects, but sends no job twice.
+type Sender struct {
+	Start      time.Duration
+	Jobs       int
+	Gap        time.Duration // between jobs; 0 sends a batch
+	Links      int           // the links take equal shares of the jobs, one link after the other
+	Presettled bool
+}
+
+// Workers describes the workers, which are all alike.
+type Workers struct {
+	Client   Client
+	Count    int
+	Pace     time.Duration // how long a job takes
+	Prefetch int           // of a Plain worker; the others use their defaults
+	SendsOn  bool          // a Plain worker sends each job to another address before it accepts
+
+	// The worker fails every FailEvery-th job from FailFrom, for FailFor. For Forward, its target
+	// releases them. 0 means none.
+	FailEvery         int
+	FailFrom, FailFor time.Duration
+
+	// Every BadEvery-th job is invalid, so the worker or the target rejects it. 0 means none.
+	BadEvery   int
+	DeadLetter bool // the route of Forward has the column dead-letter
+
+	Restarts     int // how often each worker is stopped and started
+	RestartEvery time.Duration
+}
+
+// Client is how a worker is written.
+type Client string
+
+// The clients.
+const (
+	Plain   Client = "go-amqp"
+	Consume Client = "Consume"
+	Forward Client = "Forward"
+)
+
+// Event is something that happens to the router or to the first broker.
+type Event struct {
+	Kind Kind
+	At   time.Duration
+	For  time.Duration // how long the program then stays down
+}
+
+// Kind is the kind of an event.
+type Kind string
+
+// The kinds.
+const (
+	Kill    Kind = "the first broker is killed"
+	Restart Kind = "the first broker restarts"
+	Stop    Kind = "the router is stopped"
+	Edit    Kind = "the table is edited" // to lead to the second broker; without brokers, another address gets a route
+)
+
+// Counts is the result of a run. Invalid jobs are in none of the counts.
+type Counts struct {
+	Lost      int // accepted or pre-settled, but neither completed nor in a queue
+	Stranded  int // accepted or pre-settled, and still in a queue when nothing moves any more
+	Failed    int // unsettled, and the sender was not told accepted
+	Doubled   int // completed more than once
+	Reordered int // overtaken by a later job of the same session
+	Attempts  int // attempts that brokers have counted as failed
+}
+
+// Jobs returns the number of jobs of all senders.
+func (w Workload) Jobs() (n int) {
+	for _, s := range w.Senders {
+		n += s.Jobs
+	}
+	return n
+}
+
+// Has reports whether an event of a kind happens.
+func (w Workload) Has(kind Kind) bool {
+	return slices.ContainsFunc(w.Events, func(e Event) bool { return e.Kind == kind })
+}
+
+// String describes the workload, with one part on each line.
+func (w Workload) String() string {
+	path := "through " + string(w.Path)
+	if w.Path != Queue {
+		path += fmt.Sprintf(", delivery timeout %v", w.Timeout)
+	}
+	if w.Path != Router {
+		path += fmt.Sprintf(", %s confirms in %v", w.Product, w.Confirm)
+	}
+	if w.Group != "" {
+		path += ", two brokers with pick=" + w.Group
+	}
+	lines := []string{path}
+	for _, s := range w.Senders {
+		lines = append(lines, fmt.Sprintf("sender %+v", s))
+	}
+	lines = append(lines, w.Workers.String())
+	for _, e := range w.Events {
+		line := fmt.Sprintf("at %v %s", e.At, e.Kind)
+		if e.For > 0 {
+			line += fmt.Sprintf(", and is down for %v", e.For)
+		}
+		lines = append(lines, line)
+	}
+	return strings.Join(lines, "\n")
+}
+
+func (w Workers) String() string {
+	text := fmt.Sprintf("%d × %s, %v for a job", w.Count, w.Client, w.Pace)
+	if w.Client == Plain {
+		text += fmt.Sprintf(", prefetch %d", w.Prefetch)
+	}
+	if w.SendsOn {
+		text += ", sends on"
+	}
+	if w.FailEvery > 0 {
+		text += fmt.Sprintf(", 1 job in %d fails from %v for %v", w.FailEvery, w.FailFrom, w.FailFor)
+	}
+	if w.BadEvery > 0 {
+		text += fmt.Sprintf(", 1 job in %d is invalid", w.BadEvery)
+	}
+	if w.DeadLetter {
+		text += ", with dead-letter"
+	}
+	if w.Restarts > 0 {
+		text += fmt.Sprintf(", %d restarts %v apart", w.Restarts, w.RestartEvery)
+	}
+	return text
+}
