@@ -139,7 +139,7 @@ func (c *brokerConn) Transfer(d *engine.InDelivery, payload []byte, _ bool) {
 	d.Context = &isOpen
 	c.broker.after(c.broker.confirm, func() {
 		if isOpen {
-			d.SettleAs(outcome)
+			d.Settle(&wire.State{Kind: outcome})
 		}
 	})
 }

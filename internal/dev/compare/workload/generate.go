@@ -97,7 +97,8 @@ func (g generator) workers() Workers {
 
 // event returns an event that comes shortly before a sender starts, or while its jobs are under way.
 func (g generator) event(kinds []Kind, near Sender) Event {
-	e := Event{Kind: oneOf(g, kinds...), At: max(near.Start+g.between(-2*s, 6*s), 500*ms)}
+	delay := oneOf(g, -g.between(0, 2*s), g.between(0, 500*ms), g.between(0, 2*s), g.between(0, 10*s))
+	e := Event{Kind: oneOf(g, kinds...), At: max(near.Start+delay, 500*ms)}
 	switch e.Kind {
 	case Kill:
 		e.For = g.between(1*s, 60*s)
