@@ -3,6 +3,7 @@ package main
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/dev/compare/workload"
 )
@@ -37,11 +38,27 @@ var differences = []difference{
 		// Without dead-letter, invalid jobs stay until they fill the prefetch.
 		line:     "a queue's undeliverable messages.",
 		measures: []string{stranded, failed},
-		applies: func(w workload.Workload, _, _ workload.Counts) bool {
+		applies: func(w workload.Workload, tree, release workload.Counts) bool {
 			const prefetch = 100
 			x := w.Workers
 			keepsInvalid := x.Client == workload.Forward && w.Path != workload.Router && x.BadEvery > 0 && !x.DeadLetter
-			return keepsInvalid && w.Jobs()/x.BadEvery >= prefetch
+			return keepsInvalid && w.Jobs()/x.BadEvery >= prefetch && tree.Lost <= release.Lost
+		},
+	},
+	{
+		// No more jobs go undelivered, but a pre-settled batch has a larger share of them.
+		line:     "**Senders take turns,**",
+		measures: []string{lost, stranded},
+		applies: func(w workload.Workload, tree, release workload.Counts) bool {
+			haveTurns := w.Path == workload.Router && len(w.Senders) > 1
+			return haveTurns && !isClearlyWorse(tree.Undelivered(), release.Undelivered())
+		},
+	},
+	{
+		line:     "**A stop** cuts off",
+		measures: []string{failed},
+		applies: func(w workload.Workload, tree, release workload.Counts) bool {
+			return !isClearlyWorse(tree.Undelivered()-mayBeCutOff(w), release.Undelivered())
 		},
 	},
 	{
@@ -52,6 +69,26 @@ var differences = []difference{
 			return hasStandby && w.Has(workload.Kill) && !isClearlyWorse(tree.Doubled, release.Doubled+release.Failed)
 		},
 	},
+}
+
+// mayBeCutOff returns how many jobs steady senders send in the second half of a stop, and workers send
+// on in its last tenth.
+func mayBeCutOff(w workload.Workload) (jobs int) {
+	for _, e := range w.Events {
+		if e.Kind != workload.Stop || w.Path == workload.Home {
+			continue
+		}
+		for _, s := range w.Senders {
+			if s.Gap > 0 && !s.Presettled && s.Start < e.At {
+				sentBy := func(t time.Duration) int { return min(int((t-s.Start)/s.Gap), s.Jobs) }
+				jobs += sentBy(e.At+workload.Grace) - sentBy(e.At+workload.Grace/2)
+			}
+		}
+		if w.Workers.SendsOn && w.Path == workload.Router {
+			jobs += w.Workers.Count * int(workload.Grace/10/w.Workers.Pace)
+		}
+	}
+	return jobs
 }
 
 func hasFailingConsume(w workload.Workload) bool {

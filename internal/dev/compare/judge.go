@@ -26,7 +26,7 @@ type measure struct {
 var measures = []measure{
 	{lost, func(c workload.Counts) int { return c.Lost }},
 	{stranded, func(c workload.Counts) int { return c.Lost + c.Stranded }},
-	{failed, func(c workload.Counts) int { return c.Lost + c.Stranded + c.Failed }},
+	{failed, workload.Counts.Undelivered},
 	{doubled, func(c workload.Counts) int { return c.Doubled }},
 	{reordered, func(c workload.Counts) int { return c.Reordered }},
 	{attempts, func(c workload.Counts) int { return c.Attempts }},

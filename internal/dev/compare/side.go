@@ -19,8 +19,8 @@ import (
 const (
 	module        = "github.com/fingerpost/fingerpost"
 	playerPackage = "./internal/dev/compare/player"
-	// playLimit only ends a player that hangs. A workload needs about a tenth of a second.
-	playLimit = 3 * time.Minute
+	// playLimit only ends a player that hangs. Most workloads need a tenth of a second.
+	playLimit = 5 * time.Minute
 )
 
 // side is one version of the product.

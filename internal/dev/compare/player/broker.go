@@ -17,8 +17,8 @@ import (
 
 const (
 	brokerCredit = 200
-	// requeuePause lets the clock advance while a job goes back and forth.
-	requeuePause = time.Millisecond
+	// requeuePause bounds the cost of a run in which jobs go back and forth without a pause.
+	requeuePause = 100 * time.Millisecond
 )
 
 // broker is a scripted broker with the durable queue "jobs". It stores a message before it confirms

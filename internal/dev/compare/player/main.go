@@ -100,6 +100,9 @@ func (w *world) play() workload.Counts {
 				router.restart(e.For)
 			case workload.Edit:
 				router.edit()
+				if w.Path == workload.Home { // The workers have moved, so another one empties the old queue.
+					go w.superviseWorker([]string{firstBroker})
+				}
 			}
 		})
 	}

@@ -12,9 +12,6 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// shutdownGrace is the default of the program router.
-const shutdownGrace = 10 * time.Second
-
 // router is the side's node, with a table that outlasts a restart.
 type router struct {
 	world *world
@@ -83,7 +80,7 @@ func (r *router) restart(pause time.Duration) {
 	if node == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), shutdownGrace)
+	ctx, cancel := context.WithTimeout(context.Background(), workload.Grace)
 	defer cancel()
 	node.Stop(ctx)
 	time.Sleep(pause)

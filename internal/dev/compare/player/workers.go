@@ -19,7 +19,10 @@ var (
 
 // hasOneWorker reports whether one worker gets all jobs. The order is then judged there, and otherwise
 // where jobs enter a queue.
-func (w *world) hasOneWorker() bool { return w.Workers.Count == 1 && w.Path != workload.Hops }
+func (w *world) hasOneWorker() bool {
+	hasSeveralPlaces := w.Path == workload.Hops || (w.Path == workload.Home && w.Has(workload.Edit))
+	return w.Workers.Count == 1 && !hasSeveralPlaces
+}
 
 func (w *world) startWorkers() {
 	places := map[workload.Path][][]string{
@@ -149,7 +152,7 @@ func (w *world) consume(ctx context.Context, hosts []string) {
 	if err := m.Consume(ctx, "IN", nil, handler); err != nil {
 		w.log.Warn("worker ended", "error", err)
 	}
-	closing, cancel := context.WithTimeout(context.Background(), shutdownGrace)
+	closing, cancel := context.WithTimeout(context.Background(), workload.Grace)
 	defer cancel()
 	m.Close(closing)
 }

@@ -7,6 +7,9 @@ import (
 	"time"
 )
 
+// Grace is how long a router or a messenger may take to stop. It is the default of shutdownGrace.
+const Grace = 10 * time.Second
+
 // Workload is one use of the product. Its times count from the start of the run.
 type Workload struct {
 	Path    Path
@@ -106,6 +109,9 @@ type Counts struct {
 	Reordered int // overtaken by a later job of the same session
 	Attempts  int // attempts that brokers have counted as failed
 }
+
+// Undelivered returns the number of jobs that are lost, stranded or failed.
+func (c Counts) Undelivered() int { return c.Lost + c.Stranded + c.Failed }
 
 // Jobs returns the number of jobs of all senders.
 func (w Workload) Jobs() (n int) {
