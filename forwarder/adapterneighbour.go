@@ -112,7 +112,7 @@ func (p *peer) serve(nc net.Conn) {
 	p.mu.Lock()
 	p.taken = false
 	p.mu.Unlock()
-	p.markDown(false)
+	p.markDown(hopIsInterrupted)
 }
 
 // Leave removes a neighbour. Unsent copies are released. Copies already sent have the delivery

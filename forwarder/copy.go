@@ -24,7 +24,7 @@ type Copy struct {
 	// The node sets these before an outlet gets the copy. They do not change while the outlet has it.
 	group, target int32 // the target's position in delivery.plan
 	route         *routeCount
-	expires       int64 // when it times out if still unsent
+	expires       int64 // when it times out if still unsent; a send queue may postpone that
 	droppable     bool  // no credit covers it, so a hop at its hard limit drops it
 	timed         bool  // the receiver must settle it within Options.FanOutTimeout
 	isShared      bool  // another required route may rely on it: see mayMoveTo

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/amqp/deadletter"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -307,15 +308,7 @@ func errorText(o Outcome) string {
 	return strings.TrimSuffix(string(o.State.Error.Condition)+": "+o.State.Error.Description, ": ")
 }
 
-// These message annotations say why a message is a dead letter. Their values are strings.
-const (
-	deadReasonKey  = "x-opt-dead-letter-reason"
-	deadAddressKey = "x-opt-dead-letter-address"
-	deadHopKey     = "x-opt-dead-letter-hop"
-	deadErrorKey   = "x-opt-dead-letter-error"
-)
-
-// maxPeerText bounds, in bytes, a text from a peer that a dead letter or a trace repeats.
+// maxPeerText bounds, in bytes, a text from a peer that the node repeats.
 const maxPeerText = 1 << 10
 
 // peerText returns a copy of a peer's text that is bounded and valid as an AMQP string.
@@ -325,7 +318,7 @@ func peerText(text string) string {
 
 // isDeadLetter reports whether this router or another has made the message a dead letter.
 func (m *Message) isDeadLetter() bool {
-	return hasAnnotation(m.scan.MessageAnnotations.Of(m.Payload), deadReasonKey)
+	return hasAnnotation(m.scan.MessageAnnotations.Of(m.Payload), deadletter.ReasonKey)
 }
 
 // isRoutedAsDeadLetter reports whether the message is a dead letter for which the previous router
@@ -346,15 +339,10 @@ func (m *Message) appendDeadLetter(dst []byte, x *deadLetter) []byte {
 		}
 	}
 	dst = m.appendDeliveryAnnotations(dst, onward{}, "", true)
+	note := deadletter.Note{Reason: x.cause.Rule().Letter.String(), Address: masked(x.address), Hop: masked(x.hop), Error: x.problem}
 	annotations := m.appendPlainMessage(nil)
-	for _, a := range [...]struct{ key, text string }{
-		{deadReasonKey, x.cause.Rule().Letter.String()}, {deadAddressKey, masked(x.address)}, {deadHopKey, masked(x.hop)}, {deadErrorKey, x.problem},
-	} {
-		var value []byte // nil removes what the sender may have written
-		if a.text != "" || a.key != deadHopKey {
-			value, _ = wire.AppendValue(nil, peerText(a.text)) // A valid string always encodes.
-		}
-		annotations = appendWith(nil, annotations, wire.CodeMessageAnnotations, a.key, value)
+	if noted, err := note.Annotate(annotations); err == nil {
+		annotations = noted
 	}
 	return append(append(dst, annotations...), m.Payload[m.scan.Bare:]...)
 }

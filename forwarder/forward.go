@@ -2,7 +2,6 @@ package forwarder
 
 import (
 	"cmp"
-	"strings"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -20,7 +19,7 @@ func (c *conn) forward(l *inboundLink, d *delivery) {
 	if !d.Settled {
 		d.copyPayload() // The message may have to be sent again.
 		c.prefetchBuffer(len(d.Payload))
-		if c.node.finishing.Load() && l.isNewWork(d) {
+		if cutoff := c.node.cutoff.Load(); cutoff != nil && cutoff.applies(l, d) {
 			l.hold(heldMessage{delivery: d, why: heldUntilClose})
 			return
 		}
@@ -30,14 +29,6 @@ func (c *conn) forward(l *inboundLink, d *delivery) {
 		return
 	}
 	l.route(d, &c.reader.batch)
-}
-
-// isNewWork reports whether a client has sent the message, and it is neither a reply nor another
-// router's dead letter. Work that is under way may wait for those.
-func (l *inboundLink) isNewWork(d *delivery) bool {
-	isReply := strings.HasPrefix(view(l.wholeAddress(d)), replyPrefix)
-	isLetter := d.extras().givenName != "" && !d.needsReceiver()
-	return l.kind == senderLink && !isReply && !isLetter
 }
 
 // route decides what becomes of a message that is new or was held: it gets copies, is held, or

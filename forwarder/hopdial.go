@@ -43,7 +43,7 @@ func (p *peer) serveOnce(retry *backoff.Backoff) (again bool) {
 	} else {
 		opened, err = p.connect(p.node.ctx, p.ownContainerID())
 	}
-	wasDown := p.markDown(quarantine.IsSilence(err) && p.settings().IdleTimeout > 0)
+	wasDown := p.markDown(p.outageAfter(opened, err))
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -67,12 +67,23 @@ func (p *peer) serveOnce(retry *backoff.Backoff) (again bool) {
 	return true
 }
 
+// outageAfter says what the end of a connection, or a failed dial, shows about the hop.
+func (p *peer) outageAfter(opened bool, err error) outage {
+	switch {
+	case quarantine.IsSilence(err) && p.settings().IdleTimeout > 0:
+		return hopIsSilent
+	case !opened && p.isHop() && p.node.ctx.Err() == nil:
+		return hopIsUnreachable
+	}
+	return hopIsInterrupted
+}
+
 // markDown marks the peer as down, and moves its copies to other routes where possible. The caller
 // holds no lock.
-func (p *peer) markDown(inDoubtToo bool) (wasDown bool) {
+func (p *peer) markDown(why outage) (wasDown bool) {
 	wasDown = p.down.Swap(true)
 	for _, q := range p.allQueues() {
-		q.failOver(inDoubtToo)
+		q.failOver(why)
 	}
 	return wasDown
 }

@@ -375,35 +375,3 @@ type attachment struct {
 	brokeAt   int64 // when the peer last ended a link that had carried messages
 	spoiledAt int64 // when the link began waiting to be replaced, or 0
 }
-
-// failOver is called for a hop that is down or blocked. It removes from the queue each copy that
-// another route of its group could deliver now. The other copies wait for the hop to recover, and
-// their unreachable standbys are dialled, since one may have returned after its last check. Copies in
-// doubt wait too, unless inDoubtToo is set. The caller holds no lock.
-func (q *sendQueue) failOver(inDoubtToo bool) {
-	standbys := map[*peer]*planTarget{}
-	q.mu.Lock()
-	moved := q.removeIf(nil, func(cp *Copy) bool {
-		if cp.inDoubt && !inDoubtToo {
-			return false
-		}
-		if cp.hasAlternative() {
-			cp.end(cause.Returned, nil)
-			return true
-		}
-		for t := range cp.alternatives {
-			if t.queue != nil && t.queue.peer != nil {
-				standbys[t.queue.peer] = t
-			}
-		}
-		return false
-	})
-	q.unlock()
-	q.node.settle(moved)
-	for p, t := range standbys {
-		if p.isUnreachable() {
-			p.hurryRedial()
-			t.probe()
-		}
-	}
-}

@@ -317,7 +317,7 @@ func (p *peer) tick(at int64) {
 		p.mu.Unlock()
 	}
 	for _, q := range blocked {
-		q.failOver(false)
+		q.failOver(hopIsInterrupted)
 	}
 	if isLeaving {
 		p.leave(at)

@@ -30,6 +30,9 @@ type inboundLink struct {
 	seq      uint64          // the sequence number of the latest message
 	messages uint64          // counts the messages, for operators
 
+	// clientSession is nil unless a client sends on the link. It never changes, so any goroutine may read it.
+	clientSession *engine.Session
+
 	credit     linkCredit
 	plans      planCache
 	sampler    addressSampler
@@ -71,6 +74,9 @@ func (c *conn) handleSenderAttach(l *engine.Link) *engine.LinkError {
 	}
 	if in.kind == neighbourLink {
 		in.inlet.filter = c.dialled.neighbour.Filter
+	}
+	if in.kind == senderLink && c.peerID == "" {
+		in.clientSession = l.Session()
 	}
 	if err := c.mayName(in); err != nil {
 		return err

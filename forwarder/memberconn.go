@@ -98,7 +98,7 @@ func (m *member) connect(all *membership) (wasUp bool, err error) {
 		x.conn.Close(nil)
 		<-x.conn.Done()
 	}
-	x.peer.markDown(false)
+	x.peer.markDown(hopIsInterrupted)
 	x.peer.mu.Lock()
 	defer x.peer.mu.Unlock()
 	x.peer.failure = quarantine.RefusalOf(err)

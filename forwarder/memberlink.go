@@ -183,7 +183,8 @@ func (ps *planSet) makeMemberPlan(l *inboundLink, entries []receiversEntry) *mem
 				g.Matches = append(g.Matches, routetable.Match{Route: x.route, Hop: hop})
 			}
 		}
-		p.roots = append(p.roots, b.groups([]routetable.Group{g}, &p.lookup, planTarget{optional: e.optional, timeout: e.timeout, retry: e.retry}, 1)...)
+		outer := planTarget{optional: e.optional, timeout: e.timeout, hasNodesTimeout: e.hasNodesTimeout, retry: e.retry}
+		p.roots = append(p.roots, b.groups([]routetable.Group{g}, &p.lookup, outer, 1)...)
 		p.hasRivals = p.hasRivals || e.hasRivals
 	}
 	for i := range p.groups {

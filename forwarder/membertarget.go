@@ -41,10 +41,13 @@ type receiversEntry struct {
 	hasRivals bool // the sending router has other competing consumers for the copy
 	timeout   time.Duration
 	retry     int
+
+	hasNodesTimeout bool // see planTarget
 }
 
 func (e receiversEntry) append(dst []byte) []byte {
-	for _, v := range [...]uint64{e.id, uint64(bit(e.optional) | bit(e.hasRivals)<<1), uint64((e.timeout + time.Millisecond - 1).Milliseconds()), uint64(e.retry + 1)} {
+	flags := bit(e.optional) | bit(e.hasRivals)<<1 | bit(e.hasNodesTimeout)<<2
+	for _, v := range [...]uint64{e.id, uint64(flags), uint64((e.timeout + time.Millisecond - 1).Milliseconds()), uint64(e.retry + 1)} {
 		dst = binary.AppendUvarint(dst, v)
 	}
 	return dst
@@ -66,7 +69,7 @@ func parseReceivers(b []byte) (entries []receiversEntry, ok bool) {
 			b = b[n:]
 		}
 		entries = append(entries, receiversEntry{
-			id: v[0], optional: v[1]&1 != 0, hasRivals: v[1]&2 != 0,
+			id: v[0], optional: v[1]&1 != 0, hasRivals: v[1]&2 != 0, hasNodesTimeout: v[1]&4 != 0,
 			timeout: time.Duration(min(v[2], maxEntryValue)) * time.Millisecond, retry: int(min(v[3], maxEntryValue)) - 1,
 		})
 	}
@@ -86,10 +89,8 @@ func (b *planner) memberTarget(t *planTarget, in *remoteInterest, r *routetable.
 	if q == nil {
 		return false
 	}
-	if t.timeout == 0 {
-		t.timeout = b.node.options.DeliveryTimeout
-	}
-	e := receiversEntry{id: in.id, optional: t.optional, timeout: t.timeout, retry: t.retry}
+	t.ensureTimeout(b.node.options.DeliveryTimeout)
+	e := receiversEntry{id: in.id, optional: t.optional, timeout: t.timeout, hasNodesTimeout: t.hasNodesTimeout, retry: t.retry}
 	if t.inPickOneGroup { // A released copy comes back at once, for the group's next route.
 		t.setOutlet(in)
 		e.retry = 0
@@ -114,6 +115,7 @@ func (t *planTarget) join(other *planTarget) {
 	if old, ok := t.member.entries[in]; ok {
 		e.optional = e.optional && old.optional
 		e.timeout = old.timeout
+		e.hasNodesTimeout = old.hasNodesTimeout
 		if old.retry < 0 || (e.retry >= 0 && old.retry > e.retry) {
 			e.retry = old.retry
 		}

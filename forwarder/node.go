@@ -74,7 +74,7 @@ type Node struct {
 	unsentLetters atomic.Int64              // counts the batches of dead letters that the clock has yet to deliver
 	wasShort      atomic.Bool               // a connection may be throttled
 	draining      atomic.Bool               // no more credit is given
-	finishing     atomic.Bool               // clients' new unsettled messages are no longer routed
+	cutoff        atomic.Pointer[cutoff]    // nil until a stop holds new work back
 
 	mu        sync.Mutex // guards the fields below, and those of the parts that say so; a leaf lock
 	stopping  bool

@@ -11,7 +11,8 @@ import (
 // closes all connections. A passed client is closed as soon as it has nothing in flight.
 //
 // After half of the time until the deadline of ctx, or after 5 s if it has none, clients' new unsettled
-// messages are no longer routed, except for replies. They get no outcome.
+// messages are no longer routed, except for replies. They get no outcome. While a hop still works off its
+// backlog, that applies only to the messages for that hop, until a tenth of the time is left.
 func (n *Node) Stop(ctx context.Context) {
 	n.mu.Lock()
 	n.stopping = true
@@ -21,12 +22,7 @@ func (n *Node) Stop(ctx context.Context) {
 	n.cluster.local.leave()
 	n.draining.Store(true)
 	n.passing.links.Stop()
-	halfTime := time.AfterFunc(halfOfGrace(ctx), func() { n.finishing.Store(true) })
-	n.drain(ctx)
-	halfTime.Stop()
-	if !n.finishing.Swap(true) && ctx.Err() == nil { // A steady sender may only have paused.
-		n.drain(ctx)
-	}
+	n.finishWork(ctx)
 	n.awaitOutcomes(ctx)
 	n.cluster.dismissMembers()
 	n.passing.others.Stop()
@@ -52,29 +48,6 @@ func (n *Node) Stop(ctx context.Context) {
 // it between [Node.StopListening] and [Node.Stop].
 func (n *Node) DismissPassed(ctx context.Context, spread, grace time.Duration) {
 	n.passing.links.Dismiss(ctx, spread, grace, n.passing.others.Server)
-}
-
-// halfOfGrace returns how long a stopping node still routes what senders send on their earlier credit.
-// A worker that sends on before it accepts needs that time, and the rest lets the deliveries finish.
-func halfOfGrace(ctx context.Context) time.Duration {
-	if deadline, ok := ctx.Deadline(); ok {
-		return time.Until(deadline) / 2
-	}
-	return 5 * time.Second
-}
-
-// drain waits until no copy is queued or unsettled.
-func (n *Node) drain(ctx context.Context) {
-	t := time.NewTicker(10 * time.Millisecond)
-	defer t.Stop()
-	for n.cluster.dismissClients(); n.inFlight() > 0; n.cluster.dismissClients() {
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			n.log.Warn("shutdown grace period expired with messages in flight: their senders get no outcome", "copies", n.inFlight())
-			return
-		}
-	}
 }
 
 // awaitOutcomes gives the last outcomes a moment to reach their senders. It waits only briefly,

@@ -175,6 +175,16 @@ type planTarget struct {
 	// onlyTaps marks a name that leads to optional routes alone, as an event name without a
 	// subscriber does. A group treats it as a hop that is down.
 	onlyTaps bool
+
+	hasNodesTimeout bool // no route has set timeout: see Copy.postponeTimeout
+}
+
+// ensureTimeout gives the target the node's delivery timeout, unless a route has set one.
+func (t *planTarget) ensureTimeout(nodes time.Duration) {
+	if t.timeout == 0 {
+		t.timeout = nodes
+		t.hasNodesTimeout = true
+	}
 }
 
 func (t *planTarget) setOutlet(o Outlet) {
@@ -186,7 +196,8 @@ func (t *planTarget) setOutlet(o Outlet) {
 
 // setOnlyHop makes the plan lead to one hop that comes from no route.
 func (p *plan) setOnlyHop(o Outlet, hop *routetable.Hop, timeout time.Duration) {
-	t := planTarget{hop: hop, timeout: timeout, retry: -1}
+	t := planTarget{hop: hop, retry: -1}
+	t.ensureTimeout(timeout)
 	t.setOutlet(o)
 	p.groups = []planGroup{{targets: []planTarget{t}}}
 	p.roots = []int32{0}

@@ -267,6 +267,7 @@ func (b *planner) merge(t *planTarget) bool {
 	case old.optional:
 		old.optional = false
 		old.timeout = t.timeout
+		old.hasNodesTimeout = t.hasNodesTimeout
 		old.retry = t.retry
 		old.deadLetter = t.deadLetter
 		b.optional--
@@ -282,6 +283,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 	t.deadLetter = cmp.Or(outer.deadLetter, m.Route.DeadLetter)
 	if outer.timeout != 0 {
 		t.timeout = outer.timeout
+		t.hasNodesTimeout = outer.hasNodesTimeout
 	}
 	if outer.retry >= 0 {
 		t.retry = outer.retry
@@ -368,9 +370,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 		b.plan.problem.absentHop = m.Hop.Text
 		return t, false
 	}
-	if t.timeout == 0 {
-		t.timeout = b.node.options.DeliveryTimeout
-	}
+	t.ensureTimeout(b.node.options.DeliveryTimeout)
 	t.setOutlet(t.outlet)
 	b.tally(&t)
 	return t, true

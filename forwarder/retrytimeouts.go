@@ -42,8 +42,10 @@ func (q *sendQueue) check(at int64) {
 			d.releaseCredit()
 		}
 	})
-	if refused || awaitsDownHop {
-		q.failOver(false)
+	if awaitsDownHop {
+		q.failOver(hopIsUnreachable)
+	} else if refused {
+		q.failOver(hopIsInterrupted)
 	}
 	if needsStandby {
 		q.avoid(verdict)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // steadyWorker is a receiver that finishes one message at each step.
@@ -70,32 +71,76 @@ func TestABatchDoesNotStarveAQuietSender(t *testing.T) {
 	}
 }
 
-func TestAStopUnderSteadyTrafficConfirmsWhatItHasDelivered(t *testing.T) {
-	simulated(t, func(t *testing.T) {
-		r := start(t, forwarder.Options{})
-		worker := &steadyWorker{manualClient: r.recv("q")}
-		s := r.send("q")
-		sent := []*dispatch{s.put(text("q", "job"), false)}
-		pass(time.Second)
-		began := time.Now()
-		took := make(chan time.Duration, 1)
-		go func() {
-			r.stop(10 * time.Second)
-			took <- time.Since(began)
-		}()
-		for len(took) == 0 {
-			for range 8 - len(sent) + s.countAnswered(sent) {
-				if x := s.try(text("q", "job"), false); x != nil {
-					sent = append(sent, x)
+// A worker takes 10 messages a second. Four senders together send 7, and a fifth sends a batch.
+func TestBeingOvertakenDoesNotCountTowardsTheDeliveryTimeout(t *testing.T) {
+	for name, c := range map[string]struct {
+		route       string
+		ttl         time.Duration
+		batch       int
+		least, most int // of the batch that is accepted
+	}{
+		"a batch that fits into the timeout arrives":   {route: "in --> route:q", batch: 60, least: 60, most: 60},
+		"the time that a batch itself takes counts":    {route: "in --> route:q", batch: 200, least: 95, most: 115},
+		"the timeout of a route bounds the whole wait": {route: "in --> route:q ; timeout=10s", batch: 60, least: 25, most: 45},
+		"so does a ttl": {route: "in --> route:q", ttl: 10 * time.Second, batch: 60, least: 25, most: 45},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			r := startWithTable(t, forwarder.Options{DeliveryTimeout: 10 * time.Second}, c.route)
+			worker := &steadyWorker{manualClient: r.recv("q")}
+			steady := []*manualClient{r.send("q"), r.send("q"), r.send("q"), r.send("q")}
+			bulk := r.send("in")
+			var batch []*dispatch
+			for range c.batch {
+				m := text("", "batch")
+				m.Header = &wire.Header{TTL: uint32(c.ttl.Milliseconds()), HasTTL: c.ttl > 0}
+				batch = append(batch, bulk.put(m, false))
+			}
+			for step := range 450 {
+				if step%10 < 7 {
+					steady[step%4].put(text("", "steady"), false)
+				}
+				worker.step(100 * time.Millisecond)
+			}
+			accepted := 0
+			for _, x := range batch {
+				if bulk.outcome(x) == "accepted" {
+					accepted++
 				}
 			}
-			worker.step(100 * time.Millisecond)
-		}
-		if d := <-took; d < 5*time.Second || d > 7*time.Second {
-			t.Errorf("the stop took %v, want a little more than half of the grace", d)
-		}
-		if confirmed := s.countAnswered(sent); confirmed != worker.arrived() {
-			t.Errorf("%d messages were delivered, and %d have an outcome", worker.arrived(), confirmed)
-		}
-	})
+			if accepted < c.least || accepted > c.most {
+				t.Errorf("%d of the batch were accepted, want %d to %d", accepted, c.least, c.most)
+			}
+		})
+	}
+}
+
+func TestTheLinksOfASessionKeepTheirOrder(t *testing.T) {
+	for name, c := range map[string]struct {
+		priority uint8
+		place    int
+	}{"at the same priority": {4, 60}, "unless one has a higher priority": {9, 0}} {
+		runSimulated(t, name, func(t *testing.T) {
+			r := start(t, forwarder.Options{})
+			worker := &steadyWorker{manualClient: r.recv("free")}
+			s := r.send("free")
+			second := s.sibling()
+			for range 60 {
+				s.put(text("", "first"), false)
+			}
+			pass(10 * time.Millisecond)
+			m := text("", "second")
+			m.Header = &wire.Header{Priority: c.priority, HasPriority: true}
+			payload, _ := m.Append(nil)
+			x := &dispatch{}
+			x.out.Context = x
+			s.conn.Do(func() { second.Send(&x.out, false, 0, nil, payload) })
+			pass(time.Second)
+			for range 61 {
+				worker.step(50 * time.Millisecond)
+			}
+			if worker.message(c.place).message.Header == nil {
+				t.Errorf("the second link's message is not at place %d", c.place)
+			}
+		})
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/deadletter"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -54,7 +55,7 @@ func Read(s *wire.State, from Peer) (Cause, *wire.State) {
 		return Rejected, named
 	case s.Error != nil && from >= Router:
 		return readFromRouter(*s.Error, from)
-	case isBackPressure(s.Error, from):
+	case deadletter.IsBackPressure(s.Error, from == RabbitMQ):
 		return BackPressure, s
 	}
 	return Rejected, s
@@ -76,7 +77,7 @@ func readFromRouter(e wire.Error, from Peer) (Cause, *wire.State) {
 		return ExpiredAhead, s
 	case e.Condition == wire.CondNotFound && saysNoRoute(e.Description):
 		return NoRouteAhead, s
-	case isBackPressure(&e, from):
+	case deadletter.IsBackPressure(&e, false):
 		return BackPressure, s
 	}
 	return Rejected, s
@@ -90,19 +91,6 @@ const DeclinedSuffix = ": its routes have a selector or a when that does not hol
 func saysNoRoute(text string) bool {
 	return !strings.HasSuffix(text, DeclinedSuffix) &&
 		(strings.HasPrefix(text, "no route matches the address ") || strings.HasPrefix(text, "no route that counts ") || strings.HasPrefix(text, `the address "`))
-}
-
-// isBackPressure reports whether the error of a rejection says that the hop is full or busy. RabbitMQ
-// gives no error for that before release 4.3.
-func isBackPressure(e *wire.Error, from Peer) bool {
-	if e == nil {
-		return from == RabbitMQ
-	}
-	if e.Condition == wire.CondResourceLimitExceeded || e.Condition == "com.microsoft:server-busy" {
-		return true
-	}
-	reason, ok := e.Info.Get("reason")
-	return ok && from == RabbitMQ && slices.Contains([]string{"maxlen", "unavailable"}, fmt.Sprint(reason))
 }
 
 // takeCause removes causeKey from a copy of the map, and returns the cause that it names.

@@ -66,7 +66,7 @@ var packagesByLayer = [][]string{
 	2: {"internal/net/websocket", "internal/pick"},
 	1: {
 		"forwarder/internal/cause", "forwarder/internal/memberlogin", "internal/amqp/brokername/inframe",
-		"internal/amqp/engine", "internal/amqp/product", "internal/base/store/statefile", "internal/codec/convert",
+		"internal/amqp/deadletter", "internal/amqp/engine", "internal/amqp/product", "internal/base/store/statefile", "internal/codec/convert",
 		"internal/linkroute/passthrough",
 		"internal/net/balancer", "internal/net/silence", "routetable",
 	},

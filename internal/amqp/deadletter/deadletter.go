@@ -1,0 +1,58 @@
+package deadletter
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// These message annotations hold the fields of a Note, as strings.
+const (
+	ReasonKey  = "x-opt-dead-letter-reason"
+	AddressKey = "x-opt-dead-letter-address"
+	HopKey     = "x-opt-dead-letter-hop"
+	ErrorKey   = "x-opt-dead-letter-error"
+)
+
+// maxText bounds, in bytes, each text of a Note.
+const maxText = 1 << 10
+
+// Note says why a message is a dead letter. Its texts must hold no password.
+type Note struct {
+	Reason  string
+	Address string // what the message was routed by
+	Hop     string // where the copy failed, or empty
+	Error   string
+}
+
+// Annotate returns a section of message annotations, which may be empty, with the note added. It
+// returns an error if the section is malformed.
+func (n Note) Annotate(section []byte) (_ []byte, err error) {
+	for _, a := range [...]struct{ key, text string }{{ReasonKey, n.Reason}, {AddressKey, n.Address}, {HopKey, n.Hop}, {ErrorKey, n.Error}} {
+		var value []byte // nil removes what the sender may have written
+		if a.text != "" || a.key != HopKey {
+			text := strings.ToValidUTF8(a.text[:min(len(a.text), maxText)], "\uFFFD")
+			value = wire.AppendString(nil, []byte(text))
+		}
+		section, err = wire.AppendMapWithEntry(nil, section, wire.CodeMessageAnnotations, a.key, value)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return section, nil
+}
+
+// IsBackPressure reports whether the error of a rejection says that the hop is full or busy, so that
+// the message is not at fault. RabbitMQ gives no error for that before release 4.3.
+func IsBackPressure(e *wire.Error, isFromRabbitMQ bool) bool {
+	if e == nil {
+		return isFromRabbitMQ
+	}
+	if e.Condition == wire.CondResourceLimitExceeded || e.Condition == "com.microsoft:server-busy" {
+		return true
+	}
+	reason, ok := e.Info.Get("reason")
+	return ok && isFromRabbitMQ && slices.Contains([]string{"maxlen", "unavailable"}, fmt.Sprint(reason))
+}
