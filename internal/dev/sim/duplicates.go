@@ -236,7 +236,7 @@ func (w *world) staysPaused(first, later *arrival, f fate) bool {
 			expires = expires || a.message.expires()
 		}
 	}
-	isUnchanged := !w.hasChange(since) && !w.isInterrupted(f.paths, since) && !expires
+	isUnchanged := !w.hasChange(since) && !w.mayLackRoutes(own.node, since) && !w.isInterrupted(f.paths, since) && !expires
 	return len(first.message.attempts) == 1 && f.copies[inAll] == 1 && isUnchanged && since.to-since.from < 10*time.Second
 }
 
