@@ -112,6 +112,15 @@ func (b *broker) hasOtherAddress() bool {
 	return !b.client.router.Addresses.IsDown(b.Name, append(b.refusals.addresses(), b.renewal.address)...)
 }
 
+// hasLatelyRefused reports whether the address has refused the latest client that tried it.
+func (b *broker) hasLatelyRefused() bool {
+	r := b.client.router
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s := b.hop.services[b.renewal.address]
+	return s != nil && s.refusal != "" && time.Since(s.refusedAt) < refusalShownFor
+}
+
 // dialNextAddress starts another connection in place of one whose open was refused, and reports
 // whether it did. Every node would refuse a login too, and none may take an id that is in use.
 func (b *broker) dialNextAddress(reason string) bool {

@@ -16,12 +16,35 @@ func (w *world) joinBrokers(hop forwarder.Hop) {
 	w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{w.old.url: &hop}})
 }
 
+// refuseOneClient lets the old node of a spread home refuse a client, and the new one take the next.
+func (w *world) refuseOneClient() {
+	client, old := w.atHome()
+	old.send(&wire.Close{Error: &wire.Error{Condition: wire.CondInternalError}})
+	client.closed()
+	client = w.dial(w.home)
+	next := w.new.accept()
+	passed(client.begin(), next, 0, sender("s", "q"))
+}
+
+func TestASecondAddressAddsNoWaitToAnOpen(t *testing.T) {
+	scene(t, func(w *world) {
+		w.joinBrokers(forwarder.Hop{Spread: true})
+		began := time.Now()
+		w.atHome()
+		w.wantEqual("the time of the open", time.Since(began), time.Duration(0))
+	})
+}
+
 func TestAClientThatOneNodeRefusesGetsTheNext(t *testing.T) {
 	for _, condition := range []wire.Symbol{wire.CondInternalError, wire.CondConnectionForced} {
 		for _, pattern := range []string{"MAIN", "q"} {
 			monitored(t, func(w *world) {
 				w.joinBrokers(forwarder.Hop{Spread: true})
-				w.add("MAIN", w.old.url, asLink)
+				if pattern == "MAIN" {
+					w.refuseOneClient()
+				} else {
+					w.add("MAIN", w.old.url, asLink)
+				}
 				w.add("q", w.old.url, asLink)
 				refuse := func() {
 					p := w.old.accept()
@@ -88,7 +111,7 @@ func TestARefusalOfTheClientItselfIsFinal(t *testing.T) {
 func TestEachNodeIsAskedOnce(t *testing.T) {
 	scene(t, func(w *world) {
 		w.joinBrokers(forwarder.Hop{Spread: true})
-		w.add("MAIN", w.old.url, asLink)
+		w.refuseOneClient()
 		client := w.dial(w.home)
 		why := &wire.Error{Condition: wire.CondNotAllowed}
 		w.old.accept().send(&wire.Close{Error: why})
@@ -128,12 +151,7 @@ func TestAnAddressThatGivesNoOutcomeIsNamed(t *testing.T) {
 func TestANodeThatRefusesTooLateForARetryIsNamed(t *testing.T) {
 	monitored(t, func(w *world) {
 		w.joinBrokers(forwarder.Hop{Spread: true})
-		client, old := w.atHome()
-		old.send(&wire.Close{Error: &wire.Error{Condition: wire.CondInternalError}})
-		client.closed()
-		client = w.dial(w.home)
-		next := w.new.accept()
-		passed(client.begin(), next, 0, sender("s", "q"))
+		w.refuseOneClient()
 		pass(time.Second)
 		w.wantContains("the reason", w.hasProblems("hop "+w.old.url+" degraded"), w.old.port.Addr().String()+" is failing")
 	})

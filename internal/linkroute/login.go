@@ -230,7 +230,8 @@ func (c *Client) awaitVerdict(b *broker, hasStandby bool) bool {
 		return false
 	}
 	isTaken := func() bool { return b.conn.Engine.IsOpen() && !b.conn.Engine.Remote().IsRefusal() }
-	if (hasStandby || b.hasOtherAddress()) && isTaken() {
+	mayGoToOtherNode := b.hasLatelyRefused() && b.hasOtherAddress()
+	if (hasStandby || mayGoToOtherNode) && isTaken() {
 		c.conn.Pause()
 		select {
 		case <-b.gone.Wait():
