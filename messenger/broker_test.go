@@ -30,12 +30,13 @@ type broker struct {
 	conns   map[*brokerConn]struct{}
 	crossed bool // a message went from one connection to another
 
-	presettles  bool        // the broker sends pre-settled
-	outcomes    logBuffer   // a word for each outcome that a receiver has given
-	source      wire.Source // the source that the latest receiver asked for
-	releases    int         // how many more messages are released
-	fatalSource string      // a receiver of this source has its session ended
-	stored      logBuffer   // all messages that were accepted
+	presettles  bool                             // the broker sends pre-settled
+	outcomes    logBuffer                        // a word for each outcome that a receiver has given
+	source      wire.Source                      // the source that the latest receiver asked for
+	releases    int                              // how many more messages are released
+	rejects     func(message []byte) *wire.State // nil accepts
+	fatalSource string                           // a receiver of this source has its session ended
+	stored      logBuffer                        // all messages that were accepted
 }
 
 type brokerQueue struct {
@@ -194,6 +195,11 @@ func (c *brokerConn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 		c.b.releases--
 		d.Link().Grant(100)
 		d.SettleAs(wire.Released)
+		return
+	}
+	if c.b.rejects != nil && c.b.rejects(raw) != nil {
+		d.Link().Grant(100)
+		d.Settle(c.b.rejects(raw))
 		return
 	}
 	c.b.stored.Write(raw)

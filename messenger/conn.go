@@ -180,6 +180,7 @@ func (c *conn) Sent(d *engine.OutDelivery) {
 // Settled records the outcome of a copy.
 func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, state []byte) {
 	cp := d.Context.(*outCopy)
+	cp.isRefused = kind == wire.Rejected && c.isRefusal(state)
 	cp.queue.finish(cp, outcomeOf(kind, state))
 }
 
@@ -221,6 +222,10 @@ func (c *conn) handleMessage(l *inlink, in *engine.InDelivery, raw []byte) {
 		in.Context = d
 	}
 	l.held++
+	if in.Settled && l.leastWindow > 0 {
+		l.stopPacing()
+		l.grant()
+	}
 	l.received++
 	l.reportProgress()
 	if c.endpoint != nil {

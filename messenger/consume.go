@@ -16,8 +16,8 @@ import (
 // ConsumeOptions configures [Messenger.Consume]. Nil and the zero value are usable.
 type ConsumeOptions struct {
 	// SubscribeOptions configures the subscription. If neither it nor [Options] sets a Prefetch,
-	// Consume begins with one message for each worker. While handlers are quick it takes more, up
-	// to 100 or Workers.
+	// Consume takes up to 100 messages ahead, or Workers. At a queue, and as a competing consumer at
+	// a router, it begins with one for each worker, and takes more only while handlers are quick.
 	SubscribeOptions
 
 	// Workers is how many handlers may run at once. Zero means one. Later messages pass one whose
@@ -38,9 +38,9 @@ const drainWait = 2 * time.Second
 //
 // When ctx ends, running handlers finish: their context has the values of ctx, and is never
 // cancelled. Pre-settled messages that have come are still handled, and the other prefetched ones
-// are released, as are those that Forward keeps. Other forwarded deliveries get up to
-// [Options.DeliveryTimeout] for their outcomes. Consume then returns nil. If the subscription cannot
-// be made or ends for good, it returns the reason.
+// are released, as are the failed ones that still wait and those that Forward keeps. Other forwarded
+// deliveries get up to [Options.DeliveryTimeout] for their outcomes. Consume then returns nil. If the
+// subscription cannot be made or ends for good, it returns the reason.
 func (m *Messenger) Consume(ctx context.Context, address string, o *ConsumeOptions, handler func(context.Context, *Delivery) error) error {
 	options := *cmp.Or(o, &ConsumeOptions{})
 	if options.Workers < 0 || handler == nil {

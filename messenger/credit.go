@@ -8,7 +8,8 @@ import "time"
 //
 //	credit + held <= min(window + aside, prefetch)
 //
-// On any other link, and if the program has set a Prefetch, the window is the prefetch.
+// On any other link, and if the program has set a Prefetch, the window is the prefetch. So it is where
+// a small window would only make the messages time out at a router: see stopPacing.
 
 // workAhead is how much work may wait for a worker. It hides the round trip to a distant broker.
 const workAhead = 200 * time.Millisecond
@@ -39,12 +40,19 @@ func (l *inlink) withdrawSurplus() {
 
 // resizeWindow follows the time that a handler took. The window grows by one, and shrinks at once.
 func (l *inlink) resizeWindow(took time.Duration) {
-	if l.sub.sub.firstWindow == 0 {
+	if l.leastWindow == 0 {
 		return
 	}
-	least := int64(l.sub.sub.firstWindow)
+	least := int64(l.leastWindow)
 	fitting := least + least*int64(workAhead)/int64(max(took, time.Microsecond))
 	l.window = int(min(fitting, int64(l.window)+1, int64(l.prefetch)))
+}
+
+// stopPacing opens the window for good. A router stores nothing: it releases a message that waits too
+// long for credit, or drops it if it is pre-settled. The caller holds the lock.
+func (l *inlink) stopPacing() {
+	l.leastWindow = 0
+	l.window = l.prefetch
 }
 
 // setAside stops counting the delivery against its link's window. The caller holds the lock.

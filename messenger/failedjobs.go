@@ -7,14 +7,15 @@ import (
 	"time"
 )
 
-// The pause after a failure doubles between these.
+// The pause between the attempts of an outage doubles between these.
 const (
 	firstErrorPause = 100 * time.Millisecond
 	lastErrorPause  = 5 * time.Second
 )
 
-// maxSlowPause bounds the pause of a job that fails slowly, and so the delay after an outage.
-const maxSlowPause = time.Minute
+// maxJobPause bounds a job's own pause, and so the delay after an outage. The ten attempts that
+// Artemis allows then last for 100 s.
+const maxJobPause = time.Minute
 
 // failedJobs returns the deliveries whose handlers have failed, while the workers go on with others.
 // Each return uses up one of the attempts that a broker allows, so a delivery waits for two things:
@@ -54,20 +55,25 @@ func (f *failedJobs) ensureOutage() *outage {
 	}
 }
 
-// add returns a delivery to its sender as a failed attempt, at the latest when ctx ends. took is how
-// long its handler ran.
+// add returns a delivery to its sender as a failed attempt, after its pauses. If ctx ends first, the
+// delivery is released, since a stop must not use up an attempt of every job. took is how long its
+// handler ran.
 func (f *failedJobs) add(ctx context.Context, d *Delivery, took time.Duration) {
 	o := f.ensureOutage()
-	ownPause := min(firstErrorPause<<min(d.decoded.DeliveryCount, 10), lastErrorPause)
+	ownPause := min(firstErrorPause<<min(d.decoded.DeliveryCount, 10), maxJobPause)
 	// A returned job comes again before the good ones. Twice the time that the failed jobs need
 	// leaves the workers about half of their time for those.
 	failed := f.count.Add(1)
-	slowPause := min(2*took*time.Duration(failed)/time.Duration(f.workers), maxSlowPause)
+	slowPause := min(2*took*time.Duration(failed)/time.Duration(f.workers), maxJobPause)
 	due := time.Now().Add(max(ownPause, slowPause))
 	f.waiting.Go(func() {
 		defer f.count.Add(-1)
 		o.awaitTurn(ctx, d)
 		sleep(ctx, time.Until(due))
+		if ctx.Err() != nil {
+			d.Release()
+			return
+		}
 		d.Modify(Modification{DeliveryFailed: true})
 	})
 }

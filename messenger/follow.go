@@ -188,7 +188,7 @@ func (s *Subscription) removeLinks() {
 	for _, l := range s.links {
 		// A link that is attached at a hop which is down has a silent peer, which may resume.
 		isLost := l.seen.isDown && (!l.seen.isAttached || len(successors) > 0)
-		isReplaced := hasSteady && !isWaiting && l.isEmpty()
+		isReplaced := hasSteady && !isWaiting && l.isEmpty() && !l.seen.awaitsHop
 		mayLeave := isLost || isReplaced || !isClosed(s.answered)
 		if mayLeave && !l.isWanted() {
 			l.leave(successors)

@@ -25,8 +25,9 @@ import (
 // loop is rejected with fingerpost:loop. One whose hop stays down is released.
 //
 // A queue would discard a message after such outcomes. So Forward keeps a queue's delivery unsettled
-// until it is accepted, has expired or is in a loop. It logs why, and tries again after pauses of up
-// to 5 s, without the hops that have accepted. The end of Consume, and Close, release the delivery.
+// until it is accepted or has expired. It logs why, and tries again after pauses of up to 5 s, without
+// the hops that have accepted. A copy that a hop rejects goes to its route's dead-letter name, if there
+// is one. The end of Consume, and Close, release the delivery.
 //
 // None of these outcomes is an error of Forward. It returns [ErrSettled] if the delivery was settled
 // or forwarded before, and [ErrLost] if Get would now skip it. If ctx ends or the messenger is
@@ -47,7 +48,7 @@ func (m *Messenger) Forward(ctx context.Context, d *Delivery) error {
 // attempt looks the message up, and sends its copies. The caller has taken a slot.
 func (f *forwarding) attempt() {
 	m := f.messenger
-	t := m.newTracker(lookup{isPeersChoice: true})
+	t := m.newTracker(lookup{isPeersChoice: true, hasDeadLetters: f.delivery.link.isQueue})
 	t.served = f.served
 	f.tracker = t
 	destinations, refusal := t.lookup.routeOnward(f.delivery, f.served)

@@ -312,6 +312,7 @@ type inlink struct {
 	finished uint64 // received - finished deliveries are unsettled
 	parts    []byte // the frames of a multi-frame message received so far
 
+	leastWindow int  // 0 unless the window follows the handlers' pace
 	isAbandoned bool // a listener's peer has ended the link without an error
 }
 

@@ -97,6 +97,22 @@ func TestForwardKeepsAQueuesMessage(t *testing.T) {
 		w.pass(10 * time.Second)
 		w.takeMessages("")
 	})
+	inWorld(t, "behind a link route", func(t *testing.T, w *world) {
+		w.filled(5)
+		consume(t, w.router("q --> @A/q ; mode=link"), 1, w.messenger("").Forward)
+		w.pass(20 * time.Second)
+		w.want("", allOutcomes)
+		w.wantLogged("no route matches", 1)
+	})
+	inWorld(t, "if its route leads back into the queue", func(t *testing.T, w *world) {
+		m := w.filled(5)
+		stop, result := consume(t, m, 1, m.Forward)
+		w.pass(20 * time.Second)
+		stop()
+		must(t, <-result)
+		w.want("", outcomes("rejected"))
+		w.want("A=5", outcomes("released"))
+	})
 	inWorld(t, "until it expires", func(t *testing.T, w *world) {
 		m := w.filled(0)
 		put(t, m, &messenger.Message{Address: "q", TTL: 10 * time.Second})
@@ -155,10 +171,18 @@ func TestFailingJobs(t *testing.T) {
 		put(t, m, &messenger.Message{Address: "q", Raw: raw})
 		putTo(t, m, "q")
 		consume(t, m, 1, failNumbered)
-		w.pass(4 * time.Second)
+		w.pass(51 * time.Second)
 		w.want("", outcomes("modified"))
 		w.pass(time.Second)
 		w.want("A=1", outcomes("modified"))
+	})
+	inWorld(t, "a stop releases those that wait", func(t *testing.T, w *world) {
+		stop, result := consume(t, w.filled(50), 1, failNumbered)
+		w.pass(time.Second)
+		stop()
+		must(t, <-result)
+		w.want("A=3", outcomes("modified"))
+		w.want("A=47", outcomes("released"))
 	})
 	inWorld(t, "an outcome that cannot be encoded does not become accepted", func(t *testing.T, w *world) {
 		consume(t, w.filled(1), 1, func(_ context.Context, d *messenger.Delivery) error {
@@ -195,6 +219,30 @@ func TestConsumesCreditFollowsItsHandlers(t *testing.T) {
 		w.pass(2 * time.Second)
 		w.want("A=2", credit)
 	})
+}
+
+func TestConsumeLosesNoBurstAtARouter(t *testing.T) {
+	for name, c := range map[string]struct{ isSettled, competes bool }{
+		"unsettled": {}, "pre-settled": {isSettled: true}, "pre-settled, for competing consumers": {isSettled: true, competes: true},
+	} {
+		inWorld(t, name, func(t *testing.T, w *world) {
+			m := w.router("")
+			var handled atomic.Int32
+			options := messenger.ConsumeOptions{SubscribeOptions: messenger.SubscribeOptions{Move: c.competes}}
+			consumeWith(t, m, options, func(context.Context, *messenger.Delivery) error {
+				time.Sleep(time.Second)
+				handled.Add(1)
+				return nil
+			})
+			for range 40 {
+				put(t, m, &messenger.Message{Address: "q", Settled: c.isSettled})
+			}
+			w.pass(41 * time.Second)
+			if got := handled.Load(); got != 40 {
+				t.Errorf("%d of 40 jobs were handled", got)
+			}
+		})
+	}
 }
 
 func TestConsumeSkipsWhatItsBrokerTakesBack(t *testing.T) {

@@ -2,12 +2,8 @@ package messenger
 
 import (
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/amqp"
-	"github.com/fingerpost/fingerpost/internal/amqp/loopmark"
-	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -15,6 +11,7 @@ import (
 
 // A broker discards a message that is rejected, or that comes back too often. A queue's message that
 // cannot be forwarded therefore gets no outcome. It is kept, unsettled, and forwarded again.
+// If a hop refuses it, and the route names a dead letter, the next attempt sends that: see deadletter.go.
 
 // forwarding is one call of Forward. The messenger's worker owns it once the first attempt is made.
 type forwarding struct {
@@ -26,6 +23,10 @@ type forwarding struct {
 	pauses  backoff.Backoff
 	timer   *time.Timer // ends the pause; nil unless the delivery is kept
 	reason  string      // why the latest attempt has failed
+	letter  *deadLetter // what the current or next attempt sends in place of the message, or nil
+
+	// isRefused says that the latest attempt has failed for good. The lock of the delivery's connection guards it.
+	isRefused bool
 }
 
 // servedHops lists the hops that get no further copy of a message. An optional entry may not have
@@ -51,41 +52,54 @@ type keptDeliveries struct {
 	wasFull    bool
 }
 
-// isQueue reports whether a link takes messages out of a queue. A broker's answer need not repeat
-// the capabilities that were asked for.
-func isQueue(peer *wire.Open, asked, granted *wire.Source) bool {
-	isKnownBroker := product.Of(peer) != ""
-	mayBeQueue := isKnownBroker || amqp.NamesQueue(asked) || amqp.NamesQueue(granted)
-	return mayBeQueue && !namesTopic(asked) && !namesTopic(granted)
-}
-
-func namesTopic(s *wire.Source) bool {
-	hasPrefix := func(prefix string) bool { return strings.HasPrefix(s.Address, prefix) }
-	return slices.Contains(s.Capabilities, "topic") || slices.ContainsFunc([]string{"topic://", "/topic/", "/exchange/"}, hasPrefix)
+// awaitHop reports whether messages would be stranded if the link ended now: a kept one whose hop may
+// return, or those that find no room in the prefetch.
+func (k *keptDeliveries) awaitHop(prefetch int) bool {
+	for _, f := range k.all {
+		if !f.isRefused {
+			return true
+		}
+	}
+	return len(k.all) >= prefetch
 }
 
 // endsForwarding reports whether an outcome leaves nothing for another attempt to do.
 func endsForwarding(s *wire.State) bool {
-	condition := fromWire(s.Error).Condition
-	return s.Kind == wire.Accepted || condition == loopmark.Condition || condition == errExpired.Condition
+	return s.Kind == wire.Accepted || fromWire(s.Error).Condition == errExpired.Condition
 }
 
 // handleOutcome settles the delivery after an attempt, or schedules the next one. err says why the
 // attempt has failed.
 func (f *forwarding) handleOutcome(state *wire.State, err error) {
+	if f.letter != nil {
+		f.handleLetterOutcome(state, err)
+		return
+	}
 	if !f.mayKeep(state) {
 		f.settle(state)
 		return
 	}
-	isKept := f.keep(err.Error())
-	if !isKept {
+	f.noteServed()
+	f.letter = f.tracker.dueLetter()
+	if f.letter != nil {
+		f.tryAgain(0, "message rejected; it goes to its dead letter", err.Error(), false)
+		return
+	}
+	isRefused := state.Kind == wire.Rejected && !f.tracker.hasOutage()
+	f.tryAgain(f.pauses.Next(), keptText, err.Error(), isRefused)
+}
+
+const keptText = "message not forwarded; it is kept and tried again"
+
+// tryAgain keeps the delivery, and makes the next attempt after a pause. If it may not be kept, it is released.
+func (f *forwarding) tryAgain(pause time.Duration, logText, reason string, isRefused bool) {
+	if !f.keep(logText, reason, isRefused) {
 		f.settle(&wire.State{Kind: wire.Released})
 		return
 	}
-	f.noteServed()
 	f.tracker = nil
 	f.messenger.kept[f] = struct{}{}
-	f.timer = time.AfterFunc(f.pauses.Next(), f.retry)
+	f.timer = time.AfterFunc(pause, f.retry)
 }
 
 func (f *forwarding) mayKeep(state *wire.State) bool {
@@ -94,7 +108,7 @@ func (f *forwarding) mayKeep(state *wire.State) bool {
 
 // keep registers the delivery with its link. It returns false after a stop, or if the broker has the
 // message back.
-func (f *forwarding) keep(reason string) bool {
+func (f *forwarding) keep(logText, reason string, isRefused bool) bool {
 	l := f.delivery.link
 	l.conn.transport.Lock()
 	defer l.conn.transport.Mutex().Unlock()
@@ -107,9 +121,10 @@ func (f *forwarding) keep(reason string) bool {
 	l.kept.all[f.delivery] = f
 	if reason != f.reason && reason != l.kept.lastReason {
 		l.kept.lastReason = reason
-		f.messenger.log.Warn("message not forwarded; it is kept and tried again", "source", l.address, "error", reason)
+		f.messenger.log.Warn(logText, "source", l.address, "error", reason)
 	}
 	f.reason = reason
+	f.isRefused = isRefused
 	if len(l.kept.all) >= l.prefetch && !l.kept.wasFull {
 		l.kept.wasFull = true
 		f.messenger.log.Warn("kept messages fill the prefetch; no others are received", "source", l.address, "prefetch", l.prefetch)
@@ -131,6 +146,13 @@ func (f *forwarding) noteServed() {
 	}
 }
 
+// hasOutage reports whether a required copy has failed although its hop has not refused it for good.
+func (t *Tracker) hasOutage() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.ContainsFunc(t.copies, func(c *outCopy) bool { return !c.to.optional && c.outcome.Err != nil && !c.isRefused })
+}
+
 // retry runs on the timer, since the worker must not wait for a slot.
 func (f *forwarding) retry() {
 	m := f.messenger
@@ -140,6 +162,10 @@ func (f *forwarding) retry() {
 	m.worker.do(func() {
 		if f.timer == nil {
 			m.releaseSlot()
+			return
+		}
+		if f.letter != nil {
+			f.sendLetter()
 			return
 		}
 		f.attempt()

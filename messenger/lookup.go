@@ -18,6 +18,8 @@ type lookup struct {
 	message       *encoded // nil for a subscription
 	isPeersChoice bool     // see login.go
 	isByTarget    bool     // address is that of the link on which a forwarded message came
+
+	hasDeadLetters bool // Forward has taken the message from a queue
 }
 
 // destination is where a copy goes, or where a subscription has a link.
@@ -174,7 +176,7 @@ func distinct(destinations []destination) []destination {
 // has not been dialled counts as up. It takes no connection's lock.
 func (x *lookup) describe(match *routetable.Match) pick.Hop {
 	m := x.messenger
-	if match.Route.DeadLetter != "" {
+	if match.Route.DeadLetter != "" && x.message != nil && !x.hasDeadLetters {
 		m.logIgnored("dead-letter")
 	}
 	switch hop := match.Hop; {

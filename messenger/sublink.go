@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -33,6 +32,7 @@ type linkState struct {
 	upFor              time.Duration
 	address            string // the source address that the peer granted
 	finished           uint64 // see inlink
+	awaitsHop          bool   // see keptDeliveries.awaitHop
 	err                error
 }
 
@@ -63,7 +63,8 @@ func (l *subLink) observe() {
 		state.isAttached = true
 		state.address = in.address
 		state.finished = in.finished
-		isBusy := in.received != l.seen.finished || in.parts != nil
+		state.awaitsHop = in.kept.awaitHop(in.prefetch)
+		isBusy := in.received-uint64(len(in.kept.all)) != l.seen.finished || in.parts != nil
 		if isBusy || !l.seen.isAttached {
 			l.quietSince = time.Now()
 		}
@@ -134,6 +135,7 @@ func (l *subLink) attach(c *conn) {
 		makeDurable(source)
 	}
 	receiver := &inlink{conn: c, prefetch: o.Prefetch, window: cmp.Or(l.sub.firstWindow, o.Prefetch), sub: l, asked: source}
+	receiver.leastWindow = l.sub.firstWindow
 	c.attach(engine.AttachOptions{Name: o.Durable, Role: engine.RoleReceiver, Source: source, Target: target}, receiver)
 }
 
@@ -174,9 +176,12 @@ func (l *subLink) attached(in *inlink) {
 	if l.sub.stream != nil {
 		l.sub.stream.fixStart()
 	}
-	granted := in.link.Remote().Source
-	in.readsInPlace = l.sub.stream != nil || amqp.ReadsInPlace(in.asked) || amqp.ReadsInPlace(granted)
-	in.isQueue = !in.readsInPlace && isQueue(in.conn.transport.Engine.Remote(), in.asked, granted)
+	source := sourceFacts{peer: in.conn.transport.Engine.Remote(), asked: in.asked, granted: in.link.Remote().Source}
+	in.readsInPlace = l.sub.stream != nil || source.readsInPlace()
+	in.isQueue = !in.readsInPlace && source.mayBeQueue()
+	if source.isTransient() && !source.hasCompetingReceivers() {
+		in.stopPacing()
+	}
 	l.receiver = in
 	l.sub.messenger.worker.do(l.sub.follow)
 }

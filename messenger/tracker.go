@@ -126,6 +126,8 @@ type outCopy struct {
 	expires  time.Time
 	out      engine.OutDelivery
 	settled  bool // the copy is sent pre-settled
+
+	isRefused bool // its hop has rejected it, and would do so again; set before its outcome
 }
 
 // attempts is the history of a copy, which it takes along to another hop.
