@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"math"
 	"slices"
 	"strings"
 
@@ -11,7 +12,8 @@ import (
 // A named component keeps the routes of its methods when it disconnects, but it may reconnect
 // without one of them. Such a route is called retained until the component exposes the method
 // again. A call uses a retained route only if no other route can serve it. A router advertises when
-// all its routes for a method are retained. The routes to a silent peer count as retained too.
+// all its routes for a method are retained. The routes to a silent peer count as retained too,
+// and so does an operator's route to a peer that does not expose the method on a connection here.
 
 // retainedOrder is added to the order of a learned route if its router has only retained routes for
 // the method.
@@ -41,16 +43,32 @@ func (s *session) exposes(method string) bool {
 	return ok && s.connected.Load() && !s.isSilent()
 }
 
-// isRetained reports whether a route of a method remains from an earlier connection of its exposer.
+// isRetained reports whether a route of a method may lead to no exposer.
 func (m *Mesh) isRetained(match routetable.Match, method string) bool {
-	switch origin := match.Route.Origin; {
-	case isLearned(origin):
+	switch {
+	case isLearned(match.Route.Origin):
 		return match.Route.Order >= retainedOrder
-	case !strings.HasPrefix(origin, "peer:") || match.Hop == nil:
+	case match.Hop == nil || (match.Hop.Scheme != "peer" && match.Hop.Scheme != "node"):
 		return false
 	}
 	s := m.findSession(match.Hop.Name)
 	return s == nil || !s.exposes(method)
+}
+
+// serves reports whether a peer exposes a method, or is a link to a router with such a peer behind it. It
+// reads the table, because a lookup hides the learned routes behind a group with null.
+func (s *session) serves(method string) bool {
+	if s.exposes(method) {
+		return true
+	}
+	learned, ok := s.mesh.methodRoute(s.name, method)
+	if !ok || s.nativeID.Load() == 0 || s.isSilent() {
+		return false
+	}
+	routes, _ := s.mesh.table.Snapshot().RowsOf(learned.Pattern, math.MaxInt)
+	return slices.ContainsFunc(routes, func(r *routetable.Route) bool {
+		return r.Address == learned.Address && isLearned(r.Origin) && r.Order < retainedOrder
+	})
 }
 
 // exposerOf returns the connected peer that a route leads to, if a caller may use it. The caller is
@@ -68,25 +86,24 @@ func (m *Mesh) exposerOf(match routetable.Match, caller *session) *session {
 
 func (s *session) isOrActsFor(o *session) bool { return s == o || s.actsFor == o }
 
-// yields reports whether this subscription should decline a call, because the call arrived by a
-// retained route and another route can serve it.
+// yields reports whether this subscription should decline a call, because its peer does not serve the
+// method, and another route of its group leads to one that does.
 func (sub *subscription) yields(caller *session) bool {
 	s := sub.session
 	m := sub.session.mesh
 	if s.isSilent() {
 		return sub.hasStandby(caller)
 	}
-	if sub.kind != toMethod || s.exposes(sub.name) || s.nativeID.Load() != 0 {
-		return false // Learned routes are in the right order already.
+	if sub.kind != toMethod || s.serves(sub.name) {
+		return false
 	}
-	isOwn := func(match routetable.Match) bool { return match.Route.Origin == originOf(s.name)+"c" }
+	isOwn := func(match routetable.Match) bool { return m.exposerOf(match, nil) == s }
 	isBetter := func(match routetable.Match) bool {
 		other := m.exposerOf(match, caller)
-		answers := other != nil && other != s && !other.isSilent()
-		return answers && !m.isRetained(match, sub.name)
+		return other != nil && other.serves(sub.name)
 	}
 	return slices.ContainsFunc(m.table.Snapshot().LookupInto(nil, "rpc:"+sub.name, nil), func(g routetable.Group) bool {
-		return slices.ContainsFunc(g.Matches, isOwn) && slices.ContainsFunc(g.Matches, isBetter)
+		return g.Pick != routetable.PickAll && slices.ContainsFunc(g.Matches, isOwn) && slices.ContainsFunc(g.Matches, isBetter)
 	})
 }
 
@@ -106,7 +123,7 @@ func (sub *subscription) hasStandby(caller *session) bool {
 		if other == nil || other.isSilent() {
 			return false
 		}
-		return sub.kind == toComponent || !m.isRetained(match, sub.name)
+		return sub.kind == toComponent || other.serves(sub.name)
 	}
 	return slices.ContainsFunc(m.table.Snapshot().LookupInto(nil, address, nil), func(g routetable.Group) bool {
 		return g.Pick != routetable.PickAll && slices.ContainsFunc(g.Matches, isOwn) && slices.ContainsFunc(g.Matches, isStandby)

@@ -139,7 +139,7 @@ func (c *conn) askAnother(id wire.ID, q *pendingRequest) bool {
 		for _, g := range groups {
 			for _, match := range g.Matches {
 				s := m.exposerOf(match, q.from)
-				if s == nil || slices.Contains(q.declined, s) || m.isRetained(match, q.topic) != takesRetained {
+				if s == nil || slices.Contains(q.declined, s) || s.serves(q.topic) == takesRetained {
 					continue
 				}
 				if s.sendRequest(c, &f, q) {

@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -79,5 +80,81 @@ func TestExplainSkipsTheStoppedExposerOfATranslatedMethod(t *testing.T) {
 		if want := m.Route.Address == "peer:a"; *m.Chosen != want {
 			t.Errorf("%s: chosen is %v, want %v", m.Route.Address, *m.Chosen, want)
 		}
+	}
+}
+
+// star returns a hub, and leaves that it knows as r1, r2 and r3.
+func star(t *testing.T) (hub *router, leaves []*router) {
+	routers := meshOf(t, 4, [2]int{1, 0}, [2]int{2, 0}, [2]int{3, 0})
+	return routers[0], routers[1:]
+}
+
+func TestAMethodThatIsSteeredToALinkFailsOver(t *testing.T) {
+	for _, isPinned := range []bool{false, true} {
+		hub, leaves := star(t)
+		a, b, spare, caller := leaves[0].component("a"), leaves[1].component("b"), leaves[2].component("spare"), hub.component("caller")
+		for _, exposer := range []*client{spare, a, b} {
+			exposer.admin("m", "expose")
+		}
+		first := routetable.WithPick(routetable.PickFirst)
+		hub.addRoute("rpc:m", "peer:r1", first)
+		hub.addRoute("rpc:m", "peer:r2", first)
+		if isPinned {
+			hub.addRoute("rpc:m", "null", first)
+		}
+		hub.awaitExposers(0, 3)
+		caller.call(a, "m", "")
+		leaves[0].disconnect(a, "a")
+		hub.awaitExposers(1, 2)
+		caller.call(b, "m", "")
+		leaves[1].disconnect(b, "b")
+		hub.awaitExposers(2, 1)
+		if !isPinned {
+			caller.call(spare, "m", "")
+		} else if f := caller.ask(&wire.Frame{Type: wire.Request, Name: []byte("m"), Data: []byte{0x80}}); f.Status == wire.StatusOK {
+			t.Errorf("a group with null has a stand-in: %+v", f)
+		}
+	}
+}
+
+func TestOneTableFileSteersAMethodInAWholeMesh(t *testing.T) {
+	for _, address := range []string{"peer:b", "node:b"} {
+		hub, leaves := star(t)
+		for _, r := range append(leaves, hub) {
+			r.addRoute("rpc:m", address)
+		}
+		b, caller := leaves[2].component("b"), hub.component("caller")
+		b.admin("m", "expose")
+		hub.awaitExposers(2, 1)
+		caller.call(b, "m", "")
+		leaves[2].disconnect(b, "b")
+		hub.awaitExposers(3, 0)
+		a := leaves[1].component("a")
+		a.admin("m", "expose")
+		hub.awaitExposers(2, 1)
+		caller.call(a, "m", "")
+	}
+}
+
+func TestANodeRouteSteersAMethodAtEveryMember(t *testing.T) {
+	_, x, y, z := startLinked(t, Options{})
+	a, b := x.component("a"), y.component("b")
+	a.admin("m", "expose")
+	b.admin("m", "expose")
+	members := []*router{x, y, z}
+	var callers []*client
+	for i, r := range members {
+		r.addRoute("rpc:m", "node:b")
+		callers = append(callers, r.component(fmt.Sprint("caller", i)))
+		r.awaitRoutesFrom(1, "node:b", "peer:")
+		callers[i].call(b, "m", "")
+	}
+	y.disconnect(b, "b")
+	x.awaitRoutesFrom(0, "node:b", "peer:")
+	z.awaitRoutesFrom(0, "node:b", "peer:")
+	y.awaitExposers(1, 1)
+	z.awaitExposers(1, 1)
+	for _, caller := range callers {
+		caller.call(a, "m", "")
 	}
 }
