@@ -73,7 +73,7 @@ func (n *Node) Hops() []HopState {
 		x.setTraffic(p.count)
 		all = append(all, x)
 	}
-	all = n.hops.withDrains(n.hops.withStale(n.passing.withPassed(all)))
+	all = n.hops.withDrains(n.hops.withStale(n.observer.withDownStandbys(n.passing.withPassed(all))))
 	for i, h := range all {
 		if h.Silent > 0 {
 			all[i].Reason = admin.DescribeSilence(h.Silent, "its work waits unless a replacement answers")

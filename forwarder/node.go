@@ -57,6 +57,7 @@ type Node struct {
 	dynamicTargets dynamicTargets
 	edits          editQueue
 	stats          statistics
+	observer       routeObserver
 	clock          nodeClock
 	spool          spool.Store
 	outbox         *outbox
@@ -116,16 +117,18 @@ func New(core *Core, o Options) *Node {
 	n.outbox = newOutbox(n)
 	n.hops.init(n)
 	n.passing.init(n)
+	n.observer.init(n)
 	n.management = newManagementEndpoint(n)
 	n.plans.init(n)
 	n.registerEntities()
 
 	unwatch := n.table.OnPackedChange(func(c routetable.Change) {
 		n.stats.routes.forget(c.Lists().Removed)
-		n.stats.routes.rename(c.Lists().Updated)
+		n.stats.routes.update(c.Lists().Updated)
 		n.passing.links.NoteChange(c)
 		n.sources.noteChange(&c)
 		n.hops.noteDrains(c)
+		n.hops.noteRemovals(c.Lists().Removed)
 		n.clock.scheduleRecheck()
 	})
 	n.hops.followDrains()
@@ -133,6 +136,7 @@ func New(core *Core, o Options) *Node {
 		n.start(n.management.work)
 	}
 	n.start(n.outbox.run)
+	n.start(n.observer.loop)
 	n.start(func() { defer unwatch(); n.clock.loop() })
 	return n
 }

@@ -32,6 +32,7 @@ type statistics struct {
 func (st *statistics) init(n *Node) {
 	st.node = n
 	st.routes.byID = map[uint64]*routeCount{}
+	st.routes.firsts = map[uint64]uint64{}
 	st.missed.of = map[string]Missed{}
 	st.missed.logged = map[string]missedWarning{}
 	st.hops = map[string]*hopCount{}

@@ -35,7 +35,8 @@ type hopCount struct {
 
 	mu         sync.Mutex // guards the fields below; a leaf lock
 	window     window
-	wasFailing bool // the state that was last logged
+	wasFailing bool           // the state that was last logged
+	settled    [2]settleTotal // the latest two readings that differ, the older first
 }
 
 // hopCountFor returns the counters of a hop. The caller holds Node.mu.
@@ -127,6 +128,9 @@ func (st *statistics) advanceHops(at int64) {
 		h.mu.Lock()
 		latest, _ := h.read(at)
 		h.window.advance(latest)
+		if total := h.settleTotal(); total != h.settled[1] {
+			h.settled = [2]settleTotal{h.settled[1], total}
+		}
 		changed := h.wasFailing != t.Failing
 		h.wasFailing = t.Failing
 		h.mu.Unlock()
@@ -188,6 +192,28 @@ func (h *hopCount) observe(took time.Duration) {
 	i, _ := slices.BinarySearch(settleBounds[:], took)
 	h.series().settleTimes[i].Add(1)
 	h.series().settleSum.Add(int64(took))
+}
+
+// settleTotal is a reading of a hop's sampled times.
+type settleTotal struct {
+	count uint64
+	sum   time.Duration
+}
+
+func (h *hopCount) settleTotal() settleTotal {
+	total := settleTotal{sum: time.Duration(h.settleSum.Load())}
+	for i := range h.settleTimes {
+		total.count += h.settleTimes[i].Load()
+	}
+	return total
+}
+
+// outcomeTime returns the mean of the sampled times in the last 5 to 10 s in which there were any, or 0.
+func (h *hopCount) outcomeTime() time.Duration {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	total := h.settleTotal()
+	return (total.sum - h.settled[0].sum) / time.Duration(max(total.count-h.settled[0].count, 1))
 }
 
 // Histogram is a cumulative histogram of durations.

@@ -48,6 +48,9 @@ type routeCounts struct {
 	series map[uint64]routeName // the routes that have their own metric series
 	other  routeCount           // the sum of all other routes
 
+	// firsts has the configured routes with pick first, and what each had matched when it got that pick.
+	firsts map[uint64]uint64
+
 	active activeRoutes
 }
 
@@ -69,6 +72,7 @@ func (c *routeCounts) one(route *routetable.Route) *routeCount {
 		r = c.newCount(route)
 		r.id = route.ID
 		c.byID[route.ID] = r
+		c.noteFirst(route, r)
 	}
 	return r
 }
@@ -145,8 +149,8 @@ func (c *routeCounts) sweep(t *routetable.Table) {
 	maps.DeleteFunc(c.series, func(id uint64, _ routeName) bool { return kept[id] == nil })
 }
 
-// rename updates the series names of changed routes.
-func (c *routeCounts) rename(updated routetable.RouteList) {
+// update follows the names and picks of changed routes.
+func (c *routeCounts) update(updated routetable.RouteList) {
 	if updated.Len() == 0 {
 		return
 	}
@@ -155,6 +159,9 @@ func (c *routeCounts) rename(updated routetable.RouteList) {
 	for r := range updated.All() {
 		if _, ok := c.series[r.ID]; ok {
 			c.series[r.ID] = nameOf(r)
+		}
+		if count := c.byID[r.ID]; count != nil {
+			c.noteFirst(r, count)
 		}
 	}
 }
@@ -344,7 +351,8 @@ func (t *routeTally) add(at int64, active *activeRoutes, other *routeTally) {
 		active.activate(t.route, at)
 	}
 	t.addTo(t.route)
-	if t.matched > 0 {
+	// A route of a group that picks one is matched also by the messages that take another.
+	if t.copied|t.followed > 0 || (t.matched > 0 && (t.delivered > 0 || !t.route.isPicked.Load())) {
 		t.route.lastUsed.Store(at)
 	}
 	if t.route.isOther {

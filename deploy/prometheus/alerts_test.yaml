@@ -523,3 +523,25 @@ tests:
             exp_annotations:
               summary: "bad uses a standby although the first broker answers, so messages may be stranded."
               runbook: docs/guides/troubleshooting.md#a-standby-is-in-use
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_route_outlier{instance="good", pattern="pay", address="amqp://b"}', values: 1x1 stale}
+      - {series: 'fingerpost_route_outlier{instance="bad", pattern="pay", address="amqp://b"}', values: 1x30}
+      - {series: 'fingerpost_hop_standby_down{instance="good", hop="amqp://c"}', values: 1x5 stale}
+      - {series: 'fingerpost_hop_standby_down{instance="bad", hop="amqp://c"}', values: 1x30}
+    alert_rule_test:
+      - alertname: FingerpostRouteOutlier
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {instance: bad, pattern: pay, address: "amqp://b", severity: warning}
+            exp_annotations:
+              summary: "At bad, the route from pay to amqp://b fails far more than its group. routectl status gives the reason."
+              runbook: docs/guides/troubleshooting.md#messages-are-not-accepted
+      - alertname: FingerpostStandbyDown
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {instance: bad, hop: "amqp://c", severity: warning}
+            exp_annotations:
+              summary: "bad cannot reach the standby amqp://c."
+              runbook: docs/guides/troubleshooting.md#a-standby-is-down

@@ -66,6 +66,7 @@ type CountedRoute struct {
 	routetable.Route
 	Counters RowCounters
 	Traffic  Traffic
+	Standing Standing
 }
 
 // Routes returns a page of routes, and how many routes the query selects in all.
@@ -82,10 +83,13 @@ func Routes(c *Core, caller Caller, q RouteQuery) (page []CountedRoute, total in
 	if q.Order != "" && c.traffic != nil {
 		search.First = q.Order.Rank(c.traffic.ActiveRoutes())
 	}
-	routes, total := c.table.Snapshot().Search(search, q.Offset, q.Limit)
+	table := c.table.Snapshot()
+	routes, total := table.Search(search, q.Offset, q.Limit)
+	standings := c.standingsIn(table)
 	page = make([]CountedRoute, len(routes))
 	for i, r := range routes {
 		page[i].Route = *r
+		page[i].Standing = standings.of(r)
 		if search.Masked {
 			page[i].Pattern = caller.ShownText(r.Pattern)
 			page[i].Address = caller.ShownAddress(r.Address)

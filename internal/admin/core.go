@@ -13,7 +13,8 @@ import (
 
 // Core is the management endpoint of one table. Its methods are safe for concurrent use.
 type Core struct {
-	traffic TrafficSource // nil without a node
+	traffic  TrafficSource // nil without a node
+	observer RouteObserver // nil without a node
 
 	table   *routetable.Table
 	options Options

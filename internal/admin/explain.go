@@ -27,7 +27,9 @@ func (c *Core) handleExplain(caller Caller, a args) (answer, error) {
 	if c.options.Choose != nil {
 		c.options.Choose(x)
 	}
-	return answer{status: StatusOK, body: explanationMap(x, caller.masksLogins())}, nil
+	body := explanationMap(x, caller.masksLogins())
+	c.addStandings(body["matches"].([]any), x)
+	return answer{status: StatusOK, body: body}, nil
 }
 
 // properties reads a map of scalars, and returns the canonical text of each value.

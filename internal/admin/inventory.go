@@ -70,6 +70,19 @@ func UnroutedAddresses(list func() []Entity) Provider {
 	return Listing("unrouted", list, "address", "reason", "count", "first", "last")
 }
 
+// UnroutedReason spells out for people the reason of an unrouted address. Any other text stays as it is.
+func UnroutedReason(reason string) string {
+	switch reason {
+	case "not wired":
+		return "no route"
+	case "handler gone":
+		return "route removed"
+	case "nobody reads":
+		return "no receiver"
+	}
+	return reason
+}
+
 // UnroutedEntity describes one such address.
 func UnroutedEntity(address, reason string, count uint64, first, last time.Time) Entity {
 	return Entity{

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -285,7 +286,7 @@ func (w *destinationWalk) arrive(m routetable.Explained, r reach) {
 		return
 	}
 	if r.share < 1 {
-		r.conditions = slices.Insert(r.conditions, 0, percentText(r.share))
+		r.conditions = slices.Insert(r.conditions, 0, pick.PercentText(r.share))
 	}
 	text := m.Hop
 	if len(r.conditions) > 0 {

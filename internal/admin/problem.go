@@ -16,9 +16,25 @@ type Problem struct {
 	State    string `json:"state"`
 	Reason   string `json:"reason"`
 
+	// Pattern and Address name the route that the problem concerns, if there is one.
+	Pattern string `json:"pattern,omitempty"`
+	Address string `json:"address,omitempty"`
+
 	Needs string `json:"-"` // the hop whose outage would explain it, if any
 
 	Silent time.Duration `json:"-"` // how long the peer has been silent, if that is the problem
+}
+
+// These are the states of the problems that a RouteObserver finds.
+const (
+	StateOutlier     = "outlier"
+	StateStandbyDown = "standby-down"
+)
+
+// RouteProblem returns a problem with the fields that name a route.
+func RouteProblem(pattern, address string) Problem {
+	address = maskUserinfo(address)
+	return Problem{Type: TypeRoute, Name: pattern + " --> " + address, Pattern: pattern, Address: address}
 }
 
 // SilentProblem returns the problem of a peer that was last heard at since, and whose connection is
@@ -117,19 +133,27 @@ func listFirst(names []string, most int) string {
 func ProblemList(list func() []Problem) Provider {
 	return Listing("problem", func() (all []Entity) {
 		for _, p := range list() {
-			all = append(all, Entity{
+			e := Entity{
 				"name": p.Name, "identity": "problem/" + p.Type + "/" + p.Name,
 				"severity": p.Severity, "subject": p.Type, "state": p.State, "reason": p.Reason,
-			})
+			}
+			if p.Address != "" {
+				e["pattern"] = p.Pattern
+				e["address"] = p.Address
+			}
+			all = append(all, e)
 		}
 		return all
-	}, "severity", "subject", "state", "reason")
+	}, "severity", "subject", "state", "reason", "pattern", "address")
 }
 
 // ProblemOf returns the problem that an entity of ProblemList describes.
 func ProblemOf(e Entity) Problem {
 	text := func(name string) string { s, _ := e[name].(string); return s }
-	return Problem{Severity: text("severity"), Type: text("subject"), Name: text("name"), State: text("state"), Reason: text("reason")}
+	return Problem{
+		Severity: text("severity"), Type: text("subject"), Name: text("name"), State: text("state"), Reason: text("reason"),
+		Pattern: text("pattern"), Address: text("address"),
+	}
 }
 
 // Problems returns what is wrong now, as a caller may see it. The result is not nil.

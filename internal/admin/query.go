@@ -193,11 +193,12 @@ func (c *Core) page(caller Caller, kinds []kind, routes asked, names []string, o
 			}
 			i := max(offset-total, 0)
 			total += i
+			standings := c.standingsIn(routes.snapshot)
 			for r := range routes.from(i) {
 				if len(results) >= count || room < 0 {
 					break
 				}
-				put(k.reader(caller, r, func() int { return routes.snapshot.Position(r) + 1 }))
+				put(standings.reader(r, k.reader(caller, r, func() int { return routes.snapshot.Position(r) + 1 })))
 			}
 			total = all
 		case listed:

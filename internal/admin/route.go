@@ -14,7 +14,7 @@ import (
 const routeType = "route"
 
 // rowAttributes are the attributes of a route that are not columns. They cannot be set.
-// A QUERY gets the TrafficAttributes only if it names them.
+// A QUERY gets the TrafficAttributes and the StandingAttributes only if it names them.
 var rowAttributes = []string{"position", "revision", "matched", "copied", "delivered", "released", "dropped", "lastUsed"}
 
 // routeKind presents the routes of the table as entities.

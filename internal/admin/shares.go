@@ -1,10 +1,9 @@
 package admin
 
 import (
-	"math"
 	"slices"
-	"strconv"
 
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -44,39 +43,14 @@ func isWeighted(group []member) bool {
 // sharesOf returns the part of a group's messages that each member gets while all hops are up, from 0
 // to 1. Members that are not weighted count as equals.
 func sharesOf(group []member) []float64 {
-	shares := make([]float64, len(group))
-	lead := slices.IndexFunc(group, func(m member) bool { return !m.drained })
-	total := 0.0
-	for i, m := range group {
-		switch {
-		case m.drained:
-		case m.route.Pick == routetable.PickAll:
-			shares[i] = 1
-			total = 1
-		case i == lead || (m.route.Pick == routetable.PickAny && m.route.Order == group[lead].route.Order):
-			shares[i] = 1
-			if isWeighted(group) {
-				shares[i] = float64(max(m.route.Weight, 1))
-			}
-			total += shares[i]
-		}
+	var g routetable.Group
+	for _, m := range group {
+		g.Pick = m.route.Pick
+		g.Balance = group[0].route.Balance
+		g.Matches = append(g.Matches, routetable.Match{Route: m.route})
 	}
-	for i := range shares {
-		shares[i] /= max(total, 1)
-	}
-	return shares
+	return pick.Shares(&g, func(i int) bool { return !group[i].drained })
 }
-
-// percent returns a share in percent, precise enough that only 0 and 1 become 0 and 100.
-func percent(share float64) float64 {
-	scale := 100.0
-	if min(share, 1-share) < 0.001 {
-		scale = 1e6
-	}
-	return math.Round(share*100*scale) / scale
-}
-
-func percentText(share float64) string { return strconv.FormatFloat(percent(share), 'f', -1, 64) + "%" }
 
 // routeShare is the part of a pattern's messages that goes to an address.
 type routeShare struct {
@@ -96,10 +70,10 @@ func (v tableView) patternShares(pattern string) (list []routeShare, weighted bo
 		}
 	}
 	hasRegular := slices.ContainsFunc(routes, isRequired)
-	for _, pick := range []routetable.Pick{routetable.PickAll, routetable.PickAny, routetable.PickFirst} {
+	for _, rule := range []routetable.Pick{routetable.PickAll, routetable.PickAny, routetable.PickFirst} {
 		var group []member
 		for _, r := range routes {
-			if r.Pick == pick && !r.Optional && r.Fallback != hasRegular {
+			if r.Pick == rule && !r.Optional && r.Fallback != hasRegular {
 				group = append(group, member{r, v.isDrained(r.Address)})
 			}
 		}
@@ -152,7 +126,7 @@ func appendShares(rows []any, pattern string, before, after tableView) []any {
 				byAddress[addressKey(x.address)] = row
 				rows = append(rows, row)
 			}
-			row[side] = percent(x.share)
+			row[side] = pick.Percent(x.share)
 		}
 	}
 	put("before", was)

@@ -203,8 +203,7 @@ func checkMap(n *yaml.Node, t reflect.Type, path string, rules valueRules) error
 			rules.form = field.Tag.Get("form")
 		}
 		if !ok || (k.Value == "" && t.Kind() == reflect.Struct) {
-			all.add(fmt.Errorf("line %d: column %d: unknown key %q in %s: the keys are %s",
-				k.Line, k.Column, k.Value, orTop(path), strings.Join(names, ", ")))
+			all.add(fmt.Errorf("line %d: column %d: unknown key %q in %s: %s", k.Line, k.Column, k.Value, orTop(path), suggestKey(k.Value, names)))
 			continue
 		}
 		if seen[k.Value] {
@@ -214,6 +213,18 @@ func checkMap(n *yaml.Node, t reflect.Type, path string, rules valueRules) error
 		all.add(checkKeys(v, field.Type, strings.TrimPrefix(path+"."+k.Value, "."), rules))
 	}
 	return all.err()
+}
+
+// suggestKey names the key that differs from an unknown one only in case and separators, or else
+// lists all keys.
+func suggestKey(unknown string, keys []string) string {
+	letters := strings.NewReplacer("_", "", "-", "", " ", "").Replace(unknown)
+	for _, key := range keys {
+		if strings.EqualFold(key, letters) {
+			return "did you mean " + key + "?"
+		}
+	}
+	return "the keys are " + strings.Join(keys, ", ")
 }
 
 var unmarshaler = reflect.TypeFor[yaml.Unmarshaler]()

@@ -395,7 +395,7 @@ func (a *App) listen() (lines []string, err error) {
 				Version: Version, Table: a.table, Counters: a.counters, Files: a.files.metrics, Node: a.node.Stats, Relay: a.relay.Stats, Events: a.events.Stats,
 				Memory: a.Budget(), Cluster: a.clusterMetrics(), Sources: a.node.Sources, Certificates: a.certificates,
 				Passed: admin.PassedLinksOf(a.core).Counts, SplitAddresses: a.problems.SplitAddresses, WaitingAddresses: a.problems.WaitingAddresses,
-				Problems: a.problems.Counts, PassedByAddress: admin.SurveyOf(a.core).Totals,
+				Problems: a.problems.Counts, Routes: admin.RouteObserverOf(a.core), PassedByAddress: admin.SurveyOf(a.core).Totals,
 			},
 		})
 		if err != nil {

@@ -170,6 +170,7 @@ func (r *run) root() *cobra.Command {
 	root.SetHelpCommand(helpCommand(root))
 	root.InitDefaultCompletionCmd("completion")
 	for _, c := range root.Commands() {
+		r.completeFromTable(c)
 		if c.Name() == "completion" {
 			c.Short = "print a shell completion script"
 			c.Args = nil

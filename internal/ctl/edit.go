@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -277,8 +278,41 @@ func (r *run) edit(ctx context.Context, e edit) error {
 	if note != "" && x.Updated > 0 {
 		fmt.Fprintf(r.env.Stderr, "the route keeps its note %q: --note gives it another\n", note)
 	}
+	if x.Note == "nothing to delete" {
+		x.Note += describeOtherRoutes(ctx, ed, e)
+	}
 	x.Warnings = append(x.Warnings, e.pasted().Warnings()...)
 	return r.printResult(x)
+}
+
+// describeOtherRoutes returns a hint for a delete that has missed. It names the pattern's routes at the
+// same hop, or else any of its routes. It returns "" if there is none, or if the table cannot be read.
+func describeOtherRoutes(ctx context.Context, ed editor, e edit) string {
+	pattern, _ := e.arguments["pattern"].(string)
+	address, hasAddress := e.arguments["address"].(string)
+	if !hasAddress {
+		return ""
+	}
+	rows, _ := ed.rows(ctx, filter{RouteFilter: admin.RouteFilter{Pattern: pattern, OfPattern: true}})
+	meant, isDialled := pick.ParseDrained(address)
+	var all, atHop []string
+	for _, x := range rows {
+		if !routetable.Configured(x.Origin) {
+			continue
+		}
+		shown := routetable.MaskUserinfo(x.Address)
+		all = append(all, shown)
+		if hop, _ := pick.ParseDrained(x.Address); isDialled && hop.Endpoint == meant.Endpoint {
+			atHop = append(atHop, shown)
+		}
+	}
+	if all == nil {
+		return ""
+	}
+	if atHop != nil {
+		all = atHop
+	}
+	return fmt.Sprintf(": %s leads to %s", patternCell(pattern), admin.ListSome(all))
 }
 
 // inheritedNote returns the note that a replace would hand on to another address, of which it may

@@ -9,9 +9,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -72,6 +75,11 @@ type explainMatch struct {
 	// These two describe the target of the dialled link.
 	Capabilities string                `json:"capabilities,omitempty"`
 	Durability   routetable.Durability `json:"durability,omitempty"`
+
+	admin.Standing
+	Rate        float64   `json:"rate,omitempty"`
+	LastError   string    `json:"lastError,omitempty"`
+	LastErrorAt time.Time `json:"lastErrorAt,omitzero"`
 }
 
 // question is an address to explain, with the message properties for the routes' predicates, and
@@ -156,6 +164,11 @@ func (x explanation) goesHome() bool {
 }
 
 func drawExplanation(p *printer, x explanation, q question) {
+	if len(x.Matches) == 0 && x.goesHome() { // The home is then the answer.
+		drawHomes(p, x.Links)
+	} else {
+		defer drawHomes(p, x.Links)
+	}
 	defer drawLinks(p, x.Links)
 	if len(x.Matches) == 0 {
 		text := strconv.Quote(x.Address) + ": no route matches"
@@ -185,15 +198,8 @@ func drawExplanation(p *printer, x explanation, q question) {
 	default:
 		p.line(fmt.Sprintf("no required route matches %s: using the name in it, %s", strconv.Quote(x.Address), strconv.Quote(x.Routed)))
 	}
-	p.columns("USED", "GROUP", "PICK", "PATTERN", "ADDRESS", "CAPTURES", "HOP")
+	p.columns("USED", "GROUP", "PICK", "PATTERN", "ADDRESS", "CAPTURES", "HOP", "ROLE")
 	for _, m := range x.Matches {
-		used := "no"
-		if m.Used {
-			used = "yes"
-		}
-		if m.Chosen != nil && *m.Chosen {
-			used = "chosen"
-		}
 		pick := m.Pick
 		if m.Fallback {
 			pick += ",fallback"
@@ -214,10 +220,11 @@ func drawExplanation(p *printer, x explanation, q question) {
 		if p.wide && m.Result != hop {
 			hop += " (" + m.Result + ")"
 		}
-		p.columns(used, strconv.Itoa(m.Group), pick, patternCell(m.Pattern), m.Address, strings.Join(m.Captures, " "), hop)
+		p.columns(m.usedCell(), strconv.Itoa(m.Group), pick, patternCell(m.Pattern), m.Address, strings.Join(m.Captures, " "), hop, m.Role)
 	}
 	drawTaken(p, x)
 	for _, m := range x.Matches {
+		drawTrouble(p, m.Pattern, m.Address, m.Standing, m.LastError, m.LastErrorAt)
 		if m.Warning != "" {
 			p.line("warning: " + cell(m.Pattern) + " --> " + cell(m.Address) + ": " + cell(m.Warning))
 		}
@@ -256,6 +263,21 @@ func drawExplanation(p *printer, x explanation, q question) {
 	}
 }
 
+// usedCell says whether a message would take the route now.
+func (m *explainMatch) usedCell() string {
+	switch kind := pick.RoleKind(m.Role); {
+	case !m.Used:
+		return "no"
+	case kind == pick.RoleDown:
+		return m.Role
+	case m.Chosen != nil && *m.Chosen:
+		return "chosen"
+	case kind == pick.RoleStandby:
+		return m.Role
+	}
+	return "yes"
+}
+
 // drawLinks says where the links of senders and of receivers lead. x may be nil.
 func drawLinks(p *printer, x *routetable.LinkExplanation) {
 	if x == nil {
@@ -265,6 +287,13 @@ func drawLinks(p *printer, x *routetable.LinkExplanation) {
 	p.line("receivers: " + describeFate(x.Receivers))
 	if len(x.Standby) > 0 {
 		p.line("standby: passed links are also attached at " + cell(strings.Join(x.Standby, " or ")))
+	}
+}
+
+// drawHomes says which links each listener passes to its home. x may be nil.
+func drawHomes(p *printer, x *routetable.LinkExplanation) {
+	if x == nil {
+		return
 	}
 	var unclaimed []string
 	if c := x.Senders.Claim; c == routetable.ClaimNone || c == routetable.ClaimFallback {
@@ -359,12 +388,14 @@ func readExplanation(body any) (explanation, error) {
 // explanationOf converts the explanation of a local table file.
 func explanationOf(t *routetable.Explanation) explanation {
 	x := explanation{Address: t.Address, Revision: t.Revision, Hops: t.Hops, Routed: t.Routed, Near: t.Near, Next: t.Next, Links: t.Links}
-	for _, m := range t.Matches {
+	table, _, _ := t.Lookup()
+	roles := pick.NewRoles(table, nil).OfExplanation(t)
+	for i, m := range t.Matches {
 		one := explainMatch{
 			Pattern: m.Pattern, Address: m.Address, Captures: m.Captures, Result: m.Result, Pick: m.Pick.String(),
 			Group: m.Group, Fallback: m.Fallback, Optional: m.Optional, Used: m.Used, Warning: m.Warning, Why: m.Why, Depth: m.Depth, Nowhere: m.Nowhere, Chosen: m.Chosen,
 			Selector: m.Selector, DeadLetter: m.DeadLetter, Capabilities: m.Capabilities, Durability: m.Durability, Encode: m.Encode, Mode: m.Mode,
-			StandsIn: m.StandsIn,
+			StandsIn: m.StandsIn, Standing: admin.StandingOf(roles[i]),
 		}
 		if m.Route.When != "" {
 			one.When = m.Route.When

@@ -19,7 +19,8 @@ import (
 // filter says which routes list prints.
 type filter struct {
 	admin.RouteFilter
-	counted bool // also fetch the routes' counters
+	hasRoles bool // also fetch the routes' roles
+	counted  bool // also fetch their counters, and the rest of their standing
 }
 
 func (f filter) takes(x *routetable.Route) bool { return f.Takes(x.Pattern, originOf(x)) }
@@ -27,7 +28,8 @@ func (f filter) takes(x *routetable.Route) bool { return f.Takes(x.Pattern, orig
 // row is a route as list prints it.
 type row struct {
 	*routetable.Route
-	count *rowCount // nil for a table file, which has no counters
+	count    *rowCount // nil for a table file, which has no counters
+	standing admin.Standing
 }
 
 // rowCount holds a route's counters since it was added or the router started. The names are the
@@ -43,14 +45,17 @@ type rowCount struct {
 	*admin.Traffic // nil for a router of an earlier release
 }
 
-// MarshalJSON writes the route's columns, followed by its counters if it has any.
+// MarshalJSON writes the route's columns, followed by its counters and its standing if it has any.
 func (x row) MarshalJSON() ([]byte, error) {
 	text, err := x.Route.MarshalJSON()
 	text = escapeControls(text)
-	if err != nil || x.count == nil {
+	if err != nil || (x.count == nil && x.standing == admin.Standing{}) {
 		return text, err
 	}
-	count, err := json.Marshal(x.count)
+	count, err := json.Marshal(struct {
+		*rowCount
+		admin.Standing
+	}{x.count, x.standing})
 	if err != nil {
 		return nil, err
 	}
@@ -81,10 +86,18 @@ func originOf(x *routetable.Route) string {
 func listCommand(r *run) *cobra.Command {
 	var f filter
 	c := &cobra.Command{
-		Use:   "list",
-		Short: "list the routes in table order",
-		Args:  arguments(cobra.ExactArgs(0)),
-		RunE: func(c *cobra.Command, _ []string) error {
+		Use:   "list [PATTERN]",
+		Short: "list the routes in table order, with their roles",
+		Args:  arguments(cobra.MaximumNArgs(1)),
+		RunE: func(c *cobra.Command, argv []string) error {
+			f.OfPattern = c.Flags().Changed("pattern")
+			if len(argv) > 0 {
+				if f.OfPattern {
+					return usage("list: PATTERN and --pattern: give one of them")
+				}
+				f.OfPattern = true
+				f.Pattern = argv[0]
+			}
 			if f.Space != "" && f.Space != admin.PlainSpace && !slices.Contains(routetable.ReservedSchemes(), f.Space) {
 				return usage("--space %q: plain, %s", f.Space, strings.Join(routetable.ReservedSchemes(), ", "))
 			}
@@ -93,8 +106,8 @@ func listCommand(r *run) *cobra.Command {
 				return err
 			}
 			defer ed.close()
-			f.counted = r.output != "table"
-			f.OfPattern = c.Flags().Changed("pattern")
+			f.hasRoles = true
+			f.counted = r.output != "table" || len(argv) > 0
 			rows, err := ed.rows(c.Context(), f)
 			if err != nil {
 				return err
@@ -103,7 +116,7 @@ func listCommand(r *run) *cobra.Command {
 			// added.
 			if len(rows) == 0 && f.OfPattern {
 				if read, err := admin.ReadPasted(f.Pattern, false); err != nil {
-					return usage("list: --pattern: %v", err)
+					return usage("list: pattern: %v", err)
 				} else if read != f.Pattern {
 					f.Pattern = read
 					if rows, err = ed.rows(c.Context(), f); err != nil {
@@ -137,7 +150,8 @@ func drawRows(p *printer, rows []row) {
 	selectors := slices.ContainsFunc(rows, func(x row) bool { return x.Selector != "" })
 	targets := slices.ContainsFunc(rows, func(x row) bool { return x.TargetColumns() != "" })
 	deadLetters := slices.ContainsFunc(rows, func(x row) bool { return x.DeadLetter != "" })
-	line := func(pattern, address, pick, origin, selector, target, deadLetter, note string) {
+	hasTraffic := slices.ContainsFunc(rows, row.hasTraffic)
+	line := func(pattern, address, pick, origin, selector, target, deadLetter string, standing []string, note string) {
 		cells := []string{pattern, address, pick, origin}
 		if selectors {
 			cells = append(cells, selector)
@@ -148,9 +162,12 @@ func drawRows(p *printer, rows []row) {
 		if deadLetters {
 			cells = append(cells, deadLetter)
 		}
-		p.columns(append(cells, note)...)
+		if !hasTraffic {
+			standing = standing[:1]
+		}
+		p.columns(slices.Concat(cells, standing, []string{note})...)
 	}
-	line("PATTERN", "ADDRESS", "PICK", "ORIGIN", "SELECTOR", "TARGET", "DEAD-LETTER", "NOTE")
+	line("PATTERN", "ADDRESS", "PICK", "ORIGIN", "SELECTOR", "TARGET", "DEAD-LETTER", []string{"ROLE", "RATE", "FAILED%", "TIME"}, "NOTE")
 	for _, x := range rows {
 		pick := x.Pick.String()
 		if x.Fallback {
@@ -162,8 +179,30 @@ func drawRows(p *printer, rows []row) {
 		if x.Mode != routetable.ModeMessage {
 			pick += "," + x.Mode.String()
 		}
-		line(patternCell(x.Pattern), x.Address, pick, originOf(x.Route), x.Selector, x.TargetColumns(), x.DeadLetter, x.Note)
+		standing := []string{x.standing.Role, x.rateCell(), x.failedShareCell(), timeCell(x.standing.OutcomeMillis)}
+		line(patternCell(x.Pattern), x.Address, pick, originOf(x.Route), x.Selector, x.TargetColumns(), x.DeadLetter, standing, x.Note)
 	}
+	for _, x := range rows {
+		if x.hasTraffic() {
+			drawTrouble(p, x.Pattern, x.Address, x.standing, x.count.LastError, x.count.LastErrorAt)
+		}
+	}
+}
+
+func (x row) hasTraffic() bool { return x.count != nil && x.count.Traffic != nil }
+
+func (x row) rateCell() string {
+	if !x.hasTraffic() {
+		return ""
+	}
+	return perSecond(x.count.Rate) + "/s"
+}
+
+func (x row) failedShareCell() string {
+	if !x.hasTraffic() || x.standing.Role == "" { // A router of an earlier release does not know it.
+		return ""
+	}
+	return shareCell(x.standing.FailedShare)
 }
 
 // patternCell returns a pattern for a table cell. The empty pattern is shown as "".
@@ -177,20 +216,20 @@ func patternCell(pattern string) string {
 // drawWideRows prints the wide form, with the counters if the routes have them.
 func drawWideRows(p *printer, rows []row) {
 	counted := slices.ContainsFunc(rows, func(x row) bool { return x.count != nil })
-	hasTraffic := slices.ContainsFunc(rows, func(x row) bool { return x.count != nil && x.count.Traffic != nil })
+	hasTraffic := slices.ContainsFunc(rows, row.hasTraffic)
 	line := func(head []string, count []string, tail ...string) {
 		if hasTraffic {
 			head = append(head, count...)
 		} else if counted {
-			head = append(head, count[:len(count)-2]...)
+			head = append(head, count[:len(count)-4]...)
 		}
 		p.columns(append(head, tail...)...)
 	}
 	line([]string{"PATTERN", "ADDRESS", "PICK", "ORDER", "ORIGIN"},
-		[]string{"MATCHED", "COPIED", "DELIVERED", "RELEASED", "DROPPED", "LAST-USED", "RATE", "FAILED"}, "COLUMNS", "NOTE")
+		[]string{"MATCHED", "COPIED", "DELIVERED", "RELEASED", "DROPPED", "LAST-USED", "RATE", "FAILED", "FAILED%", "TIME"}, "ROLE", "COLUMNS", "NOTE")
 	for _, x := range rows {
 		line([]string{patternCell(x.Pattern), x.Address, x.Pick.String(), strconv.Itoa(x.Order), originOf(x.Route)},
-			x.count.cells(), otherColumns(x.Route), x.Note)
+			append(x.count.cells(), x.failedShareCell(), timeCell(x.standing.OutcomeMillis)), x.standing.Role, otherColumns(x.Route), x.Note)
 	}
 }
 
@@ -251,7 +290,9 @@ func readRows(body any) ([]row, error) {
 		x := row{Route: &op.Route}
 		for i, column := range columns {
 			if column == "" {
-				x.readCount(fmt.Sprint(names[i]), values[i])
+				name := fmt.Sprint(names[i])
+				x.readCount(name, values[i])
+				readStanding(&x.standing, name, plain(values[i]))
 			} else if err := readColumn(&op, column, values[i]); err != nil {
 				return nil, err
 			}

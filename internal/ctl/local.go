@@ -11,6 +11,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -257,10 +258,17 @@ func (t *local) explain(_ context.Context, q question) (explanation, error) {
 
 func (t *local) rows(_ context.Context, f filter) ([]row, error) {
 	var rows []row
-	for r := range t.table.Snapshot().Routes() {
-		if f.takes(r) {
-			rows = append(rows, row{Route: r})
+	table := t.table.Snapshot()
+	roles := pick.NewRoles(table, nil)
+	for r := range table.Routes() {
+		if !f.takes(r) {
+			continue
 		}
+		x := row{Route: r}
+		if f.hasRoles {
+			x.standing = admin.StandingOf(roles.Of(r))
+		}
+		rows = append(rows, x)
 	}
 	return rows, nil
 }

@@ -387,6 +387,11 @@ func (t *remote) rows(ctx context.Context, f filter) ([]row, error) {
 	names := rowAttributes()
 	if f.counted {
 		names = append(names, counterNames...)
+		for _, name := range admin.StandingAttributes() {
+			names = append(names, name)
+		}
+	} else if f.hasRoles {
+		names = append(names, "role")
 	}
 	q.body = map[string]any{"attributeNames": names}
 	for offset := 0; ; {

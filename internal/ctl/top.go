@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
 // topView is what top shows for one interval. Rates are per second.
@@ -234,7 +236,7 @@ func (r *run) drawTop(v *topView) string {
 		p.columns("NOWHERE", "MESSAGES", "REASON")
 	}
 	for _, e := range v.NewUnrouted {
-		p.columns(e.text("address"), e.text("count"), reasonCell(e.text("reason")))
+		p.columns(e.text("address"), e.text("count"), admin.UnroutedReason(e.text("reason")))
 	}
 	text := string(p.bytes())
 	if r.env.Screen {

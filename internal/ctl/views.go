@@ -225,26 +225,13 @@ func attributeCell(e entity, attribute string) string {
 			return "degraded"
 		}
 	case "reason":
-		return reasonCell(text)
+		return admin.UnroutedReason(text)
 	case "limited", "failing":
 		return strings.TrimSuffix(text, "false")
 	case "connected", "logSurvives", "chunksSurvive":
 		return reportedCell(e[attribute])
 	}
 	return text
-}
-
-// reasonCell spells out the values that the router gives as the reason of an unrouted address.
-func reasonCell(reason string) string {
-	switch reason {
-	case "not wired":
-		return "no route"
-	case "handler gone":
-		return "route removed"
-	case "nobody reads":
-		return "no receiver"
-	}
-	return reason
 }
 
 // queryEntities asks for all entities of a type, page by page.

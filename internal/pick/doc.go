@@ -12,5 +12,7 @@
 // [Links.Lead] says where the table routes a passed link. It takes drained hops into account: see
 // drain.go.
 //
-// A new route column that affects the choice is read in [New] and used in Choose.
+// [Roles] tells operators what each route does: a copy, a share, a standby. See role.go.
+//
+// A new route column that affects the choice is read in [New] and used in Choose and [Shares].
 package pick

@@ -36,6 +36,7 @@ has refused at least 5 copies in that time, and more than it has accepted. With 
 to a minute or two. It ends 30 s after the last failure at the latest. Copies that never reached the hop do not count for this; the hop's ~state~ reports those.
 A hop is also ~failing~ while it has unsettled copies and has settled none for ~limits.deliveryTimeout~. If that is true of only
 some of its links, or of an attached receiver, the problems have a warning.
+[Roles](roles.md) describes the further values of a route, such as ~failedShare~.
 `
 
 // metricSections are the sections of the page. A metric is in the last one whose pattern matches.

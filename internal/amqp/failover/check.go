@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -72,7 +73,8 @@ func (t *Tracker) checkAddress(ctx context.Context, hop string, o amqp.DialOptio
 	began := time.Now()
 	_, err := o.LookUp(ctx)
 	if err == nil {
-		err = try(ctx, o, DialTimeout(&o))
+		limit := DialTimeout(&o)
+		err = try(ctx, o, min(limit, cmp.Or(t.options.CheckTimeout, limit)))
 	}
 	var isOutdated bool
 	t.update(hop, o.Address, func(a *address) {
@@ -116,6 +118,19 @@ func (t *Tracker) Watch(hop string) {
 	if h := t.hops[hop]; h != nil {
 		h.watchedAt = time.Now()
 	}
+}
+
+// Add is Watch for a hop that may never have been dialled. A new hop is checked at the next Tick.
+func (t *Tracker) Add(hop Hop) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	h := t.hops[hop.Name]
+	if h == nil {
+		h = &trackedHop{addresses: map[string]*address{}}
+		t.hops[hop.Name] = h
+	}
+	h.Hop = hop
+	h.watchedAt = time.Now()
 }
 
 // beginChecks applies a hop's present settings. It returns the addresses that have failed, and, if the

@@ -34,6 +34,9 @@ type Options struct {
 	Wanted func(hops []string) map[string]bool
 	// Cleared reports that an address of a hop answers again, or that the hop is forgotten.
 	Cleared func(hop string)
+
+	// CheckTimeout, if not 0, limits a check to less than the time of a dial.
+	CheckTimeout time.Duration
 }
 
 // Tracker knows the addresses of the hops that have been dialled.
@@ -242,6 +245,14 @@ func (t *Tracker) CountRelayed(hop, at string, connections int) {
 func (t *Tracker) Connections(hop, at string) (n int) {
 	t.update(hop, at, func(a *address) { n = a.connections })
 	return n
+}
+
+// IsInUse reports whether some address of a hop has a connection whose health is judged.
+func (t *Tracker) IsInUse(hop string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	h := t.hops[hop]
+	return h != nil && slices.ContainsFunc(h.listed, func(at string) bool { return h.at(at).isInUse() })
 }
 
 // IsDown reports whether every address of a hop is down, apart from those that except names. A hop

@@ -54,6 +54,7 @@ var packagesByLayer = [][]string{
 		"forwarder", "internal/example",
 	},
 	5: {
+		"forwarder/internal/standby",
 		"internal/admin/backup", "internal/admin/tokenlogin", "internal/admin/users", "internal/amqp/oauthclient",
 		"internal/cluster", "internal/ctl/load", "internal/linkroute", "internal/move", "internal/move/backlog", "messenger",
 		"messenger/component", "messenger/event", "messenger/relay",
@@ -62,7 +63,7 @@ var packagesByLayer = [][]string{
 		"forwarder/internal/interest", "forwarder/internal/quarantine", "internal/admin", "internal/amqp",
 		"internal/cluster/nats",
 	},
-	3: {"internal/move/guard", "internal/move/survey"},
+	3: {"forwarder/internal/failshare", "internal/move/guard", "internal/move/survey"},
 	2: {"internal/net/websocket", "internal/pick"},
 	1: {
 		"forwarder/internal/cause", "forwarder/internal/memberlogin", "internal/amqp/brokername/inframe",

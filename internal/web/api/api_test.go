@@ -124,7 +124,7 @@ func TestATestMessageIsRoutedWithTheCallersPermissions(t *testing.T) {
 	r.want(200, "GET routes?pattern=orders", "").wantContains(`"matched":1`, `"lastUsed":"20`)
 	r.want(200, "GET explain?address=orders&properties="+url.QueryEscape(`{"amount": 7}`), "").wantContains(`"used":true`)
 	r.want(200, "GET unrouted?search=WHERE", "").wantContains(`"address":"nowhere"`).header("X-Total-Count", "1")
-	r.want(200, "GET problems", "").wantContains(`"name":"nowhere"`, "not wired")
+	r.want(200, "GET problems", "").wantContains(`"name":"nowhere"`, "no route")
 }
 
 func TestHopsAndSourcesAreOperated(t *testing.T) {

@@ -57,7 +57,8 @@ type listedRoute admin.CountedRoute
 
 // counterNames returns the members of a listedRoute that are not columns.
 func counterNames() []string {
-	return append([]string{"matched", "copied", "delivered", "released", "dropped", "lastUsed", "receiveRate"}, admin.TrafficAttributes()...)
+	counters := []string{"matched", "copied", "delivered", "released", "dropped", "lastUsed", "receiveRate"}
+	return slices.Concat(counters, admin.TrafficAttributes(), admin.StandingAttributes())
 }
 
 func (r listedRoute) MarshalJSON() ([]byte, error) {
@@ -74,7 +75,8 @@ func (r listedRoute) MarshalJSON() ([]byte, error) {
 		Dropped   uint64    `json:"dropped"`
 		LastUsed  time.Time `json:"lastUsed,omitzero"`
 		admin.Traffic
-	}{n.Matched, n.Copied, n.Delivered, n.Released, n.Dropped, n.LastUsed.UTC(), r.Traffic})
+		admin.Standing
+	}{n.Matched, n.Copied, n.Delivered, n.Released, n.Dropped, n.LastUsed.UTC(), r.Traffic, r.Standing})
 	if err != nil {
 		return nil, err
 	}

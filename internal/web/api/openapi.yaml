@@ -429,6 +429,12 @@ components:
         failing: {type: boolean, description: Most of its recent copies were refused.}
         lastError: *text
         lastErrorAt: *time
+        role: &role {type: string, description: "copy, a share such as 95%, active, standby, fallback, optional or down."}
+        share: &share {type: number, description: "The part of its group's messages that the route gets now, from 0 to 1."}
+        downReason: &downReason {type: string, enum: [drained, unreachable, not taking messages, no receiver]}
+        failedShare: &failedShare {type: number, description: "The part of its recent copies that were not accepted, from 0 to 1."}
+        outlier: &outlier {type: boolean, description: It fails far more than the other routes of its group.}
+        outcomeMillis: &outcomeMillis {type: number, description: "The mean time that its dialled hop has lately taken to give an outcome, sampled."}
     Command:
       description: A command of $management, with the columns of a route as further members.
       type: object
@@ -494,7 +500,24 @@ components:
             type: object
             required: [pattern, address, result, used]
             additionalProperties: true
-            properties: {pattern: *text, address: *text, result: *text, hop: *text, used: *flag, why: *text, problem: *text, warning: *text}
+            properties:
+              pattern: *text
+              address: *text
+              result: *text
+              hop: *text
+              used: *flag
+              why: *text
+              problem: *text
+              warning: *text
+              role: *role
+              share: *share
+              downReason: *downReason
+              failedShare: *failedShare
+              outlier: *outlier
+              outcomeMillis: *outcomeMillis
+              rate: {type: number}
+              lastError: *text
+              lastErrorAt: *time
         links:
           description: What takes the links to the address. It is there if a link route matches, or a listener has a home.
           type: object
@@ -662,7 +685,14 @@ components:
     Problem:
       type: object
       required: [severity, type, name, state, reason]
-      properties: {severity: {type: string, enum: [error, warning]}, type: *text, name: *text, state: *text, reason: *text}
+      properties:
+        severity: {type: string, enum: [error, warning]}
+        type: *text
+        name: *text
+        state: *text
+        reason: *text
+        pattern: {type: string, description: "With address, the route that the problem concerns, if there is one."}
+        address: *text
     Entity:
       type: object
       required: [name, identity, type]

@@ -24,6 +24,7 @@ type Finder struct {
 	core   *admin.Core
 	node   *forwarder.Node
 	passed admin.PassedLinks
+	routes admin.RouteObserver
 	more   []func() []admin.Problem
 
 	members atomic.Pointer[[]admin.Entity]  // the members' latest answers; never nil
@@ -38,7 +39,7 @@ type Finder struct {
 // Register exposes a node's problems as entities of its core. Problems that only show over time are
 // found only while Watch runs. more lists the problems that the node does not know of.
 func Register(core *admin.Core, node *forwarder.Node, more ...func() []admin.Problem) *Finder {
-	f := &Finder{core: core, node: node, passed: admin.PassedLinksOf(core), more: more}
+	f := &Finder{core: core, node: node, passed: admin.PassedLinksOf(core), routes: admin.RouteObserverOf(core), more: more}
 	f.members.Store(new([]admin.Entity))
 	f.split.Store(new([]admin.Problem))
 	f.waiting.Store(new(waitingMoves))
@@ -143,7 +144,7 @@ func (f *Finder) find(listMembers func() []admin.Entity) []admin.Problem {
 	files := f.entities("file")
 	others := slices.Concat(
 		judgeAll(admin.TypeFile, files, judgeFile), judgeAll(admin.TypeFile, files, judgeDrift), f.unwellHops(), f.passed.Problems(), f.waiting.Load().problems, *f.split.Load(),
-		judgeAll(admin.TypeSource, sources, judgeSource), f.judge(admin.TypeUnrouted, f.unroutedJudge()), f.failingRoutes(), f.stalled())
+		judgeAll(admin.TypeSource, sources, judgeSource), f.judge(admin.TypeUnrouted, f.unroutedJudge()), f.unwellRoutes(), f.stalled())
 	memberEntities := listMembers()
 	members := foldMembers(judgeAll(admin.TypeMember, memberEntities, judgeMember))
 	others = foldWithCarriers(withoutHopsOf(members, others), sources)

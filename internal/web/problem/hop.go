@@ -2,14 +2,19 @@ package problem
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
 func (f *Finder) unwellHops() (all []admin.Problem) {
+	standbys := f.routes.DownStandbys()
 	for _, h := range f.node.Hops() {
-		if p := describeHop(&h); p.Severity != "" {
+		i := slices.IndexFunc(standbys, func(p admin.Problem) bool { return p.Name == h.Hop })
+		if i >= 0 && admin.HopState(h.State) == admin.HopIdle { // Otherwise messages have needed the hop.
+			all = append(all, standbys[i])
+		} else if p := describeHop(&h); p.Severity != "" {
 			all = append(all, p)
 		}
 	}

@@ -2,6 +2,7 @@ package problem
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,21 +17,25 @@ const (
 	toleratedLag = 1000        // entries of the cluster's log, as in the alert
 )
 
-func (f *Finder) failingRoutes() (all []admin.Problem) {
+// unwellRoutes returns the routes that fail most of their copies, and then the other outliers.
+func (f *Finder) unwellRoutes() (all []admin.Problem) {
 	for _, r := range f.node.FailingRoutes() {
-		_, address, _ := strings.Cut(r.Name, " --> ")
-		p := admin.Problem{
-			Severity: admin.SeverityError,
-			Type:     admin.TypeRoute,
-			Name:     r.Name,
-			State:    "failing",
-			Reason:   r.Reason,
-			Needs:    forwarder.HopName(address),
-		}
+		pattern, address, _ := strings.Cut(r.Name, " --> ")
+		p := admin.RouteProblem(pattern, address)
+		p.Severity = admin.SeverityError
+		p.State = "failing"
+		p.Reason = r.Reason
+		p.Needs = forwarder.HopName(address)
 		if r.Optional {
 			p.Severity = admin.SeverityWarning
 		}
 		all = append(all, p)
+	}
+	failing := all
+	for _, p := range f.routes.Outliers() {
+		if !slices.ContainsFunc(failing, func(other admin.Problem) bool { return other.Name == p.Name }) {
+			all = append(all, p)
+		}
 	}
 	return all
 }
@@ -168,6 +173,6 @@ func judgeUnrouted(e admin.Entity) admin.Problem {
 	return admin.Problem{
 		Severity: admin.SeverityWarning,
 		State:    "unrouted",
-		Reason:   fmt.Sprintf("%s (%d so far)", attribute(e, "reason"), e["count"]),
+		Reason:   fmt.Sprintf("%s (%d so far)", admin.UnroutedReason(attribute(e, "reason")), e["count"]),
 	}
 }

@@ -1,0 +1,158 @@
+package failshare
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// A route is an outlier if at least leastShare of its copies fail, and that is at least factor times
+// the share of its rivals. Each side needs leastCopies.
+const (
+	leastShare  = 0.1
+	factor      = 5
+	leastCopies = 50
+)
+
+// A window covers one to two periods. A period lasts at least shortestPeriod, and stretches until each
+// side has had fullPeriod copies. It ends after longestPeriod, in which a canary with 1 % of three
+// messages a second gets leastCopies.
+const (
+	fullPeriod     = 2 * leastCopies
+	shortestPeriod = 3 * time.Second
+	longestPeriod  = 30 * time.Minute
+)
+
+// Counts counts copies by their outcome.
+type Counts struct{ Accepted, Failed uint64 }
+
+// Total returns the number of copies.
+func (c Counts) Total() uint64 { return c.Accepted + c.Failed }
+
+// Share returns the part of the copies that has failed, from 0 to 1.
+func (c Counts) Share() float64 { return float64(c.Failed) / float64(max(c.Total(), 1)) }
+
+// Counters is where a Watch reads the routes' counters.
+type Counters interface {
+	// Suspects lists the routes that may have failed in the last few seconds.
+	Suspects() []uint64
+	// Read returns a route's totals as they are, and as they were those few seconds ago.
+	Read(route uint64) (present, earlier Counts)
+}
+
+// Watch holds the windows of the routes that have failed lately. The zero value is ready for use.
+type Watch struct {
+	mu      sync.Mutex
+	windows map[uint64]window // by Route.ID
+}
+
+// window holds two readings of a route and its rivals. Both sides are judged over the same time,
+// so that a fault which they have had in common does not outlast itself on the slower side.
+type window struct {
+	address      string // a route that is replaced in place keeps its counters
+	older, newer reading
+	newerAt      time.Time
+}
+
+// Look is a view of a Watch at one time. Use it from one goroutine.
+type Look struct {
+	watch *Watch
+	at    time.Time
+	routes
+}
+
+// Look opens a window for each route that has begun to fail, and returns the view.
+func (w *Watch) Look(at time.Time, table *routetable.Snapshot, roles *pick.Roles, counters Counters) *Look {
+	l := &Look{w, at, routes{table, roles, counters, map[uint64]*group{}}}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.windows == nil {
+		w.windows = map[uint64]window{}
+	}
+	for _, id := range counters.Suspects() {
+		if _, isOpen := w.windows[id]; isOpen {
+			continue
+		}
+		if r := table.Row(id); r != nil {
+			if g := l.groupOf(r); g.since(g.earlier, id).Failed > 0 {
+				w.windows[id] = window{r.Address, g.earlier, g.earlier, at}
+			}
+		}
+	}
+	return l
+}
+
+// Verdict describes the recent copies of a route.
+type Verdict struct {
+	Route       *routetable.Route
+	Own, Rivals Counts
+	IsOutlier   bool
+
+	// Behind lists the routes whose copies Own counts: Route, or those behind the name that it leads to.
+	Behind []uint64
+}
+
+// Judge returns the verdict on a route. It is zero if the route has not failed lately.
+func (l *Look) Judge(r *routetable.Route) Verdict {
+	l.watch.mu.Lock()
+	defer l.watch.mu.Unlock()
+	w, isOpen := l.watch.windows[r.ID]
+	if !isOpen || w.address != r.Address {
+		return Verdict{}
+	}
+	g := l.groupOf(r)
+	v := Verdict{Route: r, Own: g.since(w.older, r.ID), Behind: g.behind[r.ID]}
+	v.Rivals, _ = g.rivalsSince(w.older, r.ID)
+	hasEnough := min(v.Own.Total(), v.Rivals.Total()) >= leastCopies
+	isFarWorse := v.Own.Failed*v.Rivals.Total() >= factor*v.Rivals.Failed*v.Own.Total()
+	v.IsOutlier = hasEnough && v.Own.Share() >= leastShare && isFarWorse
+	return v
+}
+
+// Outliers returns the verdicts on the outliers, the oldest route first.
+func (l *Look) Outliers() (all []Verdict) {
+	l.watch.mu.Lock()
+	ids := slices.Sorted(maps.Keys(l.watch.windows))
+	l.watch.mu.Unlock()
+	for _, id := range ids {
+		if r := l.table.Row(id); r != nil && competes(r) {
+			if v := l.Judge(r); v.IsOutlier {
+				all = append(all, v)
+			}
+		}
+	}
+	return all
+}
+
+// Advance begins the new periods that are due, and closes the windows that hold no failure. Call it
+// every few seconds.
+func (l *Look) Advance() {
+	l.watch.mu.Lock()
+	defer l.watch.mu.Unlock()
+	for id, w := range l.watch.windows {
+		age := l.at.Sub(w.newerAt)
+		if age < shortestPeriod {
+			continue
+		}
+		r := l.table.Row(id)
+		if r == nil {
+			delete(l.watch.windows, id)
+			continue
+		}
+		g := l.groupOf(r)
+		rivals, hasRivals := g.rivalsSince(w.newer, id)
+		isFull := g.since(w.newer, id).Total() >= fullPeriod && (!hasRivals || rivals.Total() >= fullPeriod)
+		switch {
+		case w.address != r.Address:
+			l.watch.windows[id] = window{r.Address, g.present, g.present, l.at}
+		case g.since(w.older, id).Failed == 0:
+			delete(l.watch.windows, id)
+		case isFull || age >= longestPeriod:
+			l.watch.windows[id] = window{r.Address, w.newer, g.present, l.at}
+		}
+	}
+}

@@ -1,0 +1,161 @@
+package forwarder
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/failshare"
+	"github.com/fingerpost/fingerpost/forwarder/internal/standby"
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// routeObserver joins the node to the packages that watch routes: failshare and standby. It is the
+// node's admin.RouteObserver. The path of a message never comes here.
+type routeObserver struct {
+	node     *Node
+	failures failshare.Watch
+	standbys *standby.Watch
+}
+
+func (o *routeObserver) init(n *Node) {
+	o.node = n
+	o.standbys = standby.NewWatch(n.log, n.hops.addresses, n.hops.failoverHop)
+}
+
+// readFailuresEvery is less than readEvery, so that no failure leaves the routes' readings unseen.
+const readFailuresEvery = 4 * time.Second
+
+// loop keeps both watches up to date. It is not part of the node's clock, since a round over many
+// routes takes long. It then rests longer too.
+func (o *routeObserver) loop() {
+	n := o.node
+	var failuresReadAt time.Time
+	for pause := time.Second; ; {
+		select {
+		case <-n.ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+		began := time.Now()
+		v := o.newView(n.table.Snapshot())
+		o.standbys.Follow(v.table, v.roles, n.stats.routes.usedFirsts())
+		if began.Sub(failuresReadAt) >= readFailuresEvery {
+			failuresReadAt = began
+			v.lookAtFailures().Advance()
+		}
+		pause = max(time.Second, 20*time.Since(began))
+	}
+}
+
+func (o *routeObserver) newView(table *routetable.Snapshot) *routeView {
+	v := &routeView{observer: o, table: table, peers: map[string]*peerView{}}
+	v.roles = pick.NewRoles(table, v.downReason)
+	return v
+}
+
+func (o *routeObserver) Observe(table *routetable.Snapshot) admin.RouteView { return o.newView(table) }
+
+func (o *routeObserver) DownStandbys() []admin.Problem { return o.standbys.Problems() }
+
+func (o *routeObserver) Outliers() (all []admin.Problem) {
+	for _, v := range o.newView(o.node.table.Snapshot()).lookAtFailures().Outliers() {
+		p := admin.RouteProblem(v.Route.Pattern, v.Route.Address)
+		p.Severity = admin.SeverityWarning
+		p.State = admin.StateOutlier
+		p.Reason = fmt.Sprintf("%.0f%% of its last %d copies failed, against %.0f%% for the rest of its group; last error: %s",
+			100*v.Own.Share(), v.Own.Total(), 100*v.Rivals.Share(), o.lastErrorOf(v.Behind))
+		all = append(all, p)
+	}
+	return all
+}
+
+func (o *routeObserver) lastErrorOf(routes []uint64) string {
+	var latest Traffic
+	for _, id := range routes {
+		if t := o.node.RouteTraffic(id); t.LastErrorAt.After(latest.LastErrorAt) {
+			latest = t
+		}
+	}
+	return latest.LastError
+}
+
+// withDownStandbys adds the standbys that cannot be reached to the list of hops.
+func (o *routeObserver) withDownStandbys(hops []HopState) []HopState {
+	for _, p := range o.standbys.Problems() {
+		if i := slices.IndexFunc(hops, func(h HopState) bool { return h.Hop == p.Name }); i >= 0 {
+			hops[i].Reason = cmp.Or(hops[i].Reason, p.Reason)
+		} else {
+			hops = append(hops, HopState{Hop: p.Name, State: string(admin.HopIdle), Reason: p.Reason})
+		}
+	}
+	return hops
+}
+
+// noteFirst lists a route if it belongs to a failover group. The caller holds mu.
+func (c *routeCounts) noteFirst(route *routetable.Route, count *routeCount) {
+	if route.Pick != routetable.PickFirst || !routetable.Configured(route.Origin) {
+		delete(c.firsts, route.ID)
+	} else if _, isListed := c.firsts[route.ID]; !isListed {
+		c.firsts[route.ID] = count.matched.Load()
+	}
+}
+
+// usedFirsts returns the routes that have matched a message while they were in a failover group.
+func (c *routeCounts) usedFirsts() map[uint64]bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	used := map[uint64]bool{}
+	for id, before := range c.firsts {
+		if count := c.byID[id]; count == nil {
+			delete(c.firsts, id)
+		} else if count.matched.Load() > before {
+			used[id] = true
+		}
+	}
+	return used
+}
+
+// Suspects implements failshare.Counters. A route that leads to a name has no failures of its own, so
+// it is listed whenever another route is.
+func (c *routeCounts) Suspects() []uint64 {
+	c.active.lock()
+	defer c.active.mu.Unlock()
+	var failed, names []uint64
+	for i := range c.active.all {
+		r := &c.active.all[i]
+		if f := r.failures.read(); uint32(f.total()) != r.forRates[0].failed {
+			failed = append(failed, r.id)
+		} else if r.followed.Load() > 0 {
+			names = append(names, r.id)
+		}
+	}
+	if failed == nil {
+		return nil
+	}
+	return append(failed, names...)
+}
+
+// Read implements failshare.Counters.
+func (c *routeCounts) Read(id uint64) (present, earlier failshare.Counts) {
+	c.mu.Lock()
+	r := c.byID[id]
+	c.mu.Unlock()
+	if r == nil {
+		return present, earlier
+	}
+	c.active.lock()
+	defer c.active.mu.Unlock()
+	f := r.failures.read()
+	present = failshare.Counts{Accepted: r.delivered.Load(), Failed: f.total()}
+	earlier = present
+	if r.place > 0 {
+		old := c.active.all[r.place-1].forRates[0]
+		earlier.Accepted -= uint64(uint32(present.Accepted) - old.accepted)
+		earlier.Failed -= uint64(uint32(present.Failed) - old.failed)
+	}
+	return present, earlier
+}

@@ -1,0 +1,100 @@
+package forwarder
+
+import (
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/failshare"
+	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// routeView is what the node knows of the routes' hops and failures at one time. It reads each peer
+// once, however many routes lead there, and creates none. Use it from one goroutine.
+type routeView struct {
+	observer *routeObserver
+	table    *routetable.Snapshot
+	roles    *pick.Roles
+
+	// These are filled on demand.
+	peers    map[string]*peerView // by peerKey
+	failures *failshare.Look
+}
+
+// peerView is the state of a dialled endpoint.
+type peerView struct {
+	isUnreachable bool
+	refusing      map[string]bool // the targets whose links take nothing
+	outcomeTime   time.Duration
+}
+
+func (v *routeView) Roles() *pick.Roles { return v.roles }
+
+func (v *routeView) Failures(r *routetable.Route) (share float64, isOutlier bool) {
+	verdict := v.lookAtFailures().Judge(r)
+	return verdict.Own.Share(), verdict.IsOutlier
+}
+
+func (v *routeView) lookAtFailures() *failshare.Look {
+	if v.failures == nil {
+		v.failures = v.observer.failures.Look(time.Now(), v.table, v.roles, &v.observer.node.stats.routes)
+	}
+	return v.failures
+}
+
+func (v *routeView) OutcomeTime(hop *routetable.Hop) time.Duration {
+	if _, isDialled := pick.DrainedOf(hop); !isDialled {
+		return 0
+	}
+	return v.peerAt(hop).outcomeTime
+}
+
+// downReason says why the hop of a match takes nothing now, or returns "".
+func (v *routeView) downReason(m *routetable.Match) string {
+	name, _ := routetable.LiteralOf(m.Route.Pattern)
+	if _, isDialled := pick.DrainedOf(m.Hop); !isDialled {
+		space, _ := routetable.ReservedScheme(name)
+		if status := v.observer.node.describe(m.Hop, space, name).Status; status == pick.Missing || status == pick.Down {
+			return pick.DownNoReceiver
+		}
+		return ""
+	}
+	if m.Hop.HasName {
+		name = m.Hop.Name
+	}
+	switch p := v.peerAt(m.Hop); {
+	case p.isUnreachable:
+		return pick.DownUnreachable
+	case p.refusing[name] || (!m.Hop.HasName && p.refusing[""]):
+		return pick.DownNotTaking
+	}
+	return ""
+}
+
+func (v *routeView) peerAt(hop *routetable.Hop) *peerView {
+	key := peerKey(hop)
+	if x := v.peers[key]; x != nil {
+		return x
+	}
+	n := v.observer.node
+	name := endpointText(hop)
+	n.mu.Lock()
+	p := n.hops.peers[key]
+	count := n.stats.hops[name]
+	n.mu.Unlock()
+
+	x := &peerView{refusing: map[string]bool{}}
+	v.peers[key] = x
+	x.isUnreachable = n.hops.addresses.IsDown(name) || v.observer.standbys.Failure(name) != nil
+	if count != nil {
+		x.outcomeTime = count.outcomeTime()
+	}
+	if p != nil {
+		x.isUnreachable = x.isUnreachable || p.down.Load()
+		for _, q := range p.allQueues() {
+			if !q.Present() && !q.isDrained() {
+				x.refusing[q.target] = true // An anonymous link has the empty target.
+			}
+		}
+	}
+	return x
+}

@@ -1,0 +1,154 @@
+package admin
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Standing says what a route does for its name, and how well.
+type Standing struct {
+	Role          string  `json:"role,omitempty"` // see pick.Role
+	Share         float64 `json:"share,omitempty"`
+	DownReason    string  `json:"downReason,omitempty"`
+	FailedShare   float64 `json:"failedShare,omitempty"`   // the part of its recent copies that were not accepted
+	Outlier       bool    `json:"outlier,omitempty"`       // it fails far more than its group
+	OutcomeMillis float64 `json:"outcomeMillis,omitempty"` // the hop's recent mean time to an outcome
+}
+
+// StandingOf returns what a role alone says of a route.
+func StandingOf(role pick.Role) Standing {
+	return Standing{Role: role.String(), Share: role.Share, DownReason: role.DownReason}
+}
+
+// StandingAttributes returns the names under which a route has the fields of Standing.
+func StandingAttributes() []string {
+	return []string{"role", "share", "downReason", "failedShare", "outlier", "outcomeMillis"}
+}
+
+// attribute returns one of the StandingAttributes. It is nil if the field is zero.
+func (s *Standing) attribute(name string) any {
+	switch name {
+	case "role":
+		return unlessZero(s.Role)
+	case "share":
+		return unlessZero(s.Share)
+	case "downReason":
+		return unlessZero(s.DownReason)
+	case "failedShare":
+		return unlessZero(s.FailedShare)
+	case "outlier":
+		return unlessZero(s.Outlier)
+	case "outcomeMillis":
+		return unlessZero(s.OutcomeMillis)
+	}
+	return nil
+}
+
+func unlessZero[T comparable](v T) any {
+	if v == *new(T) {
+		return nil
+	}
+	return v
+}
+
+// RouteObserver is what the node knows of routes besides their counters.
+type RouteObserver interface {
+	// Observe returns the present view of a table's routes, for one listing.
+	Observe(*routetable.Snapshot) RouteView
+	// Outliers returns a warning for each route that fails far more than its group.
+	Outliers() []Problem
+	// DownStandbys returns a warning for each next standby that cannot be reached.
+	DownStandbys() []Problem
+}
+
+// RouteView is the result of RouteObserver.Observe. Use it from one goroutine.
+type RouteView interface {
+	Roles() *pick.Roles
+	Failures(*routetable.Route) (share float64, isOutlier bool)
+	OutcomeTime(*routetable.Hop) time.Duration // 0 if it is not known
+}
+
+// SetRouteObserver must be called before the Core serves requests.
+func SetRouteObserver(c *Core, observer RouteObserver) { c.observer = observer }
+
+// RouteObserverOf returns the observer that SetRouteObserver has set, or nil.
+func RouteObserverOf(c *Core) RouteObserver { return c.observer }
+
+// standings finds the standings of a table's routes, for one listing.
+type standings struct {
+	roles *pick.Roles
+	view  RouteView // nil without a node
+}
+
+func (c *Core) standingsIn(table *routetable.Snapshot) standings {
+	if c.observer == nil {
+		return standings{roles: pick.NewRoles(table, nil)}
+	}
+	view := c.observer.Observe(table)
+	return standings{view.Roles(), view}
+}
+
+func (x standings) of(r *routetable.Route) Standing {
+	return x.complete(x.roles.Of(r), pick.WrittenMatch(r))
+}
+
+// reader adds the StandingAttributes to a function that reads the other attributes of a route.
+func (x standings) reader(r *routetable.Route, other func(name string) any) func(name string) any {
+	var standing *Standing
+	return func(name string) any {
+		switch {
+		case name == "role": // A plain list needs no more than this.
+			return x.roles.Of(r).String()
+		case !slices.Contains(StandingAttributes(), name):
+			return other(name)
+		case standing == nil:
+			standing = new(x.of(r))
+		}
+		return standing.attribute(name)
+	}
+}
+
+// complete adds to a role how the copies of its route fare.
+func (x standings) complete(role pick.Role, m routetable.Match) Standing {
+	s := StandingOf(role)
+	if x.view == nil {
+		return s
+	}
+	s.FailedShare, s.Outlier = x.view.Failures(m.Route)
+	if m.Hop != nil {
+		s.OutcomeMillis = math.Ceil(float64(x.view.OutcomeTime(m.Hop))/float64(time.Microsecond)) / 1000
+	}
+	return s
+}
+
+// addStandings adds to the matches of an explanation's map their standing, rate and last failure.
+func (c *Core) addStandings(matches []any, x *routetable.Explanation) {
+	table, _, _ := x.Lookup()
+	all := c.standingsIn(table)
+	for i, role := range all.roles.OfExplanation(x) {
+		m := x.Matches[i]
+		one := matches[i].(map[string]any)
+		hop, _ := routetable.ParseHop(m.Result) // An unusable address has no time.
+		s := all.complete(role, routetable.Match{Route: m.Route, Hop: hop})
+		for _, name := range StandingAttributes() {
+			if value := s.attribute(name); value != nil {
+				one[name] = value
+			}
+		}
+		if c.traffic == nil {
+			continue
+		}
+		t := c.traffic.RouteTraffic(m.Route.ID)
+		if t.Rate > 0 {
+			one["rate"] = t.Rate
+		}
+		if t.LastError != "" {
+			one["lastError"] = t.LastError
+			one["lastErrorAt"] = t.Attribute("lastErrorAt")
+		}
+	}
+}

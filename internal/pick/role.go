@@ -1,0 +1,259 @@
+package pick
+
+import (
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// RoleKind says what a route does for its name.
+type RoleKind string
+
+// The kinds of role.
+const (
+	RoleCopy     RoleKind = "copy"     // it gets every message, as the other routes of its group do
+	RoleShare    RoleKind = "share"    // it gets a part of the messages
+	RoleActive   RoleKind = "active"   // it gets the messages or links while its hop is up
+	RoleStandby  RoleKind = "standby"  // it gets them if the routes before it are down
+	RoleFallback RoleKind = "fallback" // it gets what no other route matches
+	RoleOptional RoleKind = "optional" // its copies do not affect the sender
+	RoleDown     RoleKind = "down"     // its hop takes nothing now
+)
+
+// The reasons why a route is down.
+const (
+	DownDrained     = "drained"
+	DownUnreachable = "unreachable"
+	DownNotTaking   = "not taking messages"
+	DownNoReceiver  = "no receiver"
+)
+
+// Role is what a route does for its name now. The zero Role is that of a route which takes no part.
+type Role struct {
+	Kind       RoleKind
+	Share      float64 // the part of its group's messages that the route gets, from 0 to 1
+	DownReason string  // set if Kind is RoleDown
+}
+
+// String returns the role as operators read it: its kind, or a share such as 95%.
+func (r Role) String() string {
+	if r.Kind == RoleShare {
+		return PercentText(r.Share)
+	}
+	return string(r.Kind)
+}
+
+// Percent returns a share in percent, precise enough that only 0 and 1 become 0 and 100.
+func Percent(share float64) float64 {
+	scale := 100.0
+	if min(share, 1-share) < 0.001 {
+		scale = 1e6
+	}
+	return math.Round(share*100*scale) / scale
+}
+
+// PercentText is Percent with its sign.
+func PercentText(share float64) string {
+	return strconv.FormatFloat(Percent(share), 'f', -1, 64) + "%"
+}
+
+// Shares returns the part of a group's messages that each of its routes gets, given which are up. It
+// describes [Group.Choose]. The balances least-busy and round-robin count as equal shares.
+func Shares(g *routetable.Group, up func(member int) bool) []float64 {
+	shares := make([]float64, len(g.Matches))
+	var lead *routetable.Route // the first route that is up
+	total := 0.0
+	for i, m := range g.Matches {
+		isInLeadingTier := lead == nil || (g.Pick == routetable.PickAny && m.Route.Order == lead.Order)
+		if !(All(g) || isInLeadingTier) || !up(i) {
+			continue
+		}
+		if lead == nil {
+			lead = m.Route
+		}
+		shares[i] = 1
+		hashesByWeight := g.Balance == routetable.Hash && m.Route.Mode == routetable.ModeMessage // see NewForLinks
+		if g.Pick == routetable.PickAny && (g.Balance == routetable.Weighted || hashesByWeight) {
+			shares[i] = float64(max(m.Route.Weight, 1))
+		}
+		total += shares[i]
+	}
+	if !All(g) {
+		for i := range shares {
+			shares[i] /= max(total, 1)
+		}
+	}
+	return shares
+}
+
+// Roles finds the roles of a table's routes; no other code does. It remembers its answers, so use
+// it for one listing, and from one goroutine.
+type Roles struct {
+	table  *routetable.Snapshot
+	drains Drains
+	down   func(*routetable.Match) string
+
+	reasons map[uint64]string // the results of downReason, by Route.ID
+	roles   map[uint64]Role   // the routes of the patterns that Of has seen
+}
+
+// NewRoles returns the roles in a table. down says why the hop of a match takes nothing now, or
+// returns "" if it is up. If down is nil, only the table is known, and every hop counts as up unless it
+// is drained.
+func NewRoles(table *routetable.Snapshot, down func(*routetable.Match) string) *Roles {
+	return &Roles{table: table, drains: DrainsOf(table), down: down, reasons: map[uint64]string{}, roles: map[uint64]Role{}}
+}
+
+// Of returns the role of a route among the routes of its pattern. A route with a predicate has the
+// role that it has for the messages which satisfy that predicate.
+func (x *Roles) Of(r *routetable.Route) Role {
+	if _, isKnown := x.roles[r.ID]; !isKnown {
+		x.addPattern(r.Pattern)
+	}
+	return x.roles[r.ID]
+}
+
+func (x *Roles) addPattern(pattern string) {
+	groups := GroupsOf(x.table, pattern)
+	for _, g := range groups {
+		for i, role := range x.ofGroup(&g.Group) {
+			if r := g.Matches[i].Route; g.Owns(r) {
+				x.roles[r.ID] = role
+			}
+		}
+	}
+	if name, isLiteral := routetable.LiteralOf(pattern); isLiteral {
+		x.applyLookup(name, groups)
+	}
+}
+
+// applyLookup corrects the roles of a name's routes where other routes outrank them.
+func (x *Roles) applyLookup(name string, groups []PatternGroup) {
+	isUsed := map[uint64]bool{}
+	for _, g := range x.table.LookupUncached(nil, name, nil) {
+		for _, m := range g.Matches {
+			isUsed[m.Route.ID] = true
+		}
+		if g.HasStandIns() && g.Pattern == groups[0].Pattern {
+			x.addGroup(x.roles, &g)
+		}
+	}
+	for _, g := range groups {
+		for _, m := range g.Matches {
+			r := m.Route
+			if r.Mode == routetable.ModeMessage && !r.Fallback && r.Predicate() == nil && !isUsed[r.ID] {
+				x.roles[r.ID] = Role{Kind: RoleShare}
+			}
+		}
+	}
+}
+
+// OfExplanation returns the role of each match of an explanation, for the message that it explains.
+func (x *Roles) OfExplanation(e *routetable.Explanation) []Role {
+	_, groups, _ := e.Lookup()
+	used := map[uint64]Role{}
+	for i := range groups {
+		x.addGroup(used, &groups[i])
+	}
+	roles := make([]Role, len(e.Matches))
+	for i, m := range e.Matches {
+		switch {
+		case m.Problem != "":
+		case m.Used:
+			roles[i] = used[m.Route.ID]
+		case m.Fallback || m.Mode == routetable.ModeLinkStandby:
+			roles[i] = x.Of(m.Route)
+		}
+	}
+	return roles
+}
+
+// addGroup adds the roles of a group that a lookup has returned.
+func (x *Roles) addGroup(roles map[uint64]Role, g *routetable.Group) {
+	isServed := false // by the configured routes, so that their stand-ins get nothing
+	for _, part := range g.Parts() {
+		part.Matches = slices.DeleteFunc(slices.Clone(part.Matches), func(m routetable.Match) bool { return m.Hop == nil })
+		found := x.ofGroup(&part)
+		for i, role := range found {
+			if isServed && role.Kind != RoleDown {
+				role = Role{Kind: RoleStandby}
+			}
+			roles[part.Matches[i].Route.ID] = role
+		}
+		isServed = slices.ContainsFunc(found, func(r Role) bool { return r.Share > 0 })
+	}
+}
+
+func (x *Roles) ofGroup(g *routetable.Group) []Role {
+	roles := make([]Role, len(g.Matches))
+	for i := range roles {
+		roles[i].DownReason = x.downReason(g, &g.Matches[i])
+	}
+	for i, share := range Shares(g, func(i int) bool { return roles[i].DownReason == "" }) {
+		role := &roles[i]
+		role.Share = share
+		switch r := g.Matches[i].Route; {
+		case role.DownReason != "":
+			role.Kind = RoleDown
+		case share == 0 || r.Mode == routetable.ModeLinkStandby:
+			*role = Role{Kind: RoleStandby}
+		case r.Optional:
+			role.Kind = RoleOptional
+		case r.Fallback:
+			role.Kind = RoleFallback
+		case g.Pick == routetable.PickAny:
+			role.Kind = RoleShare
+		case g.Pick == routetable.PickFirst || r.Mode != routetable.ModeMessage:
+			role.Kind = RoleActive
+		default:
+			role.Kind = RoleCopy
+		}
+	}
+	return roles
+}
+
+// downReason says why a route of g is down, or returns "". An address that depends on the message
+// counts as up.
+func (x *Roles) downReason(g *routetable.Group, m *routetable.Match) string {
+	reason, isKnown := x.reasons[m.Route.ID]
+	switch {
+	case isKnown || m.Hop == nil:
+		return reason
+	case m.Hop.Scheme == "route": // An adapter answers for the names of its scheme.
+		reason = x.downReasonOfName(g, m)
+	default:
+		reason = x.downReasonOfHop(m)
+	}
+	x.reasons[m.Route.ID] = reason
+	return reason
+}
+
+func (x *Roles) downReasonOfHop(m *routetable.Match) string {
+	switch {
+	case x.drains.CoversTarget(m.Hop, m.Hop.Name):
+		return DownDrained
+	case x.down == nil:
+		return ""
+	}
+	return x.down(m)
+}
+
+// downReasonOfName returns "" if some hop behind the name is up, and otherwise the reason of the last.
+func (x *Roles) downReasonOfName(g *routetable.Group, name *routetable.Match) string {
+	var static Static
+	r := Resolver{Table: x.table, Property: static.Property, Hop: func(*routetable.Match) Hop { return Hop{Status: Up} }}
+	ends := r.hopsOf(g, name)
+	mayHaveReceivers := len(ends) == 0 && x.down == nil // A table file does not know them.
+	if static.IsTested() || mayHaveReceivers {
+		return ""
+	}
+	reason := DownNoReceiver
+	for _, end := range ends {
+		if end.Optional == name.Route.Optional && reason != "" {
+			reason = x.downReasonOfHop(&routetable.Match{Route: end.Route, Hop: end.Hop})
+		}
+	}
+	return reason
+}
