@@ -286,3 +286,6 @@ func (n *Node) StallGapRecord() (resume func()) {
 	n.cluster.storeMu.Lock()
 	return n.cluster.storeMu.Unlock
 }
+
+// TestCore returns the core that the node was made with.
+func (n *Node) TestCore() *Core { return n.core }

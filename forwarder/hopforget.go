@@ -9,10 +9,11 @@ import (
 )
 
 // A refused link is reported for as long as its send queue exists, and an idle queue stays for a
-// minute. An operator who deletes the route expects the warning to end, so that queue goes at once.
+// minute. An operator who deletes the route expects the warning to end, so that queue is no longer
+// reported, and is retired once it is empty.
 // If another route leads to the same target, its next message brings the warning back.
 
-// noteRemovals has the clock retire the refused queues to which removed routes have led. The caller
+// noteRemovals has the clock abandon the refused queues to which removed routes have led. The caller
 // may hold a connection's lock.
 func (hs *hopSet) noteRemovals(removed routetable.RouteList) {
 	if removed.Len() == 0 {
@@ -28,21 +29,21 @@ func (hs *hopSet) noteRemovals(removed routetable.RouteList) {
 		}
 	}
 	if hops != nil {
-		hs.node.clock.schedule(func() { hs.retireRefused(hops) })
+		hs.node.clock.schedule(func() { hs.abandonRefused(hops) })
 	}
 }
 
 // maxForgotten bounds the work for one change. The queues of further routes wait for their idle limit.
 const maxForgotten = 1000
 
-func (hs *hopSet) retireRefused(hops []*routetable.Hop) {
+func (hs *hopSet) abandonRefused(hops []*routetable.Hop) {
 	for _, q := range hs.node.busyQueues() {
 		if q.peer == nil || !q.refused.Load() || !slices.ContainsFunc(hops, q.isAt) {
 			continue
 		}
 		q.peer.mu.Lock()
 		q.used = false
-		q.usedAt = 1 // The next tick finds it idle for long.
+		q.isAbandoned = true
 		q.peer.mu.Unlock()
 	}
 }

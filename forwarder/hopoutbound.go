@@ -356,6 +356,8 @@ type outboundLink struct {
 	used    bool  // a copy was added since the last tick
 	usedAt  int64 // the last tick that saw used set
 	retired bool  // the queue is not in peer.queues
+	// isAbandoned is set if the link is refused and its route was removed, until the next copy.
+	isAbandoned bool
 	// merged is the shard that receives this shard's copies, if this shard got no link. Writing it
 	// also requires peer.queuesMu.
 	merged *sendQueue

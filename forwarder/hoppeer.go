@@ -358,6 +358,7 @@ func (p *peer) tickQueues(queues []*sendQueue, at int64) {
 	used := false
 	excess := excessOf(queues)
 	for _, q := range queues {
+		q.isAbandoned = q.isAbandoned && !q.used
 		if q.busy.Load() > 0 {
 			q.attach()
 		}
@@ -368,7 +369,7 @@ func (p *peer) tickQueues(queues []*sendQueue, at int64) {
 			q.used = false
 			q.usedAt = at
 			used = true
-		case q.usedAt > 0 && (excess > 0 || at-q.usedAt > int64(q.idleLimit())):
+		case q.usedAt > 0 && (excess > 0 || q.isAbandoned || at-q.usedAt > int64(q.idleLimit())):
 			excess -= q.weight()
 			p.retire(q)
 		case q.usedAt == 0:

@@ -117,6 +117,7 @@ func (p *peer) state() HopState {
 		switch {
 		case !q.refused.Load():
 			hasLink = hasLink || (q.link != nil && q.attachment.askedIn == nil)
+		case q.isAbandoned && !q.used:
 		case refused == nil || q.target < refused.target:
 			refused = q
 		}

@@ -42,6 +42,7 @@ func (o *routeObserver) loop() {
 		}
 		began := time.Now()
 		v := o.newView(n.table.Snapshot())
+		v.ignoresChecks = true
 		o.standbys.Follow(v.table, v.roles, n.stats.routes.usedFirsts())
 		if began.Sub(failuresReadAt) >= readFailuresEvery {
 			failuresReadAt = began

@@ -15,6 +15,9 @@ type routeView struct {
 	table    *routetable.Snapshot
 	roles    *pick.Roles
 
+	// ignoresChecks leaves out what the checks of standbys have found, as the routing does.
+	ignoresChecks bool
+
 	// These are filled on demand.
 	peers    map[string]*peerView // by peerKey
 	failures *failshare.Look
@@ -84,7 +87,7 @@ func (v *routeView) peerAt(hop *routetable.Hop) *peerView {
 
 	x := &peerView{refusing: map[string]bool{}}
 	v.peers[key] = x
-	x.isUnreachable = n.hops.addresses.IsDown(name) || v.observer.standbys.Failure(name) != nil
+	x.isUnreachable = n.hops.addresses.IsDown(name) || (!v.ignoresChecks && v.observer.standbys.Failure(name) != nil)
 	if count != nil {
 		x.outcomeTime = count.outcomeTime()
 	}

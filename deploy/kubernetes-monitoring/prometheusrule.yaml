@@ -126,6 +126,22 @@ spec:
             summary: "{{ $value | humanizePercentage }} of the copies from {{ $labels.instance }} to {{ $labels.hop }} fail."
             runbook: docs/guides/troubleshooting.md#messages-are-not-accepted
 
+        - alert: FingerpostRouteOutlier
+          expr: fingerpost_route_outlier == 1
+          for: 2m
+          labels: {severity: warning}
+          annotations:
+            summary: "At {{ $labels.instance }}, the route from {{ $labels.pattern }} to {{ $labels.address }} fails far more than its group. routectl status gives the reason."
+            runbook: docs/guides/troubleshooting.md#messages-are-not-accepted
+
+        - alert: FingerpostStandbyDown
+          expr: fingerpost_hop_standby_down == 1
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $labels.instance }} cannot reach the standby {{ $labels.hop }}."
+            runbook: docs/guides/troubleshooting.md#a-standby-is-down
+
         - alert: FingerpostBrokerUnreachable
           expr: fingerpost_passed_hop_unreachable == 1
           for: 1m

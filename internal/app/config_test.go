@@ -7,6 +7,7 @@ import (
 
 func TestBadConfigurations(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
+		{"hops: [{password_file: x}]", `unknown key "password_file" in hops[0]: did you mean passwordFile?`},
 		{"nme: x", `line 1: column 1: unknown key "nme" in the configuration`},
 		{"limits: {maxFrame: 1x}", "line 1: column 20"},
 		{"limits:\n  linkCredits: 3", `line 2: column 3: unknown key "linkCredits" in limits`},

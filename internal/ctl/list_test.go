@@ -29,13 +29,13 @@ func TestListShowsWhatTheRouterCounted(t *testing.T) {
 	}
 	for _, c := range []struct{ form, want string }{
 		{"table", "" +
-			"PATTERN   ADDRESS   PICK  ORIGIN    NOTE\n" +
-			"COLOSSUS  amqp://h  all   operator  an arm\n" +
-			"GUARDIAN  amqp://h  all   operator  an arm\n"},
+			"PATTERN   ADDRESS   PICK  ORIGIN    ROLE  NOTE\n" +
+			"COLOSSUS  amqp://h  all   operator  copy  an arm\n" +
+			"GUARDIAN  amqp://h  all   operator  copy  an arm\n"},
 		{"wide", "" +
-			"PATTERN   ADDRESS   PICK  ORDER  ORIGIN    MATCHED  COPIED  DELIVERED  RELEASED  DROPPED  LAST-USED             COLUMNS  NOTE\n" +
-			"COLOSSUS  amqp://h  all   0      operator  12345    12340   12000      40        3        2026-11-30 12:00:00Z           an arm\n" +
-			"GUARDIAN  amqp://h  all   0      operator  0        0       0          0         0        never                          an arm\n"},
+			"PATTERN   ADDRESS   PICK  ORDER  ORIGIN    MATCHED  COPIED  DELIVERED  RELEASED  DROPPED  LAST-USED             ROLE  COLUMNS  NOTE\n" +
+			"COLOSSUS  amqp://h  all   0      operator  12345    12340   12000      40        3        2026-11-30 12:00:00Z  copy           an arm\n" +
+			"GUARDIAN  amqp://h  all   0      operator  0        0       0          0         0        never                 copy           an arm\n"},
 		{"yaml", `- pattern: COLOSSUS
   address: amqp://h
   pick: all
@@ -50,6 +50,8 @@ func TestListShowsWhatTheRouterCounted(t *testing.T) {
   released: 40
   dropped: 3
   lastUsed: "2026-11-30T12:00:00.5Z"
+  role: copy
+  share: 1
 - pattern: GUARDIAN
   address: amqp://h
   pick: all
@@ -63,6 +65,8 @@ func TestListShowsWhatTheRouterCounted(t *testing.T) {
   delivered: 0
   released: 0
   dropped: 0
+  role: copy
+  share: 1
 `},
 	} {
 		var out, errs bytes.Buffer

@@ -91,7 +91,12 @@ func (x *routes) read(members []routetable.Match) *group {
 	for _, m := range members {
 		for _, id := range x.findBehind(m) {
 			g.behind[m.Route.ID] = append(g.behind[m.Route.ID], id)
-			g.present[id], g.earlier[id] = x.counters.Read(id)
+			present, earlier := x.counters.Read(id)
+			if earlier.Failed == 0 && earlier.Accepted < leastCopies { // A slow canary needs its first copies too.
+				earlier = Counts{}
+			}
+			g.present[id] = present
+			g.earlier[id] = earlier
 		}
 	}
 	return g
