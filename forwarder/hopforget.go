@@ -13,19 +13,23 @@ import (
 // reported, and is retired once it is empty.
 // If another route leads to the same target, its next message brings the warning back.
 
-// noteRemovals has the clock abandon the refused queues to which removed routes have led. The caller
-// may hold a connection's lock.
-func (hs *hopSet) noteRemovals(removed routetable.RouteList) {
-	if removed.Len() == 0 {
-		return
-	}
+// noteRemovals has the clock abandon the refused queues to which removed or replaced routes have led.
+// The caller may hold a connection's lock.
+func (hs *hopSet) noteRemovals(change routetable.ChangeLists) {
+	table := hs.node.table.Snapshot()
 	var hops []*routetable.Hop
-	for r := range removed.All() {
-		if !routetable.Configured(r.Origin) || len(hops) == maxForgotten {
-			break
+	for _, routes := range []routetable.RouteList{change.Removed, change.Before} {
+		if routes.Len() == 0 || routes.Len() > maxForgotten {
+			continue
 		}
-		if hop := pick.WrittenMatch(r).Hop; hop != nil {
-			hops = append(hops, hop)
+		for r := range routes.All() {
+			if !routetable.Configured(r.Origin) {
+				continue
+			}
+			successor := table.Row(r.ID)
+			if hop := pick.WrittenMatch(r).Hop; hop != nil && (successor == nil || successor.Address != r.Address) {
+				hops = append(hops, hop)
+			}
 		}
 	}
 	if hops != nil {
@@ -33,7 +37,7 @@ func (hs *hopSet) noteRemovals(removed routetable.RouteList) {
 	}
 }
 
-// maxForgotten bounds the work for one change. The queues of further routes wait for their idle limit.
+// maxForgotten bounds the work for one change. The queues of a larger one wait for their idle limit.
 const maxForgotten = 1000
 
 func (hs *hopSet) abandonRefused(hops []*routetable.Hop) {

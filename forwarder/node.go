@@ -128,7 +128,7 @@ func New(core *Core, o Options) *Node {
 		n.passing.links.NoteChange(c)
 		n.sources.noteChange(&c)
 		n.hops.noteDrains(c)
-		n.hops.noteRemovals(c.Lists().Removed)
+		n.hops.noteRemovals(c.Lists())
 		n.clock.scheduleRecheck()
 	})
 	n.hops.followDrains()

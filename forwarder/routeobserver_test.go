@@ -132,6 +132,24 @@ func TestTheWarningOfAnOutlierGivesTheReasonAndEnds(t *testing.T) {
 	})
 }
 
+func TestAReplacedCanaryIsNotBlamedForItsPredecessor(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		a, _ := startRejecting(t, 0)
+		bad, _ := startRejecting(t, 2)
+		good, _ := startRejecting(t, 0)
+		r := startWithTable(t, forwarder.Options{}, weighted(bad, 1), weighted(a, 1))
+		r.sendEvery(20*time.Millisecond, 350)
+		r.edited(r.table.Replace("pay", good))
+		r.wantRoles("pay", "50%, 50%")
+		for range 20 {
+			if all := r.observer().Outliers(); all != nil {
+				t.Fatalf("got %+v", all)
+			}
+			r.sendEvery(100*time.Millisecond, 10)
+		}
+	})
+}
+
 func TestAFaultOfTheWholeGroupLeavesNoOutlierBehind(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		a, atA := startRejecting(t, 3)

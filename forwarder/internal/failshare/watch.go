@@ -27,6 +27,9 @@ const (
 	longestPeriod  = 30 * time.Minute
 )
 
+// suspectFor is longer than Counters.Suspects lists a route after its last failure.
+const suspectFor = 11 * time.Second
+
 // Counts counts copies by their outcome.
 type Counts struct{ Accepted, Failed uint64 }
 
@@ -150,7 +153,9 @@ func (l *Look) Advance() {
 		case w.address != r.Address:
 			l.watch.windows[id] = window{r.Address, g.present, g.present, l.at}
 		case g.since(w.older, id).Failed == 0:
-			delete(l.watch.windows, id)
+			if age > suspectFor { // Otherwise the failures of an earlier address would open it again.
+				delete(l.watch.windows, id)
+			}
 		case isFull || age >= longestPeriod:
 			l.watch.windows[id] = window{r.Address, w.newer, g.present, l.at}
 		}
