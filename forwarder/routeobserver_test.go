@@ -139,7 +139,7 @@ func TestAReplacedCanaryIsNotBlamedForItsPredecessor(t *testing.T) {
 		good, _ := startRejecting(t, 0)
 		r := startWithTable(t, forwarder.Options{}, weighted(bad, 1), weighted(a, 1))
 		r.sendEvery(20*time.Millisecond, 350)
-		r.edited(r.table.Replace("pay", good))
+		r.edited(r.table.Replace("pay", good, routetable.WithPick(routetable.PickAny)))
 		r.wantRoles("pay", "50%, 50%")
 		for range 20 {
 			if all := r.observer().Outliers(); all != nil {

@@ -351,8 +351,11 @@ func (t *routeTally) add(at int64, active *activeRoutes, other *routeTally) {
 		active.activate(t.route, at)
 	}
 	t.addTo(t.route)
-	// A route of a group that picks one is matched also by the messages that take another.
-	if t.copied|t.followed > 0 || (t.matched > 0 && (t.delivered > 0 || !t.route.isPicked.Load())) {
+	used := t.matched
+	if t.route.isPicked.Load() { // It is also matched by the messages that take another route.
+		used = t.copied | t.delivered | t.followed
+	}
+	if used > 0 {
 		t.route.lastUsed.Store(at)
 	}
 	if t.route.isOther {

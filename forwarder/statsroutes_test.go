@@ -2,6 +2,7 @@ package forwarder_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -157,7 +158,8 @@ func TestRouteCounters(t *testing.T) {
 				address := at(w.address)
 				r.awaitCounts(w.pattern, address, w.want)
 				used := r.node.RowCounters(r.find(w.pattern, address)).LastUsed
-				if matched := w.want[:len("matched 0")] != "matched 0"; matched != used.After(before) {
+				isPassedOver := c.name == "null as first" && w.address == "link:TAKES"
+				if isUsed := !strings.HasPrefix(w.want, "matched 0") && !isPassedOver; isUsed != used.After(before) {
 					t.Errorf("%s --> %s: %s, and last used %v", w.pattern, address, w.want, used)
 				}
 			}

@@ -285,7 +285,7 @@ func TestWordsThatAreNoText(t *testing.T) {
 	}{
 		{"add a\xffb null", exitUsage, "not UTF-8"},
 		{"apply -", exitDone, "2 added"},
-		{"list", exitDone, "PATTERN  ADDRESS  PICK  ORIGIN    NOTE\na\\xffb   null     all   operator  n\\xff\\x1b[31m\n\\u202ec  null     all   operator\n"},
+		{"list", exitDone, "PATTERN  ADDRESS  PICK  ORIGIN    ROLE  NOTE\na\\xffb   null     all   operator  copy  n\\xff\\x1b[31m\n\\u202ec  null     all   operator  copy\n"},
 		{"explain a\xffb", exitDone, "null"},
 		{"explain x --property k=\xff", exitUsage, "not UTF-8"},
 		{"send \xff", exitUsage, "not UTF-8"},
