@@ -98,7 +98,7 @@ func (r *run) rowsToComplete(c *cobra.Command) []row {
 	go func() { // Nobody waits for it, since closing a connection to a silent router takes seconds.
 		var rows []row
 		if ed, err := r.editor(ctx, true); err == nil {
-			rows, _ = ed.rows(ctx, filter{})
+			rows, _ = ed.rows(ctx, filter{isBrief: true})
 			ed.close()
 		}
 		found <- rows

@@ -19,6 +19,7 @@ import (
 // filter says which routes list prints.
 type filter struct {
 	admin.RouteFilter
+	isBrief  bool // only the pattern, the address and the origin are needed
 	hasRoles bool // also fetch the routes' roles
 	counted  bool // also fetch their counters, and the rest of their standing
 }

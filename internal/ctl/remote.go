@@ -385,7 +385,9 @@ func (t *remote) rows(ctx context.Context, f filter) ([]row, error) {
 		}
 	}
 	names := rowAttributes()
-	if f.counted {
+	if f.isBrief {
+		names = []any{"pattern", "address", "origin"}
+	} else if f.counted {
 		names = append(names, counterNames...)
 		for _, name := range admin.StandingAttributes() {
 			names = append(names, name)
