@@ -35,14 +35,24 @@ var differences = []difference{
 		},
 	},
 	{
-		// Without dead-letter, invalid jobs stay until they fill the prefetch.
+		// Without dead-letter, invalid jobs stay until they fill the prefetch of each worker.
 		line:     "a queue's undeliverable messages.",
 		measures: []string{stranded, failed},
 		applies: func(w workload.Workload, tree, release workload.Counts) bool {
 			const prefetch = 100
 			x := w.Workers
 			keepsInvalid := x.Client == workload.Forward && w.Path != workload.Router && x.BadEvery > 0 && !x.DeadLetter
-			return keepsInvalid && w.Jobs()/x.BadEvery >= prefetch && tree.Lost <= release.Lost
+			return keepsInvalid && w.Jobs()/x.BadEvery >= x.Count*prefetch && tree.Lost <= release.Lost
+		},
+	},
+	{
+		// A kept job is unsettled, so it uses an attempt whenever its link ends.
+		line:     "a queue's undeliverable messages.",
+		measures: []string{attempts},
+		applies: func(w workload.Workload, tree, release workload.Counts) bool {
+			keepsFailed := w.Workers.Client == workload.Forward && w.Workers.FailEvery > 0
+			linkEnds := len(w.Events) + w.Workers.Restarts
+			return keepsFailed && tree.Attempts <= release.Attempts+linkEnds*w.Jobs()
 		},
 	},
 	{

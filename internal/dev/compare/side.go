@@ -60,7 +60,7 @@ func buildSide(scratch, commit string) (s *side, err error) {
 		return nil, err
 	}
 	s.player = filepath.Join(dir, "player")
-	_, err = output(home, "go", "build", "-trimpath", "-buildvcs=false", "-overlay", overlay, "-o", s.player, playerPackage)
+	_, err = output(home, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-overlay", overlay, "-o", s.player, playerPackage)
 	return s, err
 }
 
