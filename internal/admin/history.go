@@ -20,8 +20,8 @@ const (
 // handleHistory answers with a list of maps, newest first. Each has the keys revision, at (a
 // timestamp), user, from, command, added, removed and updated. The key gone is true if the revision
 // can no longer be rolled back to. If the list was cut to fit a page, the property next is the
-// value of before that gets the rest.
-func (c *Core) handleHistory(_ Caller, a args) (answer, error) {
+// value of before that gets the rest. With the argument pattern, patternHistory makes the list.
+func (c *Core) handleHistory(caller Caller, a args) (answer, error) {
 	before, _, err := a.count("before")
 	if err != nil {
 		return answer{}, err
@@ -37,8 +37,19 @@ func (c *Core) handleHistory(_ Caller, a args) (answer, error) {
 		return answer{}, refuse(StatusBadRequest, "limit: %d: give a number from 1 to %d, and use before for older changes",
 			limit, maxHistory)
 	}
-	list := []any{}
 	answered := answer{status: StatusOK}.with("revision", c.table.Revision())
+	if a.has("pattern") {
+		if before != 0 {
+			return answer{}, refuse(StatusBadRequest, "pattern, before: give one of them")
+		}
+		pattern, err := a.text("pattern")
+		if err != nil {
+			return answer{}, err
+		}
+		answered.body = c.patternHistory(caller, pattern, int(limit))
+		return answered, nil
+	}
+	list := []any{}
 	room := maxPageBytes
 	for _, r := range c.shared.History(before, int(limit)) {
 		room -= 200 + len(r.User) + len(r.From) + len(r.Command)
@@ -46,20 +57,24 @@ func (c *Core) handleHistory(_ Caller, a args) (answer, error) {
 			answered = answered.with("next", list[len(list)-1].(map[string]any)["revision"])
 			break
 		}
-		one := map[string]any{
-			"revision": r.Revision, "at": wire.Timestamp(r.At.UnixMilli()), "user": r.User, "from": r.From, "command": r.Command,
-			"added": uint64(r.Added), "removed": uint64(r.Removed), "updated": uint64(r.Updated),
-		}
-		if r.Objects > 0 {
-			one["objects"] = uint64(r.Objects)
-		}
-		if r.Gone {
-			one["gone"] = true
-		}
-		list = append(list, one)
+		list = append(list, revisionMap(r))
 	}
 	answered.body = list
 	return answered, nil
+}
+
+func revisionMap(r routetable.Revision) map[string]any {
+	one := map[string]any{
+		"revision": r.Revision, "at": wire.Timestamp(r.At.UnixMilli()), "user": r.User, "from": r.From, "command": r.Command,
+		"added": uint64(r.Added), "removed": uint64(r.Removed), "updated": uint64(r.Updated),
+	}
+	if r.Objects > 0 {
+		one["objects"] = uint64(r.Objects)
+	}
+	if r.Gone {
+		one["gone"] = true
+	}
+	return one
 }
 
 // AtRevision returns a conflict unless the table is at the revision.

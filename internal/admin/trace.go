@@ -206,6 +206,7 @@ type Trace struct {
 
 	mu       sync.Mutex // guards the fields below; a leaf lock
 	capacity int        // the most records that waiting may hold
+	filter   TraceFilter
 	waiting  []*TracedMessage
 	bytes    int
 	skipped  uint64
@@ -217,6 +218,34 @@ func (t *Trace) SetCapacity(records int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.capacity = min(records, maxTraceMessages)
+}
+
+// TraceFilter chooses among the records of a trace. The zero value takes all.
+type TraceFilter struct {
+	Failures bool   // only messages that were not accepted, or that have such a copy
+	ID       string // if not empty, only messages with this id
+}
+
+func (f TraceFilter) takes(m *TracedMessage) bool {
+	if f.ID != "" && m.ID != f.ID {
+		return false
+	}
+	return !f.Failures || isFailure(m.Outcome) || slices.ContainsFunc(m.Copies, func(c TracedCopy) bool { return isFailure(c.Outcome) })
+}
+
+func isFailure(outcome string) bool { return outcome != "accepted" }
+
+// SetFilter drops the records that a filter does not take. They use no capacity, so a sample of a
+// busy name still has its rare failures.
+func (t *Trace) SetFilter(f TraceFilter) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.filter = f
+	t.waiting = slices.DeleteFunc(t.waiting, func(m *TracedMessage) bool { return !f.takes(m) })
+	t.bytes = 0
+	for _, m := range t.waiting {
+		t.bytes += m.size()
+	}
 }
 
 // admit reports whether the trace has space for a record now. If not, it counts one as skipped.
@@ -248,7 +277,7 @@ func (t *Trace) Add(m *TracedMessage) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !t.admitLocked() {
+	if !t.filter.takes(m) || !t.admitLocked() {
 		return
 	}
 	t.waiting = append(t.waiting, m)

@@ -49,13 +49,13 @@ func endpoints() []endpoint {
 		{get, "explain", viewer, "address target properties", (*call).explain},
 		{get, "table", viewer, "format", (*call).exportTable},
 		{put, "table", operator, "mode source strict force dryRun", (*call).loadTable},
-		{get, "history", viewer, "before limit", (*call).listHistory},
+		{get, "history", viewer, "before pattern limit", (*call).listHistory},
 		{get, "diff", viewer, "from to limit", (*call).diff},
 		{post, "rollback", operator, "revision force dryRun", editTable("ROLLBACK")},
 		{get, "changes", viewer, "snapshot", (*call).streamChanges},
 
 		{post, "messages", operator, "", (*call).sendMessage},
-		{get, "trace", operator, "pattern", (*call).streamTrace},
+		{get, "trace", operator, "pattern failures id", (*call).streamTrace},
 
 		{get, "hops", viewer, paging, list("hop")},
 		{post, "hops/drain", operator, "hop dryRun", operate("drain", "DRAIN")},

@@ -166,6 +166,7 @@ paths:
       x-role: viewer
       parameters:
         - {name: before, in: query, schema: *count, description: Only revisions below this one.}
+        - {name: pattern, in: query, schema: *text, description: "Only the recent changes of this pattern's routes, at most 20. Not with before."}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
       responses:
         "200":
@@ -251,6 +252,8 @@ paths:
       x-role: operator
       parameters:
         - {name: pattern, in: query, required: true, schema: *text}
+        - {name: failures, in: query, schema: *flag, description: "Only messages that were not accepted, or that have such a copy."}
+        - {name: id, in: query, schema: *text, description: Only messages with this message id.}
       responses:
         "200":
           description: >-
@@ -484,7 +487,19 @@ components:
       type: object
       required: [revision, at, user, from, command]
       properties:
-        {revision: *count, at: *time, user: *text, from: *text, command: *text, added: *count, removed: *count, updated: *count, objects: *count, gone: *flag}
+        revision: *count
+        at: *time
+        user: *text
+        from: *text
+        command: *text
+        added: *count
+        removed: *count
+        updated: *count
+        objects: *count
+        gone: *flag
+        rows: {type: array, items: {$ref: "#/components/schemas/Difference"}, description: "With pattern, how its routes changed."}
+        total: *count
+        before: {type: array, items: *route, description: "With pattern, in the first entry, its configured routes before the change."}
     Explanation:
       type: object
       required: [address, revision, matches, hops]

@@ -92,11 +92,16 @@ func (c *call) streamTrace() error {
 	if c.arguments["pattern"] == nil {
 		return admin.Refuse(http.StatusBadRequest, "pattern is missing: give * for all plain names")
 	}
+	failures, err := c.arguments.Flag("failures")
+	if err != nil {
+		return err
+	}
 	trace, err := c.core.Traces().Start(c.caller, c.text("pattern"))
 	if err != nil {
 		return err
 	}
 	defer trace.Close()
+	trace.SetFilter(admin.TraceFilter{Failures: failures, ID: c.text("id")})
 	trace.SetCapacity(maxTraceBatch)
 	pace := time.NewTicker(traceEvery)
 	defer pace.Stop()

@@ -1,0 +1,71 @@
+package admin
+
+import "github.com/fingerpost/fingerpost/routetable"
+
+// The bounds of a HISTORY of one pattern.
+const (
+	// To compare an old revision with its predecessor, the table undoes every later change. The
+	// search ends when it has undone this many changes of routes in all, which takes about 0.2 s.
+	patternHistoryWork = 200_000
+
+	maxPatternChanges = 20   // entries of the answer
+	maxPatternRows    = 1000 // routes of one entry
+)
+
+// patternHistory returns the recent changes of a pattern's routes, newest first. Each entry also has
+// rows, the pattern's differences, and their total. The first has before, the pattern's configured
+// routes before that change, from which a client can undo it without touching other patterns.
+func (c *Core) patternHistory(caller Caller, pattern string, limit int) []any {
+	list := []any{}
+	var later, work int
+	for _, r := range c.shared.History(0, maxHistory) {
+		later += 1 + r.Added + r.Removed + r.Updated
+		work += later
+		if work > patternHistoryWork || len(list) == min(limit, maxPatternChanges) {
+			break
+		}
+		diff, err := c.shared.PackedDiff(r.Revision-1, r.Revision)
+		if err != nil {
+			break // The history cannot restore this revision, or any older one.
+		}
+		diff.DeleteFunc(func(d routetable.Difference) bool {
+			return !hasPattern(d.Before, pattern) && !hasPattern(d.After, pattern)
+		})
+		if diff.Len() == 0 {
+			continue
+		}
+		rows := make([]any, min(diff.Len(), maxPatternRows))
+		for i := range rows {
+			rows[i], _ = c.differenceMap(caller, new(diff.At(i)))
+		}
+		entry := revisionMap(r)
+		entry["rows"] = rows
+		entry["total"] = uint64(diff.Len())
+		if len(list) == 0 {
+			if before, ok := c.routesAt(caller, pattern, r.Revision-1); ok {
+				entry["before"] = before
+			}
+		}
+		list = append(list, entry)
+	}
+	return list
+}
+
+func hasPattern(r *routetable.Route, pattern string) bool { return r != nil && r.Pattern == pattern }
+
+// routesAt returns the configured routes of a pattern at a past revision, in table order. ok is
+// false if that revision cannot be restored, or if the routes are too many.
+func (c *Core) routesAt(caller Caller, pattern string, revision uint64) (maps []any, ok bool) {
+	past, err := c.shared.Rehearse(Rollback{To: revision}.plan)
+	if err != nil {
+		return nil, false
+	}
+	routes, ok := past.After.RowsOf(pattern, maxPatternRows)
+	maps = []any{}
+	for _, r := range routes {
+		if routetable.Configured(r.Origin) {
+			maps = append(maps, c.rowMap(caller, r))
+		}
+	}
+	return maps, ok
+}
