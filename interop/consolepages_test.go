@@ -60,9 +60,9 @@ func TestThePagesInChromium(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	p := start(t, "chromium", nodeProgram, "pages/look.mjs", "--url", "http://"+page+"/topology", "--until", "HANDLER GONE")
+	p := start(t, "chromium", nodeProgram, "pages/look.mjs", "--url", "http://"+page+"/topology", "--until", "route removed")
 	first := p.look()
-	first.wantBoxes(t, "Mail <b>", "SendMail | request · more than one handler", "link:backup | no receiver", "relay:acme/sum", "acme | relay 127.0.0.1", "receiver", "Lost | NOT WIRED · 1")
+	first.wantBoxes(t, "Mail <b>", "SendMail | request · more than one handler", "link:backup | no receiver", "relay:acme/sum", "acme | relay 127.0.0.1", "receiver", "Lost | no route · 1")
 	if first.Edges < 4 {
 		t.Errorf("%d edges", first.Edges)
 	}
@@ -70,7 +70,7 @@ func TestThePagesInChromium(t *testing.T) {
 	r.ctl(t, "add", "COLOSSUS", "null")
 	r.ctl(t, "delete", "COLOSSUS", "null")
 	r.tryCtl(t, "send", "COLOSSUS", "x")
-	p.look().wantBoxes(t, "COLOSSUS | HANDLER GONE · 1")
+	p.look().wantBoxes(t, "COLOSSUS | route removed · 1")
 
 	health := start(t, "chromium", nodeProgram, "pages/look.mjs", "--url", "http://"+page+"/health")
 	if rows := health.look().Rows; !slices.ContainsFunc(rows, func(row string) bool { return strings.HasPrefix(row, "Mail <b> | ") }) {

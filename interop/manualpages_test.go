@@ -205,7 +205,7 @@ func TestManualRelay(t *testing.T) {
 // The README's commands run as they are written.
 func TestTheCommandsOfTheReadme(t *testing.T) {
 	t.Parallel()
-	blocks := shellBlocks(t, "../README.md", "")
+	blocks := shellBlocks(t, "../README.md", "")[1:] // The example has a test of its own.
 	script := "export FINGERPOST_LISTEN=$ROUTECTL_URL FINGERPOST_HTTP=off\n"
 	for line := range strings.Lines(blocks[0]) { // Each has a terminal of its own.
 		command, _, _ := strings.Cut(line, "#")

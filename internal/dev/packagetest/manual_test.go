@@ -80,7 +80,7 @@ func (s system) follow(script string) (jobs []*job) {
 // followReadme runs the README's example against the router that runs already.
 func (s system) followReadme() {
 	s.t.Helper()
-	blocks := shellBlocks(s.t, filepath.Join(checkout, "README.md"), "## Try it", 2)
+	blocks := shellBlocks(s.t, filepath.Join(checkout, "README.md"), "## Six verbs", 2)
 	var receivers []*job
 	for line := range strings.Lines(blocks[0]) { // Each has a terminal of its own.
 		if words, _ := splitLine(line); slices.Contains(words, "recv") {

@@ -1,6 +1,6 @@
 // Checks the page of addresses during a move: node addresses.mjs URL OLD-BROKER [SCREENSHOTS]
 import assert from "node:assert/strict";
-import { turn, visit, withConsole } from "./browser.mjs";
+import { assertAccessible, turn, visit, withConsole } from "./browser.mjs";
 
 const [url, old, screenshots] = process.argv.slice(2);
 
@@ -17,6 +17,7 @@ await withConsole(url, async (page) => {
       await page.waitForFunction((want) => document.documentElement.scrollWidth === want, width);
       if (screenshots) await page.screenshot({ path: `${screenshots}/${name}-${width}.png`, fullPage: true });
     }
+    await assertAccessible(page, name);
     assert.equal(await page.locator("main script, main img").count(), 0, `${name} has made elements of a text`);
   }
 

@@ -1,6 +1,7 @@
 // What the console's browser tests share. A script and its Go test take turns, by lines of standard output and input.
 import assert from "node:assert/strict";
 import { createInterface } from "node:readline";
+import axe from "axe-core";
 import { chromium } from "playwright-core";
 
 const input = createInterface({ input: process.stdin });
@@ -39,8 +40,38 @@ export async function withConsole(url, scenario) {
   }
 }
 
-/** Goes to a page by the navigation. */
+/** The entry of the menu for each page that is a tab. */
+const SECTIONS = {
+  Topology: "Overview",
+  Health: "Overview",
+  Explain: "Routes",
+  Trace: "Routes",
+  Addresses: "Hops",
+  Connections: "Hops",
+  Sources: "Hops",
+};
+
+/** Goes to a page by the menu, and by its tab if it has one. */
 export async function visit(page, name) {
-  await page.getByRole("navigation").getByRole("link", { name }).click();
+  await page
+    .getByRole("navigation")
+    .getByRole("link", { name: SECTIONS[name] ?? name })
+    .click();
+  if (SECTIONS[name]) await page.locator(".tabs").getByRole("link", { name }).click();
   await page.getByRole("heading", { name, level: 1 }).waitFor();
+}
+
+/** Fails if axe-core finds a serious fault or an empty table header on the page, in the light or the dark theme. */
+export async function assertAccessible(page, name) {
+  if (!(await page.evaluate(() => "axe" in globalThis))) await page.evaluate(axe.source);
+  for (const colorScheme of ["dark", "light"]) {
+    await page.emulateMedia({ colorScheme });
+    const { violations } = await page.evaluate(() => globalThis.axe.run({ resultTypes: ["violations"], preload: false }));
+    const found = violations.filter((v) => ["serious", "critical"].includes(v.impact) || v.id === "empty-table-header");
+    assert.deepEqual(
+      found.flatMap((v) => v.nodes.map((node) => `${v.id}: ${node.html}: ${node.failureSummary}`)),
+      [],
+      `${name}, ${colorScheme}`,
+    );
+  }
 }

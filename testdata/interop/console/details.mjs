@@ -70,9 +70,9 @@ await withConsole(url, async (page) => {
 
   // A hop that is down is marked wherever its address is shown, and so is one that takes nothing.
   await search("broker");
-  await row("broker/down").locator(".chip.error").waitFor();
+  await row("broker/down").locator(".address .chip.error").waitFor();
   await row("broker/stuck").getByText("blocked").waitFor();
-  assert.equal(await row("broker/login").locator(".chip").count(), 0);
+  assert.equal(await row("broker/login").locator(".address .chip").count(), 0);
   await visit(page, "Hops");
   await row("blocked").getByText("has taken nothing").waitFor();
   await visit(page, "Explain");
@@ -99,6 +99,7 @@ await withConsole(url, async (page) => {
 
   // A member of a cluster cannot edit the routes of its files.
   await page.route("**/api/v1/cluster?*", (route) => route.fulfill({ json: [{ name: "a" }], headers: { "X-Total-Count": "1" } }));
+  await page.reload(); // The menu asks at once whether there is a cluster.
   await visit(page, "Routes");
   await row("broker/down").getByText("edit its file").waitFor();
 

@@ -108,12 +108,21 @@ await withConsole(process.argv[2], async (page) => {
   const editControls = page.getByRole("button", { name: /^(Add|Edit|Delete|Load|Roll back|Undo|Drain|Undrain|Close|Send|Resume)/ });
   const pages = { Routes: MARKUP, Overview: MARKUP, History: "alert(1)", Topology: "alert(1)", Hops: "drained", Sources: "No source" };
   for (const [name, text] of Object.entries({ ...pages, Connections: "No link", Cluster: "not a member", Health: "No hop is down" })) {
-    await visit(page, name);
+    if (name === "Cluster")
+      await page.goto(`${process.argv[2]}/#/cluster`); // The menu lacks it without a cluster.
+    else await visit(page, name);
     await page.locator("main :not(title)").getByText(text).filter({ visible: true }).first().waitFor();
     assert.equal(await editControls.count(), 0, `${name} has edit controls`);
     assert.equal(await page.locator("main script, main img").count(), 0, `${name} has made elements of a pattern`);
     assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 390, `${name} is too wide`);
   }
+  await visit(page, "Routes");
+  await page.getByRole("link", { name: MARKUP }).click();
+  await page.getByRole("heading", { name: MARKUP, level: 1 }).waitFor();
+  await page.locator(".changes").getByText(MARKUP).first().waitFor();
+  assert.equal(await editControls.count(), 0, "the page of a name has edit controls");
+  assert.equal(await page.locator("main script, main img").count(), 0, "the page of a name has made elements of a pattern");
+  await visit(page, "Routes");
   assert.equal(await page.getByRole("link", { name: "Trace" }).count(), 0);
   const write = { method: "POST", headers: { "Content-Type": "application/json" }, body: '{"pattern": "a", "address": "null"}' };
   assert.equal(await page.evaluate(async (init) => (await fetch("/api/v1/routes", init)).status, write), 403);

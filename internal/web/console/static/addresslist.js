@@ -31,7 +31,7 @@ export function useAddressList(initialSearch, filter) {
   useEffect(() => {
     if (offset > 0 && offset >= polled.total) setOffset(0);
   }, [polled.at]);
-  return { ...polled, counted: counted.data?.addresses ?? [], search, setSearch, offset, setOffset };
+  return { ...polled, counted: counted.data?.addresses ?? [], countedAt: counted.at, search, setSearch, offset, setOffset };
 }
 
 /** @returns {Problem[]} */
@@ -42,7 +42,7 @@ export const AddressList = ({ list, problems, title, empty }) => html`
   <${Listing} list=${list} what="addresses and clients" title=${title} tools=${boardLegend}>
     ${
       list.data?.addresses.length
-        ? html`<${Board} map=${list.data} counted=${list.counted} at=${list.at} problems=${problems} pick=${list.setSearch} />`
+        ? html`<${Board} map=${list.data} counted=${list.counted} countedAt=${list.countedAt} at=${list.at} problems=${problems} pick=${list.setSearch} />`
         : html`<p class="empty">${list.data ? empty : "Loading…"}</p>`
     }
   <//>`;

@@ -3,46 +3,12 @@ import { render } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { bus, messageOf, request, url, usePoll } from "./api.js";
 import { clock } from "./format.js";
-import { Address } from "./pages/address.js";
-import { Addresses } from "./pages/addresses.js";
-import { Cluster } from "./pages/cluster.js";
-import { Connections } from "./pages/connections.js";
-import { Explain } from "./pages/explain.js";
-import { Health } from "./pages/health.js";
-import { History } from "./pages/history.js";
-import { HopDetails } from "./pages/hop.js";
-import { Hops } from "./pages/hops.js";
+import { Menu, Tabs, usePages } from "./menu.js";
 import { Login } from "./pages/login.js";
-import { Overview } from "./pages/overview.js";
-import { Routes } from "./pages/routes.js";
-import { Sources } from "./pages/sources.js";
-import { Topology } from "./pages/topology.js";
-import { Trace } from "./pages/trace.js";
 import { announce, failure, html } from "./ui.js";
 
 /** @type {Role[]} */
 const ROLES = ["none", "viewer", "operator", "admin"];
-
-/**
- * A details page has no entry in the navigation. Its parent's entry is highlighted instead.
- * @type {[name: string, page: (props: PageProps) => Markup, role: Role, parent?: string][]}
- */
-const PAGES = [
-  ["Overview", Overview, "viewer"],
-  ["Addresses", Addresses, "viewer"],
-  ["Address", Address, "viewer", "Addresses"],
-  ["Routes", Routes, "viewer"],
-  ["Explain", Explain, "viewer"],
-  ["Trace", Trace, "operator"],
-  ["History", History, "viewer"],
-  ["Hops", Hops, "viewer"],
-  ["Hop", HopDetails, "viewer", "Hops"],
-  ["Sources", Sources, "viewer"],
-  ["Connections", Connections, "viewer"],
-  ["Cluster", Cluster, "viewer"],
-  ["Topology", Topology, "none"],
-  ["Health", Health, "none"],
-];
 
 /** Returns the page that the fragment names, as in #/routes?search=orders, or else the page that the path names. */
 function usePlace() {
@@ -110,7 +76,11 @@ function Console({ session, refused, refresh }) {
   const { previous, visit, name, query } = usePlace();
   /** @type {import("./api.js").Polled<Status>} */
   const { data: status, at, error } = usePoll(can("viewer") ? url("status") : null);
-  const [title, Page, role, parent = title] = PAGES.find(([page]) => page.toLowerCase() === name) ?? PAGES[0];
+  const pages = usePages(can);
+  const listed = pages.filter((page) => can(page.role) && !page.isUnlisted);
+  const page = pages.find(({ title }) => title.toLowerCase() === name) ?? pages[0];
+  const { View, role } = page;
+  const title = query.get("name") ?? page.title;
   const needsLogin = name === "login" || !can(role) || (refused && !can("viewer"));
   const router = status?.name;
   const main = useRef(/** @type {HTMLElement | null} */ (null));
@@ -126,8 +96,7 @@ function Console({ session, refused, refresh }) {
     if (name === "login") location.hash = previous || "#/overview";
     return refresh();
   };
-  const link = (/** @type {string} */ page) =>
-    html`<a href="#/${page.toLowerCase()}" aria-current=${page === parent && !needsLogin ? "page" : undefined}>${page}</a>`;
+  const current = needsLogin ? undefined : page;
   return html`
     <button type="button" class="skip" onClick=${focusPage}>Skip to the page</button>
     <aside>
@@ -136,15 +105,16 @@ function Console({ session, refused, refresh }) {
         <div><b>Fingerpost</b><span class="soft">${router}</span></div>
         <span id="state" class=${error ? "error" : "ok"} role="status">${error ? "offline" : "live"}</span>
       </div>
-      <nav aria-label="Pages">${PAGES.filter(([, , needed, above]) => can(needed) && !above).map(([page]) => link(page))}</nav>
+      <${Menu} listed=${listed} current=${current} />
       <div class="account"><${Account} session=${session} onChange=${refresh} /><${ThemeSwitch} /></div>
     </aside>
     <main ref=${main} class=${error ? "offline" : ""}>
+      <${Tabs} listed=${listed} current=${current} />
       ${failure(error && `${error}${status ? ` What you see is from ${clock(at * 1000)}.` : ""}`)}
       ${
         needsLogin
           ? html`<${Login} session=${session} role=${name === "login" ? "none" : role} onDone=${loggedIn} />`
-          : html`<${Page} key=${visit} can=${can} status=${status} query=${query} />`
+          : html`<${View} key=${visit} can=${can} status=${status} query=${query} />`
       }
     </main>
     <${Toast} />`;

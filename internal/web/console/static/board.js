@@ -2,9 +2,9 @@
 import { useState } from "preact/hooks";
 import { useClientOrigins } from "./clientorigins.js";
 import { compact, count, duration, plural, rate, visible } from "./format.js";
-import { useRates } from "./hooks.js";
+import { useGrowth, useRates } from "./hooks.js";
 import { newBacklogOf, stepTrack } from "./moves.js";
-import { addressLink, hopLink, html } from "./ui.js";
+import { addressLink, chip, hopLink, html } from "./ui.js";
 
 // These sizes are in pixels, and must match the rules for .board in style.css.
 const ROW = 34;
@@ -156,10 +156,11 @@ function backlogCell(row, side, largest, resting) {
   return html`<span class=${backlog ? "" : "soft"}>${count(backlog)}</span><i class="bar" style=${{ width: `${width}%` }}></i>`;
 }
 
-/** Draws the backlog of an address that does not move. @param {DrawnAddress | undefined} row */
-function restingBacklogCell(row) {
+/** Draws the backlog of an address that does not move. @param {DrawnAddress | undefined} row @param {boolean} isGrowing */
+function restingBacklogCell(row, isGrowing) {
   if (!row || row.kind === "exchange" || row.kind === "temporary") return null;
-  if (row.backlog !== null) return html`<span class=${row.backlog ? "" : "soft"}>${count(row.backlog)}</span>`;
+  if (row.backlog !== null)
+    return html`${isGrowing && chip("growing", "warning")} <span class=${row.backlog ? "" : "soft"}>${count(row.backlog)}</span>`;
   return row.backlogReason && html`<span class="soft" title="There is no count: ${visible(row.backlogReason)}.">?</span>`;
 }
 
@@ -171,8 +172,8 @@ const ABOUT_COLUMNS = html`<p class="padded note">
   <b>Uses</b> lists the features that its clients use and that not every broker has, such as transactions, selectors, groups and delays.
 </p>`;
 
-/** @param {{ map: AddressMap, counted?: DrawnAddress[], at: number, problems: Problem[], pick?: (client: string) => void }} props counted has the backlogs */
-export function Board({ map, counted = map.addresses, at, problems, pick }) {
+/** @param {{ map: AddressMap, counted?: DrawnAddress[], countedAt?: number, at: number, problems: Problem[], pick?: (client: string) => void }} props counted has the backlogs */
+export function Board({ map, counted = map.addresses, at, countedAt = at, problems, pick }) {
   const rows = map.addresses;
   const [pointed, point] = useState(/** @type {Pointed} */ ({}));
   const rates = useRates(at, () =>
@@ -180,6 +181,10 @@ export function Board({ map, counted = map.addresses, at, problems, pick }) {
       /** @type {[string, number]} */ ([`in ${a.address}`, sumOf(a.senders, "messages")]),
       /** @type {[string, number]} */ ([`out ${a.address}`, sumOf(a.receivers, "messages")]),
     ]),
+  );
+  const growing = useGrowth(
+    countedAt,
+    counted.map((a) => [a.address, a.backlog]),
   );
   const layout = placeClients(rows);
   const lanes = lanesOf(map);
@@ -219,7 +224,10 @@ export function Board({ map, counted = map.addresses, at, problems, pick }) {
             : html`
               <td class="number" data-head="In">${rate(rates.get(`in ${a.address}`)) || null}</td>
               <td class="number" data-head="Out">${rate(rates.get(`out ${a.address}`)) || null}</td>
-              <td class="number" data-head="Backlog">${restingBacklogCell(counted.find((x) => x.address === a.address))}</td>`
+              <td class="number" data-head="Backlog">${restingBacklogCell(
+                counted.find((x) => x.address === a.address),
+                growing.has(a.address),
+              )}</td>`
         }
         ${
           hasWaits

@@ -40,6 +40,9 @@ export function ago(time) {
   return seconds < 3 ? "now" : `${duration(seconds)} ago`;
 }
 
+/** @param {number} share from 0 to 1 */
+export const percent = (share) => (share > 0 && share < 0.01 ? "<1%" : `${Math.round(share * 100)}%`);
+
 /** @param {number} ms */
 export const millis = (ms) => `${ms < 10 ? ms.toFixed(1) : Math.round(ms)} ms`;
 
@@ -56,21 +59,26 @@ export const visible = (text) =>
   );
 
 /** The members of a listed route other than its optional columns. */
-const NOT_SETTINGS = [
-  ...["pattern", "address", "origin", "note", "matched", "copied", "delivered", "released", "dropped", "lastUsed"],
+const NOT_COLUMNS = [
+  ...["pattern", "address", "origin", "matched", "copied", "delivered", "released", "dropped", "lastUsed"],
   ...["outcomes", "rate", "receiveRate", "failureRate", "failing", "lastError", "lastErrorAt"],
+  ...["role", "share", "downReason", "failedShare", "outlier", "outcomeMillis"],
 ];
 
-/**
- * Returns the columns of a route that are not at their default, as a table file has them.
- * @param {Route} route
- */
-export function settings(route) {
-  const isDefault = (/** @type {string} */ name) => !route[name] && name !== "retry";
-  return Object.keys(route)
-    .filter((name) => !NOT_SETTINGS.includes(name) && !isDefault(name) && !(name === "pick" && route.pick === "all"))
-    .map((name) => (route[name] === true ? name : visible(`${name}=${route[name]}`)));
+/** Returns the columns of a route that are not at their default. @param {Route} route */
+export function columnsOf(route) {
+  const isSet = (/** @type {string} */ name) => (name === "retry" ? route.retry !== undefined : route[name]);
+  const names = Object.keys(route).filter(
+    (name) => !NOT_COLUMNS.includes(name) && isSet(name) && !(name === "pick" && route.pick === "all"),
+  );
+  return Object.fromEntries(names.map((name) => [name, route[name]]));
 }
+
+/** Returns the columns of a route but its note, as a table file has them. @param {Route} route */
+export const settings = (route) =>
+  Object.entries(columnsOf(route))
+    .filter(([name]) => name !== "note")
+    .map(([name, value]) => (value === true ? name : visible(`${name}=${value}`)));
 
 /** Returns a route's note. A move's note is JSON, so it is converted to readable text. @param {Route} route */
 export function noteOf({ note = "", mode }) {
@@ -99,9 +107,9 @@ const TONES = [
 /** Spells out the values that the API gives as the reason of an unrouted address. @param {string} reason */
 export const reasonText = (reason) =>
   reason
-    .replace(/^not wired/, "no route")
-    .replace(/^handler gone/, "route removed")
-    .replace(/^nobody reads/, "no receiver");
+    .replace(/^not wired/i, "no route")
+    .replace(/^handler gone/i, "route removed")
+    .replace(/^nobody reads/i, "no receiver");
 
 /** @param {string} state of a hop, a source, a member or a message @returns {Tone} */
 export const toneOf = (state) => TONES.find(([, states]) => states.includes(state.toLowerCase()))?.[0] ?? "neutral";

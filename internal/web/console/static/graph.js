@@ -1,6 +1,9 @@
 // Turns the answer of /topology into a graph with three columns: senders, names and receivers.
-import { backlog, count, sendRateOf, toneOf } from "./format.js";
+import { usePoll } from "./api.js";
+import { backlog, count, reasonText, sendRateOf, toneOf } from "./format.js";
+import { useRates } from "./hooks.js";
 import { NAME } from "./lookup.js";
+import { destinationPlace, namePlace } from "./places.js";
 
 /**
  * @typedef {object} GraphNode
@@ -11,8 +14,9 @@ import { NAME } from "./lookup.js";
  * @property {Tone} tone
  * @property {number} rate messages per second
  * @property {string} address the node's address in routes
+ * @property {string} [href] the node's page
  *
- * @typedef {{ from: GraphNode, to: GraphNode, rate: number, isResponse: boolean, isFailing: boolean }} Edge
+ * @typedef {{ from: GraphNode, to: GraphNode, rate: number, isResponse: boolean, isFailing: boolean, role?: string, failedShare?: number }} Edge
  * @typedef {{ columns: GraphNode[][], edges: Edge[] }} Graph
  */
 
@@ -23,13 +27,20 @@ const MAX_UNROUTED = 10;
 const SOURCE_LINK = /\/source\/([^/]+)\/\d+$/;
 
 /** @param {Topology} t @returns {[string, number][]} the counters from which buildGraph's rates are computed */
-export function countersOf(t) {
+function countersOf(t) {
   /** @type {[string, number][]} */
   const counters = [];
   for (const l of t.amqp) counters.push([`link ${l.link}`, l.messages]);
   for (const c of t.components) counters.push([`component ${c.name}`, c.outbound.sent]);
   for (const l of t.links) counters.push([`router ${l.router}`, l.outbound.sent]);
   return counters;
+}
+
+/** Polls the topology, and measures the rates of its links. */
+export function useTopology() {
+  /** @type {import("./api.js").Polled<Topology>} */
+  const { data, at, error } = usePoll("/topology");
+  return { topology: data, rates: useRates(at, () => (data ? countersOf(data) : [])), error };
 }
 
 /** @param {Outbound} queue @returns {Tone} */
@@ -55,6 +66,7 @@ class Builder {
   /** @param {number} column @param {string} id @param {string} label @param {string[]} notes @param {Tone} tone */
   node(column, id, label, notes, tone = "neutral") {
     const key = `${column} ${id}`;
+    /** @type {GraphNode} */
     const node = this.nodes.get(key) ?? { key, column, label, note: notes.filter(Boolean).join(" · "), tone, rate: 0, address: id };
     this.nodes.set(key, node);
     return node;
@@ -63,16 +75,27 @@ class Builder {
   /** @param {string} address */
   name(address) {
     const [, direction, type] = address.match(/^event:(req|res)\/(.*)$/s) ?? [];
-    const kind = { req: "request", res: "response" }[direction] ?? "address";
+    const kind = { req: "request", res: "response" }[direction] ?? "name";
     const isShared = this.t.shared.some((s) => s.type === type && s.direction === kind);
-    return this.node(NAMES, address, type ?? address, [kind, isShared ? "more than one handler" : ""]);
+    const node = this.node(NAMES, address, type ?? address, [kind, isShared ? "more than one handler" : ""]);
+    node.href = namePlace(address);
+    return node;
   }
 
   /** @param {GraphNode} from @param {GraphNode} to */
-  connect(from, to, rate = 0, isFailing = false) {
-    const edge = { from, to, rate, isResponse: from.address.startsWith("event:res/"), isFailing };
+  connect(from, to, rate = 0) {
+    /** @type {Edge} */
+    const edge = { from, to, rate, isResponse: from.address.startsWith("event:res/"), isFailing: false };
     this.edges.push(edge);
     return edge;
+  }
+
+  /** Gives an edge what the router says of its route. @param {Edge} edge @param {Standing & { failing?: boolean }} route */
+  mark(edge, { role, failedShare, failing, outlier }) {
+    Object.assign(edge, { role, failedShare, isFailing: Boolean(failing || outlier) });
+    if (edge.isFailing) edge.to.tone = "error";
+    if (edge.isFailing || role === "down") edge.from.tone = "warning";
+    else if (edge.rate > 0 && edge.from.tone === "neutral") edge.from.tone = "ok";
   }
 
   /** @param {Subscriber} subscriber @param {GraphNode} node */
@@ -112,7 +135,7 @@ class Builder {
         const name = this.name(l.address);
         node.rate = rate;
         name.rate += rate;
-        this.connect(name, node, rate, l.failing);
+        this.mark(this.connect(name, node, rate), l);
       } else if (l.address || l.messages) {
         const source = l.link.match(SOURCE_LINK)?.[1]; // A source's container id would name the broker.
         const note = source ? "source" : l.address ? "sender" : "anonymous sender";
@@ -165,7 +188,7 @@ class Builder {
       return this.node(RECEIVERS, address, address, [state, ...backlog(hop.outbound), hop.reason ?? ""], tone);
     }
     if (this.t.unread.includes(address)) return this.node(RECEIVERS, address, address, ["no receiver"], "error");
-    return this.node(RECEIVERS, address, address, [address === "null" ? "discards" : "hop"]);
+    return this.node(RECEIVERS, address, address, [address === "null" ? "discards" : NAME.test(address) ? "name" : "hop"]);
   }
 
   addRoutes() {
@@ -176,15 +199,15 @@ class Builder {
         const edge = this.brokerEdge(this.name(r.pattern), r.hop);
         edge.rate = Math.max(edge.rate, sendRateOf(r));
         edge.to.rate += sendRateOf(r);
+        if (edge.role !== "active") this.mark(edge, r); // A standby link route may lead to the same broker.
         continue;
       }
-      const leadsOn = NAME.test(r.address);
-      const from = leadsOn ? this.node(SENDERS, r.pattern, r.pattern, ["alias"]) : this.name(r.pattern);
-      const to = leadsOn ? this.name(r.address.replace(/^route:/, "")) : this.destination(r);
+      const from = this.name(r.pattern);
+      const to = this.destination(r);
       if (r.pick !== "all") shares.set(from, (shares.get(from) ?? 0) + r.rate);
       from.rate = Math.max(from.rate, r.rate, shares.get(from) ?? 0);
-      if (!leadsOn) to.rate += r.rate;
-      this.connect(from, to, r.rate, r.failing);
+      to.rate += r.rate;
+      this.mark(this.connect(from, to, r.rate), r);
     }
     for (const p of this.t.peers) if (!this.nodes.has(`${RECEIVERS} ${p.hop}`)) this.peer(SENDERS, p); // It only sends.
   }
@@ -192,19 +215,21 @@ class Builder {
   addUnrouted() {
     const events = this.t.unrouted.map((u) => ({ ...u, address: `event:${u.direction.slice(0, 3)}/${u.type}` }));
     for (const u of [...events, ...this.t.unroutedAddresses.slice(0, MAX_UNROUTED)]) {
-      Object.assign(this.name(u.address), { note: `${u.state} · ${count(u.drops)}`, tone: "error" });
+      Object.assign(this.name(u.address), { note: `${reasonText(u.state)} · ${count(u.drops)}`, tone: "error" });
     }
   }
 }
 
-/** @param {Topology} topology @param {Map<string, number>} rates @returns {Graph} */
-export function buildGraph(topology, rates) {
+/** @param {Topology} topology @param {Map<string, number>} rates @param {boolean} hasLinks whether nodes lead to their pages @returns {Graph} */
+export function buildGraph(topology, rates, hasLinks) {
   const b = new Builder(topology, rates);
   b.addEventClients();
   b.addLinks();
   b.addRoutes();
   b.addUnrouted();
   const columns = [SENDERS, NAMES, RECEIVERS].map((column) => [...b.nodes.values()].filter((n) => n.column === column));
+  for (const node of columns[RECEIVERS]) node.href = destinationPlace(node.address);
+  if (!hasLinks) for (const node of b.nodes.values()) node.href = undefined;
   // Each node is placed near its targets, so that fewer edges cross.
   for (const column of [NAMES, SENDERS]) {
     const places = new Map(columns[column + 1].map((node, i) => [node, i]));
@@ -236,15 +261,24 @@ export function busiestPart({ columns, edges }, least, most) {
     ...columns.flat().flatMap((n) => (connected.has(n) ? [] : { edge: undefined, ends: [n], rate: n.rate, isFailing: false })),
   ];
   if (parts.length <= most) return { columns, edges };
+  // A standby is idle, but a name is only understood with all its routes. So a route weighs what its name does.
+  const troubled = new Set(edges.filter((e) => e.isFailing || (e.role === "down" && e.from.rate > 0)).map((e) => e.from));
+  const nameOf = (/** @type {typeof parts[number]} */ p) => p.ends.find((n) => n.column === NAMES) ?? p.ends[0];
+  const isTroubled = (/** @type {typeof parts[number]} */ p) => troubled.has(nameOf(p));
+  const rateOf = (/** @type {typeof parts[number]} */ p) => Math.max(p.rate, p.edge?.role ? nameOf(p).rate : 0);
   // A fault without traffic comes after all traffic: thousands of idle routes may lead to one hop that is down.
-  const weight = (/** @type {typeof parts[number]} */ { ends, rate, isFailing }) =>
-    isFailing ? Number.MAX_VALUE : rate || (ends.some((n) => n.tone === "error") ? Number.MIN_VALUE : 0);
-  const isActive = (/** @type {typeof parts[number]} */ p) => p.rate > 0 || p.isFailing;
+  const weight = (/** @type {typeof parts[number]} */ p) => {
+    if (p.isFailing) return Number.MAX_VALUE;
+    if (isTroubled(p)) return Number.MAX_VALUE / 2;
+    return rateOf(p) || (p.ends.some((n) => n.tone === "error") ? Number.MIN_VALUE : 0);
+  };
+  const isActive = (/** @type {typeof parts[number]} */ p) => rateOf(p) > 0 || isTroubled(p);
   const chosen = new Set(parts.toSorted((a, b) => weight(b) - weight(a)).filter((p, i) => i < least || (i < most && isActive(p))));
   // Nodes must not trade places whenever a rate changes.
-  const label = (/** @type {typeof parts[number]} */ p) => p.ends.map((n) => n.label).join();
+  const label = (/** @type {typeof parts[number]} */ p) => nameOf(p).label;
   const kept = [...chosen].sort(
-    (a, b) => Number(b.isFailing) - Number(a.isFailing) || Number(isActive(b)) - Number(isActive(a)) || label(a).localeCompare(label(b)),
+    (a, b) =>
+      Number(isTroubled(b)) - Number(isTroubled(a)) || Number(isActive(b)) - Number(isActive(a)) || label(a).localeCompare(label(b)),
   );
   const nodes = [...new Set(kept.flatMap((p) => p.ends))];
   return { columns: columns.map((_, column) => nodes.filter((n) => n.column === column)), edges: kept.flatMap((p) => p.edge ?? []) };
@@ -254,9 +288,19 @@ export function busiestPart({ columns, edges }, least, most) {
  * Returns a node together with everything upstream and downstream of it.
  * @param {Graph} graph @param {GraphNode} node
  */
-export function reachOf({ edges }, node) {
+export function reachOf({ columns, edges }, node) {
   const [before, after] = [new Set([node]), new Set([node])];
   for (const n of before) for (const e of edges) if (e.to === n) before.add(e.from);
-  for (const n of after) for (const e of edges) if (e.from === n) after.add(e.to);
+  for (const n of after) {
+    for (const e of edges) if (e.from === n) after.add(e.to);
+    const next = n.column === RECEIVERS && columns[NAMES].find((name) => name.address === n.address.replace(/^route:/, ""));
+    if (next) after.add(next);
+  }
   return new Set([...before, ...after]);
+}
+
+/** @param {Graph} graph @param {string} name @returns {Graph} the name with its senders and its destinations */
+export function neighboursOf(graph, name) {
+  const isName = (/** @type {GraphNode} */ node) => node.column === NAMES && node.address === name;
+  return partOf(graph, new Set(graph.edges.map((e) => [e.from, e.to]).flatMap((ends) => (ends.some(isName) ? ends : []))));
 }

@@ -57,6 +57,25 @@ export function useRates(at, read) {
   }, [at]);
 }
 
+/** A backlog grows if it is this much larger than at the oldest poll of the window. A message or two come and go at any queue. */
+const LEAST_GROWTH = 3;
+const GROWTH_SECONDS = 15;
+
+/**
+ * Returns the addresses whose backlog grows.
+ * @param {number} at the time of the latest poll @param {[address: string, backlog: number | null][]} backlogs
+ */
+export function useGrowth(at, backlogs) {
+  const polls = useRef(/** @type {{ at: number, backlogs: Map<string, number | null> }[]} */ ([]));
+  return useMemo(() => {
+    const recent = polls.current.filter((poll, i, all) => at - poll.at <= GROWTH_SECONDS || i === all.length - 1);
+    polls.current = [...recent, { at, backlogs: new Map(backlogs) }];
+    const earliest = (/** @type {string} */ address) => recent.map((poll) => poll.backlogs.get(address)).find((n) => typeof n === "number");
+    const grown = backlogs.filter(([address, now]) => now !== null && now - (earliest(address) ?? now) >= LEAST_GROWTH);
+    return new Set(grown.map(([address]) => address));
+  }, [at]);
+}
+
 export const PAGE_SIZE = 50;
 
 /**

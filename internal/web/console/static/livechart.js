@@ -36,7 +36,7 @@ export const latestRate = (rates) => (rates.length ? `${compact(rates[rates.leng
 /** @param {string} title @param {string} about @param {number[]} times @param {import("./chart.js").Series[]} series */
 const chartCard = (title, about, times, series) => html`
   <${Card} title=${title} aside=${about}>
-    ${times.length > 1 ? html`<${Chart} times=${times} format=${compact} series=${series} />` : html`<p class="empty awaited-chart">Measuring…</p>`}
+    ${times.length > 1 ? html`<${Chart} key=${series.map((s) => s.label).join()} times=${times} format=${compact} series=${series} />` : html`<p class="empty awaited-chart">Measuring…</p>`}
   <//>`;
 
 /** @param {ReturnType<typeof useReadings>} readings */
@@ -49,3 +49,26 @@ export const ratesCard = ({ times, sent, received }) =>
 /** @param {ReturnType<typeof useReadings>} readings */
 export const backlogCard = ({ times, backlog }) =>
   chartCard("Backlog", "as the brokers count it", times, [{ label: "messages", colour: "warning", values: backlog }]);
+
+const COLOURS = ["accent", "blue", "violet", "warning"];
+
+/**
+ * Charts the rates that the router reports. A route that is gone keeps its line, so that the chart shows what an edit did.
+ * @param {{ at: number, rates: [label: string, perSecond: number][], failed: number }} props at is the time of the latest poll
+ */
+export function RatesChart({ at, rates, failed }) {
+  const all = useRef(/** @type {{ at: number, rates: Map<string, number>, failed: number }[]} */ ([]));
+  const times = useMemo(() => {
+    all.current = [...all.current.slice(1 - MAX_READINGS), { at, rates: new Map(rates), failed }];
+    return all.current.map((reading) => reading.at);
+  }, [at]);
+  const present = rates.map(([label]) => label);
+  const labels = [...new Set(all.current.flatMap((reading) => [...reading.rates.keys()]))];
+  const gone = labels.filter((label) => !present.includes(label));
+  const dropped = gone.slice(0, Math.max(0, labels.length - COLOURS.length));
+  const series = labels
+    .filter((label) => !dropped.includes(label))
+    .map((label, i) => ({ label, colour: COLOURS[i], values: all.current.map((reading) => reading.rates.get(label) ?? 0) }));
+  const failures = { label: "failed", colour: "error", values: all.current.map((reading) => reading.failed) };
+  return chartCard("Copies", "per second, since this page was opened", times, [...series, failures]);
+}

@@ -6,6 +6,9 @@ import { useSettled } from "./hooks.js";
 /** The schemes of hops that are looked up again. */
 export const NAME = /^(route|event|topic|rpc|relay|web|comp|node):/;
 
+/** The schemes of the routes to attached receivers. */
+export const ATTACHED = /^(link|event-conn):/;
+
 const MAX_LOOKUPS = 30;
 
 /**

@@ -1,14 +1,22 @@
 // The topology as lists, for a screen that is too narrow for the picture.
-import { rate } from "./format.js";
+import { percent, rate } from "./format.js";
+import { roleChip } from "./traffic.js";
 import { code, html, soft } from "./ui.js";
 
 /** @typedef {import("./graph.js").GraphNode} GraphNode */
 
-/** @param {Pick<GraphNode, "label" | "note" | "tone" | "rate">} node @param {string} [relation] */
-export const outlineItem = ({ label, note, tone, rate: perSecond }, relation) => html`
+/**
+ * @param {Pick<GraphNode, "label" | "note" | "tone" | "rate" | "href">} node
+ * @param {string} [relation] @param {import("./graph.js").Edge} [edge] the route that leads to the node
+ */
+export const outlineItem = ({ label, note, tone, rate: perSecond, href }, relation, edge) => html`
   <div class="item ${relation ? "related" : ""}">
     <i class=${tone} />
-    <span>${soft(relation)} ${code(label)} <b class="ok">${rate(perSecond)}</b><small class="soft">${note}</small></span>
+    <span>
+      ${soft(relation)} ${href ? html`<a href=${href}>${code(label)}</a>` : code(label)} <b>${rate(perSecond)}</b>
+      <small class="soft">${note} ${edge?.failedShare ? html`<b class="error">${percent(edge.failedShare)} fail</b>` : null}</small>
+    </span>
+    ${edge && roleChip(edge)}
   </div>`;
 
 /**
@@ -22,7 +30,7 @@ export function Outline({ graph: { columns, edges } }) {
     <li key=${node.key}>
       ${outlineItem(node)}
       ${edges.filter((e) => e.to === node).map((e) => outlineItem({ ...e.from, rate: e.rate }, "from"))}
-      ${edges.filter((e) => e.from === node).map((e) => outlineItem({ ...e.to, rate: e.rate }, "to"))}
+      ${edges.filter((e) => e.from === node).map((e) => outlineItem({ ...e.to, rate: e.rate }, "to", e))}
     </li>`;
   return html`<ul class="outline">${[...names, ...[...senders, ...receivers].filter((node) => !connected.has(node))].map(entry)}</ul>`;
 }

@@ -87,10 +87,10 @@ function commandsFor(old, edits) {
   return changed.length ? [{ operation: "set", pattern, address, ...standby, ...columns }] : [];
 }
 
-/** @param {{ route?: Route, onClose: () => void }} props without a route, the form adds one */
-export function RouteForm({ route, onClose }) {
+/** @param {{ route?: Route, pattern?: string, onClose: () => void }} props without a route, the form adds one, to the pattern if given */
+export function RouteForm({ route, pattern = "", onClose }) {
   const [proposal, setProposal] = useState(/** @type {Proposal | undefined} */ (undefined));
-  const [values, setValues] = useState(() => valuesOf(route));
+  const [values, setValues] = useState(() => (route ? valuesOf(route) : { ...valuesOf(route), pattern }));
   const review = () => {
     // Only edited fields are sent. An input cannot represent every text, and other users may edit the other columns meanwhile.
     const typed = Object.entries(values).filter(([name, value]) => value !== textOf(route, name));

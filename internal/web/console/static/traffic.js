@@ -1,7 +1,7 @@
 // Table cells for the rates, outcomes and errors of a route or a hop.
-import { ago, count, rate, sendRateOf, visible } from "./format.js";
+import { ago, count, millis, percent, rate, sendRateOf, visible } from "./format.js";
 import { useRates } from "./hooks.js";
-import { html } from "./ui.js";
+import { chip, html, soft } from "./ui.js";
 
 /** @param {number} sent @param {number | undefined} received the rate to passed receivers; both are per second */
 const rateCell = (sent, received) => [rate(sent), received ? html`<div class="note">${rate(received)} to receivers</div>` : null];
@@ -26,6 +26,31 @@ export function failures({ outcomes: { rejected, released, modified }, failureRa
   </span>`;
 }
 
-/** @param {Traffic} traffic */
-export const lastError = ({ lastError: text, lastErrorAt, failing }) =>
-  text && lastErrorAt && html`<div class="note ${failing ? "error" : ""}">Last error (${ago(lastErrorAt)}): ${visible(text)}</div>`;
+/** @param {Traffic & Standing} traffic */
+export const lastError = ({ lastError: text, lastErrorAt, failing, outlier }) =>
+  text &&
+  lastErrorAt &&
+  html`<div class="note ${failing || outlier ? "error" : ""}">Last error (${ago(lastErrorAt)}): ${visible(text)}</div>`;
+
+/** @param {Standing & { failing?: boolean }} route @returns {boolean} whether the router reports it as failing, or as down */
+export const isTroubled = ({ failing, outlier, role }) => Boolean(failing || outlier || role === "down");
+
+/** @param {Standing} route */
+export const roleChip = ({ role, downReason }) =>
+  role && [
+    chip(role, role === "down" ? "error" : /^(standby|fallback|optional|0%)$/.test(role) ? "neutral" : "ok"),
+    downReason && html`<div class="note">${downReason}</div>`,
+  ];
+
+/** @param {Route} route */
+export const failedShareOf = ({ failedShare = 0, failing, outlier }) =>
+  failedShare > 0 && html`<b class=${failing || outlier ? "error" : ""}>${percent(failedShare)}</b>`;
+
+/** The columns that say how a route fares. @type {import("./ui.js").Column<Route>[]} */
+export const routeColumns = [
+  ["Role", roleChip],
+  ["Rate", routeRate, "number"],
+  ["Failed", (r) => failedShareOf(r) || (r.rate > 0 && soft("0%")), "number"],
+  ["Time to outcome", (r) => r.outcomeMillis && millis(r.outcomeMillis), "number"],
+  ["Used", (r) => r.lastUsed && soft(ago(r.lastUsed)), "number"],
+];

@@ -24,10 +24,13 @@ interface Sample extends Outcomes {
 /** The rates, outcomes and errors of the copies sent on a route or to a hop. */
 interface Traffic { outcomes: Outcomes; rate: number; failureRate: number; failing: boolean; lastError?: string; lastErrorAt?: string }
 
-interface Problem { severity: "error" | "warning"; type: string; name: string; state: string; reason: string }
+interface Problem { severity: "error" | "warning"; type: string; name: string; state: string; reason: string; pattern?: string; address?: string }
 
-interface Route extends Traffic {
-  pattern: string; address: string; pick: string; origin: string; note?: string;
+/** What the router says of a route's part in its name. */
+interface Standing { role?: string; downReason?: string; failedShare?: number; outlier?: boolean; outcomeMillis?: number }
+
+interface Route extends Traffic, Standing {
+  pattern: string; address: string; pick: string; origin: string; note?: string; mode?: string;
   matched: number; delivered: number; released: number; dropped: number; lastUsed?: string; receiveRate?: number;
   [column: string]: Scalar | Outcomes | undefined;
 }
@@ -57,7 +60,10 @@ interface Revision {
   added: number; removed: number; updated: number; objects?: number; gone?: boolean;
 }
 
-interface Match {
+/** A change as far as it concerns one name. The latest has the name's routes before it, if they can be restored. */
+interface NameRevision extends Revision { rows: Difference[]; total: number; before?: Route[] }
+
+interface Match extends Standing {
   pattern: string; address: string; result: string; hop?: string; pick: string; used: boolean; chosen?: boolean;
   optional: boolean; fallback: boolean; why?: string; problem?: string; warning?: string; nowhere?: string; selector?: string; when?: string; mode?: string;
   /** If the route leads to a name, the console adds that name's explanation here. */
@@ -122,14 +128,14 @@ interface Outbound { depth: number; slow: boolean; sent: number; stalledSeconds?
 interface Missed { hop: string; count: number; last: string }
 interface Subscriber { requests: string[]; responses: string[]; outbound: Outbound }
 
-interface DrawnRoute { pattern: string; address: string; pick: string; mode?: string; hop?: string; rate: number; receiveRate?: number; failing: boolean }
+interface DrawnRoute extends Standing { pattern: string; address: string; pick: string; mode?: string; hop?: string; rate: number; receiveRate?: number; failing: boolean }
 
 interface Topology {
   router: { name: string; rows: number };
   components: (Subscriber & { name: string; health: string; connected: boolean })[];
   links: (Subscriber & { router: string })[];
   connector: { requests: string[]; responses: string[]; shareable: string[] };
-  amqp: (Passage & { link: string; container: string; class: string; address: string; credit: number; inFlight: number; messages: number; failing?: boolean; outbound?: Outbound })[];
+  amqp: (Passage & Standing & { link: string; container: string; class: string; address: string; credit: number; inFlight: number; messages: number; failing?: boolean; outbound?: Outbound })[];
   peers: { hop: string; class: string; name: string; remote?: string; connected: boolean; waiting: number; slow: boolean }[];
   hops: { hop: string; state: string; health: string; blocked: boolean; failing: boolean; reason?: string; waiting: number; copies: number; outbound: Outbound }[];
   routes: DrawnRoute[];

@@ -2,8 +2,9 @@
 import htm from "htm";
 import { h } from "preact";
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { count, toneOf, visible } from "./format.js";
+import { count, settings, toneOf, visible } from "./format.js";
 import { PAGE_SIZE, useAction } from "./hooks.js";
+import { destinationPlace, hopPlace, namePlace } from "./places.js";
 
 export const html = htm.bind(h);
 
@@ -37,13 +38,25 @@ export const code = (text) =>
           .flatMap((part, i) => (i ? [html`<wbr />`, part] : part))
   }</code>`;
 
-/** Links to the page of an address. @param {string} name */
-export const addressLink = (name) => html`<a href="#/address?${new URLSearchParams({ name })}">${code(name)}</a>`;
+/** Links to the page of a name or a queue. @param {string} name */
+export const addressLink = (name) => html`<a href=${namePlace(name)}>${code(name)}</a>`;
 
 /** Links to the page of a hop. @param {string} name @param {string} [text] */
-export const hopLink = (name, text = name) => html`<a href="#/hop?${new URLSearchParams({ name })}">${code(text)}</a>`;
+export const hopLink = (name, text = name) => html`<a href=${hopPlace(name)}>${code(text)}</a>`;
 
-/** @param {string} label @param {string} value @param {string} detail */
+/** Shows the address of a route, as a link if it has a page. @param {string} address */
+export function destinationLink(address) {
+  const href = destinationPlace(address);
+  return href ? html`<a href=${href}>${code(address)}</a>` : code(address);
+}
+
+/** Shows the columns of a route that are not at their default. @param {Route} route @param {string[]} [omitted] */
+export function tags(route, omitted = []) {
+  const texts = settings(route).filter((text) => !omitted.includes(text.split("=")[0]));
+  return texts.length > 0 && html`<div class="tags">${texts.map((text) => html`<span>${text}</span>`)}</div>`;
+}
+
+/** @param {string} label @param {string} value @param {Markup} detail */
 export const figure = (label, value, detail) =>
   html`<div class="card"><dt>${label}</dt><dd><b>${value}</b><span class="soft">${detail}</span></dd></div>`;
 
@@ -66,7 +79,7 @@ export function table(rows, keyOf, empty, columns) {
   if (!rows?.length) return html`<p class="empty">${rows ? empty : "Loading…"}</p>`;
   return html`
     <div class="scroll"><table>
-      <thead><tr>${columns.map(([head, , kind]) => html`<th scope="col" class=${kind}>${head}</th>`)}</tr></thead>
+      <thead><tr>${columns.map(([head, , kind]) => html`<th scope="col" class=${kind}>${head || html`<span class="unseen">Actions</span>`}</th>`)}</tr></thead>
       <tbody>
         ${rows.map((row) => html`<tr key=${keyOf(row)}>${columns.map(([head, cell, kind]) => html`<td class=${kind} data-head=${head}>${cell(row) || null}</td>`)}</tr>`)}
       </tbody>

@@ -7,7 +7,7 @@ import { Problems } from "../problems.js";
 import { Heading, html } from "../ui.js";
 
 const NONE_YET = html`No link has been passed to a broker yet. An address appears here when a client uses it by a link route, or at a listener with a home.
-  ${" "}The messages that the router routes itself are in <a href="#/routes?sort=rate">Routes</a> and <a href="#/topology">Topology</a>.`;
+  ${" "}The messages that the router routes itself are in <a href="#/overview">Overview</a> and <a href="#/routes?sort=rate">Routes</a>, where each name leads to its page.`;
 
 /** Returns warnings about data that is missing from the survey. @param {AddressMap} map */
 export function gapsOf({ members, dropped }) {

@@ -1,9 +1,11 @@
 import { useState } from "preact/hooks";
-import { request, url, usePoll } from "../api.js";
-import { millis, toneOf } from "../format.js";
-import { useAction, useInputsInURL } from "../hooks.js";
+import { url, usePoll } from "../api.js";
+import { toneOf } from "../format.js";
+import { useInputsInURL } from "../hooks.js";
 import { NAME, useExplanation } from "../lookup.js";
-import { Card, chip, code, Field, failure, Heading, html, soft, submitted, typed } from "../ui.js";
+import { TestMessage } from "../testmessage.js";
+import { roleChip } from "../traffic.js";
+import { addressLink, Card, chip, code, Field, failure, Heading, html, soft, typed } from "../ui.js";
 
 /**
  * Reads `region=eu, amount=1200, zip="01234"`. A value that is valid JSON has that type, and any other is a string.
@@ -51,7 +53,7 @@ function branches(explanation, hops) {
     return html`
       <li class=${isLit ? "lit" : ""}>
         <div class="step ${isLit ? "lit" : ""}">
-          <div>${soft(isLit ? "route" : "not used")}${code(m.pattern)} → ${code(m.address)}${pick && chip(pick)}${m.mode && chip(m.mode)}</div>
+          <div>${soft(isLit ? "route" : "not used")}${code(m.pattern)} → ${code(m.address)}${roleChip(m)}${pick && chip(pick)}${m.mode && chip(m.mode)}</div>
           ${remark && html`<p class="soft">${remark}</p>`}
         </div>
         ${m.inner ? branches(m.inner, hops) : isLit && !NAME.test(m.hop ?? "") && html`<ul class="tree"><li class="lit">${hopView(m, explanation, hops)}</li></ul>`}
@@ -121,29 +123,6 @@ function linksView({ senders, receivers, standby, homes = [] }) {
     <//>`;
 }
 
-/** @param {{ address: string, properties: object }} props */
-function TestMessage({ address, properties }) {
-  const { busy, error, run } = useAction();
-  const [result, setResult] = useState(/** @type {Outcome | undefined} */ (undefined));
-  const send = (/** @type {Record<string, string>} */ { body }) =>
-    run(async () => {
-      setResult(undefined);
-      setResult((await request("POST", url("messages"), { body: { address, properties, body } })).data);
-    });
-  return html`
-    <${Card} title="Send a test message" aside="Real receivers get it.">
-      <form class="padded inline" onSubmit=${submitted(send)}>
-        <${Field} label="Body" name="body" defaultValue="test" />
-        <button type="submit" class="primary" aria-disabled=${busy}>Send</button>
-      </form>
-      ${failure(error)}
-      <div role="status">
-        ${busy && html`<p class="result soft">Waiting for the outcome…</p>`}
-        ${result && html`<p class="result">${chip(result.outcome)} ${soft(`after ${millis(result.ms)}`)} ${result.condition} ${result.description}</p>`}
-      </div>
-    <//>`;
-}
-
 /** @param {PageProps} props */
 export function Explain({ can, status, query }) {
   const [address, setAddress] = useState(query.get("address") ?? "");
@@ -166,7 +145,7 @@ export function Explain({ can, status, query }) {
       ${
         explanation &&
         html`<div class="padded path">
-          <div class="step lit"><div>${soft("message for")}${code(explanation.address)}</div></div>
+          <div class="step lit"><div>${soft("message for")}${addressLink(explanation.address)}</div></div>
           ${homeBranches(explanation, hops.data ?? []) ?? branches(explanation, hops.data ?? [])}
         </div>`
       }

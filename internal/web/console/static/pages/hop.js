@@ -1,12 +1,16 @@
 import { AddressList, useAddressList, useProblems } from "../addresslist.js";
 import { url, usePoll } from "../api.js";
 import { count, plural, visible } from "../format.js";
+import { PAGE_SIZE } from "../hooks.js";
 import { addressesView, healthChip } from "../hopaddresses.js";
-import { latestRate, ratesCard, useReadings } from "../livechart.js";
+import { peerOf } from "../hopfaults.js";
+import { latestRate, RatesChart, ratesCard, useReadings } from "../livechart.js";
+import { MAX_ROUTES } from "../nameedit.js";
 import { Problems } from "../problems.js";
-import { failures, lastError, useHopRate } from "../traffic.js";
-import { Card, figure, Heading, html, table } from "../ui.js";
+import { failures, lastError, routeColumns, useHopRate } from "../traffic.js";
+import { addressLink, Card, code, figure, Heading, html, table } from "../ui.js";
 import { gapsOf } from "./addresses.js";
+import { routeKey } from "./routes.js";
 
 /** @param {Hop[] | undefined} entries one for each login with which the hop is dialled @param {(hop: Hop) => Markup} hopRate */
 const ownCard = (entries, hopRate) => html`
@@ -26,6 +30,22 @@ const ownCard = (entries, hopRate) => html`
     ])}
   <//>`;
 
+/** Lists the routes that lead to a hop, busiest first. @param {{ hop: string }} props */
+function HopRoutes({ hop }) {
+  const search = hop.replace(/^\w+:\/\/(.*@)?/, "").replace(/:567[12]$/, ""); // A route may leave out the scheme and the default port.
+  /** @type {import("../api.js").Polled<Route[]>} */
+  const { data } = usePoll(url("routes", { search, sort: "rate", receiveRate: true, limit: MAX_ROUTES }));
+  const routes = data?.filter((route) => peerOf(route.address) === peerOf(hop));
+  return html`
+    <${Card} title="Routes" aside=${html`<a href="#/routes?${new URLSearchParams({ search, sort: "rate" })}">All routes to this host</a>`}>
+      ${table(routes?.slice(0, PAGE_SIZE), routeKey, "No route names this hop.", [
+        ["Name", (r) => addressLink(r.pattern), "wide"],
+        ["Destination", (r) => code(r.address), "wide"],
+        ...routeColumns,
+      ])}
+    <//>`;
+}
+
 /** @param {PageProps} props */
 export function HopDetails({ query }) {
   const name = query.get("name") ?? "";
@@ -38,6 +58,7 @@ export function HopDetails({ query }) {
   const use = list.data?.hops.find((h) => h.hop === name);
   const readings = useReadings(use && { at: list.at, sent: use.sent, received: use.received });
   const entries = hops.data?.filter((h) => h.name === name);
+  const sumOf = (/** @type {"rate" | "failureRate"} */ field) => entries?.reduce((sum, h) => sum + h[field], 0) ?? 0;
   const moving = (/** @type {"from" | "to"} */ side) =>
     list.data?.moves
       .filter((m) => m[side] === name)
@@ -59,6 +80,8 @@ export function HopDetails({ query }) {
         </dl>
         ${ratesCard(readings)}`
     }
+    ${!use && entries && html`<${RatesChart} at=${hops.at} rates=${[["copies", sumOf("rate")]]} failed=${sumOf("failureRate")} />`}
+    <${HopRoutes} hop=${name} />
     ${ownCard(entries, hopRate)}
-    <${AddressList} list=${list} problems=${problems} title="Addresses" empty=${use ? "No address matches." : "No link has been passed to this hop."} />`;
+    ${(use || list.search || list.data?.addresses.length !== 0) && html`<${AddressList} list=${list} problems=${problems} title="Addresses" empty="No address matches." />`}`;
 }

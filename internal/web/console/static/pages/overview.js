@@ -3,11 +3,14 @@ import { useAddressMap } from "../addresslist.js";
 import { url, usePoll } from "../api.js";
 import { Chart } from "../chart.js";
 import { bytes, compact, count, duration, sendRateOf } from "../format.js";
+import { buildGraph, useTopology } from "../graph.js";
 import { moveCards } from "../moves.js";
+import { Network } from "../picture.js";
+import { namePlace } from "../places.js";
 import { Problems } from "../problems.js";
 import { secondsOf, useSamples } from "../samples.js";
-import { routeRate } from "../traffic.js";
-import { Card, code, failure, figure, Heading, html, table } from "../ui.js";
+import { failedShareOf, roleChip, routeRate } from "../traffic.js";
+import { addressLink, Card, destinationLink, failure, figure, Heading, html, submitted, table } from "../ui.js";
 import { faultChip, routeKey } from "./routes.js";
 
 /** @typedef {"received" | "copies" | "accepted" | "rejected" | "released" | "modified" | "unrouted"} Counter */
@@ -37,9 +40,11 @@ function BusiestRoutes() {
     <${Card} title="Busiest routes" aside=${html`<a href="#/routes?sort=rate">All routes</a>`}>
       ${failure(error)}
       ${table(busiest?.slice(0, SHOWN_ROUTES), routeKey, isWhole ? "The table is empty." : "No route carries messages now.", [
-        ["Pattern", (r) => code(r.pattern), "wide"],
-        ["Address", (r) => html`${code(r.address)} ${faultChip(r, undefined)}`, "wide"],
+        ["Pattern", (r) => addressLink(r.pattern), "wide"],
+        ["Address", (r) => html`${destinationLink(r.address)} ${faultChip(r, undefined)}`, "wide"],
+        ["Role", roleChip],
         ["Rate", routeRate, "number"],
+        ["Failed", failedShareOf, "number"],
       ])}
     <//>`;
 }
@@ -50,6 +55,15 @@ function Moves() {
   const open = (/** @type {string} */ key) => (/** @type {string} */ value) =>
     location.assign(`#/addresses?${new URLSearchParams({ [key]: value })}`);
   return data ? moveCards(data, { step: "", setStep: open("step"), setSearch: open("search") }) : null;
+}
+
+function LivePicture() {
+  const { topology, rates, error } = useTopology();
+  return html`
+    <${Card} title="Where messages go" aside="Click a name to see or change it.">
+      ${failure(error)}
+      <div class="scroll">${topology && html`<${Network} graph=${buildGraph(topology, rates, true)} routes=${topology.router.rows} isBrief />`}</div>
+    <//>`;
 }
 
 const BINARY_STEPS = Array.from({ length: 44 }, (_, power) => 2 ** power);
@@ -65,14 +79,21 @@ export function Overview({ status }) {
   const latest = (/** @type {Counter} */ counter) => (samples.length > 1 ? `${compact(ratesOf(samples.slice(-2), counter)[0])}/s` : "–");
   const { used, limit } = status.memory;
   return html`
-    <${Heading} title="Overview" about="Version ${status.version}, up for ${duration(status.uptime)}" />
+    <${Heading} title="Overview" about="Version ${status.version}, up for ${duration(status.uptime)}">
+      <form class="actions" onSubmit=${submitted(({ name }) => location.assign(namePlace(name.trim())))}>
+        <input name="name" aria-label="Name" placeholder="A name, old or new" autocomplete="off" autocapitalize="off" required />
+        <button type="submit">Open</button>
+      </form>
+    <//>
+    <${Problems} problems=${problems.data} error=${problems.error} />
+    <${Moves} />
+    <${LivePicture} />
     <dl class="figures">
       ${figure("Messages in", latest("received"), `${count(status.messagesIn)} in all`)}
       ${figure("Copies out", latest("copies"), `${count(status.messagesOut)} in all`)}
       ${figure("Routes", count(status.rows), `revision ${status.revision}`)}
       ${figure("Connections", count(status.connections + status.adapterConnections), `${count(status.connections)} over AMQP`)}
     </dl>
-    <${Moves} />
     <div class="grid three">
       <${Card} title="Rates" aside="per second">
         <${Chart} times=${times} format=${compact} series=${[series("received", "accent"), series("copies", "blue"), series("unrouted", "warning")]} />
@@ -89,5 +110,5 @@ export function Overview({ status }) {
           ]} />
       <//>
     </div>
-    <div class="grid two"><${Problems} problems=${problems.data} error=${problems.error} /><${BusiestRoutes} /></div>`;
+    <${BusiestRoutes} />`;
 }

@@ -1,13 +1,14 @@
 import { useRef, useState } from "preact/hooks";
 import { storeTable, url, usePoll } from "../api.js";
 import { Review } from "../change.js";
-import { ago, count, noteOf, settings, visible } from "../format.js";
+import { ago, count, noteOf, visible } from "../format.js";
 import { useAction, useInputsInURL, useListing } from "../hooks.js";
 import { useHopFaults } from "../hopfaults.js";
 import { NAME } from "../lookup.js";
+import { isConfigured } from "../nameedit.js";
 import { RouteForm } from "../routeform.js";
-import { failures, lastError, routeRate } from "../traffic.js";
-import { actions, chip, code, failure, Heading, html, Listing, rowButton, soft, table } from "../ui.js";
+import { failedShareOf, failures, lastError, roleChip, routeRate } from "../traffic.js";
+import { actions, addressLink, chip, code, failure, Heading, html, Listing, rowButton, soft, table, tags } from "../ui.js";
 
 /** @param {Route} route */
 export const routeKey = (route) => `${route.pattern}\n${route.address}\n${route.origin}`;
@@ -15,22 +16,19 @@ export const routeKey = (route) => `${route.pattern}\n${route.address}\n${route.
 /** @param {Route} route */
 const isFromFile = (route) => route.origin.startsWith("file:");
 
-/** @param {Route} route @returns {boolean} false for a route that a connection or the router itself has made */
-const isConfigured = (route) => /^(operator$|cluster$|file:)/.test(route.origin);
-
 /** Each client that expects replies has such a route, routectl too. Only a search lists them. @param {Route} route */
 const isReply = (route) => route.pattern.startsWith("$reply/") && !isConfigured(route);
 
 /** @param {Route} route @param {Problem | undefined} fault the problem of the route's hop */
 export function faultChip(route, fault) {
   if (fault) return html`<a href="#/hops" title=${fault.reason}>${chip(fault.state, fault.severity)}</a>`;
-  return route.failing && chip("failing");
+  return (route.failing || route.outlier) && chip("failing");
 }
 
 /** @param {Route} route @param {Problem | undefined} fault the problem of the route's hop */
 const details = (route, fault) => html`
   <div class="address">${code(route.address)} ${faultChip(route, fault)}</div>
-  ${settings(route).length > 0 && html`<div class="tags">${settings(route).map((text) => html`<span>${text}</span>`)}</div>`}
+  ${tags(route)}
   ${route.note && html`<div class="note">${noteOf(route)}</div>`}
   ${lastError(route)}`;
 
@@ -103,13 +101,14 @@ export function Routes({ can, status, query }) {
     ${omitted.map((sentence) => html`<p class="notice warning" role="status">Stored, but ${visible(sentence)}.</p>`)}
     <${Listing} list=${list} what="routes" tools=${orders(sort, setSort)}>
       ${table(list.data, routeKey, list.search ? "No route contains this text." : "The table is empty.", [
-        ["Pattern", (r) => [code(r.pattern), homeChip(r, status)], "wide"],
+        ["Pattern", (r) => [addressLink(r.pattern), homeChip(r, status)], "wide"],
         ["Address", (r) => details(r, faultOf(r.address)), "wide"],
+        ["Role", roleChip],
         ["Origin", (r) => soft(r.origin)],
         ["Rate", routeRate, "number"],
         ["Matched", (r) => count(r.matched), "number"],
         ["Accepted", (r) => !NAME.test(r.address) && count(r.outcomes.accepted), "number"],
-        ["Failed", failures, "number"],
+        ["Failed", (r) => failures(r) && [failedShareOf(r), failures(r)], "number"],
         ["Used", (r) => r.lastUsed && soft(ago(r.lastUsed)), "number"],
         ...actions(can("operator"), buttons),
       ])}

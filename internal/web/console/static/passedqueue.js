@@ -1,14 +1,13 @@
-import { useAddressMap, useProblems } from "../addresslist.js";
-import { url, usePoll } from "../api.js";
-import { Board, boardLegend, sumOf } from "../board.js";
-import { ago, count, plural, visible } from "../format.js";
-import { PAGE_SIZE } from "../hooks.js";
-import { backlogCard, latestRate, ratesCard, useReadings } from "../livechart.js";
-import { moveTitle, newBacklogOf, STEPS, stepsCard } from "../moves.js";
-import { addressesOf, Problems } from "../problems.js";
-import { addressLink, Card, chip, code, failure, figure, Heading, hopLink, html, soft, table } from "../ui.js";
-import { gapsOf } from "./addresses.js";
-import { passageView } from "./connections.js";
+// What the survey knows of a queue whose links are passed to a broker: its move, its backlog and its clients.
+import { url, usePoll } from "./api.js";
+import { Board, boardLegend, sumOf } from "./board.js";
+import { ago, count, plural, visible } from "./format.js";
+import { PAGE_SIZE, useGrowth } from "./hooks.js";
+import { backlogCard, latestRate, ratesCard, useReadings } from "./livechart.js";
+import { moveTitle, newBacklogOf, STEPS, stepsCard } from "./moves.js";
+import { gapsOf } from "./pages/addresses.js";
+import { passageView } from "./pages/connections.js";
+import { addressLink, Card, chip, code, figure, hopLink, html, soft, table } from "./ui.js";
 
 /** @param {DrawnAddress} a */
 function endsCard(a) {
@@ -54,7 +53,7 @@ const subscriptionsCard = ({ subscriptions }) =>
 
 /** @param {{ name: string }} props */
 function Links({ name }) {
-  /** @type {import("../api.js").Polled<Link[]>} */
+  /** @type {import("./api.js").Polled<Link[]>} */
   const { data } = usePoll(url("links", { search: name, limit: 1000 }));
   const links = data?.filter((l) => l.state && (l.address === name || l.address.endsWith(`://${name}`))) ?? [];
   if (links.length === 0) return null;
@@ -81,29 +80,19 @@ function backlogOf(a) {
   return backlog === null ? ["–", "not counted"] : [count(backlog), `at ${plural(backlogs?.length ?? 1, "broker")}`];
 }
 
-/** @param {PageProps} props */
-export function Address({ query }) {
-  const name = query.get("name") ?? "";
-  const { data: map, at, error } = useAddressMap({ address: name, limit: PAGE_SIZE });
-  const problems = useProblems();
-  const a = map?.addresses.find((x) => x.address === name);
-  const backlog = a?.move?.backlog ?? a?.backlog;
-  const readings = useReadings(a && { at, sent: sumOf(a.senders, "messages"), received: sumOf(a.receivers, "messages"), backlog });
-  const heading = html`
-    <${Heading} title=${visible(name)} about=${a && [`Kind: ${a.kind}`, a.uses.length && `uses ${a.uses.join(", ")}`].filter(Boolean).join("; ")}>
-      <a class="button" href="#/explain?${new URLSearchParams({ address: name })}">Explain</a>
-      <a class="button" href="#/addresses">All addresses</a>
-    <//>${failure(error)}`;
-  if (!map || !a) return html`${heading}<${Card}><p class="empty">${map ? "The survey does not have this address." : "Loading…"}</p><//>`;
-  const ours = problems.filter((p) => p.name === name || addressesOf(p).includes(name));
+/** @param {{ queue: DrawnAddress, map: AddressMap, at: number, problems: Problem[] }} props */
+export function PassedQueue({ queue: a, map, at, problems }) {
+  const backlog = a.move?.backlog ?? a.backlog;
+  const readings = useReadings({ at, sent: sumOf(a.senders, "messages"), received: sumOf(a.receivers, "messages"), backlog });
+  const isGrowing = useGrowth(at, [[a.address, backlog]]).has(a.address);
+  const [waiting, where] = backlogOf(a);
   return html`
-    ${heading}${gapsOf(map)}
-    ${ours.length > 0 && html`<${Problems} problems=${ours} />`}
+    ${gapsOf(map)}
     ${a.move && stepsCard(moveTitle(a.move), STEPS, a.move, a.refused)}
     <dl class="figures">
       ${figure("From senders", latestRate(readings.sent), plural(sumOf(a.senders, "links"), "link"))}
       ${figure("To receivers", latestRate(readings.received), plural(sumOf(a.receivers, "links"), "link"))}
-      ${figure("Backlog", ...backlogOf(a))}
+      ${figure("Backlog", waiting, html`${where} ${isGrowing && chip("growing", "warning")}`)}
       ${figure("Unsettled", count(sumOf([...a.senders, ...a.receivers], "unsettled")), "messages")}
     </dl>
     ${backlog === null && a.backlogReason && html`<p class="soft">There is no count of the backlog: ${visible(a.backlogReason)}.</p>`}
@@ -111,5 +100,5 @@ export function Address({ query }) {
     <${Card} title=${a.joined ? "With the addresses that share its transactions" : "Clients and brokers"} aside=${boardLegend}>
       <${Board} map=${map} at=${at} problems=${problems} pick=${(/** @type {string} */ search) => location.assign(`#/addresses?${new URLSearchParams({ search })}`)} />
     <//>
-    ${endsCard(a)}${transactionsCard(a)}${subscriptionsCard(a)}<${Links} name=${name} />`;
+    ${endsCard(a)}${transactionsCard(a)}${subscriptionsCard(a)}<${Links} name=${a.address} />`;
 }

@@ -1,0 +1,81 @@
+// Edits of one name: the commands that turn its routes into other routes, and leave all other names alone.
+import { request, url } from "./api.js";
+import { columnsOf } from "./format.js";
+
+/** The largest page of routes that the API gives. */
+export const MAX_ROUTES = 1000;
+
+/** @param {Route} route @returns {boolean} false for a route that a connection or the router itself has made */
+export const isConfigured = (route) => /^(operator$|cluster$|file:)/.test(route.origin);
+
+/** A standby link route may have the address of another route. @param {Route} a @returns {(b: Route) => boolean} */
+export const sameRoute = (a) => (b) => a.address === b.address && (a.mode === "link-standby") === (b.mode === "link-standby");
+
+/** @param {string} pattern @returns {Promise<Route[]>} the configured routes of a name, as the table has them now */
+async function readRoutes(pattern) {
+  const { data, headers } = await request("GET", url("routes", { pattern, limit: MAX_ROUTES }));
+  if (Number(headers.get("X-Total-Count")) > data.length) throw new Error("This name has too many routes. Edit them in Routes.");
+  return data.filter(isConfigured);
+}
+
+/** @param {Route} route @returns {Record<string, unknown>} what identifies the route in a command */
+const identityOf = ({ pattern, address, mode }) => ({ pattern, address, ...(mode === "link-standby" && { mode }) });
+
+/** @param {Route} old @param {Route} route @returns {object[]} a command that sets the columns that differ, or none */
+function setCommands(old, route) {
+  const [before, after] = [columnsOf(old), columnsOf(route)];
+  const changed = Object.keys({ ...before, ...after }).filter((name) => before[name] !== after[name]);
+  const columns = Object.fromEntries(changed.map((name) => [name, after[name] ?? null]));
+  return changed.length ? [{ operation: "set", ...identityOf(old), ...columns }] : [];
+}
+
+/** Returns the routes that stay in their places. The others are deleted, and inserted again. @param {Route[]} current @param {Route[]} wanted */
+function stayingRoutes(current, wanted) {
+  /** @type {Route[]} */
+  const staying = [];
+  for (const route of wanted) {
+    const later = current.slice(current.indexOf(staying[staying.length - 1]) + 1);
+    const old = later.find(sameRoute(route));
+    if (old) staying.push(old);
+  }
+  return staying;
+}
+
+/** @param {Route[]} current @param {Route[]} wanted both in table order @returns {object[]} */
+function commandsFor(current, wanted) {
+  const staying = stayingRoutes(current, wanted);
+  // New routes take the name's place in the table, so one old route has to last until they are inserted.
+  const anchor = staying[0] ?? current[0];
+  const remove = (/** @type {Route} */ { pattern, address, mode }) => ({ operation: "delete", pattern, address, mode });
+  const write = (/** @type {Route} */ route, /** @type {number} */ i) => {
+    const old = staying.find(sameRoute(route));
+    if (old) return setCommands(old, route);
+    const { pattern, address } = route;
+    const neighbour = wanted[i - 1] ?? anchor;
+    const place = neighbour && { [i > 0 ? "after" : "before"]: pattern, anchorAddress: neighbour.address };
+    return { operation: place ? "insert" : "add", ...place, pattern, address, ...columnsOf(route) };
+  };
+  return [
+    ...current.filter((old) => old !== anchor && !staying.includes(old)).map(remove),
+    ...wanted.flatMap(write),
+    ...(anchor && !staying.includes(anchor) ? [remove(anchor)] : []),
+  ];
+}
+
+/**
+ * Returns the proposal to give a name other routes, as one revision.
+ * @param {string} title @param {string} pattern
+ * @param {(current: Route[]) => Route[] | Promise<Route[]>} routesFor is called for each preview, with the routes of that moment
+ * @returns {Proposal}
+ */
+export function proposeRoutes(title, pattern, routesFor) {
+  const body = async () => {
+    const current = await readRoutes(pattern);
+    return { ops: commandsFor(current, await routesFor(current)) };
+  };
+  return { title, method: "POST", path: "apply", body };
+}
+
+/** @param {Route} route */
+export const proposeTakingOut = (route) =>
+  proposeRoutes("Take this route out?", route.pattern, (current) => current.filter((other) => !sameRoute(route)(other)));

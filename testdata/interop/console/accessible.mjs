@@ -1,0 +1,55 @@
+// Checks each page and dialog of router --example with axe-core, in both themes: node accessible.mjs URL [SCREENSHOTS]
+import { assertAccessible, turn, withConsole } from "./browser.mjs";
+
+const [url, screenshots] = process.argv.slice(2);
+const [, canary] = await (await fetch(`${url}/api/v1/routes?pattern=pay`)).json();
+
+/** Each page, with something that it shows once it has its data. */
+const PAGES = {
+  overview: ".problems li",
+  "address?name=pay": "button:text('Take out')",
+  topology: ".graph, .outline",
+  health: ".problems li",
+  routes: "tbody tr",
+  "explain?address=orders": ".step.hop",
+  trace: ".empty",
+  hops: "tbody tr",
+  [`hop?name=${canary.address.replace("/canary", "")}`]: "tbody tr",
+  addresses: ".empty a",
+  connections: "tbody tr",
+  history: "tbody tr",
+  sources: ".empty",
+  cluster: ".empty",
+};
+
+await withConsole(url, async (page) => {
+  const button = (name) => page.getByRole("button", { name, exact: true });
+
+  async function inspect(name) {
+    for (const [width, colorScheme] of [
+      [390, "dark"],
+      [1360, "light"],
+    ]) {
+      await page.setViewportSize({ width, height: 860 });
+      await page.waitForFunction((want) => document.documentElement.scrollWidth === want, width);
+      await assertAccessible(page, `${name} at ${width} px`);
+      await page.emulateMedia({ colorScheme });
+      if (screenshots) await page.screenshot({ path: `${screenshots}/${name}-${width}.png`, fullPage: true });
+    }
+    await turn(name);
+  }
+
+  for (const [fragment, content] of Object.entries(PAGES)) {
+    await page.goto(`${url}/#/${fragment}`);
+    await page.locator(content).first().waitFor();
+    await inspect(fragment.split("?")[0]);
+  }
+  await page.goto(`${url}/#/address?name=pay`);
+  await button("Edit").click();
+  await inspect("shares");
+  await page.getByRole("radio", { name: "The first that is up" }).click();
+  await inspect("failover");
+  await button("Preview").click();
+  await button("Apply").waitFor();
+  await inspect("preview");
+});
