@@ -92,6 +92,12 @@ func (c *Core) standingsIn(table *routetable.Snapshot) standings {
 	return standings{view.Roles(), view}
 }
 
+// StandingsIn returns a function that finds the standings of a table's routes. Use it for one
+// listing, and from one goroutine.
+func StandingsIn(c *Core, table *routetable.Snapshot) func(*routetable.Route) Standing {
+	return c.standingsIn(table).of
+}
+
 func (x standings) of(r *routetable.Route) Standing {
 	return x.complete(x.roles.Of(r), pick.WrittenMatch(r))
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"io"
-	"math"
 	"net/http"
 	"slices"
 	"strconv"
@@ -105,6 +104,8 @@ type linkView struct {
 	// Failing is true for a receiver that refuses most copies.
 	Failing bool   `json:"failing,omitempty"`
 	origin  string // the origin of a receiver's route
+
+	admin.Standing // of a receiver's route
 }
 
 type peerView struct {
@@ -146,29 +147,6 @@ type lostView struct {
 	LastDrop string `json:"lastDrop"`
 }
 
-type routeView struct {
-	Pattern string `json:"pattern"`
-	Address string `json:"address"`
-	Pick    string `json:"pick"`
-	Origin  string `json:"origin"`
-	// Hop is the hop that is dialled for the route, under the name that hopView uses.
-	Hop string `json:"hop,omitempty"`
-
-	Selector string          `json:"selector,omitempty"`
-	Mode     routetable.Mode `json:"mode,omitempty"`
-
-	// Capabilities and Durability describe the target of the dialled link.
-	Capabilities string                `json:"capabilities,omitempty"`
-	Durability   routetable.Durability `json:"durability,omitempty"`
-
-	Matched uint64  `json:"matched"` // a count of messages
-	Copied  uint64  `json:"copied"`
-	Rate    float64 `json:"rate"`
-	Failing bool    `json:"failing"`
-
-	ReceiveRate float64 `json:"receiveRate,omitempty"` // the part of Rate that passed receivers got
-}
-
 // These constants limit how many entries one response lists.
 const (
 	maxShownLinks  = 500
@@ -196,7 +174,7 @@ func (t *Topology) view() *view {
 	}
 	v.readNode(t)
 	v.readPeers(t)
-	v.readRoutes(t.Table.Snapshot(), t.Node)
+	v.readRoutes(t)
 	v.findShared()
 	v.findUnread(t.Node)
 	return v
@@ -242,7 +220,7 @@ func (v *view) readNode(t *Topology) {
 		}
 		x := linkView{
 			linkName(&l), l.Container, l.Class, routetable.MaskUserinfo(l.Address), l.Credit, l.InFlight, l.Messages, nil,
-			l.State, l.Hop, l.Remote, l.MovingTo, l.Reason, false, l.Origin,
+			l.State, l.Hop, l.Remote, l.MovingTo, l.Reason, false, l.Origin, admin.Standing{},
 		}
 		if l.Class == admin.LinkReceiver {
 			o := t.outbound(l.Backlog, l.Messages)
@@ -285,41 +263,6 @@ func (v *view) readPeers(t *Topology) {
 		for _, s := range t.Broker.Streams(maxShownLinks) {
 			add(s.Hop, "grpc", s.Name, s.Remote, true, s.Waiting)
 		}
-	}
-}
-
-// readRoutes lists the routes that the lists of components and links do not already cover. If there
-// are too many, failing routes come first, and then the busiest routes.
-func (v *view) readRoutes(s *routetable.Snapshot, n *forwarder.Node) {
-	var search routetable.Search
-	if s.Len() > maxShownRoutes {
-		active := n.ActiveRoutes()
-		for i := range active {
-			if active[i].Failing {
-				active[i].Rate = math.Inf(1)
-			}
-		}
-		search.First = admin.ByRate.Rank(active)
-	}
-	routes, _ := s.Search(search, 0, 10*maxShownRoutes)
-	for _, r := range routes {
-		if len(v.Routes) == maxShownRoutes {
-			return
-		}
-		traffic := n.RouteTraffic(r.ID)
-		if traffic.Failing {
-			if i := slices.IndexFunc(v.AMQP, func(l linkView) bool { return l.origin == r.Origin }); i >= 0 {
-				v.AMQP[i].Failing = true
-			}
-		}
-		if strings.HasPrefix(r.Origin, "event:") || strings.HasPrefix(r.Origin, "link:") || strings.HasPrefix(r.Pattern, "$") {
-			continue
-		}
-		count := n.RowCounters(r)
-		v.Routes = append(v.Routes, routeView{
-			r.Pattern, routetable.MaskUserinfo(r.Address), r.Pick.String(), r.Origin, forwarder.HopName(r.Address),
-			r.Selector, r.Mode, r.Capabilities, r.Durability, count.Matched, count.Copied, traffic.Rate, traffic.Failing, traffic.ReceiveRate,
-		})
 	}
 }
 

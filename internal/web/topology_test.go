@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -60,7 +61,7 @@ func watchedOn(t *testing.T, table *routetable.Table, hidden bool) (h http.Handl
 	if _, err := table.Add("COLOSSUS", "amqp://user:secret@5.6.7.8:1234"); err != nil {
 		t.Fatal(err)
 	}
-	return handler(Options{Topology: &Topology{Name: "east", ID: node.ID(), Table: table, Node: node, Events: router, Hidden: hidden}}), c
+	return handler(Options{Topology: &Topology{Name: "east", ID: node.ID(), Table: table, Node: node, Events: router, Core: core, Hidden: hidden}}), c
 }
 
 func ask(h http.Handler, path, accept string) *httptest.ResponseRecorder {
@@ -145,6 +146,34 @@ func TestTheConsoleListsTheTargetOfARoute(t *testing.T) {
 	got := strings.Join(strings.Fields(ask(h, "/", "").Body.String()), "")
 	if want := `"capabilities":"queue","durability":"unsettled-state"`; !strings.Contains(got, want) {
 		t.Errorf("no %s in %s", want, got)
+	}
+}
+
+func TestTheTopologyOfALargeTableListsANameWithAllItsRoutes(t *testing.T) {
+	table := routetable.New()
+	add := func(pattern, address string) {
+		if _, err := table.Add(pattern, address, routetable.WithPick(routetable.PickFirst)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	add("orders", "amqp://127.0.0.1:1")
+	for i := range maxShownRoutes {
+		add("tenant/"+strconv.Itoa(i), "null")
+	}
+	add("orders", "amqp://127.0.0.1:2")
+	h, _ := watchedOn(t, table, false)
+	var v view
+	if err := json.Unmarshal(ask(h, "/topology", "").Body.Bytes(), &v); err != nil {
+		t.Fatal(err)
+	}
+	var roles []string
+	for _, r := range v.Routes {
+		if r.Pattern == "orders" {
+			roles = append(roles, r.Role)
+		}
+	}
+	if len(v.Routes) != maxShownRoutes || !slices.Equal(roles, []string{"active", "standby"}) {
+		t.Errorf("%d routes are listed, and those of orders are %q", len(v.Routes), roles)
 	}
 }
 

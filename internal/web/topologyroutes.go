@@ -1,0 +1,101 @@
+package web
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+type routeView struct {
+	Pattern string `json:"pattern"`
+	Address string `json:"address"`
+	Pick    string `json:"pick"`
+	Origin  string `json:"origin"`
+	// Hop is the hop that is dialled for the route, under the name that hopView uses.
+	Hop string `json:"hop,omitempty"`
+
+	Selector string          `json:"selector,omitempty"`
+	Mode     routetable.Mode `json:"mode,omitempty"`
+
+	// Capabilities and Durability describe the target of the dialled link.
+	Capabilities string                `json:"capabilities,omitempty"`
+	Durability   routetable.Durability `json:"durability,omitempty"`
+
+	Matched uint64  `json:"matched"` // a count of messages
+	Copied  uint64  `json:"copied"`
+	Rate    float64 `json:"rate"`
+	Failing bool    `json:"failing"`
+
+	ReceiveRate float64 `json:"receiveRate,omitempty"` // the part of Rate that passed receivers got
+
+	admin.Standing
+}
+
+// maxKeptTogether is how many routes a pattern may have, and still be listed whole for one of them.
+const maxKeptTogether = 16
+
+// readRoutes lists the routes that the lists of components and links do not already cover. It adds
+// what it learns of a receiver's route to the receiver's link.
+func (v *view) readRoutes(t *Topology) {
+	table := t.Table.Snapshot()
+	standingOf := func(*routetable.Route) admin.Standing { return admin.Standing{} }
+	if t.Core != nil {
+		standingOf = admin.StandingsIn(t.Core, table)
+	}
+	receivers := map[string]*linkView{}
+	for i := range v.AMQP {
+		receivers[v.AMQP[i].origin] = &v.AMQP[i]
+	}
+	for _, r := range routesToShow(table, t.Node, standingOf) {
+		if len(v.Routes) == maxShownRoutes {
+			return
+		}
+		traffic := t.Node.RouteTraffic(r.ID)
+		if link := receivers[r.Origin]; link != nil && r.Origin != "" {
+			link.Failing = link.Failing || traffic.Failing
+			link.Standing = standingOf(r)
+		}
+		if strings.HasPrefix(r.Origin, "event:") || strings.HasPrefix(r.Origin, "link:") || strings.HasPrefix(r.Pattern, "$") {
+			continue
+		}
+		count := t.Node.RowCounters(r)
+		v.Routes = append(v.Routes, routeView{
+			r.Pattern, routetable.MaskUserinfo(r.Address), r.Pick.String(), r.Origin, forwarder.HopName(r.Address),
+			r.Selector, r.Mode, r.Capabilities, r.Durability, count.Matched, count.Copied, traffic.Rate, traffic.Failing, traffic.ReceiveRate,
+			standingOf(r),
+		})
+	}
+}
+
+// routesToShow returns a small table in its order. Of a large one, failing routes come first, and
+// then the busiest. Each brings the other routes of its pattern along, since a standby is idle.
+func routesToShow(table *routetable.Snapshot, n *forwarder.Node, standingOf func(*routetable.Route) admin.Standing) []*routetable.Route {
+	if table.Len() <= maxShownRoutes {
+		return slices.Collect(table.Routes())
+	}
+	active := n.ActiveRoutes()
+	for i, a := range active {
+		if r := table.Row(a.ID); a.Failing || (a.Failed > 0 && r != nil && standingOf(r).Outlier) {
+			active[i].Rate = math.Inf(1)
+		}
+	}
+	ranked, _ := table.Search(routetable.Search{First: admin.ByRate.Rank(active)}, 0, 10*maxShownRoutes)
+	var routes []*routetable.Route
+	isWhole := map[string]bool{} // by pattern
+	for _, r := range ranked {
+		if isWhole[r.Pattern] {
+			continue
+		}
+		together, ok := table.RowsOf(r.Pattern, maxKeptTogether)
+		if !ok {
+			together = []*routetable.Route{r}
+		}
+		isWhole[r.Pattern] = ok
+		routes = append(routes, together...)
+	}
+	return routes
+}
