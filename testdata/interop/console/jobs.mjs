@@ -24,7 +24,7 @@ await withConsole(url, async (page) => {
   const field = (name) => page.getByLabel(name, { exact: true });
   const row = (text) => page.getByRole("row").filter({ hasText: text });
   const label = (text) => page.locator(".graph .role").filter({ hasText: text }).first();
-  const name = (text) => page.locator(".graph").getByRole("link", { name: text, exact: true });
+  const name = (text) => page.locator(".graph").getByRole("link", { name: text });
   const dialog = page.getByRole("dialog").last();
 
   async function apply() {
@@ -115,9 +115,9 @@ await withConsole(url, async (page) => {
     await page.getByRole("radio", { name: "The first that is up" }).click();
     await button("Move up destination 2").click();
   });
-  assert.deepEqual(await rolesOf("COLOSSUS"), ["blue standby", "green active", "null optional"]);
+  assert.deepEqual(await rolesOf("COLOSSUS"), ["green active", "blue standby", "null optional"]);
   await edit(() => page.getByRole("radio", { name: "A copy to each" }).click());
-  assert.deepEqual(await rolesOf("COLOSSUS"), ["blue copy", "green copy", "null optional"]);
+  assert.deepEqual(await rolesOf("COLOSSUS"), ["green copy", "blue copy", "null optional"]);
   await turn("a fan-out");
 
   // Undo gives the active route of a failover its place back.

@@ -52,7 +52,7 @@ export function withEmptyRow(list) {
 
 /** @param {Route[]} routes @returns {Destination[]} */
 export function destinationsOf(routes) {
-  const group = routes.filter(isDestination).toSorted((a, b) => orderOf(a) - orderOf(b));
+  const group = routes.filter(isDestination);
   const hasWeights = group[0]?.pick === "any" && ["weighted", "hash"].includes(String(group[0].balance));
   const weightOf = (/** @type {Route} */ route) => (hasWeights && Number(route.weight)) || 1;
   const sum = group.reduce((total, route) => total + weightOf(route), 0);
@@ -78,31 +78,29 @@ function groupColumns(choice, list, current) {
     balance: isHashed ? "hash" : "weighted",
     "hash-key": isHashed ? first["hash-key"] : undefined,
     weight: Math.round(Number(d.percent) * scale),
-    order: wasShared ? first.order : undefined,
+    order: first?.order, // A later order would make a standby.
   });
 }
 
 /**
- * Returns all routes of the name after the edit, in table order. A route keeps its place, and the columns that the dialog lacks.
+ * Returns all routes of the name after the edit, in table order. A route keeps the columns that the dialog lacks.
  * @param {string} pattern @param {Choice} choice @param {Destination[]} destinations @param {Route[]} current @returns {Route[]}
  */
 export function routesFor(pattern, choice, destinations, current) {
   const list = filled(destinations).filter((d) => choice !== "any" || Number(d.percent) > 0);
   const columnsFor = groupColumns(choice, list, current);
-  const blank = { pattern, order: choice === "first" ? list.findLast((d) => d.old)?.old?.order : undefined };
-  const group = list.map((d) => {
-    const address = d.address === d.old?.address ? d.address : d.address.trim();
-    return /** @type {Route} */ ({ ...(d.old ? current.find(sameRoute(d.old)) : blank), address, ...columnsFor(d) });
+  // The destinations fill the places of the old ones that remain, and further ones follow the last place.
+  const places = current.filter((route) => list.some((d) => d.old && sameRoute(route)(d.old)));
+  const group = list.map((d, i) => {
+    const old = d.old && current.find(sameRoute(d.old));
+    const address = d.address === old?.address ? d.address : d.address.trim();
+    const order = (places[i] ?? places.at(-1) ?? current.find(isDestination))?.order;
+    return /** @type {Route} */ ({ ...old, pattern, address, order, ...columnsFor(d) });
   });
-  const successorOf = (/** @type {Route} */ route) => group[list.findIndex((d) => d.old && sameRoute(route)(d.old))] ?? [];
-  const routes = [
-    ...current.flatMap((route) => (isDestination(route) ? successorOf(route) : route)),
-    ...group.filter((_, i) => !list[i].old),
-  ];
-  // The router tries the routes of a failover by their order, and then by their place in the table.
-  const tried = routes.filter(isDestination).toSorted((a, b) => orderOf(a) - orderOf(b));
-  if (choice === "first" && tried.some((route, i) => route !== group[i])) {
-    for (const [i, route] of group.entries()) route.order = i;
-  }
-  return routes;
+  const routesAt = (/** @type {Route} */ route) => {
+    if (!isDestination(route)) return [route];
+    const i = places.indexOf(route);
+    return i < 0 ? [] : group.slice(i, route === places.at(-1) ? undefined : i + 1);
+  };
+  return [...(places.length ? [] : group), ...current.flatMap(routesAt)];
 }

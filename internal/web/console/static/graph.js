@@ -39,7 +39,8 @@ function countersOf(t) {
 /** Polls the topology, and measures the rates of its links. */
 export function useTopology() {
   /** @type {import("./api.js").Polled<Topology>} */
-  const { data, at, error } = usePoll("/topology");
+  const { data, error } = usePoll("/topology");
+  const at = data ? Date.parse(data.router.time) / 1000 : 0; // A busy browser reads an answer late.
   return { topology: data, rates: useRates(at, () => (data ? countersOf(data) : [])), error };
 }
 

@@ -47,17 +47,17 @@ function commandsFor(current, wanted) {
   // New routes take the name's place in the table, so one old route has to last until they are inserted.
   const anchor = staying[0] ?? current[0];
   const remove = (/** @type {Route} */ { pattern, address, mode }) => ({ operation: "delete", pattern, address, mode });
-  const write = (/** @type {Route} */ route, /** @type {number} */ i) => {
-    const old = staying.find(sameRoute(route));
-    if (old) return setCommands(old, route);
+  const insert = (/** @type {Route} */ route, /** @type {number} */ i) => {
+    if (staying.some(sameRoute(route))) return [];
     const { pattern, address } = route;
     const neighbour = wanted[i - 1] ?? anchor;
     const place = neighbour && { [i > 0 ? "after" : "before"]: pattern, anchorAddress: neighbour.address };
-    return { operation: place ? "insert" : "add", ...place, pattern, address, ...columnsOf(route) };
+    return { operation: place ? "insert" : "add", ...place, pattern, address, order: 0, ...columnsOf(route) };
   };
   return [
     ...current.filter((old) => old !== anchor && !staying.includes(old)).map(remove),
-    ...wanted.flatMap(write),
+    ...staying.flatMap((old) => setCommands(old, wanted.find(sameRoute(old)) ?? old)), // A new route must agree with its group.
+    ...wanted.flatMap(insert),
     ...(anchor && !staying.includes(anchor) ? [remove(anchor)] : []),
   ];
 }

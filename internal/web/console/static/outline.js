@@ -13,10 +13,10 @@ export const outlineItem = ({ label, note, tone, rate: perSecond, href }, relati
   <div class="item ${relation ? "related" : ""}">
     <i class=${tone} />
     <span>
-      ${soft(relation)} ${href ? html`<a href=${href}>${code(label)}</a>` : code(label)} <b>${rate(perSecond)}</b>
-      <small class="soft">${note} ${edge?.failedShare ? html`<b class="error">${percent(edge.failedShare)} fail</b>` : null}</small>
+      ${soft(relation)} ${href ? html`<a href=${href}>${code(label)}</a>` : code(label)}
+      <small class="soft"><b>${rate(perSecond)}</b> ${note} ${edge?.failedShare ? html`<b class="error">${percent(edge.failedShare)} fail</b>` : null}</small>
     </span>
-    ${edge && roleChip(edge)}
+    ${edge && roleChip({ role: edge.role, failing: edge.isFailing })}
   </div>`;
 
 /**

@@ -102,7 +102,7 @@ function Picture({ graph, found }) {
   const node = (/** @type {GraphNode} */ n) => {
     const [point, leave] = [() => setPointedKey(n.key), () => setPointedKey("")];
     return html`
-      <${n.href ? "a" : "g"} key=${n.key} href=${n.href} aria-label=${n.href && visible(n.label)} class="node ${lit?.has(n) ? "lit" : ""}"
+      <${n.href ? "a" : "g"} key=${n.key} href=${n.href} class="node ${lit?.has(n) ? "lit" : ""}"
         tabindex="0" onMouseEnter=${point} onMouseLeave=${leave} onFocus=${point} onBlur=${leave}>
         ${box(n, COLUMNS[n.column].x, tops.get(n) ?? 0, COLUMNS[n.column].width, n.column === 1 ? BOX / 2 : 8)}
       <//>`;

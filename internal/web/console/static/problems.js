@@ -32,7 +32,7 @@ export function Problems({ problems: latest, error }) {
       <ul class="problems">
         ${problems?.map(
           (p) => html`
-            <li>
+            <li class="is-${p.severity}">
               <div><a href=${placeOf(p)}>${code(p.name)}</a>${chip(p.type === p.state ? p.state : `${p.type} ${p.state}`, p.severity)}</div>
               ${linesOf(p).map((line) => html`<p class="soft">${visible(reasonText(line))}</p>`)}
             </li>`,

@@ -35,12 +35,13 @@ export const lastError = ({ lastError: text, lastErrorAt, failing, outlier }) =>
 /** @param {Standing & { failing?: boolean }} route @returns {boolean} whether the router reports it as failing, or as down */
 export const isTroubled = ({ failing, outlier, role }) => Boolean(failing || outlier || role === "down");
 
-/** @param {Standing} route */
-export const roleChip = ({ role, downReason }) =>
-  role && [
-    chip(role, role === "down" ? "error" : /^(standby|fallback|optional|0%)$/.test(role) ? "neutral" : "ok"),
-    downReason && html`<div class="note">${downReason}</div>`,
-  ];
+/** @param {Standing & { failing?: boolean }} route */
+export function roleChip(route) {
+  const { role, downReason } = route;
+  if (!role) return null;
+  const isAside = ["standby", "fallback", "optional", "0%"].includes(role);
+  return [chip(role, isTroubled(route) ? "error" : isAside ? "neutral" : "ok"), downReason && html`<div class="note">${downReason}</div>`];
+}
 
 /** @param {Route} route */
 export const failedShareOf = ({ failedShare = 0, failing, outlier }) =>

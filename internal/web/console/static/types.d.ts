@@ -131,7 +131,7 @@ interface Subscriber { requests: string[]; responses: string[]; outbound: Outbou
 interface DrawnRoute extends Standing { pattern: string; address: string; pick: string; mode?: string; hop?: string; rate: number; receiveRate?: number; failing: boolean }
 
 interface Topology {
-  router: { name: string; rows: number };
+  router: { name: string; time: string; rows: number };
   components: (Subscriber & { name: string; health: string; connected: boolean })[];
   links: (Subscriber & { router: string })[];
   connector: { requests: string[]; responses: string[]; shareable: string[] };

@@ -60,7 +60,7 @@ function Moves() {
 function LivePicture() {
   const { topology, rates, error } = useTopology();
   return html`
-    <${Card} title="Where messages go" aside="Click a name to see or change it.">
+    <${Card} title="Where messages go" aside="Click a name to open it.">
       ${failure(error)}
       <div class="scroll">${topology && html`<${Network} graph=${buildGraph(topology, rates, true)} routes=${topology.router.rows} isBrief />`}</div>
     <//>`;
