@@ -33,6 +33,7 @@ export function usePages(can) {
   const useHas = (/** @type {string} */ list) => usePoll(can("viewer") ? url(list, { limit: 1 }) : null, undefined, USE_PAUSE_MS).total > 0;
   const hasSources = useHas("sources");
   const hasCluster = useHas("cluster");
+  const hasPeers = useHas("peers"); // The page of the cluster also lists linked routers and mesh peers.
   return [
     { title: "Overview", View: Overview, role: "viewer", section: "Overview" },
     { title: "Topology", View: Topology, role: "none", section: "Overview" },
@@ -47,7 +48,7 @@ export function usePages(can) {
     { title: "Hop", View: HopDetails, role: "viewer", section: "Hops", isUnlisted: true },
     { title: "History", View: History, role: "viewer", section: "History" },
     { title: "Sources", View: Sources, role: "viewer", section: hasSources ? "Sources" : "Hops" }, // The first source is added there.
-    { title: "Cluster", View: Cluster, role: "viewer", section: "Cluster", isUnlisted: !hasCluster },
+    { title: "Cluster", View: Cluster, role: "viewer", section: "Cluster", isUnlisted: !hasCluster && !hasPeers },
   ];
 }
 

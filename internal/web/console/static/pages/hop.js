@@ -54,7 +54,7 @@ export function HopDetails({ query }) {
   const hops = usePoll(url("hops", { search: name }));
   const hopRate = useHopRate(hops);
   const problems = useProblems();
-  const ours = problems.filter((p) => p.name === name);
+  const ours = problems.filter((p) => p.name === name || (p.address && peerOf(p.address) === name));
   const use = list.data?.hops.find((h) => h.hop === name);
   const readings = useReadings(use && { at: list.at, sent: use.sent, received: use.received });
   const entries = hops.data?.filter((h) => h.name === name);

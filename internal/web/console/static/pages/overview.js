@@ -28,7 +28,7 @@ const ratesOf = (samples, counter) =>
 const ASKED_ROUTES = 50; // More than are shown, since some may be the router's own routes.
 const SHOWN_ROUTES = 6;
 
-function BusiestRoutes() {
+export function BusiestRoutes() {
   /** @type {import("../api.js").Polled<Route[]>} */
   const { data, total, error } = usePoll(url("routes", { sort: "rate", limit: ASKED_ROUTES, receiveRate: true }));
   const isOwn = (/** @type {Route} */ route) => route.origin === "system" || route.pattern.startsWith("$");
