@@ -20,7 +20,7 @@ import { destinationPlace, namePlace } from "./places.js";
  * @typedef {{ columns: GraphNode[][], edges: Edge[] }} Graph
  */
 
-const [SENDERS, NAMES, RECEIVERS] = [0, 1, 2];
+export const [SENDERS, NAMES, RECEIVERS] = [0, 1, 2];
 const MAX_UNROUTED = 10;
 
 /** Matches the name that the router gives to the link of a source. */
@@ -242,66 +242,4 @@ export function buildGraph(topology, rates, hasLinks) {
     columns[column].sort((x, y) => (means.get(x) ?? 0) - (means.get(y) ?? 0) || x.label.localeCompare(y.label));
   }
   return { columns, edges: b.edges };
-}
-
-/** @param {Graph} graph @param {Set<GraphNode>} nodes @returns {Graph} the part that has only these nodes */
-export const partOf = ({ columns, edges }, nodes) => ({
-  columns: columns.map((column) => column.filter((node) => nodes.has(node))),
-  edges: edges.filter((e) => nodes.has(e.from) && nodes.has(e.to)),
-});
-
-/**
- * Returns the failing and the busiest edges of a large graph, with failing and active edges sorted to the top. The result has
- * at most `most` edges. Idle edges are added until it has `least`.
- * @param {Graph} graph @param {number} least @param {number} most @returns {Graph}
- */
-export function busiestPart({ columns, edges }, least, most) {
-  const connected = new Set(edges.flatMap((e) => [e.from, e.to]));
-  const parts = [
-    ...edges.map((edge) => ({ edge, ends: [edge.from, edge.to], rate: edge.rate, isFailing: edge.isFailing })),
-    ...columns.flat().flatMap((n) => (connected.has(n) ? [] : { edge: undefined, ends: [n], rate: n.rate, isFailing: false })),
-  ];
-  if (parts.length <= most) return { columns, edges };
-  // A standby is idle, but a name is only understood with all its routes. So a route weighs what its name does.
-  const troubled = new Set(edges.filter((e) => e.isFailing || (e.role === "down" && e.from.rate > 0)).map((e) => e.from));
-  const nameOf = (/** @type {typeof parts[number]} */ p) => p.ends.find((n) => n.column === NAMES) ?? p.ends[0];
-  const isTroubled = (/** @type {typeof parts[number]} */ p) => troubled.has(nameOf(p));
-  const rateOf = (/** @type {typeof parts[number]} */ p) => Math.max(p.rate, p.edge?.role ? nameOf(p).rate : 0);
-  // A fault without traffic comes after all traffic: thousands of idle routes may lead to one hop that is down.
-  const weight = (/** @type {typeof parts[number]} */ p) => {
-    if (p.isFailing) return Number.MAX_VALUE;
-    if (isTroubled(p)) return Number.MAX_VALUE / 2;
-    return rateOf(p) || (p.ends.some((n) => n.tone === "error") ? Number.MIN_VALUE : 0);
-  };
-  const isActive = (/** @type {typeof parts[number]} */ p) => rateOf(p) > 0 || isTroubled(p);
-  const chosen = new Set(parts.toSorted((a, b) => weight(b) - weight(a)).filter((p, i) => i < least || (i < most && isActive(p))));
-  // Nodes must not trade places whenever a rate changes.
-  const label = (/** @type {typeof parts[number]} */ p) => nameOf(p).label;
-  const kept = [...chosen].sort(
-    (a, b) =>
-      Number(isTroubled(b)) - Number(isTroubled(a)) || Number(isActive(b)) - Number(isActive(a)) || label(a).localeCompare(label(b)),
-  );
-  const nodes = [...new Set(kept.flatMap((p) => p.ends))];
-  return { columns: columns.map((_, column) => nodes.filter((n) => n.column === column)), edges: kept.flatMap((p) => p.edge ?? []) };
-}
-
-/**
- * Returns a node together with everything upstream and downstream of it.
- * @param {Graph} graph @param {GraphNode} node
- */
-export function reachOf({ columns, edges }, node) {
-  const [before, after] = [new Set([node]), new Set([node])];
-  for (const n of before) for (const e of edges) if (e.to === n) before.add(e.from);
-  for (const n of after) {
-    for (const e of edges) if (e.from === n) after.add(e.to);
-    const next = n.column === RECEIVERS && columns[NAMES].find((name) => name.address === n.address.replace(/^route:/, ""));
-    if (next) after.add(next);
-  }
-  return new Set([...before, ...after]);
-}
-
-/** @param {Graph} graph @param {string} name @returns {Graph} the name with its senders and its destinations */
-export function neighboursOf(graph, name) {
-  const isName = (/** @type {GraphNode} */ node) => node.column === NAMES && node.address === name;
-  return partOf(graph, new Set(graph.edges.map((e) => [e.from, e.to]).flatMap((ends) => (ends.some(isName) ? ends : []))));
 }

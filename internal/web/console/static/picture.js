@@ -1,7 +1,7 @@
 // Draws a graph of senders, names and hops.
 import { useState } from "preact/hooks";
 import { count, percent, rate, visible } from "./format.js";
-import { busiestPart, partOf, reachOf } from "./graph.js";
+import { busiestPart, partOf, reachOf } from "./graphparts.js";
 import { useNarrowScreen } from "./hooks.js";
 import { Outline } from "./outline.js";
 import { html } from "./ui.js";

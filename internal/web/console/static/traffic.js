@@ -51,7 +51,7 @@ export const failedShareOf = ({ failedShare = 0, failing, outlier }) =>
 export const routeColumns = [
   ["Role", roleChip],
   ["Rate", routeRate, "number"],
-  ["Failed", (r) => failedShareOf(r) || (r.rate > 0 && soft("0%")), "number"],
+  ["Failed", (r) => failedShareOf(r) || (r.rate > 0 && r.role !== "down" && soft("0%")), "number"],
   ["Time to outcome", (r) => r.outcomeMillis && millis(r.outcomeMillis), "number"],
   ["Used", (r) => r.lastUsed && soft(ago(r.lastUsed)), "number"],
 ];

@@ -4,7 +4,8 @@ import { useAddressMap, useProblems } from "../addresslist.js";
 import { url, usePoll } from "../api.js";
 import { Review } from "../change.js";
 import { sendRateOf, visible } from "../format.js";
-import { buildGraph, neighboursOf, useTopology } from "../graph.js";
+import { buildGraph, useTopology } from "../graph.js";
+import { neighboursOf } from "../graphparts.js";
 import { PAGE_SIZE } from "../hooks.js";
 import { peerOf } from "../hopfaults.js";
 import { RatesChart } from "../livechart.js";
@@ -118,7 +119,7 @@ export function Name({ can, status, query }) {
     ${!isOnlyPassed && html`<${RoutesCard} name=${name} routes=${routes} review=${review} />`}
     ${queue && html`<${PassedQueue} queue=${queue} map=${survey.data} at=${survey.at} problems=${problems} />`}
     <div class="grid two">
-      ${!queue && routes && html`<${RatesChart} at=${at} rates=${chartedRates(routes)} failed=${failed} />`}
+      ${!queue && Boolean(routes?.length) && html`<${RatesChart} at=${at} rates=${chartedRates(routes ?? [])} failed=${failed} />`}
       <${NameChanges} name=${name} revision=${status?.revision} review=${review} />
     </div>
     ${review && !isOnlyPassed && html`<${TestMessage} address=${name} properties=${{}} />`}

@@ -1,0 +1,75 @@
+// Chooses the parts of a graph that are drawn or highlighted.
+import { NAMES, RECEIVERS } from "./graph.js";
+
+/** @typedef {import("./graph.js").Graph} Graph @typedef {import("./graph.js").GraphNode} GraphNode @typedef {import("./graph.js").Edge} Edge */
+
+/** @param {Graph} graph @param {Set<GraphNode>} nodes @returns {Graph} the part that has only these nodes */
+export const partOf = ({ columns, edges }, nodes) => ({
+  columns: columns.map((column) => column.filter((node) => nodes.has(node))),
+  edges: edges.filter((e) => nodes.has(e.from) && nodes.has(e.to)),
+});
+
+/** @typedef {{ node: GraphNode, edges: Edge[], rate: number, isTroubled: boolean }} Star a name with its edges, or a node without any */
+
+/** @param {Graph} graph @param {number} most how many senders, and how many destinations, a name keeps @returns {Star[]} */
+function starsOf({ columns, edges }, most) {
+  const connected = new Set(edges.flatMap((e) => [e.from, e.to]));
+  const centres = columns.flat().filter((node) => node.column === NAMES || !connected.has(node));
+  const busiest = (/** @type {Edge[]} */ list) =>
+    list.length > most ? list.toSorted((a, b) => Number(b.isFailing) - Number(a.isFailing) || b.rate - a.rate).slice(0, most) : list;
+  return centres.map((node) => {
+    const own = [...busiest(edges.filter((e) => e.to === node)), ...busiest(edges.filter((e) => e.from === node))];
+    const rate = Math.max(node.rate, ...own.map((e) => e.rate));
+    return { node, edges: own, rate, isTroubled: own.some((e) => e.isFailing || (e.role === "down" && rate > 0)) };
+  });
+}
+
+/**
+ * Returns the failing and the busiest names of a large graph, each with its senders and its routes, since a standby is idle but
+ * belongs to its name. Names are added until the result has `most` edges, and idle names only until it has `least`.
+ * @param {Graph} graph @param {number} least @param {number} most @returns {Graph}
+ */
+export function busiestPart(graph, least, most) {
+  const stars = starsOf(graph, least);
+  if (graph.edges.length + stars.filter((star) => star.edges.length === 0).length <= most) return graph;
+  const nodesOf = (/** @type {Star} */ star) => [star.node, ...star.edges.flatMap((e) => [e.from, e.to])];
+  // A fault without traffic comes after all traffic: thousands of idle routes may lead to one hop that is down.
+  const weight = (/** @type {Star} */ star) => star.rate || (nodesOf(star).some((n) => n.tone === "error") ? Number.MIN_VALUE : 0);
+  const byTrouble = (/** @type {Star} */ a, /** @type {Star} */ b) => Number(b.isTroubled) - Number(a.isTroubled);
+  /** @type {Star[]} */
+  const chosen = [];
+  let size = 0;
+  for (const star of stars.toSorted((a, b) => byTrouble(a, b) || weight(b) - weight(a))) {
+    if (size >= (star.isTroubled || star.rate > 0 ? most : least)) break;
+    chosen.push(star);
+    size += Math.max(1, star.edges.length);
+  }
+  // Names must not trade places whenever a rate changes.
+  chosen.sort((a, b) => byTrouble(a, b) || Number(b.rate > 0) - Number(a.rate > 0) || a.node.label.localeCompare(b.node.label));
+  const nodes = [...new Set(chosen.flatMap(nodesOf))];
+  return {
+    columns: graph.columns.map((_, column) => nodes.filter((n) => n.column === column)),
+    edges: chosen.flatMap((star) => star.edges),
+  };
+}
+
+/**
+ * Returns a node together with everything upstream and downstream of it.
+ * @param {Graph} graph @param {GraphNode} node
+ */
+export function reachOf({ columns, edges }, node) {
+  const [before, after] = [new Set([node]), new Set([node])];
+  for (const n of before) for (const e of edges) if (e.to === n) before.add(e.from);
+  for (const n of after) {
+    for (const e of edges) if (e.from === n) after.add(e.to);
+    const next = n.column === RECEIVERS && columns[NAMES].find((name) => name.address === n.address.replace(/^route:/, ""));
+    if (next) after.add(next);
+  }
+  return new Set([...before, ...after]);
+}
+
+/** @param {Graph} graph @param {string} name @returns {Graph} the name with its senders and its destinations */
+export function neighboursOf(graph, name) {
+  const isName = (/** @type {GraphNode} */ node) => node.column === NAMES && node.address === name;
+  return partOf(graph, new Set(graph.edges.map((e) => [e.from, e.to]).flatMap((ends) => (ends.some(isName) ? ends : []))));
+}
