@@ -63,6 +63,9 @@ func (t *Table) published() (*Snapshot, history) {
 // rehearse runs the ops of a rehearsal.
 func (e *edit) rehearse(ops []Op) (*Snapshot, Change, error) {
 	after, c, err := e.run(ops)
+	if after != nil {
+		after.lastRehearsal = e.table.owner
+	}
 	c.Revision = e.base.revision
 	c.Generation = e.base.generation
 	return after, c, err
@@ -75,7 +78,7 @@ func (s *Snapshot) newRehearsal(past history) *edit {
 	fork.emptied = &emptied{}
 	fork.index = s.index.Fork()
 	fork.recent.list = slices.Clip(s.recent.list) // A rehearsal must not append into the live table's list.
-	t := &Table{owner: rehearsalOwner, history: past}
+	t := &Table{owner: max(rehearsalOwner, s.lastRehearsal), history: past}
 	for _, c := range s.chunks {
 		t.arena.lastID = max(t.arena.lastID, c.id)
 	}

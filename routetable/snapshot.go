@@ -34,6 +34,9 @@ type Snapshot struct {
 
 	emptied *emptied // shared by the table's snapshots
 
+	// lastRehearsal owns the newest pages if a rehearsal has made the snapshot. A further rehearsal must copy those too.
+	lastRehearsal persistent.Owner
+
 	unlinked string        // the address for which link routes are left out, or empty; see WithoutLinkRoutesFor
 	passed   []passedRoute // nil unless this is a view; see Behind
 
