@@ -206,3 +206,6 @@ func (pa *passing) countLinks() map[string]int64 {
 	}
 	return counts
 }
+
+// DeadLetter implements linkroute.Node.
+func (pa *passing) DeadLetter() string { return pa.node.deadLetterName("") }

@@ -4,6 +4,8 @@ package interop
 
 import (
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -60,20 +62,28 @@ func TestAfterABlipClientsMeetOrStatusWarns(t *testing.T) {
 	})
 }
 
+// routesWithoutNotes returns the sorted lines of the table, without the notes of retirements.
+func (r *router) routesWithoutNotes(t *testing.T) []string {
+	t.Helper()
+	text := regexp.MustCompile(`(?m)^#.*\n| ; note="retired [^"]*"`).ReplaceAllString(r.ctl(t, "store", "-"), "")
+	return slices.Sorted(strings.Lines(text))
+}
+
 func TestManualWayBackAtArtemis(t *testing.T) {
 	t.Parallel()
 	first, standby := startArtemis(t), startArtemis(t)
 	a, b := "amqp://"+first.addr, "amqp://"+standby.addr
-	for name, pattern := range map[string]string{"homes": "MAIN", "links": "links.*"} {
+	for _, name := range []string{"links", "homes"} {
 		t.Run(name, func(t *testing.T) {
 			s := newStage(t)
 			s.free["5682"], s.free["5692"] = portOf(first.addr), portOf(standby.addr)
 			r := s.frontForMove("")
-			for _, group := range []string{"MAIN", pattern} {
+			for _, group := range []string{"MAIN", map[string]string{"homes": "MAIN", "links": "links.*"}[name]} {
 				r.ctl(t, "delete-pattern", group)
 				r.ctl(t, "add", group, a, "--mode", "link", "--pick", "first")
 				r.ctl(t, "add", group, b, "--mode", "link", "--pick", "first")
 			}
+			before := r.routesWithoutNotes(t)
 			clients := clientsOf(s.elsewhere("127.0.0.1:5672"), "")
 
 			first.kill()
@@ -87,31 +97,34 @@ func TestManualWayBackAtArtemis(t *testing.T) {
 			queue.feed(t, clients, "queue", name+".in")
 			eventually(t, "messages are stranded", func() bool { _, missing := queue.count(t); return missing > 20 })
 
-			blocks := shellBlocks(t, "failing-back.md", "")
-			adapt := strings.NewReplacer("app.", name+".", "routectl move", "routectl move --observed 0s --quiet 1s")
+			steps := shellBlocks(t, "failing-back.md", "")
 			if name == "links" {
-				blocks[0] = strings.Replace(blocks[0], "add 'app.*' $B --mode link", "delete 'app.*' $A", 1)
-				blocks[1] = strings.Replace(blocks[1], "} |", blocks[2]+"} |", 1)
+				steps = []string{steps[0], steps[3], steps[2]}
+			} else {
+				steps = steps[:3]
 			}
-			r.follow(adapt.Replace(blocks[0]))
-			r.ctl(t, "add", "unrelated", "null")
-			eventually(t, "the carriers have brought everything", func() bool {
-				return strings.Contains(r.ctl(t, "move", name+".*", a, "--accept", "bindings"), "have to bring 0 messages")
-			})
-			variables, _, _ := strings.Cut(blocks[0], "\n")
-			r.follow(variables + "\n" + adapt.Replace(blocks[1]))
+			adapt := strings.NewReplacer("app.", name+".",
+				"routectl move", "routectl move --observed 0s --quiet 1s", "routectl retire", "routectl retire --observed 0s --quiet 1s")
+			r.follow(adapt.Replace(strings.Join(steps, "")))
 
+			r.wantReceiversAt(t, name+".in", a)
 			queue.wantAll(t)
 			topic.wantAll(t)
 			acceptNumbered(t, clients.consume(t, "queue", name+".stored"), 50)
-			r.wantReceiversAt(t, name+".in", a)
 			r.wantCarriers(t)
 			r.awaitStatus(t, "no problems")
-			table := r.ctl(t, "store", "-")
-			isRestored := strings.Count(table, "amqp://") == strings.Count(table, "first") && strings.Count(table, pattern) == 2
-			if !isRestored || !strings.Contains(table, "unrelated") {
-				t.Errorf("want only the groups and the unrelated route, got:\n%s", table)
+			if links := r.ctl(t, "links"); strings.Contains(links, "moving") {
+				t.Errorf("links are still moving:\n%s", links)
 			}
+			if after := r.routesWithoutNotes(t); !slices.Equal(after, before) {
+				t.Errorf("the table was %q, and is %q", before, after)
+			}
+
+			first.kill()
+			again := startWorkload(t, clientsOf(s.elsewhere("127.0.0.1:5672"), ""), name+".in")
+			r.wantReceiversAt(t, name+".in", b)
+			again.wantAll(t)
+			first.run(t)
 		})
 	}
 }

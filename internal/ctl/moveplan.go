@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/move"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
@@ -34,6 +35,8 @@ type plannedAddress struct {
 	NoCarrier string      `json:"noCarrier,omitempty"` // why it gets no carrier
 
 	Left move.Leaving `json:"left,omitempty"`
+
+	SecondsToEmpty int `json:"secondsToEmpty,omitempty"` // at the consumers' pace so far
 }
 
 func (a plannedAddress) carrierCell() string {
@@ -65,6 +68,7 @@ func newPlanView(plan *move.Plan) *planView {
 			Address: a.Name, Kind: a.Kind, From: urlOf(a.From, a.Name), To: urlOf(a.To, a.Name),
 			Backlog: s.Backlog, Scheduled: plan.Backlogs[a.Name].Scheduled,
 			IsUnseen: a.IsUnseen, IsCarried: a.IsCarried(), NoCarrier: a.NoCarrier, Left: a.Left,
+			SecondsToEmpty: int(plan.TimeToEmpty(a).Seconds()),
 		}
 		if a.HasBegun() || a.Stays() {
 			x.Step = s.Step
@@ -178,6 +182,11 @@ func (v *planView) drawAddresses(p *printer) {
 		p.columns(a.Address, string(a.Kind), a.From, a.To, countCell(a.Backlog), countCell(a.Scheduled), a.carrierCell(), step)
 	}
 	drawMore(p, more)
+	slowest := slices.MaxFunc(v.Addresses, func(a, b plannedAddress) int { return a.SecondsToEmpty - b.SecondsToEmpty })
+	if wait := time.Duration(slowest.SecondsToEmpty) * time.Second; wait > 0 {
+		p.line(fmt.Sprintf("The move takes about %v: that long the consumers of %s need to empty it, at their pace so far.",
+			wait, listNames([]string{slowest.Address})))
+	}
 	p.line("")
 }
 

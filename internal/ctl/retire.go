@@ -96,7 +96,7 @@ func (x *mover) retire(ctx context.Context, q move.RetireRequest) error {
 	r.run = plan.Start()
 	err = x.repeat(ctx, func() (hasChanged, isOver bool, err error) { return r.step(ctx) })
 	x.display.close()
-	return x.concludeRetirement(ctx, r.plan, r.failedCheck, err)
+	return x.concludeRetirement(ctx, r, err)
 }
 
 // retirer holds what one step of a retirement leaves for the next.
@@ -162,7 +162,9 @@ func (r *retirer) advance(ctx context.Context) (*move.Retirement, *move.Change, 
 }
 
 // concludeRetirement says how a run has ended, and what the operator can do now.
-func (x *mover) concludeRetirement(ctx context.Context, plan *move.Retirement, failedCheck *move.CheckFailure, err error) error {
+func (x *mover) concludeRetirement(ctx context.Context, r *retirer, err error) error {
+	plan := r.plan
+	failedCheck := r.failedCheck
 	p := &printer{}
 	remains, hasRemains := errors.AsType[*move.Remains](err)
 	switch {
@@ -189,6 +191,7 @@ func (x *mover) concludeRetirement(ctx context.Context, plan *move.Retirement, f
 		}
 	default:
 		drawUncarried(p, slices.DeleteFunc(slices.Clone(plan.Queues), func(a *move.Address) bool { return !plan.IsToBeCarried(a) }))
+		drawTidying(p, r.run.Tidied(), "were")
 		drawRetired(p, plan)
 	}
 	if failed := x.tell(p); err == nil {

@@ -18,6 +18,7 @@ type retireView struct {
 	Exchanges   []string         `json:"exchanges"` // includes other addresses with bindings
 	Connections survey.Clients   `json:"connections"`
 	LeftOut     []move.Omission  `json:"leftOut"`
+	MovedRoutes move.Tidying     `json:"movedRoutes"`
 	Warnings    []string         `json:"warnings"`
 	Obstacles   []move.Obstacle  `json:"obstacles"`
 }
@@ -38,6 +39,7 @@ func newRetireView(plan *move.Retirement, clients survey.Clients) *retireView {
 		From: plan.Old, To: plan.New, Homes: append([]string{}, plan.Homes...),
 		Queues: describe(plan.Queues), Topics: describe(plan.Topics), Exchanges: append([]string{}, plan.Exchanges()...),
 		Connections: clients, LeftOut: append([]move.Omission{}, plan.LeftOut...), Warnings: plan.Warnings(), Obstacles: plan.Obstacles(),
+		MovedRoutes: plan.Tidying(),
 	}
 }
 
@@ -61,6 +63,7 @@ func (v *retireView) draw(p *printer) {
 	p.columns("  home", "make the new broker the home, to which the router connects clients")
 	p.columns("  reconnect", "let the clients leave the old broker, and close the connections that stay")
 	p.columns("  carry", "forward the messages of the old queues to the new broker")
+	drawTidying(p, v.MovedRoutes, "will be")
 	drawByReason(p, "left out: ", v.LeftOut)
 	for _, warning := range v.Warnings {
 		p.line("warning: " + cell(warning))
@@ -83,6 +86,14 @@ func (v *retireView) drawAddresses(p *printer) {
 	}
 	drawMore(p, more+max(0, len(v.Exchanges)-maxPlanned))
 	p.line("")
+}
+
+// drawTidying says what becomes of the routes of moves. verb is "will be" or "were".
+func drawTidying(p *printer, t move.Tidying, verb string) {
+	if len(t.Deleted) > 0 {
+		p.line("The routes of these moved addresses are not needed, and " + verb + " deleted: " + listNames(t.Deleted))
+	}
+	drawByReason(p, "route stays: ", t.Kept)
 }
 
 // drawRetired says whether the old broker of a finished retirement can be stopped.

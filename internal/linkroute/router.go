@@ -30,6 +30,9 @@ type Node interface {
 
 	// AreRouted reports for each hop whether a route names it. It may walk the whole table.
 	AreRouted(hops []string) map[string]bool
+
+	// DeadLetter returns the name of the dead letters of routes that name none, or "".
+	DeadLetter() string
 }
 
 // Broker describes a hop that links are passed to.

@@ -155,6 +155,7 @@ func (l *link) ensureUsage(far *farEnd, s *subject, traits survey.Traits) *usage
 	if l.feed.usages.Len()%maxTargets == maxTargets-1 {
 		l.leaveUsages(func(u *usage) bool { return u.open == 0 })
 	}
+	isKindless := s.kind == "" && (traits.Kind == "" || traits.Kind == survey.Unknown)
 	traits.Kind = far.kindOf(s, traits.Kind)
 	// The address may have been created through another member.
 	if c.router.temporaries.find(c.view, s) != nil {
@@ -162,7 +163,7 @@ func (l *link) ensureUsage(far *farEnd, s *subject, traits survey.Traits) *usage
 	}
 	u := &usage{usageKey: key, kind: traits.Kind, tally: c.router.Survey.Join(survey.Link{
 		Way: survey.Way{Home: c.home.name, Address: clip(s.address), Name: clip(s.name)}, Traits: traits,
-		IsSender: l.isSender, Hop: far.destination.broker.Name, Client: clip(c.conn.Engine.Remote().ContainerID),
+		IsSender: l.isSender, IsKindless: isKindless, Hop: far.destination.broker.Name, Client: clip(c.conn.Engine.Remote().ContainerID),
 		Node: clip(cmp.Or(far.address, s.name)), VirtualHost: clip(far.broker.virtualHost()),
 	}, time.Now())}
 	u.isBrowsing = traits.Kind == survey.Queue && !l.isSender && l.asked.Source != nil && l.asked.Source.DistributionMode == "copy"
@@ -277,6 +278,7 @@ func (t *transaction) noteUsage(far *farEnd) {
 // current table first. The caller holds no lock.
 func (r *Router) Census() *survey.Census {
 	census := survey.NewCensus()
+	census.DeadLetter = r.Node.DeadLetter()
 	r.mu.Lock()
 	census.Homes = slices.Clone(r.homes)
 	r.mu.Unlock()

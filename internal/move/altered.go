@@ -89,7 +89,7 @@ func (p *Plan) questionsOfTargets(addresses []*Address) (q Questions) {
 		}
 		for _, c := range a.carrierSpecs {
 			targets[c.to.Hop] = targets[c.to.Hop] || !p.hasCarrier(c)
-			if p.mayBeOneQueue(c) {
+			if p.mayBeOneQueue(c) || p.mayBeMistyped(a) {
 				q.TargetQueues[c.to.Hop] = append(q.TargetQueues[c.to.Hop], survey.Node{Name: c.name, Hop: c.to.Hop, Address: c.to.Address})
 			}
 		}

@@ -150,3 +150,15 @@ func (r *Run) Holdups() (all []Holdup) {
 	}
 	return all
 }
+
+// TimeToEmpty returns how long the consumers of an address need for its backlog, at their pace so far.
+// It returns 0 if that is not known, or there is none.
+func (p *Plan) TimeToEmpty(a *Address) time.Duration {
+	receivers := p.seen.receiversOf(a)
+	count := p.seen.countOf(a, p.Backlogs[a.Name])
+	if count == nil || receivers.Consumers() == 0 || receivers.Pace() == 0 {
+		return 0
+	}
+	const longest = 1e9 // seconds; a Duration overflows at about nine times that
+	return time.Duration(min(float64(*count)/receivers.Pace(), longest)+0.5) * time.Second
+}

@@ -55,9 +55,18 @@ func (p *Plan) isStream(a *Address) bool {
 
 // isNamedBy reports whether a pattern matches the address's name, or the bare name of its queue at RabbitMQ.
 func (a *Address) isNamedBy(matches func(string) bool) bool {
-	escaped, isOfRabbitMQ := strings.CutPrefix(cmp.Or(a.brokerNode.queue, a.Name), "/queues/")
+	bare := bareNameOf(cmp.Or(a.brokerNode.queue, a.Name))
+	return matches(a.Name) || (bare != "" && matches(bare))
+}
+
+// bareNameOf returns NAME for RabbitMQ's address /queues/NAME, and otherwise "".
+func bareNameOf(address string) string {
+	escaped, isOfRabbitMQ := strings.CutPrefix(address, "/queues/")
 	bare, err := url.PathUnescape(escaped)
-	return matches(a.Name) || (isOfRabbitMQ && err == nil && matches(bare))
+	if !isOfRabbitMQ || err != nil {
+		return ""
+	}
+	return bare
 }
 
 // isDelayQueue reports whether a RabbitMQ queue only holds messages until they expire, and then

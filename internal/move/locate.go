@@ -74,6 +74,11 @@ func (p *Plan) placeFor(a *Address, home string, isSender bool) (_ survey.Place,
 	if len(lead.Places) == 0 {
 		return survey.Place{}, false
 	}
+	isAtNew := func(at pick.Place) bool { return survey.HopName(at.Hop) == a.To.Hop }
+	// The way back from a standby: the address leaves the other broker of its group.
+	if others := slices.DeleteFunc(slices.Clone(lead.Places), isAtNew); len(others) > 0 {
+		lead.Places = others
+	}
 	if len(lead.Places) > 1 {
 		p.refuse(fmt.Sprintf("the group of %q leads the address to several brokers", lead.Group.Pattern),
 			"give the address one link route, to the broker that has its messages", a.Name)

@@ -54,6 +54,7 @@ func (o observation) addPart(part *survey.Address) {
 		whole.Kind = part.Kind
 	}
 	whole.Uses |= part.Uses
+	whole.HasHomeless = whole.HasHomeless || part.HasHomeless
 	whole.Senders = slices.Concat(whole.Senders, part.Senders)
 	whole.Receivers = slices.Concat(whole.Receivers, part.Receivers)
 	whole.Subscriptions = slices.Concat(whole.Subscriptions, part.Subscriptions)

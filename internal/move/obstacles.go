@@ -296,11 +296,21 @@ func (v *review) checkNewQueues(a *Address) {
 	}
 	for _, c := range v.carrierSpecsOf(a) {
 		v.checkNewAddress(a, c.to)
+		if v.mayBeMistyped(a) && v.targetAt(c.to.Hop).isMissing[v.resolveNode(c.to).queue] {
+			v.addUnacceptable(fmt.Sprintf("no such queue at %s, nor at %s", a.From.Hop, c.to.Hop),
+				"correct the name; routectl survey lists the addresses that clients have used", a.Name)
+			continue
+		}
 		if refusal := v.Refusals[c.trials()[1]]; refusal.IsMissing {
 			v.addUnacceptable(fmt.Sprintf("%s refuses a link: %s", a.To.Hop, conditionIn(refusal.Reason)),
 				"create the queue there, or leave it out of the move", a.Name)
 		}
 	}
+}
+
+// mayBeMistyped reports whether only the operator has named a queue, and its old broker lacks it.
+func (p *Plan) mayBeMistyped(a *Address) bool {
+	return a.IsUnseen && p.listingAt(a.From.Hop).isMissing[a.brokerNode.queue]
 }
 
 // checkMixedAddress refuses an Artemis address that is both a queue and a topic. The broker counts

@@ -166,8 +166,13 @@ func (p *Plan) findUnseen() map[string]candidate {
 	for _, pattern := range p.request.Patterns {
 		address, isLiteral := routetable.LiteralOf(pattern)
 		name := withoutPrefix(address)
-		places := p.placesOfUnseen(name)
-		if isLiteral && len(places) > 0 && !p.Listings[places[0].Hop].IsComplete && p.seen.wholes[name] == "" {
+		hop := p.oldHopOfUnseen(name)
+		isBareName := p.Features[hop].Product == survey.RabbitMQ && !strings.HasPrefix(name, "/")
+		if isBareName && p.seen.byName[name] == nil {
+			name = survey.RabbitMQAddress(name)
+			address = name
+		}
+		if isLiteral && hop != "" && !p.Listings[hop].IsComplete && p.seen.wholes[name] == "" {
 			unseen[name] = candidate{survey.KindOfName(address), address}
 		}
 	}
@@ -183,6 +188,16 @@ func (p *Plan) findUnseen() map[string]candidate {
 	}
 	maps.DeleteFunc(unseen, func(name string, _ candidate) bool { return p.seen.byName[name] != nil })
 	return unseen
+}
+
+// oldHopOfUnseen returns the broker that has an address which the survey lacks, or "".
+func (p *Plan) oldHopOfUnseen(name string) (hop string) {
+	for _, at := range p.placesOfUnseen(name) {
+		if hop == "" || hop == hopNameOf(p.request.URL) {
+			hop = at.Hop
+		}
+	}
+	return hop
 }
 
 // describe returns a new Address whose From and To are not set yet. begun may be nil.
@@ -213,8 +228,8 @@ func joinTransactions(known, more []survey.Transaction) []survey.Transaction {
 }
 
 // selectBy reports whether the pattern in selector matches the address. The pattern may also match
-// the address with a prefix, with a routing key, with a ::QUEUE part, or under the spelling other.
-// The first pattern that matches gives the address its destination.
+// the address with a prefix, with a routing key, with a ::QUEUE part, without RabbitMQ's /queues/, or
+// under the spelling other. The first pattern that matches gives the address its destination.
 func (p *Plan) selectBy(selector *routetable.Snapshot, a *Address, other string) bool {
 	if a.Kind == survey.Temporary {
 		return false
@@ -227,7 +242,7 @@ func (p *Plan) selectBy(selector *routetable.Snapshot, a *Address, other string)
 	for _, e := range slices.Concat(seen.Senders, seen.Receivers) {
 		spellings = append(spellings, e.Way.Address)
 	}
-	for _, spelling := range slices.Compact(append(spellings, other)) {
+	for _, spelling := range slices.Compact(append(spellings, other, bareNameOf(a.Name))) {
 		g, claim := selector.LookupLink(spelling, true)
 		if spelling == "" || claim != routetable.ClaimLink {
 			continue

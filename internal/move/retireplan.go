@@ -16,8 +16,8 @@ import (
 // A retirement moves everything that remains at a broker at once, by pointing the homes at the new
 // broker. Then it carries the stored messages over. Like a move it stores only routes and sources,
 // so each poll makes a new plan. retireplan.go finds what depends on the old broker,
-// retirequeues.go finds its queues, retirelist.go reads the operator's list of queues, and
-// retirerun.go has the steps.
+// retirequeues.go finds its queues, retirelist.go reads the operator's list of queues,
+// retirerun.go has the steps, and retiretidy.go finds the routes that are no longer needed.
 
 // The names of the obstacles that only a retirement has.
 const (
@@ -173,7 +173,7 @@ func (x *Retirement) Questions() (q Questions) {
 			q.Backlogs = append(q.Backlogs, node)
 		}
 	}
-	q.Files = x.Files == nil && len(x.Homes) > 0
+	q.Files = x.Files == nil
 	return q
 }
 
@@ -320,7 +320,8 @@ func (x *Retirement) checkTopic(v *review, a *Address) {
 // its subscriber has subscribed at another broker.
 func (x *Retirement) hasSubscribersLeft(a *Address) bool {
 	_, isRouted := x.routeOf(a.Name)
-	if !isRouted || x.seen.receiversOf(a).Links > 0 {
+	hasLeft := isRouted || len(x.Homes) == 0 // An earlier run may have deleted its route.
+	if !hasLeft || x.seen.receiversOf(a).Links > 0 {
 		return true
 	}
 	if count := x.countOf(a); count != nil {

@@ -37,6 +37,7 @@ type RetireRun struct {
 	reconnectBegan time.Time
 	queues         map[string]*carrying // keyed by queue address
 	leftShrankAt   time.Time            // when the count of a left queue last fell, or the step Carry began
+	tidied         Tidying
 	confirmation
 }
 
@@ -69,6 +70,9 @@ func (r *RetireRun) NextFacts(last Facts) Facts {
 
 // Status says how far the run has come. Its address is the old broker.
 func (r *RetireRun) Status() Status { return r.status }
+
+// Tidied says what a run that is over has done with the routes of moves.
+func (r *RetireRun) Tidied() Tidying { return r.tidied }
 
 // IsOver reports whether the old broker can be stopped.
 func (r *RetireRun) IsOver() bool { return r.isOver }
@@ -186,9 +190,7 @@ func (x *Retirement) opsToDeleteOwn(mode routetable.Mode) (ops []routetable.Op) 
 // leadHomesAway points the homes at the new broker in one edit, and waits until all members have
 // it.
 func (r *RetireRun) leadHomesAway(x *Retirement, v view, c *Change, at time.Time) {
-	for _, home := range x.Homes {
-		c.Ops = append(c.Ops, x.opsToLeadAway(linkRoutesOf(x.Table, homePattern(home)))...)
-	}
+	c.Ops = append(c.Ops, x.opsToLeadHomesAway()...)
 	c.Ops = append(c.Ops, x.opsToDeleteOwn(routetable.ModeLinkStandby)...)
 	if len(c.Ops) > 0 {
 		return
@@ -198,6 +200,13 @@ func (r *RetireRun) leadHomesAway(x *Retirement, v view, c *Change, at time.Time
 		r.status.Step = Reconnect
 		r.reconnectBegan = at
 	}
+}
+
+func (x *Retirement) opsToLeadHomesAway() (ops []routetable.Op) {
+	for _, home := range x.Homes {
+		ops = append(ops, x.opsToLeadAway(linkRoutesOf(x.Table, homePattern(home)))...)
+	}
+	return ops
 }
 
 // opsToLeadAway replaces the old broker with the new one among the routes of a home, at the same
@@ -239,16 +248,25 @@ func awaitClients(clients survey.Clients) Wait {
 	return Wait{}
 }
 
-// cleanUp deletes the old broker's carriers, and then the routes that they have used.
+// cleanUp deletes the old broker's carriers, then the routes that they have used, and then the routes
+// of moves that the homes now cover.
 func (r *RetireRun) cleanUp(x *Retirement, c *Change) {
 	for _, s := range x.Sources {
 		if s.IsCarrier && s.Place().Hop == x.Old {
 			c.Delete = append(c.Delete, s.Name)
 		}
 	}
-	if len(c.Delete) == 0 {
+	if c.IsEmpty() {
 		c.Ops = x.opsToDeleteOwn(routetable.ModeLink)
-		c.Ops = c.Ops[:min(len(c.Ops), maxBatch)]
 	}
+	if c.IsEmpty() {
+		tidying := x.Tidying()
+		c.Ops = tidying.ops
+		r.tidied.Kept = tidying.Kept
+		if len(tidying.Deleted) > len(r.tidied.Deleted) { // Later batches list only the rest.
+			r.tidied.Deleted = tidying.Deleted
+		}
+	}
+	c.Ops = c.Ops[:min(len(c.Ops), maxBatch)]
 	r.isOver = c.IsEmpty()
 }

@@ -72,10 +72,42 @@ func (g *Guard) Check(after *routetable.Snapshot, homes []string) error {
 			found = append(found, f)
 		}
 	}
+	found = append(found, g.findReturns(after, homes)...)
 	if len(found) == 0 {
 		return nil
 	}
 	return g.refuse(found, after)
+}
+
+// findReturns finds the routes of after that lead an address back to a retired broker. A retirement
+// deletes the routes of moves, so the note of the home must guard their addresses too.
+func (g *Guard) findReturns(after *routetable.Snapshot, homes []string) (found []finding) {
+	for _, home := range g.marks {
+		old, err := routetable.ParseHop(home.from.broker)
+		if home.state != retired || err != nil {
+			continue
+		}
+		routes, _ := after.Search(routetable.Search{Text: old.Host}, 0, math.MaxInt)
+		for _, r := range routes {
+			m := mark{route: r, state: moved, from: home.from}
+			isGuarded := func(other mark) bool { return other.route.Pattern == r.Pattern }
+			if endpointOf(brokerOf(r.Address)) != endpointOf(home.from.broker) || slices.ContainsFunc(g.marks, isGuarded) {
+				continue
+			}
+			if !m.readPattern() {
+				m.name = r.Pattern // A pattern with wildcards matches its own text.
+				m.wildcard = ""
+			}
+			now, then := g.compareLeads(m, after, homes)
+			isAtOld := func(l lead) bool { return slices.Contains(l.brokers(), endpointOf(home.from.broker)) }
+			if isAtOld(then) && !isAtOld(now) {
+				m.route = new(*r)
+				m.route.Address = now.places[0].broker // The way back begins where the address is now.
+				found = append(found, finding{mark: m, now: now, then: then})
+			}
+		}
+	}
+	return found
 }
 
 // compareLeads looks a mark's address up before and after the change, and returns the first pair of

@@ -13,6 +13,7 @@ const (
 	oldHome     = "MAIN --> amqp://old ; mode=link\n"
 	newHome     = "MAIN --> amqp://new ; mode=link\n"
 	retiredHome = `MAIN --> amqp://new ; mode=link ; note="ours; retired amqp://old"` + "\n"
+	failedBack  = `MAIN --> amqp://new ; mode=link ; pick=first ; note="retired amqp://old"` + "\nMAIN --> amqp://old ; mode=link ; pick=first\n"
 	byHand      = "orders --> amqp://new/orders ; mode=link\n"
 	movedRoute  = `orders --> amqp://new/orders ; mode=link ; note="moved from amqp://old"` + "\n"
 	movingNote  = ` ; note="move {\"from\":\"amqp://old\",\"kind\":\"queue\"}"` + "\n"
@@ -51,6 +52,7 @@ func TestWhatIsAllowed(t *testing.T) {
 		{"the route goes, and the home has the broker", retiredHome + movedRoute, newHome},
 		{"a wildcard takes over", oldHome + movedRoute, oldHome + "ord* --> amqp://NEW:5672 ; mode=link"},
 		{"a message route leads to the same broker", newHome + movedRoute, newHome + "orders --> amqp://new/orders"},
+		{"a retired broker is the home's standby again", failedBack, failedBack + "x --> amqp://old/x"},
 		{"the login changes", retiredHome, "MAIN --> amqp://u:p@new ; mode=link"},
 		{"the home changes under a finished move", oldHome + movedRoute, "MAIN --> amqp://third ; mode=link\n" + movedRoute},
 		{"a starting router gets its home", halfMoved, oldHome + halfMoved},
@@ -131,6 +133,15 @@ func TestAHomeKeepsItsOwnNote(t *testing.T) {
 	} {
 		if got := RetiredNote(own, "amqp://b"); got != want {
 			t.Errorf("%q: got %q", own, got)
+		}
+	}
+}
+
+func TestARetiredHomeGuardsTheAddressesWhoseRoutesAreDeleted(t *testing.T) {
+	for _, pattern := range []string{"orders", "ord*", "/exchanges/x/*"} {
+		refusal := refusalOf(tableOf(t, retiredHome), tableOf(t, retiredHome+pattern+" --> amqp://OLD:5672 ; mode=link"))
+		if !strings.Contains(refusal, "is at amqp://new") || !strings.Contains(refusal, "routectl move") {
+			t.Errorf("%s: the refusal is %q", pattern, refusal)
 		}
 	}
 }

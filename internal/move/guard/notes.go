@@ -81,11 +81,17 @@ func readMark(r *routetable.Route) (m mark, ok bool) {
 	if !brokerPattern.MatchString(m.from.broker) {
 		return m, false
 	}
+	ok = m.readPattern()
+	return m, ok
+}
+
+// readPattern sets the name and the wildcard. It returns false if the route's pattern has other wildcards.
+func (m *mark) readPattern() (ok bool) {
 	for _, m.wildcard = range []string{"", "/*", "::*"} {
-		m.name, ok = routetable.LiteralOf(strings.TrimSuffix(r.Pattern, m.wildcard))
+		m.name, ok = routetable.LiteralOf(strings.TrimSuffix(m.route.Pattern, m.wildcard))
 		if ok {
 			break
 		}
 	}
-	return m, ok
+	return ok
 }

@@ -31,6 +31,7 @@ func Merge(parts ...*Report) *Report {
 		all.Steerings = append(all.Steerings, part.Steerings...)
 		all.Forgotten = union(math.MaxInt, all.Forgotten, part.Forgotten)
 		all.Homes = union(MaxAddresses, all.Homes, part.Homes)
+		all.DeadLetter = cmp.Or(all.DeadLetter, part.DeadLetter)
 		for _, a := range part.Addresses {
 			if known := byName[a.Address]; known != nil {
 				known.add(a)
@@ -64,6 +65,7 @@ func (a *Address) add(other *Address) {
 	a.Kind = a.Kind.or(other.Kind)
 	a.Keyless = a.Keyless || other.Keyless
 	a.Uses |= other.Uses
+	a.RouteNeeds = a.or(other.RouteNeeds)
 	a.Senders = append(a.Senders, other.Senders...)
 	a.Receivers = append(a.Receivers, other.Receivers...)
 	a.Subscriptions = append(a.Subscriptions, other.Subscriptions...)
@@ -96,6 +98,9 @@ func (e *End) add(other End) {
 	e.Holdup = e.Plus(other.Holdup)
 	e.Demand = e.With(other.Demand)
 	e.Clients = union(maxClients, e.Clients, other.Clients)
+	if other.FirstMessage != nil && (e.FirstMessage == nil || other.FirstMessage.Before(*e.FirstMessage)) {
+		e.FirstMessage = other.FirstMessage
+	}
 	if other.LastMessage != nil && (e.LastMessage == nil || other.LastMessage.After(*e.LastMessage)) {
 		e.LastMessage = other.LastMessage
 	}

@@ -20,6 +20,8 @@ type Report struct {
 	Homes   []string `json:"homes,omitempty"`   // the homes of the listeners
 	Drained []string `json:"drained,omitempty"` // the addresses of the hops that the table has drained
 
+	DeadLetter string `json:"deadLetter,omitempty"` // the name of the router's dead letters
+
 	Backlogs     []KnownBacklog `json:"-"`
 	Unsubscribed []Subscription `json:"-"` // ended subscriptions of any address; Merge applies them
 	Steerings    []Steering     `json:"-"` // Merge sorts the latest first
@@ -63,10 +65,22 @@ type Address struct {
 	Subscriptions []Subscription `json:"subscriptions"`
 	Transactions  []Transaction  `json:"transactions"`
 
+	RouteNeeds
+
 	Backlog       *uint64 `json:"backlog"`                 // nil unless a broker was asked, and has answered
 	BacklogReason string  `json:"backlogReason,omitempty"` // why Backlog is nil
 
 	Backlogs []HopBacklog `json:"backlogs,omitempty"` // the parts of Backlog
+}
+
+// RouteNeeds says whether any client so far has relied on more than its home gives it.
+type RouteNeeds struct {
+	HasHomeless bool `json:"homeless,omitempty"` // its listener has no home
+	HasKindless bool `json:"kindless,omitempty"` // it has not said whether it means a queue or a topic
+}
+
+func (n RouteNeeds) or(other RouteNeeds) RouteNeeds {
+	return RouteNeeds{n.HasHomeless || other.HasHomeless, n.HasKindless || other.HasKindless}
 }
 
 // Needs returns the features that a broker must have to serve the address as the given kind.
@@ -85,6 +99,7 @@ type End struct {
 	Messages         uint64     `json:"messages"`
 	Unsettled        int        `json:"unsettled"`
 	OpenTransactions int        `json:"openTransactions"`
+	FirstMessage     *time.Time `json:"firstMessage,omitempty"`
 	LastMessage      *time.Time `json:"lastMessage"`
 	Clients          []string   `json:"clients"` // container ids, also of links that have ended
 
@@ -143,6 +158,18 @@ func (e End) Consumers() int { return e.Links - e.Browsers }
 // Consumed returns how many messages an end of receivers has settled.
 func (e End) Consumed() uint64 { return e.Messages - min(e.Messages, uint64(e.Unsettled)) }
 
+// minPaceSpan is how long an end must have had messages for its pace to mean anything.
+const minPaceSpan = 2 * time.Second
+
+// Pace returns how many messages a second an end of receivers has settled since its first, or 0 if
+// that is not known.
+func (e End) Pace() float64 {
+	if e.FirstMessage == nil || e.LastMessage == nil || e.LastMessage.Sub(*e.FirstMessage) < minPaceSpan {
+		return 0
+	}
+	return float64(e.Consumed()) / e.LastMessage.Sub(*e.FirstMessage).Seconds()
+}
+
 // EndAt returns the sum of the ends at a hop, which is zero if there is none.
 func EndAt(ends []End, hop string) (sum End) {
 	for _, e := range ends {
@@ -188,6 +215,7 @@ type Census struct {
 	Holdups          map[*Tally]Holdup
 	Demands          map[*Tally]Demand
 	Homes            []string
+	DeadLetter       string
 	OtherProtocols   map[string]int          // connections, by hop
 	Subscriptions    map[SubscriptionID]bool // the subscriptions that are attached
 	Transactions     [][]*Tally              // the distinct tallies that each open transaction has touched
@@ -220,7 +248,7 @@ func (s *Survey) Report(now *Census, after string, matches func(string) bool) *R
 			open[t]++
 		}
 	}
-	report := &Report{Since: s.since, Homes: now.Homes}
+	report := &Report{Since: s.since, Homes: now.Homes, DeadLetter: now.DeadLetter}
 	byName := map[string]*Address{}
 	for _, r := range s.listRecords() { // Lock for each record, so that links need not wait long.
 		s.mu.Lock()
@@ -290,7 +318,7 @@ func (r *record) isMatchedBy(matches func(string) bool) bool {
 }
 
 func (r *record) describe(now *Census, openTransactions map[*Tally]int) *Address {
-	a := &Address{Address: r.name, Kind: r.Kind, Keyless: r.isKeyless, Uses: r.Uses, Transactions: r.transactions}
+	a := &Address{Address: r.name, Kind: r.Kind, Keyless: r.isKeyless, Uses: r.Uses, Transactions: r.transactions, RouteNeeds: r.needs}
 	for _, t := range r.tallies {
 		e := End{
 			Hop: t.hop, Links: now.Links[t], Messages: t.messages.Load(), Unsettled: now.Unsettled[t],
@@ -298,6 +326,7 @@ func (r *record) describe(now *Census, openTransactions map[*Tally]int) *Address
 			VirtualHost: t.virtualHost, Demand: now.Demands[t], Way: t.way, Node: t.node, UsedAt: time.Unix(0, t.lastUse()),
 		}
 		if last := t.last.Load(); last != 0 {
+			e.FirstMessage = new(time.Unix(0, cmp.Or(t.first.Load(), last)).UTC().Truncate(time.Millisecond))
 			e.LastMessage = new(time.Unix(0, last).UTC().Truncate(time.Millisecond))
 		}
 		if t.isSender {

@@ -59,6 +59,7 @@ type record struct {
 	Traits
 	name         string
 	isKeyless    bool
+	needs        RouteNeeds
 	tallies      []*Tally
 	transactions []Transaction
 	holders      int // the number of Join calls without a matching Leave
@@ -82,6 +83,7 @@ type Link struct {
 	Way
 	Traits
 	IsSender    bool
+	IsKindless  bool // any kind in Traits comes from the link's route
 	Hop, Client string
 	VirtualHost string // the virtual host of the connection to the hop, if it names one
 	Node        string // the address at the broker, without a prefix that it announces
@@ -90,7 +92,8 @@ type Link struct {
 // Tally counts the messages of all links that have one address, hop, virtual host and direction.
 type Tally struct {
 	messages atomic.Uint64
-	last     atomic.Int64 // the time of the last message, in nanoseconds since 1970
+	first    atomic.Int64 // the time of the first message, in nanoseconds since 1970
+	last     atomic.Int64 // likewise, of the last message
 
 	survey      *Survey
 	record      *record
@@ -107,6 +110,7 @@ type Tally struct {
 // Add counts messages. Only the first call takes a lock, to register the address in the totals.
 func (t *Tally) Add(messages uint64, at time.Time) {
 	if t.messages.Add(messages) == messages {
+		t.first.Store(at.UnixNano())
 		t.survey.updateTotals(t)
 	}
 	t.last.Store(at.UnixNano())
@@ -141,6 +145,7 @@ func (s *Survey) Join(l Link, at time.Time) *Tally {
 	r.Kind = r.Kind.or(kind)
 	r.Uses |= l.Uses
 	r.isKeyless = r.isKeyless || (kind == Exchange && name == l.Name)
+	r.needs = r.needs.or(RouteNeeds{HasHomeless: l.Home == "" && kind != Temporary, HasKindless: l.IsKindless})
 	r.holders++
 	t := s.ensureTally(r, l)
 	t.way = l.Way

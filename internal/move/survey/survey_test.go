@@ -34,9 +34,9 @@ func TestMembersAreMergedIntoOneReport(t *testing.T) {
 
 	got, _ := json.Marshal(Merge(partOf(a, now), partOf(b, NewCensus())))
 	const want = `{"since":"1970-01-01T00:00:02Z","dropped":0,"members":[],"addresses":[{"address":"/queues/orders","kind":"queue","uses":["transactions"],` +
-		`"senders":[{"hop":"amqp://old","links":1,"messages":5,"unsettled":2,"openTransactions":1,"lastMessage":"1970-01-01T00:00:05Z","clients":["shop"]` +
+		`"senders":[{"hop":"amqp://old","links":1,"messages":5,"unsettled":2,"openTransactions":1,"firstMessage":"1970-01-01T00:00:04Z","lastMessage":"1970-01-01T00:00:05Z","clients":["shop"]` +
 		`,"way":{"address":"/queues/orders","name":"/queues/orders"}}],` +
-		`"receivers":[],"subscriptions":[],"transactions":[{"receives":[],"sends":["/queues/orders"]}],"backlog":null}]}`
+		`"receivers":[],"subscriptions":[],"transactions":[{"receives":[],"sends":["/queues/orders"]}],"homeless":true,"backlog":null}]}`
 	if string(got) != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

@@ -589,6 +589,7 @@ components:
         at: *time
         homes: {description: The homes of the listeners.}
         drained: {description: The drained hops.}
+        deadLetter: {description: The name of the router's dead letters.}
         otherProtocols: {type: object, description: "By hop, the number of connections of other protocols, and when the last began."}
         since: *time
         dropped: {type: integer, description: How often an address was left out because the survey was full.}
@@ -664,6 +665,8 @@ components:
           type: array
           items: {type: object, required: [receives, sends], properties: {receives: *texts, sends: *texts}}
         keyless: {type: boolean, description: An exchange was also used without a routing key.}
+        homeless: {type: boolean, description: A client of a listener without a home has used it.}
+        kindless: {type: boolean, description: A client has used it without saying whether it is a queue or a topic.}
         backlog: {type: integer, nullable: true, description: The messages that wait. It is null unless the brokers were asked and each gave a count.}
         backlogReason: {type: string, description: Why a broker that was asked has given no backlog.}
         backlogs:
@@ -691,6 +694,7 @@ components:
         messages: *count
         unsettled: *count
         openTransactions: *count
+        firstMessage: {type: string, format: date-time}
         lastMessage: {type: string, format: date-time, nullable: true}
         clients: *texts
         preparing: {type: integer, description: Links whose standby is not ready.}
