@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/Azure/go-amqp"
 )
 
 // awaitStatus waits until routectl status prints all the texts.
@@ -65,7 +67,7 @@ func TestAfterABlipClientsMeetOrStatusWarns(t *testing.T) {
 // routesWithoutNotes returns the sorted lines of the table, without the notes of retirements.
 func (r *router) routesWithoutNotes(t *testing.T) []string {
 	t.Helper()
-	text := regexp.MustCompile(`(?m)^#.*\n| ; note="retired [^"]*"`).ReplaceAllString(r.ctl(t, "store", "-"), "")
+	text := regexp.MustCompile(`, note: "retired [^"]*"`).ReplaceAllString(r.ctl(t, "store", "-"), "")
 	return slices.Sorted(strings.Lines(text))
 }
 
@@ -88,7 +90,16 @@ func TestManualWayBackAtArtemis(t *testing.T) {
 
 			first.kill()
 			queue, topic := startWorkload(t, clients, name+".in"), newWorkload(t)
-			topic.read(t, clients.consume(t, "topic", name+".news"))
+			options := &amqp.ReceiverOptions{Name: "audit", Credit: 200, SourceCapabilities: []string{"topic"}}
+			if name == "homes" { // Its subscription stays at the standby, so this case comes last.
+				options.SourceDurability = amqp.DurabilityUnsettledState
+				options.SourceExpiryPolicy = amqp.ExpiryPolicyNever
+			}
+			subscriber, err := clients.session(t).NewReceiver(within(t), name+".news", options)
+			if err != nil {
+				t.Fatal(err)
+			}
+			topic.read(t, subscriber)
 			topic.feed(t, clients, "topic", name+".news")
 			newWorkload(t).feed(t, clients, "topic", name+".unread")
 			clients.send(t, "queue", name+".stored", numberedMessages(50)...)

@@ -22,6 +22,9 @@ func SetPassedLinks(c *Core, links PassedLinks) { c.passed.Store(&links) }
 // PassedLinksOf returns the passed links of the core's node, which must have been started.
 func PassedLinksOf(c *Core) PassedLinks { return *c.passed.Load() }
 
+// StandbyInUse is the state in the problem of a hop whose clients stay at a standby.
+const StandbyInUse = "standby"
+
 // PassedCounts holds the counters of passed links, in a bounded number of series.
 type PassedCounts struct {
 	Hops              []PassedHop

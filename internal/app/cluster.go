@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster"
 	"github.com/fingerpost/fingerpost/internal/web"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -171,6 +172,11 @@ func (a *App) routing() cluster.Routing {
 	r := cluster.Routing{Settings: *a.settings.Load(), RelayDomains: a.relay.Domains()}
 	for _, m := range a.node.Members() {
 		r.Connections = append(r.Connections, cluster.Connection{Member: m.Name, Connected: m.Connected, Reason: m.Reason})
+	}
+	for _, p := range admin.PassedLinksOf(a.core).Problems() {
+		if p.State == admin.StandbyInUse {
+			r.Standbys = append(r.Standbys, p.Reason)
+		}
 	}
 	for _, link := range a.links.States() {
 		if link.Problem != nil {

@@ -21,6 +21,9 @@ type Routing struct {
 	RelayDomains []string `cbor:"3,keyasint,omitempty"`
 
 	MissingLinks []MissingLink `cbor:"-"` // reported as warnings
+
+	// Standbys has the warnings about clients that stay at a standby. Other members' clients miss them.
+	Standbys []string `cbor:"-"`
 }
 
 // MissingLink is a required link between the adapters of two connected members that is down.
@@ -52,6 +55,9 @@ func (m *Member) reportRouting(r *Report) {
 		return
 	}
 	r.Routing = new(m.options.Routing())
+	for _, warning := range slices.Backward(r.Routing.Standbys) {
+		r.warn(strings.ToValidUTF8(warning, "?"))
+	}
 	for _, l := range slices.Backward(r.Routing.MissingLinks) {
 		r.warn(fmt.Sprintf("its %s link to %s is missing, so their clients of that protocol do not reach each other (%.300s)",
 			l.Protocol, l.Member, strings.ToValidUTF8(l.Reason, "?")))

@@ -16,12 +16,18 @@ func TestTheStatusShowsTheConnectionsOfEachMember(t *testing.T) {
 		}
 	}
 	a.options.Routing = reports("x", Connection{"b", true, ""}, Connection{"c", true, ""})
+	routingOfA := a.options.Routing
+	a.options.Routing = func() Routing {
+		r := routingOfA()
+		r.Standbys = []string{"clients stay at the standby"}
+		return r
+	}
 	b.options.Routing = reports("y", Connection{"a", false, "it said \xff"}, Connection{"c", true, ""})
 	for _, r := range []*router{a, b, older} {
 		r.start().await(StateOK)
 	}
 	const differs = "its key deadLetter differs from that of %s: give all members the same, and reload them"
-	want := "a ok [b c] [] " + fmt.Sprintf(differs, "b") + "\n" +
+	want := "a ok [b c] [] " + fmt.Sprintf(differs, "b") + "; clients stay at the standby\n" +
 		"b ok [c] [a] " + fmt.Sprintf(differs, "a") + "; it has no AMQP connection to a, so it cannot reach the receivers there (it said ?)\n" +
 		"c ok <nil> <nil> \n"
 	var got string

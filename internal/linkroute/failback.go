@@ -90,16 +90,21 @@ func (s *standbyScan) finish(r *Router) passedOverHops {
 	return s.found
 }
 
-// standbysInUse returns a warning for each standby that has clients although a preferred broker answers.
+// standbysInUse returns a warning for each standby that has clients although a preferred broker answers,
+// or although its hop no longer lists it.
 func (r *Router) standbysInUse() (all []admin.Problem) {
 	hops := r.Addresses.Report()
+	unlisted := r.Addresses.Unlisted()
 	r.mu.Lock()
 	passedOver := r.passedOver
 	r.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(hops)) {
-		for _, reason := range []string{describeStandbyAddress(hops[name]), describeStandbyHop(name, passedOver[name], hops)} {
+		reasons := []string{
+			describeStandbyAddress(hops[name]), describeStandbyHop(name, passedOver[name], hops), describeUnlisted(name, unlisted[name]),
+		}
+		for _, reason := range reasons {
 			if reason != "" {
-				all = append(all, admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeHop, Name: name, State: "standby", Reason: reason})
+				all = append(all, admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeHop, Name: name, State: admin.StandbyInUse, Reason: reason})
 			}
 		}
 	}
@@ -123,6 +128,15 @@ func describeStandbyAddress(addresses []failover.Address) string {
 		admin.ListSome(standbys), addresses[first].Address, wayBackGuide)
 }
 
+// describeUnlisted returns "" unless a hop has connections at addresses that a reload has removed.
+func describeUnlisted(hop string, addresses []string) string {
+	if len(addresses) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("clients stay at %s, which %s no longer lists, so messages may be stranded there or at its present addresses; "+
+		"list it again, or stop that broker once it is empty, so that they reconnect", admin.ListSome(addresses), hop)
+}
+
 // describeStandbyHop returns "" unless a hop still has connections, and one of the preferred ones answers.
 func describeStandbyHop(standby string, preferred []destination, hops map[string][]failover.Address) string {
 	var answering, patterns []string
@@ -138,6 +152,6 @@ func describeStandbyHop(standby string, preferred []destination, hops map[string
 	}
 	return fmt.Sprintf("clients of %s stay at the standby %s although %s answers and gets the new ones, "+
 		"so messages may be stranded at either broker, and subscribers may miss publishers; "+
-		"the way back, by routectl move and then routectl drain --close, is in %s#a-group",
+		"the way back, by routectl move and then routectl retire, is in %s#a-group",
 		admin.ListSome(patterns), standby, admin.ListSome(answering), wayBackGuide)
 }

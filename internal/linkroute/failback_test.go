@@ -112,3 +112,22 @@ func TestAStandbyInUseIsReportedWhileTheFirstAnswers(t *testing.T) {
 		})
 	}
 }
+
+func TestAnAddressThatAReloadRemovesIsReportedWhileItHasClients(t *testing.T) {
+	monitored(t, func(w *world) {
+		w.joinBrokers(forwarder.Hop{})
+		w.add("MAIN", w.old.url, asLink)
+		w.old.port.Close()
+		client := w.dial(w.home)
+		next := w.new.accept()
+		passed(client.begin(), next, 0, receiver("r", "q"))
+		w.old.answerChecks()
+		w.node.SetHops(forwarder.Hops{})
+		w.stall(15 * time.Second)
+		w.wantContains("the reason", w.hasProblems("hop "+w.old.url+" standby"), "clients stay at "+w.new.port.Addr().String())
+		client.nc.Close()
+		w.peers = nil
+		w.stall(15 * time.Second)
+		w.hasProblems()
+	})
+}

@@ -1,5 +1,10 @@
 package failover
 
+import (
+	"maps"
+	"slices"
+)
+
 // State says whether an address answers.
 type State string
 
@@ -49,6 +54,22 @@ func (t *Tracker) Report() map[string][]Address {
 				x.State = Up
 			}
 			all[name] = append(all[name], x)
+		}
+	}
+	return all
+}
+
+// Unlisted returns, for each hop, the addresses that still have connections although its settings no
+// longer list them.
+func (t *Tracker) Unlisted() map[string][]string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	all := map[string][]string{}
+	for name, h := range t.hops {
+		for _, at := range slices.Sorted(maps.Keys(h.addresses)) {
+			if len(h.listed) > 0 && h.addresses[at].connections > 0 && !slices.Contains(h.listed, at) {
+				all[name] = append(all[name], at)
+			}
 		}
 	}
 	return all

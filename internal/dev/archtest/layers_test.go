@@ -64,9 +64,9 @@ var packagesByLayer = [][]string{
 		"internal/cluster/nats",
 	},
 	3: {"forwarder/internal/failshare", "internal/move/guard", "internal/move/survey"},
-	2: {"internal/net/websocket", "internal/pick"},
+	2: {"forwarder/internal/cause", "internal/net/websocket", "internal/pick"},
 	1: {
-		"forwarder/internal/cause", "forwarder/internal/memberlogin", "internal/amqp/brokername/inframe",
+		"forwarder/internal/memberlogin", "internal/amqp/brokername/inframe",
 		"internal/amqp/deadletter", "internal/amqp/engine", "internal/amqp/product", "internal/base/store/statefile", "internal/codec/convert",
 		"internal/linkroute/passthrough",
 		"internal/net/balancer", "internal/net/silence", "routetable",

@@ -147,6 +147,7 @@ func (f *Finder) find(listMembers func() []admin.Entity) []admin.Problem {
 		judgeAll(admin.TypeSource, sources, judgeSource), f.judge(admin.TypeUnrouted, f.unroutedJudge()), f.unwellRoutes(), f.stalled())
 	memberEntities := listMembers()
 	members := foldMembers(judgeAll(admin.TypeMember, memberEntities, judgeMember))
+	members = withoutRepeats(members, others)
 	others = foldWithCarriers(withoutHopsOf(members, others), sources)
 	all := slices.Concat(notInForce, admin.HomeProblems(f.core, f.core.Table().Snapshot()),
 		f.tightMemory(), members, orphanedCarriers(sources, memberEntities), others)

@@ -76,6 +76,14 @@ func withoutHopsOf(members, others []admin.Problem) []admin.Problem {
 	})
 }
 
+// withoutRepeats removes from members the warnings that this router lists as problems of its own.
+func withoutRepeats(members, own []admin.Problem) []admin.Problem {
+	return slices.DeleteFunc(members, func(m admin.Problem) bool {
+		isRepeat := func(p admin.Problem) bool { return p.Reason == m.Reason }
+		return cluster.State(m.State) == memberWarning && slices.ContainsFunc(own, isRepeat)
+	})
+}
+
 // foldMembers leaves one problem for each unreachable member. It drops the resulting problems of
 // the other members, which warn of lost connections and replicas and may lack a majority. A warning
 // that several members report is listed once.
