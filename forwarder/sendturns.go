@@ -18,7 +18,7 @@ import (
 //	in turns:      a1 b1 a2 b2 a3 a4
 //
 // a4 now waits for b1 and b2 too. That time does not count towards the node's delivery timeout, so
-// the turns make no copy time out that would have been sent in the order of arrival.
+// a copy times out only by the time that the hop spends on earlier ones.
 //
 // A link that has little in flight also gets credit although the queue is full, as long as the hop
 // takes copies.
