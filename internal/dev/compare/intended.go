@@ -109,9 +109,14 @@ func (d difference) covers(measure string, w workload.Workload, tree, release wo
 	return slices.Contains(d.measures, measure) && d.applies(w, tree, release)
 }
 
-// intendedBetween returns the differences that the tree's page announces, and the release's does not.
+// intendedBetween returns the differences that the tree's page announces in the sections that the
+// release's page lacks. So what 0.7.0 has changed excuses nothing against 0.7.0 itself.
 func intendedBetween(releasePage, treePage string) []difference {
-	return slices.DeleteFunc(slices.Clone(differences), func(d difference) bool {
-		return strings.Contains(releasePage, d.line) || !strings.Contains(treePage, d.line)
-	})
+	var news string
+	for section := range strings.SplitSeq(treePage, "\n## ") {
+		if heading, _, _ := strings.Cut(section, "\n"); !strings.Contains(releasePage, "\n## "+heading+"\n") {
+			news += section
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(differences), func(d difference) bool { return !strings.Contains(news, d.line) })
 }
