@@ -235,9 +235,9 @@ func (f TraceFilter) takes(m *TracedMessage) bool {
 
 func isFailure(outcome string) bool { return outcome != "accepted" }
 
-// SetFilter drops the records that a filter does not take. They use no capacity, so a sample of a
-// busy name still has its rare failures.
-func (t *Trace) SetFilter(f TraceFilter) {
+// SetTraceFilter makes a trace drop the records that a filter does not take. They use no capacity,
+// so a sample of a busy name still has its rare failures.
+func SetTraceFilter(t *Trace, f TraceFilter) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.filter = f

@@ -101,7 +101,7 @@ func (c *call) streamTrace() error {
 		return err
 	}
 	defer trace.Close()
-	trace.SetFilter(admin.TraceFilter{Failures: failures, ID: c.text("id")})
+	admin.SetTraceFilter(trace, admin.TraceFilter{Failures: failures, ID: c.text("id")})
 	trace.SetCapacity(maxTraceBatch)
 	pace := time.NewTicker(traceEvery)
 	defer pace.Stop()
