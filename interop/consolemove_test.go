@@ -47,6 +47,27 @@ http: {listen: "%s"}`, front, control, web)})
 	b.reach("done")
 }
 
+// growBacklog sends a burst to a queue whose receiver is slow.
+func growBacklog(t *testing.T, front, queue string) {
+	t.Helper()
+	conn, err := amqp.Dial(within(t), "amqp://"+front, &amqp.ConnOptions{SASLType: amqp.SASLTypePlain(brokers.User, brokers.Password)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	session, err := conn.NewSession(within(t), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	sender, err := session.NewSender(within(t), queue, &amqp.SenderOptions{TargetCapabilities: []string{"queue"}})
+	for i := 0; i < 100 && err == nil; i++ {
+		err = sender.Send(within(t), &amqp.Message{Value: "x"}, nil)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 // The page of addresses shows a move of 40 queues between two brokers, then one that is refused, and then
 // 10,000 addresses. If $SCREENSHOTS names a directory, the browser leaves pictures there.
 func TestTheConsoleShowsAMove(t *testing.T) {
@@ -68,8 +89,17 @@ hops: [%s, %s]`, front, bulk, control, web, hop(old), hop(fresh))})
 	eventually(t, "the survey has both pipelines", func() bool { return strings.Count(r.ctl(t, "survey"), "seen: a transaction") >= 2 })
 
 	b := browser{start(t, "chromium", nodeProgram, "console/addresses.mjs", "http://"+web, "amqp://"+old.addr, os.Getenv("SCREENSHOTS"))}
+	for _, step := range []string{"backlogs listed", "backlog shown"} {
+		b.reach(step)
+		growBacklog(t, front, "shop.billing.invoices")
+		b.resume("")
+	}
 	b.reach("at rest")
 	move := start(t, "move", routectlProgram, "--url", r.url(), "move", "shop.*", "amqp://"+fresh.addr, "--observed", "0s")
+	go func() { // Unread progress would fill the buffer while the browser checks its pages.
+		for range move.lines {
+		}
+	}()
 	b.resume("")
 	b.pass("some are done", "drawn", "address shown")
 	b.reach("moving")

@@ -33,7 +33,15 @@ await withConsole(url, async (page) => {
     .locator('[data-head="Backlog"]')
     .getByText(/^[\d,]+$/)
     .waitFor();
+  await turn("backlogs listed");
+  await row("shop.billing.invoices").getByText("growing").waitFor();
   await inspect("rest");
+  await page.getByRole("link", { name: "shop.billing.invoices" }).click();
+  await page.locator(".figures").getByText("at 1 broker").waitFor();
+  await turn("backlog shown");
+  await page.locator(".figures").getByText("growing").waitFor();
+  await inspect("growing");
+  await visit(page, "Addresses");
   await page.getByRole("button", { name: "mailer" }).click();
   await hasRows(4);
   await page.getByRole("searchbox").fill("");
