@@ -159,8 +159,7 @@ function backlogCell(row, side, largest, resting) {
 /** Draws the backlog of an address that does not move. @param {DrawnAddress | undefined} row @param {boolean} isGrowing */
 function restingBacklogCell(row, isGrowing) {
   if (!row || row.kind === "exchange" || row.kind === "temporary") return null;
-  if (row.backlog !== null)
-    return html`${isGrowing && chip("growing", "warning")} <span class=${row.backlog ? "" : "soft"}>${count(row.backlog)}</span>`;
+  if (row.backlog !== null) return html`<span class=${isGrowing ? "warning" : row.backlog ? "" : "soft"}>${count(row.backlog)}</span>`;
   return row.backlogReason && html`<span class="soft" title="There is no count: ${visible(row.backlogReason)}.">?</span>`;
 }
 
@@ -232,7 +231,7 @@ export function Board({ map, counted = map.addresses, at, countedAt = at, proble
         ${
           hasWaits
             ? html`<td class="wide waits" data-head="Waits for" title=${waitsFor}>${waitsFor ? html`<div>${waitsFor}${pace && ` (${pace})`}</div>` : null}</td>`
-            : html`<td class="wide waits" data-head="Uses"><div>${a.uses.join(", ") || "nothing special"}</div></td>`
+            : html`<td class="wide waits" data-head="Uses"><div>${growing.has(a.address) && chip("growing", "warning")} ${a.uses.join(", ") || "nothing special"}</div></td>`
         }
       </tr>`;
   };
