@@ -19,8 +19,12 @@ import (
 //	until 9 s    new work for a hop with a backlog is cut off; this step ends when those hops are idle
 //	until 10 s   all new work is cut off, and what is in flight finishes
 //
-// A hop has a backlog if at 5 s it still has a copy from before the stop. The second step also waits for
-// passed links, since a broker's consumer may send on through this node.
+// A hop has a backlog if at 5 s it has a copy that is older than the last step is long, here 1 s. What the
+// second step still routes therefore has time to finish. That step also waits for passed links, since a
+// broker's consumer may send on through this node.
+
+// assumedGrace times the first step of a stop that has no deadline.
+const assumedGrace = 10 * time.Second
 
 // cutoff says which new work a stopping node no longer routes. It is never changed.
 type cutoff struct {
@@ -48,17 +52,17 @@ func (l *inboundLink) isNewWork(d *delivery) bool {
 // finishWork takes the steps above. It returns when no copy is in flight, or when ctx ends.
 func (n *Node) finishWork(ctx context.Context) {
 	began := now()
-	halfTime := began + int64(5*time.Second)
+	grace := int64(assumedGrace)
 	lastCall := int64(math.MaxInt64)
 	if deadline, ok := ctx.Deadline(); ok {
-		grace := int64(time.Until(deadline))
-		halfTime = began + grace/2
+		grace = int64(time.Until(deadline))
 		lastCall = began + grace - grace/10
 	}
 	isIdle := func() bool { return n.inFlight() == 0 }
-	n.awaitStep(ctx, func() bool { return isIdle() || now() >= halfTime })
+	n.awaitStep(ctx, func() bool { return isIdle() || now() >= began+grace/2 })
 
-	backlogged := slices.DeleteFunc(n.busyQueues(), func(q *sendQueue) bool { return !q.hasCopyFromBefore(began) })
+	longAgo := now() - grace/10
+	backlogged := slices.DeleteFunc(n.busyQueues(), func(q *sendQueue) bool { return !q.hasCopyFromBefore(longAgo) })
 	n.cutoff.Store(&cutoff{backlogged: backlogged})
 	n.awaitStep(ctx, func() bool {
 		isWorking := slices.ContainsFunc(backlogged, func(q *sendQueue) bool { return q.Busy() > 0 })
@@ -86,14 +90,14 @@ func (n *Node) awaitStep(ctx context.Context, isOver func() bool) bool {
 	return true
 }
 
-// hasCopyFromBefore reports whether a waiting or unsettled copy had arrived by a time. The caller holds no lock.
+// hasCopyFromBefore reports whether a waiting or unsettled copy has arrived before a time. The caller holds no lock.
 func (q *sendQueue) hasCopyFromBefore(at int64) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	found := q.waiting.hasOlder(at + 1)
+	found := q.waiting.hasOlder(at)
 	if q.link != nil {
 		q.link.Unsettled(func(d *engine.OutDelivery) {
-			if c, ok := d.Context.(*Copy); ok && c.delivery.receivedAt <= at {
+			if c, ok := d.Context.(*Copy); ok && c.delivery.receivedAt < at {
 				found = true
 			}
 		})

@@ -72,3 +72,32 @@ func TestAtAStopAWorkerThatSendsOnFinishesItsBacklog(t *testing.T) {
 		}
 	})
 }
+
+// The message that nobody settles keeps the stop in its second step.
+func TestAStopBesideAStuckHopRoutesNothingThatCannotFinish(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		r := start(t, forwarder.Options{})
+		r.recv("stuck")
+		r.send("stuck").put(text("stuck", "never taken"), false)
+		worker, s := r.recv("q"), r.send("q")
+		worker.credit(100)
+		pass(0)
+		stopped := make(chan struct{})
+		go func() {
+			r.stop(10 * time.Second)
+			close(stopped)
+		}()
+		var sent []*dispatch
+		for step := range 49 { // Each job takes 2.4 s.
+			sent = append(sent, s.put(text("q", "job"), false))
+			pass(200 * time.Millisecond)
+			if done := step - 11; done >= 0 && done < worker.arrived() {
+				worker.accept(worker.message(done))
+			}
+		}
+		<-stopped
+		if confirmed := s.countAnswered(sent); confirmed != worker.arrived() || confirmed == 0 {
+			t.Errorf("%d messages were delivered, and %d have an outcome", worker.arrived(), confirmed)
+		}
+	})
+}

@@ -297,8 +297,8 @@ func (q *sendQueue) close() {
 	for q.waiting.count > 0 {
 		q.finish(q.waiting.pop(), cause.Gone, nil)
 	}
-	for _, cp := range q.delayed {
-		q.finish(cp, cause.Returned, nil)
+	for _, cp := range q.delayed { // A worker that restarts releases what it has prefetched, and then detaches.
+		q.finish(cp, cause.Gone, nil)
 	}
 	q.delayed = nil
 	q.bytes = 0

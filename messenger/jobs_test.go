@@ -245,6 +245,30 @@ func TestConsumeLosesNoBurstAtARouter(t *testing.T) {
 	}
 }
 
+func TestARestartOfConsumeAtARouterFailsNoPrefetchedJob(t *testing.T) {
+	inWorld(t, "they wait for the next receiver", func(t *testing.T, w *world) {
+		m := w.router("")
+		work := func(context.Context, *messenger.Delivery) error {
+			time.Sleep(100 * time.Millisecond)
+			return nil
+		}
+		stop, result := consume(t, m, 1, work)
+		toQueue := w.messenger("jobs --> " + m.Routes().Lookup("q")[0].Matches[0].Result + "/q") // Only a link with a target waits.
+		var trackers []*messenger.Tracker
+		for range 40 {
+			trackers = append(trackers, putTo(t, toQueue, "jobs"))
+		}
+		w.pass(time.Second)
+		stop()
+		must(t, <-result)
+		w.pass(500 * time.Millisecond)
+		consume(t, m, 1, work)
+		for _, tracker := range trackers {
+			wantState(t, tracker, messenger.Accepted)
+		}
+	})
+}
+
 func TestConsumeSkipsWhatItsBrokerTakesBack(t *testing.T) {
 	inWorld(t, "and goes on", func(t *testing.T, w *world) {
 		w.filled(45)
