@@ -123,7 +123,13 @@ func (m *Mesh) replyPrefix() string { return "$reply/" + m.node.ID() + "/rembus/
 func (m *Mesh) leadsToOtherProtocol(address string, f *wire.Frame) bool {
 	var scratch [4]routetable.Group
 	for hop := range hopsOf(m.lookup(scratch[:0], address, f)) {
-		if hop.Scheme != "peer" && hop.Scheme != "null" {
+		switch {
+		case hop.Scheme == "peer", hop.Scheme == "null":
+		case hop.Scheme == "node" && !strings.HasPrefix(address, "node:"): // A method is steered to a component.
+			if m.leadsToOtherProtocol("node:"+hop.Name, f) {
+				return true
+			}
+		default:
 			return true
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -87,24 +88,44 @@ func (m *Mesh) exposerOf(match routetable.Match, caller *session) *session {
 func (s *session) isOrActsFor(o *session) bool { return s == o || s.actsFor == o }
 
 // yields reports whether this subscription should decline a call, because its peer does not serve the
-// method, and another route of its group leads to one that does.
-func (sub *subscription) yields(caller *session) bool {
+// method, and another route of its group leads to one that does. method is empty for a request that
+// names its component.
+func (sub *subscription) yields(caller *session, method string) bool {
 	s := sub.session
 	m := sub.session.mesh
 	if s.isSilent() {
 		return sub.hasStandby(caller)
 	}
-	if sub.kind != toMethod || s.serves(sub.name) {
+	if method == "" || s.serves(method) {
 		return false
 	}
-	isOwn := func(match routetable.Match) bool { return m.exposerOf(match, nil) == s }
+	isOwn := func(match routetable.Match) bool { return m.exposerOf(match, nil) == s || sub.isNamedBy(match) }
 	isBetter := func(match routetable.Match) bool {
 		other := m.exposerOf(match, caller)
-		return other != nil && other.serves(sub.name)
+		return other != nil && other.serves(method)
 	}
-	return slices.ContainsFunc(m.table.Snapshot().LookupInto(nil, "rpc:"+sub.name, nil), func(g routetable.Group) bool {
+	return slices.ContainsFunc(m.table.Snapshot().LookupInto(nil, "rpc:"+method, nil), func(g routetable.Group) bool {
 		return g.Pick != routetable.PickAll && slices.ContainsFunc(g.Matches, isOwn) && slices.ContainsFunc(g.Matches, isBetter)
 	})
+}
+
+// isNamedBy reports whether a route leads to this subscription by node:NAME.
+func (sub *subscription) isNamedBy(match routetable.Match) bool {
+	return sub.kind == toComponent && match.Hop != nil && match.Hop.Scheme == "node" && match.Hop.Name == sub.name
+}
+
+// methodOf returns the method of a call to rpc:METHOD, also if a route has led it to a component. It
+// returns "" for a request that names its component.
+func (sub *subscription) methodOf(m *forwarder.Message) string {
+	if sub.kind == toMethod {
+		return sub.name
+	}
+	to, _ := m.To()
+	method, isCall := strings.CutPrefix(string(to), "rpc:")
+	if !isCall {
+		return ""
+	}
+	return method
 }
 
 // hasStandby reports whether a group that chooses this subscription's peer could choose one that is

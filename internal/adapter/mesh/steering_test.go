@@ -158,3 +158,22 @@ func TestANodeRouteSteersAMethodAtEveryMember(t *testing.T) {
 		caller.call(a, "m", "")
 	}
 }
+
+func TestANodeRouteYieldsAndPinsAsAPeerRouteDoes(t *testing.T) {
+	for _, address := range []string{"peer:b", "node:b"} {
+		r := startRouter(t, Options{})
+		a, b, caller := r.component("a"), r.returnWithout("b"), r.component("caller")
+		a.admin("m", "expose")
+		first := routetable.WithPick(routetable.PickFirst)
+		r.addRoute("rpc:m", address, first)
+		caller.call(a, "m", "")
+		b.admin("m", "expose")
+		caller.call(b, "m", "")
+
+		r.addRoute("rpc:m", "null", first)
+		r.disconnect(b, "b")
+		if f := caller.ask(&wire.Frame{Type: wire.Request, Name: []byte("m"), Data: []byte{0x80}}); f.Status != wire.StatusMethodUnavailable {
+			t.Errorf("%s: the pinned call gets %+v", address, f)
+		}
+	}
+}

@@ -483,7 +483,8 @@ func (e *envelope) openMessage(m *forwarder.Message) (from *session, bad string)
 func (sub *subscription) deliverRequests(copies []*forwarder.Copy) (int, error) {
 	for i, cp := range copies {
 		src, ok := cp.Message().Source().(*source)
-		if (!ok && sub.yields(nil)) || (ok && sub.yields(src.session)) {
+		method := sub.methodOf(cp.Message())
+		if (!ok && sub.yields(nil, method)) || (ok && sub.yields(src.session, method)) {
 			return i, forwarder.ErrGone
 		}
 		if !ok {
