@@ -180,7 +180,7 @@ func (c *conn) Sent(d *engine.OutDelivery) {
 // Settled records the outcome of a copy.
 func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, state []byte) {
 	cp := d.Context.(*outCopy)
-	cp.isRefused = kind == wire.Rejected && c.isRefusal(state)
+	cp.isRefused = kind == wire.Rejected && c.isRefusal(state, cp.to.hop.Name)
 	cp.queue.finish(cp, outcomeOf(kind, state))
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/deadletter"
 	"github.com/fingerpost/fingerpost/internal/amqp/loopmark"
@@ -33,9 +34,10 @@ type deadLetter struct {
 
 // isRefusal reports whether an encoded rejection is about the message. It is not if the peer is full, or is
 // a broker or a router that lacks the address for now.
-func (c *conn) isRefusal(rejected []byte) bool {
+func (c *conn) isRefusal(rejected []byte, target string) bool {
+	isRabbitMQBehindRouter := strings.HasPrefix(target, "/queues/") || strings.HasPrefix(target, "/exchanges/")
 	var s wire.State
-	if s.Parse(rejected) != nil || deadletter.IsBackPressure(s.Error, c.isAtRabbitMQ) {
+	if s.Parse(rejected) != nil || deadletter.IsBackPressure(s.Error, c.isAtRabbitMQ || isRabbitMQBehindRouter) {
 		return false
 	}
 	lacksAddress := s.Error != nil && s.Error.Condition == wire.CondNotFound
