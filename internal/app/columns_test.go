@@ -28,8 +28,8 @@ var columnDecisions = map[string]struct {
 	"weight":   {value: "7319", needs: "; pick=any ; balance=weighted", omittedBy: "split move explain list topology"},
 	"hash-key": {value: "sample", needs: "; pick=any ; balance=hash", omittedBy: "move explain list topology"},
 	"order":    {value: "7319", omittedBy: "move explain list topology"},
-	"fallback": {value: "true", omittedBy: "split move topology"},
-	"optional": {value: "true", omittedBy: "split move topology"},
+	"fallback": {value: "true", omittedBy: "split move"},
+	"optional": {value: "true", omittedBy: "split move"},
 
 	// A link route cannot have a predicate.
 	"when":     {value: "All()", omittedBy: "move list topology"},
