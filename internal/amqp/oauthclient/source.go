@@ -12,12 +12,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/go-jose/go-jose/v4"
-	"github.com/go-jose/go-jose/v4/jwt"
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/base/jwks"
 	"github.com/fingerpost/fingerpost/internal/base/shownurl"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 )
@@ -192,15 +191,7 @@ func (s *Source) fetch(notBefore time.Time) {
 // The claim only sets a timer, so the signature is not verified. A claim in the past is ignored, as
 // a sign of a wrong clock.
 func expiryOf(t *oauth2.Token) time.Time {
-	parsed, err := jwt.ParseSigned(t.AccessToken, []jose.SignatureAlgorithm{
-		jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512,
-		jose.HS256, jose.HS384, jose.HS512, jose.EdDSA,
-	})
-	var claims jwt.Claims
-	if err != nil || parsed.UnsafeClaimsWithoutVerification(&claims) != nil {
-		return t.Expiry
-	}
-	if exp := claims.Expiry.Time(); time.Now().Before(exp) && (t.Expiry.IsZero() || exp.Before(t.Expiry)) {
+	if exp := jwks.UnverifiedExpiry(t.AccessToken); time.Now().Before(exp) && (t.Expiry.IsZero() || exp.Before(t.Expiry)) {
 		return exp
 	}
 	return t.Expiry

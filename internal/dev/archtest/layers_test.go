@@ -130,7 +130,7 @@ var dependencies = map[string][]string{
 	"github.com/xdg-go/scram":               {"internal/amqp"},
 	"github.com/xdg-go/stringprep":          {"internal/amqp"},
 	"github.com/gobwas/ws":                  {"internal/net/websocket"},
-	"github.com/go-jose/go-jose/v4":         {"internal/base/jwks", "internal/adapter/components/auth", "internal/amqp/oauthclient", "internal/dev/testutil/issuer"},
+	"github.com/go-jose/go-jose/v4":         {"internal/base/jwks", "internal/adapter/components/auth", "internal/dev/testutil/issuer"},
 	"golang.org/x/oauth2":                   {"internal/amqp/oauthclient"},
 	"github.com/pires/go-proxyproto":        {"internal/net/balancer"},
 	"github.com/nats-io":                    {"internal/cluster/nats"},
