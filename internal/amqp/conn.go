@@ -99,6 +99,7 @@ type Conn struct {
 	withholdsOutput bool  // nothing is written until the owner has finished its work
 	opened          bool
 	closing         bool // Close was called
+	hasHungUp       bool // HangUpLocked was called
 	over            bool // the socket is gone: nothing is written any more
 	cause           error
 	timer           *time.Timer
@@ -214,7 +215,9 @@ func (c *Conn) Serve() error {
 // finish shuts down a connection whose reading has ended with err, and returns err.
 func (c *Conn) finish(err error) error {
 	c.mu.Lock()
-	c.awaitOwner()
+	if !c.hasHungUp { // Only the end of the socket tells that peer, so it must not wait.
+		c.awaitOwner()
+	}
 	c.withholdsOutput = false
 	c.flush() // sends the close, or the header of the protocol that we speak
 	c.over = true
@@ -440,6 +443,14 @@ func (c *Conn) Abort(err error) {
 
 // AbortLocked is Abort for a caller that holds the lock.
 func (c *Conn) AbortLocked(err error) { c.fail(err) }
+
+// HangUpLocked ends the connection without a close frame, with err as the cause. Unlike an abort, it
+// lets the last frames reach a peer that is still sending. The caller holds the lock.
+func (c *Conn) HangUpLocked(err error) {
+	c.hasHungUp = true
+	c.Engine.HangUp()
+	c.fail(err)
+}
 
 // closeWait is how long a peer may take to answer a close.
 const closeWait = 2 * time.Second

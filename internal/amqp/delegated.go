@@ -24,6 +24,19 @@ func (c Credentials) IsAnonymous() bool { return c.mechanism == "" }
 // Mechanism returns the name of the SASL mechanism.
 func (c Credentials) Mechanism() string { return string(cmp.Or(c.mechanism, mechAnonymous)) }
 
+// Password returns the password of a login by PLAIN, and otherwise "".
+func (c Credentials) Password() string {
+	if c.mechanism != mechPlain {
+		return ""
+	}
+	return c.response[len(c.User)+2:]
+}
+
+// WithPassword returns a login by PLAIN with the same name.
+func (c Credentials) WithPassword(password string) Credentials {
+	return Credentials{User: c.User, mechanism: mechPlain, response: "\x00" + c.User + "\x00" + password, hasResponse: true}
+}
+
 func (c Credentials) initialResponse() []byte {
 	if !c.hasResponse {
 		return nil
@@ -68,8 +81,7 @@ func (d delegated) Step(response []byte) (challenge []byte, user string, done bo
 		if err != nil {
 			return nil, "", false, err
 		}
-		c.User = name
-		c.response = "\x00" + name + "\x00" + password
+		c = Credentials{User: name}.WithPassword(password)
 	case mechXOAuth2: // user=NAME ^A auth=Bearer TOKEN ^A ^A
 		first, _, hasMore := strings.Cut(c.response, "\x01")
 		if name, ok := strings.CutPrefix(first, "user="); ok && hasMore {

@@ -22,12 +22,15 @@ import (
 const TokenRenewal = "fingerpost:token-renewal"
 
 // TakesNewToken reports whether RenewToken can be used. The connection must have opened.
-func (c *Conn) TakesNewToken() bool {
+func (c *Conn) TakesNewToken() bool { return c.tokens != nil && c.PeerTakesTokens() }
+
+// PeerTakesTokens reports whether SendToken can be used. The connection must have opened.
+func (c *Conn) PeerTakesTokens() bool {
 	version, _ := c.Engine.Remote().Properties.Get("version")
 	var major, minor int
 	fmt.Sscanf(fmt.Sprint(version), "%d.%d", &major, &minor) // Anything else reads as 0.0.
 	isRecentRabbitMQ := c.isProduct("rabbitmq") && (major > 4 || (major == 4 && minor >= 1))
-	return c.tokens != nil && (c.isRouter() || isRecentRabbitMQ)
+	return c.isRouter() || isRecentRabbitMQ
 }
 
 // isProduct reports whether the peer's product name contains word, which must be in lower case.
@@ -51,6 +54,22 @@ func (c *Conn) RenewToken(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	err = c.replaceToken(ctx, old, token)
+	if err == nil {
+		c.Do(func() { c.token = token.withoutPassword() })
+	}
+	return err
+}
+
+// SendToken is RenewToken for a token that the caller supplies. It leaves Token unchanged.
+func (c *Conn) SendToken(ctx context.Context, token string) error {
+	ctx, cancel := context.WithTimeout(ctx, HandshakeTimeout)
+	defer cancel()
+	return c.replaceToken(ctx, Token{}, Token{Password: token})
+}
+
+// replaceToken sends the peer a token, and returns nil if the peer has accepted it.
+func (c *Conn) replaceToken(ctx context.Context, old, token Token) (err error) {
 	r := &tokenRequest{answer: make(chan error, 1)}
 	var s *engine.Session
 	c.Do(func() {
@@ -63,41 +82,45 @@ func (c *Conn) RenewToken(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	defer c.Do(func() { s.End(nil) })
 	select {
 	case err = <-r.answer:
 	case <-ctx.Done():
 		err = errors.New("the hop has not answered the new token")
 	}
-	if err == nil && r.receiver != nil {
-		err = c.awaitVerdict(ctx, old, token)
+	if err != nil || r.receiver == nil {
+		return err
 	}
-	c.Do(func() {
-		s.End(nil)
-		if err == nil {
-			c.token = token.withoutPassword()
-		}
-	})
-	return err
+	return c.awaitVerdict(ctx, old, token)
 }
 
-// verdictWait is how long RabbitMQ gets to check a new token.
-const verdictWait = time.Second
-
-// awaitVerdict returns an error if RabbitMQ refuses a token. It answers 204 before its check, and then
-// closes the connection if that fails.
+// awaitVerdict returns an error if RabbitMQ refuses a token.
 func (c *Conn) awaitVerdict(ctx context.Context, old, token Token) error {
 	select {
-	case <-time.After(min(verdictWait, time.Until(old.Expiry).Abs()/4)):
+	case <-time.After(VerdictWait(old.Expiry)):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-c.Done():
 	}
-	if refusesLogin(c.Err()) {
+	if c.tokens != nil && refusesLogin(c.Err()) {
 		c.tokens.Discard(token)
 	}
 	return errors.New("the hop has closed the connection after the new token")
 }
+
+// VerdictWait returns how long RabbitMQ gets to check a token that replaces one with this expiry,
+// which may be zero. It answers 204 before its check, and then closes the connection if that fails.
+func VerdictWait(oldExpiry time.Time) time.Duration {
+	return min(time.Second, time.Until(oldExpiry).Abs()/4)
+}
+
+// These are the parts of RabbitMQ's request for a new token, and of its answer.
+const (
+	RabbitManagement = "/management"
+	RabbitTokens     = "/auth/tokens"
+	RabbitTokenTaken = "204"
+)
 
 // tokenRequest is the engine.Relay of a renewal's links.
 type tokenRequest struct {
@@ -118,12 +141,12 @@ func (r *tokenRequest) send(s *engine.Session, token string, toRouter bool) (err
 		r.sender, err = s.AttachRelayed(&a, r)
 		return err
 	}
-	request := &wire.Properties{MessageID: "token", To: "/auth/tokens", Subject: "PUT", ReplyTo: "$me"}
+	request := &wire.Properties{MessageID: "token", To: RabbitTokens, Subject: "PUT", ReplyTo: "$me"}
 	if r.message, err = (&wire.Message{Properties: request, Value: []byte(token), HasValue: true}).Append(nil); err != nil {
 		return err
 	}
-	a.Source.Address = "/management"
-	a.Target.Address = "/management"
+	a.Source.Address = RabbitManagement
+	a.Target.Address = RabbitManagement
 	a.Properties = wire.Map{{Key: wire.Symbol("paired"), Value: true}}
 	back := a
 	back.Role = wire.RoleReceiver
@@ -159,7 +182,7 @@ func (r *tokenRequest) HandleFlow(*wire.Flow)     { r.Resume() }
 func (r *tokenRequest) HandleTransfer(_ *engine.InDelivery, _ *wire.Transfer, payload []byte) {
 	var m wire.Message
 	_ = m.Parse(payload) // An answer that cannot be read has no status.
-	if status := cmp.Or(m.Properties, &wire.Properties{}).Subject; status != "204" {
+	if status := cmp.Or(m.Properties, &wire.Properties{}).Subject; status != RabbitTokenTaken {
 		r.finish(fmt.Errorf("the hop has answered the new token with the status %.10q", status))
 	} else {
 		r.finish(nil)

@@ -131,7 +131,7 @@ type halfCloser interface {
 // the peer is still sending, a TCP reset would otherwise overtake that frame.
 func (c *Conn) lingerClose() {
 	c.mu.Lock()
-	told := c.cause == nil
+	told := c.cause == nil || c.hasHungUp
 	wait := closeWait
 	if e, ok := c.cause.(*engine.ConnectionError); ok && e.Silent {
 		wait = closeWait / 10 // a standby is waiting to take over

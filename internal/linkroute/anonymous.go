@@ -13,14 +13,13 @@ import (
 // The main far end of an anonymous sender is attached at the default destination, which serves
 // links that have no link route. That far end supplies the sender's credit. A message whose address
 // is routed elsewhere is sent on an additional far end, which is attached for that address.
+// handles.go keeps those far ends few.
 
 const (
-	maxTargets = 4096 // maximum number of addresses whose route a link caches
-	// With maxOtherEnds or more far ends, a link detaches each one as soon as it is idle.
-	maxOtherEnds = 256
-	idleEnd      = 30 * time.Second // how long an unused far end stays attached
-	retryTarget  = time.Second      // how long a refusal also applies to later messages
-	maxHead      = 256 << 10        // A message's address must be within its first maxHead bytes.
+	maxTargets  = 4096             // maximum number of addresses whose route a link caches
+	idleEnd     = 30 * time.Second // how long an unused far end stays attached
+	retryTarget = time.Second      // how long a refusal also applies to later messages
+	maxHead     = 256 << 10        // A message's address must be within its first maxHead bytes.
 )
 
 // anonymousRoutes caches the routing of the addresses that an anonymous sender uses.
@@ -137,7 +136,7 @@ func (l *link) endForMessage(p *part) *farEnd {
 	}
 	l.feed.target = t
 	if t.needsLookup() || (t.lead == (lead{}) && l.missesOwnTemporary(t.address)) {
-		t.lead = l.leadOf(l.viewFor(string(address)), string(address), p.payload)
+		t.lead = l.leadOf(l.viewFor(t.address), t, p.payload)
 		t.foundAt = time.Now()
 	}
 	if c.router.Traces.Any() {
@@ -272,9 +271,10 @@ func (l *link) viewFor(address string) *view {
 	return c.view
 }
 
-// leadOf looks up an address in the table v. head is the first frame of a message to that address.
-func (l *link) leadOf(v *view, address string, head []byte) lead {
+// leadOf looks up a target in the table v. head is the first frame of a message to its address.
+func (l *link) leadOf(v *view, t *target, head []byte) lead {
 	c := l.client
+	address := t.address
 	s := l.subjectTo(address)
 	isOwnTemporary := c.temporary[address] != nil
 	if isOwnTemporary && !l.missesOwnTemporary(address) {
@@ -304,6 +304,12 @@ func (l *link) leadOf(v *view, address string, head []byte) lead {
 			return lead{far: far}
 		}
 	}
+	if way == pick.ByLinkRoute && !isTemporary && l.mayShare(t, ch) {
+		if far := l.sharedEnd(ch.all[0]); far != nil {
+			far.chosenBy = v
+			return lead{far: far}
+		}
+	}
 	l.detachIdleEnds()
 	far := l.newFarEnd(c.order(ch))
 	far.chosenBy = v
@@ -321,29 +327,24 @@ func (l *link) isOther(far *farEnd) bool {
 // table no longer leads to.
 func (l *link) detachIdleEnds() {
 	l.forgetTargets()
-	isCrowded := len(l.ends) >= maxOtherEnds
 	for _, far := range slices.Clone(l.ends) {
 		if !l.isOther(far) || far.isDetaching {
 			continue
 		}
 		mayBeNeeded := !l.queue.isEmpty() || l.session.unit.transactions > 0
-		isBusy := far.open > 0 || (mayBeNeeded && !isCrowded)
 		linger := idleEnd
 		// If the current table still led to this far end, the next message would choose it again.
 		if far.chosenBy != l.client.view {
 			linger = retryTarget
 		}
-		switch {
-		case isBusy, l.anonymous.view != l.client.view && !isCrowded:
+		if far.open > 0 || mayBeNeeded || l.anonymous.view != l.client.view {
 			l.client.wakeAt(time.Now().Add(retryTarget))
-		case isCrowded:
+			continue
+		}
+		idleAt := far.usedAt.Add(linger)
+		l.client.wakeAt(idleAt)
+		if isPast(idleAt) {
 			far.detach(true, nil)
-		default:
-			idleAt := far.usedAt.Add(linger)
-			l.client.wakeAt(idleAt)
-			if isPast(idleAt) {
-				far.detach(true, nil)
-			}
 		}
 	}
 }

@@ -40,6 +40,7 @@ type broker struct {
 	unusedSince time.Time // zero while it is in use
 	isClosing   bool
 	renewal     brokerRenewal
+	login       brokerLogin
 	refusals    openRefusals
 
 	failure        *wire.Error // why the connection ended, worded for the client
@@ -91,7 +92,7 @@ func (c *Client) brokerFor(d *destination, hasStandby bool) (*broker, *wire.Erro
 
 // addBroker adds a connection that has not been dialled yet, and returns it.
 func (c *Client) addBroker(to Broker) *broker {
-	b := &broker{Broker: to, client: c}
+	b := &broker{Broker: to, client: c, login: brokerLogin{accepted: c.login.serial}}
 	if b.Key != "" {
 		b.hop = c.router.useHop(b.Name)
 	}
@@ -136,6 +137,9 @@ func (b *broker) dial(previous *broker, addresses []amqp.DialOptions, hasStandby
 func (b *broker) dialAt(ctx context.Context, o amqp.DialOptions) error {
 	if b.hop != nil && !b.client.router.asksForHeartbeats(b.hop) {
 		o.SpareHeartbeats()
+	}
+	if b.ClientLogin {
+		o.Engine.HasLoginExpired = b.isStuckWithToken
 	}
 	_, err := amqp.Dial(ctx, o, func(conn *amqp.Conn) amqp.Owner {
 		b.trying = conn
@@ -228,6 +232,7 @@ func (b *broker) Opened() {
 		b.hop.noteOpen(b.conn.Engine.Remote())
 	}
 	b.scheduleRenewal()
+	b.followToken()
 	byAge := func(x, y *farEnd) int { return cmp.Compare(x.serial, y.serial) }
 	for _, far := range slices.SortedFunc(b.ends.Keys, byAge) {
 		far.attach()
@@ -260,6 +265,7 @@ func (b *broker) Closed(err error) {
 	if b.renewal.timer != nil {
 		b.renewal.timer.Stop()
 	}
+	err = b.withoutToken(err)
 	b.failure = b.lossOf(err)
 	b.isUnreachable = b.failure.Condition == wire.CondConnectionForced
 	if !b.hasAnswered && time.Since(b.openedAt) < failover.MinDialTimeout {
@@ -267,18 +273,31 @@ func (b *broker) Closed(err error) {
 	}
 	hasLostLogin := errors.Is(err, engine.ErrLoginExpired) && !b.servesOnlyStandbys()
 	if !b.isClosing && !b.hasPredecessor() && (b.isVital() || hasLostLogin) {
-		b.client.closeFor(b.failure)
+		b.endClient(err)
 		b.client.router.Log.Info("client disconnected: its connection to a broker has ended",
 			"hop", b.Name, "from", b.client.conn.RemoteAddr().String(), "reason", err)
 	}
 	b.remove(err)
 }
 
+// endClient schedules the end of the client's connection, because this one has ended with err. If
+// neither the broker nor the router has closed it, the client gets no close either: some libraries
+// recover only from what they would see on a direct connection.
+func (b *broker) endClient(err error) {
+	c := b.client
+	if c.farewell == nil {
+		_, wasClosed := errors.AsType[*engine.ConnectionError](err)
+		c.hangsUp = !wasClosed && b.hop != nil
+		c.closeFor(b.lossOf(err))
+	}
+}
+
 // lossOf returns the error to send to the client when the connection has ended with err.
 func (b *broker) lossOf(err error) *wire.Error {
 	refusal := refusalOf(err)
 	isUnauthorized := refusal != nil && refusal.Condition == wire.CondUnauthorizedAccess
-	if errors.Is(err, engine.ErrLoginExpired) || (isUnauthorized && b.conn.Token().HasExpired()) { // The client's own login is good.
+	isOutdated := b.conn.Token().HasExpired() || b.hasOlderToken() // The client's own login is good.
+	if errors.Is(err, engine.ErrLoginExpired) || (isUnauthorized && isOutdated) {
 		return newError(wire.CondConnectionForced, "the router's token at the broker has expired: connect again")
 	}
 	return cmp.Or(refusal, newError(wire.CondConnectionForced, "the connection to the broker is lost"))
@@ -372,7 +391,7 @@ func (b *broker) abort(cause error) {
 		return
 	}
 	b.isClosing = true
-	if e := b.conn.Engine; (!e.HasOutput() && e.OutputPending() == 0) || b.client.router.stopped.Err() != nil {
+	if isWritten(b.conn) || b.client.router.stopped.Err() != nil {
 		b.conn.AbortLocked(errors.Join(errors.New("the client's connection is lost"), cause))
 	}
 }

@@ -53,6 +53,7 @@ type Client struct {
 	// farewell is the error with which to close the connection, once the frames from the brokers
 	// have been passed on.
 	farewell  *engine.ConnectionError
+	hangsUp   bool            // the connection ends without a close, so the client never sees farewell
 	departure departure       // see shutdown.go
 	deferred  []func()        // see Defer
 	ctx       context.Context // cancels the client's dials
@@ -67,15 +68,15 @@ type Client struct {
 	login  login
 	claims map[string]bool // see ClaimsMessage; valid for view
 
-	sessions      smallmap.Map[*engine.Session, *session]
-	ending        []*session  // sessions that have ended at the client
-	moving        []*moveUnit // units that have moving links
-	stalled       []*session  // sessions for which a broker has closed its window
-	orders        []*order    // orders in which frames are waiting
-	brokers       []*broker
-	standbys      []*standby // standbys that are being checked or are due for a check
-	awaitingNames []*farEnd  // see attachAwaitingNames
-	links         int        // number of passed links and coordinator links
+	sessions    smallmap.Map[*engine.Session, *session]
+	ending      []*session  // sessions that have ended at the client
+	moving      []*moveUnit // units that have moving links
+	stalled     []*session  // sessions for which a broker has closed its window
+	orders      []*order    // orders in which frames are waiting
+	brokers     []*broker
+	standbys    []*standby // standbys that are being checked or are due for a check
+	waitingEnds []*farEnd  // see attachWaiting
+	links       int        // number of passed links and coordinator links
 	// temporary holds the far ends that created dynamic nodes, keyed by the node's address.
 	temporary    map[string]*farEnd
 	transactions map[uint64]*transaction
@@ -168,10 +169,10 @@ func (c *Client) advance() {
 		c.advanceTransactions()
 		c.advanceSessions()
 	}
+	c.attachWaiting()
 	c.stalled = slices.DeleteFunc(c.stalled, (*session).followWindows)
 	switch c.phase {
 	case open:
-		c.attachAwaitingNames()
 		c.closeUnusedBrokers()
 		if c.IsLeaving() && c.farewell == nil {
 			c.closeIfDone()
@@ -196,15 +197,24 @@ func (c *Client) advance() {
 // closeWhenSent closes the connection with the farewell error, once everything from the brokers has
 // been sent to the client or closeBy has passed.
 func (c *Client) closeWhenSent() {
-	if c.toClient.queued > 0 {
+	if c.toClient.queued > 0 || (c.hangsUp && !isWritten(c.conn)) {
 		c.wakeAt(c.closeBy)
 		if !isPast(c.closeBy) {
 			return
 		}
 	}
-	c.conn.CloseLocked(c.farewell)
+	if c.hangsUp {
+		c.conn.HangUpLocked(c.farewell)
+	} else {
+		c.conn.CloseLocked(c.farewell)
+	}
 	c.beginClosing()
 	c.closeBrokers()
+}
+
+// isWritten reports whether all output of a connection has been written to its socket.
+func isWritten(conn *amqp.Conn) bool {
+	return !conn.Engine.HasOutput() && conn.Engine.OutputPending() == 0
 }
 
 // wakeAt schedules another call of advance at the given time, unless that time has passed. Call it

@@ -255,7 +255,7 @@ func (co *brokerCoordinator) Dropped(err error) {
 		b := co.broker
 		isInDoubt := t.isAsking && t.brokerID != nil
 		if !b.conn.Engine.IsOpen() && !b.isClosing {
-			b.client.closeFor(b.lossOf(b.conn.Engine.CloseError()))
+			b.endClient(b.conn.Engine.CloseError())
 		}
 		if isInDoubt {
 			t.discharge = nil

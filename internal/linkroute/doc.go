@@ -20,13 +20,14 @@
 //	silence.go         notices a silent broker; replacement.go closes its connections if another answers
 //	broker.go          a connection to a broker; farend.go has one link on that connection
 //	link.go            attach and detach; credit.go has flows, queue.go queued frames, and order.go their order
-//	anonymous.go       a sender whose messages each have their own address
+//	anonymous.go       a sender whose messages each have their own address; handles.go bounds its far ends
 //	coordinator.go     the two kinds of coordinator link; transaction.go binds a transaction to a broker
 //	move.go            moves links after a table change; hiddenroutes.go has the message routes that serve a sender meanwhile
 //	moveunit.go        the sessions that move together, because they have shared a transaction
 //	earliertable.go    the old table that such a unit keeps, so that an edit does not split a transaction
 //	standby.go         attaches a link also at its future broker, so that its subscription collects messages there
 //	renewal.go         a connection whose token will expire
+//	clienttoken.go     a token that the client renews at its home
 //	otherprotocols.go  a plain socket to the home, for a client that does not speak AMQP 1.0
 //	report.go          the state that operators see; preview.go has the warnings about an edit
 //	counts.go          the counters for metrics; problems.go reports outages, stuck moves and split transactions

@@ -32,6 +32,7 @@ type farEnd struct {
 
 	isSender   bool // the client is the sender
 	isAttached bool // the broker has accepted the attach
+	isShared   bool // it is anonymous, and serves the addresses of one route; see sharedEnd
 	// readsQueue is set if the source is declared to be a queue and the broker's answer does not
 	// contradict that.
 	readsQueue bool
@@ -117,6 +118,10 @@ func (far *farEnd) attach() {
 	if !conn.IsOpen() || conn.Remote().IsRefusal() { // handleBrokerGone follows.
 		return
 	}
+	if !far.claimHandle() {
+		l.client.waitingEnds = append(l.client.waitingEnds, far)
+		return
+	}
 	if server := far.broker.server; server != nil {
 		far.outcomes.service = server.service
 	}
@@ -128,7 +133,7 @@ func (far *farEnd) attach() {
 	}
 	if far.isNameTaken(a) {
 		if l.isDurable() { // A different name would create a different subscription.
-			l.client.awaitingNames = append(l.client.awaitingNames, far)
+			l.client.waitingEnds = append(l.client.waitingEnds, far)
 			return
 		}
 		a.Name = l.client.freeName(far.broker, stemOf(a), a.Role)
@@ -148,10 +153,11 @@ func (far *farEnd) attach() {
 	}
 }
 
-// attachAwaitingNames tries again for each durable subscription whose previous link was still attached.
-func (c *Client) attachAwaitingNames() {
-	waiting := c.awaitingNames
-	c.awaitingNames = nil
+// attachWaiting tries again for each far end that has waited for a handle, and for each durable
+// subscription whose previous link was still attached.
+func (c *Client) attachWaiting() {
+	waiting := c.waitingEnds
+	c.waitingEnds = nil
 	for _, far := range waiting {
 		if far.link != nil && far.broker != nil && far.broker.conn != nil && far.engine == nil {
 			far.attach()
@@ -373,10 +379,11 @@ func (far *farEnd) disown() {
 	far.link = nil
 }
 
-// isVital reports whether the client's link cannot go on without the far end.
+// isVital reports whether the client's link cannot go on without the far end. A broker may end a
+// shared far end for one message's address, and drop the pre-settled messages to the others.
 func (far *farEnd) isVital() bool {
 	l := far.link
-	return l != nil && !far.isDetaching && (far == l.main() || far.open > 0)
+	return l != nil && !far.isDetaching && (far == l.main() || far.open > 0 || (far.isShared && far.presettles))
 }
 
 // detach detaches the far end at the broker. Its deliveries continue until the broker has answered.

@@ -47,6 +47,7 @@ type link struct {
 	// heldStates counts the dispositions that wait for a broker to declare their transaction.
 	heldStates int
 	messages   uint64
+	request    []byte // the frames so far of a request to RabbitMQ's management node
 
 	anonymous anonymousRoutes
 	move      linkMove

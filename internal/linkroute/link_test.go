@@ -226,11 +226,41 @@ func TestAShutdownDoesNotWaitForABrokerThatTakesNothing(t *testing.T) {
 	})
 }
 
+func TestALostBrokersLastFramesComeBeforeTheHangUp(t *testing.T) {
+	scene(t, func(w *world) {
+		w.add("MAIN", w.old.url, asLink)
+		w.add("moved", w.new.url, asLink)
+		client := w.dial(w.home)
+		client.window = 0
+		old := w.old.accept()
+		client.begin()
+		near := client.attach(0, receiver("r", "moved"))
+		lost := w.new.accept()
+		far := lost.accept(0)
+		passCredit(near.attached(), far, 1)
+		far.transfer(wire.Transfer{Settled: true}, message("", "last"))
+		pass(0)
+		lost.nc.Close()
+		pass(time.Second)
+		client.wantSilence()
+
+		client.window = 10
+		near.grant(1)
+		near.awaitMessage("last")
+		w.wantEqual("the end", expect[error](client), io.EOF)
+		w.wantEqual("the error of the home's close", old.closed(), (*wire.Error)(nil))
+	})
+}
+
 func TestFailuresLookAsTheyWouldDirectly(t *testing.T) {
 	why := &wire.Error{Condition: "com.example:odd", Description: "text"}
 	for name, test := range map[string]func(w *world, client, old *peer){
 		"the broker is lost": func(w *world, client, old *peer) {
 			old.nc.Close()
+			w.wantEqual("the end", expect[error](client), io.EOF)
+		},
+		"the broker closes without an error": func(w *world, client, old *peer) {
+			old.send(&wire.Close{})
 			w.wantEqual("the condition", client.closed().Condition, wire.Symbol(wire.CondConnectionForced))
 		},
 		"the broker closes": func(w *world, client, old *peer) {

@@ -18,6 +18,8 @@ import (
 type login struct {
 	isBrokers   bool // a broker verifies the client, not the router
 	credentials amqp.Credentials
+	serial      uint64      // identifies the token in credentials; see tokenOffer
+	offer       *tokenOffer // nil unless the home has yet to answer a new token
 
 	// early is the connection to the home on which the broker has accepted the login. It cannot be
 	// opened until the client's open arrives.

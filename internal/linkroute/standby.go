@@ -425,7 +425,7 @@ func (x *standby) describe() string {
 		return ""
 	case x.isReady:
 		return "ready"
-	case slices.Contains(x.link.client.awaitingNames, x.far):
+	case slices.Contains(x.link.client.waitingEnds, x.far):
 		return "the subscription's name is in use at that broker"
 	}
 	return clip(cmp.Or(x.problem, "waiting for the broker to attach the link"))

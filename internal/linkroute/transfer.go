@@ -2,6 +2,7 @@ package linkroute
 
 import (
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -23,6 +24,9 @@ func (l *link) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, payload [
 		l.fail(newError(wire.CondInvalidField, "only a later frame of this delivery names a transaction"))
 		return
 	}
+	if l.address == amqp.RabbitManagement {
+		l.readRequest(t, payload)
+	}
 	l.take(&l.arriving, in, t, payload, &l.session.backlog)
 }
 
@@ -40,6 +44,9 @@ func (far *farEnd) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, paylo
 		far.arriving = l.newDelivery(in)
 		far.surveyMessage(l, payload)
 		far.arriving.setEnd(far)
+	}
+	if l.address == amqp.RabbitManagement && in.First && far.broker != nil {
+		far.broker.readResponse(payload)
 	}
 	if far.arriving != nil {
 		l.take(&far.arriving, in, t, payload, &far.session.backlog)

@@ -428,6 +428,15 @@ func (c *Conn) Close(e *wire.Error) {
 	c.phase = phaseClosing
 }
 
+// HangUp is Close without a close frame, for an open connection whose owner ends the transport.
+func (c *Conn) HangUp() {
+	if c.phase == phaseOpened {
+		c.owed.giveAll()
+		c.Flush()
+		c.phase = phaseClosing
+	}
+}
+
 func (c *Conn) sendClose(e *wire.Error) {
 	c.owed.giveAll()
 	if c.phase < phaseOpen && !c.openSent {

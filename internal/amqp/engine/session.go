@@ -219,6 +219,15 @@ func (s *Session) Ended() bool { return s.ended }
 // Begun reports whether the peer has begun the session too. Until then, its handle-max is unknown.
 func (s *Session) Begun() bool { return s.hasRemote }
 
+// Handles returns how many handles are in use, and how many the peer allows. Until the peer has
+// begun the session, there is no limit.
+func (s *Session) Handles() (used, limit uint64) {
+	if !s.hasRemote {
+		return uint64(s.held), 1 << 32
+	}
+	return uint64(s.held), uint64(s.remoteHandleMax) + 1
+}
+
 // Links is the number of links that the session has.
 func (s *Session) Links() int { return len(s.links) }
 

@@ -124,6 +124,7 @@ type storeConn struct {
 	refusedAt  time.Duration // when the broker has first refused its expired token, or never
 
 	isEndedByBroker bool
+	hasCrashed      bool // the broker has ended it without a close
 	hasExpelled     bool // the broker has ended one of its links or sessions
 }
 
@@ -631,6 +632,7 @@ func (b *store) kill(s Step) {
 	}
 	for _, c := range b.conns {
 		c.isEndedByBroker = c.isEndedByBroker || !c.ended
+		c.hasCrashed = c.hasCrashed || !c.ended
 		c.end(errors.Join(io.EOF, syscall.ECONNRESET))
 	}
 	b.during(s, &b.deaths, outage{kind: dead}, func() {

@@ -188,6 +188,9 @@ func (w *linkWorld) checkHeard(h *handout, isSettled bool) {
 	}
 }
 
+// brokerIsLost is the error text with which the router closes the clients of a silent broker.
+const brokerIsLost = "the connection to the broker is lost"
+
 // checkClose checks why a client has lost its connection. e is nil if no close has come.
 func (w *linkWorld) checkClose(v *visit, e *wire.Error) {
 	isForced := e != nil && e.Condition == wire.CondConnectionForced
@@ -200,6 +203,9 @@ func (w *linkWorld) checkClose(v *visit, e *wire.Error) {
 		w.checkDismissed(v)
 	case e == nil && v.isCut():
 	case slices.Contains(v.expulsions, describeError(e)):
+	case e == nil && v.hasSeenHangUp():
+	case v.isOpen && isForced && e.Description == brokerIsLost && len(w.silences) == 0:
+		w.fail(asDirectly, "close", nil, "%s gets a close, although its broker has sent none and was not silent", v.name)
 	case v.hasLostBroker() && (isForced || (e == nil && v.isSilent(life))):
 	case !v.isOpen && e == nil && v.isSilent(life):
 	case !v.isOpen && w.mayRefuseOpen(v.app.gateway, life):

@@ -152,6 +152,12 @@ func (v *visit) hasLostBroker() bool {
 	return slices.ContainsFunc(v.conns, (*storeConn).isBroken) || v.hasLostNode()
 }
 
+// hasSeenHangUp reports whether a connection that was opened for this client may have ended without
+// a close.
+func (v *visit) hasSeenHangUp() bool {
+	return slices.ContainsFunc(v.conns, func(c *storeConn) bool { return c.hasCrashed || c.isCut() }) || v.hasLostNode()
+}
+
 // hasLostNode reports whether the client's connection to an intermediate node may have broken.
 func (v *visit) hasLostNode() bool {
 	w := v.app.world

@@ -1,0 +1,107 @@
+package linkroute
+
+import (
+	"slices"
+	"time"
+)
+
+// An anonymous sender may use any number of addresses, but a broker allows a session only so many
+// links: RabbitMQ 256. So the addresses of a route share one far end where they can. The remaining
+// additional far ends give up their handles when those run short.
+
+const (
+	// maxOtherEnds bounds the additional far ends in one session at a broker.
+	maxOtherEnds = 256
+	// shareAfter is how many addresses of a route a broker must have attached before further ones
+	// share a far end. A broker that lacks the route's exchange thus refuses each address.
+	shareAfter = 8
+)
+
+// mayShare reports whether the messages to a target could reach their only destination on an
+// anonymous far end.
+func (l *link) mayShare(t *target, ch choice) bool {
+	d := &ch.all[0]
+	// Without a link that names the kind, Artemis may create a topic in place of a queue.
+	needsKind := d.kind != "" || d.route.Capabilities != ""
+	// Only the refusal of its own far end keeps an address at its former broker. See fallBack.
+	mayFallBack := l.far.isSelf() && l.predatesClaim(t.address)
+	if t.served != nil {
+		mayFallBack = t.served.key != d.key
+	}
+	return len(ch.all) == 1 && d.address == t.address && !needsKind && !mayFallBack
+}
+
+// sharedEnd returns the anonymous far end of a destination's route, and attaches it if that is due.
+// It returns nil if the address needs its own. Routes share nothing, since each has its counters.
+func (l *link) sharedEnd(d destination) *farEnd {
+	attached := 0
+	for _, far := range l.ends {
+		switch {
+		case !l.isOther(far) || far.isDetaching || far.key != d.key || far.route.ID != d.route.ID:
+		case far.isShared:
+			return far
+		case far.isAttached && far.broker.relaysAnonymously():
+			attached++
+		}
+	}
+	if attached < shareAfter {
+		return nil
+	}
+	d.address = ""
+	far := l.newFarEnd([]destination{d})
+	far.isShared = true
+	far.connect()
+	l.client.wakeAt(time.Now().Add(idleEnd))
+	return far
+}
+
+// relaysAnonymously reports whether the broker reads a message's address as it would a link's.
+func (b *broker) relaysAnonymously() bool {
+	return b.prefixes == prefixes{} && slices.Contains(b.conn.Engine.Remote().OfferedCapabilities, "ANONYMOUS-RELAY")
+}
+
+// claimHandle reports whether the far end may be attached now. Additional far ends get at most half
+// of a session's handles, and none that a link of the client needs. If they are in the way, the idle
+// ones are detached, and the far end has to wait for the broker's answer.
+func (far *farEnd) claimHandle() bool {
+	bs := far.link.session.far.Get(far.broker)
+	if bs == nil || bs.engine.Ended() {
+		return true
+	}
+	used, limit := bs.engine.Handles()
+	share := min(max(limit/2, 1), maxOtherEnds)
+	if used < limit && (used < share || !far.isAdditional()) {
+		return true
+	}
+	var others []*farEnd
+	for x := range far.broker.ends.All {
+		if x.session == bs && x.engine != nil && (x.isDetaching || x.isAdditional()) {
+			others = append(others, x)
+		}
+	}
+	// If the client's own links hold all handles, the attach fails as it would directly.
+	if len(others) == 0 || (used < limit && uint64(len(others)) < share) {
+		return true
+	}
+	for _, x := range others {
+		if !x.isDetaching && x.isIdle() {
+			x.detach(true, nil)
+		}
+	}
+	return false
+}
+
+// isAdditional reports whether the far end serves addresses of an anonymous sender, beside that
+// link's main far end.
+func (far *farEnd) isAdditional() bool {
+	l := far.link
+	return l != nil && l.isAnonymous() && l.isOther(far)
+}
+
+// isIdle reports whether an additional far end has no delivery, and no message waits for it.
+func (far *farEnd) isIdle() bool {
+	l := far.link
+	next := l.feed.target
+	isAwaited := !l.queue.isEmpty() && next != nil && (next.far == far || next.served == far)
+	return far.open == 0 && !isAwaited
+}
