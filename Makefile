@@ -22,8 +22,9 @@ JMS         ?= $(CURDIR)/.tools/jms
 BROKER_JARS ?= $(CURDIR)/.tools/brokers
 OIDC_JARS   ?= $(CURDIR)/.tools/artemis-oidc
 VERTX       ?= $(CURDIR)/.tools/vertx
+RABBIT_JARS ?= $(CURDIR)/.tools/rabbitmq-java
 
-export PYTHON RABBITMQ ARTEMIS JMS BROKER_JARS OIDC_JARS VERTX
+export PYTHON RABBITMQ ARTEMIS JMS BROKER_JARS OIDC_JARS VERTX RABBIT_JARS
 
 # With their profile, the programs' dependencies are compiled once more for them alone. Checks do without.
 docs check test smoke interop compare soak fuzz lint vet-platforms: export GOFLAGS := $(shell go env GOFLAGS) -pgo=off
@@ -71,7 +72,7 @@ CONSOLE_LIBS = preact/dist/preact.mjs=preact.js preact/hooks/dist/hooks.mjs=prea
 	htm/dist/htm.mjs=htm.js htm/LICENSE=htm.LICENSE \
 	uplot/dist/uPlot.esm.js=uplot.js uplot/dist/uPlot.min.css=uplot.css uplot/LICENSE=uplot.LICENSE
 
-.PHONY: help check vulncheck vet-platforms console-tools console-libs lint-console lint-clients lint-python java jms vertx artemis rabbitmq embedded-brokers
+.PHONY: help check vulncheck vet-platforms console-tools console-libs lint-console lint-clients lint-python java jms vertx rabbitmq-java artemis rabbitmq embedded-brokers
 .PHONY: build cluster demo docs test smoke interop sim sim-mutants compare soak bench bench-all bench-release bench-bulk bench-table bench-router bench-goals pgo bench-links bench-clients bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
 
 ##@ Build and try
@@ -217,10 +218,11 @@ vet-platforms: ## before a release: go vet of the programs for Windows and macOS
 	for os in windows darwin; do GOOS=$$os CGO_ENABLED=0 go vet -gcflags='all=-N -l -dwarf=false' ./cmd/...; done
 	GOARCH=386 CGO_ENABLED=0 go test ./messenger ./routetable
 
-lint-clients: artemis jms vertx embedded-brokers ## the client programs and brokers of "make interop": javac's warnings, go vet and staticcheck
+lint-clients: artemis jms vertx rabbitmq-java embedded-brokers ## the client programs and brokers of "make interop": javac's warnings, go vet and staticcheck
 	classes=$$(mktemp -d) && trap 'rm -rf "$$classes"' EXIT && \
 		javac -J-XX:TieredStopAtLevel=1 -Xlint -Werror -cp "$(JMS)/*" -d "$$classes" testdata/jms/*.java && \
 		javac -J-XX:TieredStopAtLevel=1 -Xlint:all,-classfile -Werror -proc:none -cp "$(VERTX)/*" -d "$$classes" testdata/vertx/*.java && \
+		javac -J-XX:TieredStopAtLevel=1 -Xlint:all,-classfile -Werror -proc:none -cp "$(RABBIT_JARS)/*" -d "$$classes" testdata/rabbitmqjava/*.java && \
 		javac -J-XX:TieredStopAtLevel=1 -Xlint -Werror -proc:none -cp "$(ARTEMIS)/lib/*" -d "$$classes" testdata/core/*.java && \
 		javac -J-XX:TieredStopAtLevel=1 -Xlint -Werror -proc:none -cp "$(BROKER_JARS)/*" -d "$$classes" testdata/brokers/*.java && \
 		javac -J-XX:TieredStopAtLevel=1 -Xlint -Werror -proc:none -cp "$(OIDC_JARS)/*" -d "$$classes" testdata/artemis/*.java
@@ -270,7 +272,7 @@ parts:
 
 # What "make interop" needs beside that: RabbitMQ, Artemis, JMS clients, NATS, HAProxy and a browser. They are installed and not started; the tests
 # start their own. NATS, HAProxy and the browser come from Debian, as do the tools for network namespaces.
-broker: rabbitmq artemis jms vertx embedded-brokers
+broker: rabbitmq artemis jms vertx rabbitmq-java embedded-brokers
 	@need=(); \
 	command -v nats-server >/dev/null || need+=(nats-server); \
 	PATH=$$PATH:/usr/sbin command -v haproxy >/dev/null || need+=(haproxy); \
@@ -317,6 +319,10 @@ jms: java
 # Vert.x's AMQP client.
 vertx: java
 	$(call INSTALL_JARS,testdata/vertx/pom.xml,$(VERTX))
+
+# Spring AMQP and RabbitMQ's Java client.
+rabbitmq-java: java
+	$(call INSTALL_JARS,testdata/rabbitmqjava/pom.xml,$(RABBIT_JARS))
 
 # ActiveMQ Classic, Qpid Broker-J, and an Artemis that is new enough to check tokens.
 embedded-brokers: java

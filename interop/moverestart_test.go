@@ -14,7 +14,8 @@ import (
 // them in at once, so a refusal of their links would end them for good.
 func TestClientsOutliveARestartOfAMovedQueuesBroker(t *testing.T) {
 	t.Parallel()
-	// After amqp:connection:forced, Proton reconnects only when its heartbeats fail. The home sets their interval.
+	// A long outage ends in amqp:connection:forced. Proton then reconnects only when its heartbeats
+	// fail, and the home sets their interval.
 	home := startArtemis(t, func(a *brokers.Artemis) { a.IdleLimit = 20 * time.Second })
 	away := startArtemis(t)
 	r := startHomeRouter(t, home.addr, away.addr)

@@ -20,6 +20,7 @@ class Application(MessagingHandler):
         super().__init__()
         self.accepted = 0
         self.may_send = False
+        self.latest: object = None
 
     def on_start(self, event: Event) -> None:
         self.container = event.container
@@ -33,16 +34,18 @@ class Application(MessagingHandler):
     def on_timer_task(self, _: Event) -> None:
         if self.may_send and self.sender.credit > 0:
             self.may_send = False
-            self.sender.send(Message(address=QUEUE, durable=True, body=str(self.accepted)))
+            self.latest = self.sender.send(Message(address=QUEUE, durable=True, body=str(self.accepted)))
         self.container.schedule(SEND_INTERVAL_S, self)
 
     def on_link_opened(self, event: Event) -> None:
         if event.link.is_sender:
             self.may_send = True
 
-    def on_accepted(self, _: Event) -> None:
-        self.accepted += 1
-        self.may_send = True
+    def on_accepted(self, event: Event) -> None:
+        # After a reconnect, Proton may still send an earlier delivery of the same number.
+        if event.delivery == self.latest:
+            self.accepted += 1
+            self.may_send = True
 
     def on_message(self, event: Event) -> None:
         emit("message", n=int(event.message.body))
