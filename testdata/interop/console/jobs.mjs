@@ -148,6 +148,18 @@ await withConsole(url, async (page) => {
   assert.equal(await field("Selector").inputValue(), "region = 'eu'");
   await button("Cancel").click();
 
+  // The dialog names a wildcard that it does not cover, and overwrites no share that has changed since it was opened.
+  await write("POST", { pattern: "po*", address: "null" });
+  await open("pool");
+  await row("By the pattern").waitFor();
+  await button("Edit").click();
+  await dialog.getByText("The pattern po* also routes this name").waitFor();
+  await write("PATCH", { pattern: "pool", address: hop("blue"), balance: "weighted", weight: 9 });
+  await button("Preview").click();
+  await dialog.getByText("Somebody has changed this name meanwhile").waitFor();
+  await button("Back").click();
+  await button("Cancel").click();
+
   // A hop lists its routes, and a trace finds one message.
   await open("pay");
   await row(hop("stable")).getByRole("link").click();

@@ -6,10 +6,13 @@ import { balanced, destinationsOf, filled, isDestination, obstacleOf, routesFor,
 import { visible } from "./format.js";
 import { proposeRoutes } from "./nameedit.js";
 import { RouteForm } from "./routeform.js";
-import { actions, code, Dialog, failure, html, rowButton, submitted, table, tags, typed } from "./ui.js";
+import { actions, addressLink, code, Dialog, failure, html, rowButton, submitted, table, tags, typed } from "./ui.js";
 
 /** @typedef {import("./destinations.js").Choice} Choice @typedef {import("./destinations.js").Destination} Destination */
-/** @typedef {{ name: string, routes: Route[], onClose: () => void }} Props routes are the name's configured routes */
+/**
+ * @typedef {{ name: string, routes: Route[], patterns: string[], onClose: () => void }} Props
+ *   routes are the name's configured routes, and patterns the other patterns that route its messages
+ */
 
 /** @type {[Choice, string, string][]} */
 const CHOICES = [
@@ -63,11 +66,18 @@ function mistakeOf(choice, list, routes) {
   return "";
 }
 
-/** @param {Route[]} routes */
-const outlineOf = (routes) => JSON.stringify(routes.map((r) => [r.address, isDestination(r), obstacleOf([r])]));
+/** Returns what the dialog shows of the routes, and would therefore overwrite. @param {Route[]} routes */
+const outlineOf = (routes) =>
+  JSON.stringify(routes.map((r) => [r.address, r.pick, r.balance, r.weight, r.order, isDestination(r), obstacleOf([r])]));
+
+/** @param {string} pattern */
+const otherPatternNotice = (pattern) => html`
+  <p class="notice warning">
+    The pattern ${addressLink(pattern)} also routes this name. The choice and the shares here do not cover its routes, which stay as they are.
+  </p>`;
 
 /** @param {Props} props */
-function ChoiceDialog({ name, routes, onClose }) {
+function ChoiceDialog({ name, routes, patterns, onClose }) {
   const first = routes.find(isDestination);
   const [choice, setChoice] = useState(/** @type {Choice} */ (first?.pick ?? "all"));
   const [list, setList] = useState(() => withEmptyRow(destinationsOf(routes)));
@@ -91,6 +101,7 @@ function ChoiceDialog({ name, routes, onClose }) {
   return html`
     <${Dialog} title="Where does ${visible(name)} go?" onClose=${onClose}>
       <form onSubmit=${submitted(review)}>
+        ${patterns.map(otherPatternNotice)}
         <div class="choices" role="radiogroup" aria-label="Who gets a message">${CHOICES.map(option)}</div>
         <h3>Destinations</h3>
         <${DestinationList} choice=${choice} list=${list} onChange=${(/** @type {Destination[]} */ next) => setList(withEmptyRow(next))} />

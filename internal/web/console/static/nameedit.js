@@ -12,7 +12,7 @@ export const isConfigured = (route) => /^(operator$|cluster$|file:)/.test(route.
 export const sameRoute = (a) => (b) => a.address === b.address && (a.mode === "link-standby") === (b.mode === "link-standby");
 
 /** @param {string} pattern @returns {Promise<Route[]>} the configured routes of a name, as the table has them now */
-async function readRoutes(pattern) {
+export async function readRoutes(pattern) {
   const { data, headers } = await request("GET", url("routes", { pattern, limit: MAX_ROUTES }));
   if (Number(headers.get("X-Total-Count")) > data.length) throw new Error("This name has too many routes. Edit them in Routes.");
   return data.filter(isConfigured);

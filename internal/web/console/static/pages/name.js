@@ -3,16 +3,17 @@ import { useState } from "preact/hooks";
 import { useAddressMap, useProblems } from "../addresslist.js";
 import { url, usePoll } from "../api.js";
 import { Review } from "../change.js";
+import { isDestination } from "../destinations.js";
 import { sendRateOf, visible } from "../format.js";
 import { buildGraph, useTopology } from "../graph.js";
 import { neighboursOf } from "../graphparts.js";
-import { PAGE_SIZE } from "../hooks.js";
+import { PAGE_SIZE, useAction } from "../hooks.js";
 import { peerOf } from "../hopfaults.js";
 import { RatesChart } from "../livechart.js";
 import { ATTACHED } from "../lookup.js";
 import { NameChanges } from "../namechanges.js";
 import { NameDialog } from "../namedialog.js";
-import { isConfigured, MAX_ROUTES, proposeTakingOut } from "../nameedit.js";
+import { isConfigured, MAX_ROUTES, proposeTakingOut, readRoutes } from "../nameedit.js";
 import { PassedQueue } from "../passedqueue.js";
 import { Network } from "../picture.js";
 import { addressesOf, Problems } from "../problems.js";
@@ -80,6 +81,9 @@ function chartedRates(routes) {
   return routes.map((r) => [labelOf(r), sendRateOf(r)]);
 }
 
+/** Optional and fallback routes do not compete with a name's own. @param {string} name @param {Route[]} routes */
+const otherPatterns = (name, routes) => [...new Set(routes.filter((r) => r.pattern !== name && isDestination(r)).map((r) => r.pattern))];
+
 /** @param {Problem} problem @param {string} name @param {Route[]} routes */
 const isAbout = (problem, name, routes) =>
   problem.pattern === name ||
@@ -100,7 +104,12 @@ export function Name({ can, status, query }) {
   const ours = problems.filter((p) => isAbout(p, name, routes ?? []));
   const [dialog, setDialog] = useState(/** @type {Markup} */ (null));
   const close = () => setDialog(null);
-  const edit = () => setDialog(html`<${NameDialog} name=${name} routes=${routes?.filter(isConfigured)} onClose=${close} />`);
+  const opening = useAction();
+  const edit = () =>
+    opening.run(async () => {
+      const current = await readRoutes(name); // The polled routes may be from before the last edit.
+      setDialog(html`<${NameDialog} name=${name} routes=${current} patterns=${otherPatterns(name, routes ?? [])} onClose=${close} />`);
+    });
   const show = (/** @type {Proposal} */ proposal) => setDialog(html`<${Review} proposal=${proposal} onCancel=${close} onDone=${close} />`);
   const review = can("operator") ? show : undefined;
   if (name === "") return html`<${Heading} title="Name" about="This link has no name. Choose one in Overview or Routes." />`;
@@ -113,7 +122,7 @@ export function Name({ can, status, query }) {
       ${queue && html`<a class="button" href="#/addresses">All addresses</a>`}
       ${review && routes && html`<button type="button" class="primary" onClick=${edit}>Edit</button>`}
     <//>
-    ${failure(error ?? survey.error)}
+    ${failure(error || survey.error || opening.error)}
     ${ours.length > 0 && html`<${Problems} problems=${ours} />`}
     ${routes && html`<${NamePicture} name=${name} routes=${routes} />`}
     ${!isOnlyPassed && html`<${RoutesCard} name=${name} routes=${routes} review=${review} />`}
