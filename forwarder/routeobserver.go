@@ -120,8 +120,8 @@ func (c *routeCounts) usedFirsts() map[uint64]bool {
 	return used
 }
 
-// Suspects implements failshare.Counters. A route that leads to a name has no failures of its own, so
-// it is listed whenever another route is.
+// Suspects implements failshare.Counters. A route that leads to a name has no copies or failures of its
+// own, so it is listed whenever another route is.
 func (c *routeCounts) Suspects() []uint64 {
 	c.active.lock()
 	defer c.active.mu.Unlock()
@@ -130,7 +130,7 @@ func (c *routeCounts) Suspects() []uint64 {
 		r := &c.active.all[i]
 		if f := r.failures.read(); uint32(f.total()) != r.forRates[0].failed {
 			failed = append(failed, r.id)
-		} else if r.followed.Load() > 0 {
+		} else if r.followed.Load() > 0 || (!r.isPicked.Load() && r.copied.Load() == 0) {
 			names = append(names, r.id)
 		}
 	}

@@ -105,6 +105,17 @@ func TestWhichRouteIsAnOutlier(t *testing.T) {
 	}
 }
 
+func TestARouteToANameShowsTheFailuresBehindIt(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		hop, _ := startRejecting(t, 4)
+		r := startWithTable(t, forwarder.Options{}, "pay --> route:bad", "bad --> "+hop+"/pay")
+		r.sendEvery(10*time.Millisecond, 200)
+		if got := r.standings("pay")[0].FailedShare; got != 0.25 {
+			t.Errorf("the failed share is %v, want 0.25", got)
+		}
+	})
+}
+
 func TestTheWarningOfAnOutlierGivesTheReasonAndEnds(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		a, _ := startRejecting(t, 0)
