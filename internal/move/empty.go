@@ -117,8 +117,12 @@ func (r *Run) skipsEmpty(v view, a *Address, s *state) bool {
 	if s.mayBeForgotten && v.seen.age() < patience {
 		return false
 	}
-	hasSenders := func(feeder *Address) bool { return len(v.seen.of(feeder.Name).Senders) > 0 }
-	return !v.seen.hasReceivers(a, r.request.Quiet) || !slices.ContainsFunc(r.order.feedersOf(a), hasSenders)
+	return !v.seen.hasReceivers(a, r.request.Quiet) || !r.hasSenders(a)
+}
+
+// hasSenders reports whether an address or one of its feeders has had senders.
+func (p *Plan) hasSenders(a *Address) bool {
+	return slices.ContainsFunc(p.order.feedersOf(a), func(feeder *Address) bool { return len(p.seen.of(feeder.Name).Senders) > 0 })
 }
 
 // goesWithoutCount reports whether the move continues without a message count, because the operator
@@ -152,11 +156,12 @@ func (r *Run) Holdups() (all []Holdup) {
 }
 
 // TimeToEmpty returns how long the consumers of an address need for its backlog, at their pace so far.
-// It returns 0 if that is not known, or there is none.
+// It returns 0 if that is not known, or the move will not wait for it.
 func (p *Plan) TimeToEmpty(a *Address) time.Duration {
 	receivers := p.seen.receiversOf(a)
 	count := p.seen.countOf(a, p.Backlogs[a.Name])
-	if count == nil || receivers.Consumers() == 0 || receivers.Pace() == 0 {
+	isSkipped := a.Stays() || (a.IsCarried() && !p.hasSenders(a))
+	if isSkipped || count == nil || receivers.Consumers() == 0 || receivers.Pace() == 0 {
 		return 0
 	}
 	const longest = 1e9 // seconds; a Duration overflows at about nine times that

@@ -59,11 +59,11 @@ func (a *Address) isNamedBy(matches func(string) bool) bool {
 	return matches(a.Name) || (bare != "" && matches(bare))
 }
 
-// bareNameOf returns NAME for RabbitMQ's address /queues/NAME, and otherwise "".
+// bareNameOf returns NAME for one of RabbitMQ's addresses of a queue, such as /queues/NAME, and otherwise "".
 func bareNameOf(address string) string {
-	escaped, isOfRabbitMQ := strings.CutPrefix(address, "/queues/")
-	bare, err := url.PathUnescape(escaped)
-	if !isOfRabbitMQ || err != nil {
+	path, isQueue := survey.RabbitMQQueue(address)
+	bare, err := url.PathUnescape(strings.TrimPrefix(path, "/queues/"))
+	if !isQueue || !strings.HasPrefix(address, "/") || err != nil {
 		return ""
 	}
 	return bare

@@ -167,6 +167,9 @@ func (p *Plan) findUnseen() map[string]candidate {
 		address, isLiteral := routetable.LiteralOf(pattern)
 		name := withoutPrefix(address)
 		hop := p.oldHopOfUnseen(name)
+		if slices.ContainsFunc(p.seen.Addresses, func(a *survey.Address) bool { return bareNameOf(a.Address) == name }) {
+			continue // Clients use this queue of RabbitMQ under its address.
+		}
 		isBareName := p.Features[hop].Product == survey.RabbitMQ && !strings.HasPrefix(name, "/")
 		if isBareName && p.seen.byName[name] == nil {
 			name = survey.RabbitMQAddress(name)

@@ -100,6 +100,12 @@ func TestAtRabbitMQAQueueHasItsBareName(t *testing.T) {
 		t.Errorf("the plan has %+v and %+v", p.Addresses, p.Obstacles())
 	}
 
+	w.use("/amq/queue/older", survey.Queue)
+	w.Patterns = []string{"older"}
+	if p := w.plan(); len(p.LeftOut) > 0 || len(p.Addresses) != 1 || p.Addresses[0].Name != "/amq/queue/older" {
+		t.Errorf("the plan has %+v, and leaves out %+v", p.Addresses, p.LeftOut)
+	}
+
 	w.Patterns = []string{"ordres"}
 	missing := survey.Listing{Missing: []string{"/queues/ordres"}}
 	w.Listings[oldHop] = missing

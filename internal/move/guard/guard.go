@@ -28,7 +28,7 @@ func Of(table *routetable.Snapshot) *Guard {
 	for _, word := range []string{"move", "retir"} { // Each note has one of these.
 		routes, _ := table.Search(routetable.Search{Text: word}, 0, math.MaxInt)
 		for _, r := range routes {
-			if m, ok := readMark(r); ok {
+			if m, ok := readMark(r); ok && !m.isStandbyAgain(table) {
 				marks = append(marks, m)
 			}
 		}
@@ -45,6 +45,12 @@ func Of(table *routetable.Snapshot) *Guard {
 	return &Guard{table, slices.CompactFunc(marks, func(a, b mark) bool { return a.route.Pattern == b.route.Pattern })}
 }
 
+// isStandbyAgain reports whether a home has the broker again that it has retired, as after the way
+// back from a standby. Its note then guards nothing.
+func (m mark) isStandbyAgain(table *routetable.Snapshot) bool {
+	return m.state == retired && slices.Contains(leadOf(table, m, "", false).brokers(), endpointOf(m.from.broker))
+}
+
 var rankOfMode = map[routetable.Mode]int{routetable.ModeLinkSenders: 0, routetable.ModeLinkStandby: 1, routetable.ModeLink: 2}
 
 // IsUnderWay reports whether a move or a retirement has routes that it will change again. g may be nil.
@@ -57,6 +63,7 @@ type finding struct {
 	mark
 	now, then lead     // both are empty if the address stays where it is
 	carriers  []string // the names of the carriers that the change deletes
+	returning []string // for a home, the patterns that the change leads to its retired broker
 }
 
 // Check returns a *Refusal if after, the table that a change would make, undoes a move or a
@@ -67,47 +74,44 @@ func (g *Guard) Check(after *routetable.Snapshot, homes []string) error {
 	for _, m := range g.marks {
 		f := finding{mark: m, carriers: deleted.of(m)}
 		f.now, f.then = g.compareLeads(m, after, homes)
+		if m.state == retired {
+			f.returning = g.findReturning(m, after, homes)
+		}
 		isEdited := m.state.isUnderWay() && !slices.Equal(linesUnderWay(g.table, m), linesUnderWay(after, m))
-		if isEdited || len(f.now.places)+len(f.carriers) > 0 {
+		if isEdited || len(f.now.places)+len(f.carriers)+len(f.returning) > 0 {
 			found = append(found, f)
 		}
 	}
-	found = append(found, g.findReturns(after, homes)...)
 	if len(found) == 0 {
 		return nil
 	}
 	return g.refuse(found, after)
 }
 
-// findReturns finds the routes of after that lead an address back to a retired broker. A retirement
-// deletes the routes of moves, so the note of the home must guard their addresses too.
-func (g *Guard) findReturns(after *routetable.Snapshot, homes []string) (found []finding) {
-	for _, home := range g.marks {
-		old, err := routetable.ParseHop(home.from.broker)
-		if home.state != retired || err != nil {
+// findReturning returns the patterns of after that lead an address back to the broker that a home has
+// retired. A retirement deletes the routes of moves, so the note of the home must guard their addresses too.
+func (g *Guard) findReturning(home mark, after *routetable.Snapshot, homes []string) (patterns []string) {
+	old, err := routetable.ParseHop(home.from.broker)
+	if err != nil {
+		return nil
+	}
+	isAtOld := func(l lead) bool { return slices.Contains(l.brokers(), endpointOf(home.from.broker)) }
+	routes, _ := after.Search(routetable.Search{Text: old.Host}, 0, math.MaxInt)
+	for _, r := range routes {
+		isGuarded := func(other mark) bool { return other.route.Pattern == r.Pattern }
+		if endpointOf(brokerOf(r.Address)) != endpointOf(home.from.broker) || slices.ContainsFunc(g.marks, isGuarded) {
 			continue
 		}
-		routes, _ := after.Search(routetable.Search{Text: old.Host}, 0, math.MaxInt)
-		for _, r := range routes {
-			m := mark{route: r, state: moved, from: home.from}
-			isGuarded := func(other mark) bool { return other.route.Pattern == r.Pattern }
-			if endpointOf(brokerOf(r.Address)) != endpointOf(home.from.broker) || slices.ContainsFunc(g.marks, isGuarded) {
-				continue
-			}
-			if !m.readPattern() {
-				m.name = r.Pattern // A pattern with wildcards matches its own text.
-				m.wildcard = ""
-			}
-			now, then := g.compareLeads(m, after, homes)
-			isAtOld := func(l lead) bool { return slices.Contains(l.brokers(), endpointOf(home.from.broker)) }
-			if isAtOld(then) && !isAtOld(now) {
-				m.route = new(*r)
-				m.route.Address = now.places[0].broker // The way back begins where the address is now.
-				found = append(found, finding{mark: m, now: now, then: then})
-			}
+		m := mark{route: r, state: moved}
+		if !m.readPattern() {
+			m.name = r.Pattern // A pattern with wildcards matches its own text.
+			m.wildcard = ""
+		}
+		if now, then := g.compareLeads(m, after, homes); isAtOld(then) && !isAtOld(now) {
+			patterns = append(patterns, r.Pattern)
 		}
 	}
-	return found
+	return distinct(patterns)
 }
 
 // compareLeads looks a mark's address up before and after the change, and returns the first pair of

@@ -52,7 +52,7 @@ func TestWhatIsAllowed(t *testing.T) {
 		{"the route goes, and the home has the broker", retiredHome + movedRoute, newHome},
 		{"a wildcard takes over", oldHome + movedRoute, oldHome + "ord* --> amqp://NEW:5672 ; mode=link"},
 		{"a message route leads to the same broker", newHome + movedRoute, newHome + "orders --> amqp://new/orders"},
-		{"a retired broker is the home's standby again", failedBack, failedBack + "x --> amqp://old/x"},
+		{"a retired broker is the home's standby again", failedBack, newHome + "x --> amqp://old/x"},
 		{"the login changes", retiredHome, "MAIN --> amqp://u:p@new ; mode=link"},
 		{"the home changes under a finished move", oldHome + movedRoute, "MAIN --> amqp://third ; mode=link\n" + movedRoute},
 		{"a starting router gets its home", halfMoved, oldHome + halfMoved},
@@ -140,7 +140,7 @@ func TestAHomeKeepsItsOwnNote(t *testing.T) {
 func TestARetiredHomeGuardsTheAddressesWhoseRoutesAreDeleted(t *testing.T) {
 	for _, pattern := range []string{"orders", "ord*", "/exchanges/x/*"} {
 		refusal := refusalOf(tableOf(t, retiredHome), tableOf(t, retiredHome+pattern+" --> amqp://OLD:5672 ; mode=link"))
-		if !strings.Contains(refusal, "is at amqp://new") || !strings.Contains(refusal, "routectl move") {
+		if !strings.Contains(refusal, fmt.Sprintf("has retired amqp://old, and the routes of [%q] would lead there", pattern)) {
 			t.Errorf("%s: the refusal is %q", pattern, refusal)
 		}
 	}

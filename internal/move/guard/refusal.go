@@ -93,7 +93,11 @@ func (f finding) reason() string {
 	if len(f.carriers) > 0 {
 		parts = append(parts, "would lose its carrier")
 	}
-	if now == "" && len(f.carriers) == 0 {
+	if len(f.returning) > 0 {
+		parts = append(parts, fmt.Sprintf("has retired %s, and the routes of %q would lead there: remove them, "+
+			"or first load the file without them and without the home's note", f.from.broker, f.returning[:min(len(f.returning), maxNamed)]))
+	}
+	if now == "" && len(f.carriers)+len(f.returning) == 0 {
 		parts = append(parts, "would not keep the routes of that move")
 	}
 	return fmt.Sprintf("%q %s.", f.name, strings.Join(parts, "; it "))
