@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -55,13 +57,17 @@ var differences = []difference{
 			return keepsFailed && tree.Attempts <= release.Attempts+linkEnds*w.Jobs()
 		},
 	},
+	{line: "**Senders take turns,**", measures: []string{lost, stranded}, applies: onlyShiftsLosses},
+	{line: "**Sessions take turns,**", measures: []string{lost, stranded}, applies: onlyShiftsLosses},
 	{
-		// No more jobs go undelivered, but a pre-settled batch has a larger share of them.
-		line:     "**Senders take turns,**",
-		measures: []string{lost, stranded},
+		// The first broker may be killed once more, which costs each job that is kept there an attempt.
+		line:     "returns to its first broker",
+		measures: []string{attempts},
 		applies: func(w workload.Workload, tree, release workload.Counts) bool {
-			haveTurns := w.Path == workload.Router && len(w.Senders) > 1
-			return haveTurns && !isClearlyWorse(tree.Undelivered(), release.Undelivered())
+			x := w.Workers
+			mayBeKept := w.Jobs()/cmp.Or(x.FailEvery, math.MaxInt) + w.Jobs()/cmp.Or(x.BadEvery, math.MaxInt)
+			mayReturn := x.Client == workload.Forward && w.Group == "first"
+			return mayReturn && tree.Attempts <= release.Attempts+mayBeKept && tree.Lost <= release.Lost
 		},
 	},
 	{
@@ -79,6 +85,12 @@ var differences = []difference{
 			return hasStandby && w.Has(workload.Kill) && !isClearlyWorse(tree.Doubled, release.Doubled+release.Failed)
 		},
 	},
+}
+
+// onlyShiftsLosses holds if no more jobs go undelivered, although the pre-settled ones have a larger share of them.
+func onlyShiftsLosses(w workload.Workload, tree, release workload.Counts) bool {
+	haveTurns := w.Path == workload.Router && len(w.Senders) > 1
+	return haveTurns && !isClearlyWorse(tree.Undelivered(), release.Undelivered())
 }
 
 // mayBeCutOff returns how many jobs steady senders send in the second half of a stop, and workers send
