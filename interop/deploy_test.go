@@ -266,8 +266,12 @@ func TestDeployedClusterIsMonitored(t *testing.T) {
 		t.Errorf("only %d queries were found", len(queries))
 	}
 	const silence = "fingerpost_peer_silent_seconds" // It has a series only while a peer is silent.
+	const outlier = "fingerpost_route_outlier"       // Likewise, while a route fails.
+	routers[0].ctl(t, "add", "pair", "null", "--pick", "first")
+	routers[0].ctl(t, "add", "pair", "amqp://"+ports.Reserve(t), "--pick", "first")
+	routers[0].ctl(t, "send", "pair", "makes the router check its standby")
 	for _, query := range append(queries, selectors...) {
-		if query != silence {
+		if query != silence && query != outlier {
 			p.awaitSeries(t, query)
 		}
 	}
