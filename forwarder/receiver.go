@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/move/guard"
@@ -30,6 +31,7 @@ type receiver struct {
 	isAnswered       bool // the client accepted a link that the node attached
 	isContainerReply bool // the node attached it: see replycontainer.go
 	hasRoute         bool // addRoute was called
+	wantsNotice      bool // the client has asked for announceBacklog
 	asked            askedAttach
 	defaultState     *wire.State // the source's default outcome, or nil
 	// paths lists the *replyPath values that use this link. replyRoutes.mu guards it.
@@ -101,6 +103,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 		l.NeverAbort()
 	}
 	r.defaultState = defaultOutcome(src)
+	r.wantsNotice = slices.Contains(l.Remote().DesiredCapabilities, amqp.BacklogNotice)
 	r.id = c.node.nextID.Add(1)
 	r.sendQueue = sendQueue{
 		node:     c.node,

@@ -25,6 +25,7 @@ func (q *sendQueue) check(at int64) {
 	q.observeProgress(at)
 	demote := q.updateHealth(at)
 	over = q.sweepWaiting(at, over)
+	q.announceBacklog(at)
 	unanswered := q.sweepSent(at)
 	q.forgetGone()
 	over = q.mergeShard(over)

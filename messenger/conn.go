@@ -168,6 +168,7 @@ func (c *conn) Flow(l *engine.Link) {
 		x.pump()
 	case *inlink:
 		x.reportProgress()
+		x.handleBacklogNotice()
 	}
 }
 
@@ -222,7 +223,7 @@ func (c *conn) handleMessage(l *inlink, in *engine.InDelivery, raw []byte) {
 		in.Context = d
 	}
 	l.held++
-	if in.Settled && l.leastWindow > 0 {
+	if in.Settled && l.isPaced() {
 		l.stopPacing()
 		l.grant()
 	}

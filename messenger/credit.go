@@ -8,8 +8,11 @@ import "time"
 //
 //	credit + held <= min(window + aside, prefetch)
 //
-// On any other link, and if the program has set a Prefetch, the window is the prefetch. So it is where
-// a small window would only make the messages time out at a router: see stopPacing.
+// On any other link, and if the program has set a Prefetch, the window is the prefetch.
+//
+// A router stores nothing: it releases a message that waits too long for credit, or drops it if it is
+// pre-settled. So there the window follows the pace only if the consumers compete, and only until a
+// pre-settled message arrives, or the router says that messages are about to time out.
 
 // workAhead is how much work may wait for a worker. It hides the round trip to a distant broker.
 const workAhead = 200 * time.Millisecond
@@ -40,7 +43,7 @@ func (l *inlink) withdrawSurplus() {
 
 // resizeWindow follows the time that a handler took. The window grows by one, and shrinks at once.
 func (l *inlink) resizeWindow(took time.Duration) {
-	if l.leastWindow == 0 {
+	if !l.isPaced() {
 		return
 	}
 	least := int64(l.leastWindow)
@@ -48,8 +51,19 @@ func (l *inlink) resizeWindow(took time.Duration) {
 	l.window = int(min(fitting, int64(l.window)+1, int64(l.prefetch)))
 }
 
-// stopPacing opens the window for good. A router stores nothing: it releases a message that waits too
-// long for credit, or drops it if it is pre-settled. The caller holds the lock.
+func (l *inlink) isPaced() bool { return l.leastWindow > 0 }
+
+// handleBacklogNotice handles a sender's flow that finds the link without credit. A router sends such
+// a flow as amqp.BacklogNotice, or at the end of a drain, when no more credit is granted anyway. The
+// caller holds the lock.
+func (l *inlink) handleBacklogNotice() {
+	if l.isTransient && l.isPaced() {
+		l.stopPacing()
+		l.grant()
+	}
+}
+
+// stopPacing opens the window for good. The caller holds the lock.
 func (l *inlink) stopPacing() {
 	l.leastWindow = 0
 	l.window = l.prefetch

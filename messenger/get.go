@@ -298,6 +298,7 @@ type inlink struct {
 	// Set when the peer accepts a subscription's link.
 	readsInPlace bool // the source is a stream, or is browsed
 	isQueue      bool
+	isTransient  bool // the source is a router, which stores nothing
 
 	hasEnded atomic.Bool // set only on a link for replies
 

@@ -223,7 +223,10 @@ func TestConsumesCreditFollowsItsHandlers(t *testing.T) {
 
 func TestConsumeLosesNoBurstAtARouter(t *testing.T) {
 	for name, c := range map[string]struct{ isSettled, competes bool }{
-		"unsettled": {}, "pre-settled": {isSettled: true}, "pre-settled, for competing consumers": {isSettled: true, competes: true},
+		"unsettled":                            {},
+		"pre-settled":                          {isSettled: true},
+		"unsettled, for competing consumers":   {competes: true},
+		"pre-settled, for competing consumers": {isSettled: true, competes: true},
 	} {
 		inWorld(t, name, func(t *testing.T, w *world) {
 			m := w.router("")

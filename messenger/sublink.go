@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -136,7 +137,11 @@ func (l *subLink) attach(c *conn) {
 	}
 	receiver := &inlink{conn: c, prefetch: o.Prefetch, window: cmp.Or(l.sub.firstWindow, o.Prefetch), sub: l, asked: source}
 	receiver.leastWindow = l.sub.firstWindow
-	c.attach(engine.AttachOptions{Name: o.Durable, Role: engine.RoleReceiver, Source: source, Target: target}, receiver)
+	attach := engine.AttachOptions{Name: o.Durable, Role: engine.RoleReceiver, Source: source, Target: target}
+	if receiver.isPaced() {
+		attach.Desired = []wire.Symbol{amqp.BacklogNotice}
+	}
+	c.attach(attach, receiver)
 }
 
 // checkGranted returns an error if the peer has ignored a part of the source that was asked for.
@@ -179,7 +184,8 @@ func (l *subLink) attached(in *inlink) {
 	source := sourceFacts{peer: in.conn.transport.Engine.Remote(), asked: in.asked, granted: in.link.Remote().Source}
 	in.readsInPlace = l.sub.stream != nil || source.readsInPlace()
 	in.isQueue = !in.readsInPlace && source.mayBeQueue()
-	if source.isTransient() && !source.hasCompetingReceivers() {
+	in.isTransient = source.isTransient()
+	if in.isTransient && !source.hasCompetingReceivers() {
 		in.stopPacing()
 	}
 	l.receiver = in

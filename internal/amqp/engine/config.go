@@ -127,7 +127,7 @@ type Handler interface {
 
 	// Flow reports that a sending link may be able to send more, because credit, window or output
 	// capacity has become available. For a receiving link, it reports that the sender has used up
-	// or returned its credit, so Link.Credit is 0.
+	// or returned its credit, or has announced messages that wait for more. Link.Credit is then 0.
 	Flow(l *Link)
 
 	// InDropped and OutDropped report a delivery that ended because its link did. begun says

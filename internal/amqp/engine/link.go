@@ -548,7 +548,7 @@ func (l *Link) handleFlow(f *wire.Flow) (answered bool) {
 				l.credit -= used
 			}
 		}
-		if l.credit == 0 && (l.drain || had > 0) {
+		if l.credit == 0 && (l.drain || had > 0 || f.Available > 0) {
 			l.drain = false
 			l.session.conn.handler.Flow(l)
 		}

@@ -78,11 +78,12 @@ var differences = []difference{
 		},
 	},
 	{
-		line:     "**A crashed hop's messages fail over.**",
+		line:     "**A lost hop's messages fail over.**",
 		measures: []string{doubled},
 		applies: func(w workload.Workload, tree, release workload.Counts) bool {
 			hasStandby := w.Path == workload.Hops && w.Group != ""
-			return hasStandby && w.Has(workload.Kill) && !isClearlyWorse(tree.Doubled, release.Doubled+release.Failed)
+			losesHop := w.Has(workload.Kill) || w.Has(workload.Restart)
+			return hasStandby && losesHop && !isClearlyWorse(tree.Doubled, release.Doubled+release.Failed)
 		},
 	},
 }
