@@ -3,6 +3,7 @@ package forwarder
 import (
 	"cmp"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"maps"
@@ -27,6 +28,10 @@ type Hops struct {
 	// TableCredentials allows the user and password in a route's address to be used, if By has no
 	// entry for the hop.
 	TableCredentials bool
+
+	// MemberCAs verifies the certificates of the other members of a cluster, unless a member's entry
+	// in By has CAs of its own. It does not apply to the hops of routes. Nil means the system's CAs.
+	MemberCAs *x509.CertPool
 }
 
 // Hop says how one peer is dialled.
@@ -194,6 +199,21 @@ func (hs *hopSet) dialOptions(e *routetable.Hop) ([]amqp.DialOptions, error) {
 		addresses = append(addresses, o)
 	}
 	return addresses, nil
+}
+
+// memberDialOptions returns the options for dialling another member of the cluster.
+func (hs *hopSet) memberDialOptions(e *routetable.Hop) (amqp.DialOptions, error) {
+	addresses, err := hs.dialOptions(e)
+	if err != nil {
+		return amqp.DialOptions{}, err
+	}
+	o := addresses[0]
+	if hops := hs.settings.Load(); o.TLS != nil && o.TLS.RootCAs == nil && hops.MemberCAs != nil {
+		o.TLS.RootCAs = hops.MemberCAs
+		// A route to the same address must not resume a session that these CAs have verified.
+		o.TLS.ClientSessionCache = nil
+	}
+	return o, nil
 }
 
 // settings returns the entry of Hops.By for the peer, or the defaults.

@@ -70,7 +70,7 @@ type remoteInterest struct {
 // it learned them.
 func (m *member) connect(all *membership) (wasUp bool, err error) {
 	n := m.node
-	addresses, err := n.hops.dialOptions(all.hops[m.name])
+	o, err := n.hops.memberDialOptions(all.hops[m.name])
 	if err != nil {
 		return false, err
 	}
@@ -78,7 +78,6 @@ func (m *member) connect(all *membership) (wasUp bool, err error) {
 		m.routes = m.newConn()
 	}
 	x := m.routes
-	o := addresses[0]
 	o.SASL = all.Dial(m.name)
 	o.Lock = &x.peer.mu
 	o.SetIdleTimeout(memberIdleTimeout)

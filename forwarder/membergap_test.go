@@ -395,6 +395,61 @@ func TestAMemberThatCannotRecordAGapAcceptsNothing(t *testing.T) {
 	})
 }
 
+func TestAStartingMemberHasJoinedOnlyWhenTheOthersHaveReachedIt(t *testing.T) {
+	// move restarts b at a new address, while a goes on dialling the old one.
+	move := func(p *pair) (a, b *router) {
+		old := p.cluster[1]
+		old.stop(time.Second)
+		p.open(1, old.node.ID(), "127.0.0.1:0")
+		a, b = p.cluster[0], p.cluster[1]
+		if err := b.node.SetMembers("b", keyOf("b"), p.list()); err != nil {
+			p.t.Fatal(err)
+		}
+		if pass(20 * time.Second); !b.node.Members()[0].Connected || b.node.Joined() || !a.node.Joined() {
+			p.t.Fatalf("b sees %+v; b has joined: %t, and a: %t", b.node.Members(), b.node.Joined(), a.node.Joined())
+		}
+		return a, b
+	}
+	t.Run("the other member finds it", func(t *testing.T) {
+		simulated(t, func(t *testing.T) {
+			p := startPair(t, forwarder.Options{})
+			_, b := move(p)
+			if p.introduce(); !b.node.Joined() {
+				t.Error("b has not joined")
+			}
+		})
+	})
+	t.Run("it gives up", func(t *testing.T) {
+		simulated(t, func(t *testing.T) {
+			_, b := move(startPair(t, forwarder.Options{}))
+			if pass(11 * time.Second); !b.node.Joined() {
+				t.Error("b still waits after ForgetAfter")
+			}
+		})
+	})
+	t.Run("a member that starts later does not count", func(t *testing.T) {
+		simulated(t, func(t *testing.T) {
+			p := startPair(t, forwarder.Options{})
+			old, stale := p.cluster[0], p.list()
+			old.stop(time.Second)
+			p.cluster[1].stop(time.Second)
+			p.open(1, p.cluster[1].node.ID(), "127.0.0.1:0")
+			b := p.cluster[1]
+			if err := b.node.SetMembers("b", keyOf("b"), p.list()); err != nil {
+				t.Fatal(err)
+			}
+			pass(2 * time.Second)
+			p.open(0, old.node.ID(), old.hop)
+			if err := p.cluster[0].node.SetMembers("a", keyOf("a"), stale); err != nil {
+				t.Fatal(err)
+			}
+			if pass(5 * time.Second); !b.node.Members()[0].Connected || !b.node.Joined() {
+				t.Errorf("b sees %+v, and has joined: %t", b.node.Members(), b.node.Joined())
+			}
+		})
+	})
+}
+
 func TestARouterThatIsNotOnTheListHasNotJoined(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		r := start(t, forwarder.Options{})

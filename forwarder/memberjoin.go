@@ -9,6 +9,10 @@ import (
 // A member that has just started, or has woken from a pause, does not know the other members'
 // receivers. It has joined once it knows the receivers of each member, or has given up on that
 // member. Until then it does not accept a message on the grounds that the message has no receiver.
+//
+// The other direction matters to its own receivers, which miss what a member accepts before it has
+// asked for them. That can take long if the member's DNS still has this router's old address. No
+// message waits for it, but Joined tells the host to send no clients yet.
 
 const (
 	// maxJoinWait is how long a member that has not joined holds all messages, even those that have
@@ -36,6 +40,10 @@ type joining struct {
 	holdUntil int64 // until when all messages wait
 	awaitedAt int64 // when AwaitMembers was called, or 0
 	removedAt int64 // when an empty list starts to mean removal: see memberleave.go
+
+	// reachUntil is the time until which a starting node waits for the others to reach it. It
+	// becomes 0 once they have, so that a later restart of another member does not count.
+	reachUntil int64
 }
 
 // AwaitMembers makes the node behave as a member that has not joined, until [Node.SetMembers] gives
@@ -81,11 +89,30 @@ func (x *cluster) beginJoining(at int64) (until int64) {
 }
 
 // Joined reports whether the node knows the receivers of each other member, or has given up on that member.
-// It is false while the cluster does not list the node, and true outside a cluster.
+// After its start, each connected member must also have asked for the node's own receivers. The node
+// waits for that for at most [Options.ForgetAfter].
+//
+// Joined is false while the cluster does not list the node, and true outside a cluster.
 func (n *Node) Joined() bool {
-	n.cluster.mu.Lock()
-	defer n.cluster.mu.Unlock()
-	return n.cluster.hasJoined(now())
+	x := &n.cluster
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	at := now()
+	x.noteReached(at)
+	return x.hasJoined(at) && at >= x.reachUntil
+}
+
+// noteReached ends the wait of a node that has joined, if each connected member has asked for its
+// receivers. The caller holds x.mu.
+func (x *cluster) noteReached(at int64) {
+	for name, m := range x.members {
+		if m.connected && x.met[name].count == 0 {
+			return
+		}
+	}
+	if x.hasJoined(at) {
+		x.reachUntil = 0
+	}
 }
 
 func (x *cluster) hasJoined(at int64) bool {
@@ -109,6 +136,7 @@ func (x *cluster) beat() {
 		case <-t.C:
 			x.mu.Lock()
 			x.noteRunning(now())
+			x.noteReached(now())
 			x.updateFastPath()
 			x.dismissIfRemoved()
 			x.mu.Unlock()

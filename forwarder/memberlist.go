@@ -115,6 +115,7 @@ func (x *cluster) applyMembership(m *membership) (shrunk bool) {
 		x.listedAt = now()
 		x.listUntil = 0
 		awaitedUntil = x.beginJoining(now())
+		x.reachUntil = awaitedUntil
 	} else if !isListed && x.awaitedAt != 0 {
 		x.noteEmptyList()
 	}

@@ -79,13 +79,13 @@ func (x *memberConn) offerStreams(ctx context.Context, all *membership) {
 }
 
 func (x *cluster) dialStream(ctx context.Context, all *membership, member, protocol string) (net.Conn, error) {
-	addresses, err := x.node.hops.dialOptions(all.hops[member])
+	o, err := x.node.hops.memberDialOptions(all.hops[member])
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, failover.DialTimeout(&addresses[0]))
+	ctx, cancel := context.WithTimeout(ctx, failover.DialTimeout(&o))
 	defer cancel()
-	nc, err := amqp.DialTransport(ctx, addresses[0])
+	nc, err := amqp.DialTransport(ctx, o)
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/ed25519"
 	"crypto/sha256"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -29,8 +30,8 @@ type Cluster struct {
 	// addresses.
 	Advertise string `yaml:"advertise"`
 	// ForgetAfter is how long the routes to a silent member's receivers remain after its connection
-	// is closed. It is also how long a starting member waits for a silent member. `0s` removes the
-	// routes at once. Default: `30s`.
+	// is closed. It is also how long a starting member waits for a silent member, or for one that
+	// has not reached it yet. `0s` removes the routes at once. Default: `30s`.
 	ForgetAfter *Duration `yaml:"forgetAfter"`
 }
 
@@ -219,7 +220,41 @@ func (a *App) isReady() bool {
 	if !a.ready.Load() || !a.node.Joined() {
 		return false
 	}
-	return a.member == nil || (a.hasLinks.Load() && a.member.Status().State != cluster.StateRefused)
+	return a.member == nil || (a.hasLinks.Load() && a.hasClusterTable() && a.member.Status().State != cluster.StateRefused)
+}
+
+// hasClusterTable reports whether a member has a table to route by: the cluster's, which comes with
+// the list of members, or one that it has brought along.
+func (a *App) hasClusterTable() bool {
+	return a.member.Status().Members > 0 || !a.member.Table().Snapshot().IsBlank()
+}
+
+// memberCAs returns the CAs that verify the other members: the system's, and those of nats.tls.ca.
+// It returns nil if there are only the system's.
+func (c *Config) memberCAs() (*x509.CertPool, error) {
+	if !c.inCluster() || c.NATS.TLS.CA == "" {
+		return nil, nil
+	}
+	pool, err := x509.SystemCertPool()
+	if err != nil {
+		pool = x509.NewCertPool()
+	}
+	if err := addAuthorities(pool, c.NATS.TLS.CA); err != nil {
+		return nil, c.at("nats.tls.ca", err)
+	}
+	return pool, nil
+}
+
+// rereadMemberCAs applies a changed file of nats.tls.ca to new connections to the other members.
+// The caller holds a.secret.mu.
+func (a *App) rereadMemberCAs() error {
+	pool, err := a.secret.config.memberCAs()
+	if err != nil || pool.Equal(a.secret.hops.MemberCAs) {
+		return err
+	}
+	a.secret.hops.MemberCAs = pool
+	a.node.SetHops(a.secret.hops)
+	return nil
 }
 
 // closeState closes NATS and the state directory, when nothing else uses them.

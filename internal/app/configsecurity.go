@@ -279,15 +279,23 @@ func readSecret(file string) ([]byte, error) {
 }
 
 func readAuthorities(file string) (*x509.CertPool, error) {
-	text, err := readSecret(file)
-	if err != nil {
+	pool := x509.NewCertPool()
+	if err := addAuthorities(pool, file); err != nil {
 		return nil, err
 	}
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(text) {
-		return nil, cmp.Or(keyfile.CheckFormat(file, text), fmt.Errorf("%s: no certificate in it", file))
-	}
 	return pool, nil
+}
+
+// addAuthorities adds the certificates of a PEM file to a pool.
+func addAuthorities(pool *x509.CertPool, file string) error {
+	text, err := readSecret(file)
+	if err != nil {
+		return err
+	}
+	if !pool.AppendCertsFromPEM(text) {
+		return cmp.Or(keyfile.CheckFormat(file, text), fmt.Errorf("%s: no certificate in it", file))
+	}
+	return nil
 }
 
 // maxPassword bounds a password. It leaves space for a JWT.

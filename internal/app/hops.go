@@ -152,6 +152,9 @@ func (c *Config) hops() (forwarder.Hops, error) {
 		}
 		all.By[forwarder.HopKey(at)] = o
 	}
+	var err error
+	all.MemberCAs, err = c.memberCAs()
+	wrong.add(err)
 	return all, wrong.err()
 }
 

@@ -64,7 +64,8 @@ type NATS struct {
 // NATSTLS names the certificate files of NATS.
 type NATSTLS struct {
 	// CA is the PEM file of the CAs that verify the other side. With it an embedded server requires
-	// client certificates.
+	// client certificates. In a cluster, these CAs and the system's also verify a member that
+	// advertises `amqps`, unless an entry in `hops` gives it a `ca`.
 	CA string `yaml:"ca"`
 	// Cert is the PEM file of this router's certificate. An embedded server with TLS needs one.
 	Cert string `yaml:"cert"`
@@ -319,7 +320,7 @@ func (a *App) followNATS() {
 		if err != nil {
 			return err
 		}
-		return use()
+		return errors.Join(use(), a.rereadMemberCAs())
 	}}
 	a.secret.fixed = append(a.secret.fixed, group)
 }
