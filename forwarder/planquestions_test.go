@@ -74,9 +74,9 @@ func TestACachedPlanIsWhatThePlannerWouldMake(t *testing.T) {
 	patterns := []string{"a", "a/1", "a/%", "a/%", "a/*", "%/1", "*", "out", "out/%", "out/1", "out/*", "topic:%", "glob:{a,b}/2", "t"}
 	addresses := []string{
 		"link:1", "link:2", "link:3", "link:9", "null", "route:out", "route:out/$1", "route:out/$1", "route:$1", "route:b/$0", "route:t",
-		"topic:$1", "link:$1", broker, broker + "/q", broker + "/$1",
+		"route:a/v$1", "route:$0.v", "topic:$1", "link:$1", broker, broker + "/q", broker + "/$1",
 	}
-	names := []string{"", "a", "a/1", "a/2", "a/3", "a/", "a/1/2", "b/1", "b/2", "out", "out/1", "out/2", "t", "z", "y", "topic:1", "topic:2", broker + "/a/1", broker + "/z"}
+	names := []string{"", "a", "a/1", "a/2", "a/3", "a/", "a/1/2", "b/1", "b/2", "out", "out/1", "out/2", "t", "z", "y", "a/v1", "a/v2", "a/1.v", "topic:1", "topic:2", broker + "/a/1", broker + "/z"}
 	for seed := range uint64(plannerSeeds) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		oneOf := func(list []string) string { return list[rng.IntN(len(list))] }

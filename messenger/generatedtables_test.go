@@ -183,7 +183,7 @@ func TestExplainARouterAndAMessengerAgreeOnGeneratedTables(t *testing.T) {
 			t.Logf("match %v, down %v\n%s", mode, c.down, routes)
 			c.deliver(c.viaRouter, "probe", "")
 			c.deliver(c.direct, "probe", "")
-			for _, address := range []string{"x/1", "x/2", "x/v2/1", "x/x/y/1", "y/1"} {
+			for _, address := range []string{"x/1", "x/2", "x/v2/1", "x/v2/v2/1", "x/x/y/1", "y/1", "y/v2/1"} {
 				if turns := c.countRotations(address); turns <= 1 {
 					c.compare(address, turns == 1)
 				}

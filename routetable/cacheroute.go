@@ -168,6 +168,7 @@ func (w *decodedRoute) finish(key uint64, ok bool) *Route {
 	r.group = &w.group
 	r.plain = w.pattern.IsPlain()
 	r.barrier = r.findBarrier()
+	r.form = r.findForm()
 	r.simple = c.template.literal && c.match[0].Problem == "" && !r.Optional && !r.Fallback && r.Mode == ModeMessage && !w.pattern.Competes()
 	return r
 }

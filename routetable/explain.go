@@ -154,7 +154,7 @@ func (s *Snapshot) Explain(addr, target string, property func(string) (string, b
 
 // explainRoutes appends every route whose pattern fits addr. Groups that are not used get the numbers after n.
 func (s *Snapshot) explainRoutes(dst []Explained, addr string, used map[uint64]int, n int, property func(string) (string, bool)) []Explained {
-	routes := s.withoutSpent(s.routesFor(addr))
+	routes := s.withoutSpent(s.routesFor(addr), nil) // Routes that skip a renamed address stay, with their reason.
 	drafts := groupRoutes(make([]draftGroup, 0, len(routes)), routes, func(*Route) bool { return true })
 	for i := range drafts {
 		c := &drafts[i]
@@ -207,6 +207,7 @@ func (s *Snapshot) explainUnused(routes []Explained, addr string, property func(
 			winner = x.Route
 		}
 	}
+	renamings := s.renamingsOf(addr)
 	first := "" // computed once, because Position is slow
 	for i := range routes {
 		if x := &routes[i]; !x.Used {
@@ -214,6 +215,9 @@ func (s *Snapshot) explainUnused(routes []Explained, addr string, property func(
 				first = routeText(winner) + fmt.Sprintf(" at position %d", s.Position(winner)+1)
 			}
 			x.Why = s.whyNot(x.Route, addr, winner, first, property)
+			if by := renamingFor(x.Route, renamings); by != nil {
+				x.Why = "the address is renamed already: it has the form " + short(arrowField(by.form.Text))
+			}
 		}
 	}
 }

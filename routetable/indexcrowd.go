@@ -29,6 +29,7 @@ type family struct {
 	always    []member // the routes without a predicate
 	alwaysKey uint64   // represents all of always in Matched.Keys
 	selective Selective
+	forms     formIndex
 
 	// The routes with a predicate are base - gone + recent. An edit of a large family then indexes
 	// only the few recent routes again.
@@ -40,6 +41,7 @@ type family struct {
 type member struct {
 	key       uint64 // the key of the route's record
 	when      *When
+	form      *pattern.Pattern // see Route.form
 	slot      uint32
 	selective Selective
 }
@@ -246,27 +248,35 @@ func (s *Snapshot) buildFamily(slots []uint32, old *family) *family {
 	f := &family{pattern: old.pattern, alwaysKey: old.alwaysKey, base: old.base, recent: old.recent}
 	inBase := cursor{list: old.base.list()}
 	inRecent := cursor{list: old.recent.list()}
+	inAlways := cursor{list: old.always}
 	gone := slices.Repeat([]bool{true}, len(inBase.list))
 	kept := 0
 	var recent []member
 	for _, slot := range slots {
 		ref := *s.slots.At(int(slot))
 		m := member{key: recordKey(s.chunks, ref), slot: slot}
-		if inBase.seek(m) {
-			gone[inBase.at] = false
-			f.selective |= inBase.list[inBase.at].selective
-			kept++
-			continue
-		}
-		if inRecent.seek(m) {
+		isInBase := inBase.seek(m)
+		switch {
+		case isInBase:
+			m = inBase.list[inBase.at]
+		case inRecent.seek(m):
 			m = inRecent.list[inRecent.at]
-		} else {
-			m.compile(recordAt(s.chunks, ref))
+		case inAlways.seek(m):
+			m = inAlways.list[inAlways.at]
+		default:
+			m.compile(recordAt(s.chunks, ref), f.pattern)
 		}
-		if m.when == nil {
+		f.selective |= m.selective
+		if m.form != nil {
+			f.forms.add(renaming{f.pattern.Text, m.form, m.key})
+		}
+		switch {
+		case isInBase:
+			gone[inBase.at] = false
+			kept++
+		case m.when == nil:
 			f.always = append(f.always, m)
-		} else {
-			f.selective |= m.selective
+		default:
 			recent = append(recent, m)
 		}
 	}
@@ -300,16 +310,21 @@ func (s *Snapshot) buildFamily(slots []uint32, old *family) *family {
 // takes about 0.1 ms.
 const smallFamily = 128
 
-// compile reads the predicate of the member's record, and keeps nothing else of the route. A damaged
-// record has no predicate, as in decode.
-func (m *member) compile(rec record) {
-	if rec.flags()&recWhen == 0 {
+// compile reads the predicate and the form of the member's record, and keeps nothing else of the
+// route. A damaged record has neither, as in decode.
+func (m *member) compile(rec record, p *pattern.Pattern) {
+	if _, isName := nameHead(rec.address()); !isName && rec.flags()&recWhen == 0 {
 		return
 	}
 	var r Route
 	var c compiled
 	// The copy avoids retaining the chunk.
-	if slices.Clone(rec).decode(&r) && c.compile(&r, nil) == nil {
+	if !slices.Clone(rec).decode(&r) || c.compile(&r, p) != nil {
+		return
+	}
+	r.compiled = &c
+	m.form = r.findForm()
+	if c.when != nil {
 		m.when = c.when
 		m.selective = r.selective()
 	}

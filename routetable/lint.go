@@ -56,7 +56,7 @@ func (l *linter) check(dst []Warning, r *Route) []Warning {
 	if same.routes[len(same.routes)-1].ID == r.ID {
 		delete(l.many, r.Pattern)
 	}
-	return l.warnNames(dst, r)
+	return l.warnNames(l.warnForm(dst, r), r)
 }
 
 // linter holds the state of one lint run. It caches the routes that each route is compared with.

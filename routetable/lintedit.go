@@ -31,7 +31,7 @@ func (s *Snapshot) warnTouched(dst []Warning, r *Route) []Warning {
 	if r.Mode == ModeMessage {
 		dst = l.warnShadowed(dst, r)
 	}
-	return l.warnNames(dst, r)
+	return l.warnNames(l.warnForm(dst, r), r)
 }
 
 // warnOfOwnGroup appends the warnings that compare r with the other routes of its group.

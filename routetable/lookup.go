@@ -86,7 +86,7 @@ func (s *Snapshot) lookup(dst []Group, addr string, property func(string) (strin
 func (s *Snapshot) search(dst []Group, addr string, hash uint64, property func(string) (string, bool)) (out []Group, first, found, tested bool) {
 	m := s.caches.matchers.Get().(*Matcher)
 	m.find(s, addr, hash, property)
-	out, first, found = m.appendGroups(dst, s, addr, s.withoutHidden(addr, s.withoutSpent(m.sortedRoutes(s))))
+	out, first, found = m.appendGroups(dst, s, addr, s.withoutHidden(addr, m.sortedRoutes(s)))
 	tested = m.matched.Tested
 	s.caches.putMatcher(m)
 	return out, first, found, tested

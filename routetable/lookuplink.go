@@ -121,7 +121,7 @@ func (s *Snapshot) LookupLinkAmong(address string, isSender bool, takes func(pat
 	if g, _ := m.linkGroup(s, address, routes, isSender, false); len(g.Matches) > 0 {
 		return withoutProblems(g), ClaimLink
 	}
-	if isSender && s.claimsMessages(address, routes, m.matched.Selective&SelectiveOther != 0, takes) {
+	if isSender && m.claimsMessages(s, address, routes, takes) {
 		return Group{}, ClaimMessages
 	}
 	if g, _ := m.linkGroup(s, address, routes, isSender, true); len(g.Matches) > 0 {
@@ -175,9 +175,8 @@ func putSendersFirst(drafts []draftGroup) {
 }
 
 // claimsMessages reports whether a message route claims the senders of addr. routes lists the
-// routes that fit and have no predicate. If selective is set, routes with a predicate are searched
-// too.
-func (s *Snapshot) claimsMessages(addr string, routes []*Route, selective bool, takes func(string) bool) bool {
+// routes that m has found, which have no predicate. Routes with a predicate are searched too.
+func (m *Matcher) claimsMessages(s *Snapshot, addr string, routes []*Route, takes func(string) bool) bool {
 	claims := func(r *Route) bool {
 		if r.Mode != ModeMessage || r.Fallback || r.Optional || !Configured(r.Origin) {
 			return false
@@ -188,9 +187,9 @@ func (s *Snapshot) claimsMessages(addr string, routes []*Route, selective bool, 
 	if slices.ContainsFunc(routes, claims) {
 		return true
 	}
-	if selective {
+	if m.matched.Selective&SelectiveOther != 0 {
 		for r := range s.fitting(addr) {
-			if claims(r) && (takes == nil || takes(r.Pattern)) {
+			if claims(r) && !s.isSpent(r, m.fitting.renamings) && (takes == nil || takes(r.Pattern)) {
 				return true
 			}
 		}

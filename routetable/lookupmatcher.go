@@ -49,7 +49,8 @@ type Matched struct {
 	// optional routes, in a deterministic order. In all snapshots of one table, equal keys mean the
 	// same route with the same columns and the same place among the others. If a pattern has many
 	// routes, one key may represent all of its routes without a predicate, and a route's key may
-	// change when other routes are edited.
+	// change when other routes are edited. A name that a route skips as renamed has a further key, which
+	// represents no route.
 	Keys []uint64
 	// Mode distinguishes the match modes under which equal Keys would give different groups. Its
 	// values are meant only for comparison.
@@ -109,6 +110,9 @@ func (m *Matcher) Match(s *Snapshot, name string, property func(string) (string,
 	}
 	for _, f := range m.always {
 		out.Keys = append(out.Keys, f.alwaysKey)
+	}
+	for _, x := range f.renamings {
+		out.Keys = append(out.Keys, ^x.key)
 	}
 	if len(out.Keys) > 1 {
 		slices.Sort(out.Keys)
@@ -175,7 +179,7 @@ func (m *Matcher) findFitting(s *Snapshot, addr string, hash uint64) {
 	if c := s.compact(); c != nil {
 		m.found = c.find(m.found[:0], addr, hash)
 		for _, r := range m.found {
-			m.noteRoute(r)
+			m.noteRoute(r, addr)
 		}
 		return
 	}
@@ -191,13 +195,17 @@ func (m *Matcher) findFitting(s *Snapshot, addr string, hash uint64) {
 		for _, f := range s.crowd(key).families {
 			if f.pattern.Fits(addr) {
 				m.fitting.families = append(m.fitting.families, f)
+				m.fitting.renamings = f.forms.appendFirst(m.fitting.renamings, addr)
 			}
 		}
 	}
 }
 
-// noteRoute notes a route whose pattern fits.
-func (m *Matcher) noteRoute(r *Route) {
+// noteRoute notes a route whose pattern fits addr.
+func (m *Matcher) noteRoute(r *Route, addr string) {
+	if r.form != nil && r.form.Fits(addr) {
+		m.fitting.renamings = append(m.fitting.renamings, renaming{r.Pattern, r.form, r.key})
+	}
 	if r.compiled.when != nil {
 		m.fitting.routes = append(m.fitting.routes, r)
 		m.matched.Tested = true
@@ -253,7 +261,7 @@ func (m *Matcher) trySlots(s *Snapshot, slots []uint32, addr string) {
 			r = s.loadRoute(slot, refs[i])
 		}
 		if r != nil && r.fits(addr) {
-			m.noteRoute(r)
+			m.noteRoute(r, addr)
 		}
 	}
 }
@@ -290,6 +298,11 @@ func (m *Matcher) tryRecord(rec record, key uint64, addr string) (decided bool) 
 	}
 	if fits && rec.flags()&recWhen != 0 {
 		return false
+	}
+	if fits && !literal {
+		if head, isName := nameHead(rec.address()); isName && strings.HasPrefix(addr, head) {
+			return false // The address may have the form of the route's results.
+		}
 	}
 	if fits {
 		m.hits = append(m.hits, hit{key: key, slot: rec.slot()})
@@ -335,8 +348,8 @@ func (m *Matcher) takeHolding(set *predicateSet, gone []bool, property func(stri
 	}
 }
 
-// sortedRoutes returns the routes that apply, in table order. It decodes any route that is not in
-// the route cache.
+// sortedRoutes returns the routes that apply, in table order, without the spent ones. It decodes
+// any route that is not in the route cache.
 func (m *Matcher) sortedRoutes(s *Snapshot) []*Route {
 	for _, f := range m.always {
 		for i := range f.always {
@@ -355,7 +368,7 @@ func (m *Matcher) sortedRoutes(s *Snapshot) []*Route {
 		}
 	}
 	m.found = routes
-	return sortRoutes(routes)
+	return s.withoutSpent(sortRoutes(routes), m.fitting.renamings)
 }
 
 // fitting holds the routes whose pattern fits an address, and whose predicates are still to be
@@ -364,6 +377,8 @@ func (m *Matcher) sortedRoutes(s *Snapshot) []*Route {
 type fitting struct {
 	routes   []*Route
 	families []*family
+
+	renamings []renaming // see lookupspent.go
 
 	// These fields identify the lookup that produced the lists. table is nil if the lists must not
 	// be reused.
@@ -376,6 +391,7 @@ type fitting struct {
 }
 
 func (f *fitting) reset() {
+	f.renamings = f.renamings[:0]
 	if len(f.routes)+len(f.families) > 0 {
 		clear(f.routes)
 		clear(f.families)

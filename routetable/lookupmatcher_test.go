@@ -25,12 +25,16 @@ func (g scenario) pattern() string {
 }
 
 func (g scenario) name() string {
-	return g.oneOf("a", "a", "b", "a*", "dev/1/t", "dev/xy/t", "dev//t", "temperature", "1/2/3/4/5/6", "topic:a/b", "web:x/y", "rpc:a", "")
+	return g.oneOf("a", "a", "b", "a*", "dev/1/t", "dev/xy/t", "dev//t", "temperature", "1/2/3/4/5/6", "topic:a/b", "web:x/y", "rpc:a", "",
+		"dev/1/t.v1", "dev/v2/t", "topic:a/b.v1", "rpc:a.v2", "a.v1")
 }
 
 func (g scenario) route(pattern string) Route {
 	n := g.IntN(1000)
 	r := NewRoute(pattern, fmt.Sprintf(g.oneOf("route:q%d", "route:q%d", "amqp://h/%d", "route:q%d/$1", "amqp://$0/%d"), n))
+	if g.IntN(6) == 0 {
+		r.Address = fmt.Sprintf(g.oneOf("route:$0.v%d", "route:dev/v%d/$1"), n%3)
+	}
 	r.Pick, r.Order = Pick(g.IntN(3)), g.IntN(2)
 	r.Fallback, r.Optional = g.IntN(8) == 0, g.IntN(8) == 0
 	if g.IntN(4) > 0 {
@@ -101,6 +105,7 @@ type observer struct {
 func (o *observer) check(s *Snapshot, routes []*Route, name string, property func(string) (string, bool)) {
 	var want Matched
 	var applying strings.Builder
+	isSpent := naiveSpent(slices.Values(routes), name)
 	for _, r := range routes {
 		if !r.compiled.pattern.Match(name) {
 			continue
@@ -113,7 +118,7 @@ func (o *observer) check(s *Snapshot, routes []*Route, name string, property fun
 			}
 		}
 		want.Plain = want.Plain || r.compiled.pattern.IsLiteral()
-		fmt.Fprintln(&applying, r.ID, r.Pattern, r.Address, r.When, r.Pick, r.Order, r.Fallback, r.Optional)
+		fmt.Fprintln(&applying, r.ID, r.Pattern, r.Address, r.When, r.Pick, r.Order, r.Fallback, r.Optional, isSpent(r))
 	}
 	if len(o.meaning)%2 == 0 { // The matcher may remember the name from a message without properties.
 		o.matcher.Match(s, name, nil)
@@ -126,7 +131,8 @@ func (o *observer) check(s *Snapshot, routes []*Route, name string, property fun
 			o.t.Errorf("generation %d, %q: Repeats is wrong for %v, and %v without properties", s.generation, name, with, without)
 		}
 	}(slices.Clone(got.Keys))
-	if got.Tested != want.Tested || got.Plain != want.Plain || got.Selective != want.Selective || (len(got.Keys) == 0) != (applying.Len() == 0) {
+	hasRoutes := len(got.Keys) > len(o.matcher.fitting.renamings)
+	if got.Tested != want.Tested || got.Plain != want.Plain || got.Selective != want.Selective || hasRoutes != (applying.Len() > 0) {
 		o.t.Errorf("generation %d, %q: got %+v, want %+v with\n%s", s.generation, name, *got, want, &applying)
 	}
 	key, meaning := fmt.Sprint(got.Mode, got.Keys), fmt.Sprintln(s.mode(name))+applying.String()

@@ -1,6 +1,22 @@
 package routetable
 
-import "slices"
+import (
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/index"
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+)
+
+// A lookup leaves out the routes that are spent, before it decides the match mode and the fallbacks:
+//
+//   - A fallback route is spent for the names that it leads to.
+//   - The routes of a pattern that always lead back to it are spent for a renamed address.
+//
+// An address is renamed if it has the form of the results of one of those routes (routeform.go).
+// Every router can tell that, whoever has renamed it. A name is also renamed if its lookup has come
+// through a route that led back to the pattern. Only that path can tell where a form covers the whole
+// pattern, as with */* --> route:$2/$1, or where a further route has changed the name.
 
 // Behind returns the table in which to look up a name that the route r of s has led to. That is s,
 // or a view of s without the routes that are spent:
@@ -8,8 +24,6 @@ import "slices"
 //   - A fallback route is not used again for the names that it leads to.
 //   - Once a route has led back to its own pattern, the routes of that pattern which always do so
 //     are not used.
-//
-// Spent routes are left out before the match mode and the fallbacks are decided.
 func (s *Snapshot) Behind(r *Route, name string) *Snapshot {
 	if r.compiled == nil {
 		return s
@@ -30,16 +44,40 @@ type passedRoute struct {
 	hasLedBack bool
 }
 
-// withoutSpent removes the spent routes in place.
-func (s *Snapshot) withoutSpent(routes []*Route) []*Route {
-	if s.passed == nil {
-		return routes
-	}
-	return slices.DeleteFunc(routes, s.isSpent)
+// renaming says that an address has the form of a route's results.
+type renaming struct {
+	pattern string // the route's pattern
+	form    *pattern.Pattern
+	key     uint64 // the key of the route's record
 }
 
-func (s *Snapshot) isSpent(r *Route) bool {
-	return slices.ContainsFunc(s.passed, func(p passedRoute) bool {
+// renamingsOf returns the renamings of an address, whatever the predicates of their routes say.
+func (s *Snapshot) renamingsOf(addr string) []renaming {
+	m := s.caches.matchers.Get().(*Matcher)
+	defer s.caches.putMatcher(m)
+	m.findFitting(s, addr, index.Hash(addr))
+	return slices.Clone(m.fitting.renamings)
+}
+
+// renamingFor returns the renaming that makes r spent, or nil.
+func renamingFor(r *Route, renamings []renaming) *renaming {
+	i := slices.IndexFunc(renamings, func(x renaming) bool { return x.pattern == r.Pattern })
+	if i < 0 || !r.alwaysLeadsBack() {
+		return nil
+	}
+	return &renamings[i]
+}
+
+// withoutSpent removes the spent routes in place.
+func (s *Snapshot) withoutSpent(routes []*Route, renamings []renaming) []*Route {
+	if s.passed == nil && len(renamings) == 0 {
+		return routes
+	}
+	return slices.DeleteFunc(routes, func(r *Route) bool { return s.isSpent(r, renamings) })
+}
+
+func (s *Snapshot) isSpent(r *Route, renamings []renaming) bool {
+	return renamingFor(r, renamings) != nil || slices.ContainsFunc(s.passed, func(p passedRoute) bool {
 		isUsedFallback := r.Fallback && r.ID == p.route.ID
 		return isUsedFallback || (p.hasLedBack && r.Pattern == p.route.Pattern && r.alwaysLeadsBack())
 	})
@@ -56,6 +94,9 @@ func (r *Route) alwaysLeadsBack() bool {
 	}
 	if !t.name {
 		return false
+	}
+	if head, _ := nameHead(r.Address); !strings.HasPrefix(head, p.Prefix()) && !strings.HasPrefix(p.Prefix(), head) {
+		return false // This saves the probes, which allocate.
 	}
 	probes := p.Probes()
 	for _, addr := range probes {

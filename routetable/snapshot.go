@@ -306,8 +306,9 @@ func (s *Snapshot) routesFor(addr string) []*Route {
 
 // hasRouteFor reports whether the pattern of any route fits addr.
 func (s *Snapshot) hasRouteFor(addr string) bool {
+	renamings := s.renamingsOf(addr)
 	for r := range s.fitting(addr) {
-		if !r.isStandby() && !s.isSpent(r) {
+		if !r.isStandby() && !s.isSpent(r, renamings) {
 			return true
 		}
 	}

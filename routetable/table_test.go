@@ -517,8 +517,9 @@ func naiveAmong(s *Snapshot, all iter.Seq[*Route], addr string, property func(st
 	mode := s.mode(addr)
 	var applying []*Route
 	carried := false
+	isSpent := naiveSpent(all, addr)
 	for r := range all {
-		if r.compiled.pattern.Match(addr) && (r.compiled.when == nil || property != nil && r.compiled.when.Match(property)) {
+		if r.compiled.pattern.Match(addr) && !isSpent(r) && (r.compiled.when == nil || property != nil && r.compiled.when.Match(property)) {
 			applying, carried = append(applying, r), carried || !r.Optional && !r.isLastResort()
 		}
 	}

@@ -345,7 +345,7 @@ func (f *flight) tables(at position, name string, fallback bool) (all [][]*route
 	var matching []life
 	times := []time.Duration{f.from}
 	for _, r := range f.routes {
-		if !f.hasRoute(node, r) || r.fallback != fallback || captures(r.pattern, name) == nil {
+		if !f.hasRoute(node, r) || (r.fallback != fallback && !r.hasRenamed(name)) || captures(r.pattern, name) == nil {
 			continue
 		}
 		if strings.Contains(" "+at.ledBack, " "+r.pattern+" ") && r.leadsBack() {
@@ -391,10 +391,18 @@ func (f *flight) tables(at position, name string, fallback bool) (all [][]*route
 				}
 			}
 			known[set] = true
-			all = append(all, routes)
+			all = append(all, usedAmong(routes, name, fallback))
 		}
 	}
 	return all
+}
+
+// usedAmong returns the fallback routes or the others, without those that skip a renamed name.
+func usedAmong(routes []*route, name string, fallback bool) []*route {
+	return slices.DeleteFunc(slices.Clone(routes), func(r *route) bool {
+		isRenamed := slices.ContainsFunc(routes, func(o *route) bool { return o.pattern == r.pattern && o.hasRenamed(name) })
+		return r.fallback != fallback || (isRenamed && r.leadsBack())
+	})
 }
 
 // ifBeforeRouting returns the time of a change at the first node, or never if the message was routed by then.
@@ -540,6 +548,12 @@ func (f *flight) alias(at position, r *route, from, to string) fate {
 func (r *route) leadsBack() bool {
 	name, isRoute := strings.CutPrefix(r.address, "route:")
 	return (isRoute || strings.HasPrefix(name, "topic:")) && captures(r.pattern, name) != nil
+}
+
+// hasRenamed reports whether a route leads back to its own pattern with the given name. Scenarios
+// have no captures in such routes.
+func (r *route) hasRenamed(name string) bool {
+	return r.leadsBack() && strings.TrimPrefix(r.address, "route:") == name
 }
 
 // dial is the fate of a copy for a dialled hop. A hop without a name routes by the message's "to".
