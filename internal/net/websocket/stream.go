@@ -52,9 +52,9 @@ type Stream struct {
 const (
 	maxFrame    = 64 << 20         // a sanity limit in bytes; a frame is streamed, not buffered
 	controlWait = 10 * time.Second // how long a pong or a close may take to send
-	// maxSent is the largest payload of a frame that a client sends. Servers that use Netty, such
-	// as Artemis, accept no more.
-	maxSent = 64 << 10
+	// maxSent is the largest payload of a frame that is sent. Qpid ProtonJ2's client accepts no more,
+	// and servers that use Netty, such as Artemis, only one byte more.
+	maxSent = 65535
 
 	protocolHeaderSize = 8 // AMQP 1.0 part 2, 2.2
 )
@@ -239,8 +239,8 @@ func (c *Stream) writeControl(op ws.OpCode, body []byte) error {
 	return err
 }
 
-// Write sends p as one binary frame, or from a client as several if it is large. A client's protocol header gets
-// a frame of its own, since a server may read it as one message. After a close Write fails with net.ErrClosed.
+// Write sends p as one binary frame, or as several if it is large. A client's protocol header gets a
+// frame of its own, since a server may read it as one message. After a close Write fails with net.ErrClosed.
 func (c *Stream) Write(p []byte) (n int, err error) {
 	c.wmu.Lock()
 	if c.shut {
@@ -248,13 +248,11 @@ func (c *Stream) Write(p []byte) (n int, err error) {
 		return 0, net.ErrClosed
 	}
 	for isFirst := true; err == nil && (isFirst || n < len(p)); isFirst = false {
-		rest := p[n:]
+		rest := p[n:min(len(p), n+maxSent)]
 		sent := 0
 		// Other data that happens to begin with "AMQP" is split too, which does no harm.
 		if c.client && bytes.HasPrefix(rest, []byte("AMQP")) {
 			rest = rest[:min(len(rest), protocolHeaderSize)]
-		} else if c.client {
-			rest = rest[:min(len(rest), maxSent)]
 		}
 		sent, err = c.writeFrame(ws.OpBinary, rest)
 		n += sent

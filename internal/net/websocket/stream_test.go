@@ -90,7 +90,7 @@ func TestFramesAreAStream(t *testing.T) {
 	wantNothingMore(t, c, peer)
 }
 
-func TestOnlyAClientSplitsWhatIsWritten(t *testing.T) {
+func TestNoFrameIsLongerThan65535Bytes(t *testing.T) {
 	for _, client := range []bool{false, true} {
 		for _, n := range []int{0, 1, 125, 126, 65535, 65536, 300_000} {
 			c, peer := streamSides(t, client)
@@ -99,10 +99,7 @@ func TestOnlyAClientSplitsWhatIsWritten(t *testing.T) {
 			go c.Write(p)
 			var got []byte
 			for isFirst := true; isFirst || len(got) < n; isFirst = false {
-				want := n - len(got)
-				if client {
-					want = min(want, 65536)
-				}
+				want := min(n-len(got), 65535)
 				f, err := readFrame(peer)
 				if err != nil || f.Header.OpCode != ws.OpBinary || !f.Header.Fin || f.Header.Masked != client || len(f.Payload) != want {
 					t.Fatalf("client %v, %d bytes: got %+v, %v", client, n, f.Header, err)
@@ -218,11 +215,14 @@ func TestPingsAreAnsweredBehindASlowWrite(t *testing.T) {
 		t.Fatalf("got %q, %v", p[:n], err)
 	}
 	in := bufio.NewReader(io.MultiReader(bytes.NewReader(head[:]), peer))
-	f, err := readFrame(in)
-	if err != nil || len(f.Payload) != len(big) {
-		t.Fatalf("got %d bytes, %v", len(f.Payload), err)
+	for got := 0; got < len(big); {
+		f, err := readFrame(in)
+		if err != nil || f.Header.OpCode != ws.OpBinary {
+			t.Fatalf("after %d bytes: got %+v, %v", got, f.Header, err)
+		}
+		got += len(f.Payload)
 	}
-	if f, err = readFrame(in); err != nil || f.Header.OpCode != ws.OpPong || string(f.Payload) != "2" {
+	if f, err := readFrame(in); err != nil || f.Header.OpCode != ws.OpPong || string(f.Payload) != "2" {
 		t.Errorf("got %+v %q, %v", f.Header, f.Payload, err)
 	}
 	if err := <-wrote; err != nil {
