@@ -137,6 +137,10 @@ func (d *managementEndpoint) answer(from *conn, list []*Copy) {
 	d.node.core.AnswerAll(caller, messages, func(r admin.Reply) {
 		c := list[0]
 		list = list[1:]
+		if r.Failure != nil {
+			c.Settle(Outcome{Kind: wire.Rejected, State: cause.Rejection(conditionOf(r.Failure.Status), r.Failure.Text)})
+			return
+		}
 		c.Settle(Outcome{Kind: wire.Accepted})
 		if r.Message != nil && r.To != "" {
 			d.node.sendOwn(r.To, r.Message, nil)
@@ -150,6 +154,23 @@ func (d *managementEndpoint) answer(from *conn, list []*Copy) {
 			d.watch(r.Trace, from.transport.Done())
 		}
 	})
+}
+
+// conditionOf returns the AMQP error condition for the status of a failed request.
+func conditionOf(status int) wire.Symbol {
+	switch status {
+	case admin.StatusBadRequest, admin.StatusTooLarge:
+		return wire.CondInvalidField
+	case admin.StatusUnauthorized, admin.StatusForbidden:
+		return wire.CondUnauthorizedAccess
+	case admin.StatusNotFound:
+		return wire.CondNotFound
+	case admin.StatusConflict:
+		return wire.CondPreconditionFailed
+	case admin.StatusNotImplemented:
+		return wire.CondNotImplemented
+	}
+	return wire.CondInternalError
 }
 
 // handleRequest passes a request to the management endpoint. The answer will be the node's own

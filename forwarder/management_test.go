@@ -2,7 +2,9 @@ package forwarder_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -192,6 +194,30 @@ func TestManagementIsCountedApart(t *testing.T) {
 	for name, n := range want {
 		if got[name] != n {
 			t.Errorf("%s: got %d, want %d", name, got[name], n)
+		}
+	}
+}
+
+func TestAFailedRequestWithoutReplyToIsRejected(t *testing.T) {
+	r := startOn(t, admin.New(routetable.New(), admin.Options{}))
+	management := r.asker(t).door
+	for _, c := range []struct {
+		operation, address string
+		want               amqp.ErrCond
+		says               string
+	}{
+		{"ADD", "127.0.0.1:99999", amqp.ErrCondInvalidField, "over 65535"},
+		{"SET", "null", amqp.ErrCondNotFound, ""},
+		{"DELETE", "null", amqp.ErrCondNotImplemented, ""},
+		{"ADD", "null", "", ""},
+	} {
+		err := management.Send(within(t), &amqp.Message{
+			ApplicationProperties: map[string]any{"operation": c.operation, "type": "table", "name": "main"},
+			Value:                 map[string]any{"pattern": "a", "address": c.address, "note": "x"},
+		}, nil)
+		got, _ := errors.AsType[*amqp.Error](err)
+		if c.want == "" && err != nil || c.want != "" && (got == nil || got.Condition != c.want || !strings.Contains(got.Description, c.says)) {
+			t.Errorf("%s %s: got %v, want %q", c.operation, c.address, err, c.want)
 		}
 	}
 }

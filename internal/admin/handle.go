@@ -53,6 +53,9 @@ type Reply struct {
 	// it.
 	Watch *Watch
 	Trace Feed // like Watch, for a trace
+
+	// Failure is the error of a request without reply-to. Only the outcome can tell the sender of it.
+	Failure *Error
 }
 
 // Answer answers one AMQP Management request, given as an encoded AMQP message. A request without
@@ -64,9 +67,6 @@ func (c *Core) Answer(caller Caller, message []byte) Reply {
 
 // replyTo runs a request and returns its reply. err is the error of decoding the request, if any.
 func (c *Core) replyTo(caller Caller, q request, err error) Reply {
-	if err != nil && q.replyTo == "" {
-		return Reply{}
-	}
 	a := answer{}
 	if err == nil {
 		a, err = c.handle(caller, q)
@@ -79,7 +79,10 @@ func replyWith(q request, a answer, err error) Reply {
 	if err != nil {
 		a = answerError(err, a)
 	}
-	if q.replyTo == "" {
+	switch {
+	case q.replyTo == "" && err != nil:
+		return Reply{Failure: &Error{Status: a.status, Text: validText(a.text)}}
+	case q.replyTo == "":
 		return Reply{}
 	}
 	return Reply{Message: encodeAnswer(q, a), To: q.replyTo, Watch: a.watch, Trace: a.trace}
