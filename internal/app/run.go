@@ -230,7 +230,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		RouteWait: routeWaitOption(c.Limits.RouteWait), ForgetAfter: c.Cluster.forgetAfter(),
 		DeadLetter: c.DeadLetter, Access: secured.access, Hops: secured.hops, Version: Version, Log: log,
 	})
-	a.problems = problem.Register(core, a.node, a.configProblems, a.secret.problems, a.hostProblems, a.adapterProblems)
+	a.problems = problem.Register(core, a.node, a.configProblems, a.secret.problems, a.replacedFiles, a.hostProblems, a.adapterProblems)
 	a.useAddresses(&c)
 	admin.SetDialled(a.core, c.dialled())
 	a.settings.Store(new(c.commonSettings()))
@@ -448,6 +448,9 @@ func (a *App) reload(state *reloadState) error {
 	c.HTTP = keepHTTP(a.config.HTTP, c.HTTP)
 	secured, err := c.secure()
 	if err != nil {
+		return err
+	}
+	if err := a.secret.checkReload(&c, secured); err != nil {
 		return err
 	}
 	use, err := a.reloadComponents(&c)

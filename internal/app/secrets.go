@@ -17,6 +17,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/relay"
 	"github.com/fingerpost/fingerpost/internal/admin/tokenlogin"
+	"github.com/fingerpost/fingerpost/internal/admin/users"
 )
 
 // secrets watches the files of users, certificates and passwords. A changed file is read again, and
@@ -146,6 +147,9 @@ func (s *secrets) groupsOf(c *Config) (groups []*secretGroup) {
 		groups = append(groups, &secretGroup{what: "users", key: "users", paths: []string{c.Users}, refused: &s.refusedUsers, read: func() error {
 			u, err := c.users()
 			if err == nil {
+				err = s.checkNotBlank(c.Users, u)
+			}
+			if err == nil {
 				s.access.Users = u
 				s.node.SetAccess(s.access)
 			}
@@ -188,6 +192,27 @@ func (s *secrets) groupsOf(c *Config) (groups []*secretGroup) {
 		}})
 	}
 	return groups
+}
+
+// checkNotBlank refuses a blank users file in place of one with users. A command that writes the file
+// leaves it blank until it has succeeded, and every client would be closed meanwhile. The caller holds mu.
+func (s *secrets) checkNotBlank(path string, next forwarder.Users) error {
+	inForce, hadFile := s.access.Users.(*users.Directory)
+	read, hasFile := next.(*users.Directory)
+	if hadFile && inForce.Len() > 0 && hasFile && read.IsBlank() {
+		return fmt.Errorf("%s: the file is empty (for no users, write users: [])", path)
+	}
+	return nil
+}
+
+// checkReload refuses a new configuration for what the watcher would refuse in a changed file.
+func (s *secrets) checkReload(c *Config, next *secured) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.checkNotBlank(c.Users, next.access.Users); err != nil {
+		return c.at("users", err)
+	}
+	return nil
 }
 
 // errNeedsRestart is the refusal of a file that is read only at the start.

@@ -12,11 +12,12 @@ type Directory struct {
 	logins    *amqp.Logins
 	accounts  map[string]*admin.Account
 	hasScoped bool
+	isBlank   bool
 }
 
 // Directory builds the file's Directory.
 func (f *File) Directory() (*Directory, error) {
-	d := &Directory{accounts: map[string]*admin.Account{}}
+	d := &Directory{accounts: map[string]*admin.Account{}, isBlank: f.isBlank}
 	verifiers := map[string][]amqp.Verifier{}
 	lists := map[string]*admin.Grants{} // users with the same list share it
 	grants := func(patterns []string) (*admin.Grants, error) {
@@ -65,3 +66,6 @@ func (d *Directory) HasScopedOperators() bool { return d.hasScoped }
 
 // Len returns the number of users.
 func (d *Directory) Len() int { return len(d.accounts) }
+
+// IsBlank reports whether the file had nothing but white space.
+func (d *Directory) IsBlank() bool { return d.isBlank }

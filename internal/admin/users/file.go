@@ -1,6 +1,7 @@
 package users
 
 import (
+	"bytes"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -58,6 +59,8 @@ func (u *User) Warning() string {
 type File struct {
 	Secret []byte // derives SCRAM salts for unknown user names
 	Users  []User
+
+	isBlank bool // the text has only white space
 }
 
 // The bounds of a users file.
@@ -127,7 +130,7 @@ func Parse(name string, text []byte) (*File, error) {
 	p := parser{name: name}
 	doc, err := p.document(text)
 	if err != nil || doc == nil {
-		return &File{}, err
+		return &File{isBlank: len(bytes.Trim(text, " \t\r\n\ufeff")) == 0}, err
 	}
 	f := &File{}
 	err = p.fields(doc, func(key string, v *yaml.Node) error {
