@@ -58,7 +58,12 @@ func statusOf(err error) int {
 	return exitUsage
 }
 
-// oneLine replaces line breaks with "; ", so that an error stays on one line.
+// oneLine replaces line breaks with "; ", so that an error stays on one line. It escapes the other
+// characters that a terminal does not print, since the text may be a peer's.
 func oneLine(s string) string {
-	return strings.Join(strings.FieldsFunc(s, func(r rune) bool { return r == '\n' || r == '\r' }), "; ")
+	var b strings.Builder
+	for _, r := range strings.Join(strings.FieldsFunc(s, func(r rune) bool { return r == '\n' || r == '\r' }), "; ") {
+		b.WriteString(cell(string(r)))
+	}
+	return b.String()
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -229,10 +230,26 @@ func ShellWords(words ...string) string {
 	}
 	var quoted []string
 	for _, word := range words {
-		if word == "" || strings.ContainsFunc(word, isSpecial) {
+		switch {
+		case !utf8.ValidString(word) || strings.ContainsFunc(word, func(r rune) bool { return !unicode.IsPrint(r) }):
+			word = dollarQuoted(word)
+		case word == "" || strings.ContainsFunc(word, isSpecial):
 			word = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 		}
 		quoted = append(quoted, word)
 	}
 	return strings.Join(quoted, " ")
+}
+
+// dollarQuoted returns a word in the form $'…' of POSIX.1-2024, which can write any byte as an escape.
+func dollarQuoted(word string) string {
+	text := []byte("$'")
+	for _, c := range []byte(word) {
+		if c < ' ' || c > '~' || c == '\'' || c == '\\' {
+			text = fmt.Appendf(text, `\%03o`, c)
+		} else {
+			text = append(text, c)
+		}
+	}
+	return string(text) + "'"
 }
