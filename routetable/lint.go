@@ -220,6 +220,7 @@ func (s *Snapshot) warnRoute(dst []Warning, r *Route) []Warning {
 			say("a component answers the copy of a call too, and the caller takes the first answer: mirror calls to a queue")
 		}
 	}
+	dst = warnPredicate(dst, r)
 	dst = warnHashKey(dst, r)
 	return warnTarget(warnBarrier(dst, r), r)
 }

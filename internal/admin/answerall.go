@@ -33,7 +33,7 @@ func (c *Core) AnswerAll(caller Caller, messages [][]byte, answered func(Reply))
 	for _, m := range messages {
 		q, err := decodeRequest(m)
 		if err == nil {
-			if cmd := q.edit(caller); cmd != nil {
+			if cmd := q.edit(caller); cmd != nil && CheckWhens(cmd, c.table.Snapshot()) == nil {
 				requests = append(requests, q)
 				commands = append(commands, cmd)
 				continue

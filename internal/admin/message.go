@@ -15,7 +15,8 @@ import (
 func decodeRequest(message []byte) (request, error) {
 	var m wire.Message
 	var q request
-	err := m.Parse(message)
+	budget := BodyBudget()
+	err := m.ParseWithin(message, &budget)
 	if p := m.Properties; p != nil {
 		if p.HasReplyTo {
 			q.replyTo = p.ReplyTo
@@ -24,6 +25,9 @@ func decodeRequest(message []byte) (request, error) {
 		if q.id == nil {
 			q.id = p.MessageID
 		}
+	}
+	if err := CheckBudget(budget); err != nil {
+		return q, err
 	}
 	if err != nil {
 		return q, refuse(StatusBadRequest, "the request is not an AMQP message: %v", err)

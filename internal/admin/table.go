@@ -74,6 +74,9 @@ func command(operation string) func(*Core, Caller, args) (answer, error) {
 
 // change runs a command or its dry run. The answer has the given warnings after its own.
 func (c *Core) change(caller Caller, cmd Command, dryRun bool, warnings fileWarnings) (answer, error) {
+	if err := CheckWhens(cmd, c.table.Snapshot()); err != nil {
+		return answer{}, err
+	}
 	if dryRun {
 		return c.dryRun(caller, cmd, warnings)
 	}

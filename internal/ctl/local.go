@@ -91,6 +91,9 @@ func errNoRevisions() error { return usage("--if-revision: a file has no revisio
 
 // do runs a command on the table, and writes the file if the table has changed.
 func (t *local) do(cmd admin.Command, dryRun bool) (result, error) {
+	if err := admin.CheckWhens(cmd, t.table.Snapshot()); err != nil {
+		return result{}, failure("%v", err)
+	}
 	ops, err := admin.Plan(cmd, t.table.Snapshot())
 	if err != nil {
 		return result{}, failure("%v", err)

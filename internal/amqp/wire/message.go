@@ -180,9 +180,14 @@ type Message struct {
 }
 
 // Parse reads a whole message. Data aliases payload; everything else is copied.
-func (m *Message) Parse(payload []byte) error { return m.parse(payload, checkedText) }
+func (m *Message) Parse(payload []byte) error { return m.parse(payload, checkedText, nil) }
 
-func (m *Message) parse(payload []byte, rule textRule) error {
+// ParseWithin is Parse, which fails once the maps and the body have exceeded a budget.
+func (m *Message) ParseWithin(payload []byte, budget *Budget) error {
+	return m.parse(payload, checkedText, budget)
+}
+
+func (m *Message) parse(payload []byte, rule textRule, budget *Budget) error {
 	*m = Message{}
 	var s Sections
 	if err := scan(payload, &s, true, rule); err != nil {
@@ -208,17 +213,17 @@ func (m *Message) parse(payload []byte, rule textRule) error {
 		{s.ApplicationProperties, &m.ApplicationProperties}, {s.Footer, &m.Footer},
 	} {
 		if x.span.Present() {
-			v, _, err := sectionValue(payload, int(x.span.Start), rule)
+			v, _, err := sectionValue(payload, int(x.span.Start), rule, budget)
 			if err != nil {
 				return err
 			}
 			*x.to = v.(Map) // ScanMessage saw a map
 		}
 	}
-	return m.parseBody(payload, s.Body, rule)
+	return m.parseBody(payload, s.Body, rule, budget)
 }
 
-func (m *Message) parseBody(payload []byte, body Span, rule textRule) error {
+func (m *Message) parseBody(payload []byte, body Span, rule textRule, budget *Budget) error {
 	for i := int(body.Start); i < int(body.End); {
 		code, v, _ := descriptor(payload, i)
 		if code == CodeData {
@@ -230,7 +235,7 @@ func (m *Message) parseBody(payload []byte, body Span, rule textRule) error {
 			i = next
 			continue
 		}
-		val, next, err := sectionValue(payload, i, rule)
+		val, next, err := sectionValue(payload, i, rule, budget)
 		if err != nil {
 			return err
 		}
@@ -246,9 +251,9 @@ func (m *Message) parseBody(payload []byte, body Span, rule textRule) error {
 }
 
 // sectionValue decodes the value of the section at i.
-func sectionValue(payload []byte, i int, rule textRule) (v any, next int, err error) {
+func sectionValue(payload []byte, i int, rule textRule, budget *Budget) (v any, next int, err error) {
 	_, i, _ = descriptor(payload, i)
-	d := decoder{data: payload, depth: maxDepth, zero: maxZeroWidth, rule: rule}
+	d := decoder{data: payload, depth: maxDepth, zero: maxZeroWidth, rule: rule, budget: budget}
 	v, next, bad := d.value(i, 0)
 	if bad != nil {
 		return nil, 0, bad

@@ -29,10 +29,11 @@ func ParseValue(b []byte, lim *Limits) (v any, rest []byte, err error) {
 }
 
 type decoder struct {
-	data  []byte
-	depth int // the maximum nesting depth
-	zero  int // how many more zero-width elements are allowed
-	rule  textRule
+	data   []byte
+	depth  int // the maximum nesting depth
+	zero   int // how many more zero-width elements are allowed
+	rule   textRule
+	budget *Budget // may be nil
 }
 
 // value decodes the value at i, which is nested depth levels deep.
@@ -58,6 +59,9 @@ func (d *decoder) value(i, depth int) (v any, next int, err *DecodeError) {
 
 // plain decodes what follows the format code c at i: an element of an array, or a value whose constructor was read.
 func (d *decoder) plain(c byte, i, depth int) (v any, next int, err *DecodeError) {
+	if !d.budget.take(c) {
+		return nil, i, failed(i, badBudget)
+	}
 	b := d.data[i:]
 	width := 0
 	switch c {

@@ -15,7 +15,7 @@ const (
 func ScanReceived(payload []byte, s *Sections) error { return scan(payload, s, true, anyText) }
 
 // ParseReceived is Parse without the checks of text.
-func (m *Message) ParseReceived(payload []byte) error { return m.parse(payload, anyText) }
+func (m *Message) ParseReceived(payload []byte) error { return m.parse(payload, anyText, nil) }
 
 // ParseReceived is Parse without the checks of text.
 func (p *Properties) ParseReceived(section []byte) (rest []byte, err error) {

@@ -15,6 +15,7 @@ const (
 	badUTF8    = "string is not UTF-8"
 	badASCII   = "symbol is not ASCII"
 	badChar    = "char is not a Unicode character"
+	badBudget  = "too many values"
 	badEntries = "too many elements that take no bytes"
 )
 

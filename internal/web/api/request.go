@@ -1,7 +1,7 @@
 package api
 
 import (
-	"bufio"
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -107,16 +107,18 @@ func (c *call) decode(v any, limit int64) error {
 	if err := c.checkLength(limit); err != nil {
 		return err
 	}
-	const bom = "\ufeff" // Windows programs begin a file with it.
-	body := bufio.NewReader(http.MaxBytesReader(c.response, io.NopCloser(c), limit))
-	head, err := body.Peek(len(bom))
-	if err != nil && err != io.EOF {
+	body, err := io.ReadAll(http.MaxBytesReader(c.response, io.NopCloser(c), limit))
+	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return errTooLarge(limit)
+	}
+	if err != nil {
 		return admin.Refuse(http.StatusBadRequest, "read the body: %v", err)
 	}
-	if string(head) == bom {
-		body.Discard(len(bom))
+	if err := checkValues(body); err != nil {
+		return err
 	}
-	d := json.NewDecoder(body)
+	const bom = "\ufeff" // Windows programs begin a file with it.
+	d := json.NewDecoder(bytes.NewReader(bytes.TrimPrefix(body, []byte(bom))))
 	d.UseNumber()
 	d.DisallowUnknownFields()
 	err = d.Decode(v)
@@ -128,9 +130,6 @@ func (c *call) decode(v any, limit int64) error {
 	if err == io.EOF {
 		return nil
 	}
-	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		return errTooLarge(limit)
-	}
 	if x, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		return admin.Refuse(http.StatusBadRequest, "%s cannot be a JSON %s: see %sopenapi.json",
 			cmp.Or(x.Field, "the body"), x.Value, Prefix)
@@ -138,7 +137,29 @@ func (c *call) decode(v any, limit int64) error {
 	return admin.Refuse(http.StatusBadRequest, "read the body as JSON: %v", err)
 }
 
-// readArguments adds the members of the JSON body, if there is one, to the call's arguments.
+// checkValues refuses a JSON text with more values than a request may have. It counts the marks that
+// precede a value, so the text need not be valid.
+func checkValues(text []byte) error {
+	budget := admin.BodyBudget()
+	isInString := false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '"':
+			isInString = !isInString
+		case isInString && c == '\\':
+			i++
+		case isInString:
+		case c == '{':
+			budget.Maps--
+			budget.Values--
+		case c == '[', c == ',', c == ':':
+			budget.Values--
+		}
+	}
+	return admin.CheckBudget(budget)
+}
+
+// readArguments adds// readArguments adds the members of the JSON body, if there is one, to the call's arguments.
 func (c *call) readArguments() error {
 	var members map[string]any
 	if err := c.decode(&members, maxJSONBytes); err != nil {

@@ -2,7 +2,6 @@ package predicate
 
 import (
 	"errors"
-	"regexp"
 	"strings"
 )
 
@@ -21,8 +20,8 @@ type pathPattern struct {
 type segment struct {
 	lit  string
 	wild bool
-	name string         // the placeholder's name; may be empty
-	re   *regexp.Regexp // the placeholder's regex; nil matches any non-empty text
+	name string       // the placeholder's name; may be empty
+	re   *wholeRegexp // the placeholder's regex; nil matches any non-empty text
 }
 
 // Errors of a pattern.
@@ -109,7 +108,7 @@ func (one *segment) placeholder(text string, at int, separator byte) (int, error
 		return at, nil
 	}
 	var err error
-	one.re, err = wholeRegexp(re)
+	one.re, err = parseRegexp(re)
 	return at, err
 }
 

@@ -3,7 +3,6 @@ package predicate
 import (
 	"errors"
 	"net/textproto"
-	"regexp"
 	"strings"
 )
 
@@ -22,7 +21,7 @@ type test struct {
 	path  pathPattern
 	value string
 	list  []string // the arguments of Method
-	re    *regexp.Regexp
+	re    *wholeRegexp
 }
 
 type testKind uint8
@@ -122,16 +121,8 @@ func (t *test) compare(kind testKind, name, key, value string) (at int, err erro
 	}
 	body := value[1 : len(value)-1]
 	t.matchesAny = body == ""
-	t.re, err = wholeRegexp(body)
+	t.re, err = parseRegexp(body)
 	return 1, err
-}
-
-// wholeRegexp compiles a regular expression that a whole text has to match.
-func wholeRegexp(body string) (*regexp.Regexp, error) {
-	if _, err := regexp.Compile(body); err != nil { // A stray ")" must not close the group below.
-		return nil, err
-	}
-	return regexp.Compile(`\A(?:` + body + `)\z`)
 }
 
 func (t *test) parsePath(key, text string, separator byte, prefix bool) (at int, err error) {

@@ -246,3 +246,23 @@ func parseNumber(text string, afterMinus bool) (value, error) {
 	}
 	return floatValue(kind, f), err
 }
+
+// NeedlessQuotes returns the first name that a selector has in double quotes although it needs none,
+// or "". Its author has probably meant a string.
+func NeedlessQuotes(selector string) string {
+	if !strings.Contains(selector, `"`) {
+		return ""
+	}
+	s := scanner{source: selector}
+	for s.advance(); s.kind != tokenEnd; s.advance() {
+		if s.kind != tokenIdentifier || selector[s.at] != '"' {
+			continue
+		}
+		bare := scanner{source: s.text}
+		bare.advance()
+		if bare.kind == tokenIdentifier && bare.text == s.text {
+			return s.text
+		}
+	}
+	return ""
+}

@@ -1,0 +1,55 @@
+package routetable
+
+import (
+	"fmt"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/predicate"
+)
+
+// warnPredicate appends the warnings about a route's when and selector.
+func warnPredicate(dst []Warning, r *Route) []Warning {
+	if r.When != "" {
+		if err := checkRepeats(r.compiled.when); err != nil {
+			dst = append(dst, warning(r, err.What+", so each message may take seconds: "+err.Hint))
+		}
+	}
+	if name := predicate.NeedlessQuotes(r.Selector); name != "" {
+		dst = append(dst, warning(r, fmt.Sprintf(`"%s" in the selector names a property: for a text, write '%s'`, name, name)))
+	}
+	return dst
+}
+
+func checkRepeats(w *When) *RefusedError {
+	n := predicate.Repeated(w)
+	if n <= predicate.MaxRepeated {
+		return nil
+	}
+	return &RefusedError{
+		What:  fmt.Sprintf("the counted repeats of the when stand for %d symbols, and the limit is %d", n, predicate.MaxRepeated),
+		Where: "when",
+		Hint:  "write + or * in place of a repeat such as {1,1000}",
+	}
+}
+
+// CheckWhen returns a *RefusedError if r has a when that is too costly to match, unless a route of
+// its pattern has that when already. A router and routectl make this check for each edit. The table
+// itself only warns, so that stored tables still load.
+func (s *Snapshot) CheckWhen(r *Route) error {
+	if r.When == "" {
+		return nil
+	}
+	w, err := CompileWhen(r.When)
+	if err != nil {
+		return nil // The edit itself reports the mistake, with its place.
+	}
+	refused := checkRepeats(w)
+	if refused == nil {
+		return nil
+	}
+	for _, old := range s.routesOf(r.Pattern) {
+		if old.When == r.When {
+			return nil
+		}
+	}
+	return refused
+}
