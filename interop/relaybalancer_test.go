@@ -161,7 +161,7 @@ func (x *relayCluster) checkRestarts(haproxy *process, address string) {
 
 func TestTheRelayThroughTheHAProxyOfTheManual(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../docs/guides/load-balancer.md")
+	page, err := os.ReadFile("../docs/protocols/relay.md")
 	if err != nil {
 		t.Fatal(err)
 	}
