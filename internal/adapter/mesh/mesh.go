@@ -135,7 +135,7 @@ func New(node *forwarder.Node, core *admin.Core, o Options) *Mesh {
 	m.handoversDue = make(chan struct{}, 1)
 	m.translations.originals.Size = maxRecent
 	m.takeovers.mesh = m
-	m.takeovers.unsafe = map[wire.ID]*handoverFrame{}
+	m.takeovers.unsafe = map[wire.ID][]handoverFrame{}
 	m.takeovers.routed.Size = maxRouted
 	m.native = newNativePeers(m)
 	m.native.interests.load(&m.opts)

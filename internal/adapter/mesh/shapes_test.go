@@ -19,8 +19,15 @@ import (
 
 var shapeSeeds = flag.Uint64("shape-seeds", 4, "the number of seeds of TestAMeshOfAnyShape")
 
+// A route may rename all topics below o/. Nothing must reach twiceName, which is renamed twice.
+const (
+	midName   = "o/uk"
+	newName   = "o/v2/uk"
+	twiceName = "o/v2/v2/uk"
+)
+
 // shapeNames are the topics and, after "do-", the methods. Only the last has exposers.
-var shapeNames = []string{"old", "mid", "new"}
+var shapeNames = []string{"old", midName, newName}
 
 func edgesOf(shape string, n int) (edges [][2]int) {
 	for i := range n {
@@ -91,14 +98,14 @@ func newShapedMesh(t *testing.T, shape string, random *rand.Rand) *shapedMesh {
 	x.awaitQuiet()
 	for i, r := range x.routers {
 		x.connect(i)
-		x.pubs[i].publishText("new", "too early", wire.FlagQoS1)
+		x.pubs[i].publishText(newName, "too early", wire.FlagQoS1)
 		x.pubs[i].barrier()
-		r.component("exposer").admin("do-new", "expose")
+		r.component("exposer").admin("do-"+newName, "expose")
 		r.mesh.CloseConnection("peer:exposer")
 	}
 	x.awaitQuiet()
 	for i, r := range x.routers {
-		x.subs[i] = r.component(fmt.Sprint("sub", i), "mid", "new")
+		x.subs[i] = r.component(fmt.Sprint("sub", i), midName, newName, twiceName)
 		x.serve(x.subs[i])
 		x.receiveAt(i)
 	}
@@ -138,7 +145,7 @@ func (x *shapedMesh) serve(c *client) {
 // receiveAt gives the first router, which never restarts, an AMQP receiver.
 func (x *shapedMesh) receiveAt(i int) {
 	if i == 0 {
-		acceptAll(x.t, receiver(x.t, x.routers[i].session(), "topic:new"), func(m *amqp.Message) { x.note("receiver", "new", m.GetData()) })
+		acceptAll(x.t, receiver(x.t, x.routers[i].session(), "topic:"+newName), func(m *amqp.Message) { x.note("receiver", newName, m.GetData()) })
 	}
 }
 
@@ -153,7 +160,7 @@ func (x *shapedMesh) change(i int) {
 	case x.exposers[i] == nil:
 		x.t.Log("an exposer starts at", i)
 		x.exposers[i] = x.routers[i].component("exposer")
-		x.exposers[i].admin("do-new", "expose")
+		x.exposers[i].admin("do-"+newName, "expose")
 		x.serve(x.exposers[i])
 	default:
 		x.t.Log("the exposer stops at", i)
@@ -164,16 +171,22 @@ func (x *shapedMesh) change(i int) {
 
 // translate adds a translation. A method is led to only one name, which leads on to the exposers.
 func (x *shapedMesh) translate(tables []*routetable.Table) {
-	pair := [][2]string{{"old", "mid"}, {"mid", "new"}, {"old", "new"}}[x.random.IntN(3)]
+	pair := [][2]string{{"old", midName}, {midName, newName}, {"old", newName}}[x.random.IntN(3)]
 	x.t.Log("translate", pair, "at", len(tables), "routers from", slices.Index(x.tables, tables[0]))
 	for _, scheme := range []string{"topic:", "rpc:do-"} {
-		isLedElsewhere := x.leads(scheme, pair[0], "new") && !x.translated[[2]string{scheme + pair[0], pair[1]}]
-		if scheme == "rpc:do-" && (isLedElsewhere || !x.leads(scheme, pair[1], "new")) {
+		isLedElsewhere := x.leads(scheme, pair[0], newName) && !x.translated[[2]string{scheme + pair[0], pair[1]}]
+		if scheme == "rpc:do-" && (isLedElsewhere || !x.leads(scheme, pair[1], newName)) {
 			continue
 		}
 		x.translated[[2]string{scheme + pair[0], pair[1]}] = true
+		pattern := scheme + pair[0]
+		address := scheme + pair[1]
+		if pattern == "topic:"+midName && x.random.IntN(4) > 0 {
+			pattern = "topic:o/**"
+			address = "topic:o/v2/$1"
+		}
 		for _, table := range tables {
-			if _, err := table.Add(scheme+pair[0], scheme+pair[1]); err != nil {
+			if _, err := table.Add(pattern, address); err != nil {
 				x.t.Fatal(err)
 			}
 		}
@@ -202,7 +215,7 @@ func (x *shapedMesh) restartAt(i int) {
 	x.publishAt(0, x.anyName(), wire.FlagQoS2)
 	x.subs[i] = x.routers[i].dial(x.subs[i].name, "ws")
 	x.subs[i].identify(x.subs[i].name)
-	x.subs[i].admin(configTopic, "setup", "subscribers", `["mid", "new"]`)
+	x.subs[i].admin(configTopic, "setup", "subscribers", fmt.Sprintf("[%q, %q, %q]", midName, newName, twiceName))
 	x.serve(x.subs[i])
 }
 
@@ -217,10 +230,10 @@ func (x *shapedMesh) expectOn(topic, how string, at int) string {
 			x.unled[key] = [2]string{topic, name}
 		}
 	}
-	expect("receiver", "new")
+	expect("receiver", newName)
 	for _, c := range x.subs {
-		expect(c.name, "mid")
-		expect(c.name, "new")
+		expect(c.name, midName)
+		expect(c.name, newName)
 	}
 	return text
 }
@@ -244,12 +257,12 @@ func (x *shapedMesh) sendAt(i int, topic string) {
 func (x *shapedMesh) callAt(i int, method string) {
 	want := wire.StatusMethodUnavailable
 	text := "a refused call"
-	if !x.leads("rpc:do-", method, "new") {
+	if !x.leads("rpc:do-", method, newName) {
 		want = wire.StatusNoMethod
 	} else if slices.ContainsFunc(x.exposers, func(c *client) bool { return c != nil }) {
 		want = wire.StatusOK
 		text = fmt.Sprint("call #", x.serial)
-		x.want["exposer do-new "+text]++
+		x.want["exposer do-"+newName+" "+text]++
 	}
 	f := x.pubs[i].ask(&wire.Frame{Type: wire.Request, Name: []byte("do-" + method), Data: wire.AppendBytes([]byte{0x81}, []byte(text))})
 	if f.Status != want {

@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/fingerpost/fingerpost/forwarder"
@@ -19,9 +20,9 @@ type takeovers struct {
 	deciding sync.Mutex
 
 	mu sync.Mutex // guards the fields below; it is a leaf
-	// unsafe holds the publishes whose receipts are not settled yet. The value is the answer to
-	// send then, or nil if no handover has arrived.
-	unsafe map[wire.ID]*handoverFrame
+	// unsafe holds the publishes whose receipts are not settled yet. The value lists the answers to
+	// send then. Each router that has translated the publish sends a handover of its own.
+	unsafe map[wire.ID][]handoverFrame
 	// ids of recent publishes whose durable copies have been made
 	routed  dedup.Map[wire.ID, struct{}]
 	answers []handoverFrame // answers that are ready to be sent
@@ -46,7 +47,7 @@ func (x *takeovers) begin(id wire.ID) {
 }
 
 // endAfter waits for all receipts to settle without blocking. It then answers the publish's
-// handover, and calls ack if ack is not nil.
+// handovers, and calls ack if ack is not nil.
 func (x *takeovers) endAfter(id wire.ID, receipts []*forwarder.Receipt, ack func()) {
 	if len(receipts) == 0 {
 		return
@@ -57,8 +58,8 @@ func (x *takeovers) endAfter(id wire.ID, receipts []*forwarder.Receipt, ack func
 			return
 		}
 		x.mu.Lock()
-		if answer := x.unsafe[id.Bare()]; answer != nil {
-			x.addAnswer(*answer)
+		for _, answer := range x.unsafe[id.Bare()] {
+			x.addAnswer(answer)
 		}
 		delete(x.unsafe, id.Bare())
 		x.mu.Unlock()
@@ -74,10 +75,11 @@ func (x *takeovers) endAfter(id wire.ID, receipts []*forwarder.Receipt, ack func
 func (x *takeovers) answerIfKnown(id wire.ID, answer handoverFrame, needsNone bool) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	_, isUnsafe := x.unsafe[id.Bare()]
+	answers, isUnsafe := x.unsafe[id.Bare()]
 	_, isRouted := x.routed.Get(id.Bare())
 	if isUnsafe {
-		x.unsafe[id.Bare()] = &answer
+		answers = slices.DeleteFunc(answers, func(earlier handoverFrame) bool { return earlier.To == answer.To })
+		x.unsafe[id.Bare()] = append(answers, answer)
 	} else if isRouted || needsNone {
 		x.addAnswer(answer)
 	}

@@ -81,3 +81,25 @@ func TestTheClearedRoutesOfALiveLinkReturn(t *testing.T) {
 	routers[0].mesh.apply("", admin.Withdraw{Origin: "peer:r0/"})
 	routers[0].awaitRoutes("topic:T", 1)
 }
+
+func TestTwoRoutersRenameATopicWithinItsPatternOnce(t *testing.T) {
+	routers := meshOf(t, 2, [2]int{0, 1})
+	for _, r := range routers {
+		r.addRoute("topic:orders/**", "topic:orders/v2/$1")
+	}
+	sub := routers[1].component("sub", "orders/v2/**")
+	for _, r := range routers {
+		r.awaitRoutes("topic:orders/**", 2)
+		r.awaitRoutes("topic:orders/v2/**", 1)
+	}
+	pub := routers[0].component("pub")
+	for n, topic := range []string{"orders/uk", "orders/v2/uk", "orders/uk"} {
+		pub.publishNumber(topic, byte(2*n))
+		sub.wantPublishes(byte(2 * n))
+		if err := <-sent(t, sender(t, routers[0].session(), "topic:"+topic), amqp.NewMessage([]byte{byte(2*n + 1)})); err != nil {
+			t.Fatal(err)
+		}
+		sub.wantPublishes(byte(2*n + 1))
+	}
+	sub.wantNoPublish()
+}
