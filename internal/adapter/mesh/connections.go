@@ -62,7 +62,7 @@ func (m *Mesh) CloseConnection(name string) bool {
 	}
 	c := s.currentConn()
 	if c != nil {
-		c.transport.close(goingAway, "an operator closed the connection")
+		c.sendAway("an operator closed the connection")
 	}
 	return c != nil
 }

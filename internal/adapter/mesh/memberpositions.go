@@ -232,7 +232,7 @@ func (m *Mesh) noteSubscribe(s *session, r routetable.Route) {
 	isNew := !m.hasRoute(r)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if isNew && s.resume.isSaved {
+	if isNew && s.resume.point != 0 {
 		s.saveResumePoint(m.retained.DeliveredUpTo())
 	}
 	if lookBackOf(&r) > 0 {

@@ -8,6 +8,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/url"
 	"slices"
@@ -237,10 +238,11 @@ func (p *peer) dial(ctx context.Context, to endpoint) (transport, error) {
 // disconnectClients closes the accepted connections, so that clients also return to the primary.
 func (m *Mesh) disconnectClients() {
 	m.mu.Lock()
-	defer m.mu.Unlock()
-	for c := range m.conns {
+	conns := slices.Collect(maps.Keys(m.conns))
+	m.mu.Unlock()
+	for _, c := range conns {
 		if c.dialled == nil {
-			defer c.transport.close(goingAway, "the primary router is reachable again")
+			c.sendAway("the primary router is reachable again")
 		}
 	}
 }

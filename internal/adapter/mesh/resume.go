@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/base/store/statefile"
 )
@@ -15,6 +16,11 @@ import (
 // removed when the component leaves, so a router that starts finds only the files of the components
 // that its own end has cut off. Their first setup replays from that point, or from their position if
 // that is later. Like the ack log, the file is not synced.
+//
+// A component that the running router sends away resumes in the same way, from the point in memory. It
+// has returnWait to do so. Later it may have been at another router, and have had those publishes there.
+
+const returnWait = time.Minute
 
 const (
 	resumeFormat = "version 1\n%019d\n" // The length is fixed, so one write replaces the content.
@@ -23,8 +29,9 @@ const (
 
 // resumeState is guarded by session.mu.
 type resumeState struct {
-	owed    int64 // the resume point of an earlier run, until it is used; otherwise 0
-	isSaved bool  // this run has written the file
+	point     int64     // the resume point of the present connection, or 0
+	owed      int64     // the resume point of an earlier connection, until it is used; otherwise 0
+	owedUntil time.Time // when owed lapses; zero if it comes from an earlier run
 }
 
 func (m *Mesh) resumeFile(name string) string {
@@ -34,12 +41,12 @@ func (m *Mesh) resumeFile(name string) string {
 // mayResume excludes the members of a cluster, which replay at every setup.
 func (s *session) mayResume() bool {
 	m := s.mesh
-	return m.opts.Acks != "" && m.retained != nil && !m.opts.InCluster && s.named && !s.isRouter.Load()
+	return m.retained != nil && !m.opts.InCluster && s.named && !s.isRouter.Load()
 }
 
 // loadResumePoint reads the file of a new session.
 func (s *session) loadResumePoint() {
-	if !s.mayResume() {
+	if !s.mayResume() || s.mesh.opts.Acks == "" {
 		return
 	}
 	name := s.mesh.resumeFile(s.name)
@@ -54,11 +61,12 @@ func (s *session) loadResumePoint() {
 	}
 }
 
-// owedSince returns the stamp after which a restart has made the component miss publishes, or notHeld.
+// owedSince returns the stamp after which the router has made the component miss publishes, or notHeld.
 func (s *session) owedSince() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.resume.owed <= 0 {
+	hasLapsed := !s.resume.owedUntil.IsZero() && time.Now().After(s.resume.owedUntil)
+	if s.resume.owed <= 0 || hasLapsed {
 		return notHeld
 	}
 	return s.resume.owed
@@ -69,21 +77,39 @@ func (s *session) saveResumePoint(stamp int64) {
 	if !s.mayResume() || s.conn == nil {
 		return
 	}
-	s.resume = resumeState{isSaved: true}
+	s.resume = resumeState{point: max(stamp, 1)}
+	if s.mesh.opts.Acks == "" {
+		return
+	}
 	name := s.mesh.resumeFile(s.name)
 	s.reportLogError(os.MkdirAll(filepath.Dir(name), 0o700))
 	file, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE, 0o600)
 	if err == nil {
-		_, err = fmt.Fprintf(file, resumeFormat, max(stamp, 1))
+		_, err = fmt.Fprintf(file, resumeFormat, s.resume.point)
 		err = errors.Join(err, file.Close())
 	}
 	s.reportLogError(err)
 }
 
-// dropResumePoint removes the file. The caller holds s.mu.
+// dropResumePoint forgets the resume point, and removes its file. The caller holds s.mu.
 func (s *session) dropResumePoint() {
-	if s.resume != (resumeState{}) {
-		s.resume = resumeState{}
+	hasFile := s.resume != (resumeState{}) && s.resume.owedUntil.IsZero() && s.mesh.opts.Acks != ""
+	s.resume = resumeState{}
+	if hasFile {
 		s.reportLogError(os.Remove(s.mesh.resumeFile(s.name)))
 	}
+}
+
+// sendAway closes a connection whose component has not asked to leave, and lets the component resume.
+func (c *conn) sendAway(reason string) {
+	s := c.session.Load()
+	s.mu.Lock()
+	if point := s.resume.point; point != 0 && s.conn == c {
+		s.dropResumePoint()
+		s.resume = resumeState{owed: point, owedUntil: time.Now().Add(returnWait)}
+		s.reactive = false // A publish that the closing connection lost would count as sent.
+		s.withheld = withholdingKnown
+	}
+	s.mu.Unlock()
+	c.transport.close(goingAway, reason)
 }

@@ -3,9 +3,11 @@ package mesh
 import (
 	"os"
 	"testing"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/base/store/statefile"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/tube"
 )
 
 func (c *client) publishNumber(topic string, n byte) {
@@ -65,6 +67,58 @@ func TestOnlyARestartIsReplayedAtSetup(t *testing.T) {
 			sub = r.setUp("sub")
 			pub.publishNumber("T", 7)
 			sub.wantPublishes(7)
+		})
+	}
+}
+
+func TestASubscriberThatIsSentBackToThePrimaryMissesNothing(t *testing.T) {
+	for name, hasState := range map[string]bool{"with a state directory": true, "without": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var o Options
+			if hasState {
+				o = retentionOptions(t.TempDir())
+			}
+			o.Name = "leaf"
+			hub := startRouter(t, Options{Name: "hub"})
+			leaf := startRouter(t, o)
+			link := tube.Lay(t)
+			link.Lead(hub.ws)
+			dead := tube.Lay(t)
+			dead.Shut(true)
+			peer := PeerOptions{URL: "ws://" + link.Address(), As: "leaf", Failovers: []string{"ws://" + dead.Address()}, Period: 10 * time.Millisecond}
+			if err := leaf.mesh.Connect(peer); err != nil {
+				t.Fatal(err)
+			}
+			awaitConnected([]*router{hub, leaf}, [][2]int{{1, 0}})
+			sub := leaf.component("sub", "T")
+			pub := hub.component("pub")
+			hub.awaitRoutes("topic:T", 1)
+			pub.publishNumber("T", 1)
+			sub.wantPublishes(1)
+			sub.barrier()
+
+			session := leaf.mesh.findSession("sub")
+			kept := leaf.mesh.Counters()["meshKept"]
+			link.Shut(true)
+			hub.awaitRoutes("topic:T", 0)
+			pub.publishNumber("T", 2)
+			pub.publishText("T", "\x03", 0)
+			link.Shut(false)
+			leaf.until("the subscriber is sent away", func() bool { return !session.connected.Load() })
+			leaf.until("the replay has come", func() bool { return leaf.mesh.Counters()["meshKept"] >= kept+2 })
+			sub = leaf.setUp("sub")
+			pub.publishNumber("T", 4)
+			sub.wantPublishes(2, 3, 4)
+
+			leaf.mesh.CloseConnection("peer:sub")
+			wasOwed := session.owedSince() != notHeld
+			session.mu.Lock()
+			session.resume.owedUntil = time.Now().Add(-time.Second)
+			session.mu.Unlock()
+			if !wasOwed || session.owedSince() != notHeld {
+				t.Error("the resume point does not last until its time, and then lapse")
+			}
 		})
 	}
 }

@@ -350,7 +350,7 @@ func (s *session) detach(c *conn) bool {
 	s.announced = nil
 	s.out.resetRetries()
 	s.skipAcknowledged()
-	if s.resume.isSaved && !s.closing {
+	if s.resume.point != 0 && !s.closing {
 		s.dropResumePoint()
 	}
 	s.connected.Store(false)
