@@ -222,6 +222,7 @@ func (s *Snapshot) warnRoute(dst []Warning, r *Route) []Warning {
 	}
 	dst = warnPredicate(dst, r)
 	dst = warnHashKey(dst, r)
+	dst = warnRelayTopic(dst, r)
 	return warnTarget(warnBarrier(dst, r), r)
 }
 

@@ -122,6 +122,17 @@ func warnBarrier(dst []Warning, r *Route) []Warning {
 	return dst
 }
 
+// warnRelayTopic appends a warning if a route leads relay requests to another topic. The route has no
+// barrier, since some servers do take such requests.
+func warnRelayTopic(dst []Warning, r *Route) []Warning {
+	from, _ := ReservedScheme(r.compiled.pattern.Prefix())
+	if to, _ := r.destination(); from != "relay" || to != "relay" || r.Optional || r.findBarrier() != noBarrier {
+		return dst
+	}
+	return append(dst, warning(r, "a relay request keeps its topic, and the Go client and routectl relay serve answer unavailable for a topic "+
+		"that they do not serve: have the new server serve this topic too, unless it answers any topic"))
+}
+
 // stops reports whether the barrier stops a message whose original address is addr, once that
 // message reaches the barrier's route.
 func (b barrier) stops(addr string) bool {
