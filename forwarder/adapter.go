@@ -20,7 +20,12 @@ import (
 //
 // A table knows a fixed set of schemes, and reads "webhook:orders" as a host and a port. An embedded
 // node has no mesh, so a program can use "peer" for its own hops.
-func (n *Node) Handle(scheme string, s Scheme) { n.schemes[scheme] = s }
+func (n *Node) Handle(scheme string, s Scheme) {
+	n.schemes[scheme] = s
+	if awaiter, ok := s.(subscriberAwaiter); ok {
+		n.awaiter = awaiter
+	}
+}
 
 // AddTraffic counts messages that an adapter has accepted and routed without the node, and the copies
 // that it has sent of them. It takes no lock.

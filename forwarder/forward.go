@@ -75,6 +75,8 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 		// The owner has held the message.
 	case p.hasReceiver():
 		return c.dispatch(l, d, p, b)
+	case l.holdForLostRouter(d, p):
+		// The message waits for a subscriber to return.
 	case !l.holdForReceiver(d, p):
 		return c.endWithoutReceiver(l, d, p, b)
 	}

@@ -41,6 +41,7 @@ type Node struct {
 	account      *memory.Account   // the part of budget that AMQP messages use
 	self         *conn             // the inlet of the node's own messages
 	schemes      map[string]Scheme // the outlets of adapters
+	awaiter      subscriberAwaiter // the scheme that is one, or nil
 	releaseTable func()            // ends NewNode's claim on the table; nil after New
 	ctx          context.Context
 	cancel       context.CancelFunc

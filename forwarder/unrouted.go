@@ -43,7 +43,7 @@ const (
 	heldForEdit                       // the routes that its connection has asked for: see receiveredits.go
 	heldForMembers                    // see memberjoin.go, membergap.go and memberleave.go
 	heldForRoute                      // see holdForReceiver
-	heldForReceiver                   // a receiver for a temporary queue, or for a source's message
+	heldForReceiver                   // a receiver for a temporary queue or a source's message, or at a lost router
 	heldUntilClose                    // the end of its connection: see Node.Stop
 	heldForRetry                      // this and the reasons below are for sources: see sourcehold.go
 	heldForCapacity

@@ -48,6 +48,7 @@
 // nanoseconds, and a session's position is the newest stamp that it has been sent. crossing.go also
 // retains the messages that routes redirect to a topic. Records in the log expire, so a publish
 // that another router forwards to a broker also waits in the node's outbox (handover.go).
+// An AMQP message is not retained, and waits in the node while a subscriber's router restarts (lostrouters.go).
 //
 // Once a second, a cluster member that is linked to all other members sends them the time up to
 // which each named subscriber has acknowledged everything. If the subscriber connects to another

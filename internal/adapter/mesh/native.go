@@ -37,6 +37,7 @@ type nativePeers struct {
 	brokerLinks map[uint64]*conn // keyed by brokerLink.id
 
 	interests interests
+	lost      lostRouters
 	members   atomic.Pointer[[]linkedMember]
 
 	// reached lists the node names of the reachable routers, except linked members. It is nil until
@@ -356,6 +357,7 @@ func (np *nativePeers) recomputePaths() (moved map[uint64]bool) {
 			}
 		}
 	}
+	np.noteLost(former)
 	for origin, old := range former {
 		np.mesh.apply(old.name, admin.Withdraw{Origin: learnedOrigin(old, origin)})
 	}
