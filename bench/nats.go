@@ -11,6 +11,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/ctl/load"
@@ -59,12 +61,25 @@ func measureNATS(s settings) (figures []figure) {
 	return figures
 }
 
-// startNATSPair builds nats-server in the version that the router embeds, and starts a cluster of two.
-func startNATSPair(s settings) (servers [2]*part) {
+// buildNATS builds nats-server in the version that the router embeds, and returns its path.
+func buildNATS(s settings) string {
 	program := must(filepath.Abs(filepath.Join(s.dir, "nats-server")))
 	build := exec.Command("go", "build", "-C", "..", "-o", program, "github.com/nats-io/nats-server/v2")
 	build.Stderr = os.Stderr
 	check(build.Run())
+	return program
+}
+
+func startSingleNATS(s settings) *part {
+	addr := freeAddress()
+	server := startPart(buildNATS(s), "--config", writeFile(s, "*.conf", fmt.Sprintf("listen: %q\n", addr)))
+	server.addr = addr
+	return server
+}
+
+// startNATSPair starts a cluster of two.
+func startNATSPair(s settings) (servers [2]*part) {
+	program := buildNATS(s)
 	routes := [2]string{freeAddress(), freeAddress()}
 	for i := range servers {
 		addr := freeAddress()
@@ -134,7 +149,7 @@ func natsTurn(servers [2]*part, d time.Duration) *load.Figures {
 			must(fmt.Fprintf(pub, "PUB %s 0\r\n\r\n", natsSubject))
 			time.Sleep(time.Millisecond)
 		}
-		batch := bytes.Repeat(fmt.Appendf(nil, "PUB %s %d\r\n%s\r\n", natsSubject, natsSize, make([]byte, natsSize)), natsBatch)
+		batch := newNATSBatch()
 		for !isClosed(stop) {
 			underWay <- struct{}{}
 			must(pub.Write(batch))
@@ -167,6 +182,48 @@ func natsTurn(servers [2]*part, d time.Duration) *load.Figures {
 	for receive() {
 	}
 	return &load.Figures{PerCopy: float64(cpu) / 1e3 / messages, CopiesPer: messages / took.Seconds()}
+}
+
+// queueGroupTurn publishes to a queue group at one server, and measures the server for d. The
+// members are divided among groupConnections connections.
+func queueGroupTurn(server *part, members int, d time.Duration) *load.Figures {
+	var received atomic.Int64
+	underWay := make(chan struct{}, natsBatches)
+	var reading sync.WaitGroup
+	for i := range groupConnections {
+		sub := dialNATS(server.addr)
+		check(sub.SetDeadline(time.Now().Add(d + natsPatience)))
+		must(fmt.Fprint(sub, "SUB end 0\r\n"))
+		for k := i; k < members; k += groupConnections {
+			must(fmt.Fprintf(sub, "SUB %s workers %d\r\n", natsSubject, k+1))
+		}
+		// The connection gets its own empty message once the server has all its subscriptions.
+		must(fmt.Fprintf(sub, "SUB ready.%d ready\r\nPUB ready.%[1]d 0\r\n\r\n", i))
+		sub.next()
+		reading.Go(func() {
+			defer sub.Close()
+			for sub.next() > 0 {
+				if received.Add(1)%natsBatch == 0 {
+					<-underWay
+				}
+			}
+		})
+	}
+	pub := dialNATS(server.addr)
+	defer pub.Close()
+	batch := newNATSBatch()
+	perMessage := cpuPerUnit(server, max(d, 4*natsWarmup), func() int {
+		underWay <- struct{}{}
+		must(pub.Write(batch))
+		return natsBatch
+	})
+	must(fmt.Fprint(pub, "PUB end 0\r\n\r\n"))
+	reading.Wait()
+	return &load.Figures{PerCopy: perMessage / 1e3}
+}
+
+func newNATSBatch() []byte {
+	return bytes.Repeat(fmt.Appendf(nil, "PUB %s %d\r\n%s\r\n", natsSubject, natsSize, make([]byte, natsSize)), natsBatch)
 }
 
 func isClosed(c <-chan struct{}) bool {

@@ -20,6 +20,9 @@ type Options struct {
 	Credit    int  // the credit of each receiving link; 0 means 2000
 	Senders   int  // the number of sending connections; 0 means 1
 	Receivers int  // the number of receiving connections; 0 means 1
+	// Consumers, unless 0, is the number of links that compete for the messages of one address. They
+	// are divided among the receivers.
+	Consumers int
 	// Addresses is the number of addresses; 0 means 1. With one address, every receiver gets a copy
 	// of every message. Several addresses are divided among the receivers, and must be at least as
 	// many.
@@ -104,7 +107,7 @@ func (o Options) withDefaults() (Options, error) {
 
 // fan returns how many receivers get each message.
 func (o *Options) fan() uint64 {
-	if o.Addresses > 1 {
+	if o.Addresses > 1 || o.Consumers > 0 {
 		return 1
 	}
 	return uint64(o.Receivers)

@@ -31,13 +31,16 @@ func (r *runner) newReceiver(i int, c *amqp.Conn) *receiver {
 	return &receiver{endpoint: endpoint{conn: c, runner: r}, index: uint32(i), credit: uint32(r.options.Credit)}
 }
 
-// plan attaches to the only address, or to the receiver's share of the addresses.
+// plan attaches to the only address, or attaches the receiver's share of the addresses or consumers.
 func (x *receiver) plan(session *engine.Session, attach func(engine.AttachOptions, *engine.Session) (*engine.Link, error)) error {
 	o := &x.runner.options
 	from := func(k int, address string, in *inlet) error {
 		source := &wire.Source{Address: address, HasAddress: true}
 		if o.Routed != nil && strings.HasSuffix(address, "*") {
 			source.Capabilities = []wire.Symbol{"fingerpost:pattern"}
+		}
+		if o.Consumers > 0 {
+			source.DistributionMode = "move"
 		}
 		_, err := attach(engine.AttachOptions{
 			Name: x.runner.linkName("r", x.index, k), Role: engine.RoleReceiver, SenderMode: engine.SenderMixed, Credit: x.credit,
@@ -51,6 +54,14 @@ func (x *receiver) plan(session *engine.Session, attach func(engine.AttachOption
 		}
 		// It expects no sender, so every message is a stray.
 		return from(1, o.Routed.Decoy, &inlet{})
+	}
+	if o.Consumers > 0 {
+		for k := int(x.index); k < o.Consumers; k += o.Receivers {
+			if err := from(k, x.runner.name, x.newInlet()); err != nil {
+				return err
+			}
+		}
+		return nil
 	}
 	for k := range o.Addresses {
 		if o.Addresses >= o.Receivers && o.Addresses > 1 && k%o.Receivers != int(x.index) {
