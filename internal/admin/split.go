@@ -257,7 +257,7 @@ func (p *splitPlan) addFresh() error {
 }
 
 // formGroup sets the weights of the routes. A single route needs no group, except to keep its hash
-// for the next split.
+// for the next split. It then gets no weight, so that a route which is added later gets an equal share.
 func (p *splitPlan) formGroup() {
 	var members []Share
 	for _, r := range p.kept {
@@ -271,6 +271,9 @@ func (p *splitPlan) formGroup() {
 		return
 	}
 	for i, x := range members {
+		if len(members) == 1 {
+			x.Weight = 0
+		}
 		p.set(x.Address, routetable.WithPick(routetable.PickAny), routetable.WithWeight(x.Weight))
 		if i == 0 { // The others take the balance of the group that they join.
 			p.set(x.Address, balance...)

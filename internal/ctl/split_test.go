@@ -42,6 +42,8 @@ func TestSplit(t *testing.T) {
 			"p --> b ; share 1\np --> a ; share 2"},
 		{"a hash stays, also after a split to one address", "p --> a ; pick=any ; balance=hash ; hash-key=k", "split p b=100\nsplit p b=9 c=1", "2 added",
 			"p --> b ; pick=any ; balance=hash ; weight=9 ; hash-key=k\np --> c ; pick=any ; balance=hash ; weight=1 ; hash-key=k"},
+		{"the only route of a hash has no weight", "p --> a ; pick=any ; balance=hash\np --> b ; pick=any ; balance=hash ; weight=3", "split p b=100", "1 removed",
+			"p --> b ; pick=any ; balance=hash"},
 		{"a hash of links gives way", "p --> amqp://a ; mode=link ; pick=any ; balance=hash", "split p amqp://a=9 amqp://b=1", "1 added",
 			"p --> amqp://a ; share 9 ; mode=link\np --> amqp://b ; share 1 ; mode=link"},
 		{"links stay links", "p --> amqp://a ; mode=link", "split p amqp://a=1 amqp://b/x=y=1", "1 added", "p --> amqp://a ; share 1 ; mode=link\np --> amqp://b/x=y ; share 1 ; mode=link"},
