@@ -65,11 +65,11 @@ func (v *queueLevel) hasCapacity(o *Options) bool {
 	return queued == 0 || o.SoftQueueBytes-int(v.bytes.Load()) >= o.SoftQueueBytes/resumeDivisor
 }
 
-// capacityOf returns how many of the link's messages the queues of a plan can accept. A slow hop
-// does not limit pre-settled messages that also go to a faster hop.
-func (l *inboundLink) capacityOf(p *plan) int {
+// capacityOf returns how many of the link's messages the queues of a plan can accept, up to most.
+// A slow hop does not limit pre-settled messages that also go to a faster hop.
+func (l *inboundLink) capacityOf(p *plan, most int) int {
 	pastSlow := l.credit.preSettled && p.hasFastHop()
-	return p.measure(p.roots, func(t *planTarget) int {
+	return p.measure(p.roots, most, func(t *planTarget) int {
 		if t.queue == nil || (pastSlow && t.queue.is(health.Slow)) {
 			return unlimited
 		}
@@ -79,9 +79,10 @@ func (l *inboundLink) capacityOf(p *plan) int {
 
 // measure returns how many messages the groups can accept, given that number for each hop. In a
 // group with pick=all, a message needs capacity at every required target. In any other group it
-// needs capacity at one target of the active tier. It needs none at an optional target.
-func (p *plan) measure(groups []int32, ofHop func(*planTarget) int) int {
-	least := unlimited
+// needs capacity at one target of the active tier. It needs none at an optional target. The
+// count stops at most, so that a large group with capacity is not read to its end.
+func (p *plan) measure(groups []int32, most int, ofHop func(*planTarget) int) int {
+	least := most
 	for _, gi := range groups {
 		g := &p.groups[gi]
 		lo := 0
@@ -90,14 +91,14 @@ func (p *plan) measure(groups []int32, ofHop func(*planTarget) int) int {
 		if !g.rule.All() {
 			lo, hi = g.rule.ActiveTier(func(i int) bool { return p.isUp(&g.targets[i]) })
 		}
-		for i := lo; i < hi; i++ {
+		for i := lo; i < hi && (sum < least || g.rule.All()); i++ {
 			switch t := &g.targets[i]; {
 			case t.optional:
 				sum = unlimited
 			case g.rule.All():
-				least = min(least, p.measureTarget(t, ofHop))
+				least = min(least, p.measureTarget(t, least, ofHop))
 			case hi-lo == 1 || p.isUp(t):
-				sum = min(sum+p.measureTarget(t, ofHop), unlimited)
+				sum = min(sum+p.measureTarget(t, least, ofHop), unlimited)
 			}
 		}
 		if !g.rule.All() {
@@ -107,9 +108,9 @@ func (p *plan) measure(groups []int32, ofHop func(*planTarget) int) int {
 	return least
 }
 
-func (p *plan) measureTarget(t *planTarget, ofHop func(*planTarget) int) int {
+func (p *plan) measureTarget(t *planTarget, most int, ofHop func(*planTarget) int) int {
 	if t.outlet == nil {
-		return p.measure(t.inner, ofHop)
+		return p.measure(t.inner, most, ofHop)
 	}
 	return ofHop(t)
 }
@@ -204,6 +205,9 @@ func (q *sendQueue) publishCredit() {
 	}
 	if spare > q.spareCredit.Swap(spare) {
 		q.deferWake(q.takeBlocked())
+	}
+	if q.competes {
+		q.link.Context.(*receiver).signalCredit()
 	}
 	if q.isPulledFor.Load() && !q.tracksCredit.Load() {
 		q.tracksCredit.Store(true)

@@ -133,10 +133,10 @@ func (l *inboundLink) limitToCapacity(free, have int) int {
 	if p.selective && l.recent.areSeveral(l.conn.clock()) { // The next message may go to another hop.
 		return free
 	}
-	capacity := l.capacityOf(p)
+	capacity := l.capacityOf(p, free)
 	enough := n.options.creditThreshold(l.credit.meanSize)
 	if capacity >= min(free, enough) {
-		return min(free, capacity)
+		return capacity
 	}
 	if have > 0 {
 		return have
@@ -150,9 +150,9 @@ func (l *inboundLink) limitToCapacity(free, have int) int {
 			q.level.block(l)
 		}
 	}
-	capacity = l.capacityOf(p)
+	capacity = l.capacityOf(p, free)
 	if capacity >= min(free, enough) { // A queue drained meanwhile.
-		return min(free, capacity)
+		return capacity
 	}
 	return 0
 }

@@ -15,7 +15,7 @@ func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 		d.stampForNeighbours()
 	}
 	// The batch points into d.copies, so the slice must never grow afterwards.
-	if most := p.maxCopies(); cap(d.copies) < most {
+	if most := int(p.maxCopies); cap(d.copies) < most {
 		d.copies = make([]Copy, 0, most)
 	}
 	d.copies = d.copies[:0]
@@ -47,8 +47,8 @@ func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 	for i := range d.copies {
 		d.awaitCopy(d.copies[i].role)
 	}
-	if d.pending > 1 {
-		d.charge(int64(d.pending) * copyBytes)
+	if d.pending > 0 && p.maxCopies > 1 {
+		d.charge(int64(p.maxCopies) * copyBytes)
 	}
 	d.classifyCopies(at)
 	if d.counting < d.pending || d.stream != nil {
@@ -144,14 +144,11 @@ func (d *delivery) copyToGroup(gi int32, b *batch, at int64) {
 		}
 		return
 	}
-	if len(d.copies) > 0 && g.rule.ReusesCopies() {
-		for ti := range g.targets {
-			// A required group must not reuse an optional copy in place of its own pick.
-			t := &g.targets[ti]
-			if c := d.copyTo(t.outlet); c != nil && !t.isNull && (c.counts() || d.plan.isOptionalGroup(gi)) {
-				d.shareCopy(c, targetRef{gi, int32(ti)}, at)
-				return
-			}
+	for _, ti := range g.reusable {
+		// A required group must not reuse an optional copy in place of its own pick.
+		if c := d.copyTo(g.targets[ti].outlet); c != nil && (c.counts() || d.plan.isOptionalGroup(gi)) {
+			d.shareCopy(c, targetRef{gi, ti}, at)
+			return
 		}
 	}
 	d.copyToTarget(gi, int32(d.choose(g, b, pick.Tried{})), b, at)
@@ -236,6 +233,8 @@ func (d *delivery) choose(g *planGroup, b *batch, tried pick.Tried) int {
 				return 0, false
 			case g.byCredit:
 				return t.loadInCluster(b), true
+			case t.consumer != nil && g.rule.IsWatching():
+				return t.consumer.load(b.count(t)), true
 			default:
 				return t.busy() + b.count(t), true
 			}

@@ -191,8 +191,7 @@ func (ps *planSet) makeMemberPlan(l *inboundLink, entries []receiversEntry) *mem
 		p.groups[i].byCredit = true
 	}
 	p.found = b.counted > 0 || (b.optional > 0 && !slices.ContainsFunc(entries, func(e receiversEntry) bool { return !e.optional }))
-	p.collectCopies(p.roots)
-	p.findSingle()
+	p.prepareCopies()
 	return p
 }
 

@@ -86,6 +86,7 @@ func (cl *nodeClock) tick(at int64) {
 	n.passing.links.WatchBrokers(n.start)
 	n.hops.addresses.Tick(n.ctx, n.start)
 	n.observer.standbys.Tick(n.ctx, n.start)
+	n.stats.routes.flushMatches()
 	n.stats.routes.sweep(n.table)
 	n.core.Sweep()
 	n.stats.logMissed(at)

@@ -245,7 +245,7 @@ func (d *delivery) beginAttempt(c *Copy) *Copy {
 		x.trace.addAttempt()
 	}
 	if len(p.picking) > 0 { // Another route may need several copies.
-		a.copies = make([]Copy, 0, p.maxCopies())
+		a.copies = make([]Copy, 0, p.maxCopies)
 	}
 	a.copies = append(a.copies, *c)
 	c = &a.copies[0]

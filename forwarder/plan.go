@@ -2,7 +2,6 @@ package forwarder
 
 import (
 	"hash/maphash"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -24,6 +23,7 @@ type plan struct {
 	generation  atomic.Uint64                 // the table generation up to which the plan is known to be valid
 	allowed     atomic.Pointer[admin.Account] // the latest account that was found to be allowed to use it
 	unreachable int32                         // counts routes whose address cannot be reached
+	maxCopies   int32                         // the largest number of copies that a message can have
 
 	found     bool // the message is sent somewhere, discarded, or refused for a reason
 	refuses   bool // the message is rejected with problem
@@ -56,7 +56,7 @@ type plan struct {
 	name        string // the message's own address: see nameOf
 	address     string // the name that was looked up and found: see addressOf
 	hasFallback bool   // a fallback route takes part
-	temporary   bool   // the plan hit the limit of peers, so it is not cached
+	temporary   bool   // the plan hit a limit of peers or of names, so it is not cached
 
 	// chosen lists the targets at dialled hops that are $management or have a scheme, where the
 	// sender chose them and not the route. They need the sender's own permission.
@@ -143,6 +143,10 @@ type planGroup struct {
 	outer    targetRef // the target whose name led to this group
 	byCredit bool      // least-busy prefers local consumers that have credit: see membertarget.go
 	isOnly   bool      // the outer name leads only to one hop of this group
+
+	// reusable lists the targets whose copy by another route serves this group too: see
+	// pick.Group.ReusesCopies.
+	reusable []int32
 }
 
 // planTarget is one route in a plan. It has either a hop's outlet or, for a name, the groups that the
@@ -201,7 +205,7 @@ func (p *plan) setOnlyHop(o Outlet, hop *routetable.Hop, timeout time.Duration) 
 	t.setOutlet(o)
 	p.groups = []planGroup{{targets: []planTarget{t}}}
 	p.roots = []int32{0}
-	p.collectCopies(p.roots)
+	p.prepareCopies()
 }
 
 // present reports whether the target can be expected to take a copy.
@@ -245,64 +249,12 @@ func (t *planTarget) busy() int {
 	return t.outlet.Busy()
 }
 
-// collectCopies fills fixed and picking from groups.
-func (p *plan) collectCopies(groups []int32) {
-	for _, gi := range groups {
-		g := &p.groups[gi]
-		if !g.rule.All() {
-			at := slices.IndexFunc(p.picking, p.isOptionalGroup)
-			if at < 0 || p.isOptionalGroup(gi) {
-				at = len(p.picking)
-			}
-			// An optional group must not choose the consumer for a required group.
-			p.picking = slices.Insert(p.picking, at, gi)
-			continue
-		}
-		for ti := range g.targets {
-			if t := &g.targets[ti]; t.outlet == nil {
-				p.collectCopies(t.inner)
-			} else {
-				p.fixed = append(p.fixed, fixedCopy{targetRef{gi, int32(ti)}, t})
-			}
-		}
-	}
-}
-
-// findSingle sets single if the plan leads to one hop, directly or through one name.
-func (p *plan) findSingle() {
-	routes := p.lookup.routes
-	hasOneTarget := len(p.fixed) == 1 && len(p.picking) == 0 && len(p.lookup.nulls) == 0
-	if !hasOneTarget || len(routes) == 0 || len(routes) > 2 {
-		return
-	}
-	if x := p.fixed[0]; x.to.route == routes[len(routes)-1] {
-		p.single = true
-		p.only = x.targetRef
-		p.target = *x.to
-		if len(routes) == 2 {
-			p.via = routes[0]
-		}
-	}
-}
-
 // at returns a target by its position.
 func (p *plan) at(group, target int32) *planTarget {
 	if p.single && p.only == (targetRef{group, target}) {
 		return &p.target
 	}
 	return &p.groups[group].targets[target]
-}
-
-// maxCopies returns the largest number of copies that a message can have.
-func (p *plan) maxCopies() int {
-	if p.single {
-		return 1
-	}
-	n := 0
-	for i := range p.groups {
-		n += len(p.groups[i].targets)
-	}
-	return n
 }
 
 // targets yields every target of the plan, with its group.

@@ -54,8 +54,7 @@ func (ps *planSet) planRoutes(x *inquiry, l *inboundLink, to string, hasTo, skip
 		if p.hops.member {
 			b.concludeMembers()
 		}
-		p.collectCopies(p.roots)
-		p.findSingle()
+		p.prepareCopies()
 		p.straight = p.isStraight(l.inlet.own)
 	} else if p.declined == 0 && direct != nil {
 		ps.planDirect(p, l, direct, to, hasTo)

@@ -32,6 +32,7 @@ type receiver struct {
 	isContainerReply bool // the node attached it: see replycontainer.go
 	hasRoute         bool // addRoute was called
 	wantsNotice      bool // the client has asked for announceBacklog
+	ready            readySignal
 	asked            askedAttach
 	defaultState     *wire.State // the source's default outcome, or nil
 	// paths lists the *replyPath values that use this link. replyRoutes.mu guards it.

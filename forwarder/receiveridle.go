@@ -2,6 +2,7 @@ package forwarder
 
 import (
 	"github.com/fingerpost/fingerpost/forwarder/internal/health"
+	"github.com/fingerpost/fingerpost/internal/pick"
 )
 
 // A receiver that accepts no copies, or settles none, must not keep work from competing consumers.
@@ -24,10 +25,21 @@ func (c *Copy) idleRival() int32 {
 	if !g.rule.ByLoad() {
 		return c.target
 	}
-	n := int32(len(g.targets))
-	for i := (c.target + 1) % n; i != c.target; i = (i + 1) % n {
-		if g.rule.SameTier(int(i), int(c.target)) && !c.extras().tried.Has(int(i)) && g.targets[i].isIdle() && c.mayMoveTo(&g.targets[i]) {
-			return i
+	own := int(c.target)
+	isRival := func(i int) bool {
+		return i != own && g.rule.SameTier(i, own) && !c.extras().tried.Has(i) && g.targets[i].isIdle() && c.mayMoveTo(&g.targets[i])
+	}
+	if g.rule.IsWatching() {
+		for level := range pick.Unready {
+			if i := g.rule.FindReady(level, own, isRival); i >= 0 {
+				return int32(i)
+			}
+		}
+		return c.target
+	}
+	for k := range g.targets {
+		if i := (own + k) % len(g.targets); isRival(i) {
+			return int32(i)
 		}
 	}
 	return c.target

@@ -161,7 +161,8 @@ func (b *pendingReplay) begin() {
 			return
 		}
 		if p != nil {
-			r.backlog = &backlog{replay: p}
+			r.ensureBacklog()
+			r.replay = p
 			f.next = p.Tag()
 		} else {
 			f.next = f.scheme.Now()

@@ -28,6 +28,9 @@ func (q *sendQueue) check(at int64) {
 	q.announceBacklog(at)
 	unanswered := q.sweepSent(at)
 	q.forgetGone()
+	if q.competes { // Copies may have left the queue without a flow frame.
+		q.publishCredit()
+	}
 	over = q.mergeShard(over)
 	refused := q.peer != nil && q.refused.Load()
 	if refused {

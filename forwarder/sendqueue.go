@@ -62,6 +62,8 @@ type backlog struct {
 	toSettle int     // counts copies whose senders have settled since passSettled
 	scratch  []byte  // a buffer for replayed messages
 
+	consumer *receiver // the queue's receiver if that competes; it never changes
+
 	drainUntil int64 // when a receiver's drain ends, or 0: see awaitPulled
 
 	replay       Replay // past events, which go before the waiting copies; may be nil
@@ -78,6 +80,17 @@ type backlog struct {
 
 	alarm   alarm
 	silence queueSilence
+}
+
+// ensureBacklog makes the backlog if there is none. The caller holds the lock.
+func (q *sendQueue) ensureBacklog() {
+	if q.backlog != nil {
+		return
+	}
+	q.backlog = &backlog{}
+	if q.competes {
+		q.consumer = q.link.Context.(*receiver)
+	}
 }
 
 // Present reports whether the hop can be expected to take copies.
@@ -129,9 +142,7 @@ func (q *sendQueue) add(copies, ended []*Copy) ([]*Copy, error) {
 	if q.gone.Load() {
 		return ended, ErrGone
 	}
-	if q.backlog == nil {
-		q.backlog = &backlog{}
-	}
+	q.ensureBacklog()
 	if q.peer != nil {
 		if q.retired {
 			return ended, errMoved
@@ -186,6 +197,9 @@ func (q *sendQueue) addBusy(copies int32) {
 	q.busy.Add(copies)
 	if q.isShard() {
 		q.peer.busyShards.Add(copies)
+	}
+	if q.competes {
+		q.consumer.signalReadiness()
 	}
 }
 

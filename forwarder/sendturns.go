@@ -180,13 +180,13 @@ func (l *inboundLink) creditForTurn(p *plan, enough int) int {
 	if few <= 0 {
 		return 0
 	}
-	return min(few, p.measure(p.roots, func(t *planTarget) int {
+	return p.measure(p.roots, few, func(t *planTarget) int {
 		q := t.queue
 		if q == nil || q.level.takesTurns.Load() || q.level.capacity(&q.node.options, l.credit.meanSize) >= enough {
 			return unlimited
 		}
 		return 0
-	}))
+	})
 }
 
 // noteTimeOut records a waiting copy that has timed out, if its hop was working in the second half of

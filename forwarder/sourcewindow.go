@@ -151,8 +151,8 @@ func (s *source) onlyPlan() *plan {
 // demandOf returns the demand of a plan.
 func (w *pullWindow) demandOf(p *plan) demand {
 	return demand{
-		total: p.measure(p.roots, func(t *planTarget) int { return w.demandOfHop(t).total }),
-		spare: p.measure(p.roots, func(t *planTarget) int { return w.demandOfHop(t).spare }),
+		total: p.measure(p.roots, unlimited, func(t *planTarget) int { return w.demandOfHop(t).total }),
+		spare: p.measure(p.roots, unlimited, func(t *planTarget) int { return w.demandOfHop(t).spare }),
 	}
 }
 

@@ -122,6 +122,7 @@ func (c *routeCounts) newCount(r *routetable.Route) *routeCount {
 
 // stats returns the series. Routes with the same name share one.
 func (c *routeCounts) stats() []RouteStats {
+	c.flushMatches()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := make([]RouteStats, 0, len(c.series)+1)

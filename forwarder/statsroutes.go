@@ -51,7 +51,8 @@ type routeCounts struct {
 	// firsts has the configured routes with pick first, and what each had matched when it got that pick.
 	firsts map[uint64]uint64
 
-	active activeRoutes
+	active  activeRoutes
+	pending pendingMatches
 }
 
 // find returns the counters of the matched routes, in their order.
@@ -168,6 +169,7 @@ func (c *routeCounts) update(updated routetable.RouteList) {
 
 // RowCounters returns the counters of a route.
 func (n *Node) RowCounters(r *routetable.Route) RowCounters {
+	n.stats.routes.flushMatches()
 	n.stats.routes.mu.Lock()
 	c := n.stats.routes.byID[r.ID]
 	n.stats.routes.mu.Unlock()
@@ -202,22 +204,6 @@ type tallies struct {
 }
 
 const tallySlots = 64
-
-// lookup lists the routes that a lookup used. Each counts as matched once for each message.
-type lookup struct {
-	routes []*routeCount
-	nulls  []*routeCount // the null routes that make no copy
-}
-
-// countMatches counts n messages for the routes of a lookup. The caller holds the lock.
-func (c *conn) countMatches(l *lookup, n uint32) {
-	for _, r := range l.routes {
-		c.tally(r).matched += n
-	}
-	for _, r := range l.nulls {
-		c.tally(r).delivered += n
-	}
-}
 
 // countFollowed counts a message for a route that a group has picked and that leads to another
 // name. It also counts the routes that this name matches. The caller holds the lock.
@@ -374,19 +360,6 @@ func (t *routeTally) addTo(r *routeCount) {
 	addTo(&r.released, t.released)
 	addTo(&r.dropped, t.dropped)
 	addTo(&r.followed, t.followed)
-}
-
-// dedupe removes routes that several names led to.
-func (l *lookup) dedupe() {
-	seen := make(map[*routeCount]struct{}, len(l.routes))
-	routes := l.routes[:0]
-	for _, r := range l.routes {
-		if _, ok := seen[r]; !ok {
-			seen[r] = struct{}{}
-			routes = append(routes, r)
-		}
-	}
-	l.routes = routes
 }
 
 // activeRoutes lists the routes that have recently had messages, each with its window. Idle routes

@@ -3,7 +3,6 @@ package pick
 import (
 	"hash/fnv"
 	"math"
-	"slices"
 )
 
 // Each function here implements one value of the option balance. It returns the index of a usable
@@ -63,7 +62,7 @@ func roundRobin(in *Input, lo, hi int, turn uint32) int {
 // weights.
 func (g *Group) weighted(in *Input, lo, hi int, turn uint32) int {
 	if lo == 0 {
-		if i := int(g.schedule[turn%uint32(len(g.schedule))]); in.usable(i) {
+		if i := g.schedule.memberAt(turn); in.usable(i) {
 			return i
 		}
 	}
@@ -92,18 +91,33 @@ func (g *Group) weighted(in *Input, lo, hi int, turn uint32) int {
 func (g *Group) byHash(in *Input, lo, hi int, key uint64) int {
 	best := -1
 	most := uint64(0)
+	tier := g.members[:hi]
 	for i := lo; i < hi; i++ {
-		score := mix(key ^ g.members[i].seed)
-		wins := best < 0 || score > most
-		if best >= 0 && g.members[i].weight != g.members[best].weight {
-			wins = g.members[i].weigh(score) > g.members[best].weigh(most)
+		if best >= 0 {
+			i += firstRival(tier[i:], key, most, tier[best].weight)
 		}
+		if i == hi {
+			break
+		}
+		score := mix(key ^ tier[i].seed)
+		wins := best < 0 || tier[i].weight == tier[best].weight || tier[i].weigh(score) > tier[best].weigh(most)
 		if wins && in.usable(i) {
 			best = i
 			most = score
 		}
 	}
 	return best
+}
+
+// firstRival returns the index of the first member that has a higher score or a higher weight than the
+// given ones, or len(members). No other member can win. The loop makes no call, and so stays in registers.
+func firstRival(members []member, key, score uint64, weight int) int {
+	for i := range members {
+		if m := &members[i]; mix(key^m.seed) > score || m.weight > weight {
+			return i
+		}
+	}
+	return len(members)
 }
 
 // weigh returns ln(u)/weight, where u is the score as a fraction. A member has the greatest such
@@ -125,59 +139,4 @@ func mix(x uint64) uint64 {
 	x ^= x >> 33
 	x *= 0xc4ceb9fe1a85ec53
 	return x ^ x>>33
-}
-
-// maxSchedule bounds the memory of a schedule. Weights that add up to more are scaled down.
-const maxSchedule = 1024
-
-// schedule is one round of a weighted tier.
-type schedule struct {
-	tier  []member
-	turns []int32
-}
-
-func (c *Cursor) scheduleFor(tier []member) []int32 {
-	s := c.schedule.Load()
-	if s == nil || !slices.Equal(s.tier, tier) {
-		s = &schedule{tier, interleave(tier)}
-		c.schedule.Store(s)
-	}
-	return s.turns
-}
-
-// interleave gives each member turns in proportion to its weight, as far apart as possible. This is
-// smooth weighted round robin.
-func interleave(tier []member) []int32 {
-	sum := 0
-	gcd := 0
-	for _, m := range tier {
-		sum += m.weight
-		for a := m.weight; a != 0; {
-			gcd, a = a, gcd%a
-		}
-	}
-	sum /= gcd
-	weights := make([]int, len(tier))
-	length := 0
-	for i, m := range tier {
-		weights[i] = m.weight / gcd
-		if sum > maxSchedule {
-			weights[i] = max(1, weights[i]*maxSchedule/sum)
-		}
-		length += weights[i]
-	}
-	turns := make([]int32, length)
-	due := make([]int, len(tier))
-	for turn := range turns {
-		best := 0
-		for i := range due {
-			due[i] += weights[i]
-			if due[i] > due[best] {
-				best = i
-			}
-		}
-		due[best] -= length
-		turns[turn] = int32(best)
-	}
-	return turns
 }

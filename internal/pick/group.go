@@ -18,14 +18,18 @@ type Group struct {
 
 	members  []member
 	cursor   *Cursor
-	schedule []int32 // the first-tier member for each turn of a weighted balance
+	schedule *schedule // the turns of the first tier in a weighted balance
 	hashKey  hashKey
+
+	spans     []span // where each member signals its readiness; nil until Watch
+	unwatched *board // the board of the members that have no signal
 }
 
 type member struct {
-	tierEnd int // the index after the last member of the same tier
-	weight  int
-	seed    uint64 // identifies the member's route in a hash balance
+	tierStart int // the index of the first member of the same tier
+	tierEnd   int // the index after the last member of the same tier
+	weight    int
+	seed      uint64 // identifies the member's route in a hash balance
 }
 
 // Cursor is a group's position in its rotation. The caller keeps one for the first route of each
@@ -59,6 +63,12 @@ func New(g *routetable.Group, members []routetable.Match, cursor *Cursor) Group 
 		p.members[i] = member{tierEnd: end, weight: max(r.Weight, 1)}
 		if p.balance == routetable.Hash {
 			p.members[i].seed = seedOf(&members[i])
+		}
+	}
+	for i := 1; i < len(members); i++ {
+		p.members[i].tierStart = i
+		if p.SameTier(i-1, i) {
+			p.members[i].tierStart = p.members[i-1].tierStart
 		}
 	}
 	if p.balance == routetable.Weighted {
@@ -144,6 +154,10 @@ func (g *Group) Choose(in *Input) int {
 			if in.usable(lo) {
 				i = lo
 			}
+		case g.balance == routetable.LeastBusy && g.IsWatching():
+			i = g.leastBusyOfMany(in, lo, hi, uint32(n))
+		case g.balance == routetable.RoundRobin && hi-lo > MaxSmall:
+			i = g.roundRobinOfMany(in, lo, hi, uint32(n))
 		case g.balance == routetable.LeastBusy:
 			i = leastBusy(in, lo, hi, uint32(n))
 		case g.balance == routetable.RoundRobin:

@@ -1,0 +1,60 @@
+package forwarder
+
+import (
+	"sync/atomic"
+
+	"github.com/fingerpost/fingerpost/internal/pick"
+)
+
+// readySignal tells large groups how ready a competing consumer is, so that they need not ask it.
+type readySignal struct {
+	pick.Signal
+	hadCredit atomic.Bool
+}
+
+// watchConsumers makes a least-busy group read its consumers' signals, if it has many consumers.
+func (g *planGroup) watchConsumers() {
+	consumers := 0
+	for i := range g.targets {
+		if g.targets[i].consumer != nil {
+			consumers++
+		}
+	}
+	if consumers <= pick.MaxSmall || !g.rule.ByLoad() {
+		return
+	}
+	g.rule.Watch(func(i int) *pick.Signal {
+		if r := g.targets[i].consumer; r != nil {
+			return &r.ready.Signal
+		}
+		return nil
+	})
+	for i := range g.targets {
+		if r := g.targets[i].consumer; r != nil {
+			r.signalReadiness()
+		}
+	}
+}
+
+// signalCredit publishes a change of the consumer's credit. The caller holds the lock.
+func (r *receiver) signalCredit() {
+	if !r.ready.hadCredit.Load() && r.link.Credit() > 0 {
+		r.ready.hadCredit.Store(true)
+	}
+	r.signalReadiness()
+}
+
+// signalReadiness publishes a change of the consumer's load. Any goroutine may call it.
+func (r *receiver) signalReadiness() { r.ready.Update(r.readiness) }
+
+func (r *receiver) readiness() pick.Readiness {
+	switch {
+	case r.gone.Load() || !r.ready.hadCredit.Load():
+		return pick.Unready
+	case r.spareCredit.Load() <= 0:
+		return pick.HadCredit
+	case r.Busy() > 0:
+		return pick.HasCredit
+	}
+	return pick.Idle
+}
