@@ -32,10 +32,11 @@ type manualClient struct {
 	sent     []*dispatch
 	settled  int // arrivals that the sender settled
 	aborted  int
-	auto     func(*arrival) // answers in place of the test
-	early    *wire.State    // the answer to a message that is not whole
-	hasty    int            // parts that had it
-	beside   int            // messages that came by other links
+	auto     func(*arrival)  // answers in place of the test
+	taken    chan<- struct{} // if set, a message is only accepted and reported here, which allocates nothing
+	early    *wire.State     // the answer to a message that is not whole
+	hasty    int             // parts that had it
+	beside   int             // messages that came by other links
 }
 
 // arrival is a message that came to a client.
@@ -88,6 +89,11 @@ func expectedSize(first []byte) int {
 }
 
 func (h *manualClient) Transfer(d *engine.InDelivery, p []byte, last bool) {
+	if h.taken != nil {
+		d.SettleAs(wire.Accepted)
+		h.taken <- struct{}{}
+		return
+	}
 	if d.Link() != h.link {
 		h.beside++
 		h.note()

@@ -48,7 +48,7 @@ func (ps *planSet) planRoutes(x *inquiry, l *inboundLink, to string, hasTo, skip
 		depends:       dependence{inquiry: x, plan: p},
 	}
 	b.under = b.depends.first(l, to, hasTo, groups, found)
-	if len(groups) > 0 { // Optional routes yield groups even if found is false.
+	if len(groups) > 0 && b.checkLookups(groups) { // Optional routes yield groups even if found is false.
 		p.roots = b.groups(groups, &p.lookup, planTarget{retry: -1}, 1)
 		b.conclude()
 		if p.hops.member {
@@ -59,7 +59,7 @@ func (ps *planSet) planRoutes(x *inquiry, l *inboundLink, to string, hasTo, skip
 	} else if p.declined == 0 && direct != nil {
 		ps.planDirect(p, l, direct, to, hasTo)
 	}
-	if skipsOptional {
+	if b.skipsOptional {
 		b.depends.bind()
 	}
 	b.depends.conclude()
@@ -128,7 +128,7 @@ type planner struct {
 	lookups  int
 	problem  string
 
-	choosing []choosingName
+	choosing map[choosingName]bool
 
 	lastResort string // see noteRetained
 }
@@ -432,9 +432,37 @@ func (b *planner) tally(t *planTarget) {
 	}
 }
 
-// maxLookups bounds the names that one address may lead through. Even a small table can lead to
-// very many.
-const maxLookups = 256
+// checkLookups reports whether the names behind groups are few enough to be planned. If only optional
+// routes make them too many, the plan leaves those out. Otherwise it rejects its messages.
+func (b *planner) checkLookups(groups []routetable.Group) bool {
+	p := b.plan
+	isTested := false
+	property := func(name string) (string, bool) {
+		isTested = true
+		return b.depends.inquiry.property(name)
+	}
+	err := b.table.CheckLookups(groups, !b.skipsOptional, property)
+	if err == nil {
+		return true
+	}
+	if !b.skipsOptional {
+		b.skipsOptional = true
+		err = b.table.CheckLookups(groups, false, property)
+	}
+	// The plan does not record which names and predicates have led to this result.
+	p.deps.volatile = true
+	p.temporary = isTested
+	if err != nil {
+		p.found = true
+		p.refuses = true
+		p.declined = 0
+		p.problem = planProblem{condition: cause.CondLoop, text: err.Error()}
+		for i := range groups {
+			p.lookup.routes = append(p.lookup.routes, b.node.stats.routes.find(groups[i].Matches)...)
+		}
+	}
+	return err == nil
+}
 
 // choosingName is a literal name that every message reaches, and behind which a group picks one
 // route. A second route to it must not pick again, or both sides of a split would get the message.
@@ -449,11 +477,11 @@ type choosingName struct {
 func (b *planner) name(r *routetable.Route, t planTarget, outer *lookup, depth int) (planTarget, bool) {
 	key := choosingName{t.hop.Key, t.deadLetter, t.optional, t.timeout, t.retry}
 	isCertain := !t.inPickOneGroup && !r.HasCaptures() && b.table == b.depends.inquiry.snapshot
-	if isCertain && slices.Contains(b.choosing, key) {
+	if isCertain && b.choosing[key] {
 		return t, false
 	}
 	b.lookups++
-	if depth > routetable.MaxDepth || b.lookups > maxLookups {
+	if depth > routetable.MaxDepth {
 		b.deep = true
 		return t, false
 	}
@@ -477,7 +505,10 @@ func (b *planner) name(r *routetable.Route, t planTarget, outer *lookup, depth i
 	t.inner = b.groups(groups, used, t, depth+1)
 	picksOne := slices.ContainsFunc(b.plan.groups[start:], func(g planGroup) bool { return !g.rule.All() })
 	if isCertain && picksOne && b.table == table {
-		b.choosing = append(b.choosing, key)
+		if b.choosing == nil {
+			b.choosing = map[choosingName]bool{}
+		}
+		b.choosing[key] = true
 	}
 	t.onlyTaps = !t.optional && b.counted+b.nulls == counted
 	b.noteRetained(&t, b.under.varies)
@@ -509,11 +540,6 @@ func (b *planner) conclude() {
 		p.retained = []string{b.lastResort}
 	}
 	switch {
-	case b.lookups > maxLookups:
-		p.roots = nil
-		p.found = true
-		p.problem.text = "the address leads through too many names"
-		p.problem.condition = cause.CondLoop
 	case b.counted > 0 || (b.optional == 0 && len(p.roots) > 0):
 		p.found = true
 	case b.optional > 0 && b.nulls+b.quiet > 0:

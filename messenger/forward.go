@@ -211,6 +211,7 @@ func (t *Tracker) onwardState() *wire.State {
 func (c *outCopy) onwardState() *wire.State {
 	o := c.outcome
 	reason, hasReason := errors.AsType[*Error](o.Err)
+	names, isLoop := errors.AsType[*namesError](o.Err)
 	switch {
 	case o.Err == nil:
 		return &wire.State{Kind: wire.Accepted}
@@ -218,8 +219,8 @@ func (c *outCopy) onwardState() *wire.State {
 		return Modification{o.DeliveryFailed, o.UndeliverableHere, o.Annotations}.state()
 	case o.State == Rejected && reason.Condition == "":
 		return rejection(nil)
-	case errors.Is(o.Err, errTooDeep):
-		return rejection(&Error{Condition: loopmark.Condition, Description: errTooDeep.Error()})
+	case isLoop:
+		return rejection(&Error{Condition: loopmark.Condition, Description: names.Error()})
 	case errors.Is(o.Err, ErrNotSent):
 		if c.encoded.isExpired() {
 			return rejection(errExpired)

@@ -1,6 +1,7 @@
 package messenger
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -63,7 +64,12 @@ func (to destination) comesFrom(match *routetable.Match) bool {
 
 func isDialled(hop *routetable.Hop) bool { return hop.Scheme == "amqp" || hop.Scheme == "amqps" }
 
-var errTooDeep = fmt.Errorf("%w: names are nested too deeply", ErrNoRoute)
+// namesError says that the names behind an address are too many, or nested too deeply. A router
+// rejects such a message as a loop.
+type namesError struct{ why string }
+
+func (e *namesError) Error() string { return ErrNoRoute.Error() + ": " + e.why }
+func (e *namesError) Unwrap() error { return ErrNoRoute }
 
 func (x *lookup) property(name string) (string, bool) {
 	if x.message == nil {
@@ -107,7 +113,12 @@ func (w *workspace) resolve(x *lookup, resolver pick.Resolver) []routetable.Cand
 	w.lookup = *x
 	w.hasReadMessage = false
 	w.resolver = resolver
-	return w.resolver.Resolve(w.candidates[:0], resolver.Table.LookupInto(w.groups[:0], x.address, w.property))
+	groups := resolver.Table.LookupInto(w.groups[:0], x.address, w.property)
+	if err := resolver.Table.CheckLookups(groups, false, w.property); err != nil {
+		first := groups[0].Matches[0].Route
+		return []routetable.Candidate{{Route: first, Outer: first, Name: x.address, End: routetable.EndTooDeep, Problem: err.Error()}}
+	}
+	return w.resolver.Resolve(w.candidates[:0], groups)
 }
 
 // resolve returns the destinations that the table picks now. A hop may be listed more than once.
@@ -128,7 +139,7 @@ func (x *lookup) resolve(resolver pick.Resolver) (found []destination, mayVary b
 		case routetable.EndProblem:
 			continue // Treat the route as absent.
 		case routetable.EndTooDeep:
-			to.err = errTooDeep
+			to.err = &namesError{cmp.Or(c.Problem, "names are nested too deeply")}
 		case routetable.EndEmpty:
 			to.err = ErrNoRoute
 		default:

@@ -88,7 +88,7 @@ type Explained struct {
 	StandsIn bool `json:"standsIn,omitempty"`
 	// Why says why the route is not used, in plain words and without credentials.
 	Why string `json:"why,omitempty"`
-	// Nowhere says why a used route that leads to a name reaches no hop.
+	// Nowhere says why a used route reaches no hop: its name leads to none, or the message is rejected.
 	Nowhere string `json:"nowhere,omitempty"`
 	// Depth is the number of nested names through which a used route leads. It is MaxDepth+1 if
 	// they are nested too deeply.
@@ -141,15 +141,29 @@ func (s *Snapshot) Explain(addr, target string, property func(string) (string, b
 	}
 	barriers := barred{routed}
 	barriers.mark(x.Matches, groups)
-	s.explainNames(x.Matches, groups, barriers, property)
+	if err := s.CheckLookups(groups, false, property); err != nil {
+		x.reject(err)
+	} else {
+		s.explainNames(x.Matches, groups, barriers, property)
+		x.Hops = s.hops(x.Hops, groups, barriers.choose, property)
+	}
 	x.Near = s.near(routed)
-	x.Hops = s.hops(x.Hops, groups, barriers.choose, property)
 	if s.links.count > 0 {
 		if links := s.explainLinks(addr); len(links.Senders.Hops)+len(links.Receivers.Hops)+len(links.Standby) > 0 {
 			x.Links = links
 		}
 	}
 	return x
+}
+
+// reject records that a router rejects the message, so that no route leads anywhere.
+func (x *Explanation) reject(why error) {
+	x.groups = nil
+	for i := range x.Matches {
+		if m := &x.Matches[i]; m.Used {
+			m.Nowhere = "the message is rejected, because " + why.Error()
+		}
+	}
 }
 
 // explainRoutes appends every route whose pattern fits addr. Groups that are not used get the numbers after n.
