@@ -30,7 +30,7 @@ type generator struct {
 // Generate returns the scenario of a seed. A quarter of the seeds are clusters, a quarter test link
 // routes, and a sixteenth compare runs with and without optional routes. An eighth have publishes.
 // A sixteenth each have a source that reads a topic, a carrier, and failovers. In another eighth,
-// most scenarios end with a queue whose broker cannot send a message.
+// most scenarios end with a queue whose broker cannot send a message. One seed in 32 has a large group.
 func Generate(seed uint64) Scenario {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), features: map[string]bool{}, targets: map[string]string{}}
 	g.share = oneOf(g, 0.15, 0.3, 0.5, 0.7)
@@ -44,6 +44,10 @@ func Generate(seed uint64) Scenario {
 	}
 	if seed%16 == 3 {
 		g.watched()
+		return g.steps
+	}
+	if seed%32 == 11 {
+		g.crowd()
 		return g.steps
 	}
 	if seed%16 == 7 {
