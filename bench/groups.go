@@ -57,7 +57,12 @@ func measureGroups(s settings) (figures []figure) {
 	paced := toConsumers(1000)
 	paced.Rate = 10_000
 	r := add(what, withChurn(router.address, paced.Address, turn(paced)), steady, turn(paced))
-	latency := func(f *load.Figures) float64 { return f.Latency.P99 * 1e3 }
+	latency := func(f *load.Figures) float64 {
+		if f.Latency == nil { // The router was behind by more than the whole turn.
+			return float64(s.turn)
+		}
+		return f.Latency.P99 * 1e3
+	}
 	return append(figures, compare(what+": p99 latency", ns, load.Column(r[0], latency), steady, load.Column(r[1], latency)))
 }
 
