@@ -79,8 +79,8 @@ func (l *inboundLink) capacityOf(p *plan, most int) int {
 
 // measure returns how many messages the groups can accept, given that number for each hop. In a
 // group with pick=all, a message needs capacity at every required target. In any other group it
-// needs capacity at one target of the active tier. It needs none at an optional target. The
-// count stops at most, so that a large group with capacity is not read to its end.
+// needs capacity at one target of the active tier. It needs none at an optional target. The result
+// does not exceed most, so a large group with capacity need not be read to its end.
 func (p *plan) measure(groups []int32, most int, ofHop func(*planTarget) int) int {
 	least := most
 	for _, gi := range groups {

@@ -146,10 +146,10 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 		}
 		place := int32(len(b.plan.groups))
 		b.plan.groups = append(b.plan.groups, planGroup{})
-		var targets []planTarget
-		members := make([]routetable.Match, 0, 8) // the matches of the targets, if the group picks one
-		if pick.All(g) {
-			targets = make([]planTarget, 0, len(g.Matches)) // b.all points into it, so it must not grow.
+		targets := make([]planTarget, 0, len(g.Matches)) // b.all points into it, so it must not grow.
+		members := make([]routetable.Match, 0, 8)        // the matches of the targets, if the group picks one
+		if !pick.All(g) {
+			members = slices.Grow(members, len(g.Matches))
 		}
 		routes := b.node.stats.routes.find(g.Matches)
 		certain := pick.All(g) && !outer.inPickOneGroup

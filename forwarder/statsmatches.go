@@ -24,7 +24,7 @@ type lookup struct {
 // pendingMatches lists the lookups whose pending is not 0.
 type pendingMatches struct {
 	first atomic.Pointer[lookup]
-	mu    sync.Mutex // makes a reader wait for a flush that has begun; no connection takes it
+	mu    sync.Mutex // makes a reader wait for a flush that has begun
 }
 
 // countMatches counts n messages for the routes of a lookup. The caller holds the lock.
