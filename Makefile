@@ -47,6 +47,12 @@ APT_INSTALL = if [ $${\#need[@]} -gt 0 ]; then \
 		DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get install -y -qq --no-install-recommends "$${need[@]}"; \
 	fi
 
+# $(call conda_install,VARIABLE,PACKAGES) installs packages of conda-forge into the directory that the variable names, unless it exists.
+conda_install = if [ ! -e "$($(1))" ]; then \
+		command -v micromamba >/dev/null || { echo "micromamba is not on the PATH: install it, or set $(1) to a directory whose bin has the programs of $(2)" >&2; exit 1; }; \
+		micromamba create -q -y -p "$($(1))" --override-channels -c conda-forge $(2); \
+	fi
+
 # Installs the packages of the lock file in the current directory, unless that has been done.
 NPM_INSTALL = if ! cmp -s package-lock.json node_modules/.installed; then \
 		echo "installing with npm: the packages of $$PWD/package-lock.json, into node_modules there"; \
@@ -200,11 +206,11 @@ bench-mesh: ## the Rembus mesh, and the number of frames in a flood
 
 ##@ Linters
 
-lint: lint-console lint-clients lint-python lint-edri ## gofmt, go vet, staticcheck, lint-console, lint-clients, lint-python and lint-edri
+lint: lint-console lint-clients lint-python lint-edri lint-deploy ## gofmt, go vet, staticcheck, lint-console, lint-clients, lint-python, lint-edri and lint-deploy
 	@$(CHECK_FORMAT)
 	for script in examples/common.sh examples/*/run; do bash -n $$script; done
-	go vet -tags heavy,soak,mutants,packages ./...
-	go run $(STATICCHECK) -tags heavy,soak,mutants,packages ./...
+	go vet -tags heavy,soak,mutants,packages,kubernetes ./...
+	go run $(STATICCHECK) -tags heavy,soak,mutants,packages,kubernetes ./...
 	@# bench is a module of its own, which "./..." leaves out. Its tests check the report and measure nothing.
 	go vet -C bench ./...
 	go test -C bench -vet=off ./...
@@ -335,6 +341,7 @@ java:
 	$(APT_INSTALL)
 
 include deploy/packaging/packages.mk
+include deploy/helm/kubernetes.mk
 include fingerpost-edri/tools.mk
 include testdata/interop/rembus/tools.mk
 include testdata/interop/azure/tools.mk

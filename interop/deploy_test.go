@@ -49,22 +49,19 @@ type pod struct {
 	env          []string // NAME=VALUE
 }
 
-// readPods returns the pods of deploy/kubernetes, with a scratch directory for their secret volume.
+// readPods returns the pods of deploy/kubernetes, with a scratch directory for their secret volumes.
 func readPods(t *testing.T) []pod {
 	t.Helper()
-	pods := podsOf(t, func(kind string, into any) { readDeployed(t, "kubernetes/"+kind+".yaml", into) })
-	secret := filepath.Dir(scratchFile(t, "tokens.yaml", "[{name: apps, token: a-long-secret}]"))
-	for i := range pods {
-		pods[i].config = strings.ReplaceAll(pods[i].config, "/etc/fingerpost-events", secret)
-	}
-	return pods
+	secrets := t.TempDir()
+	writeTexts(t, secrets, map[string]string{"tokens.yaml": "[{name: apps, token: a-long-secret}]", "password": "a-secret"})
+	config := strings.NewReplacer("/etc/fingerpost-events", secrets, "/etc/fingerpost-nats", secrets).
+		Replace(outputIn(t, deployDir, "cat", "kubernetes/router.yaml"))
+	return podsOf(t, outputIn(t, deployDir, "cat", "kubernetes/statefulset.yaml"), config)
 }
 
 // podsOf does the part of Kubernetes: it names the pods, and fills in their environments.
-func podsOf(t *testing.T, read func(kind string, into any)) (pods []pod) {
+func podsOf(t *testing.T, statefulSet, config string) (pods []pod) {
 	t.Helper()
-	var config struct{ Data map[string]string }
-	read("configmap", &config)
 	type variable struct {
 		Name, Value string
 		From        map[string]map[string]string `yaml:"valueFrom"`
@@ -78,16 +75,15 @@ func podsOf(t *testing.T, read func(kind string, into any)) (pods []pod) {
 			}
 		}
 	}
-	read("statefulset", &set)
+	if err := yaml.Unmarshal([]byte(statefulSet), &set); err != nil {
+		t.Fatal(err)
+	}
 	for i := range set.Spec.Replicas {
-		p := pod{name: fmt.Sprint(set.Metadata.Name, "-", i), config: config.Data["router.yaml"]}
+		p := pod{name: fmt.Sprint(set.Metadata.Name, "-", i), config: config}
 		var references []string
 		for _, v := range set.Spec.Template.Spec.Containers[0].Env {
-			switch {
-			case v.From["fieldRef"]["fieldPath"] == "metadata.name":
+			if v.From["fieldRef"]["fieldPath"] == "metadata.name" {
 				v.Value = p.name
-			case v.From["secretKeyRef"] != nil:
-				v.Value = "a-secret"
 			}
 			v.Value = strings.NewReplacer(references...).Replace(v.Value)
 			references = append(references, "$("+v.Name+")", v.Value)
@@ -95,8 +91,8 @@ func podsOf(t *testing.T, read func(kind string, into any)) (pods []pod) {
 		}
 		pods = append(pods, p)
 	}
-	if len(pods) != 3 {
-		t.Fatalf("the StatefulSet has %d pods, want 3", len(pods))
+	if len(pods) < 3 {
+		t.Fatalf("the StatefulSet has %d pods, want at least 3", len(pods))
 	}
 	return pods
 }

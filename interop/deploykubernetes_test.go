@@ -87,11 +87,11 @@ func (k *apiServer) get(kind, name string, into any) {
 	}
 }
 
-// mountSecrets writes the StatefulSet's secret volumes below a directory, as a kubelet would.
-func (k *apiServer) mountSecrets(root string) {
+// mountSecrets writes a StatefulSet's secret volumes below a directory, as a kubelet would.
+func (k *apiServer) mountSecrets(statefulSet, root string) {
 	k.t.Helper()
 	query := func(path string) string {
-		return k.run("get", "statefulset", "fingerpost", "-o", "jsonpath={.spec.template.spec."+path+"}")
+		return k.run("get", "statefulset", statefulSet, "-o", "jsonpath={.spec.template.spec."+path+"}")
 	}
 	for _, volume := range strings.Fields(query("volumes[?(@.secret)].name")) {
 		dir := filepath.Join(root, query(fmt.Sprintf("containers[0].volumeMounts[?(@.name==%q)].mountPath", volume)))
@@ -126,15 +126,14 @@ func (k *apiServer) mountSecrets(root string) {
 // The manual's commands apply every kustomization, and the secured pods then front a broker.
 func TestDeployedToKubernetes(t *testing.T) {
 	t.Parallel()
-	const page = "kubernetes.md"
+	const page, secured = "kustomize.md", "## TLS, users and a home"
 	k, s := startAPIServer(t), newStage(t)
 	symlink(t, filepath.Join(clients, "..", "..", "deploy"), filepath.Join(s.dir, "deploy"))
 
-	// Without a kubelet, there is no pod for exec and port-forward.
-	script := `kubectl() { case $1 in exec|port-forward) ;; *) '` + strings.Join(k.kubectl, "' '") + `' "$@" ;; esac; }` + "\n"
-	for _, heading := range []string{"## Three routers", "## TLS, users and a home", "## The Prometheus Operator"} {
-		script += block(t, page, heading, "sh")
-	}
+	// Without a kubelet, no rollout ends.
+	script := `kubectl() { case $1 in rollout) ;; *) '` + strings.Join(k.kubectl, "' '") + `' "$@" ;; esac; }` + "\n"
+	script += strings.Join(shellBlocks(t, page, secured), "") + block(t, "kubernetes.md", secured, "sh") +
+		block(t, page, secured, "sh") + block(t, page, "## The Prometheus Operator", "sh")
 	s.follow(script)
 	if t.Failed() {
 		return
@@ -150,8 +149,10 @@ func TestDeployedToKubernetes(t *testing.T) {
 	})
 
 	t.Run("the secured pods front a broker", func(t *testing.T) {
-		k.mountSecrets(s.dir)
-		pods := podsOf(t, func(kind string, into any) { k.get(kind, "fingerpost", into) })
+		k.mountSecrets("fingerpost", s.dir)
+		configMap := k.run("get", "statefulset", "fingerpost", "-o", "jsonpath={.spec.template.spec.volumes[*].configMap.name}")
+		config := k.run("get", "configmap", configMap, "-o", `jsonpath={.data.router\.yaml}`)
+		pods := podsOf(t, k.run("get", "statefulset", "fingerpost", "-o", "yaml"), config)
 		pair, err := tls.LoadX509KeyPair(filepath.Join(s.dir, "tls.crt"), filepath.Join(s.dir, "tls.key"))
 		if err != nil {
 			t.Fatal(err)
@@ -161,9 +162,53 @@ func TestDeployedToKubernetes(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		blocks := shellBlocks(t, page, "## The Prometheus Operator")
-		securedPodsFrontABroker(t, s.dir, pods, blocks[len(blocks)-1])
+		blocks := shellBlocks(t, "kubernetes.md", "## Change the configuration")
+		_, nameHome, _ := strings.Cut(strings.Join(blocks[len(blocks)-2:], ""), "&\n") // There is no pod for port-forward.
+		securedPodsFrontABroker(t, s.dir, pods, strings.ReplaceAll(nameHome, "broker.example", "broker"))
 	})
+}
+
+// Kubernetes accepts the chart under awkward names, and the router accepts what the values make of router.yaml.
+func TestDeployedByHelm(t *testing.T) {
+	t.Parallel()
+	tools, err := brokers.Installed("DEPLOY_TOOLS", "deploy-tools")
+	if err != nil {
+		t.Fatal(err)
+	}
+	k, dir, ca := startAPIServer(t), t.TempDir(), certs.New(t)
+	cert, key := ca.Issue(t, "router")
+	writeTexts(t, dir, map[string]string{
+		"tls.crt": string(cert), "tls.key": string(key), "ca.crt": string(ca.PEM), "password": "a-long-secret",
+		"tokens.yaml": "[{name: apps, token: a-long-secret}]", "keys.json": `{"keys": {"app": {"token": "a-long-secret", "domain": "acme", "relay": true}}}`,
+	})
+	outputIn(t, dir, "sh", "-c", `"$0" user add alice < password`, routectlProgram)
+	for _, secret := range []string{"tls", "users", "nats", "events", "broker", "relay"} {
+		k.run("create", "secret", "generic", secret, "--from-file", dir)
+	}
+
+	for _, c := range []struct {
+		release, values string
+		want            []string // in router.yaml
+	}{
+		{"2024", "relay.yaml", []string{"keys: /etc/fingerpost-relay/keys.json"}},
+		{"east.example", "home.yaml", []string{"home: MAIN", "routes: []"}},
+		{strings.Repeat("a", 53), "secure.yaml", []string{"trustLoopback: true", "memory: 1024MiB", "connections: 1000000", "login: client\n  passwordFile", "new.example"}},
+	} {
+		manifests := outputIn(t, deployDir, filepath.Join(tools, "bin", "helm"), "template", c.release, "helm/fingerpost", "-f", "helm/testdata/"+c.values)
+		k.run("create", "-f", scratchFile(t, "manifests.yaml", manifests))
+		name := k.run("get", "statefulset", "-l", "app.kubernetes.io/instance="+c.release, "-o", "jsonpath={.items[0].metadata.name}")
+		config := k.run("get", "statefulset", name, "-o", `jsonpath={.spec.template.metadata.annotations.router\.yaml}`)
+		for _, want := range c.want {
+			if !strings.Contains(config, want) {
+				t.Errorf("with %s, router.yaml lacks %q:\n%s", c.values, want, config)
+			}
+		}
+		root := t.TempDir()
+		k.mountSecrets(name, root)
+		config = strings.NewReplacer("/etc/", root+"/etc/", "/var/lib/fingerpost", root).Replace(config)
+		p := podsOf(t, k.run("get", "statefulset", name, "-o", "yaml"), config)[0]
+		outputIn(t, root, "env", append(p.env, routerProgram, "--check", "--config", scratchFile(t, "router.yaml", p.config))...)
+	}
 }
 
 // securedPodsFrontABroker runs the pods as processes, with dir as their root and localhost for every

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"gopkg.in/yaml.v3"
+
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 	"github.com/fingerpost/fingerpost/messenger/relay"
 )
@@ -173,7 +175,11 @@ func TestTheRelayThroughTheHAProxyOfTheManual(t *testing.T) {
 func TestTheRelayThroughTheHAProxyOfTheManifests(t *testing.T) {
 	t.Parallel()
 	var configMap struct{ Data map[string]string }
-	readDeployed(t, "kubernetes/relay.yaml", &configMap)
+	for documents := yaml.NewDecoder(strings.NewReader(outputIn(t, deployDir, "cat", "kubernetes/relay.yaml"))); configMap.Data == nil; {
+		if err := documents.Decode(&configMap); err != nil {
+			t.Fatalf("relay.yaml has no ConfigMap: %v", err)
+		}
+	}
 	x := startRelayCluster(t)
 	var pairs []string
 	for i, p := range readPods(t) {

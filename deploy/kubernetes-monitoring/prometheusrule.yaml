@@ -1,4 +1,4 @@
-# Generated from ../prometheus/alerts.yaml by "make docs". Do not edit.
+# Generated from deploy/prometheus/alerts.yaml by "make docs". Do not edit.
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:

@@ -1,15 +1,5 @@
-# Two of the three members are a majority.
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: fingerpost
-  labels: {app.kubernetes.io/name: fingerpost}
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: {app.kubernetes.io/name: fingerpost}
----
-# Only members reach NATS. AMQP and Rembus clients need no login, so only this namespace reaches the other ports.
+# "make manifests" generates this file from the Helm chart.
+# Only members reach NATS. Clients may need no login, so only chosen namespaces reach the other ports.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -24,6 +14,17 @@ spec:
         - podSelector:
             matchLabels: {app.kubernetes.io/name: fingerpost}
       ports: [{port: nats}]
-    - from: # add the namespaces of other clients, and that of Prometheus
+    - from:
         - podSelector: {}
       ports: [{port: amqp}, {port: rembus}, {port: http}]
+---
+# The log needs a majority of the members.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: fingerpost
+  labels: {app.kubernetes.io/name: fingerpost}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app.kubernetes.io/name: fingerpost}

@@ -1,3 +1,19 @@
+# "make manifests" generates this file from the Helm chart.
+# The balancer admits the same namespaces as the routers.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: fingerpost-relay
+  labels: {app.kubernetes.io/name: fingerpost-relay}
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/name: fingerpost-relay}
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector: {}
+      ports: [{port: http}]
+---
 # The relay's servers and clients connect to ws://fingerpost-relay:8080. A Service cannot choose a
 # member by the path, so HAProxy does; see docs/guides/load-balancer.md.
 apiVersion: v1
@@ -37,6 +53,16 @@ data:
       server fingerpost-0 "fingerpost-0.${MEMBERS}:8080"
       server fingerpost-1 "fingerpost-1.${MEMBERS}:8080"
       server fingerpost-2 "fingerpost-2.${MEMBERS}:8080"
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: fingerpost-relay
+  labels: {app.kubernetes.io/name: fingerpost-relay}
+spec:
+  selector: {app.kubernetes.io/name: fingerpost-relay}
+  ports:
+    - {name: http, port: 8080, targetPort: http}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -83,28 +109,3 @@ spec:
       volumes:
         - name: config
           configMap: {name: fingerpost-relay}
----
-apiVersion: v1
-kind: Service
-metadata:
-  name: fingerpost-relay
-  labels: {app.kubernetes.io/name: fingerpost-relay}
-spec:
-  selector: {app.kubernetes.io/name: fingerpost-relay}
-  ports:
-    - {name: http, port: 8080, targetPort: http}
----
-# Like the routers, it admits only this namespace.
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-metadata:
-  name: fingerpost-relay
-  labels: {app.kubernetes.io/name: fingerpost-relay}
-spec:
-  podSelector:
-    matchLabels: {app.kubernetes.io/name: fingerpost-relay}
-  policyTypes: [Ingress]
-  ingress:
-    - from:
-        - podSelector: {}
-      ports: [{port: http}]

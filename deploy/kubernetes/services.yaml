@@ -1,3 +1,4 @@
+# "make manifests" generates this file from the Helm chart.
 # Clients connect here, to any router that is ready.
 apiVersion: v1
 kind: Service

@@ -1,3 +1,4 @@
+# "make manifests" generates this file from the Helm chart.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -5,7 +6,7 @@ metadata:
   labels: {app.kubernetes.io/name: fingerpost}
 spec:
   serviceName: fingerpost-members
-  replicas: 3 # nats.routes in the ConfigMap lists as many
+  replicas: 3
   podManagementPolicy: Parallel # the log needs a majority, so no pod waits for another to start
   # In a rolling update, a member gets this long to catch up before the next one stops.
   # That needs Kubernetes 1.34 or later: older versions ignore it with Parallel.
@@ -49,8 +50,6 @@ spec:
               value: amqp://$(FINGERPOST_NAME).fingerpost-members:5672
             - name: GOMEMLIMIT # leaves space for the table and NATS, which limits.memory does not count
               value: 900MiB
-            - name: NATS_PASSWORD
-              valueFrom: {secretKeyRef: {name: fingerpost-nats, key: password}}
           ports:
             - {name: amqp, containerPort: 5672}
             - {name: rembus, containerPort: 8338}
@@ -71,8 +70,11 @@ spec:
             preStop: # the Service stops sending new clients before the listeners close
               sleep: {seconds: 5}
           resources:
-            requests: {cpu: 250m, memory: 1Gi}
-            limits: {memory: 1Gi}
+            limits:
+              memory: 1Gi
+            requests:
+              cpu: 250m
+              memory: 1Gi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -80,13 +82,16 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /etc/fingerpost, readOnly: true}
             - {name: events, mountPath: /etc/fingerpost-events, readOnly: true}
+            - {name: nats, mountPath: /etc/fingerpost-nats, readOnly: true}
             - {name: state, mountPath: /var/lib/fingerpost}
             - {name: spool, mountPath: /tmp}
-      volumes:
+      volumes: # The router reads secrets as a member of fsGroup.
         - name: config
           configMap: {name: fingerpost}
-        - name: events # The router reads it as a member of fsGroup.
-          secret: {secretName: fingerpost-events, defaultMode: 0440}
+        - name: events
+          secret: {secretName: "fingerpost-events", defaultMode: 0440}
+        - name: nats
+          secret: {secretName: "fingerpost-nats", defaultMode: 0440}
         - name: spool
           emptyDir: {sizeLimit: 5Gi} # more than limits.spool
   volumeClaimTemplates:

@@ -23,7 +23,7 @@ stage_share = \
 	go test $(release_flags) -vet=off -count=1 -run ManPagesAndCompletions ./cmd/router -share "$$stage/share"; \
 	gzip -9n "$$stage"/share/man/man1/*; \
 	cp -R README.md CHANGELOG.md ARCHITECTURE.md SECURITY.md router.example.yaml docs tables deploy "$$docs"; \
-	rm -r "$$docs/deploy/packaging"; \
+	rm -r "$$docs"/deploy/{packaging,helm/testdata,helm/*.sh,helm/*.mk}; \
 	sh deploy/packaging/unlink.sh "$$docs"; \
 	sh deploy/packaging/rename.sh "$$docs"; \
 	sh deploy/packaging/copyright.sh >"$$docs/copyright"; \
@@ -34,9 +34,9 @@ build_programs = \
 	GOOS=$(1) GOARCH=$(2) go build $(release_flags) -o "$(3)/" ./cmd/router ./cmd/routectl; \
 	mv "$(3)/router" "$(3)/fingerpost-router"
 
-write_checksums = cd "$(DIST)"; sha256sum fingerpost_* >SHA256SUMS
+write_checksums = cd "$(DIST)"; sha256sum fingerpost[_-]* >SHA256SUMS
 
-.PHONY: dist deb test-packages package-tools monitoring kubernetes-tools
+.PHONY: dist deb sbom test-packages package-tools monitoring
 
 ##@ Packages
 
@@ -62,6 +62,17 @@ deb: ## the Debian package for DEB_ARCH, in dist/
 	unset CGO_ENABLED; \
 	STAGE="$$stage" VERSION=$(package_version) ARCH=$(DEB_ARCH) \
 		go run $(NFPM) package --config deploy/packaging/debian/nfpm.yaml --packager deb --target "$(DIST)"; \
+	$(write_checksums)
+
+SYFT ?= $(CURDIR)/.tools/syft
+
+# Syft reads the list of Go modules from the programs themselves.
+sbom: ## a software bill of materials for each archive in dist/, as SPDX
+	@$(call conda_install,SYFT,syft)
+	@for archive in "$(DIST)"/fingerpost_$(package_version)_*.tar.gz; do \
+		SYFT_CHECK_FOR_APP_UPDATE=false "$(SYFT)/bin/syft" scan --quiet "file:$$archive" \
+			--source-name fingerpost --source-version $(package_version) --output "spdx-json=$${archive%.tar.gz}.spdx.json"; \
+	done; \
 	$(write_checksums)
 
 DEBIAN_ROOT   ?= $(CURDIR)/.tools/debian
@@ -101,22 +112,3 @@ monitoring:
 	{ command -v prometheus && command -v promtool; } >/dev/null || need+=(prometheus); \
 	$(APT_INSTALL)
 	@command -v promtool >/dev/null
-
-KUBERNETES          ?= $(CURDIR)/.tools/kubernetes
-PROMETHEUS_OPERATOR ?= github.com/prometheus-operator/prometheus-operator@v0.94.1
-
-export KUBERNETES
-
-# kubectl, an API server and its etcd come from conda-forge into $(KUBERNETES), unless that directory exists.
-# The Prometheus Operator's resource definitions come from its Go module.
-interop: kubernetes-tools
-kubernetes-tools:
-	@if [ ! -e "$(KUBERNETES)" ]; then \
-		command -v micromamba >/dev/null || { echo "Kubernetes is installed with micromamba, which is not on the PATH: install micromamba, or set KUBERNETES to a directory that has kubectl, kube-apiserver and etcd in bin" >&2; exit 1; }; \
-		micromamba create -q -y -p "$(KUBERNETES)" --override-channels -c conda-forge kubernetes-client=1.34 kubernetes-server=1.34 etcd; \
-	fi
-	@if [ ! -e "$(KUBERNETES)/crds/monitoring.coreos.com_servicemonitors.yaml" ]; then \
-		go -C / mod download $(PROMETHEUS_OPERATOR); \
-		install -D -m 644 -t "$(KUBERNETES)/crds" \
-			"$$(go env GOMODCACHE)/$(PROMETHEUS_OPERATOR)"/example/prometheus-operator-crd/*_{prometheusrules,servicemonitors}.yaml; \
-	fi

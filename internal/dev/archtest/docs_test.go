@@ -123,6 +123,7 @@ func TestTheVersionsAgree(t *testing.T) {
 	for file, pattern := range map[string]string{
 		"internal/base/version/version.go":     `^const lastRelease = "(.+)"`,
 		"deploy/kubernetes/kustomization.yaml": `newTag: (\S+)`,
+		"deploy/helm/fingerpost/Chart.yaml":    `^version: (\S+)\nappVersion: \S+$`,
 		"fingerpost-edri/pyproject.toml":       `^version = "(.+)"`,
 		"README.md":                            `version (\d+\.\d+\.\d+)`,
 	} {

@@ -1,0 +1,39 @@
+#!/bin/bash
+# Renders and checks the chart and the kustomize folders, without a cluster. Run it in the root of
+# the repository, with helm and kustomize on the PATH.
+set -euo pipefail
+chart=deploy/helm/fingerpost
+scratch=$(mktemp -d)
+trap 'rm -rf "$scratch"' EXIT
+
+helm lint --quiet --strict $chart
+for values in deploy/helm/testdata/*.yaml; do
+	helm lint --quiet --strict $chart -f "$values"
+	helm template east $chart -f "$values" >/dev/null
+done
+
+# refuses VALUES TEXT checks that the chart refuses those values, with that text.
+refuses() {
+	if helm template east $chart --set "$1" >"$scratch/refusal" 2>&1 || ! grep -q "$2" "$scratch/refusal"; then
+		echo "the chart does not refuse $1 with the text \"$2\"" >&2
+		exit 1
+	fi
+}
+refuses member=5 member
+refuses members=2 members
+refuses resources.limits.memory=1G memory
+refuses home.url=broker:5671 url
+refuses home.ca=/ca.pem home.url
+refuses relay.secretName=keys,tls.secretName=tls 'speaks no TLS'
+
+deploy/helm/generate.sh "$scratch/generated"
+find "$scratch/generated" -type f -printf '%P\n' | while read -r file; do
+	if ! diff -u "deploy/$file" "$scratch/generated/$file"; then
+		echo "deploy/$file differs from the chart: run make manifests" >&2
+		exit 1
+	fi
+done
+
+find deploy -name kustomization.yaml -printf '%h\n' | while read -r folder; do
+	kustomize build "$folder" >/dev/null
+done

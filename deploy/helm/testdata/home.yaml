@@ -1,0 +1,4 @@
+# A home without TLS or users, and external NATS servers.
+home: {url: "amqp://broker.example:5672"}
+config:
+  nats: {url: "nats://nats.example:4222", cluster: "", routes: []}

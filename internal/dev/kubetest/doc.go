@@ -1,0 +1,7 @@
+// Package kubetest follows the manual's pages on Kubernetes with real pods, and counts accepted
+// against received messages meanwhile. It holds tests only. They have the build tag kubernetes, and
+// "make test-kubernetes" runs them inside the node that node.sh starts. Read first: TestTheChart in
+// chart_test.go.
+//
+// Each test has a Kubernetes namespace of its own, which enforces the pod security level restricted.
+package kubetest
