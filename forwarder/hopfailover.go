@@ -10,9 +10,9 @@ import "github.com/fingerpost/fingerpost/forwarder/internal/cause"
 type outage uint8
 
 const (
-	hopIsInterrupted outage = iota // it has lost its connection, refuses the link, or is blocked
-	hopIsUnreachable               // the latest dial has failed at all its addresses
-	hopIsSilent                    // its own idle timeout has closed the connection
+	hopIsInterrupted outage = iota // the hop has lost its connection, refuses the link, or is blocked
+	hopIsUnreachable               // the latest dial has failed at all the hop's addresses
+	hopIsSilent                    // the hop's own idle timeout has closed the connection
 )
 
 // failOver is called for a hop that is down or blocked. It removes from the queue each copy that

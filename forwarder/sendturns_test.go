@@ -77,7 +77,7 @@ func TestBeingOvertakenDoesNotCountTowardsTheDeliveryTimeout(t *testing.T) {
 		route       string
 		ttl         time.Duration
 		batch       int
-		least, most int // of the batch that is accepted
+		least, most int // how many messages of the batch are accepted
 	}{
 		"a batch that fits into the timeout arrives":   {route: "in --> route:q", batch: 60, least: 60, most: 60},
 		"the time that a batch itself takes counts":    {route: "in --> route:q", batch: 200, least: 95, most: 115},

@@ -15,7 +15,7 @@ type Standing struct {
 	Share         float64 `json:"share,omitempty"`
 	DownReason    string  `json:"downReason,omitempty"`
 	FailedShare   float64 `json:"failedShare,omitempty"`   // the part of its recent copies that were not accepted
-	Outlier       bool    `json:"outlier,omitempty"`       // it fails far more than its group
+	Outlier       bool    `json:"outlier,omitempty"`       // the route fails far more than its group
 	OutcomeMillis float64 `json:"outcomeMillis,omitempty"` // the hop's recent mean time to an outcome
 }
 

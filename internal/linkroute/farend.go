@@ -32,7 +32,7 @@ type farEnd struct {
 
 	isSender   bool // the client is the sender
 	isAttached bool // the broker has accepted the attach
-	isShared   bool // it is anonymous, and serves the addresses of one route; see sharedEnd
+	isShared   bool // the link is anonymous, and serves the addresses of one route; see sharedEnd
 	// readsQueue is set if the source is declared to be a queue and the broker's answer does not
 	// contradict that.
 	readsQueue bool

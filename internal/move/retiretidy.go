@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/move/guard"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -42,7 +43,7 @@ func leftoversOf(table *routetable.Snapshot) map[string]*leftover {
 		if !isNote || r.Mode != routetable.ModeLink || !strings.Contains(from, "://") {
 			continue
 		}
-		name, _, ok := cutWildcard(r.Pattern)
+		name, _, ok := guard.CutWildcard(r.Pattern)
 		if !ok {
 			continue
 		}
@@ -52,17 +53,6 @@ func leftoversOf(table *routetable.Snapshot) map[string]*leftover {
 		all[name].routes = append(all[name].routes, r)
 	}
 	return all
-}
-
-// cutWildcard splits the pattern of a move's route into its address, and anyKey, anyPart or "".
-func cutWildcard(pattern string) (name, wildcard string, ok bool) {
-	for _, wildcard = range []string{"", anyKey, anyPart} {
-		name, ok = routetable.LiteralOf(strings.TrimSuffix(pattern, wildcard))
-		if ok {
-			break
-		}
-	}
-	return name, wildcard, ok
 }
 
 // Tidying returns what the last step will do, or would do now.
@@ -179,7 +169,7 @@ func (x *Retirement) whyNotCovered(l *leftover, with, without *routetable.Snapsh
 	}
 	var ways []survey.Way
 	for _, r := range l.routes {
-		_, wildcard, _ := cutWildcard(r.Pattern)
+		_, wildcard, _ := guard.CutWildcard(r.Pattern)
 		ways = append(ways, survey.Way{Address: l.name + wildcard, Name: l.name + wildcard})
 	}
 	for _, e := range slices.Concat(seen.Senders, seen.Receivers) {

@@ -13,13 +13,13 @@ type RoleKind string
 
 // The kinds of role.
 const (
-	RoleCopy     RoleKind = "copy"     // it gets every message, as the other routes of its group do
-	RoleShare    RoleKind = "share"    // it gets a part of the messages
-	RoleActive   RoleKind = "active"   // it gets the messages or links while its hop is up
-	RoleStandby  RoleKind = "standby"  // it gets them if the routes before it are down
-	RoleFallback RoleKind = "fallback" // it gets what no other route matches
-	RoleOptional RoleKind = "optional" // its copies do not affect the sender
-	RoleDown     RoleKind = "down"     // its hop takes nothing now
+	RoleCopy     RoleKind = "copy"     // The route gets every message, as the other routes of its group do.
+	RoleShare    RoleKind = "share"    // The route gets a part of the messages.
+	RoleActive   RoleKind = "active"   // The route gets the messages or links while its hop is up.
+	RoleStandby  RoleKind = "standby"  // The route gets them if the routes before it are down.
+	RoleFallback RoleKind = "fallback" // The route gets what no other route matches.
+	RoleOptional RoleKind = "optional" // The route's copies do not affect the sender.
+	RoleDown     RoleKind = "down"     // The route's hop takes nothing now.
 )
 
 // The reasons why a route is down.

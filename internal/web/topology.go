@@ -105,7 +105,7 @@ type linkView struct {
 	Failing bool   `json:"failing,omitempty"`
 	origin  string // the origin of a receiver's route
 
-	admin.Standing // of a receiver's route
+	admin.Standing // the standing of a receiver's route
 }
 
 type peerView struct {

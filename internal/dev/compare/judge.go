@@ -43,7 +43,7 @@ type playFunc func() (workload.Counts, error)
 
 // verdict is the judgement of one seed.
 type verdict struct {
-	tree, release workload.Counts // of the last round
+	tree, release workload.Counts // the counts of the last round
 	rounds        int
 	worse         []string // the measures in which the tree's best round is clearly worse than the release's worst
 	excuse        string   // the line of an intended difference that has covered a measure

@@ -103,7 +103,9 @@ func (g *Guard) findReturning(home mark, after *routetable.Snapshot, homes []str
 			continue
 		}
 		m := mark{route: r, state: moved}
-		if !m.readPattern() {
+		var ok bool
+		m.name, m.wildcard, ok = CutWildcard(m.route.Pattern)
+		if !ok {
 			m.name = r.Pattern // A pattern with wildcards matches its own text.
 			m.wildcard = ""
 		}

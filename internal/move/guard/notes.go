@@ -81,17 +81,18 @@ func readMark(r *routetable.Route) (m mark, ok bool) {
 	if !brokerPattern.MatchString(m.from.broker) {
 		return m, false
 	}
-	ok = m.readPattern()
+	m.name, m.wildcard, ok = CutWildcard(m.route.Pattern)
 	return m, ok
 }
 
-// readPattern sets the name and the wildcard. It returns false if the route's pattern has other wildcards.
-func (m *mark) readPattern() (ok bool) {
-	for _, m.wildcard = range []string{"", "/*", "::*"} {
-		m.name, ok = routetable.LiteralOf(strings.TrimSuffix(m.route.Pattern, m.wildcard))
+// CutWildcard splits the pattern of a move's route into its address, and "/*", "::*" or "". It returns
+// false if the pattern has other wildcards.
+func CutWildcard(pattern string) (name, wildcard string, ok bool) {
+	for _, wildcard = range []string{"", "/*", "::*"} {
+		name, ok = routetable.LiteralOf(strings.TrimSuffix(pattern, wildcard))
 		if ok {
 			break
 		}
 	}
-	return ok
+	return name, wildcard, ok
 }

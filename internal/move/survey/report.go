@@ -76,7 +76,7 @@ type Address struct {
 // RouteNeeds says whether any client so far has relied on more than its home gives it.
 type RouteNeeds struct {
 	HasHomeless bool `json:"homeless,omitempty"` // its listener has no home
-	HasKindless bool `json:"kindless,omitempty"` // it has not said whether it means a queue or a topic
+	HasKindless bool `json:"kindless,omitempty"` // a client has not said whether it means a queue or a topic
 }
 
 func (n RouteNeeds) or(other RouteNeeds) RouteNeeds {

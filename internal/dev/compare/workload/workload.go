@@ -56,7 +56,7 @@ type Workers struct {
 	Client   Client
 	Count    int
 	Pace     time.Duration // how long a job takes
-	Prefetch int           // of a Plain worker; the others use their defaults
+	Prefetch int           // the credit of a Plain worker; the others use their defaults
 	SendsOn  bool          // a Plain worker sends each job to another address before it accepts
 
 	// The worker fails every FailEvery-th job from FailFrom, for FailFor. For Forward, its target
