@@ -282,7 +282,7 @@ type (
 	//   - To: the request's reply-to address.
 	//   - Watch: a *[Watch] whose messages follow the answer, or nil.
 	//   - Trace: a [Feed] whose messages follow the answer, or nil.
-	//   - Failure: an error with a Status and a Text if a request without reply-to has failed, or nil.
+	//   - Failure: the *[AMQPError] with which to reject a failed request without reply-to, or nil.
 	//
 	// The code that gets the Reply must close its Watch and Trace.
 	Reply = admin.Reply

@@ -138,7 +138,7 @@ func (d *managementEndpoint) answer(from *conn, list []*Copy) {
 		c := list[0]
 		list = list[1:]
 		if r.Failure != nil {
-			c.Settle(Outcome{Kind: wire.Rejected, State: cause.Rejection(conditionOf(r.Failure.Status), r.Failure.Text)})
+			c.Settle(Outcome{Kind: wire.Rejected, State: &wire.State{Kind: wire.Rejected, Error: r.Failure}})
 			return
 		}
 		c.Settle(Outcome{Kind: wire.Accepted})
@@ -154,23 +154,6 @@ func (d *managementEndpoint) answer(from *conn, list []*Copy) {
 			d.watch(r.Trace, from.transport.Done())
 		}
 	})
-}
-
-// conditionOf returns the AMQP error condition for the status of a failed request.
-func conditionOf(status int) wire.Symbol {
-	switch status {
-	case admin.StatusBadRequest, admin.StatusTooLarge:
-		return wire.CondInvalidField
-	case admin.StatusUnauthorized, admin.StatusForbidden:
-		return wire.CondUnauthorizedAccess
-	case admin.StatusNotFound:
-		return wire.CondNotFound
-	case admin.StatusConflict:
-		return wire.CondPreconditionFailed
-	case admin.StatusNotImplemented:
-		return wire.CondNotImplemented
-	}
-	return wire.CondInternalError
 }
 
 // handleRequest passes a request to the management endpoint. The answer will be the node's own

@@ -19,7 +19,7 @@ func failureOf(t *testing.T, core *admin.Core, operation string, body any) (text
 	})
 	core.AnswerAll(anAdmin, [][]byte{request}, func(r admin.Reply) {
 		if r.Failure != nil {
-			text = r.Failure.Text
+			text = r.Failure.Description
 		}
 	})
 	return text

@@ -1,6 +1,10 @@
 package admin
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
 
 // The status codes of AMQP Management answers (AMQP Management 1.0 working draft, 3.1). They are
 // the same as HTTP's.
@@ -37,4 +41,21 @@ func Refuse(status int, format string, args ...any) error { return refuse(status
 
 func refuse(status int, format string, args ...any) *Error {
 	return &Error{Status: status, Text: fmt.Sprintf(format, args...)}
+}
+
+// conditionOf returns the AMQP error condition for the status of a failed request.
+func conditionOf(status int) wire.Symbol {
+	switch status {
+	case StatusBadRequest, StatusTooLarge:
+		return wire.CondInvalidField
+	case StatusUnauthorized, StatusForbidden:
+		return wire.CondUnauthorizedAccess
+	case StatusNotFound:
+		return wire.CondNotFound
+	case StatusConflict:
+		return wire.CondPreconditionFailed
+	case StatusNotImplemented:
+		return wire.CondNotImplemented
+	}
+	return wire.CondInternalError
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -55,7 +56,7 @@ type Reply struct {
 	Trace Feed // like Watch, for a trace
 
 	// Failure is the error of a request without reply-to. Only the outcome can tell the sender of it.
-	Failure *Error
+	Failure *wire.Error
 }
 
 // Answer answers one AMQP Management request, given as an encoded AMQP message. A request without
@@ -81,7 +82,7 @@ func replyWith(q request, a answer, err error) Reply {
 	}
 	switch {
 	case q.replyTo == "" && err != nil:
-		return Reply{Failure: &Error{Status: a.status, Text: validText(a.text)}}
+		return Reply{Failure: &wire.Error{Condition: conditionOf(a.status), Description: validText(a.text)}}
 	case q.replyTo == "":
 		return Reply{}
 	}

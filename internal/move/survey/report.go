@@ -75,7 +75,7 @@ type Address struct {
 
 // RouteNeeds says whether any client so far has relied on more than its home gives it.
 type RouteNeeds struct {
-	HasHomeless bool `json:"homeless,omitempty"` // its listener has no home
+	HasHomeless bool `json:"homeless,omitempty"` // a client's listener has no home
 	HasKindless bool `json:"kindless,omitempty"` // a client has not said whether it means a queue or a topic
 }
 
