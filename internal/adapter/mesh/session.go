@@ -80,8 +80,9 @@ type session struct {
 	subscriptions map[subscriptionKey]*subscription
 	// unacked maps each publish whose ack is deferred (durable.go) to the connection that gets the
 	// ack.
-	unacked    map[publishKey]*conn
-	needsClock bool // a timer has started, and the next flush must tell the clock
+	unacked          map[publishKey]*conn
+	needsClock       bool // a timer has started, and the next flush must tell the clock
+	wroteWithinLimit bool // see isBacklogged
 
 	// These fields are scratch space.
 	frame []byte

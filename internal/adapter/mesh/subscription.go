@@ -206,7 +206,14 @@ func (s *session) endPublishes() {
 }
 
 // isBacklogged reports whether the peer has stopped reading. The caller holds s.mu.
+//
+// In a run of publishes, each write answers this for the next, which saves a lock for each copy. The
+// answer is used once, so an outdated one lets one message too many through.
 func (s *session) isBacklogged() bool {
+	if s.wroteWithinLimit {
+		s.wroteWithinLimit = false
+		return false
+	}
 	tr := s.conn.transport
 	tr.Lock()
 	defer tr.Unlock()
@@ -450,6 +457,7 @@ func (s *session) writeScratch() {
 	tr := s.conn.transport
 	tr.Lock()
 	tr.append(false, s.frame)
+	s.wroteWithinLimit = tr.Pending() < s.mesh.opts.HardQueue
 	tr.Unlock()
 }
 
