@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/base/stack"
 	"github.com/fingerpost/fingerpost/internal/net/silence"
 	"github.com/fingerpost/fingerpost/internal/net/socket"
 )
@@ -209,7 +210,35 @@ func (c *Conn) Serve() error {
 		c.Engine.Start()
 	}
 	c.Release()
-	return c.finish(c.readLoop())
+	isOver, err := c.readHandshake()
+	if !isOver {
+		stack.Grow8K()
+	}
+	for !isOver {
+		isOver, err = c.readOnce()
+	}
+	return c.finish(err)
+}
+
+// readHandshake reads until a client has opened. A login may dial a broker, which needs a stack that an
+// idle connection should not keep. So the handshake runs on a goroutine of its own.
+func (c *Conn) readHandshake() (isOver bool, err error) {
+	if c.Engine.Client() {
+		return false, nil
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		stack.Grow16K()
+		if len(c.reader.Bytes()) > 0 { // ListenOptions.Divert may have read some.
+			isOver, err = c.handleInput()
+		}
+		for !isOver && !c.opened { // Only the reader sets opened.
+			isOver, err = c.readOnce()
+		}
+	}()
+	<-done
+	return isOver, err
 }
 
 // finish shuts down a connection whose reading has ended with err, and returns err.
@@ -238,33 +267,34 @@ func (c *Conn) finish(err error) error {
 	return err
 }
 
-func (c *Conn) readLoop() error {
-	for hasInput := len(c.reader.Bytes()) > 0; ; hasInput = false { // ListenOptions.Divert may have read some.
-		if !hasInput {
-			if n, err := c.reader.Fill(); n == 0 {
-				return c.readError(err)
-			}
-		}
-		c.hasRead = true
-		if err := c.guarded(); err != nil {
-			return err
-		}
-		used, err := c.input(c.reader.Bytes())
-		if c.waiter != nil {
-			c.waiter.AwaitRoom(c.quit)
-		}
-		c.reader.Use(used)
-		if err != nil {
-			var ce *engine.ConnectionError
-			if errors.As(err, &ce) && ce.Remote && ce.Condition == "" {
-				return nil
-			}
-			return err
-		}
-		if rest := c.reader.Bytes(); len(rest) > 0 {
-			c.reader.Room(c.need(rest))
-		}
+// readOnce waits for input and handles it. err is nil after an orderly close.
+func (c *Conn) readOnce() (isOver bool, err error) {
+	if n, err := c.reader.Fill(); n == 0 {
+		return true, c.readError(err)
 	}
+	return c.handleInput()
+}
+
+func (c *Conn) handleInput() (isOver bool, err error) {
+	c.hasRead = true
+	if err := c.guarded(); err != nil {
+		return true, err
+	}
+	used, err := c.input(c.reader.Bytes())
+	if c.waiter != nil {
+		c.waiter.AwaitRoom(c.quit)
+	}
+	c.reader.Use(used)
+	if ce, ok := errors.AsType[*engine.ConnectionError](err); ok && ce.Remote && ce.Condition == "" {
+		return true, nil
+	}
+	if err != nil {
+		return true, err
+	}
+	if rest := c.reader.Bytes(); len(rest) > 0 {
+		c.reader.Room(c.need(rest))
+	}
+	return false, nil
 }
 
 // A read is handled in parts, each under one hold of the lock. The memory that the messages of one

@@ -13,6 +13,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/smallmap"
+	"github.com/fingerpost/fingerpost/internal/base/stack"
 )
 
 // broker is a client's own connection to one broker. Links that the broker attaches are refused.
@@ -111,7 +112,7 @@ func (c *Client) addressesOf(b *Broker) ([]amqp.DialOptions, *wire.Error) {
 		return []amqp.DialOptions{{LoggedIn: nc, Lock: c.conn.Mutex(), Engine: config}}, nil
 	}
 	if c.login.early != nil && c.login.earlyKey == b.Key {
-		return c.onBehalf(b, c.login.takeEarly()), nil
+		return c.onBehalf(b, c.takeEarly()), nil
 	}
 	return c.dialOptions(b)
 }
@@ -119,6 +120,7 @@ func (c *Client) addressesOf(b *Broker) ([]amqp.DialOptions, *wire.Error) {
 // dial runs until the broker has opened, or cannot be reached. It first waits for the end of the
 // client's previous connection to that broker, which has the same container id.
 func (b *broker) dial(previous *broker, addresses []amqp.DialOptions, hasStandby bool) {
+	stack.Grow8K()
 	if previous != nil {
 		<-previous.gone.Wait()
 	}

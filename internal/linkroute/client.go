@@ -278,7 +278,7 @@ func (c *Client) owesBrokers() bool {
 // Closed must be called when the client's connection has ended.
 func (c *Client) Closed() {
 	c.beginClosing()
-	c.login.closeEarly()
+	c.closeEarly()
 	if !c.Defer(c.unlist) { // Stay listed, so that a shutdown finds the queued messages.
 		c.unlist()
 	}

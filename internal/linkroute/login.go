@@ -25,20 +25,20 @@ type login struct {
 	// opened until the client's open arrives.
 	early    []amqp.DialOptions // a single element, with LoggedIn set
 	earlyKey string
-	uncount  func() // removes early from the connections of its address
+	earlyHop string // the hop at whose address early is counted
 }
 
 // takeEarly hands the early connection over to the caller.
-func (l *login) takeEarly() []amqp.DialOptions {
-	early := l.early
-	l.early = nil
-	l.uncount()
+func (c *Client) takeEarly() []amqp.DialOptions {
+	early := c.login.early
+	c.login.early = nil
+	c.router.Addresses.Count(c.login.earlyHop, early[0].Address, -1)
 	return early
 }
 
-func (l *login) closeEarly() {
-	if l.early != nil {
-		l.takeEarly()[0].LoggedIn.Close()
+func (c *Client) closeEarly() {
+	if c.login.early != nil {
+		c.takeEarly()[0].LoggedIn.Close()
 	}
 }
 
@@ -86,7 +86,7 @@ func (c *Client) Verify(who amqp.Credentials) error {
 		case err == nil:
 			c.login.early = []amqp.DialOptions{early}
 			c.login.earlyKey = d.key
-			c.login.uncount = func() { c.router.Addresses.Count(d.broker.Name, early.Address, -1) }
+			c.login.earlyHop = d.broker.Name
 			c.home.settleAt(d.key)
 			return nil
 		case errors.Is(err, amqp.ErrInsecurePlain), who.IsAnonymous() && errors.Is(err, engine.ErrProtocolHeader):
@@ -143,7 +143,7 @@ func isLoginRefused(err error) bool {
 // broker that is down or refuses the client is skipped. Answer releases the lock while it waits.
 // The error is suitable as the result of engine.Config.Answer.
 func (c *Client) Answer(ours *engine.Answer) error {
-	defer c.login.closeEarly()
+	defer c.closeEarly()
 	if c.home.isByContainer { // The container id was not known at login.
 		c.home.at = placement{}
 	}
