@@ -186,3 +186,22 @@ func TestTheRouterAndExplainAgreeOnTheLimitOfLookups(t *testing.T) {
 	}
 	check("accepted", sinks{3, 0})
 }
+
+// A has 101 names, each of which leads to the same 100 names with a group that picks one hop.
+func TestFurtherWaysToAChoosingNameCostNoLookups(t *testing.T) {
+	var rows []string
+	for i := range 101 {
+		rows = append(rows, fmt.Sprint("A --> route:region/", i))
+	}
+	for i := range 100 {
+		rows = append(rows, fmt.Sprint("region/* --> route:shop/", i))
+	}
+	r := start(t, forwarder.Options{}, rows...)
+	var hops sinks
+	r.node.Handle("peer", &hops)
+	r.rows(row{"shop/*", "peer:0", []routetable.Column{routetable.WithPick(routetable.PickAny)}})
+	r.send("A").mustSend(&wire.Message{}, "accepted")
+	if x := r.table.Snapshot().Explain("A", "", nil); hops[0] != 1 || len(x.Hops) != 1 {
+		t.Errorf("the hops have %v copies, and explain has the hops %v", hops, x.Hops)
+	}
+}

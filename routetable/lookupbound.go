@@ -18,12 +18,14 @@ var (
 
 // CheckLookups returns an error if groups lead through more than 10,000 names, or if those names have
 // more than 1,000,000 routes. A name counts once for each way that reaches it, also in a group that
-// picks one route. Optional routes count only if withOptional is true.
+// picks one route. The exception is a name that every message reaches, and behind which a group picks
+// one route: a further way of the same length adds its routes, but no lookups. Optional routes count
+// only if withOptional is true.
 //
 // A message is rejected if its required routes fail the check. property is as for LookupInto.
 func (s *Snapshot) CheckLookups(groups []Group, withOptional bool, property func(string) (string, bool)) error {
 	c := lookupCount{snapshot: s, withOptional: withOptional, property: property}
-	return c.add(groups, 0)
+	return c.add(groups, 0, true)
 }
 
 type lookupCount struct {
@@ -32,27 +34,39 @@ type lookupCount struct {
 	property     func(string) (string, bool)
 
 	lookups, routes int
+	picks           int // counts the groups that pick one route
+
+	// choosing has the number of routes behind each name that a router plans only once.
+	choosing map[nameAtDepth]int
+}
+
+type nameAtDepth struct {
+	name  string
+	depth int
 }
 
 // add counts what lies behind groups, which were found depth names deep. It stops at a limit.
-func (c *lookupCount) add(groups []Group, depth int) error {
+// isCertain says that every message reaches the groups.
+func (c *lookupCount) add(groups []Group, depth int, isCertain bool) error {
 	for i := range groups {
 		g := &groups[i]
+		if g.Pick != PickAll {
+			c.picks++
+		}
 		for j := range g.Matches {
 			m := &g.Matches[j]
 			if m.Route.Optional && !c.withOptional {
 				continue
 			}
 			if depth > 0 {
-				c.routes++
-			}
-			if c.routes > maxNestedRoutes {
-				return errTooManyRoutes
+				if err := c.addRoutes(1); err != nil {
+					return err
+				}
 			}
 			if m.Hop == nil || !m.Hop.IsName() {
 				continue
 			}
-			if err := c.follow(cmp.Or(g.view, c.snapshot), m, depth); err != nil {
+			if err := c.follow(cmp.Or(g.view, c.snapshot), m, depth, isCertain && g.Pick == PickAll); err != nil {
 				return err
 			}
 		}
@@ -61,7 +75,13 @@ func (c *lookupCount) add(groups []Group, depth int) error {
 }
 
 // follow counts the name of a match that was found in table, and what lies behind that name.
-func (c *lookupCount) follow(table *Snapshot, m *Match, depth int) error {
+func (c *lookupCount) follow(table *Snapshot, m *Match, depth int, isCertain bool) error {
+	table = table.Behind(m.Route, m.Hop.LookupName())
+	key := nameAtDepth{m.Hop.Key, depth}
+	mayRepeat := isCertain && !m.Route.HasCaptures() && table == c.snapshot
+	if routes, ok := c.choosing[key]; ok && mayRepeat {
+		return c.addRoutes(routes)
+	}
 	c.lookups++
 	if c.lookups > maxLookups {
 		return errTooManyNames
@@ -69,5 +89,22 @@ func (c *lookupCount) follow(table *Snapshot, m *Match, depth int) error {
 	if depth == MaxDepth {
 		return nil
 	}
-	return c.add(table.Behind(m.Route, m.Hop.LookupName()).Inner(nil, m.Hop, c.property), depth+1)
+	routes := c.routes
+	picks := c.picks
+	err := c.add(table.Inner(nil, m.Hop, c.property), depth+1, isCertain)
+	if mayRepeat && c.picks > picks {
+		if c.choosing == nil {
+			c.choosing = map[nameAtDepth]int{}
+		}
+		c.choosing[key] = c.routes - routes
+	}
+	return err
+}
+
+func (c *lookupCount) addRoutes(n int) error {
+	c.routes += n
+	if c.routes > maxNestedRoutes {
+		return errTooManyRoutes
+	}
+	return nil
 }

@@ -7,11 +7,12 @@ import (
 )
 
 // levelsOf returns a table in which the address "0/0" leads to as many names as the first width, each
-// of those to as many as the second, and so on. Each name of the last level has the given number of hops.
-func levelsOf(t *testing.T, hops int, widths ...int) *Snapshot {
+// of those to as many as the second, and so on. Each name of the last level has the given number of hops,
+// which are picked as given.
+func levelsOf(t *testing.T, hops int, pick Pick, widths ...int) *Snapshot {
 	table := New()
-	add := func(level int, address string) {
-		if _, err := table.Add(fmt.Sprint(level, "/*"), address); err != nil {
+	add := func(level int, address string, columns ...Column) {
+		if _, err := table.Add(fmt.Sprint(level, "/*"), address, columns...); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -21,7 +22,7 @@ func levelsOf(t *testing.T, hops int, widths ...int) *Snapshot {
 		}
 	}
 	for i := range hops {
-		add(len(widths), fmt.Sprint("amqp://broker/q", i))
+		add(len(widths), fmt.Sprint("amqp://broker/q", i), WithPick(pick))
 	}
 	return table.Snapshot()
 }
@@ -32,10 +33,13 @@ func TestTheWaysBehindAnAddressAreBounded(t *testing.T) {
 		table *Snapshot
 		want  error
 	}{
-		{"10,000 lookups", levelsOf(t, 1, 100, 99), nil},
-		{"10,001 lookups", levelsOf(t, 1, 73, 136), errTooManyNames},
-		{"100,000,000 ways through names", levelsOf(t, 1, 10, 10, 10, 10, 10, 10, 10, 10), errTooManyNames},
-		{"few names with many hops", levelsOf(t, 200, 100, 99), errTooManyRoutes},
+		{"10,000 lookups", levelsOf(t, 1, PickAll, 100, 99), nil},
+		{"10,001 lookups", levelsOf(t, 1, PickAll, 73, 136), errTooManyNames},
+		{"100,000,000 ways through names", levelsOf(t, 1, PickAll, 10, 10, 10, 10, 10, 10, 10, 10), errTooManyNames},
+		{"few names with many hops", levelsOf(t, 200, PickAll, 100, 99), errTooManyRoutes},
+		{"10,100 ways to 100 names that choose", levelsOf(t, 2, PickAny, 101, 100), nil},
+		{"100,000,000 ways to names that choose", levelsOf(t, 2, PickAny, 10, 10, 10, 10, 10, 10, 10, 10), errTooManyNames},
+		{"many hops behind names that choose", levelsOf(t, 200, PickAny, 101, 100), errTooManyRoutes},
 	} {
 		if got := c.table.CheckLookups(c.table.LookupInto(nil, "0/0", nil), true, nil); got != c.want {
 			t.Errorf("%s: got %v, want %v", c.name, got, c.want)
