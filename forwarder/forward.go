@@ -49,7 +49,11 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 		return l.routeFromMember(d, b)
 	}
 	p := cmp.Or(d.extras().durable.plan, l.hiddenPlan(d))
-	if p == nil {
+	switch {
+	case p != nil:
+	case l.kind == senderLink && b == &c.reader.batch:
+		p = c.node.plans.findInRead(l, &d.Message)
+	default:
 		p = c.node.plans.find(l, &d.Message)
 	}
 	if p.hasOptional && l.skipsOptional(d, p) {

@@ -37,6 +37,7 @@ type plan struct {
 	byOwnName bool // anyName is set and the message's own address matched, so address is empty
 	selective bool // a route that is not optional has a predicate, which may or may not hold
 	hasRivals bool // the sending member has other competing consumers
+	isLarge   bool // a group picks one of more than pick.MaxSmall targets: see planread.go
 	hops      hopKinds
 
 	hasOptional bool // an optional route takes part: see receivertap.go

@@ -87,8 +87,12 @@ func (c *planCache) latest(n *Node) *plan {
 }
 
 // cachePlan adds a plan to the link's cache, which is emptied when it is full.
-func (l *inboundLink) cachePlan(p *plan) {
+func (l *inboundLink) cachePlan(p *plan, hasTo bool) {
 	x := &l.plans
+	if !hasTo {
+		x.noTo = p
+		return
+	}
 	defer l.countPlans(len(x.byTo))
 	if x.byTo == nil || len(x.byTo) >= maxPlans || (len(x.byTo) >= fewPlans && l.conn.node.plans.inLinks.Load() >= allPlans) {
 		x.byTo = map[string]*plan{}
@@ -119,12 +123,13 @@ func (l *inboundLink) countPlans(before int) {
 	}
 }
 
-// isValid reports whether makePlan would make the same plan now, given the same answers.
+// isValid reports whether makePlan would make the same plan from s or from a later table, given
+// the same answers.
 func (p *plan) isValid(n *Node, s *routetable.Snapshot) bool {
 	if (p.hops.dialled || p.hops.member) && p.deps.pruned != n.hops.pruned.Load() {
 		return false
 	}
-	return p.generation.Load() == s.Generation() || p.hasSameRoutes(n, s)
+	return p.generation.Load() >= s.Generation() || p.hasSameRoutes(n, s)
 }
 
 // hasSameRoutes is isValid without regard to the send queues of dialled hops, which may have been

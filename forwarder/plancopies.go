@@ -1,6 +1,10 @@
 package forwarder
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/pick"
+)
 
 // prepareCopies works out once what makeCopies would otherwise have to find for each message.
 func (p *plan) prepareCopies() {
@@ -12,7 +16,9 @@ func (p *plan) prepareCopies() {
 	}
 	p.findReusable()
 	for i := range p.groups {
-		p.groups[i].watchConsumers()
+		g := &p.groups[i]
+		g.watchConsumers()
+		p.isLarge = p.isLarge || (!g.rule.All() && len(g.targets) > pick.MaxSmall)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -103,6 +104,13 @@ func TestACachedPlanIsWhatThePlannerWouldMake(t *testing.T) {
 			edit()
 		}
 		links := []*inboundLink{{conn: n.self}, {conn: n.self}, {conn: n.self, hasTarget: true, target: "t"}, {conn: n.self, hasTarget: true, target: "a/2"}}
+		if seed%8 == 2 { // Links with the same target share the plan of a large group.
+			pattern := oneOf(patterns)
+			for i := range pick.MaxSmall + 1 {
+				table.Add(pattern, fmt.Sprint(broker, "/q", i), routetable.WithPick(routetable.PickAny))
+			}
+			links[1] = &inboundLink{conn: n.self, hasTarget: true, target: "t"}
+		}
 		for i := range 400 {
 			if i%50 == 49 {
 				edit()

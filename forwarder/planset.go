@@ -15,6 +15,10 @@ import (
 // routes of a name that it has looked up change, or one of its send queues is replaced. The next
 // message then makes a new one, and the clock sweeps the old one out.
 //
+// A large plan is the exception. The link that has made it also puts it in byAnswers, from where
+// other links take it into their own caches. The question that finds it there reads all its routes,
+// which would be too slow for every message.
+//
 // A message's path calls find once, from inboundLink.route. Only a miss reaches makePlan.
 type planSet struct {
 	node       *Node
@@ -46,11 +50,38 @@ const maxPlanAttempts = 4
 // findWithin is find with a bound on the number of plans that it makes.
 func (ps *planSet) findWithin(l *inboundLink, m *Message, attempts int) *plan {
 	s := ps.node.table.Snapshot()
+	if p := ps.findCached(s, l, m); p != nil {
+		return p
+	}
+	to, hasTo := m.lookupName()
+	x := l.conn.inquire(s, m)
+	p, depends := ps.makePlan(x, l, string(to), hasTo)
+	if p.problem.absentHop != "" && attempts > 1 && ps.node.table.Snapshot().Generation() != s.Generation() {
+		return ps.findWithin(l, m, attempts-1) // A receiver may have left, with its route, since s.
+	}
+	switch {
+	case p.temporary, !p.anyName && len(to) > maxPlanName:
+	case p.isByAnswers():
+		ps.keepByAnswers(x, l, view(to), hasTo, depends.questions, p)
+	case hasTo && l.sharesByAddress() && p.found:
+		p.isShared = true
+		ps.shared.put(l.inlet.own, p.name, p)
+	default:
+		if p.isLarge {
+			ps.keepByAnswers(x, l, view(to), hasTo, depends.questions, p)
+		}
+		l.cachePlan(p, hasTo)
+	}
+	return p
+}
+
+// findCached returns a cached plan that is valid in s or in a later table, or nil.
+func (ps *planSet) findCached(s *routetable.Snapshot, l *inboundLink, m *Message) *plan {
 	if s.Generation() != l.plans.generation {
 		l.handleTableChange(s)
 	}
 	to, hasTo := m.lookupName()
-	shares := hasTo && !l.hasTarget && !l.conn.client.direct && l.inlet.sharesPlans()
+	shares := hasTo && l.sharesByAddress()
 	if p := l.conn.reader.ahead.planFor(s, m, to, hasTo); p != nil && p.isValid(ps.node, s) {
 		return p
 	}
@@ -64,32 +95,21 @@ func (ps *planSet) findWithin(l *inboundLink, m *Message, attempts int) *plan {
 	} else if hasTo && l.plans.repeatsLast(to) && last.isValid(ps.node, s) {
 		return last
 	}
-	x := l.conn.inquire(s, m)
-	if p := ps.findByAnswers(x, l, view(to), hasTo); p != nil {
+	if p := ps.findByAnswers(l.conn.inquire(s, m), l, view(to), hasTo); p != nil {
+		if !p.isByAnswers() {
+			l.cachePlan(p, hasTo)
+		}
 		return p
 	}
 	if answersFirst {
-		if p := ps.findByAddress(s, l, to, hasTo, shares); p != nil {
-			return p
-		}
+		return ps.findByAddress(s, l, to, hasTo, shares)
 	}
-	p, depends := ps.makePlan(x, l, string(to), hasTo)
-	if p.problem.absentHop != "" && attempts > 1 && ps.node.table.Snapshot().Generation() != s.Generation() {
-		return ps.findWithin(l, m, attempts-1) // A receiver may have left, with its route, since s.
-	}
-	switch {
-	case p.temporary, !p.anyName && len(to) > maxPlanName:
-	case p.isByAnswers():
-		ps.keepByAnswers(x, l, view(to), hasTo, depends.questions, p)
-	case !hasTo:
-		l.plans.noTo = p
-	case shares && p.found:
-		p.isShared = true
-		ps.shared.put(l.inlet.own, p.name, p)
-	default:
-		l.cachePlan(p)
-	}
-	return p
+	return nil
+}
+
+// sharesByAddress reports whether the link uses planSet.shared.
+func (l *inboundLink) sharesByAddress() bool {
+	return !l.hasTarget && !l.conn.client.direct && l.inlet.sharesPlans()
 }
 
 // findByAddress returns a valid plan that is cached by the address, or nil. It tries the link's latest
