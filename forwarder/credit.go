@@ -125,6 +125,10 @@ func (l *inboundLink) limitToCapacity(free, have int) int {
 	n := l.conn.node
 	p := l.plans.latest(n)
 	if p == nil {
+		// A large plan is costly to make, and the outdated one shows well enough that there is capacity.
+		if last := l.plans.last; last != nil && last.isLarge && l.capacityOf(last, free) == free {
+			return free
+		}
 		p = l.targetPlan()
 		if p == nil { // The next message will find the route.
 			return free

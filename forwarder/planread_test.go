@@ -89,3 +89,23 @@ func TestLinksShareThePlanOfALargeGroup(t *testing.T) {
 		})
 	}
 }
+
+func TestCreditForALargeGroupNeedsNoNewPlan(t *testing.T) {
+	if rerunSimulated(t, TestCreditForALargeGroupNeedsNoNewPlan) {
+		return
+	}
+	r := start(t, forwarder.Options{LinkCredit: 1})
+	consumers, got := r.crowd()
+	consumers[0].credit(1)
+	s := r.send("A")
+	s.put(body("", 1), false)
+	<-got
+	consumers[1].close()
+	synctest.Wait()
+	before := r.node.Plans()
+	consumers[0].accept(consumers[0].message(0))
+	synctest.Wait()
+	if plans := r.node.Plans() - before; plans != 0 || s.credits() != 1 {
+		t.Errorf("%d plans were made, and the sender has %d credits", plans, s.credits())
+	}
+}
