@@ -53,17 +53,24 @@ func measureGroups(s settings) (figures []figure) {
 	add("A hash group of 200 names", turn(toGroup("hash", 200)), "2 names", turn(toGroup("hash", 2)))
 	add("A weighted group of 1,000 routes", turn(toGroup("weighted", 1000)), "2 routes", turn(toGroup("weighted", 2)))
 
-	const what, steady = "1,000 consumers at 10,000 messages/s, while 100 a second join or leave", "no changes"
-	paced := toConsumers(1000)
-	paced.Rate = 10_000
-	r := add(what, withChurn(router.address, paced.Address, turn(paced)), steady, turn(paced))
+	const steady = "no changes"
 	latency := func(f *load.Figures) float64 {
 		if f.Latency == nil { // The router was behind by more than the whole turn.
 			return float64(s.turn)
 		}
 		return f.Latency.P99 * 1e3
 	}
-	return append(figures, compare(what+": p99 latency", ns, load.Column(r[0], latency), steady, load.Column(r[1], latency)))
+	addChurn := func(traffic string, senders int) {
+		what := "1,000 consumers at " + traffic + ", while 100 a second join or leave"
+		paced := toConsumers(1000)
+		paced.Rate = 10_000
+		paced.Senders = senders
+		r := add(what, withChurn(router.address, paced.Address, turn(paced)), steady, turn(paced))
+		figures = append(figures, compare(what+": p99 latency", ns, load.Column(r[0], latency), steady, load.Column(r[1], latency)))
+	}
+	addChurn("10,000 messages/s", 1)
+	addChurn("10,000 messages/s from 50 senders", 50)
+	return figures
 }
 
 func toConsumers(n int) load.Options {
