@@ -233,8 +233,6 @@ func (d *delivery) choose(g *planGroup, b *batch, tried pick.Tried) int {
 				return 0, false
 			case g.byCredit:
 				return t.loadInCluster(b), true
-			case t.consumer != nil && g.rule.IsWatching():
-				return t.consumer.load(b.count(t)), true
 			default:
 				return t.busy() + b.count(t), true
 			}

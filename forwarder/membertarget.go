@@ -10,7 +10,6 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -271,7 +270,7 @@ func (d *delivery) hasOtherRequiredCopy(c *Copy) bool {
 // penalty is small because members announce their credit only at each tick, and a consumer that
 // asks for one message at a time is without credit most of the time.
 const (
-	elsewhereLoad = pick.NoCreditLoad
+	elsewhereLoad = 1 << 24
 	noCreditLoad  = 32
 )
 

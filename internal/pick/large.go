@@ -3,50 +3,45 @@ package pick
 // MaxSmall is the largest number of members that a choice asks one by one.
 const MaxSmall = 32
 
-// NoCreditLoad is the least load that Input.Busy reports, in a watching group, for a consumer that
-// has no credit.
-const NoCreditLoad = 1 << 24
-
-// extraSamples is how many members are drawn, when none is idle, as rivals of the one whose turn it
-// is. The best of a few random members is nearly as good as the best of all.
-const extraSamples = 2
-
 // leastBusyOfMany is leastBusy for a watching group. It takes the next idle member. If there is none,
-// it takes the least busy of a few members that have credit, or else of a few that have had credit.
+// it takes the least busy of the next MaxSmall consumers that have ever given credit.
+//
+// Credit decides only between equals. Otherwise one consumer with a large prefetch would take a whole
+// backlog away from others that ask for one message at a time.
 func (g *Group) leastBusyOfMany(in *Input, lo, hi int, turn uint32) int {
+	start := lo + int(turn%uint32(hi-lo))
 	best := -1
 	least := 0
-	level := Idle
-	// ask reports whether a search may end at a member. The signal of a consumer does not yet show
-	// the copies that the caller has just chosen it for, and these may have used up its credit.
-	ask := func(i int) bool {
-		busy, up := in.Busy(i)
-		if !up || in.Tried.Has(i) {
-			return false
-		}
-		if best < 0 || busy < least {
-			best = i
-			least = busy
-		}
-		if g.spans[i].board == g.unwatched {
-			return busy <= 0
-		}
-		return busy < NoCreditLoad || level == HadCredit
+	// search asks members that signal a readiness, until one is idle or most consumers were asked. It
+	// returns the last, or -1. A signal does not show the copies that the caller has just chosen.
+	search := func(r Readiness, most int) int {
+		return g.FindReady(r, start, func(i int) bool {
+			busy, up := in.Busy(i)
+			if !up || in.Tried.Has(i) {
+				return false
+			}
+			if best < 0 || busy < least {
+				best = i
+				least = busy
+			}
+			if g.spans[i].board != g.unwatched {
+				most--
+			}
+			return busy <= 0 || most == 0
+		})
 	}
-	n := uint32(hi - lo)
-	start := lo + int(turn%n)
-	for ; level < Unready; level++ {
-		next := g.FindReady(level, start, ask)
-		if next < 0 || (level == Idle && least > 0) {
-			continue
-		}
-		g.skipTurns(in, (next-start+hi-lo)%(hi-lo))
-		for k := uint64(0); k < extraSamples && least > 0; k++ {
-			g.FindReady(level, lo+int(uint32(mix(uint64(turn)<<8|k))%n), ask)
-		}
-		return best
+	last := search(Idle, MaxSmall)
+	if best < 0 || least > 0 {
+		search(HasCredit, 1)
+		last = search(HadCredit, MaxSmall)
 	}
-	return leastBusy(in, lo, hi, turn)
+	if best < 0 {
+		return leastBusy(in, lo, hi, turn)
+	}
+	if last >= 0 {
+		g.skipTurns(in, (last-start+hi-lo)%(hi-lo))
+	}
+	return best
 }
 
 // roundRobinOfMany is roundRobin without a count of the usable members.

@@ -31,13 +31,6 @@ func (c *consumer) readiness() pick.Readiness {
 	return pick.Idle
 }
 
-func (c *consumer) load() int {
-	if c.signal != nil && c.credit == 0 {
-		return pick.NoCreditLoad + c.busy
-	}
-	return c.busy
-}
-
 func (c *consumer) set(busy, credit int) {
 	c.busy = busy
 	c.credit = credit
@@ -68,7 +61,7 @@ func watch(t *testing.T, consumers []*consumer) (rule pick.Group, in *pick.Input
 	in.Up = func(i int) bool { return !consumers[i].down }
 	in.Busy = func(i int) (int, bool) {
 		*asked++
-		return consumers[i].load(), !consumers[i].down
+		return consumers[i].busy, !consumers[i].down
 	}
 	rule.Watch(func(i int) *pick.Signal { return consumers[i].signal })
 	for _, c := range consumers {
@@ -77,7 +70,8 @@ func watch(t *testing.T, consumers []*consumer) (rule pick.Group, in *pick.Input
 	return rule, in, asked
 }
 
-// The naive model asks every member. The choice must be as ready as the readiest that it finds.
+// The naive model asks every member. The choice must be idle if any member is, and otherwise
+// among the least busy that have given credit, if those are few enough to be asked.
 func TestALargeGroupChoosesAsReadyAMemberAsANaiveSearch(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(150) {
@@ -106,12 +100,11 @@ func TestALargeGroupChoosesAsReadyAMemberAsANaiveSearch(t *testing.T) {
 				t.Fatalf("seed %d, step %d: member %d may not be chosen", seed, step, got)
 			}
 			chosen := consumers[got]
-			for _, i := range may {
-				isReadier := consumers[i].load() == 0 && chosen.load() > 0
-				if consumers[i].signal != nil && chosen.signal != nil {
-					isReadier = consumers[i].readiness() < chosen.readiness()
-				}
-				if isReadier {
+			rivals := slices.DeleteFunc(may, func(i int) bool { return consumers[i].signal != nil && !consumers[i].hadCredit })
+			for _, i := range rivals {
+				isIdle := consumers[i].busy == 0 && (consumers[i].signal == nil || consumers[i].credit > 0)
+				mustBeSeen := isIdle || len(rivals) <= pick.MaxSmall
+				if !slices.Contains(rivals, got) || (mustBeSeen && consumers[i].busy < chosen.busy) {
 					t.Fatalf("seed %d, step %d: chose %+v before %+v", seed, step, chosen, consumers[i])
 				}
 			}
@@ -169,9 +162,25 @@ func TestMembersOfALargeGroupShareEvenlyBesideOthersThatTakeNothing(t *testing.T
 				t.Fatalf("%s: member %d got %d, want %d", name, i, got[i], rounds)
 			}
 		}
-		if *asked > 4*rounds*n/2 {
+		if *asked > (pick.MaxSmall+1)*rounds*n/2 {
 			t.Errorf("%s: %d questions for %d messages", name, *asked, rounds*n/2)
 		}
+	}
+}
+
+func TestALargePrefetchTakesNoMoreOfABacklogThanItsShare(t *testing.T) {
+	consumers := newConsumers(100)
+	for _, c := range consumers {
+		c.set(0, 1)
+	}
+	consumers[7].set(0, 1000)
+	rule, in, _ := watch(t, consumers)
+	for range 1000 {
+		c := consumers[rule.Choose(in)]
+		c.set(c.busy+1, max(c.credit-1, 0))
+	}
+	if got := consumers[7].busy; got < 9 || got > 12 {
+		t.Errorf("it has %d of 1000 messages for 100 consumers", got)
 	}
 }
 
