@@ -53,3 +53,20 @@ func (s *Snapshot) CheckWhen(r *Route) error {
 	}
 	return refused
 }
+
+// WithWhen yields the routes that have a when, and decodes few others.
+func (f *File) WithWhen(yield func(*Route) bool) {
+	for i := range f.Routes {
+		if f.Routes[i].When != "" && !yield(&f.Routes[i]) {
+			return
+		}
+	}
+	for _, rec := range f.records {
+		if rec.flags()&recWhen == 0 {
+			continue
+		}
+		if r := decodeRecord(rec, 0); r.When != "" && !yield(r) {
+			return
+		}
+	}
+}

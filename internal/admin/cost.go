@@ -39,7 +39,7 @@ func CheckWhens(cmd Command, s *routetable.Snapshot) error {
 	case Set:
 		return checkWhen(&cmd.Route, s)
 	case Load:
-		for r := range cmd.File.All() {
+		for r := range cmd.File.WithWhen {
 			if err := checkWhen(r, s); err != nil {
 				return err
 			}

@@ -392,12 +392,24 @@ func logNotices(log *slog.Logger, path string, f *routetable.File) {
 	if f.Empty() {
 		log.Warn("the table file is empty (for a table without routes, write routes: [])", "file", path)
 	}
+	warnOfCostlyWhens(log, f)
 	notices := f.Notices()
 	for _, w := range notices[:min(len(notices), maxNotices)] {
 		log.Warn("likely mistake in a route of a table file", "file", path, "warning", w.String())
 	}
 	if len(notices) > maxNotices {
 		log.Warn("the table file has more warnings: routectl lint lists them", "file", path, "more", len(notices)-maxNotices)
+	}
+}
+
+// warnOfCostlyWhens logs the first route whose when an edit would refuse.
+func warnOfCostlyWhens(log *slog.Logger, f *routetable.File) {
+	empty := noRoutes()
+	for r := range f.WithWhen {
+		if err := empty.CheckWhen(r); err != nil {
+			log.Warn("a route's when is too costly, so each message may take seconds: routectl lint lists all such routes", "pattern", r.Pattern, "reason", err)
+			return
+		}
 	}
 }
 

@@ -169,3 +169,18 @@ func TestEveryRuleWatchesACounterOfTheRouter(t *testing.T) {
 		}
 	}
 }
+
+func TestACostlyWhenOfATableFileOrTheStateIsTakenWithAWarning(t *testing.T) {
+	t.Parallel()
+	d := newDesk(t)
+	d.write("t.routes", "a --> null ; when=\"Property(`k`, `{"+strings.Repeat("a{1000}", 11)+"}`)\"\n")
+	const config, warning = oneListener + "state: state\ntables: [t.routes]\n", "when is too costly"
+	for start := range 2 {
+		before := strings.Count(d.log.String(), warning)
+		s := d.open(config)
+		if s.app.table.Snapshot().Len() != 1 || strings.Count(d.log.String(), warning) == before {
+			t.Errorf("start %d: the log is %s", start, d.log.String())
+		}
+		s.app.Stop()
+	}
+}

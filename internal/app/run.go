@@ -209,6 +209,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		a.closeState()
 		return nil, err
 	}
+	warnOfCostlyWhens(log, a.table.Snapshot().PackedFile(false))
 	if err := a.files.start(c.Tables); err != nil {
 		a.closeState()
 		var disk *routetable.StateError
