@@ -678,7 +678,11 @@ func TestAnswersOfTheManagementEndpointGoOnlyWhereTheClientMayName(t *testing.T)
 		t.Fatal(err)
 	}
 	for to, want := range map[string]string{"": "", "in": "", "out": "", "secret": forbidden, "topic:t": forbidden, "amqp://other/replies": forbidden} {
-		err := s.Send(within(t), &amqp.Message{Properties: &amqp.MessageProperties{ReplyTo: &to}, Value: "x"}, nil)
+		err := s.Send(within(t), &amqp.Message{
+			Properties:            &amqp.MessageProperties{ReplyTo: &to},
+			ApplicationProperties: map[string]any{"operation": "READ", "type": "table", "name": "main"},
+			Value:                 map[string]any{},
+		}, nil)
 		if got := conditionOf(err); got != want {
 			t.Errorf("%q: got %q, want %q", to, got, want)
 		}

@@ -34,7 +34,12 @@ func TestAFallbackWithoutAConsumerIsNoRoute(t *testing.T) {
 				}
 				snapshot := r.table.Snapshot()
 				ends := snapshot.Resolve(nil, snapshot.LookupInto(nil, to, nil), nil, nil)
-				if len(c.addresses) == 1 && (len(ends) != 1 || ends[0].End != routetable.EndEmpty) {
+				want := []routetable.End{routetable.EndEmpty}
+				if c.addresses[0] == "route:"+to { // The address has the form of the route's result, so it skips the route.
+					want = nil
+				}
+				hasEnd := func(x routetable.Candidate, end routetable.End) bool { return x.End == end }
+				if len(c.addresses) == 1 && !slices.EqualFunc(ends, want, hasEnd) {
 					t.Errorf("%s resolves to %+v", to, ends)
 				}
 			}
