@@ -159,8 +159,15 @@ func TestResolveDoesNotExplode(t *testing.T) {
 	}
 	b.WriteString("n8/* --> h/$1\n")
 	s := tableOf(t, b.String()).Snapshot()
-	if got := s.Explain("n0/0", "", nil).Hops; len(got) != 10 {
-		t.Errorf("got %d hops, want 10", len(got))
+	hops := map[string]bool{}
+	for _, end := range s.Resolve(nil, s.LookupInto(nil, "n0/0", nil), nil, nil) {
+		hops[end.Hop.Key] = true
+	}
+	if len(hops) != 10 {
+		t.Errorf("got %d hops, want 10", len(hops))
+	}
+	if x := s.Explain("n0/0", "", nil); len(x.Hops) != 0 || !strings.Contains(x.Matches[0].Nowhere, "too many names") {
+		t.Errorf("a router rejects the message, but it is explained as going to %q", x.Hops)
 	}
 }
 
