@@ -71,6 +71,15 @@ var differences = []difference{
 		},
 	},
 	{
+		// No more jobs may be late than have failed before.
+		line:     "jobs outlast a restart of `Consume`",
+		measures: []string{reordered},
+		applies: func(w workload.Workload, tree, release workload.Counts) bool {
+			restartsConsume := w.Path == workload.Router && w.Workers.Client == workload.Consume && w.Workers.Restarts > 0
+			return restartsConsume && tree.Reordered+tree.Failed <= release.Reordered+release.Failed
+		},
+	},
+	{
 		line:     "**A stop** cuts off",
 		measures: []string{failed},
 		applies: func(w workload.Workload, tree, release workload.Counts) bool {
