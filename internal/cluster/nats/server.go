@@ -141,7 +141,7 @@ func (o *Options) server() (so *server.Options, err error) {
 		TLSTimeout:  5,
 	}
 	so.Cluster.MaxPingsOut = fewPings
-	so.Cluster.ConnectRetries = 120 // A server that is known only from others is dialled for about two minutes, not once.
+	so.Cluster.ConnectRetries = 120                              // A server that is known only from others is dialled for about two minutes, not once.
 	so.Cluster.NoAdvertise = o.Member && o.clientAddress() == "" // The gate would refuse the clients of other servers.
 	if so.Cluster.Host, so.Cluster.Port, err = hostPort(c.Listen); err != nil {
 		return nil, fmt.Errorf("cluster: %w", err)
