@@ -39,7 +39,7 @@ func (c *conn) mayUse(l *inboundLink, d *delivery, p *plan) bool {
 // route by. These names differ among the messages of one plan, so the result cannot be cached.
 func (c *conn) mayCarry(d *delivery, p *plan) bool {
 	limit := admin.SendLimitOf(c.account)
-	if d.annotated && d.extras().byTarget {
+	if d.annotated && d.extras().naming.byTarget {
 		to, ok := d.ownAddress()
 		if (ok && !allowsNameIn(c.account.Send, string(to))) || p.checkAddresses(limit, &d.Message) != nil {
 			return false

@@ -46,14 +46,14 @@ func (c *Copy) isForAdapterClient() bool {
 }
 
 // Source returns the InletOptions.Source of the message's inlet, or nil if it came over AMQP.
-func (m *Message) Source() any { return m.extras().source }
+func (m *Message) Source() any { return m.extras().origin.source }
 
 // Tag returns the inlet's Tag at the time the message was sent, or 0 if it came over AMQP.
-func (m *Message) Tag() int64 { return m.extras().tag }
+func (m *Message) Tag() int64 { return m.extras().origin.tag }
 
 // Stamp returns the id that identifies the message at every router of the mesh. It is zero if the
 // message does not travel between routers.
-func (m *Message) Stamp() [16]byte { return m.extras().stamp }
+func (m *Message) Stamp() [16]byte { return m.extras().identity.stamp }
 
 // Keep makes the message's payload outlive the call of Deliver. An outlet that queues a copy calls
 // it.

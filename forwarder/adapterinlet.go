@@ -160,28 +160,26 @@ func (in *Inlet) send(address string, payload []byte, onOutcome func(Outcome), r
 	d.Payload = payload
 	d.Settled = onOutcome == nil
 	x := d.ensureExtras()
-	x.onOutcome = onOutcome
-	x.source = l.inlet.source
-	x.tag = in.Tag
-	x.lookupAs = address
-	x.mesh.Publish = publish
+	x.onOutcome.set(onOutcome)
+	x.origin.setSource(l.inlet.source)
+	x.origin.setTag(in.Tag)
+	x.naming.lookUpAs(address)
+	x.mesh.setPublish(publish)
 	if err := wire.ScanHead(payload, &d.scan); err != nil {
 		d.recycle()
 		return err
 	}
-	x.durable = role
-	x.stamp = id
+	x.durable.set(role)
+	x.identity.setStamp(id)
 	if role.receipt != nil {
-		x.onOutcome = role.receipt.endUnrouted
+		x.onOutcome.set(role.receipt.endUnrouted)
 	}
 	d.copyIfUnsettled()
 	l.take(d)
 	if s := &in.Sender; s.Name != "" && c.node.traces.Any() {
 		l.beginTrace(d)
 		if d.traced {
-			x.trace.Sender = peerText(s.Name)
-			x.trace.User = peerText(s.User)
-			x.trace.Remote = s.Remote
+			x.trace.setSender(s.Name, s.User, s.Remote)
 		}
 	}
 	c.forward(l, d)
@@ -217,10 +215,9 @@ func (n *Node) sendOwn(to string, payload []byte, onOutcome func(Outcome)) bool 
 	d.Payload = payload
 	d.owned = true
 	d.scan = scan
-	d.ensureExtras().onOutcome = onOutcome
+	d.ensureExtras().onOutcome.set(onOutcome)
 	if to != "" && to != string(scan.ToText(payload)) {
-		d.extra.givenName = to
-		d.extra.onwardName = to
+		d.extra.naming.give(to, false)
 	}
 	p := n.plans.find(l, &d.Message)
 	sent := p.found && p.problem.text == "" && !p.discarded && n.makeCopies(d, p, &b) > 0
@@ -232,3 +229,13 @@ func (n *Node) sendOwn(to string, payload []byte, onOutcome func(Outcome)) bool 
 	b.deliver(n, false)
 	return sent
 }
+
+// inletOrigin is what an adapter has attached to a message, for its outlets to read.
+type inletOrigin struct {
+	source any   // InletOptions.Source
+	tag    int64 // Inlet.Tag
+}
+
+func (x *inletOrigin) setSource(source any) { x.source = source }
+
+func (x *inletOrigin) setTag(tag int64) { x.tag = tag }

@@ -190,6 +190,27 @@ const stampKey = "x-opt-fingerpost-id"
 
 type stamp [16]byte
 
+// meshIdentity is how the routers of a mesh recognise a message.
+type meshIdentity struct {
+	stamp   stamp      // zero until the message needs one
+	arrival arrivalKey // the message's entry in Node.repeats, or zero
+}
+
+func (x *meshIdentity) hasStamp() bool { return x.stamp != stamp{} }
+
+func (x *meshIdentity) setStamp(s stamp) { x.stamp = s }
+
+func (x *meshIdentity) clearStamp() { x.stamp = stamp{} }
+
+// ensureStamp gives the message a new stamp of the node, unless it has a stamp.
+func (x *meshIdentity) ensureStamp(n *Node) {
+	if !x.hasStamp() {
+		x.stamp = n.newStamp()
+	}
+}
+
+func (x *meshIdentity) noteArrival(key arrivalKey) { x.arrival = key }
+
 // firstStamp returns a random first number, since the node's id outlives the process and neighbours
 // remember the stamps that they have seen.
 func firstStamp() uint64 { return rand.Uint64() }
@@ -206,7 +227,7 @@ func (m *Message) readStamp() {
 	const bin8 = 0xa0
 	raw, ok, err := wire.LookupAnnotation(m.scan.MessageAnnotations.Of(m.Payload), stampKey)
 	if ok && err == nil && len(raw) == 2+len(stamp{}) && raw[0] == bin8 {
-		copy(m.ensureExtras().stamp[:], raw[2:])
+		m.ensureExtras().identity.setStamp(stamp(raw[2:]))
 	}
 }
 
@@ -215,9 +236,7 @@ func (s *stamp) append(dst []byte) []byte { return append(append(dst, 0xa0, byte
 
 // stampForNeighbours gives a message its mesh-wide id, unless it already has one.
 func (d *delivery) stampForNeighbours() {
-	if x := d.ensureExtras(); x.stamp == (stamp{}) {
-		x.stamp = d.conn.node.newStamp()
-	}
+	d.ensureExtras().identity.ensureStamp(d.conn.node)
 	d.markForNeighbours(d.plan.addressOf(&d.Message))
 }
 
@@ -242,13 +261,13 @@ func (c *conn) recordArrival(l *inboundLink, d *delivery) (isDuplicate bool) {
 		return false
 	}
 	d.readStamp()
-	if l.kind != neighbourLink && !d.extras().stamp.isOf(c.peerID) {
-		d.ensureExtras().stamp = stamp{}
+	if l.kind != neighbourLink && !d.extras().identity.stamp.isOf(c.peerID) {
+		d.ensureExtras().identity.clearStamp()
 	}
-	if d.extras().stamp == (stamp{}) {
+	if d.extras().identity.stamp == (stamp{}) {
 		return false
 	}
-	w := arrivalKey{stamp: d.extras().stamp}
+	w := arrivalKey{stamp: d.extras().identity.stamp}
 	if l.hasTarget {
 		w.name = maphash.String(planSeed, l.target)
 	} else if to, ok := d.ownAddress(); ok {
@@ -258,7 +277,7 @@ func (c *conn) recordArrival(l *inboundLink, d *delivery) (isDuplicate bool) {
 		c.node.stats.count.repeats.Add(1)
 		return true
 	}
-	d.ensureExtras().arrival = w
+	d.ensureExtras().identity.noteArrival(w)
 	return false
 }
 

@@ -42,19 +42,19 @@ func (d *delivery) dropRepeatedTranslations() {
 
 func (d *delivery) claimTopic(address string) bool {
 	x := d.extra
-	if claimer, ok := x.source.(topicClaimer); ok {
+	if claimer, ok := x.origin.source.(topicClaimer); ok {
 		return claimer.ClaimTopic(&d.Message, address)
 	}
-	key := arrivalKey{x.stamp, maphash.String(planSeed, address)}
-	if key == x.arrival || slices.Contains(x.mesh.claimed, key) {
+	key := arrivalKey{x.identity.stamp, maphash.String(planSeed, address)}
+	if key == x.identity.arrival || slices.Contains(x.mesh.claimed, key) {
 		return true
 	}
 	// The first router does not record the address that the sender has used.
-	wasSentHere := x.returned && d.isFromNeighbour() && d.link.wasRouted(&d.Message, address)
+	wasSentHere := x.loop.returned && d.isFromNeighbour() && d.link.wasRouted(&d.Message, address)
 	if wasSentHere || !d.conn.node.repeats.Add(key) {
 		return false
 	}
-	x.mesh.claimed = append(x.mesh.claimed, key)
+	x.mesh.noteClaimed(key)
 	return true
 }
 
@@ -80,7 +80,7 @@ func (d *delivery) dropRepeats(isRepeat func(*Copy) bool) {
 	}
 	if kept < len(d.copies) {
 		d.conn.node.stats.count.repeats.Add(1)
-		d.extra.mesh.isRepeat = kept == 0
+		d.extra.mesh.noteRepeats(kept == 0)
 	}
 	clear(d.copies[kept:])
 	d.copies = d.copies[:kept]

@@ -133,13 +133,13 @@ func (d *delivery) appendMarked(dst []byte, node *marker) []byte {
 		return append(dst[:start], d.scan.MessageAnnotations.Of(d.Payload)...)
 	}
 	x := d.extras()
-	if x.forgetsPasses {
+	if x.loop.forgetsPasses {
 		before.via = nil
 		before.passes = nil
 	}
 	switch {
-	case x.stamp != (stamp{}):
-		dst = x.stamp.append(wire.AppendKey(dst, stampKey))
+	case x.identity.hasStamp():
+		dst = x.identity.stamp.append(wire.AppendKey(dst, stampKey))
 		n++
 	case before.stamp != nil:
 		dst = append(wire.AppendKey(dst, stampKey), before.stamp...)
@@ -264,7 +264,7 @@ func (m *Message) property(name string) (string, bool) {
 			return v, true
 		}
 	}
-	if source, ok := m.extras().source.(PropertySource); ok {
+	if source, ok := m.extras().origin.source.(PropertySource); ok {
 		return source.MessageProperty(m, name)
 	}
 	return "", false

@@ -156,7 +156,7 @@ func (c *conn) InDropped(in *engine.InDelivery) { detachDelivery(in) }
 func detachDelivery(in *engine.InDelivery) {
 	switch x := in.Context.(type) {
 	case *delivery:
-		x.incoming = nil
+		x.forgetSender()
 	case *inboundLink: // The delivery was answered, and kept its credit until the sender settled it.
 		x.returnCredit()
 	}

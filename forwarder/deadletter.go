@@ -30,6 +30,16 @@ type deadLetter struct {
 	accepted bool
 }
 
+// letterState is a message's part in dead letters.
+type letterState struct {
+	sent     *deadLetter // nil unless the message has failed as a whole and has a dead letter
+	isLetter bool        // the message is a dead letter that this node has made
+}
+
+func (x *letterState) noteSent(letter *deadLetter) { x.sent = letter }
+
+func (x *letterState) makeLetter() { x.isLetter = true }
+
 // connDeadLetters is what a connection needs to send dead letters. The connection's lock guards it.
 type connDeadLetters struct {
 	lookups map[string]*inboundLink // a dummy link for each name, which only caches its plan
@@ -57,7 +67,7 @@ func (d *delivery) deadLetterMessage(why cause.Cause, o Outcome) bool {
 	if x == nil {
 		return false
 	}
-	d.ensureExtras().deadLetter = x
+	d.ensureExtras().letter.noteSent(x)
 	d.awaitCopy(roleRequired)
 	d.sendDeadLetter(x, func() {
 		d.releaseCopy(roleRequired)
@@ -111,7 +121,7 @@ func (d *delivery) sendDeadLetter(x *deadLetter, done func()) {
 		return
 	}
 	letter := d.newLetter(x)
-	letter.extra.onOutcome = func(o Outcome) {
+	letter.extra.onOutcome.set(func(o Outcome) {
 		x.accepted = o.Kind == wire.Accepted
 		if x.accepted {
 			count.deadLetters[x.cause.Rule().Letter].Add(1)
@@ -122,7 +132,7 @@ func (d *delivery) sendDeadLetter(x *deadLetter, done func()) {
 			count.deadLettersFailed.Add(1)
 		}
 		done()
-	}
+	})
 	if wire.ScanHead(letter.Payload, &letter.scan) != nil {
 		letter.giveUp(cause.Unwanted, outcomeOf(cause.Unwanted, nil))
 		return
@@ -146,7 +156,7 @@ func (d *delivery) newLetter(x *deadLetter) *delivery {
 	letter.seq = d.seq
 	letter.receivedAt = c.clock()
 	letter.uncredited = true
-	letter.ensureExtras().isLetter = true
+	letter.ensureExtras().letter.makeLetter()
 	l.credit.inFlight++
 	l.credit.uncredited++
 	letter.charge(deliveryBytes + letter.bufferBytes())
@@ -323,7 +333,9 @@ func (m *Message) isDeadLetter() bool {
 
 // isRoutedAsDeadLetter reports whether the message is a dead letter for which the previous router
 // has supplied the name to route by.
-func (m *Message) isRoutedAsDeadLetter() bool { return m.extras().givenName != "" && m.isDeadLetter() }
+func (m *Message) isRoutedAsDeadLetter() bool {
+	return m.extras().naming.given != "" && m.isDeadLetter()
+}
 
 // appendDeadLetter appends the message as a dead letter. The letter has no ttl. It also has no
 // record of its path so far, since loop detection would stop the letter of a message that has

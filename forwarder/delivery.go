@@ -18,7 +18,7 @@ import (
 type delivery struct {
 	conn     *conn
 	link     *inboundLink
-	incoming *engine.InDelivery // nil if the sender wants no outcome or is gone
+	incoming *engine.InDelivery // see senderWaits
 	plan     *plan
 	copies   []Copy
 
@@ -64,6 +64,34 @@ func newDelivery(c *conn, l *inboundLink, in *engine.InDelivery) *delivery {
 	return d
 }
 
+// senderWaits reports whether a sender on an AMQP link waits for this delivery's disposition. No
+// sender waits if:
+//
+//   - the message comes from inside the process: from an inlet, from the node, or as a dead letter;
+//   - the sender has settled the message, has aborted it, or has lost its link;
+//   - another delivery has taken the sender over;
+//   - the disposition has been sent, or a source withholds it.
+func (d *delivery) senderWaits() bool { return d.incoming != nil }
+
+// forgetSender makes sure that no disposition is sent from now on. The copies are still delivered.
+func (d *delivery) forgetSender() { d.incoming = nil }
+
+// abandonSender leaves a waiting sender without a disposition. The transfer stays unsettled, and the
+// engine's later events about it no longer lead to d.
+func (d *delivery) abandonSender() {
+	d.incoming.Context = nil
+	d.forgetSender()
+}
+
+// passSenderOn returns a new, empty delivery on the same link, which answers the waiting sender in
+// place of d.
+func (d *delivery) passSenderOn() *delivery {
+	next := newDelivery(d.conn, d.link, d.incoming)
+	d.incoming.Context = next
+	d.forgetSender()
+	return next
+}
+
 // prefetchBuffer prefetches the buffer of the next message, on the guess that it has the same size.
 func (c *conn) prefetchBuffer(size int) {
 	const most = 512 // The hardware prefetcher handles the rest.
@@ -86,7 +114,7 @@ func (d *delivery) recycle() {
 		d.endTrace()
 		d.traced = false
 	}
-	if d.stream != nil && !d.extras().isSuperseded {
+	if d.stream != nil && !d.extras().reroute.isSuperseded {
 		d.stream.discard()
 	}
 	clear(d.copies)

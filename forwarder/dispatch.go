@@ -33,7 +33,7 @@ func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 	}
 	removed := 0
 	if d.extra != nil {
-		if d.extra.pulled != nil {
+		if d.extra.pull.history != nil {
 			d.dropServedCopies()
 		}
 		if d.extra.hasMeshID() {

@@ -69,7 +69,7 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 	case l.held.watched && l.wouldOvertake(b) && l.mayHold(d):
 		l.hold(heldMessage{delivery: d})
 	// A receiver of the plan has detached, and its route is about to be removed.
-	case l.held.watched && d.extras().orphanedAt != 0 && p.hasLostReceiver():
+	case l.held.watched && d.extras().unrouted.wasOrphaned() && p.hasLostReceiver():
 		l.hold(heldMessage{delivery: d, why: heldForRoute})
 	case !c.mayUse(l, d, p):
 		d.fail(cause.Unauthorized, c.refusalOf(d, p))
@@ -116,7 +116,7 @@ func (l *inboundLink) screen(d *delivery) bool {
 		return false
 	}
 	if l.kind == neighbourLink {
-		d.ensureExtras().lookupAs = l.target
+		d.ensureExtras().naming.lookUpAs(l.target)
 	}
 	if hasFields {
 		d.readHeader()
@@ -180,7 +180,7 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 		d.traceRoutes(p)
 	}
 	switch {
-	case d.extras().returned && l.wasRouted(&d.Message, p.addressOf(&d.Message)):
+	case d.extras().loop.returned && l.wasRouted(&d.Message, p.addressOf(&d.Message)):
 		d.reject(cause.Loop, cause.CondLoop, "routing loop: this router has already routed the message by this address")
 	case d.isUnreadableFor(p):
 		c.rejectUnreadable(l, d, p)
@@ -214,7 +214,7 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 		if c.node.makeCopies(d, p, b) > 0 {
 			return true
 		}
-		if pulled := d.extras().pulled; (pulled != nil && pulled.complete) || d.extras().mesh.isRepeat {
+		if pulled := d.extras().pull.history; (pulled != nil && pulled.complete) || d.extras().mesh.isRepeat {
 			// Earlier attempts have served every hop. The plan decides the outcome, since those
 			// hops may all be taps.
 			d.finish()

@@ -120,7 +120,7 @@ func (c *conn) handleMessage(l *inboundLink, in *engine.InDelivery, payload []by
 		d.buf = payload[:0]
 	}
 	if in.Settled {
-		d.incoming = nil
+		d.forgetSender()
 	} else {
 		in.Context = d
 	}

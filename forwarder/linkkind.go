@@ -82,7 +82,7 @@ type linkOwner interface {
 	admit(*delivery) bool
 	holdUndeliverable(*delivery, *plan) bool
 
-	// handleOutcome may withhold an outcome from the other end, by clearing delivery.incoming.
+	// handleOutcome may withhold an outcome from the other end, by delivery.passSenderOn or abandonSender.
 	handleOutcome(*delivery, Outcome)
 }
 

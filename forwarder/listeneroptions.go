@@ -119,7 +119,7 @@ func (c *conn) rejectsFailures() bool {
 
 // asRejection returns the rejection that replaces a released or a modified outcome.
 func (d *delivery) asRejection(o Outcome) *wire.State {
-	why := ": " + cmp.Or(d.extra.cause.Rule().Text, "the next hop did not accept it")
+	why := ": " + cmp.Or(d.extra.failure.cause.Rule().Text, "the next hop did not accept it")
 	if o.Kind == wire.Released {
 		return cause.Rejection(condReleased, "the message was not delivered"+why+"; send it again later")
 	}

@@ -21,10 +21,20 @@ const (
 	markSize  = loopmark.Size
 )
 
+// loopState is what the node has concluded from the marks of a message.
+type loopState struct {
+	returned      bool // the message has been at this node before
+	forgetsPasses bool // its earlier passes are ignored and dropped: see source.pullMark
+}
+
+func (x *loopState) noteReturn() { x.returned = true }
+
+func (x *loopState) forgetPasses() { x.forgetsPasses = true }
+
 // annotation returns the encoded value of viaKey or passesKey, or nil.
 func (m *Message) annotation(key string) []byte {
 	section := m.scan.MessageAnnotations.Of(m.Payload)
-	if len(section) == 0 || m.extras().forgetsPasses {
+	if len(section) == 0 || m.extras().loop.forgetsPasses {
 		return nil
 	}
 	raw, ok, err := wire.LookupAnnotation(section, key)
@@ -89,11 +99,11 @@ func (d *delivery) appendPasses(dst, encoded []byte, node *marker) []byte {
 	}
 	x := d.extras()
 	l := d.link
-	dst = wire.AppendStringHead(dst, len(before)+len(x.attempt.pullMark)+len(x.mesh.mark)+markSize)
+	dst = wire.AppendStringHead(dst, len(before)+len(x.pull.attempt.pullMark)+len(x.mesh.mark)+markSize)
 	if len(before) > 0 || d.extra != nil {
-		dst = append(append(append(dst, before...), x.attempt.pullMark...), x.mesh.mark...)
+		dst = append(append(append(dst, before...), x.pull.attempt.pullMark...), x.mesh.mark...)
 	}
-	if x.isLetter { // A dead letter is created here, so its mark includes no source.
+	if x.letter.isLetter { // A dead letter is created here, so its mark includes no source.
 		l = nil
 	}
 	return node.append(dst, l, d.plan.addressOf(&d.Message))
@@ -104,7 +114,7 @@ func (d *delivery) appendPasses(dst, encoded []byte, node *marker) []byte {
 // after the node have.
 func (d *delivery) passedInMesh(node, address string) bool {
 	via := d.annotation(viaKey)
-	if s := d.extras().stamp; s != (stamp{}) {
+	if s := d.extras().identity.stamp; s != (stamp{}) {
 		via = via[max(bytes.LastIndex(via, hex.AppendEncode(nil, s[:8])), 0):]
 	}
 	at := bytes.LastIndex(via, bytesOf(node))
@@ -132,7 +142,7 @@ func (q *sendQueue) wouldLoop(d *delivery) bool {
 	if p == nil || p.neighbour == nil {
 		return false
 	}
-	entersHere := !d.isFromNeighbour() && d.extras().stamp.isOf(q.node.id)
+	entersHere := !d.isFromNeighbour() && d.extras().identity.stamp.isOf(q.node.id)
 	return !entersHere && d.passedInMesh(p.nodeID, q.target)
 }
 
@@ -140,9 +150,9 @@ func (q *sendQueue) wouldLoop(d *delivery) bool {
 // It reports whether the message should be routed. The caller holds the lock.
 func (c *conn) checkReturn(l *inboundLink, d *delivery, via []byte) bool {
 	if s := l.source(); s != nil && s.wasPulledBeforeChange(&d.Message) {
-		d.ensureExtras().forgetsPasses = true
+		d.ensureExtras().loop.forgetPasses()
 	}
-	if d.extras().forgetsPasses {
+	if d.extras().loop.forgetsPasses {
 		return true
 	}
 	// Ids are random and have a fixed length, so a byte search is as good as parsing the list.
@@ -161,13 +171,10 @@ func (c *conn) checkReturn(l *inboundLink, d *delivery, via []byte) bool {
 		return false
 	}
 	x := d.ensureExtras()
-	x.returned = true
-	if !x.byTarget && c.targetWins(l, d) {
-		x.byTarget = true
-		// The next router would otherwise route by the message's own address.
-		if _, ok := d.ownAddress(); ok {
-			x.onwardName = l.target
-		}
+	x.loop.noteReturn()
+	if !x.naming.byTarget && c.targetWins(l, d) {
+		_, hasOwnAddress := d.ownAddress()
+		x.naming.preferTarget(l.target, hasOwnAddress)
 	}
 	return true
 }
@@ -194,7 +201,7 @@ func (c *conn) targetWins(l *inboundLink, d *delivery) bool {
 // routedTo returns the message's own address. ok is false if the message has none, or if it is
 // routed by its link's target.
 func (m *Message) routedTo() (to []byte, ok bool) {
-	if m.extras().byTarget {
+	if m.extras().naming.byTarget {
 		return nil, false
 	}
 	return m.ownAddress()

@@ -93,7 +93,7 @@ func (l *inboundLink) screenFromMember(d *delivery) bool {
 
 	flags := receivers[0]
 	if flags&flagPulled != 0 {
-		d.ensureExtras().need = needReceiver
+		d.ensureExtras().need.set(needReceiver)
 	}
 	if flags&flagMeshID != 0 {
 		d.readMeshID()
@@ -199,7 +199,7 @@ func (ps *planSet) makeMemberPlan(l *inboundLink, entries []receiversEntry) *mem
 // or "" if a receiver has. The outcome released cannot carry a reason, and is reserved for a
 // receiver's own release.
 func (d *delivery) unseenCondition() wire.Symbol {
-	why := d.extras().cause
+	why := d.extras().failure.cause
 	for i := range d.copies {
 		switch c := &d.copies[i]; {
 		case !c.counts():

@@ -55,14 +55,35 @@ func (x *meshPassage) emptied() meshPassage {
 	return meshPassage{served: x.served[:0], claimed: x.claimed[:0], mark: x.mark[:0]}
 }
 
+// unshare gives a passage that was copied its own served and mark.
+func (x *meshPassage) unshare() {
+	x.served = slices.Clone(x.served)
+	x.mark = slices.Clone(x.mark)
+}
+
+func (x *meshPassage) setPublish(p Publish) { x.Publish = p }
+
+func (x *meshPassage) setID(id stamp) { x.ID = id }
+
+func (x *meshPassage) setMark(node string, s stamp, address string) {
+	x.mark = appendClusterMark(x.mark[:0], node, s, address)
+}
+
+func (x *meshPassage) noteServed(key arrivalKey) { x.served = append(x.served, key) }
+
+func (x *meshPassage) noteClaimed(key arrivalKey) { x.claimed = append(x.claimed, key) }
+
+// noteRepeats records that some copies were dropped as repeats, and whether those were all.
+func (x *meshPassage) noteRepeats(areAll bool) { x.isRepeat = areAll }
+
 // flagMeshID is the sender flag of a copy whose annotation stampKey holds its mesh id. Without the
 // flag, that annotation was written by a client or is left from an earlier trip through the mesh.
 const flagMeshID = 4
 
 // meshID returns the message's id in the mesh, or zero.
-func (x *messageExtras) meshID() stamp { return cmp.Or(stamp(x.mesh.ID), x.stamp) }
+func (x *messageExtras) meshID() stamp { return cmp.Or(stamp(x.mesh.ID), x.identity.stamp) }
 
-func (x *messageExtras) hasMeshID() bool { return x.stamp != (stamp{}) || x.mesh.ID != [16]byte{} }
+func (x *messageExtras) hasMeshID() bool { return x.identity.hasStamp() || x.mesh.ID != [16]byte{} }
 
 // appendAnnotationsForMember appends the message annotations of a copy for a member.
 func (m *Message) appendAnnotationsForMember(dst []byte) []byte {
@@ -79,8 +100,8 @@ func (m *Message) appendAnnotationsForMember(dst []byte) []byte {
 func (m *Message) readMeshID() {
 	m.readStamp()
 	x := m.ensureExtras()
-	x.mesh.ID = x.stamp
-	x.stamp = stamp{}
+	x.mesh.setID(x.identity.stamp)
+	x.identity.clearStamp()
 }
 
 // appendClusterMark appends the entry of passesKey by which a member says that it has sent copies
@@ -94,7 +115,7 @@ func appendClusterMark(dst []byte, node string, s stamp, address string) []byte 
 // markForNeighbours gives a stamped message this member's mark.
 func (d *delivery) markForNeighbours(address string) {
 	if n, x := d.conn.node, d.extra; n.cluster.membership.Load() != nil {
-		x.mesh.mark = appendClusterMark(x.mesh.mark[:0], n.id, x.stamp, address)
+		x.mesh.setMark(n.id, x.identity.stamp, address)
 	}
 }
 
@@ -106,7 +127,7 @@ func (d *delivery) wasInCluster(m *membership) bool {
 	}
 	passes := d.annotation(passesKey)
 	return slices.ContainsFunc(m.nodeIDs, func(node string) bool {
-		return bytes.Contains(passes, appendClusterMark(make([]byte, 0, markSize), node, d.extra.stamp, d.link.target))
+		return bytes.Contains(passes, appendClusterMark(make([]byte, 0, markSize), node, d.extra.identity.stamp, d.link.target))
 	})
 }
 
@@ -136,7 +157,7 @@ func (d *delivery) serve(interest uint64) bool {
 	x := d.extra
 	key := arrivalKey{x.meshID(), interest}
 	if d.conn.node.cluster.served.Add(key) {
-		x.mesh.served = append(x.mesh.served, key)
+		x.mesh.noteServed(key)
 		return true
 	}
 	return d.resent || slices.Contains(x.mesh.served, key)

@@ -3,7 +3,6 @@ package forwarder
 import (
 	"sync/atomic"
 
-	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -42,51 +41,26 @@ type Message struct {
 	scan wire.Sections
 }
 
-// messageExtras holds the fields that ordinary AMQP messages do not need, mostly for inlets and for
-// traffic between routers.
+// messageExtras holds what ordinary AMQP messages do not need. Each feature has one part. The part's
+// type is declared in the file named beside it, and only that type's methods write it. The zero
+// value of each part means that the feature has not touched the message.
 type messageExtras struct {
-	givenName string // replaces its own address: see routeBy
-	// onwardName is the name that the next router is told to route by. It is givenName, or the
-	// link's target if that outranks the message's own address.
-	onwardName string
-	need       need // the receivers that the message needs to be accepted
+	naming    messageNaming   // routeby.go: the address to route by, if not its own
+	origin    inletOrigin     // adapterinlet.go: where an adapter's message came from
+	identity  meshIdentity    // adapterneighbour.go: its stamp between neighbours
+	mesh      meshPassage     // membermesh.go: what a member of a cluster notes about it
+	pull      pullState       // sourceretry.go: a source's attempts to deliver it
+	durable   durableRole     // outboxdurable.go: its role in sending a durable message
+	letter    letterState     // deadletter.go: its dead letter, or that it is one
+	unrouted  unroutedState   // unrouted.go: its search for a receiver
+	onOutcome outcomeCallback // settle.go: who gets its outcome, if not a link
+	trace     *messageTrace   // trace.go: its record, if a trace has selected it
 
-	lookupAs string     // the address to look up, if not its own
-	source   any        // InletOptions.Source
-	tag      int64      // Inlet.Tag
-	stamp    stamp      // identifies the message in the mesh; zero until it needs one
-	arrival  arrivalKey // the message's entry in Node.repeats, or zero
-
-	mesh meshPassage // zero outside a cluster, except for its Publish
-
-	returned bool // the message has been at this node before
-	byTarget bool // the link's target outranks its own address
-
-	unreadable bool // a predicate needed an unreadable property: see unrouted.go
-
-	forgetsPasses bool // earlier passes are ignored and dropped: see source.pullMark
-
-	isTaken bool // see source.noteTaken
-
-	isTakenBack atomic.Bool  // its broker has requeued it; any holder of a copy may read this
-	attempt     pullAttempt  // zero unless a source routes it
-	pulled      *pullHistory // nil unless a source has held it after a failure
-	deadLetter  *deadLetter  // nil unless it has failed as a whole and has a dead letter
-	cause       cause.Cause  // why it has failed
-	isLetter    bool         // the message is a dead letter that this node has made
-
-	durable durableRole // see outboxdurable.go
-
-	trace *messageTrace // nil unless a trace has selected it
-
-	onOutcome func(Outcome) // gets the outcome under the lock of conn; may be nil
-
-	orphanedAt  int64 // when the receiver that it was queued for left, or 0
-	wasUnrouted bool  // the message has been counted as unrouted
-
-	// A message that is routed again leaves its optional copies with its former delivery: see receivertap.go.
-	hasOptionalCopies bool // this is the new delivery
-	isSuperseded      bool // this is the former delivery
+	// These parts are a byte or two each, and share one word.
+	need    need         // need.go: the receivers that it needs to be accepted
+	loop    loopState    // loop.go: whether it has been here before
+	failure failureState // outcome.go: why it has failed
+	reroute rerouteState // receivertap.go: its part in being routed a second time
 }
 
 var noMessageExtras messageExtras // never written

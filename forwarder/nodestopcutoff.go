@@ -45,7 +45,7 @@ func (x *cutoff) applies(l *inboundLink, d *delivery) bool {
 // router's dead letter. Work that is under way may wait for those.
 func (l *inboundLink) isNewWork(d *delivery) bool {
 	isReply := strings.HasPrefix(view(l.wholeAddress(d)), replyPrefix)
-	isLetter := d.extras().givenName != "" && !d.needsReceiver()
+	isLetter := d.extras().naming.given != "" && !d.needsReceiver()
 	return l.kind == senderLink && !isReply && !isLetter
 }
 

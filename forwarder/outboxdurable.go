@@ -51,6 +51,19 @@ type durableRole struct {
 	plan *plan
 }
 
+func (x *durableRole) set(role durableRole) { *x = role }
+
+func (x *durableRole) setReceipt(r *Receipt) { x.receipt = r }
+
+func (x *durableRole) setPlan(p *plan) { x.plan = p }
+
+func (x *durableRole) makeResend() { x.isResend = true }
+
+func (x *durableRole) makeAttempt(isHandover bool) {
+	x.isAttempt = true
+	x.isHandover = isHandover
+}
+
 // SendDurable is like [Inlet.SendAs] for a pre-settled message, except that some copies are sent
 // unsettled and durable, and are retried. These are the copies for amqp: hops, and for hops that
 // may lead to an amqp: hop. The receipt is nil if there is no such hop. [Node.SetResendOptions]
@@ -121,8 +134,8 @@ func (in *Inlet) planOf(address string, payload []byte) (*plan, *routetable.Snap
 	defer d.recycle()
 	x := d.ensureExtras()
 	d.Payload = payload
-	x.source = in.link.inlet.source
-	x.lookupAs = address
+	x.origin.setSource(in.link.inlet.source)
+	x.naming.lookUpAs(address)
 	if len(payload) > in.most || wire.ScanHead(payload, &d.scan) != nil {
 		return nil, nil
 	}
@@ -214,7 +227,7 @@ func (d *delivery) splitDurable(b *batch) (removed int) {
 	}
 	clear(d.copies[kept:])
 	d.copies = d.copies[:kept]
-	d.extra.onOutcome = nil // The receipt does not wait for the other subscribers.
+	d.extra.onOutcome.clear() // The receipt does not wait for the other subscribers.
 	r.endRouting(hasOthers)
 	return before - kept
 }
@@ -228,11 +241,10 @@ func (d *delivery) beginAttempt(c *Copy) *Copy {
 	a.plan = p
 	a.seq = d.seq
 	x := a.extra
-	x.durable.isAttempt = true
-	x.tag = d.extra.tag
-	x.stamp = d.extra.stamp
-	x.mesh.Publish = d.extra.mesh.Publish
-	x.durable.isHandover = !c.mayGoTo((*planTarget).isBroker)
+	x.origin.setTag(d.extra.origin.tag)
+	x.identity.setStamp(d.extra.identity.stamp)
+	x.mesh.setPublish(d.extra.mesh.Publish)
+	x.durable.makeAttempt(!c.mayGoTo((*planTarget).isBroker))
 	if p.hops.neighbour {
 		a.stampForNeighbours()
 	}
@@ -240,9 +252,7 @@ func (d *delivery) beginAttempt(c *Copy) *Copy {
 		a.setPayload(withHandoverKey(a.Payload, []byte(encodedTrue)))
 	}
 	if d.traced {
-		a.traced = true
-		x.trace = d.extra.trace
-		x.trace.addAttempt()
+		a.joinTrace(d.extra.trace)
 	}
 	if len(p.picking) > 0 { // Another route may need several copies.
 		a.copies = make([]Copy, 0, p.maxCopies)
@@ -256,14 +266,14 @@ func (d *delivery) beginAttempt(c *Copy) *Copy {
 	}
 	t := c.plannedTarget()
 	r.beginAttempt(t.hopName())
-	x.onOutcome = func(o Outcome) {
-		if x.cause != cause.BackPressure && a.rescue(t, o) {
+	x.onOutcome.set(func(o Outcome) {
+		if x.failure.cause != cause.BackPressure && a.rescue(t, o) {
 			o = outcomeOf(cause.Accepted, nil)
 		}
-		if r.endAttempt(t, p, x.durable.isHandover, x.cause, o) && a.traced {
-			x.trace.Outcome = "held"
+		if r.endAttempt(t, p, x.durable.isHandover, x.failure.cause, o) && a.traced {
+			x.trace.noteHeld()
 		}
-	}
+	})
 	return c
 }
 
@@ -274,9 +284,9 @@ func (r *Receipt) newDelivery(l *inboundLink) *delivery {
 	d.setPayload(r.payload)
 	d.readHeader()
 	x := d.ensureExtras()
-	x.durable.receipt = r
-	x.source = l.inlet.source
-	x.lookupAs = r.address
+	x.durable.setReceipt(r)
+	x.origin.setSource(l.inlet.source)
+	x.naming.lookUpAs(r.address)
 	l.credit.inFlight++
 	d.charge(deliveryBytes)
 	return d
@@ -300,7 +310,7 @@ func (in *Inlet) resend(r *Receipt) {
 	l.seq++
 	d.seq = l.seq
 	d.Settled = true
-	d.extra.durable.isResend = true
+	d.extra.durable.makeResend()
 	p := c.node.plans.find(l, &d.Message)
 	switch {
 	case p.hasTarget(r.mayNeed) && !p.refuses && c.mayUse(l, d, p):

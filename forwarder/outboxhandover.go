@@ -54,7 +54,7 @@ func withHandoverKey(payload, value []byte) []byte {
 // credit until the receipt has an answer. While the outbox is full the message is not persisted, so
 // the answer is late and the missing credit slows the neighbour. The caller holds the lock.
 func (l *inboundLink) storeForNeighbour(d *delivery) {
-	if d.incoming == nil || d.stream != nil || d.isOpaque() || !hasAnnotation(d.scan.DeliveryAnnotations.Of(d.Payload), handoverKey) {
+	if !d.senderWaits() || d.stream != nil || d.isOpaque() || !hasAnnotation(d.scan.DeliveryAnnotations.Of(d.Payload), handoverKey) {
 		return
 	}
 	c := l.conn
@@ -64,23 +64,21 @@ func (l *inboundLink) storeForNeighbour(d *delivery) {
 	isAllowed := c.mayUse(l, d, p)
 	isFull := l.isOutboxFull(l.target, p)
 	var deposits []*Receipt
-	if id, retry := d.extras().stamp, RetryAll; isAllowed && id != (stamp{}) {
+	if id, retry := d.extras().identity.stamp, RetryAll; isAllowed && id != (stamp{}) {
 		if isFull {
 			retry = RetryBackPressure
 		}
 		deposits, _ = c.node.logForMesh(l.retainedNames(l.target, p), id, &d.Message, retry, table)
-		d.extra.durable.plan = p
+		d.extra.durable.setPlan(p)
 	}
 	r := o.add(l.target, d.Payload, RetryAll, isAllowed && p.hasTarget((*planTarget).isBroker) && !isFull)
 	r.await(deposits)
 
-	waiting := newDelivery(c, l, d.incoming)
-	waiting.incoming.Context = waiting
-	d.incoming = nil
+	waiting := d.passSenderOn()
 	d.Settled = true
 	l.credit.inFlight++
-	d.extra.durable.receipt = r
-	d.extra.onOutcome = r.endUnrouted
+	d.extra.durable.setReceipt(r)
+	d.extra.onOutcome.set(r.endUnrouted)
 	r.thenLater(func(Outcome) {
 		c.lock()
 		defer c.release()

@@ -109,7 +109,7 @@ func (in *Inlet) logForMesh(names []string, payload []byte, retry Retry, table *
 	id := n.newStamp()
 	m := &Message{}
 	m.setPayload(payload)
-	m.ensureExtras().source = in.link.inlet.source
+	m.ensureExtras().origin.setSource(in.link.inlet.source)
 	deposits, isStored := n.logForMesh(names, id, m, retry, table)
 	if !isStored {
 		return stamp{}, nil
@@ -126,19 +126,17 @@ func (l *inboundLink) logForMeshAgain(d *delivery) {
 		return
 	}
 	p, table := l.planAndTable(&d.Message)
-	x.durable.plan = p
+	x.durable.setPlan(p)
 	r := x.durable.receipt
 	if r == nil || !l.conn.mayUse(l, d, p) {
 		return
 	}
-	if x.stamp == (stamp{}) {
-		x.stamp = n.newStamp()
-	}
+	x.identity.ensureStamp(n)
 	for _, name := range l.retainedNames(r.address, p) {
-		if deposits := n.outbox.retainer.Rescue(name, x.stamp, &d.Message, r.retry, table); len(deposits) > 0 {
+		if deposits := n.outbox.retainer.Rescue(name, x.identity.stamp, &d.Message, r.retry, table); len(deposits) > 0 {
 			r.await(deposits)
 			// A deposited message needs no receiver here.
-			x.onOutcome = func(Outcome) { r.endRouting(true) }
+			x.onOutcome.set(func(Outcome) { r.endRouting(true) })
 		}
 	}
 }
@@ -150,7 +148,7 @@ func (a *delivery) rescue(t *planTarget, o Outcome) bool {
 	if r.outbox.retainer.Retainer == nil || !t.isNeighbour() || o.Kind == wire.Accepted || o.Kind == wire.Rejected {
 		return false
 	}
-	deposits := r.outbox.retainer.Rescue(t.queue.target, a.extra.stamp, &a.Message, r.retry, nil)
+	deposits := r.outbox.retainer.Rescue(t.queue.target, a.extra.identity.stamp, &a.Message, r.retry, nil)
 	r.await(deposits)
 	return len(deposits) > 0
 }

@@ -68,7 +68,7 @@ func (d *delivery) isAcceptedByAll() bool {
 // loop, so that outcome must not hide another failure.
 func (d *delivery) combineOutcomes() (cause.Cause, *wire.State) {
 	// If nobody reads the outcome, its details would only cost allocations.
-	isRead := d.incoming != nil || d.extras().onOutcome != nil || d.extras().pulled != nil
+	isRead := d.senderWaits() || d.extras().onOutcome.isSet() || d.extras().pull.history != nil
 	switch p := d.plan; {
 	case p.declined != 0:
 		return d.declinedOutcome(p)
@@ -218,6 +218,12 @@ func (q *sendQueue) peerKind() cause.Peer {
 	return cause.Other
 }
 
+// failureState says why a message has failed.
+type failureState struct{ cause cause.Cause }
+
+// note keeps the first cause, since a stream may fail again while its outcome waits.
+func (x *failureState) note(why cause.Cause) { x.cause = cmp.Or(x.cause, why) }
+
 // fail ends a message that has no copy for a required receiver. The sender gets state, or the
 // cause's default if that is nil, unless a dead letter is accepted in the message's place. The
 // caller holds the lock of d.conn.
@@ -237,11 +243,11 @@ func (d *delivery) reject(why cause.Cause, condition wire.Symbol, text string) {
 // unless its copies were already counted.
 func (d *delivery) giveUp(why cause.Cause, o Outcome) {
 	hadCopies := len(d.copies) > 0 && !d.plan.tapsOnly
-	if d.Settled && !hadCopies && !d.extras().isLetter { // The failed message is counted for its letter.
+	if d.Settled && !hadCopies && !d.extras().letter.isLetter { // The failed message is counted for its letter.
 		d.conn.node.stats.count.dropped[why.Rule().Drop].Add(1)
 	}
 	if !d.Settled || d.extra != nil { // The queue of a demoted copy may be reading that pointer.
-		d.ensureExtras().cause = cmp.Or(d.extras().cause, why) // A stream may fail again while its outcome waits.
+		d.ensureExtras().failure.note(why)
 	}
 	d.settle(o)
 }

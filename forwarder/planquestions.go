@@ -142,9 +142,9 @@ func (x *inquiry) readProperty(name string) (string, bool) {
 		return x.from.readSentOn(name), true
 	}
 	if x.message.isOpaque() || x.properties.IsMalformed() {
-		x.message.ensureExtras().unreadable = true
+		x.message.ensureExtras().unrouted.noteUnreadable()
 	}
-	if source, has := x.message.extras().source.(PropertySource); has {
+	if source, has := x.message.extras().origin.source.(PropertySource); has {
 		return source.MessageProperty(x.message, name)
 	}
 	return value, ok

@@ -135,7 +135,7 @@ func (ps *planSet) findByAddress(s *routetable.Snapshot, l *inboundLink, to []by
 
 // lookupName returns the address by which a message is looked up before its link's target.
 func (m *Message) lookupName() (name []byte, ok bool) {
-	if as := m.extras().lookupAs; as != "" {
+	if as := m.extras().naming.lookupAs; as != "" {
 		return bytesOf(as), true
 	}
 	return m.routedTo()
@@ -151,7 +151,7 @@ func (d *delivery) planOfAddress() *plan {
 	c := d.conn
 	to, hasTo := d.lookupName()
 	p, _ := c.node.plans.makePlan(c.inquire(c.node.table.Snapshot(), &d.Message), d.link, string(to), hasTo)
-	p.generation.Store(d.extras().attempt.generation)
+	p.generation.Store(d.extras().pull.attempt.generation)
 	return p
 }
 

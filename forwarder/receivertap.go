@@ -20,7 +20,7 @@ import (
 // optional route may be the reason.
 func (l *inboundLink) skipsOptional(d *delivery, p *plan) bool {
 	isUnfit := p.hops.foreign && (d.stream != nil || d.isOpaque())
-	if d.extras().hasOptionalCopies || isUnfit || p.refuses {
+	if d.extras().reroute.hasOptionalCopies || isUnfit || p.refuses {
 		return true
 	}
 	return p.hops.onward && !l.conn.mayUse(l, d, p)
@@ -59,13 +59,21 @@ func (d *delivery) isOnlyRequired(c *Copy) bool {
 	return true
 }
 
+// rerouteState marks the two deliveries of a message that is routed again: see leaveOptionalCopies.
+type rerouteState struct {
+	hasOptionalCopies bool // an earlier delivery has made the optional copies
+	isSuperseded      bool // a later delivery has taken over the sender and the stream
+}
+
+func (x *rerouteState) noteOptionalCopies() { x.hasOptionalCopies = true }
+
+func (x *rerouteState) supersede() { x.isSuperseded = true }
+
 // leaveOptionalCopies moves a message that is to be routed again to a new delivery, and returns the
 // new delivery. The optional copies keep d, which ends with the last of them. The caller holds the
 // lock.
 func (d *delivery) leaveOptionalCopies() *delivery {
-	next := newDelivery(d.conn, d.link, d.incoming)
-	d.incoming.Context = next
-	d.incoming = nil
+	next := d.passSenderOn()
 	d.answered = true
 	next.seq = d.seq
 	next.uncredited = d.uncredited
@@ -73,8 +81,8 @@ func (d *delivery) leaveOptionalCopies() *delivery {
 	d.relieveSender()
 	next.charge(deliveryBytes + d.bufferBytes())
 	next.share(&d.Message)
-	next.extra.hasOptionalCopies = true
-	d.extra.isSuperseded = true
+	next.extra.reroute.noteOptionalCopies()
+	d.extra.reroute.supersede()
 	d.traced = false
 	if d.stream != nil {
 		d.stream.delivery = next
@@ -104,8 +112,7 @@ func (m *Message) share(from *Message) {
 	m.resent = from.resent
 	x := m.ensureExtras()
 	*x = *from.ensureExtras()
-	x.mesh.served = slices.Clone(x.mesh.served)
-	x.mesh.mark = slices.Clone(x.mesh.mark)
+	x.mesh.unshare()
 }
 
 // failure returns how a copy with roleFailed ended at its hop, regardless of its dead letter's

@@ -361,7 +361,7 @@ func (d *delivery) waitAgain(c *Copy) bool {
 	if q == nil || (q.peer != nil && q.peer.member == nil) { // Any other hop might be found gone again and again.
 		return false
 	}
-	isAwaited := c.counts() && d.incoming != nil && !d.answered && l.link != nil && !l.link.Gone()
+	isAwaited := c.counts() && d.senderWaits() && !d.answered && l.link != nil && !l.link.Gone()
 	if !isAwaited || !d.isOnlyRequired(c) || c.inDoubt {
 		return false
 	}
@@ -380,7 +380,7 @@ func (d *delivery) waitAgain(c *Copy) bool {
 	}
 	clear(d.copies)
 	d.copies = d.copies[:0]
-	d.ensureExtras().orphanedAt = now()
+	d.ensureExtras().unrouted.noteOrphaned(now())
 	l.hold(heldMessage{delivery: d})
 	return true
 }

@@ -12,26 +12,49 @@ import (
 // routeByKey is the delivery annotation that holds the name.
 const routeByKey = "x-opt-fingerpost-route-by"
 
+// messageNaming says which address a message is routed by, if not by its "to" property.
+type messageNaming struct {
+	given    string // replaces the message's own address: see routeBy
+	onward   string // what the next router is told to route by: given, or else the link's target
+	lookupAs string // the address to look up at this router only, as an inlet or a neighbour says
+	byTarget bool   // the link's target outranks the message's own address
+}
+
+// give replaces the message's own address. isTarget says that name is the target of its link.
+func (x *messageNaming) give(name string, isTarget bool) {
+	x.given = name
+	x.onward = name
+	x.byTarget = isTarget
+}
+
+func (x *messageNaming) lookUpAs(address string) { x.lookupAs = address }
+
+// preferTarget lets the link's target outrank the message's own address. If the message has an
+// address, the next router is told the target too, since it would otherwise route by that address.
+func (x *messageNaming) preferTarget(target string, hasOwnAddress bool) {
+	x.byTarget = true
+	if hasOwnAddress {
+		x.onward = target
+	}
+}
+
 // routeBy makes a message of the link be routed by name instead of its own address, here and at
 // later routers. It is called before conn.forward, and name must not be a view of a payload. If
 // name is the link's target, the message is treated as having no address.
 func (l *inboundLink) routeBy(d *delivery, name string) {
 	l.giveName(d, name)
 	// Only dead letters and pulled messages are given a name here.
-	d.extra.need = max(d.extra.need, needReceiver)
+	d.extra.need.raise(needReceiver)
 }
 
 func (l *inboundLink) giveName(d *delivery, name string) {
-	x := d.ensureExtras()
-	x.givenName = name
-	x.onwardName = name
-	x.byTarget = l.hasTarget && l.target == name
+	d.ensureExtras().naming.give(name, l.hasTarget && l.target == name)
 }
 
 // readGivenName applies the name that the router at the other end has given a message, if any.
 func (l *inboundLink) readGivenName(d *delivery) {
 	section := d.scan.DeliveryAnnotations.Of(d.Payload)
-	if len(section) == 0 || l.conn.peerID == "" || !l.rules().takesNames || d.extras().givenName != "" {
+	if len(section) == 0 || l.conn.peerID == "" || !l.rules().takesNames || d.extras().naming.given != "" {
 		return
 	}
 	raw, ok, err := wire.LookupAnnotation(section, routeByKey)
@@ -50,7 +73,7 @@ func (l *inboundLink) readGivenName(d *delivery) {
 // ownAddress returns the name that the message was given, or else its "to" property. The result may
 // be a view of the payload.
 func (m *Message) ownAddress() (address []byte, ok bool) {
-	if name := m.extras().givenName; name != "" {
+	if name := m.extras().naming.given; name != "" {
 		return bytesOf(name), true
 	}
 	return m.To()
@@ -66,7 +89,7 @@ func (d *delivery) queueFor(t *planTarget) *sendQueue {
 	if !t.isShard {
 		return t.queue
 	}
-	if d.extras().givenName != "" && t.member == nil {
+	if d.extras().naming.given != "" && t.member == nil {
 		return d.conn.node.hops.queueFor(t.hop, queueKey{target: d.ownTarget(), terminus: t.queue.terminus})
 	}
 	return d.link.shardQueueFor(t)

@@ -168,7 +168,7 @@ func (d *delivery) settle(o Outcome) {
 	if d.stream != nil && d.stream.delayOutcome(o) {
 		return
 	}
-	if d.incoming != nil && d.link.owner != nil {
+	if d.senderWaits() && d.link.owner != nil {
 		d.link.owner.handleOutcome(d, o)
 	}
 	if d.traced {
@@ -177,22 +177,21 @@ func (d *delivery) settle(o Outcome) {
 	d.answered = true
 	d.relieveSender()
 	held := false
-	if d.incoming != nil {
+	if d.senderWaits() {
 		d.conn.countOutcome(d.link, o.Kind)
 		held = d.sendDisposition(o)
-		if key := d.extras().arrival; o.Kind != wire.Accepted && key != (arrivalKey{}) {
+		if key := d.extras().identity.arrival; o.Kind != wire.Accepted && key != (arrivalKey{}) {
 			d.conn.node.repeats.Remove(key)
 		}
-		d.incoming = nil
+		d.forgetSender()
 	} else if o.Kind == wire.Accepted && d.link != nil && d.link.kind == inletLink && !d.extras().durable.isAttempt {
 		d.conn.countOutcome(d.link, o.Kind)
 	}
 	if o.Kind != wire.Accepted && !d.Settled {
 		d.forgetServed()
 	}
-	if onOutcome := d.extras().onOutcome; onOutcome != nil {
-		onOutcome(o)
-		d.extra.onOutcome = nil
+	if x := &d.extras().onOutcome; x.isSet() {
+		x.callOnce(o)
 	}
 	if d.uncredited {
 		d.link.credit.uncredited--
@@ -223,9 +222,24 @@ func (d *delivery) sendDisposition(o Outcome) (held bool) {
 	case o.Kind == wire.Released:
 		d.incoming.SettleAs(o.Kind)
 	case d.conn.peerID != "":
-		d.incoming.Settle(d.extra.cause.Tell(o.State))
+		d.incoming.Settle(d.extra.failure.cause.Tell(o.State))
 	default:
 		d.incoming.Settle(o.State)
 	}
 	return held
+}
+
+// outcomeCallback passes the outcome of a message to a sender inside the process, such as an inlet.
+// The function runs under the lock of the delivery's connection.
+type outcomeCallback struct{ f func(Outcome) }
+
+func (x *outcomeCallback) isSet() bool { return x.f != nil }
+
+func (x *outcomeCallback) set(f func(Outcome)) { x.f = f }
+
+func (x *outcomeCallback) clear() { x.f = nil }
+
+func (x *outcomeCallback) callOnce(o Outcome) {
+	x.f(o)
+	x.clear()
 }

@@ -26,7 +26,7 @@ func (l *inboundLink) isCarrier() bool {
 }
 
 // isCarried reports whether a carrier routes the message.
-func (m *Message) isCarried() bool { return m.extras().attempt.isCarried }
+func (m *Message) isCarried() bool { return m.extras().pull.attempt.isCarried }
 
 // missingForCarrier returns what a plan lacks for a carrier to use it, or "". Every path through
 // the plan must require a broker. A fallback route does not qualify, since it is meant for
@@ -89,7 +89,7 @@ func (s *source) checkCarrier(at int64) {
 }
 
 // hasSpentTTL reports whether a carried message has a ttl that RabbitMQ no longer applies.
-func (m *Message) hasSpentTTL() bool { return m.extras().attempt.hasSpentTTL }
+func (m *Message) hasSpentTTL() bool { return m.extras().pull.attempt.hasSpentTTL }
 
 // isTTLSpent reports whether RabbitMQ has dead-lettered a message with the ttl that it has now.
 // RabbitMQ ignores that ttl from then on, but leaves it in the header, where the next queue would

@@ -101,7 +101,7 @@ func (s *source) admit(d *delivery) bool {
 	l := d.link
 	c := d.conn
 	// The payload is a new copy that cloneForRetry made.
-	if d.extras().pulled != nil && !c.scanHead(d) {
+	if d.extras().pull.history != nil && !c.scanHead(d) {
 		return false
 	}
 	if s.selects && !s.selector.Match(c.inquire(s.node.table.Snapshot(), &d.Message).property) {
@@ -110,7 +110,7 @@ func (s *source) admit(d *delivery) bool {
 		return false
 	}
 	// The broker gets the message back when the link ends.
-	if s.isRetired() || (s.node.draining.Load() && d.extras().pulled != nil) {
+	if s.isRetired() || (s.node.draining.Load() && d.extras().pull.history != nil) {
 		s.hold(heldMessage{delivery: d, why: heldRefused})
 		return false
 	}
@@ -172,10 +172,10 @@ func (s *source) hold(h heldMessage) {
 	}
 }
 
-// handleOutcome decides whether the broker gets the outcome of a message. If it does not, d.incoming is nil
-// afterwards. The caller holds the lock.
+// handleOutcome decides whether the broker gets the outcome of a message. If it does not,
+// d.senderWaits is false afterwards. The caller holds the lock.
 func (s *source) handleOutcome(d *delivery, o Outcome) {
-	if d.extras().isTaken {
+	if d.extras().pull.isTaken {
 		s.window.taken--
 	}
 	if o.Kind == wire.Accepted {
@@ -185,7 +185,7 @@ func (s *source) handleOutcome(d *delivery, o Outcome) {
 		s.noteSettled(d)
 		return
 	}
-	why := d.extra.cause
+	why := d.extra.failure.cause
 	if o.Kind == wire.Rejected && !s.config.Carry && (d.isExpired(now()) || why == cause.ExpiredAhead) {
 		s.report.Expired++ // No retry can deliver it, and its sender has asked that it be discarded.
 		s.noteSettled(d)
@@ -194,8 +194,7 @@ func (s *source) handleOutcome(d *delivery, o Outcome) {
 	s.report.Retries++
 	history := s.noteFailure(d)
 	if d.stream != nil {
-		d.incoming.Context = nil
-		d.incoming = nil
+		d.abandonSender()
 		s.abandoned++
 		s.pauseForStream(d, o)
 		return
@@ -241,7 +240,7 @@ func (s *source) noteAccepted(d *delivery) {
 	s.window.fullSince = 0
 	s.window.othersWait = false
 	s.pushBack.delay = 0
-	if p, x := d.plan, &d.extras().attempt; p != nil && (p.hops.dialled || p.hops.member || p.hops.foreign) {
+	if p, x := d.plan, &d.extras().pull.attempt; p != nil && (p.hops.dialled || p.hops.member || p.hops.foreign) {
 		s.window.pace.noteAccepted(time.Duration(d.conn.clock()-x.beganAt), x.inFlight)
 	}
 	if len(s.held()) > 0 && s.held()[0].why == heldForCapacity {
@@ -252,9 +251,7 @@ func (s *source) noteAccepted(d *delivery) {
 // cloneForRetry moves a message that has failed to a new delivery, since optional copies may still
 // use d. The caller holds the lock.
 func (d *delivery) cloneForRetry(o Outcome, history *pullHistory) *delivery {
-	next := newDelivery(d.conn, d.link, d.incoming)
-	d.incoming.Context = next
-	d.incoming = nil
+	next := d.passSenderOn()
 	next.buf = next.buf[:0]
 	rest := d.Payload
 	if o.Kind == wire.Modified && !d.isOpaque() { // A receiver may have seen it.
@@ -272,9 +269,11 @@ func (d *delivery) cloneForRetry(o Outcome, history *pullHistory) *delivery {
 	next.link.credit.inFlight++
 	next.charge(deliveryBytes + next.bufferBytes())
 	x := next.ensureExtras()
-	x.pulled = history
-	x.forgetsPasses = d.extra.forgetsPasses
-	x.wasUnrouted = true
+	x.pull.continueHistory(history)
+	if d.extra.loop.forgetsPasses {
+		x.loop.forgetPasses()
+	}
+	x.unrouted.noteCounted()
 	return next
 }
 
@@ -302,7 +301,7 @@ func (c *conn) TakenBack(in *engine.InDelivery) {
 func (s *source) forget(d *delivery) {
 	delete(s.missingAtHops, d.seq)
 	delete(s.window.aside, d.seq)
-	if d.extras().isTaken {
+	if d.extras().pull.isTaken {
 		s.window.taken--
 	}
 	if slices.ContainsFunc(s.held(), func(h heldMessage) bool { return h.delivery == d }) {
@@ -310,6 +309,6 @@ func (s *source) forget(d *delivery) {
 		d.fail(cause.SenderGone, nil)
 		return
 	}
-	d.ensureExtras().isTakenBack.Store(true)
+	d.ensureExtras().pull.noteTakenBack()
 	s.node.clock.schedule(s.node.withdrawCopies)
 }

@@ -76,7 +76,7 @@ func (p *sourcePause) watchPlans(d *delivery) {
 // pauseForStream pauses the source because a streamed message has failed. Each further attempt costs a
 // redelivery. The caller holds the lock.
 func (s *source) pauseForStream(d *delivery, o Outcome) {
-	if d.extra.cause.Rule().Outage {
+	if d.extra.failure.cause.Rule().Outage {
 		s.pauseFor(nil, "a message that is too large to hold could not be delivered: the source will ask the broker for it again").retryAt = now() + int64(redeliveryDelay(s.losses))
 	} else if p := s.pauseFor(d, d.describeRejection(o)); s.losses > 0 {
 		p.notBefore = now() + int64(redeliveryDelay(s.losses))
@@ -221,7 +221,7 @@ func (s *source) endPause(mended bool) {
 // its link is the same.
 func (d *delivery) forgetObstacles() {
 	history := d.ensureHistory()
-	d.extra.forgetsPasses = true
+	d.extra.loop.forgetPasses()
 	history.barred = slices.DeleteFunc(slices.Clone(history.barred), func(o Outlet) bool {
 		q, ok := o.(*sendQueue)
 		return !ok || q.peer != nil

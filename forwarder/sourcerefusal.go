@@ -14,7 +14,9 @@ import (
 // cases in which the decision depends on more than the cause.
 
 // isPulled reports whether a source, here or at an earlier router, has the message unsettled.
-func (m *Message) isPulled() bool { return m.needsReceiver() && !m.Settled && !m.extras().isLetter }
+func (m *Message) isPulled() bool {
+	return m.needsReceiver() && !m.Settled && !m.extras().letter.isLetter
+}
 
 // maxRefusals is how many modified outcomes count as a rejection. The broker cannot count them,
 // since they never reach it.
@@ -30,7 +32,7 @@ func (d *delivery) reviseOutcome(c *Copy, more *[]*Copy) retryStep {
 	case c.cause != cause.Modified:
 	case state.UndeliverableHere:
 		return d.deliverElsewhere(c, more)
-	case d.extra.pulled != nil && d.extra.pulled.refusals >= maxRefusals-1:
+	case d.extra.pull.history != nil && d.extra.pull.history.refusals >= maxRefusals-1:
 		c.end(cause.Undeliverable, cause.Rejection(cause.CondUndeliverable, fmt.Sprintf("its receivers have answered modified %d times",
 			maxRefusals)))
 	}
@@ -59,7 +61,7 @@ func (d *delivery) deliverElsewhere(c *Copy, more *[]*Copy) retryStep {
 // isBarred reports whether the copy's hop answered an earlier attempt with undeliverable-here. Any holder
 // of the copy may call it.
 func (c *Copy) isBarred() bool {
-	barred := c.delivery.extras().attempt.barred
+	barred := c.delivery.extras().pull.attempt.barred
 	return len(barred) > 0 && slices.Contains(barred, c.outlet())
 }
 
@@ -70,7 +72,7 @@ func (c *Copy) isWithdrawn() bool {
 	if s == nil || c.droppable || c.delivery.wantsNoOutcome() {
 		return false
 	}
-	isRequeued := c.delivery.link.gone.Load() || c.delivery.extras().isTakenBack.Load()
+	isRequeued := c.delivery.link.gone.Load() || c.delivery.extras().pull.isTakenBack.Load()
 	return isRequeued || s.isRetired() || s.strandedAt.Load() != 0
 }
 

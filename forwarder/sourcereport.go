@@ -405,7 +405,7 @@ func quoteError(o Outcome) string {
 func (d *delivery) describeRejection(o Outcome) string {
 	what := "a message was rejected" + quoteError(o)
 	fix := "fix the cause and run routectl source resume"
-	if d.extra.cause.IsLoop() {
+	if d.extra.failure.cause.IsLoop() {
 		what = describeLoop(o)
 		fix = "change the routes"
 	}
@@ -418,7 +418,7 @@ func (d *delivery) describeRejection(o Outcome) string {
 	case len(letters) > 0 && !d.isOpaque():
 		return what + ", and the dead letter " + strconv.Quote(letters[0].name) + " has not taken it: give that name a receiver that accepts it, or " + fix
 	// The message's head may be unreadable.
-	case d.isOpaque(), d.extra.cause.Rule().Letter == cause.NoLetter:
+	case d.isOpaque(), d.extra.failure.cause.Rule().Letter == cause.NoLetter:
 		return what + ", and cannot become a dead letter: " + fix + remove
 	case d.isDeadLetter():
 		return what + ", and is a dead letter already: " + fix + remove
@@ -428,7 +428,7 @@ func (d *delivery) describeRejection(o Outcome) string {
 
 // failedLetters returns the dead letters of the message and of its copies that were not accepted.
 func (d *delivery) failedLetters() []*deadLetter {
-	letters := []*deadLetter{d.extras().deadLetter}
+	letters := []*deadLetter{d.extras().letter.sent}
 	for i := range d.copies {
 		if c := &d.copies[i]; c.ended {
 			letters = append(letters, c.extras().deadLetter)

@@ -3,6 +3,7 @@ package forwarder
 import (
 	"hash/maphash"
 	"slices"
+	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -26,13 +27,38 @@ type pullHistory struct {
 	barred   []Outlet // the hops that answered undeliverable-here; only ever appended to
 }
 
-func (d *delivery) ensureHistory() *pullHistory {
-	x := d.ensureExtras()
-	if x.pulled == nil {
-		x.pulled = &pullHistory{}
-	}
-	return x.pulled
+func (d *delivery) ensureHistory() *pullHistory { return d.ensureExtras().pull.ensureHistory() }
+
+// pullState is what a source notes in a message that it has pulled.
+type pullState struct {
+	history *pullHistory // nil unless the source has held the message after a failure
+	attempt pullAttempt  // the present attempt
+
+	isTakenBack atomic.Bool // its broker has requeued it; any holder of a copy may read this
+	isTaken     bool        // a later router has reported that a receiver has it
 }
+
+func (x *pullState) ensureHistory() *pullHistory {
+	if x.history == nil {
+		x.history = &pullHistory{}
+	}
+	return x.history
+}
+
+// continueHistory gives the delivery of a retry the history of the earlier attempts.
+func (x *pullState) continueHistory(h *pullHistory) { x.history = h }
+
+// begin starts an attempt, which avoids the hops that are barred now.
+func (x *pullState) begin(a pullAttempt) {
+	x.attempt = a
+	if x.history != nil {
+		x.attempt.barred = x.history.barred
+	}
+}
+
+func (x *pullState) noteTaken() { x.isTaken = true }
+
+func (x *pullState) noteTakenBack() { x.isTakenBack.Store(true) }
 
 // pullAttempt describes one attempt. Unlike the history, it does not change while outlets have copies.
 type pullAttempt struct {
@@ -88,22 +114,19 @@ func (m *Message) fingerprint() uint64 {
 // beginAttempt records in a message the source's state for this attempt. The caller holds the lock.
 func (s *source) beginAttempt(d *delivery) {
 	x := d.ensureExtras()
-	x.attempt = pullAttempt{
-		beganAt:    d.conn.clock(),
-		generation: s.node.table.Snapshot().Generation(),
-		inFlight:   d.link.credit.inFlight - len(s.held()),
-		pullMark:   s.pullMark(),
-	}
-	x.attempt.isCarried = s.config.Carry
-	x.attempt.hasSpentTTL = s.config.Carry && s.isTTLSpent(&d.Message)
-	if x.pulled != nil {
-		x.attempt.barred = x.pulled.barred
-	}
+	x.pull.begin(pullAttempt{
+		beganAt:     d.conn.clock(),
+		generation:  s.node.table.Snapshot().Generation(),
+		inFlight:    d.link.credit.inFlight - len(s.held()),
+		pullMark:    s.pullMark(),
+		isCarried:   s.config.Carry,
+		hasSpentTTL: s.config.Carry && s.isTTLSpent(&d.Message),
+	})
 	switch {
-	case s.config.Carry, x.pulled != nil && x.pulled.owed, s.owed.has(&d.Message):
-		x.need = needDelivery
+	case s.config.Carry, x.pull.history != nil && x.pull.history.owed, s.owed.has(&d.Message):
+		x.need.set(needDelivery)
 	case !d.link.hasTarget: // With a target, routeBy has already set this.
-		x.need = needReceiver
+		x.need.set(needReceiver)
 	}
 }
 
@@ -155,7 +178,7 @@ func (c *Copy) leadsToRouter() bool { return c.isDialled() && c.queue.peer.isRou
 // certain and no required copy would remain, the served hops get it again. The caller holds the
 // lock.
 func (d *delivery) dropServedCopies() {
-	history := d.extra.pulled
+	history := d.extra.pull.history
 	before := len(d.copies)
 	isServed := func(t planTarget) bool { return t.outlet != nil && slices.Contains(history.served, t.hop.Text) }
 	hasOne := func(g *planGroup) bool { return !g.rule.All() && slices.ContainsFunc(g.targets, isServed) }

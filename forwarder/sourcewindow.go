@@ -228,7 +228,7 @@ func (s *source) awaitCredit() {
 // setAside stops counting a message against the source's window, because no receiver wants it now.
 // The caller holds the lock.
 func (s *source) setAside(d *delivery) {
-	if d.incoming == nil { // The message is a dead letter, or its link is gone.
+	if !d.senderWaits() { // The message is a dead letter, or its link is gone.
 		return
 	}
 	if s.window.aside == nil {
@@ -262,8 +262,8 @@ func (q *sendQueue) reportTaken(cp *Copy) {
 // noteTaken handles a later router's report that a receiver has the message. The caller holds the
 // lock.
 func (s *source) noteTaken(d *delivery) {
-	if x := d.extra; !x.isTaken {
-		x.isTaken = true
+	if x := &d.extra.pull; !x.isTaken {
+		x.noteTaken()
 		s.window.taken++
 		d.link.scheduleCredit()
 	}

@@ -64,7 +64,7 @@ type counters struct {
 func (c *counters) ended(cp *Copy) {
 	c.byCause[cp.cause].Add(1)
 	drop := cp.cause.Rule().Drop
-	isUntold := (cp.delivery.Settled && !(cp.counts() && cp.delivery.extras().isLetter)) || (!cp.counts() && drop != cause.DropRefused)
+	isUntold := (cp.delivery.Settled && !(cp.counts() && cp.delivery.extras().letter.isLetter)) || (!cp.counts() && drop != cause.DropRefused)
 	if isUntold && !cp.isDeadLettered() {
 		c.dropped[drop].addCopy(cp)
 	}

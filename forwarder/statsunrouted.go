@@ -134,10 +134,10 @@ func (l *inboundLink) noRouteText(d *delivery, p *plan) string {
 // countUnrouted counts a message that finds no receiver, once however often it is routed, and reports
 // whether this was the first time.
 func (d *delivery) countUnrouted() (isFirst bool) {
-	x := d.ensureExtras()
-	isFirst = !x.wasUnrouted
+	x := &d.ensureExtras().unrouted
+	isFirst = !x.isCounted
 	if isFirst {
-		x.wasUnrouted = true
+		x.noteCounted()
 		d.conn.node.stats.count.unrouted.Add(1)
 	}
 	return isFirst

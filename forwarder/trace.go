@@ -84,9 +84,26 @@ func (d *delivery) startRecord(addresses []string) {
 	d.ensureExtras().trace = x
 }
 
+// joinTrace adds the attempt of a durable message to the record of that message.
+func (d *delivery) joinTrace(x *messageTrace) {
+	d.traced = true
+	d.extra.trace = x
+	x.addAttempt()
+}
+
+// setSender names the client of an adapter that has sent the message.
+func (x *messageTrace) setSender(name, user, remote string) {
+	x.Sender = peerText(name)
+	x.User = peerText(user)
+	x.Remote = remote
+}
+
+// noteHeld records that the message has failed for now, and is kept for another attempt.
+func (x *messageTrace) noteHeld() { x.Outcome = "held" }
+
 func (d *delivery) senderName() string {
 	switch c, l := d.conn, d.link; {
-	case d.extras().isLetter:
+	case d.extras().letter.isLetter:
 		return "dead letter"
 	case l.source() != nil:
 		return "source " + l.source().config.Name
@@ -140,8 +157,8 @@ func (d *delivery) traceOutcome(o Outcome) {
 	case o.Kind == wire.Accepted:
 	case d.Settled:
 		x.Outcome = "dropped"
-	case d.link.source() != nil && d.incoming == nil && !d.extra.isLetter:
-		x.Outcome = "held"
+	case d.link.source() != nil && !d.senderWaits() && !d.extra.letter.isLetter:
+		x.noteHeld()
 	}
 }
 
@@ -150,7 +167,7 @@ func (d *delivery) millisUntil(at int64) float64 { return float64((at-d.received
 // endTrace completes the record of a traced message whose copies have all ended, and hands it over.
 func (d *delivery) endTrace() {
 	x := d.extra.trace
-	x.DeadLetter = cmp.Or(x.DeadLetter, d.extra.deadLetter.traced())
+	x.DeadLetter = cmp.Or(x.DeadLetter, d.extra.letter.sent.traced())
 	if x.To == x.Address {
 		x.To = ""
 	}

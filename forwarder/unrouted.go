@@ -90,7 +90,7 @@ func (l *inboundLink) dropHeld() {
 			l.held.messages = append(l.held.messages, h)
 			continue
 		}
-		h.delivery.incoming = nil
+		h.delivery.forgetSender()
 		h.delivery.fail(cause.SenderGone, nil)
 	}
 	l.unwatchIfIdle() // Otherwise links that come and go would accumulate.
@@ -198,6 +198,22 @@ func (n *Node) recheckWatched(at int64) int {
 // reply therefore waits up to Options.RouteWait for that consumer. A waiting reply blocks no other
 // message, so it may wait on an anonymous link too.
 
+// unroutedState is what a message remembers of its search for a receiver.
+type unroutedState struct {
+	orphanedAt   int64 // when the receiver that it was queued for left, or 0
+	isCounted    bool  // the statistics have counted it as unrouted
+	isUnreadable bool  // a predicate has needed a property that cannot be read
+}
+
+// wasOrphaned reports whether the message was queued for a receiver that has left.
+func (x *unroutedState) wasOrphaned() bool { return x.orphanedAt != 0 }
+
+func (x *unroutedState) noteOrphaned(at int64) { x.orphanedAt = at }
+
+func (x *unroutedState) noteCounted() { x.isCounted = true }
+
+func (x *unroutedState) noteUnreadable() { x.isUnreadable = true }
+
 // routeWait is a link's state while its target has no route.
 type routeWait struct {
 	// timedOut is set once a message has timed out waiting for a receiver that left. Later messages
@@ -231,7 +247,7 @@ func (l *inboundLink) holdForReceiver(d *delivery, p *plan) bool {
 
 // unroutedSince returns when a message began to wait for a route: at its arrival, or when its receiver
 // left.
-func (d *delivery) unroutedSince() int64 { return max(d.receivedAt, d.extras().orphanedAt) }
+func (d *delivery) unroutedSince() int64 { return max(d.receivedAt, d.extras().unrouted.orphanedAt) }
 
 // routeWait returns how long the connection's messages wait for a route.
 func (c *conn) routeWait() time.Duration {
@@ -272,7 +288,7 @@ func (l *inboundLink) recheckTarget() {
 // isOrphaned reports whether a message lacks a route because a receiver has left. That receiver
 // either had the message queued, or served its address on this link.
 func (l *inboundLink) isOrphaned(d *delivery) bool {
-	if d.extras().orphanedAt != 0 {
+	if d.extras().unrouted.wasOrphaned() {
 		return true
 	}
 	p := l.plans.last
@@ -355,7 +371,7 @@ func (d *delivery) declinedOutcome(p *plan) (cause.Cause, *wire.State) {
 	switch {
 	case d.isUnreadableFor(p): // No predicate has declined the message.
 		return cause.Unroutable, d.unreadableOutcome()
-	case p.declined&routetable.SelectiveCompeting != 0, d.extras().orphanedAt != 0:
+	case p.declined&routetable.SelectiveCompeting != 0, d.extras().unrouted.wasOrphaned():
 		return cause.Unselected, nil
 	case d.isRoutedAsDeadLetter(): // The dead letter's sender must learn that no receiver got it.
 		return cause.Unroutable, cause.Rejection(wire.CondNotFound, reasonDeclined)
@@ -382,7 +398,9 @@ const reasonUnreadable = "a selector cannot read it"
 
 // isUnreadableFor reports whether a predicate of a required route could not read the message when
 // its plan was looked up.
-func (d *delivery) isUnreadableFor(p *plan) bool { return p.selective && d.extras().unreadable }
+func (d *delivery) isUnreadableFor(p *plan) bool {
+	return p.selective && d.extras().unrouted.isUnreadable
+}
 
 func (c *conn) rejectUnreadable(l *inboundLink, d *delivery, p *plan) {
 	c.countLookup(p)
@@ -398,56 +416,4 @@ func (d *delivery) unreadableOutcome() *wire.State {
 			text, d.Format))
 	}
 	return cause.Rejection(wire.CondDecodeError, text+"its properties are malformed")
-}
-
-// A router accepts some messages that no receiver gets: messages for a topic without subscribers,
-// and messages that receivers of copies decline. A pulled message would then be lost from its
-// queue, so it carries a requirement, called its need. The need travels to the next router in a
-// delivery annotation, by the same rules as a given name (routeby.go).
-
-// need is the requirement for accepting a message. Each value includes the values before it.
-type need uint8
-
-const (
-	needNothing  need = iota
-	needReceiver      // the address has a receiver, whose selector may decline the message
-	needDelivery      // a receiver takes it; an earlier copy failed, and its receiver may return
-)
-
-// needKey is the delivery annotation that holds the need.
-const needKey = "x-opt-fingerpost-needs"
-
-func (n need) String() string { return [...]string{"", "receiver", "delivery"}[n] }
-
-// needsReceiver reports whether the message must fail if its topic has no subscriber.
-func (m *Message) needsReceiver() bool { return m.extras().need >= needReceiver }
-
-// readNeed applies the need that the router at the other end has given a message, if any.
-func (l *inboundLink) readNeed(d *delivery) {
-	section := d.scan.DeliveryAnnotations.Of(d.Payload)
-	if len(section) == 0 || l.conn.peerID == "" || !l.rules().takesNeeds {
-		return
-	}
-	if raw, ok, err := wire.LookupAnnotation(section, needKey); ok && err == nil {
-		x := d.ensureExtras()
-		if text, _ := textOf(raw); string(text) == needDelivery.String() {
-			x.need = needDelivery
-		} else {
-			x.need = needReceiver
-		}
-	}
-}
-
-// hasFailedBefore reports whether the copy was sent before, or has come back from another route.
-func (c *Copy) hasFailedBefore() bool {
-	return c.extras().acquired || !c.extras().tried.IsEmpty() || len(c.extras().triedAround) > 0
-}
-
-// onwardOf returns the delivery annotations that a dialled router gets with a copy.
-func onwardOf(c *Copy) onward {
-	x := c.delivery.extras()
-	if x.need >= needReceiver && c.hasFailedBefore() {
-		return onward{x.onwardName, needDelivery}
-	}
-	return onward{x.onwardName, x.need}
 }
