@@ -4,6 +4,10 @@ package forwarder
 // because of any one message, though, and every copy in flight then has to be sent again (see
 // quarantine.go). So a copy for a broker keeps its stream's chunks until the outcome, as long as
 // the message is no larger than maxKeptChunks and the memory budget is not full.
+//
+// For example, the link breaks while a 10 MiB message has no outcome. Its copy is rewound, and sent
+// again from the first byte. A 20 MiB message has lost its early chunks by then, so its copy cannot be
+// sent again, and a warning says so.
 
 // maxKeptChunks is the largest message that can be sent again: RabbitMQ 4's default maximum.
 const maxKeptChunks = 16 << 20
@@ -32,7 +36,7 @@ func (q *sendQueue) rewind(t *streamReader) bool {
 	s := t.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !t.keepsChunks || s.dead || t.lagging {
+	if !t.keepsChunks || !s.isLive() || t.lagging {
 		return false
 	}
 	if !s.hasAllChunks() {
@@ -73,7 +77,7 @@ func (c *Copy) probeState() (ready, lost bool) {
 	s := t.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	lost = s.dead || t.lagging || !s.hasAllChunks()
+	lost = !s.isLive() || t.lagging || !s.hasAllChunks()
 	return s.whole && !lost, lost
 }
 
