@@ -17,7 +17,7 @@ import (
 //	512 MiB  tight      the fair share starts to fall, from 4 MiB to 256 KiB at 640 MiB; a link that
 //	                    has used earlier credit for far more has its window closed (memorypause.go)
 //	768 MiB  full       any session that holds more than the fair share has its window closed
-//	832 MiB  exhausted  partial messages take turns (memorypartial.go); a sender that ignores its
+//	832 MiB  exhausted  all partial messages take turns (memorypartial.go); a sender that ignores its
 //	                    closed window is not read (memoryoverrun.go)
 //
 // Copies that no sender's credit covers are bounded by memoryhardlimit.go instead.
