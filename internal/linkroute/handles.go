@@ -91,17 +91,36 @@ func (far *farEnd) claimHandle() bool {
 	return false
 }
 
-// isAdditional reports whether the far end serves addresses of an anonymous sender, beside that
-// link's main far end.
-func (far *farEnd) isAdditional() bool {
-	l := far.link
-	return l != nil && l.isAnonymous() && l.isOther(far)
-}
-
 // isIdle reports whether an additional far end has no delivery, and no message waits for it.
 func (far *farEnd) isIdle() bool {
 	l := far.link
 	next := l.feed.target
 	isAwaited := !l.queue.isEmpty() && next != nil && (next.far == far || next.served == far)
 	return far.open == 0 && !isAwaited
+}
+
+// detachIdleEnds detaches the far ends that an anonymous sender has not used lately, or that the
+// table no longer leads to.
+func (l *link) detachIdleEnds() {
+	l.forgetTargets()
+	for _, far := range slices.Clone(l.ends) {
+		if !l.isOther(far) || far.isDetaching {
+			continue
+		}
+		mayBeNeeded := !l.queue.isEmpty() || l.session.unit.transactions > 0
+		linger := idleEnd
+		// If the current table still led to this far end, the next message would choose it again.
+		if far.chosenBy != l.client.view {
+			linger = retryTarget
+		}
+		if far.open > 0 || mayBeNeeded || l.anonymous.view != l.client.view {
+			l.client.wakeAt(time.Now().Add(retryTarget))
+			continue
+		}
+		idleAt := far.usedAt.Add(linger)
+		l.client.wakeAt(idleAt)
+		if isPast(idleAt) {
+			far.detach(true, nil)
+		}
+	}
 }

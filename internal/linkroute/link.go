@@ -3,14 +3,10 @@ package linkroute
 import (
 	"cmp"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/pick"
-	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // link is a client link that is passed through to a broker. It implements engine.Relay.
@@ -56,28 +52,6 @@ type link struct {
 	standby *standby
 
 	toBroker, toClient *wire.Detach // the detach to send to each side; nil while the link is in use
-}
-
-// claims reports whether the table passes the requested link through to a broker.
-func (v *view) claims(n Naming, a *wire.Attach) bool {
-	if a.Coordinator {
-		return n.Home != "" || v.HasLinkRoutes()
-	}
-	s := n.subjectOf(a)
-	way, _ := v.WayOf(s.question(n.Home))
-	return way != pick.ByMessageRoutes
-}
-
-// Claims reports whether the requested link is to be passed through to a broker. It needs no lock.
-func (r *Router) Claims(n Naming, a *wire.Attach) bool {
-	v := r.view()
-	return v.claims(n, a) || r.temporaries.find(v, new(n.subjectOf(a))) != nil
-}
-
-// ClaimsSender reports whether a table passes a sender's link to an address. It needs no lock.
-func (*Router) ClaimsSender(table *routetable.Snapshot, n Naming, address string) bool {
-	way, _ := pick.Links{Snapshot: table}.WayOf(new(n.subjectFor(address, true)).question(n.Home))
-	return way != pick.ByMessageRoutes
 }
 
 // Pass takes over a new link whose attach has not been answered.
@@ -191,69 +165,8 @@ func (l *link) noteCreated(address string) {
 	}
 }
 
-// staysAtBroker reports whether the link does not follow the table. A stream's reader would begin
-// again at the offset of its attach, since only the client knows how far it has come.
-func (l *link) staysAtBroker() bool { return l.belongsToBroker() || l.readsStream }
-
-// belongsToBroker reports whether the link refers to something that exists only at its current
-// broker.
-func (l *link) belongsToBroker() bool {
-	return l.belongsToConnection() || l.isDurable() || (l.namesTemporary() && !l.missesTemporary(&l.subject))
-}
-
-// belongsToConnection reports whether the link refers to something that ends with its connection to
-// the broker.
-func (l *link) belongsToConnection() bool {
-	return l.client.temporary[l.address] != nil || l.isDynamic || l.isManagement() || strings.HasSuffix(l.address, "/$management")
-}
-
-// namesTemporary reports whether the link's terminus is temporary, regardless of which client
-// created it.
-func (l *link) namesTemporary() bool {
-	capabilities := capabilitiesOf(l.asked)
-	return slices.Contains(capabilities, "temporary-queue") || slices.Contains(capabilities, "temporary-topic")
-}
-
-// isDurable reports whether the link is a subscription that outlives the link. A receiver without a
-// source counts too, because it resumes or ends such a subscription.
-func (l *link) isDurable() bool {
-	const unsettledState = 2 // AMQP 1.0 part 3, 3.5.5
-	source := cmp.Or(l.asked.Source, &wire.Source{})
-	k := cmp.Or(l.kind, kindIn(source.Capabilities))
-	if l.isSender || l.isDynamic || k == queueKind {
-		return false
-	}
-	asksToOutlast := source.ExpiryPolicy == wire.ExpireNever || source.Durable == unsettledState
-	return l.address == "" || asksToOutlast || (source.Durable != 0 && k == topicKind)
-}
-
 // HandleAttach is not called: the client has attached first.
 func (l *link) HandleAttach(*wire.Attach) {}
-
-// HandleDetach handles the client's detach, or its answer to the broker's detach.
-func (l *link) HandleDetach(d *wire.Detach) {
-	if l.toBroker == nil {
-		l.toBroker = new(*d)
-	}
-	l.pump()
-}
-
-// Dropped is called when the client's link is gone. If the session is ending, the far ends end with
-// the session.
-func (l *link) Dropped(err error) {
-	l.client.links--
-	if l.toBroker == nil && !l.session.isEnding() {
-		l.toBroker = &wire.Detach{Closed: !l.belongsToBroker(), Error: errorOf(err)}
-	}
-	l.pump()
-}
-
-func (l *link) handleBrokerDetach(d *wire.Detach) {
-	if l.toClient == nil {
-		l.toClient = d
-	}
-	l.pump()
-}
 
 // handleEndGone deals with a far end that has ended, or that could not be attached.
 func (l *link) handleEndGone(far *farEnd, wasVital bool) {
@@ -277,79 +190,29 @@ func (l *link) handleEndGone(far *farEnd, wasVital bool) {
 	l.pump()
 }
 
-// fail detaches the link at both sides.
-func (l *link) fail(e *wire.Error) {
-	l.toClient = cmp.Or(l.toClient, &wire.Detach{Closed: true, Error: e})
-	l.toBroker = cmp.Or(l.toBroker, &wire.Detach{Closed: !l.belongsToBroker()})
-	l.pump()
-}
-
-func (l *link) isClosing() bool {
-	return l.toBroker != nil || l.toClient != nil || l.session.isEnding()
-}
-
-// hasNoReceiver reports whether the link's messages have nowhere to go any more.
-func (l *link) hasNoReceiver() bool {
+// isRefusal reports whether a broker's attach announces a detach (AMQP 1.0 part 2, 2.6.3).
+func (l *link) isRefusal(a *wire.Attach) bool {
 	if l.isSender {
-		return l.toClient != nil
+		return a.Target == nil && l.asked.Target != nil
 	}
-	if l.takesLateMessages() { // The client has detached, so only its remaining credit can be used.
-		return l.engine.Gone() || (!l.engine.HadCredit() && !l.engine.IsSending())
-	}
-	return (l.toBroker != nil && l.toClient == nil) || l.engine.Gone()
+	return a.Source == nil
 }
 
-// takesLateMessages reports whether a receiver that has detached still gets the pre-settled
-// messages that its broker has sent in the meantime. That is the case if the client is another
-// router, which detaches a link to move it while its own client stays attached.
-func (l *link) takesLateMessages() bool {
-	return l.toBroker != nil && !l.isSender && len(pathOf(l.client.conn.Engine.Remote())) > 0
-}
-
-// advanceDetach forwards a detach after the frames that preceded it.
-func (l *link) advanceDetach() {
-	if !l.queue.isEmpty() || l.heldStates > 0 || l.session.isEnding() || l.client.farewell != nil {
+// connectFirst routes a link that has no far end yet, and connects it to its broker.
+func (l *link) connectFirst() {
+	c := l.client
+	ch, err := c.choiceFor(c.view, &c.home, &l.subject)
+	l.move.view = c.view
+	if earlier := l.earlierChoice(ch); earlier.all != nil {
+		ch = earlier
+		err = nil
+		l.move.view = l.session.unit.earlier.view
+	}
+	if err != nil {
+		l.handleRefusal(err)
 		return
 	}
-	l.cancelMove()
-	l.dropStandby()
-	main := l.main()
-	for _, far := range slices.Clone(l.ends) {
-		if far != main {
-			far.detach(true, nil)
-		} else if l.toBroker != nil {
-			far.detach(l.toBroker.Closed, l.toBroker.Error)
-		}
-	}
-	isBusyOther := func(far *farEnd) bool {
-		mayStillDeliver := far.presettles && l.takesLateMessages()
-		return far != main && (far.open > 0 || mayStillDeliver)
-	}
-	switch d := l.toClient; {
-	case d != nil && !slices.ContainsFunc(l.ends, isBusyOther):
-		l.engine.SendDetach(d.Closed, d.Error)
-	case d == nil && len(l.ends) == 0:
-		l.engine.SendDetach(l.toBroker.Closed, nil)
-	}
-	if l.engine.Gone() && len(l.ends) == 0 {
-		l.forget()
-	}
-}
-
-// forget removes the link. Its remaining far ends end with their session.
-func (l *link) forget() {
-	l.clearQueue()
-	l.cancelMove()
-	l.session.unit.move.removeRetiring(l)
-	for _, far := range slices.Clone(l.ends) {
-		far.disown()
-		if far.engine == nil {
-			far.leaveBroker()
-		}
-	}
-	delete(l.client.temporary, l.created)
-	l.unshareCreated()
-	l.session.links.Delete(l)
-	l.surveyEnd()
+	l.next = l.newFarEnd(c.order(ch))
+	l.next.connect()
 	l.noteChange()
 }

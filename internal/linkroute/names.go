@@ -188,3 +188,19 @@ func setCapabilities(a *wire.Attach, capabilities []wire.Symbol) {
 		a.Source.Capabilities = capabilities
 	}
 }
+
+// withAddress returns a copy of an attach with address set in the broker's terminus. An empty
+// address leaves the terminus unchanged.
+func withAddress(a *wire.Attach, isSender bool, address string) *wire.Attach {
+	copied := *a
+	switch {
+	case address == "":
+	case isSender:
+		copied.Target = new(*cmp.Or(a.Target, &wire.Target{}))
+		copied.Target.Address = address
+	default:
+		copied.Source = new(*cmp.Or(a.Source, &wire.Source{}))
+		copied.Source.Address = address
+	}
+	return &copied
+}

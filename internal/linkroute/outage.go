@@ -24,25 +24,6 @@ func (far *farEnd) awaitsConnection() bool {
 	return far.broker != nil && far.broker.conn == nil
 }
 
-// connectFirst routes a link that has no far end yet, and connects it to its broker.
-func (l *link) connectFirst() {
-	c := l.client
-	ch, err := c.choiceFor(c.view, &c.home, &l.subject)
-	l.move.view = c.view
-	if earlier := l.earlierChoice(ch); earlier.all != nil {
-		ch = earlier
-		err = nil
-		l.move.view = l.session.unit.earlier.view
-	}
-	if err != nil {
-		l.handleRefusal(err)
-		return
-	}
-	l.next = l.newFarEnd(c.order(ch))
-	l.next.connect()
-	l.noteChange()
-}
-
 // awaitRedial leaves a new link unanswered when all its brokers are down, and schedules a retry.
 // All of a client's waiting links retry together.
 func (l *link) awaitRedial(down *farEnd) {

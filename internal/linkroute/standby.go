@@ -21,10 +21,6 @@ import (
 // is called "due". It becomes the link's next far end when the old subscription is empty, and an
 // ordinary move follows (move.go).
 
-// emptyAfter is how long a subscription must have had credit and no message to count as empty. A
-// drain would prove nothing, because Artemis answers one while messages remain.
-const emptyAfter = time.Second
-
 // standby is the state of a link that a standby route matches.
 type standby struct {
 	link *link
@@ -43,34 +39,6 @@ type standby struct {
 	retryAfter time.Duration
 
 	idle idleClock // idle time of the old subscription; runs while the standby is due
-}
-
-// idleClock adds up the time in which a broker could have sent a message and has not.
-type idleClock struct {
-	total     time.Duration
-	isRunning bool
-	ranAt     time.Time // the last reading while the clock was running, or zero
-	isSettled bool      // the client has finished the last message, so it cannot be requeued
-}
-
-// pollCounts is the most that the pause between two polls adds to the idle time. A client that
-// polls grants credit only briefly, and would otherwise never switch.
-const pollCounts = emptyAfter / 10
-
-// read starts or stops the clock, and returns the total idle time.
-func (k *idleClock) read(now time.Time, isRunning bool) time.Duration {
-	switch {
-	case k.isRunning:
-		k.total += now.Sub(k.ranAt)
-		k.ranAt = now
-	case isRunning && k.ranAt.IsZero():
-		k.ranAt = now
-	case isRunning:
-		k.total += min(now.Sub(k.ranAt), pollCounts)
-		k.ranAt = now
-	}
-	k.isRunning = isRunning
-	return k.total
 }
 
 // mayStandBy reports whether the link has an address that means something at another broker.
@@ -96,11 +64,6 @@ func kindOfRoute(route *routetable.Route) kind {
 	return kindIn([]wire.Symbol{wire.Symbol(survey.KindOfCapabilities(route.Capabilities))})
 }
 
-// isStandby reports whether the far end is its link's standby.
-func (far *farEnd) isStandby() bool {
-	return far.link != nil && far.link.standby != nil && far.link.standby.far == far
-}
-
 // servesOnlyStandbys reports whether the connection has far ends, and all of them are standbys.
 func (b *broker) servesOnlyStandbys() bool {
 	for far := range b.ends.All {
@@ -121,31 +84,6 @@ func (l *link) transactedStandby() *farEnd {
 		return nil
 	}
 	return x.far
-}
-
-// hasDueStandby reports whether the link is to move to its standby.
-func (l *link) hasDueStandby() bool { return l.standby != nil && l.standby.isDue }
-
-// awaitsOldSubscription reports whether the link must stay because its old subscription may still
-// hold messages.
-func (l *link) awaitsOldSubscription() bool {
-	return l.hasDueStandby() && l.standby.idle.total < emptyAfter
-}
-
-// standbyIn returns the placement of the link's standby, if the standby is a subscription and the
-// table v routes the link there.
-func (l *link) standbyIn(v *view, h *home) (_ placement, isDue bool) {
-	x := l.standby
-	if x == nil || x.far == nil || !x.isSubscription {
-		return placement{}, false
-	}
-	ch, _ := l.client.choiceFor(v, h, &l.subject)
-	_, stays := l.far.within(ch.all)
-	i := indexOf(ch.all, x.far.place)
-	if stays || i < 0 {
-		return placement{}, false
-	}
-	return placeAt(ch.all, i), true
 }
 
 // beginStandby is followStandby for a link that its first broker has just attached.
@@ -291,14 +229,6 @@ func (x *standby) isDurable() bool {
 	return x.isSubscription && (x.link.isDurable() || x.link.asked.Source.Durable != 0)
 }
 
-// leaveMove keeps the link from switching to the standby's far end.
-func (x *standby) leaveMove() {
-	if l := x.link; l.next == x.far {
-		l.next = nil
-		l.move.coordinator = nil
-	}
-}
-
 // detach detaches the standby's far end, unless it has already ended.
 func (x *standby) detach(closed bool) {
 	if far := x.far; far != nil && far.link != nil {
@@ -321,22 +251,6 @@ func (l *link) dropStandby() {
 	isUnsubscribed := l.toClient == nil && l.toBroker != nil && l.toBroker.Closed
 	x.detach(!x.isDurable() || isUnsubscribed)
 	l.standby = nil
-}
-
-// finishStandby is called when the link has switched. It reports whether the link has left a
-// durable subscription. That subscription stays at the old broker, with any messages that still
-// reach it.
-func (l *link) finishStandby() (wasDurable bool) {
-	x := l.standby
-	if x == nil {
-		return false
-	}
-	if x.far == l.far {
-		l.standby = nil
-		wasDurable = x.isDurable()
-	}
-	l.client.isStale = true // A standby route may lead to where the link is now, or to where it was.
-	return wasDurable
 }
 
 func (x *standby) list() {
@@ -384,74 +298,5 @@ func (x *standby) finishCheck() {
 		if !x.isSubscription {
 			x.detach(true)
 		}
-	}
-}
-
-// watchOldSubscription runs the idle clock while nothing keeps the old broker from sending.
-func (x *standby) watchOldSubscription() {
-	l := x.link
-	old := x.link.far
-	now := time.Now()
-	x.idle.isSettled = x.idle.isSettled || (l.inFlight() == 0 && l.queue.isEmpty() && l.session.transactions == 0)
-	hasCredit := old.engine != nil && old.engine.Credit() > 0
-	isHeldUp := l.client.toClient.isFull.Load() || (old.session != nil && old.session.backlog.isLarge)
-	isRunning := x.idle.isSettled && hasCredit && !isHeldUp
-	if idle := x.idle.read(now, isRunning); isRunning && idle < emptyAfter {
-		l.client.wakeAt(now.Add(emptyAfter - idle))
-	}
-}
-
-// joinMove makes the standby the link's next far end. A subscriber without transactions joins its
-// session's move only at this point. If it joined earlier, a publisher in the same session would
-// wait for it, and meanwhile keep the old subscription from becoming empty.
-func (x *standby) joinMove() {
-	l := x.link
-	if l.next != nil || !x.isReady || l.awaitsOldSubscription() {
-		return
-	}
-	l.client.wakeAt(l.move.retryAt)
-	if !isPast(l.move.retryAt) {
-		return
-	}
-	l.wantMove()
-	l.next = x.far
-	l.move.coordinator = l.coordinatorFor(x.far)
-}
-
-// describe returns "ready", or the reason why not. x may be nil.
-func (x *standby) describe() string {
-	switch {
-	case x == nil:
-		return ""
-	case x.isReady:
-		return "ready"
-	case slices.Contains(x.link.client.waitingEnds, x.far):
-		return "the subscription's name is in use at that broker"
-	}
-	return clip(cmp.Or(x.problem, "waiting for the broker to attach the link"))
-}
-
-// holdup reports whether a move has to wait for the standby. A move does not wait for the first
-// answer to a new queue link. If clients attach a link for each message, some link is always
-// waiting for that answer.
-func (x *standby) holdup() survey.Holdup {
-	switch {
-	case x == nil, x.isReady:
-		return survey.Holdup{}
-	case x.problem == "" && x.isOfNewLink && !x.isSubscription:
-		return survey.Holdup{}
-	}
-	return survey.Holdup{Preparing: 1, Refusal: clip(x.problem)}
-}
-
-// waitsFor describes what a link with a due standby is waiting for.
-func (x *standby) waitsFor() string {
-	switch l := x.link; {
-	case !x.isReady:
-		return x.describe()
-	case l.awaitsOldSubscription():
-		return "waiting for the subscriber to empty its subscription at the old broker"
-	default:
-		return l.waitsFor()
 	}
 }

@@ -2,12 +2,10 @@ package linkroute
 
 import (
 	"cmp"
-	"encoding/binary"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/smallmap"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
@@ -30,13 +28,6 @@ type Survey interface {
 	NoteOtherProtocol(hop string, at time.Time)
 	KindOf(name, exceptHop string) survey.Kind
 }
-
-// The survey samples the first surveyFirst messages of a usage, and then one in every surveyEvery.
-// surveyEvery is a prime, so that sampling does not synchronize with a pattern in the traffic.
-const (
-	surveyFirst = 64
-	surveyEvery = 251
-)
 
 // usage is a link's use of one address at one broker.
 type usage struct {
@@ -195,168 +186,3 @@ func (l *link) leaveUsages(which func(*usage) bool) {
 
 // surveyEnd notes that the link is gone.
 func (l *link) surveyEnd() { l.leaveUsages(func(*usage) bool { return true }) }
-
-// surveyMessage is called before the far end carries a message that begins with head, and samples
-// the message if that is due. For an anonymous sender, it first sets the far end's usage from the
-// message's address.
-func (far *farEnd) surveyMessage(l *link, head []byte) {
-	if t := l.feed.target; t != nil {
-		if t.usage == nil || t.usage.hasLeft || t.usage.broker != far.key || t.usage.node != far.address {
-			t.usage = l.usageOfMessage(far, t.address, head)
-		}
-		far.usage = t.usage
-	}
-	u := far.usage
-	if u == nil || (u.messages >= surveyFirst && u.messages%surveyEvery != 0) {
-		return
-	}
-	if shown := survey.ReadMessage(head, l.isSender); shown != u.sampled {
-		u.sampled = shown
-		l.client.router.Survey.NoteMessage(u.tally, shown)
-	}
-	// RabbitMQ's answer does not show a stream to a reader without a filter. Every message of a
-	// stream has an offset, so the first one decides.
-	if u.messages == 0 && u.sampled.Kind == survey.Stream && !l.readsStream {
-		l.readsStream = true
-		l.client.isStale = true // This cancels a move that has begun.
-	}
-}
-
-func (l *link) usageOfMessage(far *farEnd, address string, head []byte) *usage {
-	if far.isSelf() {
-		return nil
-	}
-	s := l.client.Naming().subjectFor(address, true)
-	return l.ensureUsage(far, &s, survey.ReadMessage(head, true))
-}
-
-// beginUsage counts a delivery once its far end is known.
-func (d *delivery) beginUsage() {
-	u := d.far.usage
-	if u == nil || u.isBrowsing {
-		return
-	}
-	if u.unflushed == 0 {
-		d.link.client.counted = append(d.link.client.counted, u)
-	}
-	d.usage = u
-	u.messages++
-	u.unflushed++
-	u.open++
-}
-
-// endUsage records that the delivery is finished.
-func (d *delivery) endUsage() {
-	if d.usage != nil {
-		d.usage.open--
-	}
-}
-
-func (c *Client) flushUsages(at time.Time) {
-	for _, u := range c.counted {
-		u.tally.Add(u.unflushed, at)
-		u.unflushed = 0
-	}
-	clear(c.counted)
-	c.counted = c.counted[:0]
-}
-
-// noteUsage adds the far end's current address to the addresses that the transaction has touched.
-func (t *transaction) noteUsage(far *farEnd) {
-	u := far.usage
-	serial := binary.BigEndian.Uint64(t.id[:])
-	if u == nil || u.touchedBy == serial {
-		return
-	}
-	u.touchedBy = serial
-	if len(t.touched) < maxTargets && !slices.Contains(t.touched, u.tally) {
-		t.touched = append(t.touched, u.tally)
-	}
-}
-
-// Census counts the links, unsettled deliveries and open transactions. Each client follows the
-// current table first. The caller holds no lock.
-func (r *Router) Census() *survey.Census {
-	census := survey.NewCensus()
-	census.DeadLetter = r.Node.DeadLetter()
-	r.mu.Lock()
-	census.Homes = slices.Clone(r.homes)
-	r.mu.Unlock()
-	r.eachClient(func(c *Client) {
-		if c.phase == open {
-			c.follow()
-		}
-		for l := range c.allLinks() {
-			l.addTo(census)
-		}
-		for _, t := range c.transactions {
-			census.Transactions = append(census.Transactions, slices.Clone(t.touched))
-		}
-	})
-	return census
-}
-
-func (l *link) addTo(census *survey.Census) {
-	isAttached := l.far != nil && !l.isClosing()
-	var holdup survey.Holdup
-	if isAttached {
-		l.forgetTargets() // An anonymous sender would do that at its next message.
-		holdup = l.holdup()
-	}
-	uses := map[*survey.Tally]bool{} // Folded addresses share a tally.
-	for _, u := range l.feed.usages.All {
-		census.Unsettled[u.tally] += u.open
-		if isAttached && !uses[u.tally] && l.isUsing(u) {
-			uses[u.tally] = true
-			census.Links[u.tally]++
-			census.Holdups[u.tally] = census.Holdups[u.tally].Plus(holdup)
-			census.Demands[u.tally] = census.Demands[u.tally].With(l.demand(u))
-		}
-	}
-	if isAttached && l.feed.subscription != nil {
-		census.Subscriptions[l.subscriptionAt(l.far)] = true
-	}
-	isNamedSender := l.isSender && !l.isAnonymous()
-	if isNamedSender && l.far != nil && l.far.usage != nil {
-		census.Unsettled[l.far.usage.tally] += l.queue.deliveries
-	}
-}
-
-// demand returns how a receiver asks for the messages of a usage.
-func (l *link) demand(u *usage) (d survey.Demand) {
-	switch {
-	case l.isSender:
-	case u.isBrowsing:
-		d.Browsers = 1
-	case l.engine.Credit() == 0:
-		d = survey.Demand{WithoutCredit: 1, Polls: l.feed.drains}
-	}
-	if !l.isSender && u.open > 0 {
-		d.Holders = []survey.Holder{{Member: l.client.router.Name, Connection: l.client.host.ID()}}
-	}
-	return d
-}
-
-func (l *link) holdup() survey.Holdup {
-	h := l.standby.holdup()
-	if s := StateOf(l.engine); s.State == admin.LinkMoving {
-		h.Moving = s.Reason
-	}
-	return h
-}
-
-// isUsing reports whether the link is still at the usage's broker. For an anonymous sender, that is
-// true as long as its next message to the address could go there.
-func (l *link) isUsing(u *usage) bool {
-	if !l.isAnonymous() {
-		return l.far.usage == u
-	}
-	c := l.client
-	x := &l.anonymous
-	mayLag := x.view != c.view || time.Since(x.problemAt) < patience
-	if t := x.targets[u.address]; mayLag && t != nil && t.usage == u {
-		return true
-	}
-	ch, _ := c.choiceFor(c.view, &c.home, new(c.Naming().subjectFor(u.address, true)))
-	return slices.ContainsFunc(ch.all, func(d destination) bool { return d.key == u.broker })
-}
