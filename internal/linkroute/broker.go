@@ -287,9 +287,9 @@ func (b *broker) Closed(err error) {
 // recover only from what they would see on a direct connection.
 func (b *broker) endClient(err error) {
 	c := b.client
-	if c.farewell == nil {
+	if !c.farewell.isDue() {
 		_, wasClosed := errors.AsType[*engine.ConnectionError](err)
-		c.hangsUp = !wasClosed && b.hop != nil
+		c.farewell.setHangUp(!wasClosed && b.hop != nil)
 		c.closeFor(b.lossOf(err))
 	}
 }
@@ -313,7 +313,7 @@ func (b *broker) isEnding() bool { return b.isClosing || b.failure != nil }
 // home.
 func (b *broker) isVital() bool {
 	for far := range b.ends.All {
-		if far.isVital() && (far.isAttached || far == far.link.far) { // A link may move before its attach is answered.
+		if far.isVital() && (far.isAttached || far.role() == currentEnd) { // A link may move before its attach is answered.
 			return true
 		}
 	}
@@ -329,7 +329,7 @@ func (b *broker) isHome() bool {
 // remove forgets a connection that has ended or that never opened.
 func (b *broker) remove(cause error) {
 	c := b.client
-	c.brokers = slices.DeleteFunc(c.brokers, func(x *broker) bool { return x == b })
+	c.brokers = except(c.brokers, b)
 	for _, s := range c.sessions.All {
 		s.far.Delete(b)
 	}

@@ -6,6 +6,14 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
+// The node asks, for each new link, whether it is to be passed to a broker. An anonymous sender has
+// no address, so the node asks for each of its messages, and hands the link over at the first that
+// is claimed (Client.Adopt).
+//
+// With the link route `orders --> amqp://a` and no home, a link to "orders" is claimed, and so is a
+// coordinator link. A link to "audit" is left to the message routes, unless that is a temporary
+// address which a broker has created (temporary.go).
+
 // claims reports whether the table passes the requested link through to a broker.
 func (v *view) claims(n Naming, a *wire.Attach) bool {
 	if a.Coordinator {
@@ -39,13 +47,10 @@ func (c *Client) ClaimsMessage(head []byte, isWhole bool) bool {
 	c.follow()
 	isClaimed, ok := c.claims[string(address)]
 	if !ok {
-		if c.claims == nil || len(c.claims) >= maxTargets {
-			c.claims = map[string]bool{}
-		}
 		s := c.Naming().subjectFor(string(address), true)
 		way, _ := c.view.WayOf(s.question(""))
 		isClaimed = way != pick.ByMessageRoutes || c.router.temporaries.find(c.view, &s) != nil
-		c.claims[string(address)] = isClaimed
+		c.rememberClaim(string(address), isClaimed)
 	}
 	return isClaimed
 }

@@ -45,26 +45,20 @@ type Client struct {
 	conn   *amqp.Conn
 	host   Host
 
-	phase    clientPhase
-	closeBy  time.Time // the deadline for sending farewell
-	giveUpAt time.Time // the deadline of the closing phase; see limitWait
-	// farewell is the error with which to close the connection, once the frames from the brokers
-	// have been passed on.
-	farewell  *engine.ConnectionError
-	hangsUp   bool            // the connection ends without a close, so the client never sees farewell
+	phase     clientPhase
+	giveUpAt  time.Time       // the deadline of the closing phase; see limitWait
+	farewell  farewell        // see closing.go
 	departure departure       // see shutdown.go
 	deferred  []func()        // see Defer
 	ctx       context.Context // cancels the client's dials
 	cancel    context.CancelFunc
 
-	view    *view // the table by which the links are routed
-	isStale bool  // the links must be checked against the table again
-	home    home
+	routing
+	home home
 	// told holds the address prefixes in the open that the client received, or else the prefixes in
 	// its home's note.
-	told   prefixes
-	login  login
-	claims map[string]bool // see ClaimsMessage; valid for view
+	told  prefixes
+	login login
 
 	sessions    smallmap.Map[*engine.Session, *session]
 	ending      []*session  // sessions that have ended at the client
@@ -100,7 +94,7 @@ type Client struct {
 // home, the connection must already be open.
 func (r *Router) NewClient(home string, host Host) *Client {
 	c := &Client{
-		router: r, host: host, view: r.view(), meter: memory.Meter{Account: r.Memory},
+		router: r, host: host, routing: routing{view: r.view()}, meter: memory.Meter{Account: r.Memory},
 		temporary: map[string]*farEnd{}, transactions: map[uint64]*transaction{},
 	}
 	c.home.name = home
@@ -172,10 +166,10 @@ func (c *Client) advance() {
 	switch c.phase {
 	case open:
 		c.closeUnusedBrokers()
-		if c.IsLeaving() && c.farewell == nil {
+		if c.IsLeaving() && !c.farewell.isDue() {
 			c.closeIfDone()
 		}
-		if c.farewell != nil {
+		if c.farewell.isDue() {
 			c.closeWhenSent()
 		}
 	case closing:
@@ -226,4 +220,10 @@ func (c *Client) wake() {
 			}
 		}
 	})
+}
+
+// nextSerial returns a number that the client has not used before.
+func (c *Client) nextSerial() uint64 {
+	c.serial++
+	return c.serial
 }

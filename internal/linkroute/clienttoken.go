@@ -52,8 +52,7 @@ func (l *link) readRequest(t *wire.Transfer, payload []byte) {
 		return
 	}
 	if token, _ := m.Value.([]byte); len(token) > 0 && bytes.IndexByte(token, 0) < 0 { // PLAIN has no NUL.
-		c.serial++
-		c.login.offer = &tokenOffer{home: l.far.broker, messageID: m.Properties.MessageID, token: string(token), serial: c.serial}
+		c.login.offer = &tokenOffer{home: l.far.broker, messageID: m.Properties.MessageID, token: string(token), serial: c.nextSerial()}
 		l.far.broker.login.latest = string(token)
 	}
 }

@@ -9,19 +9,57 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// closeWhenSent closes the connection with the farewell error, once everything from the brokers has
-// been sent to the client or closeBy has passed.
+// When a client's connection or one of its brokers' ends, frames may still be queued for the other
+// side. They are passed on first, and the other side then ends in the same way:
+//
+//	a vital broker is lost   closeFor      the farewell is due
+//	the client's queue is    closeWhenSent the client gets the close, or a hang-up; this waits
+//	empty                                  at most windDown
+//	the client is gone       beginClosing  its sessions end
+//	the brokers' queue is    closeBrokers  each broker gets the client's close, or an abort; this
+//	empty                                  has a deadline only in a shutdown
+//
+// If the client ends its connection itself, only the last two steps happen.
+
+// farewell is the router's decision to end a client's connection. Only its methods write it.
+type farewell struct {
+	err     *engine.ConnectionError // nil until the decision is made
+	sendBy  time.Time               // when the connection ends even if frames are still queued
+	hangsUp bool                    // the connection ends without a close, so the client never sees err
+}
+
+func (f *farewell) isDue() bool { return f.err != nil }
+
+func (f *farewell) schedule(e *wire.Error) {
+	f.err = connectionError(e)
+	f.sendBy = time.Now().Add(windDown)
+}
+
+func (f *farewell) setDeadline(at time.Time) { f.sendBy = at }
+func (f *farewell) setHangUp(hangsUp bool)   { f.hangsUp = hangsUp }
+
+// closeFor schedules closing the client's connection with the error e, after the frames that the
+// brokers have already sent.
+func (c *Client) closeFor(e *wire.Error) {
+	if !c.farewell.isDue() && c.phase != closing {
+		c.farewell.schedule(e)
+	}
+}
+
+// closeWhenSent ends the connection with the farewell, once everything from the brokers has been
+// sent to the client or the farewell's deadline has passed.
 func (c *Client) closeWhenSent() {
-	if c.toClient.queued > 0 || (c.hangsUp && !isWritten(c.conn)) {
-		c.wakeAt(c.closeBy)
-		if !isPast(c.closeBy) {
+	f := &c.farewell
+	if c.toClient.queued > 0 || (f.hangsUp && !isWritten(c.conn)) {
+		c.wakeAt(f.sendBy)
+		if !isPast(f.sendBy) {
 			return
 		}
 	}
-	if c.hangsUp {
-		c.conn.HangUpLocked(c.farewell)
+	if f.hangsUp {
+		c.conn.HangUpLocked(f.err)
 	} else {
-		c.conn.CloseLocked(c.farewell)
+		c.conn.CloseLocked(f.err)
 	}
 	c.beginClosing()
 	c.closeBrokers()
@@ -125,14 +163,5 @@ func (c *Client) closeBrokers() {
 	}
 	if len(c.brokers) == 0 && c.timer != nil {
 		c.timer.Stop()
-	}
-}
-
-// closeFor schedules closing the client's connection with the error e, after the frames that the
-// brokers have already sent.
-func (c *Client) closeFor(e *wire.Error) {
-	if c.farewell == nil && c.phase != closing {
-		c.farewell = connectionError(e)
-		c.closeBy = time.Now().Add(windDown)
 	}
 }

@@ -98,10 +98,10 @@ func (co *coordinator) handleDeclare(in *engine.InDelivery, control *wire.TxnCon
 	case len(c.transactions) >= maxTransactions:
 		return newError(wire.CondResourceLimitExceeded, "a connection has at most %d open transactions", maxTransactions)
 	}
-	c.serial++
+	serial := c.nextSerial()
 	t := &transaction{owner: co}
-	binary.BigEndian.PutUint64(t.id[:], c.serial)
-	c.transactions[c.serial] = t
+	binary.BigEndian.PutUint64(t.id[:], serial)
+	c.transactions[serial] = t
 	in.SendState((&wire.State{Kind: wire.Declared, TxnID: t.id[:]}).Append(nil), true)
 	return nil
 }
@@ -199,9 +199,8 @@ func (s *session) coordinatorAt(b *broker) *brokerCoordinator {
 }
 
 func (co *brokerCoordinator) ask(t *transaction, control *wire.TxnControl) {
-	c := co.broker.client
-	c.serial++
-	r := &request{txn: t, tag: binary.BigEndian.AppendUint64(nil, c.serial), payload: control.Append(nil)}
+	serial := co.broker.client.nextSerial()
+	r := &request{txn: t, tag: binary.BigEndian.AppendUint64(nil, serial), payload: control.Append(nil)}
 	r.out.Context = r
 	co.requests = append(co.requests, r)
 	co.Resume()
@@ -259,7 +258,7 @@ func (co *brokerCoordinator) Dropped(err error) {
 		}
 		if isInDoubt {
 			t.discharge = nil
-			if co.broker.client.farewell == nil {
+			if !co.broker.client.farewell.isDue() {
 				t.owner.engine.SendDetach(true, co.failure)
 			}
 		}

@@ -37,13 +37,13 @@ func (l *link) sides() (from, to *engine.Link) {
 // complete, it reports that to the receiver.
 func (l *link) updateCredit() {
 	from, to := l.sides()
-	if from == nil || to == nil || l.move.step == holding || l.awaitsDeclare() {
+	if from == nil || to == nil || l.move.holdsMessages() || l.awaitsDeclare() {
 		return
 	}
 	isStopped := l.move.withholdsCredit() || l.client.IsLeaving() || l.client.router.stopped.Err() != nil
 	if to.Draining() && l.drainIsComplete(from, to, isStopped) {
-		to.FinishDrain(l.owedFlow)
-		l.owedFlow = nil
+		to.FinishDrain(l.owedFlow.flow)
+		l.owedFlow.clear()
 	}
 	l.passOwedFlow()
 	if from.Draining() && to.Draining() && !isStopped { // More credit would only begin the sender's drain again.
@@ -82,12 +82,12 @@ func (l *link) drainIsComplete(from, to *engine.Link, isStopped bool) bool {
 // passOwedFlow forwards the sender's flow once the frames before it have been sent. A flow that may
 // end a drain is left for updateCredit.
 func (l *link) passOwedFlow() {
-	if l.owedFlow == nil || l.queue.popped < l.owedAfter {
+	if !l.owedFlow.isDue(&l.queue) {
 		return
 	}
 	if _, to := l.sides(); to != nil && !to.Draining() {
-		to.SendFlow(l.owedFlow)
-		l.owedFlow = nil
+		to.SendFlow(l.owedFlow.flow)
+		l.owedFlow.clear()
 	}
 }
 
@@ -113,8 +113,8 @@ func (l *link) handleReceiverFlow(f *wire.Flow) {
 // handleSenderFlow handles a flow from the sending end. The flow is forwarded after the queued
 // frames, because it may answer an echo, after which the receiver expects no more deliveries.
 func (l *link) handleSenderFlow(f *wire.Flow) {
-	l.owedFlow = &wire.Flow{Available: f.Available, HasAvailable: f.HasAvailable, Echo: f.Echo, Properties: f.Properties}
-	l.owedAfter = l.queue.pushed()
+	owed := &wire.Flow{Available: f.Available, HasAvailable: f.HasAvailable, Echo: f.Echo, Properties: f.Properties}
+	l.owedFlow.set(owed, &l.queue)
 	l.pump()
 }
 
@@ -133,7 +133,7 @@ func (l *link) HandleFlow(f *wire.Flow) {
 func (far *farEnd) HandleFlow(f *wire.Flow) {
 	switch l := far.link; {
 	case l == nil:
-	case far != l.far:
+	case far.role() != currentEnd: // Only the current far end's flows reach the client.
 		l.pump()
 		if far.engine.Draining() && l.isSender && l.queue.isEmpty() {
 			far.engine.FinishDrain(nil)
@@ -144,10 +144,25 @@ func (far *farEnd) HandleFlow(f *wire.Flow) {
 		l.handleReceiverFlow(f)
 	case l.move.withholdsCredit(): // This flow answers the router's own echo request.
 		if f.HasLinkCredit && f.LinkCredit == 0 {
-			l.move.step = stopped
+			l.move.confirmStopped()
 		}
 		l.pump()
 	default:
 		l.handleSenderFlow(f)
 	}
 }
+
+// owedFlow is a flow from the sending end that waits for the parts which came before it.
+type owedFlow struct {
+	flow  *wire.Flow // nil if none is owed
+	after uint64     // the number of the first part that came after it
+}
+
+func (o *owedFlow) set(f *wire.Flow, q *queue) {
+	o.flow = f
+	o.after = q.pushed()
+}
+
+func (o *owedFlow) isDue(q *queue) bool { return o.flow != nil && q.popped >= o.after }
+
+func (o *owedFlow) clear() { o.flow = nil }

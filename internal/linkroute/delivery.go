@@ -194,7 +194,7 @@ func (d *delivery) finishIfOver() {
 		far.open--
 		d.setAwaited(false)
 		d.endUsage()
-		l.session.unit.move.progress++
+		l.session.unit.move.noteProgress()
 		switch tally := c.tallyOf(far); d.outcome {
 		case wire.Accepted:
 			tally.Delivered++

@@ -299,3 +299,10 @@ func (h *home) settleAt(key string) {
 		}
 	}
 }
+
+func (ch choice) hasBroker(key string) bool {
+	return slices.ContainsFunc(ch.all, func(d destination) bool { return d.key == key })
+}
+
+// isUnresolved reports whether the client has a home that has not been looked up yet.
+func (h *home) isUnresolved() bool { return h.name != "" && h.order == nil && h.problem == nil }

@@ -9,23 +9,33 @@
 // Read link.pass in transfer.go first. The other files:
 //
 //	router.go          state that all clients share; client.go has one connection, and session.go one session
+//	claims.go          which links are passed; closing.go has the end of a connection
 //	login.go           the login and the open frame at a listener that has a home
 //	virtualhost.go     whether the client's or the hop's virtual host applies
-//	destination.go     where the table routes a link; rights.go checks that the client may go there
+//	destination.go     where the table routes a link; bound.go has the links that stay where they are
+//	rights.go          checks that the client may go there; rightsmessage.go checks the names in a message
 //	names.go           prefixes and capabilities, which say whether an address is a queue or a topic
 //	temporary.go       routes a temporary address to the broker that created it, for every client
 //	outage.go          links and messages that wait for a broker that is down
 //	dial.go            tries the addresses of a broker; illnode.go has those that answer but do not serve
 //	failback.go        reports the clients that are still at a standby
 //	silence.go         notices a silent broker; replacement.go closes its connections if another answers
-//	broker.go          a connection to a broker; farend.go has one link on that connection
-//	link.go            attach and detach; credit.go has flows, queue.go queued frames, and order.go their order
+//	broker.go          a connection to a broker; farend.go attaches a link there, and farendgone.go ends it
+//	role.go            what each far end is to its link; linkname.go keeps their names apart
+//	link.go            the attach of a client's link; detach.go has its end
+//	delivery.go        one message and its outcome; messagehead.go reads its address
+//	credit.go          flows; queue.go has queued frames, and order.go their order
 //	anonymous.go       a sender whose messages each have their own address; handles.go bounds its far ends
+//	                   anonymoustargets.go caches its routes, and anonymousfallback.go uses former brokers
 //	coordinator.go     the two kinds of coordinator link; transaction.go binds a transaction to a broker
-//	move.go            moves links after a table change; hiddenroutes.go has the message routes that serve a sender meanwhile
+//	acquire.go         a receiver that gets its messages within a transaction
+//	follow.go          routes the links again after a change
+//	move.go            attaches links at their new broker; movestop.go stops them, and moveswitch.go switches
+//	movestate.go       the state of a move; movereport.go says what it waits for
+//	hiddenroutes.go    the message routes that serve a sender until it has moved
 //	moveunit.go        the sessions that move together, because they have shared a transaction
 //	earliertable.go    the old table that such a unit keeps, so that an edit does not split a transaction
-//	standby.go         attaches a link also at its future broker, so that its subscription collects messages there
+//	standby.go         attaches a link also at its future broker; standbydue.go moves a subscriber there
 //	renewal.go         a connection whose token will expire
 //	clienttoken.go     a token that the client renews at its home
 //	otherprotocols.go  a plain socket to the home, for a client that does not speak AMQP 1.0
@@ -36,6 +46,7 @@
 //	retire.go          the clients of a broker that is to be stopped
 //	shutdown.go        the order in which clients are closed when the router stops
 //	survey.go          reports the use of addresses to the survey; surveyforget.go repeats what it has forgotten
+//	surveymessage.go   counts and samples messages; surveycensus.go counts what is in flight
 //
 // # Locks
 //

@@ -87,8 +87,7 @@ func (l *link) heldBackFrom() *destination {
 			continue
 		}
 		ch, err := c.choiceFor(c.view, &c.home, new(c.Naming().subjectFor(address, true)))
-		isThere := func(d destination) bool { return d.key == t.served.key }
-		if err == nil && !slices.ContainsFunc(ch.all, isThere) {
+		if err == nil && !ch.hasBroker(t.served.key) {
 			return &ch.all[0]
 		}
 	}

@@ -62,7 +62,7 @@ func (s *standbyScan) addClient(c *Client) {
 			s.homes[homeUse{home: c.home.name, key: b.Key}]++
 		}
 		for far := range b.ends.All {
-			staysThere := far.link != nil && far.isAttached && far.isWorking() && !far.link.move.isWanted()
+			staysThere := !far.isDisowned() && far.isAttached && far.isWorking() && !far.link.move.isWanted()
 			switch {
 			case !staysThere || far.route == nil || s.routes[far.route]:
 			case far.isHome:

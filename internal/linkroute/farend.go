@@ -9,12 +9,26 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
+// A far end is the link that the router attaches at a broker on behalf of a client's link. The table
+// may offer several brokers, and the connection to each may not exist yet, so it gets there in steps:
+//
+//	step                     then set     waits for
+//	newFarEnd                link
+//	connect                  broker       the connection to open (broker.Opened)
+//	attach                   engine       the broker's answer
+//	HandleAttach             isAttached
+//
+// With the candidates A and B, and A down, connect picks A, the dial fails, and handleBrokerGone
+// calls connect again for B. A broker that refuses the attach itself ends the far end, and no
+// further candidate is tried. farendgone.go has the ways in which a far end ends, and role.go says
+// what it is to its link.
+
 // farEnd is the broker-side link that is paired with a link of the client. It implements
 // engine.Relay.
 type farEnd struct {
 	deliveryEvents
-	link *link // nil once the link no longer uses this far end
-	// former is the link whose pre-settled messages the broker may still hold. See link.left.
+	link *link // nil once the far end is disowned
+	// former is the link whose pre-settled messages the broker may still hold. See farEnds.left.
 	former *link
 	placement
 	candidates []destination // tried in order until a broker is reachable
@@ -27,7 +41,7 @@ type farEnd struct {
 	engine  *engine.Link   // nil until the broker is connected
 
 	isSender   bool // the client is the sender
-	isAttached bool // the broker has accepted the attach
+	isAttached bool // the broker has accepted the attach; this stays set after the end
 	isShared   bool // the link is anonymous, and serves the addresses of one route; see sharedEnd
 	// readsQueue is set if the source is declared to be a queue and the broker's answer does not
 	// contradict that.
@@ -47,7 +61,7 @@ type farEnd struct {
 
 	arriving *delivery // the delivery that the broker has partly sent
 	open     int       // number of unfinished deliveries on this far end
-	usedAt   time.Time // when the tally was last updated
+	usedAt   time.Time // when the far end was created, or its tally was last flushed
 	chosenBy *view     // the latest table that routed an anonymous sender's message here
 
 	counter Counter // the route's counter; nil for the router itself
@@ -63,10 +77,17 @@ type farEnd struct {
 
 // newFarEnd returns a far end that is not connected yet.
 func (l *link) newFarEnd(candidates []destination) *farEnd {
-	l.client.serial++
-	far := &farEnd{link: l, serial: l.client.serial, isSender: l.isSender, candidates: candidates, usedAt: time.Now()}
-	l.ends = append(l.ends, far)
+	far := &farEnd{link: l, serial: l.client.nextSerial(), isSender: l.isSender, candidates: candidates, usedAt: time.Now()}
+	l.addEnd(far)
 	return far
+}
+
+// connectNext connects a new far end, which is to become the link's current one.
+func (l *link) connectNext(candidates []destination) *farEnd {
+	next := l.newFarEnd(candidates)
+	l.setNext(next)
+	next.connect()
+	return next
 }
 
 // connect attaches the far end at its next candidate.
@@ -115,7 +136,7 @@ func (far *farEnd) attach() {
 		return
 	}
 	if !far.claimHandle() {
-		l.client.waitingEnds = append(l.client.waitingEnds, far)
+		l.client.attachLater(far)
 		return
 	}
 	if server := far.broker.server; server != nil {
@@ -129,11 +150,17 @@ func (far *farEnd) attach() {
 	}
 	if far.isNameTaken(a) {
 		if l.isDurable() { // A different name would create a different subscription.
-			l.client.waitingEnds = append(l.client.waitingEnds, far)
+			l.client.attachLater(far)
 			return
 		}
 		a.Name = l.client.freeName(far.broker, stemOf(a), a.Role)
 	}
+	far.sendAttach(a)
+}
+
+// sendAttach attaches the far end on the broker session that mirrors the client's.
+func (far *farEnd) sendAttach(a *wire.Attach) {
+	l := far.link
 	var refusal *wire.Error
 	far.session, refusal = l.session.at(far.broker)
 	if refusal != nil {
@@ -149,20 +176,20 @@ func (far *farEnd) attach() {
 	}
 }
 
+func (c *Client) attachLater(far *farEnd) { c.waitingEnds = append(c.waitingEnds, far) }
+
 // attachWaiting tries again for each far end that has waited for a handle, and for each durable
 // subscription whose previous link was still attached.
 func (c *Client) attachWaiting() {
 	waiting := c.waitingEnds
 	c.waitingEnds = nil
 	for _, far := range waiting {
-		if far.link != nil && far.broker != nil && far.broker.conn != nil && far.engine == nil {
+		isConnected := far.broker != nil && far.broker.conn != nil
+		if !far.isDisowned() && isConnected && far.engine == nil {
 			far.attach()
 		}
 	}
 }
-
-// isMove reports whether the far end is meant to replace its link's current far end.
-func (far *farEnd) isMove() bool { return far == far.link.next && far.link.far != nil }
 
 // isReady reports whether the far end, which may be nil, can become its link's current far end.
 func (far *farEnd) isReady() bool {
@@ -176,32 +203,38 @@ func (far *farEnd) HandleAttach(a *wire.Attach) {
 	if far.broker != nil {
 		far.broker.noteAnswer()
 	}
-	if l == nil || (l.isAnswered && l.isRefusal(a)) {
+	// A refusal is passed only to a client that awaits its answer. The broker's detach follows it.
+	if far.isDisowned() || (l.isAnswered && l.isRefusal(a)) {
 		return
 	}
-	far.isAttached = true
-	far.broker.hasServed = true
-	far.broker.renewal.replaces = nil
-	far.presettles = !l.isSender && a.SndSettleMode == wire.SenderSettled
-	far.readsQueue = far.readsQueue && !amqp.ReadsInPlace(a.Source)
-	far.setChecks()
-	// Earlier candidates were unreachable or refused.
-	if far.isHome && far.key != l.client.home.at.key && far.tried > 1 {
-		l.client.home.settleAt(far.key)
-		l.client.isStale = true
-	}
-	switch {
-	case far.isStandby():
+	far.noteAttached(a)
+	switch far.role() {
+	case standbyEnd, nextStandbyEnd:
 		l.standby.handleAnswer(a)
-	case far != l.next:
-	case l.far == nil:
+	case firstEnd:
 		l.handleAnswer(a)
 		if !l.isRefusal(a) && !l.isClosing() {
 			l.beginStandby()
 		}
-	default:
+	case nextEnd:
 		l.checkNext(a)
 	}
 	l.passAcquiring()
 	l.pump()
+}
+
+// noteAttached records what the broker's answer shows about the far end and its connection.
+func (far *farEnd) noteAttached(a *wire.Attach) {
+	c := far.link.client
+	far.isAttached = true
+	far.broker.hasServed = true
+	far.broker.renewal.replaces = nil
+	far.presettles = !far.isSender && a.SndSettleMode == wire.SenderSettled
+	far.readsQueue = far.readsQueue && !amqp.ReadsInPlace(a.Source)
+	far.setChecks()
+	// Earlier candidates were unreachable or refused, so this broker becomes the client's home.
+	if far.isHome && far.key != c.home.at.key && far.tried > 1 {
+		c.home.settleAt(far.key)
+		c.markStale()
+	}
 }

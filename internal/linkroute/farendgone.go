@@ -8,10 +8,23 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
+// A far end can end from either side, and its link may or may not depend on it. Every end goes
+// through finish, which tells the link unless the link has disowned the far end before:
+//
+//	cause                              entry             the link hears of it
+//	the broker detaches                HandleDetach      at once
+//	the broker ends the session        Dropped           at once
+//	the connection ends or fails       handleBrokerGone  at once, unless another attempt is left
+//	the router awaits the last frames  detach            when the broker has answered
+//	the router has no more use for it  abandon           never
+//
+// If the far end was vital, the client's link ends too (link.handleEndGone). If a connection with
+// a vital, attached far end is lost, the client's whole connection is closed (broker.Closed).
+
 // HandleDetach handles the broker's detach, or its answer to the router's detach.
 func (far *farEnd) HandleDetach(d *wire.Detach) {
-	if l := far.link; l != nil && far == l.far {
-		l.handleBrokerDetach(&wire.Detach{Closed: d.Closed, Error: withoutHost(d.Error)})
+	if !far.isDisowned() && far.role() == currentEnd { // The client answers this detach.
+		far.link.handleBrokerDetach(&wire.Detach{Closed: d.Closed, Error: withoutHost(d.Error)})
 		return
 	}
 	if !far.isDetaching {
@@ -29,23 +42,25 @@ func (far *farEnd) Dropped(err error) {
 	}
 }
 
-// handleBrokerGone handles the end of the broker connection. If the far end was not attached yet,
-// it tries the next address or candidate. If the connection was meant to replace one that is still in
-// use, a new link is attached on that older connection.
+// handleBrokerGone handles the end of the broker connection, or the failure of its dial.
 func (far *farEnd) handleBrokerGone(cause error) {
 	b := far.broker
 	far.detail = cause
 	switch {
-	case far.link == nil || far.isAttached || far.isDetaching:
+	case far.isDisowned() || far.isAttached || far.isDetaching:
+		// Only a far end that still waits for its answer tries again.
 		far.isDown = b.isUnreachable
 		far.finish(b.failure)
-	case b.hasPredecessor() && far.isMove() && far.link.move.isRenewal:
+	case b.hasPredecessor() && far.role().isMove() && far.link.move.isRenewal:
+		// The connection with the fresh token has failed, so the link stays on the old one.
 		far.finish(nil)
 	case b.hasPredecessor(), b.refusals.next != nil:
+		// The same broker has another connection: the old one, or one to its next address.
 		far.tried--
 		far.leaveBroker()
 		far.connect()
 	case !b.mayBeSkipped():
+		// The broker has refused this client, which must not get around that.
 		far.isDown = false
 		far.finish(b.failure)
 	case far.tried < len(far.candidates):
@@ -75,9 +90,9 @@ func (far *farEnd) leaveBroker() {
 func (far *farEnd) finish(why *wire.Error) {
 	far.leaveBroker()
 	if l := far.former; l != nil {
-		l.left = slices.DeleteFunc(l.left, func(x *farEnd) bool { return x == far })
+		l.removeLeft(far)
 		far.former = nil
-		defer l.pump()
+		defer l.pump() // Messages may have waited for this end; see mayOvertake.
 	}
 	if l := far.link; l != nil {
 		wasVital := far.isVital()
@@ -88,17 +103,28 @@ func (far *farEnd) finish(why *wire.Error) {
 	}
 }
 
+// disown separates the far end from its link.
 func (far *farEnd) disown() {
-	l := far.link
-	l.ends = slices.DeleteFunc(l.ends, func(x *farEnd) bool { return x == far })
+	far.link.removeEnd(far)
 	far.link = nil
 }
 
-// isVital reports whether the client's link cannot go on without the far end. A broker may end a
-// shared far end for one message's address, and drop the pre-settled messages to the others.
+// isDisowned reports whether the far end has ended, or its link has given it up.
+func (far *farEnd) isDisowned() bool { return far.link == nil }
+
+// isVital reports whether the client's link cannot go on without the far end.
 func (far *farEnd) isVital() bool {
-	l := far.link
-	return l != nil && !far.isDetaching && (far == l.main() || far.open > 0 || (far.isShared && far.presettles))
+	switch {
+	case far.isDisowned() || far.isDetaching:
+		return false
+	case far.role().isMain():
+		return true
+	case far.open > 0:
+		return true // Its deliveries would never get an outcome.
+	}
+	// A broker may end a shared far end for one message's address, and drop the pre-settled messages
+	// to the others.
+	return far.isShared && far.presettles
 }
 
 // detach detaches the far end at the broker. Its deliveries continue until the broker has answered.
@@ -121,7 +147,7 @@ func (far *farEnd) detach(closed bool, e *wire.Error) {
 
 // abandon detaches a far end and does not notify its link of the answer.
 func (far *farEnd) abandon() {
-	if far.link != nil {
+	if !far.isDisowned() {
 		far.noteLeaving()
 		far.disown()
 		far.detach(true, nil)
@@ -134,15 +160,19 @@ func (far *farEnd) noteLeaving() {
 	l := far.link
 	mayBeOvertaken := l != nil && l.isSender && far.presettles
 	if mayBeOvertaken && far.broker != nil && far.former == nil {
-		l.left = append(l.left, far)
+		l.addLeft(far)
 		far.former = l
 	}
 }
 
-// mayOvertake reports whether a message on far could overtake a message that an earlier far end has
-// carried.
+// mayOvertake reports whether a message on far could overtake a pre-settled message that an earlier
+// far end has carried. Only the answer to its detach shows that a broker has read such messages.
 func (l *link) mayOvertake(far *farEnd) bool {
-	return !l.session.unit.move.sendersRetireBy.IsZero() || slices.ContainsFunc(l.left, func(x *farEnd) bool {
-		return x.key == far.key && (x.address == far.address || x.address == "" || far.address == "")
+	if l.session.unit.move.awaitsOldSenders() { // Two hops may lead to the same queue.
+		return true
+	}
+	return slices.ContainsFunc(l.left, func(x *farEnd) bool {
+		eitherIsAnonymous := x.address == "" || far.address == ""
+		return x.key == far.key && (x.address == far.address || eitherIsAnonymous)
 	})
 }

@@ -37,7 +37,7 @@ func (l *link) sharedEnd(d destination) *farEnd {
 	attached := 0
 	for _, far := range l.ends {
 		switch {
-		case !l.isOther(far) || far.isDetaching || far.key != d.key || far.route.ID != d.route.ID:
+		case l.roleOf(far) != additionalEnd || far.isDetaching || far.key != d.key || far.route.ID != d.route.ID:
 		case far.isShared:
 			return far
 		case far.isAttached && far.broker.relaysAnonymously():
@@ -94,17 +94,20 @@ func (far *farEnd) claimHandle() bool {
 // isIdle reports whether an additional far end has no delivery, and no message waits for it.
 func (far *farEnd) isIdle() bool {
 	l := far.link
-	next := l.feed.target
+	next := l.anonymous.latest
 	isAwaited := !l.queue.isEmpty() && next != nil && (next.far == far || next.served == far)
 	return far.open == 0 && !isAwaited
 }
+
+// idleEnd is how long an unused additional far end stays attached.
+const idleEnd = 30 * time.Second
 
 // detachIdleEnds detaches the far ends that an anonymous sender has not used lately, or that the
 // table no longer leads to.
 func (l *link) detachIdleEnds() {
 	l.forgetTargets()
 	for _, far := range slices.Clone(l.ends) {
-		if !l.isOther(far) || far.isDetaching {
+		if l.roleOf(far) != additionalEnd || far.isDetaching {
 			continue
 		}
 		mayBeNeeded := !l.queue.isEmpty() || l.session.unit.transactions > 0

@@ -31,13 +31,15 @@ func (v *view) hidesRoutes(address string) bool {
 // lacksRoutes reports whether a sender is still served by the message routes although none of them
 // matches its address.
 func (l *link) lacksRoutes() bool {
-	isToLeave := l.move.isWanted() || l.move.view == nil // After a failed adoption, the move has yet to begin.
+	isToLeave := l.move.isWanted() || l.move.hasFailedAdoption() // The move then has yet to begin.
 	return isToLeave && l.far.isSelf() && !l.isAnonymous() && !l.client.view.hidesRoutes(l.far.address)
 }
 
 // awaitsBroker reports whether a sender has queued messages that only its new broker can accept.
 // Its move then continues even if the client has ended the link.
-func (l *link) awaitsBroker() bool { return !l.queue.isEmpty() && l.toClient == nil && l.lacksRoutes() }
+func (l *link) awaitsBroker() bool {
+	return !l.queue.isEmpty() && l.detaches.toClient == nil && l.lacksRoutes()
+}
 
 // awaitBroker lets the message that p begins wait, and releases it after the delivery timeout.
 func (l *link) awaitBroker(p *part) {

@@ -9,6 +9,20 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
+// A client must see its broker's own answer to an attach, including a refusal. So the router leaves
+// the attach unanswered, attaches a far end at the broker, and passes that answer back:
+//
+//	client                     link             far end              broker
+//	attach "orders"  ------->  Pass ----------> connect  ----------> attach "/queues/orders"
+//	attach "orders"  <-------  handleAnswer <-- HandleAttach <------ attach "/queues/orders"
+//
+// A link that the node has served itself is adopted when an edit gives its address a link route.
+// Its client has had an answer already, so a broker's refusal does not end it: it returns to the
+// message routes, and moves from there (move.go).
+//
+// role.go names a link's far ends, transfer.go passes its messages, and detach.go ends it. If all
+// its brokers are down, a new link waits (outage.go).
+
 // link is a client link that is passed through to a broker. It implements engine.Relay.
 type link struct {
 	deliveryEvents
@@ -25,21 +39,12 @@ type link struct {
 	isTransacted bool     // the link has been used in a transaction
 	readsStream  bool     // the link's attach or its first message has shown a stream
 
-	far      *farEnd   // the current far end; nil until a broker has answered
-	next     *farEnd   // the far end that is about to become current, or nil
-	down     *farEnd   // the latest initial far end that found all its brokers down, or nil
-	retiring *farEnd   // a receiver's previous far end, until its detach is answered
-	ends     []*farEnd // all live far ends, including an anonymous sender's extra ones
-	// left holds a sender's former far ends that carried pre-settled messages, until their detach
-	// is answered.
-	left []*farEnd
+	farEnds
 
-	queue      queue
-	arriving   *delivery    // the delivery that the client has partly sent
-	owedFlow   *wire.Flow   // a flow from the sending end that waits for the queue
-	owedAfter  uint64       // the number of the first part that came after owedFlow
-	acquiresIn *transaction // the latest transaction named in a receiver's flow, or nil
-	acquiring  *wire.Flow   // the flow that named acquiresIn, until the broker declares it
+	queue       queue
+	arriving    *delivery // the delivery that the client has partly sent
+	owedFlow    owedFlow
+	acquisition acquisition
 	// heldStates counts the dispositions that wait for a broker to declare their transaction.
 	heldStates int
 	messages   uint64
@@ -51,7 +56,7 @@ type link struct {
 	// standby is nil unless a standby route matches the link or has been replaced by a link route.
 	standby *standby
 
-	toBroker, toClient *wire.Detach // the detach to send to each side; nil while the link is in use
+	detaches detaches
 }
 
 // Pass takes over a new link whose attach has not been answered.
@@ -74,12 +79,29 @@ func (c *Client) take(el *engine.Link, a *wire.Attach, isAnswered bool, attached
 	c.follow()
 	l := &link{client: c, session: s, engine: el, asked: a, subject: c.Naming().subjectOf(a), isAnswered: isAnswered, askedAt: time.Now()}
 	s.links.Put(l, struct{}{})
-	l.anonymous.view = cmp.Or(s.unit.earlier.view, c.view)
-	l.anonymous.attachedAt = attachedAt
+	l.anonymous = anonymousRoutes{view: cmp.Or(s.unit.earlier.view, c.view), attachedAt: attachedAt}
 	el.SetRelay(l)
 	l.connectFirst()
 	l.checkOutage()
 	l.checkAdoption()
+}
+
+// connectFirst routes a link that has no far end yet, and connects it to its broker.
+func (l *link) connectFirst() {
+	c := l.client
+	ch, err := c.choiceFor(c.view, &c.home, &l.subject)
+	l.move.routeBy(c.view)
+	if earlier := l.earlierChoice(ch); earlier.all != nil {
+		ch = earlier
+		err = nil
+		l.move.routeBy(l.session.unit.earlier.view)
+	}
+	if err != nil {
+		l.handleRefusal(err)
+		return
+	}
+	l.connectNext(c.order(ch))
+	l.noteChange()
 }
 
 // AdoptionWait is how long an adopted link pauses for its broker's answer. Most brokers answer
@@ -87,20 +109,24 @@ func (c *Client) take(el *engine.Link, a *wire.Attach, isAnswered bool, attached
 const AdoptionWait = time.Second
 
 // checkAdoption makes an adopted link fall back to the message routes if its broker is slow to
-// answer. There are two exceptions. A session with a coordinator does not fall back, because
-// message routes do not support transactions. Nor does a link that belongs to its broker, because
-// it could never move away again.
+// answer.
 func (l *link) checkAdoption() {
-	next := l.next
-	awaitsFirstBroker := l.isAnswered && l.far == nil && next != nil && !next.isSelf()
-	if !awaitsFirstBroker || l.session.coordinators > 0 || l.belongsToBroker() {
-		return
+	first := l.next
+	switch {
+	case !l.isAnswered || l.far != nil || first == nil:
+		return // This is no adopted link that waits for its first far end.
+	case first.isSelf():
+		return // The link is on its way to the message routes already.
+	case l.session.coordinators > 0:
+		return // Message routes do not support transactions.
+	case l.belongsToBroker():
+		return // The link could never move away from the message routes again.
 	}
-	answerBy := next.usedAt.Add(AdoptionWait)
+	answerBy := first.usedAt.Add(AdoptionWait)
 	l.client.wakeAt(answerBy)
 	if isPast(answerBy) {
-		l.next = nil
-		next.abandon()
+		l.clearNext()
+		first.abandon()
 		l.handleRefusal(newError(wire.CondDetachForced, "the broker has not answered"))
 	}
 }
@@ -109,26 +135,25 @@ func (l *link) checkAdoption() {
 // as a move that the new broker refuses: the link returns to the message routes, and tries again
 // from there.
 func (l *link) handleRefusal(e *wire.Error) {
-	isOver := l.isClosing() && l.queue.isEmpty()
-	isRefusedByNode := l.next != nil && l.next.isSelf()
-	if !l.isAnswered || isOver || isRefusedByNode {
+	switch {
+	case !l.isAnswered: // A new link is refused, as it would be at the broker.
 		l.fail(e)
-		return
+	case l.isClosing() && l.queue.isEmpty(): // No message is left that needs a far end.
+		l.fail(e)
+	case l.next != nil && l.next.isSelf(): // The message routes have refused the link too.
+		l.fail(e)
+	default:
+		l.move.noteFailedAdoption()
+		l.connectNext([]destination{self(l.address)})
 	}
-	l.move.view = nil
-	l.next = l.newFarEnd([]destination{self(l.address)})
-	l.next.connect()
 }
 
-// main returns the far end whose attach and detach mirror the client's, or nil.
-func (l *link) main() *farEnd { return cmp.Or(l.far, l.next) }
-
-// handleAnswer passes the first broker's answer to the client.
+// handleAnswer makes the first far end current, and passes its broker's answer to the client.
 func (l *link) handleAnswer(a *wire.Attach) {
-	l.far = l.next
-	l.next = nil
-	l.down = nil
-	l.client.isStale = l.client.isStale || l.move.view != l.client.view
+	l.promoteNext()
+	if l.move.view != l.client.view { // The present table may lead the link elsewhere.
+		l.client.markStale()
+	}
 	l.noteChange()
 	l.surveyAnswer(a)
 	if l.isAnswered {
@@ -137,7 +162,7 @@ func (l *link) handleAnswer(a *wire.Attach) {
 	switch {
 	case l.isRefusal(a):
 		l.far.hop.countRefusal(refusedLink)
-	case !l.isDynamic:
+	case !l.isDynamic: // The client sees the address that it asked for.
 		a = withAddress(a, l.isSender, l.address)
 	case l.isSender:
 		l.noteCreated(a.Target.Address)
@@ -155,6 +180,14 @@ func (l *link) handleAnswer(a *wire.Attach) {
 	}
 }
 
+// isRefusal reports whether a broker's attach announces a detach (AMQP 1.0 part 2, 2.6.3).
+func (l *link) isRefusal(a *wire.Attach) bool {
+	if l.isSender {
+		return a.Target == nil && l.asked.Target != nil
+	}
+	return a.Source == nil
+}
+
 // noteCreated records a dynamic node's address, so that later links to it are routed to the broker
 // that created it.
 func (l *link) noteCreated(address string) {
@@ -168,51 +201,26 @@ func (l *link) noteCreated(address string) {
 // HandleAttach is not called: the client has attached first.
 func (l *link) HandleAttach(*wire.Attach) {}
 
-// handleEndGone deals with a far end that has ended, or that could not be attached.
+// handleEndGone deals with a far end that has ended, or that could not be attached. wasVital is
+// what farEnd.isVital said before that.
 func (l *link) handleEndGone(far *farEnd, wasVital bool) {
-	switch {
-	case far == l.retiring:
+	switch role := l.roleOf(far); {
+	case role == retiringEnd:
 		l.endRetiring()
-	case l.standby != nil && far == l.standby.far:
+	case role.isStandby():
 		l.standby.handleGone()
-	case !wasVital && far == l.next && l.far != nil:
+	case role == nextEnd && !wasVital:
 		l.handleMoveRefused(far)
-	case wasVital && !l.isAnswered && far.isDown:
+	case !wasVital: // The far end was idle, or the router has detached it.
+	case !l.isAnswered && far.isDown: // A broker that is down has refused nothing.
 		l.awaitRedial(far)
-	case wasVital && l.far == nil:
+	case l.far == nil:
 		if !l.isAnswered && !l.isClosing() {
 			far.hop.countRefusal(far.refusalKind())
 		}
 		l.handleRefusal(far.failure)
-	case wasVital && l.toClient == nil:
+	case l.detaches.toClient == nil: // No detach from the broker tells the client.
 		l.fail(far.failure)
 	}
 	l.pump()
-}
-
-// isRefusal reports whether a broker's attach announces a detach (AMQP 1.0 part 2, 2.6.3).
-func (l *link) isRefusal(a *wire.Attach) bool {
-	if l.isSender {
-		return a.Target == nil && l.asked.Target != nil
-	}
-	return a.Source == nil
-}
-
-// connectFirst routes a link that has no far end yet, and connects it to its broker.
-func (l *link) connectFirst() {
-	c := l.client
-	ch, err := c.choiceFor(c.view, &c.home, &l.subject)
-	l.move.view = c.view
-	if earlier := l.earlierChoice(ch); earlier.all != nil {
-		ch = earlier
-		err = nil
-		l.move.view = l.session.unit.earlier.view
-	}
-	if err != nil {
-		l.handleRefusal(err)
-		return
-	}
-	l.next = l.newFarEnd(c.order(ch))
-	l.next.connect()
-	l.noteChange()
 }

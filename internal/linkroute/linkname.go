@@ -8,6 +8,13 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
+// A far end normally has the name of the client's link. But one link can have two far ends at a
+// broker, for example while it moves between two queues there, and a second attach with the same
+// name would steal the first. So the second far end of the link "worker" is named "worker/17".
+//
+// A durable subscription is identified by its link's name. Its far end is never renamed, and waits
+// until the name is free (farEnd.attach).
+
 // isNameTaken reports whether the router's own doing would make an attach collide with another
 // link. If the client itself uses a name in several sessions, the broker is to see that.
 //
@@ -36,7 +43,7 @@ func (b *broker) hasLeavingReceiver(name string) bool {
 	}
 	for far := range b.ends.All {
 		hasName := !far.isSender && far.engine != nil && far.engine.Name() == name
-		if hasName && (far.link == nil || far.link.isClosing()) {
+		if hasName && (far.isDisowned() || far.link.isClosing()) {
 			return true
 		}
 	}
@@ -46,7 +53,8 @@ func (b *broker) hasLeavingReceiver(name string) bool {
 // stemOf returns the prefix for an alternative link name. For a shared subscription, the part of
 // the name before "|" is preserved.
 func stemOf(a *wire.Attach) string {
-	if a.Role == wire.RoleReceiver && a.Source != nil && slices.Contains(a.Source.Capabilities, "shared") && !strings.Contains(a.Name, "|") {
+	isShared := a.Role == wire.RoleReceiver && a.Source != nil && slices.Contains(a.Source.Capabilities, "shared")
+	if isShared && !strings.Contains(a.Name, "|") {
 		return a.Name + "|"
 	}
 	return a.Name
@@ -56,8 +64,7 @@ func stemOf(a *wire.Attach) string {
 // that has it, and some brokers consider a name in use until they have answered its detach.
 func (c *Client) freeName(b *broker, stem string, role wire.Role) string {
 	for {
-		c.serial++
-		if name := fmt.Sprintf("%s/%d", stem, c.serial); !b.conn.Engine.HasLink(name, role) {
+		if name := fmt.Sprintf("%s/%d", stem, c.nextSerial()); !b.conn.Engine.HasLink(name, role) {
 			return name
 		}
 	}

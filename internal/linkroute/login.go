@@ -147,7 +147,7 @@ func (c *Client) Answer(ours *engine.Answer) error {
 	if c.home.isByContainer { // The container id was not known at login.
 		c.home.at = placement{}
 	}
-	c.isStale = true // The open may show a loop.
+	c.markStale() // The open may show a loop.
 	c.follow()
 	order := c.home.order
 	if len(order) == 0 {

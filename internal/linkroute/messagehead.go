@@ -7,6 +7,17 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
+// An anonymous sender's address, and the names whose rights are checked, are inside the message,
+// and may be spread over several frames. The functions here read them from the first part if they
+// can, and otherwise join the parts that are queued.
+//
+// For example, a client with frames of 512 bytes sends 700 bytes of annotations before the
+// properties. addressOf says "not yet" for the first part, which is therefore queued. When the second
+// part arrives, link.pump asks again, and joinHead supplies both.
+
+// A message's address must be within its first maxHead bytes.
+const maxHead = 256 << 10
+
 // addressIn returns the address of a message that begins with head. ok is false if more of the
 // message is needed.
 func addressIn(head []byte, isWhole bool) (to []byte, ok bool) {
@@ -26,6 +37,17 @@ func (l *link) addressOf(p *part) (to []byte, ok bool) {
 		return to, ok
 	}
 	return addressIn(l.joinHead())
+}
+
+// headOf returns the head of the message that p begins, once enough of it has arrived.
+func (l *link) headOf(p *part) (_ inframe.Head, isKnown bool) {
+	head := inframe.ReadHead(p.payload, p.isLast())
+	if !head.IsShort() || l.queue.isEmpty() {
+		return head, !head.IsShort()
+	}
+	payload, isWhole := l.joinHead()
+	head = inframe.ReadHead(payload, isWhole)
+	return head, !head.IsShort() || len(payload) > maxHead
 }
 
 // joinHead joins the waiting frames of the first delivery in the queue, up to about maxHead bytes.
@@ -49,15 +71,4 @@ func (l *link) isAborted(p *part) bool {
 		}
 	}
 	return p.transfer.Aborted
-}
-
-// headOf returns the head of the message that p begins, once enough of it has arrived.
-func (l *link) headOf(p *part) (_ inframe.Head, isKnown bool) {
-	head := inframe.ReadHead(p.payload, p.isLast())
-	if !head.IsShort() || l.queue.isEmpty() {
-		return head, !head.IsShort()
-	}
-	payload, isWhole := l.joinHead()
-	head = inframe.ReadHead(payload, isWhole)
-	return head, !head.IsShort() || len(payload) > maxHead
 }

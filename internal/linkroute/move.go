@@ -2,56 +2,123 @@ package linkroute
 
 import (
 	"slices"
-	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// When the table routes links of a moveUnit elsewhere, they move together, in four steps:
+// A link changes brokers without its client noticing. But an unsettled delivery can be settled only
+// where it came from, and a transaction cannot span two brokers. So when the table routes links of
+// a moveUnit elsewhere (follow.go), they move together, in four steps:
 //
-//  1. Each link is attached at its new broker, and keeps working at the old one until all are.
-//  2. Between two transactions, the receivers' credit at the old brokers is revoked. The senders
-//     continue, because the client may need them to finish processing the messages that it has.
-//  3. When the receivers' deliveries are settled and no transaction is open, the senders' new
-//     messages are held.
-//  4. When the senders' deliveries are settled too, the old far ends are detached.
+//	step  begins when                           receivers               senders
+//	1     the table changes                     attach at new broker    attach at new broker
+//	2     all are attached, between two         lose their credit at    go on
+//	      transactions                          the old broker
+//	3     the receivers' deliveries are                                 hold new messages
+//	      settled, and no transaction is open
+//	4     the senders' deliveries are settled   switch                  switch
 //
-// A client may wait for more messages before it settles any. If steps 2 and 3 make no progress, the
-// links therefore work as before for a while, and try again.
+// Senders go on in step 2 because the client may need them to finish the messages that it has.
+//
+// This file has step 1. A link works at its old broker throughout that step. If the new broker
+// refuses one link, that link tries again after a growing pause, and the unit's other links wait
+// for it. movestop.go has steps 2 and 3, and moveswitch.go step 4.
 //
 // A sender that the router's message routes serve has no transaction to protect, so it does not
 // wait for its unit.
 
-func (m *unitMove) noteTransfer(l *link) {
-	if l.move.step == stopping {
-		l.move.quietAt = time.Now().Add(quietAfter)
+// advanceMove performs the steps of a move that are possible now. It reports whether any are left.
+func (u *moveUnit) advanceMove() bool {
+	m := &u.move
+	u.expireRetiring()
+	u.switchFromMessageRoutes()
+	if u.advanceAttaches() && len(m.liveLinks()) > 0 {
+		u.advanceStop()
+	} else {
+		u.resumeLinks()
 	}
-	if l.standby != nil {
-		l.standby.idle = idleClock{}
+	if len(m.links) == 0 {
+		u.releaseTable()
+		for l := range u.allLinks() {
+			l.forgetTargets()
+		}
 	}
+	u.expireSendersWait()
+	return len(m.links)+len(m.retiring) > 0 || m.awaitsOldSenders()
+}
+
+// advanceAttaches performs step 1 for each link. It reports whether all have finished it, and the
+// unit's previous move is over.
+func (u *moveUnit) advanceAttaches() (areReady bool) {
+	m := &u.move
+	areReady = len(m.links) > 0 && len(m.retiring) == 0
+	for _, l := range slices.Clone(m.links) {
+		if !l.session.isEnding() || l.awaitsBroker() {
+			l.advanceAttach()
+		}
+		if l.session.isEnding() { // Its last messages go to the old broker, and nobody waits for it.
+			l.resume()
+			continue
+		}
+		// A message listener may attach a new sender for each message. Its receivers stay stopped
+		// while that sender is being attached.
+		hasJoinedLate := m.isStopping && l.isSender && l.next != nil
+		areReady = areReady && (l.isReady() || hasJoinedLate)
+	}
+	return areReady
 }
 
 // wantMove adds the link to its unit's move.
 func (l *link) wantMove() {
-	if m := &l.move; !m.isWanted() {
-		m.step = working
-		m.retryAfter = 0
-		l.session.unit.move.links = append(l.session.unit.move.links, l)
-		l.session.unit.markMoving()
+	u := l.session.unit
+	if !l.move.isWanted() {
+		l.move.begin()
+		u.move.add(l)
+		u.markMoving()
 	}
-	if l.next != nil && l.next.isVacating() && !l.session.unit.isPinned {
+	if l.next != nil && l.next.isVacating() && !u.isPinned { // That connection's token expires too.
 		l.dropNext()
 	}
 }
 
+// attachNext gives a moving link a next far end at one of the destinations in ch, unless it has one
+// there. refusal says why ch is empty, if it is.
+func (l *link) attachNext(ch choice, refusal *wire.Error) {
+	if l.next != nil {
+		if p, stays := l.next.within(ch.all); stays {
+			l.next.setPlacement(p)
+			return
+		}
+		l.dropNext()
+	}
+	if refusal != nil {
+		l.move.headFor("")
+		l.noteRefusal(refusal, nil)
+		return
+	}
+	candidates := l.client.order(ch)
+	// The link may stay where it is, so move only to a more preferred place.
+	if i := indexOf(ch.all, l.far.place); i >= 0 {
+		candidates = slices.DeleteFunc(slices.Clone(candidates), func(d destination) bool { return d.tier >= ch.all[i].tier })
+	}
+	l.move.headFor(candidates[0].broker.Name)
+	l.connectNext(candidates)
+}
+
+// dropNext gives up the far end to which the link was to move.
 func (l *link) dropNext() {
 	if next := l.next; next != nil && l.far != nil {
-		l.next = nil
-		l.move.coordinator = nil
+		l.forgetNext()
 		if !next.isStandby() { // A standby keeps collecting messages.
 			next.abandon()
 		}
 	}
+}
+
+// forgetNext keeps the link from switching to its next far end, but does not detach that.
+func (l *link) forgetNext() {
+	l.clearNext()
+	l.move.setCoordinator(nil)
 }
 
 // cancelMove cancels the move, so that the link stays at its current broker.
@@ -59,7 +126,7 @@ func (l *link) cancelMove() {
 	if l.move.isWanted() {
 		l.dropNext()
 		l.move.reset()
-		l.session.unit.move.links = slices.DeleteFunc(l.session.unit.move.links, func(x *link) bool { return x == l })
+		l.session.unit.move.remove(l)
 	}
 }
 
@@ -69,7 +136,7 @@ func (l *link) checkNext(a *wire.Attach) {
 		l.refuseNext(refusal)
 		return
 	}
-	l.move.coordinator = l.coordinatorFor(l.next)
+	l.move.setCoordinator(l.coordinatorFor(l.next))
 }
 
 // checkFilters returns an error if a new broker's answer leaves out a filter. That broker would
@@ -104,26 +171,24 @@ func (l *link) refuseNext(e *wire.Error) {
 	l.noteRefusal(e, nil)
 }
 
+// handleMoveRefused deals with a next far end that has ended before the switch.
 func (l *link) handleMoveRefused(next *farEnd) {
-	l.next = nil
-	l.move.coordinator = nil
-	l.move.to = next.destination.broker.Name
+	l.forgetNext()
+	l.move.headFor(next.destination.broker.Name)
 	if next.failure != nil {
 		l.noteRefusal(next.failure, next.detail)
 	}
 }
 
-// noteRefusal records why a move was refused, and schedules a retry.
+// noteRefusal records why a move was refused, and schedules a retry. It logs only the first refusal.
 func (l *link) noteRefusal(e *wire.Error, detail error) {
 	m := &l.move
 	problem := describeFailure(e, detail)
-	if m.problem == "" {
+	if m.retry.problem == "" {
 		l.client.router.Log.Warn("link cannot move: it stays at its current broker",
 			"address", clip(l.address), "hop", l.far.destination.broker.Name, "to", m.to, "reason", clip(problem))
 	}
-	m.retryAfter = min(max(2*m.retryAfter, firstRetry), lastRetry)
-	m.problem = problem
-	m.retryAt = time.Now().Add(m.retryAfter)
+	m.retry.noteFailure(problem)
 }
 
 // advanceAttach performs step 1. It checks whether the coordinator was refused, and retries after
@@ -146,71 +211,12 @@ func (l *link) isReady() bool {
 
 // retryMove tries the new broker again when that is due.
 func (l *link) retryMove() {
-	l.client.wakeAt(l.move.retryAt)
-	if !isPast(l.move.retryAt) {
+	l.client.wakeAt(l.move.retry.at)
+	if !isPast(l.move.retry.at) {
 		return
 	}
 	l.follow()
 	if l.next == nil {
-		l.client.wakeAt(l.move.retryAt)
+		l.client.wakeAt(l.move.retry.at)
 	}
-}
-
-// advanceMove performs the steps of a move that are possible now. It reports whether any are left.
-func (u *moveUnit) advanceMove() bool {
-	m := &u.move
-	for _, l := range slices.Clone(m.retiring) {
-		// A broker would not requeue pre-settled messages, so keep waiting.
-		if l.retiring.presettles {
-			continue
-		}
-		u.client.wakeAt(l.move.retireBy)
-		if isPast(l.move.retireBy) {
-			l.retiring.abandon()
-			l.endRetiring()
-			l.pump()
-		}
-	}
-	for _, l := range slices.Clone(m.links) {
-		if !l.leavesMessageRoutes() {
-			continue
-		}
-		if l.unsettled() == 0 || (l.session.isEnding() && !l.far.engine.IsSending()) {
-			l.switchOver()
-			l.pump()
-		}
-	}
-	areReady := len(m.links) > 0 && len(m.retiring) == 0
-	for _, l := range slices.Clone(m.links) {
-		if !l.session.isEnding() || l.awaitsBroker() {
-			l.advanceAttach()
-		}
-		if l.session.isEnding() {
-			l.resume()
-			continue
-		}
-		// A message listener may attach a new sender for each message. Its receivers stay stopped
-		// while that sender is being attached.
-		hasJoinedLate := m.isStopping && l.isSender && l.next != nil
-		areReady = areReady && (l.isReady() || hasJoinedLate)
-	}
-	if areReady && len(m.liveLinks()) > 0 {
-		u.advanceStop()
-	} else {
-		u.resumeLinks()
-	}
-	if len(m.links) == 0 {
-		u.releaseTable()
-		for l := range u.allLinks() {
-			l.forgetTargets()
-		}
-	}
-	u.client.wakeAt(m.sendersRetireBy)
-	if isOverdue(m.sendersRetireBy) {
-		m.sendersRetireBy = time.Time{}
-		for l := range u.allLinks() {
-			l.pump()
-		}
-	}
-	return len(m.links)+len(m.retiring) > 0 || !m.sendersRetireBy.IsZero()
 }

@@ -8,6 +8,13 @@ import (
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
+// A move can wait for a long time, and an operator needs to know for what. The functions here name
+// the first obstacle, in the order of the move's steps (move.go), and change nothing.
+//
+// For example, a session has two links, and the new broker refuses one of them. That link reports
+// the broker's error, and the other one reports awaitsOtherLink. WatchMoves then shows only the
+// first as a problem.
+
 // These are the results of waitsFor that WatchMoves distinguishes.
 const (
 	awaitsUnsettled       = "waiting for unsettled deliveries"
@@ -21,7 +28,7 @@ func (l *link) waitsFor() string {
 	u := l.session.unit
 	switch {
 	case !l.isReady():
-		return cmp.Or(m.problem, "waiting for the new broker to attach the link")
+		return cmp.Or(m.retry.problem, "waiting for the new broker to attach the link")
 	case slices.ContainsFunc(u.move.links, func(x *link) bool { return !x.isReady() }), u.awaitsLateLink():
 		return awaitsOtherLink
 	case u.transactions > 0:
@@ -44,7 +51,7 @@ func (x *standby) describe() string {
 	case slices.Contains(x.link.client.waitingEnds, x.far):
 		return "the subscription's name is in use at that broker"
 	}
-	return clip(cmp.Or(x.problem, "waiting for the broker to attach the link"))
+	return clip(cmp.Or(x.retry.problem, "waiting for the broker to attach the link"))
 }
 
 // holdup reports whether a move has to wait for the standby. A move does not wait for the first
@@ -54,10 +61,10 @@ func (x *standby) holdup() survey.Holdup {
 	switch {
 	case x == nil, x.isReady:
 		return survey.Holdup{}
-	case x.problem == "" && x.isOfNewLink && !x.isSubscription:
+	case x.retry.problem == "" && x.isOfNewLink && !x.isSubscription:
 		return survey.Holdup{}
 	}
-	return survey.Holdup{Preparing: 1, Refusal: clip(x.problem)}
+	return survey.Holdup{Preparing: 1, Refusal: clip(x.retry.problem)}
 }
 
 // waitsFor describes what a link with a due standby is waiting for.

@@ -5,12 +5,17 @@ import (
 	"time"
 )
 
-// moveStep says how far a link's move has come.
+// A move has state in each link, and in the unit of sessions whose links move together. This file
+// holds both, and their only writers. move.go describes the four steps. A link goes through:
 //
-//	a receiver:  staying → working → stopping → stopped
-//	a sender:    staying → working → holding
+//	              wantMove           step 2             the broker's echo
+//	a receiver:  staying --> working ------> stopping ------------------> stopped
+//	a sender:    staying --> working ------> holding
+//	                                 step 3
 //
 // An abandoned try returns to working. A switch, or the end of the move, returns to staying.
+
+// moveStep says how far a link's move has come.
 type moveStep uint8
 
 const (
@@ -23,19 +28,17 @@ const (
 
 // linkMove is the state of a link's move.
 type linkMove struct {
-	view *view // the table by which the link was last routed
+	view *view // the table by which the link was last routed; see hasFailedAdoption
 
-	step       moveStep
-	isRenewal  bool   // the link only changes connections; see renewal.go
-	to         string // the name of the new broker
-	problem    string // why the last try has failed
-	retryAt    time.Time
-	retryAfter time.Duration
+	step      moveStep
+	isRenewal bool   // the link only changes connections; see renewal.go
+	to        string // the name of the new broker
+	retry     retry
 	// coordinator is attached at the new broker if the link needs transactions there.
 	coordinator *brokerCoordinator
 
 	quietAt  time.Time // when a stopping receiver counts as stopped, unless it gets another delivery
-	retireBy time.Time
+	retireBy time.Time // when the link stops waiting for its retiringEnd
 }
 
 func (m *linkMove) isWanted() bool { return m.step != staying }
@@ -43,14 +46,70 @@ func (m *linkMove) isWanted() bool { return m.step != staying }
 // withholdsCredit reports whether a receiver's old broker is to have no credit.
 func (m *linkMove) withholdsCredit() bool { return m.step == stopping || m.step == stopped }
 
+// holdsMessages reports whether a sender's new messages wait for the switch.
+func (m *linkMove) holdsMessages() bool { return m.step == holding }
+
 // isQuiet reports whether a receiver whose credit is withheld expects no more deliveries.
 func (m *linkMove) isQuiet() bool { return m.step != stopping || isPast(m.quietAt) }
+
+// hasFailedAdoption reports whether an adopted link has returned to the message routes, and has not
+// been routed since. No table leads it there.
+func (m *linkMove) hasFailedAdoption() bool { return m.view == nil }
+
+func (m *linkMove) noteFailedAdoption()       { m.view = nil }
+func (m *linkMove) routeBy(v *view)           { m.view = v }
+func (m *linkMove) setRenewal(isRenewal bool) { m.isRenewal = isRenewal }
+func (m *linkMove) headFor(broker string)     { m.to = broker }
+
+// setCoordinator makes step 1 wait for a coordinator link, or for none if co is nil.
+func (m *linkMove) setCoordinator(co *brokerCoordinator) { m.coordinator = co }
+
+func (m *linkMove) begin() {
+	m.step = working
+	m.retry.resetPause()
+}
+
+func (m *linkMove) beginStopping() {
+	m.step = stopping
+	m.quietAt = time.Now().Add(quietAfter)
+}
+
+// noteDelivery restarts the time after which a stopping receiver counts as stopped.
+func (m *linkMove) noteDelivery() {
+	if m.step == stopping {
+		m.quietAt = time.Now().Add(quietAfter)
+	}
+}
+
+func (m *linkMove) confirmStopped() { m.step = stopped }
+func (m *linkMove) hold()           { m.step = holding }
+func (m *linkMove) resume()         { m.step = working }
+func (m *linkMove) beginRetiring()  { m.retireBy = time.Now().Add(retireTimeout) }
 
 func (m *linkMove) reset() {
 	m.step = staying
 	m.isRenewal = false
-	m.problem = ""
+	m.retry.clearProblem()
 }
+
+// The pause before another attach doubles from firstRetry to lastRetry.
+const firstRetry, lastRetry = 250 * time.Millisecond, 4 * time.Second
+
+// retry schedules the next attach after a failed one, for a move or a standby.
+type retry struct {
+	problem string // why the latest try has failed; empty if none has
+	at      time.Time
+	pause   time.Duration
+}
+
+func (r *retry) noteFailure(problem string) {
+	r.problem = problem
+	r.pause = min(max(2*r.pause, firstRetry), lastRetry)
+	r.at = time.Now().Add(r.pause)
+}
+
+func (r *retry) clearProblem() { r.problem = "" }
+func (r *retry) resetPause()   { r.pause = 0 }
 
 // unitMove is the state of a unit's moving links.
 type unitMove struct {
@@ -58,7 +117,7 @@ type unitMove struct {
 	retiring []*link // moved links whose old broker has not answered the detach
 
 	isStopping bool      // the move is in step 2 or 3
-	progress   uint64    // counts settled deliveries and ended transactions
+	progress   uint64    // counts the unit's finished deliveries and ended transactions
 	seen       uint64    // the value of progress at seenAt
 	seenAt     time.Time // when the last progress was noticed
 	notBefore  time.Time // earliest time of the next try, unless the client is idle
@@ -84,6 +143,38 @@ func (m *unitMove) liveLinks() []*link {
 	return slices.DeleteFunc(slices.Clone(m.links), func(l *link) bool { return l.session.isEnding() })
 }
 
-func (m *unitMove) removeRetiring(l *link) {
-	m.retiring = slices.DeleteFunc(m.retiring, func(x *link) bool { return x == l })
+func (m *unitMove) add(l *link)            { m.links = append(m.links, l) }
+func (m *unitMove) remove(l *link)         { m.links = except(m.links, l) }
+func (m *unitMove) addRetiring(l *link)    { m.retiring = append(m.retiring, l) }
+func (m *unitMove) removeRetiring(l *link) { m.retiring = except(m.retiring, l) }
+
+func (m *unitMove) noteProgress() { m.progress++ }
+
+func (m *unitMove) beginStopping() {
+	m.isStopping = true
+	m.seen = m.progress
+	m.seenAt = time.Now()
 }
+
+func (m *unitMove) endStopping() { m.isStopping = false }
+
+// observeProgress returns when progress was last noticed. The clock is read here, so that a
+// delivery only has to count.
+func (m *unitMove) observeProgress() time.Time {
+	if m.seen != m.progress {
+		m.seen = m.progress
+		m.seenAt = time.Now()
+	}
+	return m.seenAt
+}
+
+func (m *unitMove) postpone() { m.notBefore = time.Now().Add(patience) }
+
+func (m *unitMove) noteSwitch() {
+	m.isStopping = false
+	m.notBefore = time.Time{}
+}
+
+func (m *unitMove) awaitsOldSenders() bool { return !m.sendersRetireBy.IsZero() }
+func (m *unitMove) beginSendersWait()      { m.sendersRetireBy = time.Now().Add(retireTimeout) }
+func (m *unitMove) endSendersWait()        { m.sendersRetireBy = time.Time{} }

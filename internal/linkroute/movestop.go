@@ -7,6 +7,20 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
+// Before a unit's links switch brokers, nothing may be left in flight at the old ones. This file has
+// steps 2 and 3 of a move (move.go), which bring that about. A client may wait for more messages
+// before it settles any, so a try that makes no progress is abandoned, and repeated later.
+//
+// For example, a consumer acknowledges in batches of 100, and has 60 messages:
+//
+//	 0 s  its credit at the old broker is revoked
+//	10 s  none of the unit's deliveries has finished, so it gets its credit back
+//	11 s  it has 100 messages and settles them; being idle, it is stopped at once
+//	      the old broker confirms, the senders are held, and all links switch
+//
+// Had the client never been idle, the second try would have begun at 20 s. The far ends at the new
+// broker stay attached between the tries.
+
 const (
 	// patience is how long a move may make no progress, and also the pause before the next try.
 	patience = 10 * time.Second
@@ -14,17 +28,27 @@ const (
 	// client.
 	patienceInTransaction = 2 * time.Second
 	// quietAfter is the timeout for a broker that does not answer an echo. See linkMove.quietAt.
-	quietAfter            = 250 * time.Millisecond
-	retireTimeout         = 2 * time.Second // timeout for the old broker's answer to the detach
-	firstRetry, lastRetry = 250 * time.Millisecond, 4 * time.Second
+	quietAfter = 250 * time.Millisecond
 )
 
-// unsettled counts the unfinished deliveries on the link's far ends.
-func (l *link) unsettled() (n int) {
-	for _, far := range l.ends {
-		n += far.open
+// advanceStop performs steps 2 to 4.
+func (u *moveUnit) advanceStop() {
+	m := &u.move
+	if !m.isStopping {
+		u.client.wakeAt(m.notBefore)
+		if !u.mayStop() {
+			return
+		}
+		m.beginStopping()
 	}
-	return n
+	u.stopReceivers()
+	links := m.liveLinks()
+	mayHold := u.checkReceivers(links)
+	if u.holdSenders(links, mayHold) {
+		u.switchAll(links)
+	} else {
+		u.resumeIfStuck()
+	}
 }
 
 // mayStop reports whether step 2 may begin. After a try without progress, step 2 waits until the
@@ -44,53 +68,17 @@ func (u *moveUnit) mayStop() bool {
 func (u *moveUnit) stopReceivers() {
 	for _, l := range u.move.liveLinks() {
 		if !l.isSender && l.move.step == working {
-			l.move.step = stopping
-			l.move.quietAt = time.Now().Add(quietAfter)
-			l.pump()
+			l.move.beginStopping()
+			l.pump() // updateCredit revokes the credit.
 			l.far.engine.SendFlow(&wire.Flow{Echo: true})
 		}
 	}
 }
 
-// resumeLinks undoes steps 2 and 3.
-func (u *moveUnit) resumeLinks() {
-	u.move.isStopping = false
-	for _, l := range slices.Clone(u.move.links) {
-		l.resume()
-	}
-}
-
-// resume lets a moving link work at its old broker again.
-func (l *link) resume() {
-	if l.move.withholdsCredit() || l.move.step == holding {
-		l.move.step = working
-		l.pump()
-	}
-}
-
-// hold makes a moving sender's new messages wait.
-func (l *link) hold() {
-	if l.move.step == working {
-		l.move.step = holding
-		l.pump()
-	}
-}
-
-// advanceStop performs steps 2 to 4.
-func (u *moveUnit) advanceStop() {
-	m := &u.move
-	if !m.isStopping {
-		u.client.wakeAt(m.notBefore)
-		if !u.mayStop() {
-			return
-		}
-		m.isStopping = true
-		m.seen = m.progress
-		m.seenAt = time.Now()
-	}
-	u.stopReceivers()
-	links := m.liveLinks()
-	mayHold := u.transactions == 0
+// checkReceivers reports whether step 3 may begin: no transaction is open, and the receivers have
+// settled their deliveries and expect no more.
+func (u *moveUnit) checkReceivers(links []*link) (mayHold bool) {
+	mayHold = u.transactions == 0
 	for _, l := range links {
 		if l.move.step == stopping {
 			u.client.wakeAt(l.move.quietAt)
@@ -100,7 +88,13 @@ func (u *moveUnit) advanceStop() {
 			mayHold = mayHold && l.move.isQuiet() && l.unsettled() == 0
 		}
 	}
-	maySwitch := mayHold && !u.awaitsLateLink()
+	return mayHold
+}
+
+// holdSenders performs step 3 if mayHold is set, and otherwise undoes it. It reports whether step 4
+// may follow.
+func (u *moveUnit) holdSenders(links []*link, mayHold bool) (maySwitch bool) {
+	maySwitch = mayHold && !u.awaitsLateLink()
 	for _, l := range links {
 		if l.isSender && mayHold {
 			l.hold()
@@ -109,30 +103,60 @@ func (u *moveUnit) advanceStop() {
 		}
 		maySwitch = maySwitch && l.unsettled() == 0 && l.next.isReady()
 	}
-	if maySwitch {
-		for _, l := range links {
-			l.switchOver()
-		}
-		m.isStopping = false
-		m.notBefore = time.Time{}
-		for _, l := range links {
-			l.pump()
-		}
-		return
-	}
-	if m.seen != m.progress {
-		m.seen = m.progress
-		m.seenAt = time.Now()
-	}
+	return maySwitch
+}
+
+// resumeIfStuck abandons a try that has made no progress for too long.
+func (u *moveUnit) resumeIfStuck() {
 	wait := patience
 	if u.transactions > 0 {
 		wait = patienceInTransaction
 	}
-	giveUpAt := m.seenAt.Add(wait)
+	giveUpAt := u.move.observeProgress().Add(wait)
 	u.client.wakeAt(giveUpAt)
 	if isPast(giveUpAt) {
-		m.notBefore = time.Now().Add(patience)
-		u.client.wakeAt(m.notBefore)
+		u.move.postpone()
+		u.client.wakeAt(u.move.notBefore)
 		u.resumeLinks()
+	}
+}
+
+// resumeLinks undoes steps 2 and 3.
+func (u *moveUnit) resumeLinks() {
+	u.move.endStopping()
+	for _, l := range slices.Clone(u.move.links) {
+		l.resume()
+	}
+}
+
+// resume lets a moving link work at its old broker again.
+func (l *link) resume() {
+	if l.move.withholdsCredit() || l.move.holdsMessages() {
+		l.move.resume()
+		l.pump()
+	}
+}
+
+// hold makes a moving sender's new messages wait.
+func (l *link) hold() {
+	if l.move.step == working {
+		l.move.hold()
+		l.pump()
+	}
+}
+
+// unsettled counts the unfinished deliveries on the link's far ends.
+func (l *link) unsettled() (n int) {
+	for _, far := range l.ends {
+		n += far.open
+	}
+	return n
+}
+
+// noteDelivery records that a receiver's broker still has messages for it.
+func (l *link) noteDelivery() {
+	l.move.noteDelivery()
+	if l.standby != nil {
+		l.standby.idle.reset()
 	}
 }

@@ -46,9 +46,11 @@ func (u *moveUnit) merge(other *moveUnit) {
 	u.sessions = append(u.sessions, other.sessions...)
 	u.transactions += other.transactions
 	u.earlier = cmp.Or(u.earlier, other.earlier)
-	u.client.isStale = u.client.isStale || u.isPinned != other.isPinned
+	if u.isPinned != other.isPinned {
+		u.client.markStale()
+	}
 	u.move.merge(&other.move)
-	u.client.moving = slices.DeleteFunc(u.client.moving, func(x *moveUnit) bool { return x == other })
+	u.client.moving = except(u.client.moving, other)
 	u.markMoving()
 }
 
@@ -56,7 +58,7 @@ func (u *moveUnit) merge(other *moveUnit) {
 // too. A client may begin a session for each message.
 func (s *session) leaveUnitIfOver() {
 	if s.transactions == 0 && s.client.sessions.Get(s.engine) == nil {
-		s.unit.sessions = slices.DeleteFunc(s.unit.sessions, func(x *session) bool { return x == s })
+		s.unit.sessions = except(s.unit.sessions, s)
 	}
 }
 

@@ -7,12 +7,23 @@ import (
 
 // Between a session and one broker, a transfer never overtakes another, even on a different link.
 // Otherwise a client with a small window could fill it with parts of several messages, and complete
-// none.
+// none. So a part that has to wait gets a turn in a FIFO list, the order, and later parts wait
+// behind it.
 //
-// A frame that has to wait gets a turn, which is a position in a FIFO list, and later frames wait
-// behind it. Flows and dispositions need no turn, so that a consumer can clear a broker's resource
-// alarm. A frame loses its turn if it waits for something that might depend on the frames behind
-// it: credit, a move, or another broker.
+// For example, the links X and Y send to one broker, whose window closes:
+//
+//	X's part cannot be written   blockLater      X waits in the order
+//	it is queued                 recordLastTurn  turns: X
+//	Y's part arrives             yieldToEarlier  Y waits in the order, since X is ahead
+//	it is queued                 recordLastTurn  turns: X, Y
+//	the window opens             pump            X is sent, and then Y, by advanceOrders
+//
+// Joining takes two steps because a turn names a queued part, and link.pass runs before the part
+// is queued.
+//
+// Each link.pass begins with leaveOrder. A part thus loses its turn if it now waits for something
+// that might depend on the frames behind it: credit, a move, or another broker. Flows and
+// dispositions need no turn, so that a consumer can clear a broker's resource alarm.
 
 // order lists the turns of the waiting frames in one direction between a session and a broker.
 type order struct {
@@ -41,10 +52,10 @@ func (o *order) first() *link {
 	for ; len(o.turns) > 0; o.turns = o.turns[1:] {
 		t := o.turns[0]
 		switch p := t.link.queue.at(t.number); {
-		case p == nil || p.order != o:
+		case p == nil || p.order != o: // The part is gone, or has a turn elsewhere.
 		case t.link.queue.waitsIn == o:
 			return t.link
-		default:
+		default: // The link waits for something else now.
 			p.order = nil
 		}
 	}
@@ -63,43 +74,54 @@ func (l *link) orderAt(far *farEnd) *order {
 	return &far.session.toClient
 }
 
-// claimTurn makes the link's next frame wait in the far end's order if other frames are waiting
-// there. It reports whether the frame may be sent now.
-func (l *link) claimTurn(far *farEnd) bool {
+// leaveOrder ends the link's wait in an order. It keeps its turns if it waits there again before
+// order.first looks at them.
+func (l *link) leaveOrder() { l.queue.waitsIn = nil }
+
+// yieldToEarlier makes the link wait in the far end's order if any part has a turn there. It reports
+// whether another link is ahead, so that the link's next part may not be sent yet.
+func (l *link) yieldToEarlier(far *farEnd) (mustWait bool) {
 	o := l.orderAt(far)
 	if len(o.turns) == 0 {
-		return true
+		return false
 	}
 	l.queue.waitsIn = o
 	first := o.first()
-	return first == nil || first == l
+	return first != nil && first != l
 }
 
-// holdTurn makes later frames between the session and the far end's broker wait for the link's next
-// frame.
-func (l *link) holdTurn(far *farEnd) { l.queue.waitsIn = l.orderAt(far) }
+// blockLater makes the link wait in the far end's order, so that later parts between the session
+// and that broker stay behind the link's next part.
+func (l *link) blockLater(far *farEnd) { l.queue.waitsIn = l.orderAt(far) }
 
 // firstCreditWait is how long a message keeps its turn while a new far end has yet to get credit.
 const firstCreditWait = 2 * time.Second
 
-// holdTurnWhileOpening calls holdTurn as long as a sender's far end is waiting for its broker's
+// blockLaterWhileOpening calls blockLater as long as a sender's far end is waiting for its broker's
 // attach or first credit.
-func (l *link) holdTurnWhileOpening(far *farEnd) {
+func (l *link) blockLaterWhileOpening(far *farEnd) {
 	switch {
 	case !far.isAttached:
-		l.holdTurn(far)
+		l.blockLater(far)
 	case far.sent == 0:
 		creditBy := far.usedAt.Add(firstCreditWait)
 		l.client.wakeAt(creditBy)
 		if !isPast(creditBy) {
-			l.holdTurn(far)
+			l.blockLater(far)
 		}
 	}
 }
 
-// takeTurn gives the first part of the link's queue a turn in the order in which it waits, unless
-// it already has one.
-func (l *link) takeTurn() {
+// recordLastTurn gives the part that has just been queued a turn, if the link waits in an order.
+func (l *link) recordLastTurn() {
+	if o := l.queue.waitsIn; o != nil {
+		o.add(l, l.queue.pushed()-1)
+	}
+}
+
+// recordFirstTurn gives the first part of the link's queue a turn in the order in which it waits,
+// unless it already has one.
+func (l *link) recordFirstTurn() {
 	q := &l.queue
 	if !q.isEmpty() && q.waitsIn != nil && q.at(q.popped).order != q.waitsIn {
 		q.waitsIn.add(l, q.popped)

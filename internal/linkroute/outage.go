@@ -18,7 +18,7 @@ const redialEvery = 500 * time.Millisecond
 // awaitsConnection reports whether the far end has no broker connection, because the broker is
 // still being dialled or is down.
 func (far *farEnd) awaitsConnection() bool {
-	if far.link == nil {
+	if far.isDisowned() {
 		return far.isDown
 	}
 	return far.broker != nil && far.broker.conn == nil
@@ -28,8 +28,7 @@ func (far *farEnd) awaitsConnection() bool {
 // All of a client's waiting links retry together.
 func (l *link) awaitRedial(down *farEnd) {
 	c := l.client
-	l.next = nil
-	l.down = down
+	l.noteDown(down)
 	down.hop.noteMissed()
 	if now := time.Now(); !c.redialAt.After(now) {
 		c.redialAt = now.Add(redialEvery)
@@ -42,7 +41,7 @@ func (l *link) awaitRedial(down *farEnd) {
 func (l *link) checkOutage() {
 	c := l.client
 	isWaiting := (l.next == nil && l.down != nil) || (l.next != nil && l.next.awaitsConnection())
-	if l.isAnswered || l.isClosing() || c.farewell != nil || !isWaiting {
+	if l.isAnswered || l.isClosing() || c.farewell.isDue() || !isWaiting {
 		return
 	}
 	deadline := l.askedAt.Add(c.router.DeliveryTimeout)
@@ -69,12 +68,11 @@ func (l *link) waitedFor() *farEnd { return cmp.Or(l.main(), l.down) }
 // the delivery timeout.
 func (l *link) awaitConnection(p *part, far *farEnd) {
 	c := l.client
-	x := &l.anonymous
-	x.waitsSince = cmp.Or(x.waitsSince, time.Now())
-	if far.link == nil {
+	since := l.anonymous.beginWait()
+	if far.isDisowned() {
 		far.hop.noteMissed()
 	}
-	deadline := x.waitsSince.Add(c.router.DeliveryTimeout)
+	deadline := since.Add(c.router.DeliveryTimeout)
 	c.wakeAt(deadline)
 	if !isPast(deadline) {
 		c.wakeAt(time.Now().Add(retryTarget))
@@ -92,7 +90,7 @@ func (l *link) awaitConnection(p *part, far *farEnd) {
 
 // giveUpOn closes the client's connection, because a far end's broker has stayed down.
 func (c *Client) giveUpOn(far *farEnd) {
-	if c.farewell == nil && c.phase == open {
+	if !c.farewell.isDue() && c.phase == open {
 		far.hop.countRefusal(refusedUnreachable)
 		c.router.Log.Info("client disconnected: a broker that it needs is unreachable",
 			"hop", far.destination.broker.Name, "from", c.conn.RemoteAddr().String())

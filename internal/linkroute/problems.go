@@ -208,7 +208,7 @@ func (l *link) isMoving() bool {
 	if l.down != nil || l.far == nil || l.isClosing() {
 		return false
 	}
-	hasFallenBack := l.isAnonymous() && time.Since(l.anonymous.problemAt) < patience
+	hasFallenBack := l.isAnonymous() && l.anonymous.fallback.isRecent()
 	return l.move.isWanted() || l.hasDueStandby() || hasFallenBack || l.heldBackFrom() != nil
 }
 

@@ -57,7 +57,7 @@ func (b *broker) renew() {
 	}
 	if !b.conn.TakesNewToken() {
 		b.renewal.isOutdated = true
-		b.client.isStale = true
+		b.client.markStale()
 		return
 	}
 	// This goroutine ends when the connection closes, or when the client's context is cancelled.
@@ -74,7 +74,7 @@ func (b *broker) handleRenewal(err error) {
 		return
 	}
 	b.renewal.isOutdated = err != nil
-	b.client.isStale = true
+	b.client.markStale()
 	if err != nil {
 		b.retryRenewal(err)
 	} else {
@@ -118,7 +118,7 @@ func (b *broker) hasPredecessor() bool {
 // restore lets a connection that gets no successor serve all sessions until the next try.
 func (b *broker) restore(why error) {
 	b.renewal.isOutdated = false
-	b.client.isStale = true
+	b.client.markStale()
 	b.retryRenewal(why)
 }
 
@@ -145,7 +145,7 @@ func (b *broker) isVacating() bool { return b.renewal.isOutdated && !b.conn.Toke
 // whether the unit must stay on its connection.
 func (l *link) noteChange() {
 	if l.session.unit.isPinned != l.session.unit.hasPinnedLink() || l.needsRenewal() {
-		l.client.isStale = true
+		l.client.markStale()
 	}
 }
 
@@ -179,7 +179,7 @@ func (far *farEnd) isVacating() bool {
 
 // needsRenewal reports whether the link has to leave a vacating connection.
 func (l *link) needsRenewal() bool {
-	mustLeave := func(far *farEnd) bool { return far != l.next && !far.isStandby() && far.isVacating() }
+	mustLeave := func(far *farEnd) bool { return far.isVacating() && far.isWorking() && far.role() != firstEnd }
 	return !l.session.unit.isPinned && slices.ContainsFunc(l.ends, mustLeave)
 }
 
@@ -191,10 +191,8 @@ func (l *link) moveInPlace() {
 		return
 	}
 	l.dropNext()
-	next := l.newFarEnd([]destination{l.far.destination})
-	l.move.to = l.far.destination.broker.Name
-	l.next = next
-	next.connect()
+	l.move.headFor(l.far.destination.broker.Name)
+	next := l.connectNext([]destination{l.far.destination})
 	next.passedOver = l.far.passedOver
 }
 
@@ -202,7 +200,7 @@ func (l *link) moveInPlace() {
 func (l *link) detachVacating(old *farEnd) {
 	for _, far := range slices.Clone(l.ends) {
 		mayLeave := far.open == 0 && !l.session.unit.isPinned
-		isLeftOver := far != old && l.isOther(far) && far.isVacating()
+		isLeftOver := far != old && l.roleOf(far) == additionalEnd && far.isVacating()
 		if isLeftOver && mayLeave {
 			far.abandon()
 		}
@@ -218,7 +216,7 @@ func (far *farEnd) keptBroker() *broker {
 		return maker.broker
 	}
 	for _, b := range slices.Backward(l.client.brokers) {
-		isLeaving := far.isMove() && b.isVacating() && !l.session.unit.isPinned
+		isLeaving := far.role().isMove() && b.isVacating() && !l.session.unit.isPinned
 		isUsable := b.Key == far.key && !b.isClosing
 		if isUsable && !isLeaving && l.session.unit.uses(b) {
 			return b

@@ -76,7 +76,7 @@ func (b *broker) replacements() map[string]Broker {
 		add(c.home.order)
 	}
 	for far := range b.ends.All {
-		if far.link != nil {
+		if !far.isDisowned() {
 			ch, _ := c.routedChoiceFor(c.view, &c.home, far.subject()) // A refusal leaves no choice.
 			add(ch.all)
 		}
@@ -87,7 +87,7 @@ func (b *broker) replacements() map[string]Broker {
 // subject returns the subject of a lookup that has led to the far end's route.
 func (far *farEnd) subject() *subject {
 	l := far.link
-	if !l.isAnonymous() || far == l.far {
+	if !l.isAnonymous() || far.role() == currentEnd {
 		return &l.subject
 	}
 	for _, t := range l.anonymous.targets {

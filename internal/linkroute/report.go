@@ -61,10 +61,10 @@ func StateOf(el *engine.Link) LinkState {
 		x.State = admin.LinkMoving
 		x.MovingTo = heldBackFrom.broker.Name
 		x.Reason = "waiting for the end of a transaction"
-	case time.Since(l.anonymous.problemAt) < patience:
+	case l.anonymous.fallback.isRecent():
 		x.State = admin.LinkMoving
-		x.MovingTo = l.anonymous.wanted
-		x.Reason = clip("some of its messages wait, or still go to their former broker: " + l.anonymous.problem)
+		x.MovingTo = l.anonymous.fallback.wanted
+		x.Reason = clip("some of its messages wait, or still go to their former broker: " + l.anonymous.fallback.problem)
 	case l.isLeftBehind(l.client.view, &l.client.home):
 		x.Reason = "it belongs to this broker, and stays although the table leads elsewhere"
 	}
@@ -75,7 +75,7 @@ func StateOf(el *engine.Link) LinkState {
 // yet.
 func (c *Client) EngineLinks(f func(*engine.Link)) {
 	for l := range c.allLinks() {
-		if !l.engine.Gone() && l.toClient == nil {
+		if !l.engine.Gone() && l.detaches.toClient == nil {
 			f(l.engine)
 		}
 	}

@@ -13,28 +13,33 @@ import (
 
 // A broker authorizes the login that it is given. With login: client, that is the client's own
 // login, and the router has nothing to decide. Otherwise it is the hop's login, so the router must
-// know the client and check its rights.
+// know the client and check its rights:
+//
+//	the client's login was    hop with login: client    hop with the router's login
+//	verified by a broker      the broker decides        refused
+//	verified by the router    refused                   needs an entry in its list
+//	ANONYMOUS                 the broker decides        needs an entry, unless the client is local
+//
+// For example, alice has the send list `orders.*`. At a hop with the router's login, she may attach
+// a sender to "orders.uk", but no sender to "billing", and no receiver unless her receive list names
+// its address. rightsmessage.go checks the names inside her messages.
 
 // checkRights returns an error if the client may not pass a link to a destination. For a home, s is
 // nil.
 func (c *Client) checkRights(d *destination, s *subject) *wire.Error {
-	if d.isSelf() {
-		return nil
-	}
-	if slices.Contains(pathOf(c.conn.Engine.Remote()), any(c.router.ID)) {
+	switch {
+	case d.isSelf():
+		return nil // The node checks the links to its message routes.
+	case slices.Contains(pathOf(c.conn.Engine.Remote()), any(c.router.ID)):
 		return newError(condLoop, "link routes form a loop: this connection has passed through this router before")
-	}
-	if d.broker.ClientLogin {
-		if c.conn.Engine.User() != "" {
-			return unauthorized("this broker takes the client's own login, and a login that the router has verified is not passed on: connect to a listener whose home has login: client")
-		}
+	case d.broker.ClientLogin && c.conn.Engine.User() != "":
+		return unauthorized("this broker takes the client's own login, and a login that the router has verified is not passed on: connect to a listener whose home has login: client")
+	case d.broker.ClientLogin:
 		return nil
-	}
-	if c.login.isBrokers {
+	case c.login.isBrokers:
 		return unauthorized("this client has logged in at a broker, so its links are passed only to hops with login: client")
-	}
-	if !c.needsEntry(d) || s == nil {
-		return nil
+	case !c.needsEntry(d), s == nil:
+		return nil // The client is local, or its links to the home are checked one by one.
 	}
 	if err := c.checkEntry(s); err != nil {
 		return err
@@ -73,11 +78,10 @@ func (c *Client) checkEntry(s *subject) *wire.Error {
 }
 
 // checkFurtherNames checks everything else that the broker would interpret as a name, both in the
-// attach and in the address that the broker receives. Names that come from the route itself need no
-// entry in the client's list.
+// attach and in the address that the broker receives.
 func (c *Client) checkFurtherNames(d *destination, s *subject) error {
 	limit := admin.LimitOf(c.listFor(s.isSender))
-	if !limit.IsSet() {
+	if !limit.IsSet() { // The list allows every name.
 		return nil
 	}
 	if s.attach != nil {
@@ -90,8 +94,13 @@ func (c *Client) checkFurtherNames(d *destination, s *subject) error {
 	if d.route != nil && !d.isHome {
 		written = d.route.Address
 	}
-	if c.temporary[s.address] != nil || !brokername.AddsNames(written, target) || limit.List.Spells(s.name) {
-		return nil
+	switch {
+	case c.temporary[s.address] != nil:
+		return nil // The client has created this node.
+	case !brokername.AddsNames(written, target):
+		return nil // Names that come from the route itself need no entry.
+	case limit.List.Spells(s.name):
+		return nil // The list has this very address.
 	}
 	if target == s.name && !brokername.IsPlain(s.address) { // The list may include the prefix.
 		target = s.address
@@ -117,8 +126,10 @@ func (l *link) subjectTo(address string) subject {
 // CheckRights detaches the links that the client's account no longer allows.
 func (c *Client) CheckRights() {
 	for l := range c.allLinks() {
-		clear(l.anonymous.targets)
-		c.isStale = c.isStale || l.standby != nil
+		l.anonymous.dropTargets()
+		if l.standby != nil { // The standby may have become allowed or forbidden.
+			c.markStale()
+		}
 		for _, far := range l.ends {
 			if far.isAttached && far.broker != nil {
 				far.setChecks()

@@ -9,6 +9,13 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
+// The rights of a link (rights.go) do not cover a message that names further destinations. RabbitMQ
+// also routes by the keys in the x-cc annotation, and another router prefers a message's own address
+// to the link's target. So where a sender uses the router's login, those names are checked too.
+//
+// For example, alice may send to `orders.*`, and her link to "orders.uk" is passed to another router.
+// A message whose to is "billing" is rejected, and the link goes on.
+
 // messageChecks says what is checked in each message on a sender's far end.
 type messageChecks struct {
 	// limit restricts the names in x-cc. It is the zero value if the client's list allows every

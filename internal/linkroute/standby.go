@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -13,13 +12,29 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// With a standby route, each passed link is also attached at the route's hop, without credit. That
-// shows whether the broker would accept the link. A link to a queue is then detached there again.
+// Before links are moved to a broker, an operator wants to know that it would accept them. With a
+// standby route, each passed link is also attached at the route's hop, without credit:
 //
-// A topic retains messages only for its subscriptions, so a subscription's standby stays attached
-// and collects messages. Once the table routes the link itself to the standby's place, the standby
-// is called "due". It becomes the link's next far end when the old subscription is empty, and an
-// ordinary move follows (move.go).
+//	standbyAttaching --> standbyChecking --> standbyReady
+//	    ^      |               |                  |
+//	    |      v               v                  | a subscription's far end is lost
+//	    +---- standbyFailed <---------------------+
+//	 after a pause
+//
+// A link to a queue is detached there again once it is ready. A topic retains messages only for its
+// subscriptions, so a subscription's standby stays attached and collects messages, until the link
+// moves to it (standbydue.go). A standby that fails does not disturb its link.
+
+// standbyState says how far the check of a standby has come.
+type standbyState uint8
+
+const (
+	standbyRefused   standbyState = iota // the route leads nowhere that the client may use
+	standbyAttaching                     // the broker has not answered
+	standbyChecking                      // the broker has attached the link; a coordinator may be outstanding
+	standbyReady                         // the broker has accepted the link, or the link is there already
+	standbyFailed                        // the latest try has failed, and another follows
+)
 
 // standby is the state of a link that a standby route matches.
 type standby struct {
@@ -34,11 +49,22 @@ type standby struct {
 	isListed       bool // the standby is in Client.standbys
 	isOfNewLink    bool // the link has attached after the standby route was added
 
-	problem    string // why the latest try has failed
-	retryAt    time.Time
-	retryAfter time.Duration
+	retry retry
+	idle  idleClock // idle time of the old subscription; runs while the standby is due
+}
 
-	idle idleClock // idle time of the old subscription; runs while the standby is due
+func (x *standby) state() standbyState {
+	switch {
+	case x.isReady:
+		return standbyReady
+	case x.far == nil:
+		return standbyRefused
+	case x.far.isDisowned():
+		return standbyFailed
+	case x.far.isAttached:
+		return standbyChecking
+	}
+	return standbyAttaching
 }
 
 // mayStandBy reports whether the link has an address that means something at another broker.
@@ -79,7 +105,7 @@ func (b *broker) servesOnlyStandbys() bool {
 // connection to that broker.
 func (l *link) transactedStandby() *farEnd {
 	x := l.standby
-	hasFarEnd := x != nil && x.far != nil && x.far.link != nil
+	hasFarEnd := x != nil && x.far != nil && !x.far.isDisowned()
 	if !hasFarEnd || !x.isSubscription || !l.needsTransactions() {
 		return nil
 	}
@@ -107,25 +133,10 @@ func (l *link) followStandby() {
 	if x == nil {
 		return
 	}
-	if x.isDue != isDue {
-		l.cancelMove()
-		x.isDue = isDue
-		x.idle = idleClock{}
+	x.setDue(isDue)
+	if isDue {
+		x.prepareMove(p)
 	}
-	if !isDue {
-		return
-	}
-	if x.isRetryDue() {
-		x.attach([]destination{p.destination})
-	}
-	if x.far.link != nil {
-		x.far.setPlacement(p)
-	}
-	l.move.to = p.broker.Name
-	if l.needsTransactions() { // The session's other links have to wait for it.
-		l.wantMove()
-	}
-	x.list()
 }
 
 // placeStandby creates, retries or drops the link's standby according to the standby routes.
@@ -141,22 +152,26 @@ func (l *link) placeStandby() {
 	}
 	ch, refusal := c.choiceOf(&lead, &l.subject)
 	x := l.standby
-	if x != nil && x.far != nil && indexOf(ch.all, x.far.place) >= 0 {
+	if x != nil && x.far != nil && indexOf(ch.all, x.far.place) >= 0 { // The standby is in the right place.
 		if x.isRetryDue() {
 			x.attach(c.order(ch))
 		}
 		return
 	}
 	l.dropStandby()
-	x = &standby{link: l, isSubscription: l.subscribesBy(lead.Group.Matches[0].Route)}
-	l.standby = x
+	l.standby = &standby{link: l, isSubscription: l.subscribesBy(lead.Group.Matches[0].Route)}
+	l.standby.begin(ch, refusal)
+}
+
+// begin makes the first try of a new standby. refusal says why ch is empty, if it is.
+func (x *standby) begin(ch choice, refusal *wire.Error) {
 	switch {
 	case refusal != nil:
-		x.problem = describe(refusal)
-	case indexOf(ch.all, l.far.place) >= 0: // The link is there already.
+		x.retry = retry{problem: describe(refusal)}
+	case indexOf(ch.all, x.link.far.place) >= 0: // The link is there already.
 		x.isReady = true
 	default:
-		x.attach(c.order(ch))
+		x.attach(x.link.client.order(ch))
 	}
 }
 
@@ -167,19 +182,16 @@ func (x *standby) attach(candidates []destination) {
 	x.link.noteChange() // A transacted standby keeps its session on its connection.
 }
 
-// hasFailed reports whether the latest attempt has failed, so that a retry is needed.
-func (x *standby) hasFailed() bool { return x.far != nil && x.far.link == nil && !x.isReady }
-
-func (x *standby) isRetryDue() bool { return x.hasFailed() && isPast(x.retryAt) }
+func (x *standby) isRetryDue() bool { return x.state() == standbyFailed && isPast(x.retry.at) }
 
 // retryStandby is called when the client's timer has fired.
 func (l *link) retryStandby() {
 	x := l.standby
-	if x == nil || !x.hasFailed() {
+	if x == nil || x.state() != standbyFailed {
 		return
 	}
-	l.client.wakeAt(x.retryAt)
-	if isPast(x.retryAt) {
+	l.client.wakeAt(x.retry.at)
+	if isPast(x.retry.at) {
 		l.follow()
 	}
 }
@@ -194,6 +206,21 @@ func (x *standby) handleAnswer(a *wire.Attach) {
 	}
 	x.coordinator = l.coordinatorFor(x.far)
 	x.list()
+}
+
+// finishCheck marks an attached standby as ready, once its broker has accepted the coordinator link
+// if one is needed.
+func (x *standby) finishCheck() {
+	switch co := x.coordinator; {
+	case co != nil && co.failure != nil:
+		x.refuse(co.refusal())
+	case co == nil || co.isAttached:
+		x.isReady = true
+		x.retry.clearProblem()
+		if !x.isSubscription {
+			x.detach(true)
+		}
+	}
 }
 
 // refuse ends an attempt whose broker could not serve the link.
@@ -212,16 +239,14 @@ func (x *standby) handleGone() {
 func (x *standby) noteFailure(e *wire.Error, detail error) {
 	l := x.link
 	problem := describeFailure(e, detail)
-	if x.problem == "" && !l.isClosing() {
+	if x.retry.problem == "" && !l.isClosing() {
 		l.client.router.Log.Warn("a link's standby is not ready",
 			"address", clip(l.address), "hop", x.far.destination.broker.Name, "reason", clip(problem))
 	}
 	x.isReady = false
 	x.coordinator = nil
-	x.problem = problem
-	x.retryAfter = min(max(2*x.retryAfter, firstRetry), lastRetry)
-	x.retryAt = time.Now().Add(x.retryAfter)
-	l.client.wakeAt(x.retryAt)
+	x.retry.noteFailure(problem)
+	l.client.wakeAt(x.retry.at)
 }
 
 // isDurable reports whether a detach that closes the link would delete a durable subscription.
@@ -231,7 +256,7 @@ func (x *standby) isDurable() bool {
 
 // detach detaches the standby's far end, unless it has already ended.
 func (x *standby) detach(closed bool) {
-	if far := x.far; far != nil && far.link != nil {
+	if far := x.far; far != nil && !far.isDisowned() {
 		x.leaveMove()
 		far.disown()
 		far.detach(closed, nil)
@@ -248,11 +273,11 @@ func (l *link) dropStandby() {
 	if x.isDue {
 		l.cancelMove()
 	}
-	isUnsubscribed := l.toClient == nil && l.toBroker != nil && l.toBroker.Closed
-	x.detach(!x.isDurable() || isUnsubscribed)
+	x.detach(!x.isDurable() || l.detaches.isClosedByClient())
 	l.standby = nil
 }
 
+// list makes Client.advanceStandbys look at the standby, until it has no steps left.
 func (x *standby) list() {
 	if c := x.link.client; !x.isListed {
 		x.isListed = true
@@ -274,29 +299,12 @@ func (x *standby) advance() bool {
 	if l.standby != x || l.isClosing() {
 		return false
 	}
-	if x.isBeingChecked() {
+	if x.state() == standbyChecking {
 		x.finishCheck()
 	}
 	if x.isDue {
 		x.watchOldSubscription()
 		x.joinMove()
 	}
-	return x.isDue || x.isBeingChecked()
-}
-
-func (x *standby) isBeingChecked() bool { return x.far.link != nil && x.far.isAttached && !x.isReady }
-
-// finishCheck marks an attached standby as ready, once its broker has accepted the coordinator link
-// if one is needed.
-func (x *standby) finishCheck() {
-	switch co := x.coordinator; {
-	case co != nil && co.failure != nil:
-		x.refuse(co.refusal())
-	case co == nil || co.isAttached:
-		x.isReady = true
-		x.problem = ""
-		if !x.isSubscription {
-			x.detach(true)
-		}
-	}
+	return x.isDue || x.state() == standbyChecking
 }

@@ -11,9 +11,18 @@ import (
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
-// This file feeds the survey, which records how passed links use each address. A usage (below) is
-// one link's use of one address. A message changes only non-atomic fields of its usage, under the
-// client's lock. Management links and the router's own message routes are not surveyed.
+// The survey records how passed links use each address, so that a move can be planned. It is shared
+// by all clients, so a link reports to it through a usage: one link's use of one address at one
+// broker. Management links and the router's own message routes are not surveyed.
+//
+// For example, a receiver of "orders" moves from broker A to B:
+//
+//	A answers the attach   surveyAnswer    a usage of "orders" at A joins the survey
+//	the link switches      surveyArrival   a second usage, at B, joins it
+//	the link ends          surveyEnd       both leave
+//
+// An anonymous sender gets a usage for each address that it sends to. surveymessage.go counts the
+// messages, and surveycensus.go says which usages are in use now.
 
 // Survey records how links use addresses. Its methods are called under a connection's lock.
 type Survey interface {
@@ -59,7 +68,6 @@ type linkFeed struct {
 	subscription *survey.SubscriptionID // without the hop; nil unless the link is durable
 	drains       uint64                 // number of drain flows with which a receiver has polled
 	usages       smallmap.Map[usageKey, *usage]
-	target       *target // the target of an anonymous sender's next message
 }
 
 // surveyAnswer reads the answer to the link's first attach.
@@ -117,7 +125,7 @@ func (l *link) surveyArrival() {
 // subscription.
 func (far *farEnd) surveyDetach(closed bool) {
 	l := far.link
-	hasServed := l != nil && (far == l.far || far.usage != nil)
+	hasServed := l != nil && (far.role() == currentEnd || far.usage != nil)
 	switch {
 	case !hasServed || l.feed.subscription == nil:
 	case closed:
@@ -138,28 +146,40 @@ func (l *link) ensureUsage(far *farEnd, s *subject, traits survey.Traits) *usage
 	if far.isSelf() || s.address == "" || s.isManagement() {
 		return nil
 	}
-	c := l.client
 	key := usageKey{far.key, s.address, far.address}
 	if u := l.feed.usages.Get(key); u != nil {
 		return u
 	}
-	if l.feed.usages.Len()%maxTargets == maxTargets-1 {
+	if l.feed.usages.Len()%maxTargets == maxTargets-1 { // An anonymous sender may use any number.
 		l.leaveUsages(func(u *usage) bool { return u.open == 0 })
 	}
+	described := l.describeUse(far, s, traits)
+	u := &usage{usageKey: key, kind: described.Traits.Kind, tally: l.client.router.Survey.Join(described, time.Now())}
+	readsCopies := !l.isSender && l.asked.Source != nil && l.asked.Source.DistributionMode == "copy"
+	u.isBrowsing = u.kind == survey.Queue && readsCopies
+	l.feed.usages.Put(key, u)
+	return u
+}
+
+// describeUse returns what the survey is told about a new usage.
+func (l *link) describeUse(far *farEnd, s *subject, traits survey.Traits) survey.Link {
+	c := l.client
 	isKindless := s.kind == "" && (traits.Kind == "" || traits.Kind == survey.Unknown)
 	traits.Kind = far.kindOf(s, traits.Kind)
 	// The address may have been created through another member.
 	if c.router.temporaries.find(c.view, s) != nil {
 		traits.Kind = survey.Temporary
 	}
-	u := &usage{usageKey: key, kind: traits.Kind, tally: c.router.Survey.Join(survey.Link{
-		Way: survey.Way{Home: c.home.name, Address: clip(s.address), Name: clip(s.name)}, Traits: traits,
-		IsSender: l.isSender, IsKindless: isKindless, Hop: far.destination.broker.Name, Client: clip(c.conn.Engine.Remote().ContainerID),
-		Node: clip(cmp.Or(far.address, s.name)), VirtualHost: clip(far.broker.virtualHost()),
-	}, time.Now())}
-	u.isBrowsing = traits.Kind == survey.Queue && !l.isSender && l.asked.Source != nil && l.asked.Source.DistributionMode == "copy"
-	l.feed.usages.Put(key, u)
-	return u
+	return survey.Link{
+		Way:         survey.Way{Home: c.home.name, Address: clip(s.address), Name: clip(s.name)},
+		Traits:      traits,
+		IsSender:    l.isSender,
+		IsKindless:  isKindless,
+		Hop:         far.destination.broker.Name,
+		Client:      clip(c.conn.Engine.Remote().ContainerID),
+		Node:        clip(cmp.Or(far.address, s.name)),
+		VirtualHost: clip(far.broker.virtualHost()),
+	}
 }
 
 // kindOf returns shown if that kind is known. Otherwise it returns the kind given by the prefix or

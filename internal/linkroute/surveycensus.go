@@ -2,11 +2,18 @@ package linkroute
 
 import (
 	"slices"
-	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
+
+// The survey's tallies say what has happened at an address. To decide whether a move may go on, it
+// also needs what is there now. Keeping that up to date would cost each message, so a census
+// collects it from all clients when it is asked for.
+//
+// For example, a receiver of "orders" has moved from broker A to B, and holds 3 messages. It has a
+// usage at each broker (survey.go). The census counts 1 link and 3 unsettled deliveries for B, and
+// no link for A.
 
 // Census counts the links, unsettled deliveries and open transactions. Each client follows the
 // current table first. The caller holds no lock.
@@ -30,6 +37,7 @@ func (r *Router) Census() *survey.Census {
 	return census
 }
 
+// addTo adds the link and its unsettled deliveries to a census.
 func (l *link) addTo(census *survey.Census) {
 	isAttached := l.far != nil && !l.isClosing()
 	var holdup survey.Holdup
@@ -87,10 +95,10 @@ func (l *link) isUsing(u *usage) bool {
 	}
 	c := l.client
 	x := &l.anonymous
-	mayLag := x.view != c.view || time.Since(x.problemAt) < patience
+	mayLag := x.view != c.view || x.fallback.isRecent()
 	if t := x.targets[u.address]; mayLag && t != nil && t.usage == u {
 		return true
 	}
 	ch, _ := c.choiceFor(c.view, &c.home, new(c.Naming().subjectFor(u.address, true)))
-	return slices.ContainsFunc(ch.all, func(d destination) bool { return d.key == u.broker })
+	return ch.hasBroker(u.broker)
 }

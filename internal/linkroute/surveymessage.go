@@ -8,6 +8,14 @@ import (
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
+// The survey wants each address's message count and the features that its messages use, but a message
+// must stay cheap. So a message changes only plain fields of its usage (survey.go), under the
+// client's lock, and only a sample is parsed.
+//
+// For example, 1,000 messages arrive on a new link in one read. The first 64 are parsed, and then
+// numbers 251, 502 and 753. The survey hears of a sample only if its traits differ from the one
+// before. Client.Flush then adds 1,000 to the shared tally in one call.
+
 // The survey samples the first surveyFirst messages of a usage, and then one in every surveyEvery.
 // surveyEvery is a prime, so that sampling does not synchronize with a pattern in the traffic.
 const (
@@ -15,18 +23,26 @@ const (
 	surveyEvery = 251
 )
 
+// isSampleDue reports whether the usage's next message is to be parsed.
+func (u *usage) isSampleDue() bool { return u.messages < surveyFirst || u.messages%surveyEvery == 0 }
+
+// isAt reports whether the usage, which may be nil, still counts for the far end's node.
+func (u *usage) isAt(far *farEnd) bool {
+	return u != nil && !u.hasLeft && u.broker == far.key && u.node == far.address
+}
+
 // surveyMessage is called before the far end carries a message that begins with head, and samples
 // the message if that is due. For an anonymous sender, it first sets the far end's usage from the
 // message's address.
 func (far *farEnd) surveyMessage(l *link, head []byte) {
-	if t := l.feed.target; t != nil {
-		if t.usage == nil || t.usage.hasLeft || t.usage.broker != far.key || t.usage.node != far.address {
+	if t := l.anonymous.latest; t != nil {
+		if !t.usage.isAt(far) {
 			t.usage = l.usageOfMessage(far, t.address, head)
 		}
 		far.usage = t.usage
 	}
 	u := far.usage
-	if u == nil || (u.messages >= surveyFirst && u.messages%surveyEvery != 0) {
+	if u == nil || !u.isSampleDue() {
 		return
 	}
 	if shown := survey.ReadMessage(head, l.isSender); shown != u.sampled {
@@ -37,7 +53,7 @@ func (far *farEnd) surveyMessage(l *link, head []byte) {
 	// stream has an offset, so the first one decides.
 	if u.messages == 0 && u.sampled.Kind == survey.Stream && !l.readsStream {
 		l.readsStream = true
-		l.client.isStale = true // This cancels a move that has begun.
+		l.client.markStale() // This cancels a move that has begun.
 	}
 }
 

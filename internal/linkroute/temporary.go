@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
@@ -258,16 +257,15 @@ func (r *Router) announcedAt(member, text string) *temporary {
 
 // followTemporaries routes again any addresses that the client used before they were announced.
 func (c *Client) followTemporaries(added map[string]*temporary) {
-	c.claims = nil
+	c.forgetClaims()
 	for l := range c.allLinks() {
 		if added[l.address] != nil || added[l.name] != nil {
-			c.isStale = true
+			c.markStale()
 		}
-		for address, t := range l.anonymous.targets {
-			if name, _ := c.told.cut(address); added[address] != nil || added[name] != nil {
-				t.foundAt = time.Time{}
-			}
-		}
+		l.anonymous.outdate(func(t *target) bool {
+			name, _ := c.told.cut(t.address)
+			return added[t.address] != nil || added[name] != nil
+		})
 	}
 }
 

@@ -213,7 +213,7 @@ func (t *transaction) finish(state []byte) {
 	}
 	// A client that has lost its broker learns of that from the close, as it would on a direct
 	// connection.
-	isToldByClose := hasFailed && c.farewell != nil
+	isToldByClose := hasFailed && c.farewell.isDue()
 	if t.discharge != nil && !isToldByClose {
 		t.discharge.SendState(state, true)
 	}
@@ -227,7 +227,7 @@ func (t *transaction) finish(state []byte) {
 	for _, s := range t.sessions {
 		s.transactions--
 		s.unit.transactions--
-		s.unit.move.progress++
+		s.unit.move.noteProgress()
 		s.unit.releaseTable()
 		// Do this now, since a consuming client begins its next transaction before it sends again.
 		for l := range s.unit.allLinks() {

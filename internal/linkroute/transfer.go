@@ -7,6 +7,22 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
+// A passed message is not assembled. Each transfer frame, called a part, is sent on as it arrives,
+// and is copied only if it has to wait. Both directions share one path and the link's one queue,
+// since a link carries messages in only one of them:
+//
+//	HandleTransfer --> take --> pass --> chooseEnd (a sender's first part) --> send
+//	                    |        ^
+//	                    v        |
+//	                  queue --> pump
+//
+// For example, a sender's message of three parts arrives while its far end has no credit. chooseEnd
+// returns nil, so take queues the first part, and the others behind it. The broker's flow calls
+// pump, which passes all three on the far end that the first one gets.
+//
+// Whatever ends a wait must call pump. A discarded delivery's parts take the same path, but are not
+// sent. order.go keeps the frames of different links in order.
+
 // HandleTransfer handles a transfer frame from the client.
 func (l *link) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, payload []byte) {
 	if in.First {
@@ -40,7 +56,7 @@ func (far *farEnd) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, paylo
 	// delivery would be lost, so it is passed on.
 	if in.First && !l.hasNoReceiver() && (!far.isDetaching || in.Settled) {
 		l.client.sent++
-		l.session.unit.move.noteTransfer(l)
+		l.noteDelivery()
 		far.arriving = l.newDelivery(in)
 		far.surveyMessage(l, payload)
 		far.arriving.setEnd(far)
@@ -68,13 +84,13 @@ func (l *link) take(arriving **delivery, in *engine.InDelivery, t *wire.Transfer
 	wasEmpty := l.queue.isEmpty()
 	if !wasEmpty || !l.pass(&p) {
 		l.queue.push(&p, from)
-		if o := l.queue.waitsIn; o != nil {
-			o.add(l, l.queue.pushed()-1)
-		}
+		l.recordLastTurn()
 	}
-	isDiverted := (l.isSender && l.engine.Credit() == 0) || l.isAnonymous()
-	// The frame may complete a message's address, or leave the far end's credit unused.
-	if !wasEmpty || isDiverted {
+	switch {
+	case !wasEmpty: // The frame may complete the head of a message that waits.
+		l.pump()
+	case l.isSender && l.engine.Credit() == 0, l.isAnonymous():
+		// The message may have left the current far end's credit unused, which the client then gets.
 		l.pump()
 	}
 }
@@ -82,51 +98,59 @@ func (l *link) take(arriving **delivery, in *engine.InDelivery, t *wire.Transfer
 // pass sends as much of a part as it can, and reports whether the part is finished.
 func (l *link) pass(p *part) bool {
 	d := p.delivery
-	to := l.engine
-	far := p.delivery.far
-	l.queue.waitsIn = nil
+	far := d.far
+	l.leaveOrder()
 	if l.isSender && d.isWaiting {
 		far = l.chooseEnd(p)
 		if far == nil && !d.isDiscarded {
 			return false
 		}
 	}
-	if !d.isDiscarded {
-		if l.isSender {
-			to = far.engine
-		} else if d.isWaiting && !to.HadCredit() {
-			return false
-		}
-		if !l.claimTurn(far) {
-			return false
-		}
-		t := &p.transfer
-		state := p.transfer.State
-		if l.isSender && d.txn != nil {
-			t.State = d.stateWithID(t.State, d.txn.brokerID)
-		} else if l.acquiresIn != nil && wire.PeekState(t.State) == wire.Transactional {
-			t.State = d.stateWithID(t.State, l.acquiresIn.id[:])
-		}
-		n, done := to.SendPart(&d.out, t, p.payload)
-		t.State = state // Restore it: the part may be queued, and Client.scratch is reused.
-		if d.isWaiting && (n > 0 || done) {
-			d.begin(far)
-			if d.trace != nil {
-				d.trace.ID = admin.TracedIDOf(p.payload)
-			}
-		}
-		p.payload = p.payload[n:]
-		if !done {
-			if to.IsUsable() {
-				l.holdTurn(far)
-			}
-			return false
-		}
+	if !d.isDiscarded && !l.send(p, far) {
+		return false
 	}
 	if p.isLast() {
 		d.complete(p.transfer.Aborted)
 	}
 	return true
+}
+
+// send writes a part to a sender's far end, or to a receiver's client. It reports whether all of the
+// part was written, and otherwise leaves the rest in p.
+func (l *link) send(p *part, far *farEnd) bool {
+	d := p.delivery
+	to := l.engine
+	if l.isSender {
+		to = far.engine
+	} else if d.isWaiting && !to.HadCredit() {
+		return false
+	}
+	if l.yieldToEarlier(far) {
+		return false
+	}
+
+	// The client knows a transaction by the router's id, and the broker by its own.
+	t := &p.transfer
+	state := t.State
+	if l.isSender && d.txn != nil {
+		t.State = d.stateWithID(t.State, d.txn.brokerID)
+	} else if txn := l.acquisition.txn; txn != nil && wire.PeekState(t.State) == wire.Transactional {
+		t.State = d.stateWithID(t.State, txn.id[:])
+	}
+	n, done := to.SendPart(&d.out, t, p.payload)
+	t.State = state // Restore it: the part may be queued, and Client.scratch is reused.
+
+	if d.isWaiting && (n > 0 || done) {
+		d.begin(far)
+		if d.trace != nil {
+			d.trace.ID = admin.TracedIDOf(p.payload)
+		}
+	}
+	p.payload = p.payload[n:]
+	if !done && to.IsUsable() {
+		l.blockLater(far)
+	}
+	return done
 }
 
 // chooseEnd returns the far end on which a sender's delivery can be sent now. It returns nil if the
@@ -141,34 +165,38 @@ func (l *link) chooseEnd(p *part) *farEnd {
 	case d.txn != nil && d.txn.failure != nil:
 		d.discardInTransaction()
 		return nil
-	case far == nil || l.move.step == holding:
+	case far == nil, l.move.holdsMessages(): // The message waits for the link's first or new broker.
 		return nil
 	case l.isAnonymous():
 		far = l.endForMessage(p)
-	case d.txn == nil && l.leavesMessageRoutes():
+	case d.txn != nil: // It does not wait to leave the message routes, which spoil its transaction.
+	case l.leavesMessageRoutes():
 		return nil
-	case d.txn == nil && l.lacksRoutes():
+	case l.lacksRoutes():
 		l.awaitBroker(p)
 		return nil
 	}
-	if far == nil || (len(l.left) > 0 && l.mayOvertake(far)) {
+
+	switch {
+	case far == nil:
 		return nil
-	}
-	if !far.isAttached || far.engine.Credit() == 0 {
-		if far.link != nil {
-			l.holdTurnWhileOpening(far)
+	case len(l.left) > 0 && l.mayOvertake(far):
+		return nil
+	case !far.isAttached || far.engine.Credit() == 0:
+		if !far.isDisowned() {
+			l.blockLaterWhileOpening(far)
 		}
 		return nil
-	}
-	if far.checks.isNeeded() && !l.admit(p, far) {
+	case far.checks.isNeeded() && !l.admit(p, far):
 		return nil
 	}
+
 	far.surveyMessage(l, p.payload)
 	if d.txn != nil && !d.txn.touch(far) {
 		if d.txn.failure != nil {
 			d.discardInTransaction()
-		} else {
-			l.holdTurn(far)
+		} else { // The broker has yet to declare the transaction.
+			l.blockLater(far)
 		}
 		return nil
 	}
@@ -191,7 +219,7 @@ func (l *link) pump() {
 			l.queue.pop()
 			l.passOwedFlow()
 		}
-		l.takeTurn()
+		l.recordFirstTurn()
 		if l.isClosing() {
 			l.advanceDetach()
 		} else {
@@ -225,7 +253,7 @@ func (l *link) Resume() { l.pump() }
 
 // Resume continues sending when the broker can accept more frames.
 func (far *farEnd) Resume() {
-	if far.link != nil {
+	if !far.isDisowned() {
 		far.link.pump()
 	}
 }
