@@ -15,10 +15,21 @@ import (
 	"github.com/fingerpost/fingerpost/internal/net/silence"
 )
 
+// A peer has one goroutine while it is needed. It dials the hop's addresses in turn, waits for the end of
+// the connection, and starts again after a pause that grows from 100 ms to 5 s:
+//
+//	ensureConnected  starts the goroutine
+//	  redial         repeats serveOnce for as long as isNeeded
+//	    connect      tries each address
+//	      connectBy  dials one, and returns when its connection has ended
+//
+// While a connection to a failover address lasts, connectBy checks whether the first address is back.
+
 // ensureConnected keeps the peer connected while it is needed, unless the other end dials. The caller
 // holds the lock.
 func (p *peer) ensureConnected() {
-	if !p.running && (p.neighbour == nil || (p.neighbour.Dial != nil && p.leaving == 0)) {
+	mayDial := p.neighbour == nil || (p.neighbour.Dial != nil && p.leaving == 0)
+	if mayDial && !p.running {
 		p.lastUse = now()
 		p.running = p.node.start(func() { p.node.hops.redial(p.node.ctx, 5*time.Second, p.wake, p.serveOnce) })
 	}

@@ -21,7 +21,7 @@ func (q *sendQueue) refusesAsMalformed(why quarantine.Refusal, session *engine.S
 
 // isMalformed reports whether the hop's latest answer is that the target is malformed.
 func (q *sendQueue) isMalformed() bool {
-	return q.attachment.malformed && q.link == nil && q.refused.Load()
+	return q.attachment.problem == malformedTarget && q.link == nil && q.refused.Load()
 }
 
 // endMalformed ends the waiting copies of a malformed target and appends them to over. They are

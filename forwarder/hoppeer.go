@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
@@ -105,9 +104,6 @@ type queueKey struct {
 	terminus
 }
 
-// idlePeer is how long a connection to a peer is kept without traffic.
-const idlePeer = 5 * time.Minute
-
 // cutName splits a route's address, as written, where its name begins.
 func cutName(written string) (before, name string) {
 	before, name, _ = strings.Cut(strings.Replace(written, "://", "", 1), "/")
@@ -179,7 +175,7 @@ func (p *peer) reinstate(q *sendQueue) *sendQueue {
 		switch listed := p.queues[q.queueKey]; {
 		case listed == nil:
 			q.retired = false
-			q.attachment.retryAt = 0
+			q.attachment.retryAtOnce()
 			p.queues[q.queueKey] = q
 			p.node.hops.addQueue(q)
 		case listed != q:
@@ -237,7 +233,7 @@ func (p *peer) use(c *conn, s *engine.Session) {
 	p.conn = c
 	p.session = s
 	p.nodeID = c.peerID
-	p.isRouter.Store(c.peerID != "")
+	p.isRouter.Store(c.claimsRouter())
 	p.isArtemis = survey.ReadOpen(c.transport.Engine.Remote()).Product == survey.Artemis
 	p.failure = quarantine.Refusal{}
 	p.silence.verdict = silence.Verdict{}
@@ -249,6 +245,10 @@ func (p *peer) use(c *conn, s *engine.Session) {
 	p.down.Store(false)
 	p.owner.attach(c)
 }
+
+// claimsRouter reports whether the other end says that it is a Fingerpost router. Any client can say so:
+// see conn.isRouter.
+func (c *conn) claimsRouter() bool { return c.peerID != "" }
 
 // attach attaches the reply link and the links of the send queues.
 func (p *peer) attach(c *conn) {
@@ -282,7 +282,7 @@ func (p *peer) forgetConnection() {
 	for _, q := range p.allQueues() {
 		q.conn = nil
 		q.session = nil
-		q.attachment.retryAt = 0
+		q.attachment.retryAtOnce()
 		q.refused.Store(false)
 	}
 }
@@ -290,103 +290,8 @@ func (p *peer) forgetConnection() {
 // isHop reports whether the peer is neither a mesh neighbour nor a member of the cluster.
 func (p *peer) isHop() bool { return p.neighbour == nil && p.member == nil }
 
-// tick retries refused links, retires idle queues, detects blocked links, closes an idle
-// connection, and removes the peer once it is unused.
-func (p *peer) tick(at int64) {
-	p.mu.Lock()
-	queues := p.allQueues()
-	p.tickQueues(queues, at)
-	isHop := p.isHop() // Neighbours and members stay until they leave.
-	var blocked []*sendQueue
-	if isHop {
-		p.checkSilence(at)
-		blocked = p.checkBlocked(queues, at)
-		p.checkIllNode(at)
-	}
-	c := p.conn
-	isLeaving := p.leaving != 0
-	isIdle := isHop && at-p.lastUse > int64(idlePeer)
-	if c != nil {
-		p.attachReplyLink(at)
-		c.release()
-	} else {
-		if isHop && !p.running {
-			p.followAddresses()
-			p.removeIfUnused()
-		}
-		p.mu.Unlock()
-	}
-	for _, q := range blocked {
-		q.failOver(hopIsInterrupted)
-	}
-	if isLeaving {
-		p.leave(at)
-	} else if isIdle && c != nil {
-		c.transport.Close(nil)
-	}
-}
-
-// maxQueueWeight is the total weight of a peer's queues above which idle ones are retired early. A
-// route with a capture lets senders choose any number of targets.
-const maxQueueWeight = 32 << 10
-
-// weight returns 1, plus 1 for every 256 bytes of the target.
-func (q *sendQueue) weight() int { return 1 + len(q.target)/256 }
-
-// excessOf returns the total weight of idle queues to retire early. All idle queues are retired if
-// copies wait because the peer allows no more links.
-func excessOf(queues []*sendQueue) int {
-	weight := 0
-	kept := maxQueueWeight
-	for _, q := range queues {
-		weight += q.weight()
-		if q.attachment.overLimit && q.link == nil && q.busy.Load() > 0 {
-			kept = 0
-		}
-	}
-	return weight - kept
-}
-
 // isLimit reports whether a link failed because there are too many.
 func isLimit(err error) bool {
 	e, ok := err.(*engine.LinkError)
 	return ok && e.Condition == wire.CondResourceLimitExceeded
-}
-
-// tickQueues attaches busy queues and retires idle ones. The caller holds the lock.
-func (p *peer) tickQueues(queues []*sendQueue, at int64) {
-	used := false
-	excess := excessOf(queues)
-	for _, q := range queues {
-		q.isAbandoned = q.isAbandoned && !q.used
-		if q.busy.Load() > 0 {
-			q.attach()
-		}
-		switch {
-		// A merged shard is retired with the shard that it joined.
-		case q.merged != nil || q.retired:
-		case q.used || q.busy.Load() > 0:
-			q.used = false
-			q.usedAt = at
-			used = true
-		case q.usedAt > 0 && (excess > 0 || q.isAbandoned || at-q.usedAt > int64(q.idleLimit())):
-			excess -= q.weight()
-			p.retire(q)
-		case q.usedAt == 0:
-			q.usedAt = at
-		}
-	}
-	if used && p.conn != nil {
-		p.lastUse = at
-	}
-}
-
-// idleLimit returns how long the queue is kept without traffic. A queue whose link is held up gets
-// no traffic. It is kept as long as an idle connection, since a new link would make copies wait
-// again.
-func (q *sendQueue) idleLimit() time.Duration {
-	if q.facts.HeldUpSince != 0 {
-		return max(q.node.options.IdleLink, idlePeer)
-	}
-	return q.node.options.IdleLink
 }

@@ -95,7 +95,7 @@ func (p *peer) state() HopState {
 	case p.conn != nil:
 		x.State = string(admin.HopConnected)
 		x.Silent = p.conn.transport.SilentFor()
-		x.Blocked = p.intake.blockedAt != 0
+		x.Blocked = p.intake.isBlocked()
 		if qu := p.quarantine; qu != nil && qu.last.ByFrame {
 			x.Reason = "messages in doubt are sent one at a time: " + qu.last.Reason
 			x.Condition = string(qu.last.Condition)

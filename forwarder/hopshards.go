@@ -161,7 +161,7 @@ func (q *sendQueue) noteRefusal() {
 	if !q.isShard() || q.retired {
 		return
 	}
-	if q.sent != q.attachment.sentBefore || !slices.ContainsFunc(q.peer.shards(), func(x *sendQueue) bool { return x.link != nil }) {
+	if q.hasCarried() || !slices.ContainsFunc(q.peer.shards(), func(x *sendQueue) bool { return x.link != nil }) {
 		q.peer.refusedShard.Store(q)
 	}
 }
@@ -171,12 +171,12 @@ func (q *sendQueue) noteRefusal() {
 // messages may be the cause. Copies that end are appended to over. The caller holds the lock.
 func (q *sendQueue) mergeShard(over []*Copy) []*Copy {
 	isRefusedShard := q.isShard() && q.refused.Load() && q.link == nil
-	if !isRefusedShard || q.sent != q.attachment.sentBefore || q.suspects != nil {
+	if !isRefusedShard || q.hasCarried() || q.suspects != nil {
 		return over
 	}
 	p := q.peer
 	others := slices.DeleteFunc(p.shards(), func(x *sendQueue) bool {
-		return x.link == nil || x.terminus != q.terminus || (x.link.Credit() == 0 && x.sent == x.attachment.sentBefore)
+		return x.link == nil || x.terminus != q.terminus || (x.link.Credit() == 0 && !x.hasCarried())
 	})
 	if len(others) == 0 {
 		p.refusedShard.Store(q)

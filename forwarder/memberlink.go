@@ -102,8 +102,8 @@ func (l *inboundLink) screenFromMember(d *delivery) bool {
 	if l.plans.selective.Load() != several {
 		l.plans.selective.Store(several)
 	}
-	if several && d.receivedAt-l.recent.changedAt.Load() > int64(time.Second) {
-		l.recent.changedAt.Store(d.receivedAt)
+	if several {
+		l.recent.noteSeveral(d.receivedAt)
 	}
 	// The sender's credit at the member covers an unsettled message. If the message held this
 	// link's credit too, a slow receiver would stop the other senders that share the link.
