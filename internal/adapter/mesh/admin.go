@@ -95,7 +95,7 @@ func (c *conn) runFlooded(f *wire.Frame, cmd *command, change func(s *session, t
 	}
 	// A native peer uses advertisements instead, and would never retract a route that a command
 	// created.
-	if s.nativeID.Load() != 0 {
+	if s.isNative() {
 		return wire.StatusOK, nil
 	}
 	route := c.mesh.routeOf(s, cmd, topic)
@@ -164,7 +164,7 @@ func (c *conn) handleAdvertisements(_ *wire.Frame, cmd *command) (wire.Status, [
 	if cmd.RouterID == 0 || !s.named || !s.isRouter.Load() {
 		return wire.StatusUnknownCommand, nil
 	}
-	if p := c.dialled; p != nil && p.identifiedOK && s.nativeID.Load() == 0 { // the update precedes the response to our setup
+	if p := c.dialled; p != nil && p.identifiedOK && !s.isNative() { // the update precedes the response to our setup
 		p.openNeighbour(s)
 	}
 	if t, ok := c.transport.(interface{ SetMaxMessage(int) }); ok { // An HTTP exchange has no such limit.

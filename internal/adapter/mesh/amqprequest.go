@@ -239,7 +239,7 @@ func parseAMQPResponse(m *forwarder.Message) (f *wire.Frame, err error) {
 // notifiesSubscribers reports whether the topic's subscribers get the request's arguments. Among
 // native peers, only the router at which the request was made sends them.
 func (q *pendingRequest) notifiesSubscribers(f *wire.Frame) bool {
-	return f.Status == wire.StatusOK && (q.from == nil || q.from.nativeID.Load() == 0)
+	return f.Status == wire.StatusOK && (q.from == nil || !q.from.isNative())
 }
 
 // notifySubscribers publishes the arguments of a successful request on its topic.

@@ -118,7 +118,7 @@ func (c *conn) deliverBatch(o forwarder.Outlet) (taken int, err error) {
 	var now time.Time
 	for b := &c.batch; taken < len(b.all); taken++ {
 		b.fillEnvelope(&b.all[taken], &e)
-		if _, _, full := to.send(nil, &e, c.source.session, b.all[taken].stamp, &now); full {
+		if to.send(nil, &e, c.source.session, b.all[taken].stamp, &now) == offerDropped {
 			err = forwarder.ErrBusy
 			break
 		}

@@ -43,7 +43,7 @@ func (b *brokerLink) rivalIDs() []uint64 {
 	return nil
 }
 
-func (s *session) isBroker() bool { return s.isRouter.Load() && s.nativeID.Load() == 0 }
+func (s *session) isBroker() bool { return s.isRouter.Load() && !s.isNative() }
 
 // greetBroker asks a router for its publishes. The response leads to beginBrokerLink.
 func (c *conn) greetBroker() { c.broker.greeting = c.commandBroker(configTopic, "reactive") }

@@ -50,7 +50,7 @@ func (c *conn) awaitSubscribers(f *wire.Frame) bool {
 			return true
 		}
 		m.admitting.Unlock()
-		if (mustWait && s.nativeID.Load() != 0) || m.ctx.Err() != nil || time.Now().After(end) {
+		if (mustWait && s.isNative()) || m.ctx.Err() != nil || time.Now().After(end) {
 			return false
 		}
 		c.flushAll()

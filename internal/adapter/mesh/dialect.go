@@ -26,7 +26,7 @@ func (c *conn) detectDialect(f *wire.Frame) {
 
 // adaptID returns an id in a length that the peer can answer. The caller holds s.mu.
 func (s *session) adaptID(id wire.ID) wire.ID {
-	if s.nativeID.Load() != 0 || (id.Len() == wire.MaxIDSize && s.conn != nil && s.conn.longIDs.Load()) {
+	if s.isNative() || (id.Len() == wire.MaxIDSize && s.conn != nil && s.conn.longIDs.Load()) {
 		return id
 	}
 	return id.Short()

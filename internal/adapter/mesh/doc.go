@@ -33,12 +33,13 @@
 // # The path of one publish
 //
 //  1. conn.read takes a message from the transport. Package wire parses it, but not its payload.
-//  2. handlePublish drops duplicates, appends the publish to the retention log (package retain),
-//     and adds it to the connection's batch.
+//  2. handlePublish (publish.go) drops duplicates, appends the publish to the retention log
+//     (package retain), and adds it to the connection's batch.
 //  3. flushBatch has the node look up topic:T once for the batch. If all routes lead to peers, the
 //     batch goes straight to them. Otherwise each publish crosses the node in an envelope.
-//  4. subscription.send writes the frame to the subscriber's connection, or adds it to the send queue
-//     behind one that awaits an ack. The ack log persists that queue; then the publisher is acked.
+//  4. subscription.offer (offer.go) writes the frame to the subscriber's connection, or adds it to
+//     the send queue behind one that awaits an ack. The ack log persists that queue; then the
+//     publisher is acked.
 //     If a route leads to an amqp: hop, or to an event: name that may lead to such a hop, that ack
 //     also waits for the node's receipt (durable.go).
 //  5. When its input is drained, the reader flushes each connection that it has written to.

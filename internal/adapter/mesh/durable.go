@@ -43,7 +43,7 @@ func (s *session) isAwaitingHop(c *conn, id wire.ID, f *wire.Frame) bool {
 // acceptDurable delivers a publish with QoS, and returns the receipts that its ack must wait for.
 // The caller passes them to takeovers.endAfter.
 func (c *conn) acceptDurable(s *session, f *wire.Frame) ([]*forwarder.Receipt, error) {
-	if s.nativeID.Load() != 0 { // The publish's first router has made the deposits.
+	if s.isNative() { // The publish's first router has made the deposits.
 		c.mesh.takeovers.deciding.Lock()
 		defer c.mesh.takeovers.deciding.Unlock()
 		return c.deliverOnce(s, f)
@@ -109,7 +109,7 @@ func (c *conn) deferAck(s *session, f *wire.Frame, receipts []*forwarder.Receipt
 // no ack. A native peer has already acknowledged the publish to its publisher and must not give up,
 // so it also gets a response with the publish's id.
 func (c *conn) postpone(s *session, id wire.ID) {
-	if s.nativeID.Load() != 0 {
+	if s.isNative() {
 		c.respond(id, wire.StatusMethodUnavailable, wire.AppendText(nil, forwarder.PostponedText))
 	}
 }
@@ -119,7 +119,7 @@ func (c *conn) postpone(s *session, id wire.ID) {
 func (s *session) handlePostponed(f *wire.Frame) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.nativeID.Load() != 0 && f.Status == wire.StatusMethodUnavailable {
+	if s.isNative() && f.Status == wire.StatusMethodUnavailable {
 		s.out.postpone(f.ID)
 	}
 }
@@ -128,5 +128,5 @@ func (s *session) handlePostponed(f *wire.Frame) {
 func (c *conn) mustWait(address string, f *wire.Frame) bool {
 	e := envelope{id: f.ID.Bytes(), hasID: true, flags: f.Flags, data: f.Data}
 	return c.mesh.node.MayHaveToWait() && (c.publishInlet().MustWait(address, appendEnvelope(nil, "topic:", f.Name, &e)) ||
-		(c.session.Load().nativeID.Load() == 0 && c.mesh.isOutboxFull(string(f.Name))))
+		(!c.session.Load().isNative() && c.mesh.isOutboxFull(string(f.Name))))
 }

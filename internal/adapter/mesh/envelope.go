@@ -1,9 +1,11 @@
 package mesh
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 
+	"github.com/fingerpost/fingerpost/forwarder"
 	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/codec/convert"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
@@ -43,6 +45,31 @@ const (
 	flagsProperty = "rembus-flags"
 )
 
+// These are the AMQP format codes that an envelope uses (AMQP 1.0 part 1, 1.6).
+const (
+	fmtDescribed  = 0x00
+	fmtNull       = 0x40
+	fmtUbyte      = 0x50
+	fmtSmallUlong = 0x53
+	fmtBin8       = 0xa0
+	fmtStr8       = 0xa1
+	fmtSym8       = 0xa3
+	fmtBin32      = 0xb0
+	fmtStr32      = 0xb1
+	fmtMap8       = 0xc1
+	fmtList32     = 0xd0
+)
+
+// A section begins with fmtDescribed, fmtSmallUlong and its code. Then comes its value's format
+// code, and then its size.
+const (
+	sectionCodeAt  = 2
+	sectionSizeAt  = 4
+	propertiesHead = sectionSizeAt + 4 + 4 // the size and the count of a list32
+	dataHead       = sectionSizeAt + 4     // the size of a bin32
+	propertyCount  = 7                     // message-id to content-type
+)
+
 // oneByteString returns the content of a payload that can travel raw.
 func oneByteString(payload []byte) (content []byte, ok bool) {
 	if len(payload) < 2 || payload[0] != wire.MajorArray<<5|1 {
@@ -64,43 +91,58 @@ func appendEnvelope(b []byte, scheme string, name []byte, e *envelope) []byte {
 	if !raw {
 		data = e.data
 	}
-	b = append(b, 0x00, 0x53, 0x73, 0xd0, 0, 0, 0, 0, 0, 0, 0, 7)
-	at := len(b)
-	if e.hasID {
-		b = append(append(b, 0xa0, byte(len(e.id))), e.id...)
-	} else {
-		b = append(b, 0x40)
-	}
-	b = append(b, 0x40) // user-id
-	b = appendStr(b, scheme, name)
-	if e.subject == nil {
-		b = append(b, 0x40)
-	} else {
-		b = appendStr(b, "", e.subject)
-	}
-	if e.replyTo == "" {
-		b = append(b, 0x40, 0x40) // reply-to, correlation-id
-	} else {
-		b = append(append(appendStr(b, "", []byte(e.replyTo)), 0xa0, byte(len(e.correlation))), e.correlation...)
-	}
-	if raw {
-		b = append(b, 0x40)
-	} else {
-		b = append(append(b, 0xa3, byte(len(contentCBOR))), contentCBOR...)
-	}
-	binary.BigEndian.PutUint32(b[at-8:], uint32(len(b)-at+4))
+	b = e.appendProperties(b, scheme, name, raw)
 	if e.flags != 0 {
-		b = append(b, 0x00, 0x53, 0x74, 0xc1, byte(1+2+len(flagsProperty)+2), 2, 0xa1, byte(len(flagsProperty)))
-		b = append(append(b, flagsProperty...), 0x50, e.flags)
+		const size = 1 + 2 + len(flagsProperty) + 2 // the count, the key and the value
+		b = append(b, fmtDescribed, fmtSmallUlong, amqpwire.CodeApplicationProperties, fmtMap8, byte(size), 2)
+		b = appendShort(b, fmtStr8, flagsProperty)
+		b = append(b, fmtUbyte, e.flags)
 	}
-	b = append(b, 0x00, 0x53, 0x75, 0xb0)
+	b = append(b, fmtDescribed, fmtSmallUlong, amqpwire.CodeData, fmtBin32)
 	b = binary.BigEndian.AppendUint32(b, uint32(len(data)))
 	return append(b, data...)
 }
 
-func appendStr(b []byte, scheme string, name []byte) []byte {
-	b = binary.BigEndian.AppendUint32(append(b, 0xb1), uint32(len(scheme)+len(name)))
-	return append(append(b, scheme...), name...)
+func (e *envelope) appendProperties(b []byte, scheme string, name []byte, raw bool) []byte {
+	sizeAt := len(b) + sectionSizeAt
+	b = append(b, fmtDescribed, fmtSmallUlong, amqpwire.CodeProperties, fmtList32, 0, 0, 0, 0, 0, 0, 0, propertyCount)
+	if e.hasID {
+		b = appendShort(b, fmtBin8, e.id)
+	} else {
+		b = append(b, fmtNull)
+	}
+	b = append(b, fmtNull) // user-id
+	b = appendStr(b, scheme, name)
+	if e.subject == nil {
+		b = append(b, fmtNull)
+	} else {
+		b = appendStr(b, "", e.subject)
+	}
+	if e.replyTo == "" {
+		b = append(b, fmtNull, fmtNull) // reply-to, correlation-id
+	} else {
+		b = appendStr(b, "", []byte(e.replyTo))
+		b = appendShort(b, fmtBin8, e.correlation)
+	}
+	if raw {
+		b = append(b, fmtNull)
+	} else {
+		b = appendShort(b, fmtSym8, contentCBOR)
+	}
+	binary.BigEndian.PutUint32(b[sizeAt:], uint32(len(b)-sizeAt-4))
+	return b
+}
+
+// appendShort appends a value whose size takes one byte.
+func appendShort[T string | []byte](b []byte, format byte, value T) []byte {
+	b = append(b, format, byte(len(value)))
+	return append(b, value...)
+}
+
+// appendStr appends the string prefix+rest.
+func appendStr(b []byte, prefix string, rest []byte) []byte {
+	b = binary.BigEndian.AppendUint32(append(b, fmtStr32), uint32(len(prefix)+len(rest)))
+	return append(append(b, prefix...), rest...)
 }
 
 var errEnvelope = errors.New("no envelope")
@@ -108,55 +150,43 @@ var errEnvelope = errors.New("no envelope")
 // open is the inverse of appendEnvelope. It trusts its input, which must come from a mesh inlet.
 func (e *envelope) open(b []byte) error {
 	*e = envelope{}
-	if len(b) > 2 && b[2] == 0x70 { // the node has added a header that says durable
+	if len(b) > sectionCodeAt && b[sectionCodeAt] == amqpwire.CodeHeader { // The node has marked it as durable.
 		b, _ = new(amqpwire.Header).Parse(b)
 	}
-	if len(b) < 14 || b[2] != 0x73 {
+	if len(b) < propertiesHead+2 || b[sectionCodeAt] != amqpwire.CodeProperties {
 		return errEnvelope
 	}
-	at := 12
-	switch b[at] {
-	case 0xa0:
-		n := int(b[at+1])
-		e.id = b[at+2 : at+2+n]
-		e.hasID = true
-		at += 2 + n
-	default:
-		at++
+	b = b[propertiesHead:]
+	e.hasID = b[0] == fmtBin8
+	e.id, b = cutValue(b)
+	_, b = cutValue(b) // user-id
+	e.to, b = cutValue(b)
+	e.subject, b = cutValue(b)
+	replyTo, b := cutValue(b)
+	e.replyTo = string(replyTo)
+	e.correlation, b = cutValue(b)
+	e.raw = b[0] == fmtNull
+	_, b = cutValue(b) // content-type
+	if b[sectionCodeAt] == amqpwire.CodeApplicationProperties {
+		end := sectionSizeAt + 1 + int(b[sectionSizeAt])
+		e.flags = b[end-1]
+		b = b[end:]
 	}
-	at++ // user-id
-	str := func() []byte {
-		n := int(binary.BigEndian.Uint32(b[at+1:]))
-		s := b[at+5 : at+5+n]
-		at += 5 + n
-		return s
-	}
-	e.to = str()
-	if b[at] == 0x40 {
-		at++
-	} else {
-		e.subject = str()
-	}
-	if b[at] == 0x40 {
-		at += 2
-	} else {
-		e.replyTo = string(str())
-		n := int(b[at+1])
-		e.correlation = b[at+2 : at+2+n]
-		at += 2 + n
-	}
-	if b[at] == 0x40 {
-		e.raw = true
-		at++
-	} else {
-		at += 2 + int(b[at+1])
-	}
-	if b[at+2] == 0x74 {
-		at += 5 + int(b[at+4])
-		e.flags = b[at-1]
-	}
-	e.data = b[at+8:]
+	e.data = b[dataHead:]
 	return nil
+}
+
+// cutValue splits off one property that appendProperties has written. The value of a null is nil.
+func cutValue(b []byte) (value, rest []byte) {
+	switch b[0] {
+	case fmtNull:
+		return nil, b[1:]
+	case fmtStr32:
+		end := 5 + int(binary.BigEndian.Uint32(b[1:]))
+		return b[5:end], b[end:]
+	}
+	end := 2 + int(b[1])
+	return b[2:end], b[end:]
 }
 
 // appendPayload appends the payload as CBOR.
@@ -180,4 +210,38 @@ func (e *envelope) appendPatternPayload(b []byte, topic string) []byte {
 		return append(wire.AppendText(append(b, e.data[0]), topic), e.data[h.Size:]...)
 	}
 	return append(wire.AppendText(wire.AppendHead(b, wire.MajorArray, h.Arg+1), topic), e.data[h.Size:]...)
+}
+
+// isFor reports whether the publish was sent to the topic itself, and not redirected there by a
+// route.
+func (e *envelope) isFor(topic string) bool { return string(e.name()) == topic }
+
+// name returns the address without its scheme.
+func (e *envelope) name() []byte { return e.to[bytes.IndexByte(e.to, ':')+1:] }
+
+// openMessage decodes a message into e and returns its publisher, which is nil for other protocols.
+func (e *envelope) openMessage(m *forwarder.Message) (from *session, bad string) {
+	if src, ok := m.Source().(*source); ok {
+		if e.open(m.Payload) != nil {
+			return src.session, "the message cannot be read"
+		}
+		return src.session, ""
+	}
+	data, kind, ok := m.Data()
+	if !ok {
+		v, err := convert.Body(m.Payload)
+		if err == nil {
+			e.data, err = convert.AppendCBOR(nil, convert.Arguments(v))
+		}
+		if err != nil {
+			return nil, "the message cannot be converted for Rembus: " + err.Error()
+		}
+		return nil, ""
+	}
+	e.data = data
+	e.raw = kind != contentCBOR
+	if !e.raw && !isOneItem(data) {
+		return nil, "the data is not one item of CBOR, as its content-type says"
+	}
+	return nil, ""
 }

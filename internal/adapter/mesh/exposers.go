@@ -63,7 +63,7 @@ func (s *session) serves(method string) bool {
 		return true
 	}
 	learned, ok := s.mesh.methodRoute(s.name, method)
-	if !ok || s.nativeID.Load() == 0 || s.isSilent() {
+	if !ok || !s.isNative() || s.isSilent() {
 		return false
 	}
 	routes, _ := s.mesh.table.Snapshot().RowsOf(learned.Pattern, math.MaxInt)

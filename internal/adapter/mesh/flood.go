@@ -99,7 +99,7 @@ func (m *Mesh) floodTargets(wanted func(*session) bool) []*session {
 	defer m.mu.Unlock()
 	var list []*session
 	for c := range m.conns {
-		if s := c.session.Load(); s.named && s.connected.Load() && s.nativeID.Load() == 0 && wanted(s) {
+		if s := c.session.Load(); s.named && s.connected.Load() && !s.isNative() && wanted(s) {
 			list = append(list, s)
 		}
 	}

@@ -45,7 +45,7 @@ func (c *conn) handleHandover(_ *wire.Frame, cmd *command) (wire.Status, []byte)
 	m := c.mesh
 	s := c.session.Load()
 	h := cmd.Handover
-	if s.nativeID.Load() == 0 || h == nil {
+	if !s.isNative() || h == nil {
 		return wire.StatusUnknownCommand, nil
 	}
 	mayCross := c.member == nil || len(h.Topic) == 0 || c.takeSender(&h.Topic)

@@ -403,14 +403,7 @@ func (np *nativePeers) holdReplay(origin uint64) {
 
 func (np *nativePeers) releaseReplays() {
 	for _, h := range np.held {
-		h.to.mu.Lock()
-		h.replay.busy = false
-		h.to.needsClock = true
-		if !h.hadAMQP {
-			h.replay.routed = np.mesh.retained.LastStamp()
-		}
-		h.to.mu.Unlock()
-		h.to.flush(nil)
+		h.to.releaseReplay(h.replay, h.hadAMQP)
 	}
 	np.held = nil
 	np.outages.save()

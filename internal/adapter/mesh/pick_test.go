@@ -51,7 +51,7 @@ func TestASessionThatCatchesUpGetsWhatItsRoutesSay(t *testing.T) {
 		t.Error("the session cannot catch up")
 	}
 	held := s.replay
-	held.busy = true
+	held.state = replayHeld
 	s.mu.Unlock()
 	for n, topic := range []string{"yes", "no", "first", "plain"} {
 		bob.send(publishOf(topic, n))
@@ -61,7 +61,7 @@ func TestASessionThatCatchesUpGetsWhatItsRoutesSay(t *testing.T) {
 		t.Errorf("carol got %s", f.Name)
 	}
 	s.mu.Lock()
-	held.busy = false
+	held.state = replayIdle
 	s.mu.Unlock()
 	s.catchUp()
 	for _, want := range []string{"yes", "plain"} {

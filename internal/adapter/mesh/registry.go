@@ -117,7 +117,7 @@ func (r *nameRegistry) ensureCapacity() bool {
 func (r *nameRegistry) sweep() {
 	for _, name := range r.mesh.patterns.takeCleared() {
 		// An operator may have cleared the routes of a link that is still up.
-		if s := r.mesh.findSession(name); s != nil && s.nativeID.Load() != 0 && r.mesh.patterns.usageOf(name).routes == 0 {
+		if s := r.mesh.findSession(name); s != nil && s.isNative() && r.mesh.patterns.usageOf(name).routes == 0 {
 			r.mesh.native.regrant()
 		}
 		r.mu.Lock()

@@ -124,7 +124,7 @@ func (c *conn) claimName() {
 	claimant := silence.Verdict{Since: time.Unix(0, holder.claimedAt.Load())}
 	for s.currentConn() == holder && time.Since(now) < claimWait && c.mesh.ctx.Err() == nil {
 		v := s.verdict()
-		isSilentRouter := s.nativeID.Load() != 0 && v.IsSilent() && time.Since(v.Since) >= silence.MuteAfter
+		isSilentRouter := s.isNative() && v.IsSilent() && time.Since(v.Since) >= silence.MuteAfter
 		switch {
 		case isSilentRouter || v.IsStillDeadBeside(claimant):
 			holder.abortSilent()

@@ -2,44 +2,55 @@ package mesh
 
 import (
 	"bytes"
-	"cmp"
 	"maps"
-	"math"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
-	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
-	"github.com/fingerpost/fingerpost/internal/net/silence"
-	"github.com/fingerpost/fingerpost/internal/net/socket"
-	"github.com/fingerpost/fingerpost/internal/pick"
-	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// A component that becomes reactive is sent what it has missed from the retention log: publishes
-// that are newer than its position and within the msg_from of both the reactive command and the
-// subscription. Until it has caught up, new publishes reach it through the log too, so that each
-// arrives once and in order. A component that reads too slowly is switched to the log as well.
+// A subscriber that was offline or slow catches up from the retention log. While it does, new
+// publishes reach it through the log too, so that each arrives once and in order. A replay begins
+// in one of three ways:
+//
+//	startDelivery   a component becomes reactive, and asks to look back (Rembus's msg_from)
+//	switchToReplay  a subscriber's queue is full
+//	replayToRouter  a native peer that was unreachable can be reached again
+//
+// Suppose that alice was last sent the stamp 100, which is her position. She returns at 900, with a
+// look-back of 500. Her replay has after = 100 and since = 400, so it sends the records from 400 on.
+// It reads while her queues are at most half full, and ends at the end of the log. Then she gets
+// publishes directly again. replayrecord.go decides which of those records are for her.
 
 // replay is a session's progress through the log. session.mu guards it, except that cursor belongs
-// to the goroutine that set busy.
+// to the goroutine that is reading.
 type replay struct {
+	state   replayState
 	cursor  retain.Cursor
 	after   int64   // the session's position at the start; newer stamps are wanted
 	skipped []int64 // lists older stamps that are wanted too
 	began   int64   // the time from which subscriptions look back
 	since   int64   // the oldest stamp wanted
 	live    int64   // newer stamps count as live publishes, and need no look-back
-	busy    bool    // a goroutine is reading, or the replay is held
 
 	origins map[uint64]string // holds the node names of the routers whose outage is replayed; nil for a component
 	routed  int64             // the last stamp before their routes returned; later messages used them
 	scratch []byte            // holds one frame
 }
+
+type replayState uint8
+
+const (
+	replayIdle    replayState = iota // the next ack or tick reads on
+	replayReading                    // a goroutine is in catchUp
+	replayHeld                       // the routes of the routers that it serves are not written yet
+)
+
+func (r *replay) isIdle() bool { return r.state == replayIdle }
+
+// isOfOutage reports whether the replay serves routers that were unreachable.
+func (r *replay) isOfOutage() bool { return r.origins != nil }
 
 func (r *replay) wants(stamp int64) bool {
 	if stamp <= r.after && !slices.Contains(r.skipped, stamp) {
@@ -48,20 +59,19 @@ func (r *replay) wants(stamp int64) bool {
 	return stamp > r.live || stamp >= r.since
 }
 
-// maxSkipped bounds the missed stamps below a position, which were in flight at a disconnection.
-const maxSkipped = 1 << 12
-
 // startDelivery makes a session reactive, and replays what it missed within lookBack or after the
 // stamp heldSince, which may be notHeld.
 func (m *Mesh) startDelivery(s *session, lookBack float64, heldSince int64) {
 	far := 0.0
-	if m.retained != nil && s.named && s.nativeID.Load() == 0 && lookBack > 0 {
+	mayLookBack := m.retained != nil && s.named && !s.isNative()
+	if mayLookBack && lookBack > 0 {
 		far = min(lookBack, m.maxLookBack(s))
 	}
 	now := time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if (far > 0 || heldSince != notHeld) && s.replay == nil && s.conn != nil {
+	mayHaveMissed := far > 0 || heldSince != notHeld
+	if mayHaveMissed && s.replay == nil && s.conn != nil {
 		r := &replay{after: s.position, skipped: s.skipped, began: now.UnixNano(), live: min(m.retained.DeliveredUpTo(), heldSince)}
 		r.since = min(r.began-int64(min(far, float64(r.began))), heldSince)
 		s.skipped = nil
@@ -76,15 +86,15 @@ func (m *Mesh) startDelivery(s *session, lookBack float64, heldSince int64) {
 }
 
 // replayToRouter starts to replay what the router with the id origin has missed. The replay goes
-// through this neighbour, which drops duplicates by its own log. The returned replay has busy set,
-// and sends nothing until busy is cleared. The caller holds nativePeers.mu.
+// through this neighbour, which drops duplicates by its own log. The returned replay sends
+// nothing until releaseReplay. The caller holds nativePeers.mu.
 func (s *session) replayToRouter(since int64, origin uint64) *replay {
 	origins := map[uint64]string{origin: s.mesh.native.database.NodeName(origin)}
-	r := &replay{busy: true, since: since, live: s.mesh.retained.DeliveredUpTo(), origins: origins}
+	r := &replay{state: replayHeld, since: since, live: s.mesh.retained.DeliveredUpTo(), origins: origins}
 	s.mu.Lock()
 	if old := s.replay; old != nil {
 		r.live = min(r.live, old.live)
-		if old.origins != nil {
+		if old.isOfOutage() {
 			r.since = min(r.since, old.since)
 		}
 		maps.Copy(r.origins, old.origins)
@@ -94,6 +104,18 @@ func (s *session) replayToRouter(since int64, origin uint64) *replay {
 	}
 	s.mu.Unlock()
 	return r
+}
+
+// releaseReplay lets a held replay send. hadAMQP means that the neighbour has missed no AMQP message.
+func (s *session) releaseReplay(r *replay, hadAMQP bool) {
+	s.mu.Lock()
+	r.state = replayIdle
+	s.needsClock = true
+	if !hadAMQP {
+		r.routed = s.mesh.retained.LastStamp()
+	}
+	s.mu.Unlock()
+	s.flush(nil)
 }
 
 // dropReplayable removes from an offline router's send queue the publishes that a replay from the
@@ -116,7 +138,7 @@ func (s *session) dropReplayable(since int64) {
 // startReplay positions the cursor and schedules the replay. The caller holds s.mu.
 func (s *session) startReplay(r *replay) {
 	from := max(r.after, r.since-1)
-	if r.origins != nil {
+	if r.isOfOutage() {
 		from = min(from, r.live)
 	}
 	if len(r.skipped) > 0 {
@@ -125,27 +147,18 @@ func (s *session) startReplay(r *replay) {
 	s.mesh.retained.Seek(&r.cursor, from)
 	s.replay = r
 	s.needsClock = true
-
-	// Another publisher may have moved the position past a publish that has not reached the session
-	// yet.
-	delivered := s.mesh.retained.DeliveredUpTo()
-	s.unreplayed = slices.DeleteFunc(s.unreplayed, func(x stampRange) bool { return x.upTo <= delivered })
-	if x := (stampRange{max(delivered, s.replayedUpTo), r.after}); x.after < x.upTo {
-		s.unreplayed = append(s.unreplayed, x)
-	}
-}
-
-type stampRange struct{ after, upTo int64 }
-
-// wasReplayed reports whether a finished replay has already read the stamp. The caller holds s.mu.
-func (s *session) wasReplayed(stamp int64) bool {
-	return stamp <= s.replayedUpTo && !slices.ContainsFunc(s.unreplayed, func(x stampRange) bool { return x.after < stamp && stamp <= x.upTo })
+	s.replayed.noteStart(r.after, s.mesh.retained.DeliveredUpTo())
 }
 
 // switchToReplay serves a slow subscriber from the log, if that is possible. The caller holds s.mu.
 func (s *session) switchToReplay() bool {
-	if s.mesh.retained == nil || !s.named || !s.reactive || (s.isRouter.Load() && s.nativeID.Load() == 0) {
-		return false
+	switch {
+	case s.mesh.retained == nil || !s.named:
+		return false // There is no log, or the session keeps no position in it.
+	case !s.reactive:
+		return false // Its replay begins when it becomes reactive.
+	case s.isBroker():
+		return false // Another kind of router gets no replays.
 	}
 	if s.replay == nil {
 		s.startReplay(&replay{after: s.position, live: s.position})
@@ -154,72 +167,15 @@ func (s *session) switchToReplay() bool {
 	return true
 }
 
-// shouldSendLive reports whether a publish is to be sent now. If not, the publish is left to a
-// replay or dropped. wanted means that an AMQP sender awaits the outcome. The caller holds s.mu.
-func (s *session) shouldSendLive(stamp int64, wanted bool) bool {
-	switch {
-	case !s.reactive:
-		s.markSkipped(stamp)
-		s.noteWithheld()
-		return false
-	case stamp == 0:
-		return true
-	case s.wasReplayed(stamp):
-		return wanted // a sender that awaits the outcome prefers a duplicate to a loss
-	case s.replay != nil:
-		return stamp <= s.replay.after
-	}
-	return true
-}
-
-// markSkipped records that the session missed a publish whose stamp is not above its position, so
-// that a replay still sends it. The caller holds s.mu.
-func (s *session) markSkipped(stamp int64) {
-	if !s.named || stamp == 0 || stamp > s.position || s.wasReplayed(stamp) || slices.Contains(s.skipped, stamp) {
-		return
-	}
-	if len(s.skipped) == maxSkipped {
-		s.position = min(s.position, stamp-1)
-		return
-	}
-	s.skipped = append(s.skipped, stamp)
-	s.logRecord(recordSkipped, appendStamp(nil, stamp))
-}
-
-func (s *session) advancePosition(stamp int64) { s.position = max(s.position, stamp) }
-
-// rewindIfDead lets a replay send what was written to a dead connection, which the session is about
-// to lose. If the send queue has held publishes back, the position stays, because a replay would
-// repeat them. The caller holds s.mu.
-func (s *session) rewindIfDead() {
-	v := s.verdict()
-	if s.conn == nil || v.State != silence.Dead {
-		return
-	}
-	socket.DiscardOnClose(s.conn.socket.NetConn())
-	if len(s.out.waiting) == 0 && s.nativeID.Load() == 0 {
-		s.position = min(s.position, v.Since.UnixNano())
-	}
-}
-
-// logPosition adds the position to the ack log if it has changed. The caller holds s.mu.
-func (s *session) logPosition() {
-	if s.position != s.loggedPosition {
-		s.loggedPosition = s.position
-		var scratch [8]byte
-		s.logRecord(recordPosition, appendStamp(scratch[:0], s.position))
-	}
-}
-
 // catchUp replays while the session has capacity. Acks and the clock call it again.
 func (s *session) catchUp() {
 	s.mu.Lock()
 	r := s.replay
-	if r == nil || r.busy {
+	if r == nil || !r.isIdle() {
 		s.mu.Unlock()
 		return
 	}
-	r.busy = true
+	r.state = replayReading
 	over := false
 	for s.replay == r && s.hasReplayCapacity() && s.mesh.ctx.Err() == nil {
 		s.mu.Unlock()
@@ -233,7 +189,7 @@ func (s *session) catchUp() {
 		s.flush(nil)
 		s.mu.Lock()
 	}
-	r.busy = false
+	r.state = replayIdle
 	if cap(r.scratch) > memory.Light { // the peer may stall for a long time
 		r.scratch = nil
 		r.cursor.Release()
@@ -241,7 +197,7 @@ func (s *session) catchUp() {
 	s.needsClock = s.replay != nil
 	s.mu.Unlock()
 	s.flush(nil)
-	if over && r.origins != nil {
+	if over && r.isOfOutage() {
 		s.mesh.native.caughtUp(s, r.origins)
 	}
 }
@@ -263,7 +219,7 @@ func (s *session) replayRecords(r *replay, lines []byte) {
 		lines, last = s.mesh.retained.Read(&r.cursor)
 		if len(lines) == 0 {
 			s.replay = nil
-			s.replayedUpTo = last
+			s.replayed.noteEnd(last)
 			return
 		}
 	}
@@ -281,136 +237,4 @@ func (s *session) replayRecords(r *replay, lines []byte) {
 	s.trimScratch()
 	s.logPosition()
 	s.commitLog()
-}
-
-// replayRecord sends one record if the session may and should get it. The caller holds s.mu.
-func (s *session) replayRecord(r *replay, line []byte) {
-	var f wire.Frame
-	stamp, from, frame, err := retain.ParseRecord(line, r.scratch, &f)
-	from, isForRouters := strings.CutSuffix(from, forRouters)
-	r.scratch = frame
-	if err != nil || (isForRouters && stamp > r.routed) || !s.mayBeReplayed(from) || s.isStandby() {
-		return
-	}
-	topic := string(f.Name)
-	if s.mesh.hasPrivateTopics.Load() && !s.mesh.mayReceive(s, topic) {
-		return
-	}
-	native := s.nativeID.Load() != 0
-	if native && from == "" && !isForRouters && s.hasByAMQP(r, stamp) {
-		return
-	}
-	now := time.Time{}
-	covered := func(route *routetable.Route) bool {
-		if stamp < s.inCluster.subscribed[route.Pattern] {
-			return false
-		}
-		return (stamp > r.live && !isForRouters) || r.covers(route, stamp, &s.mesh.native.interests)
-	}
-	for _, k := range s.replayKeys(topic, covered) {
-		sub := &subscription{s, k}
-		e := envelope{id: f.ID.Bytes(), hasID: f.HasID, flags: f.Flags, data: f.Data}
-		e.sender = cmp.Or(from, foreignSender)
-		head := wire.Frame{Type: wire.Publish}
-		if native {
-			head = s.nativeHeader(r, line, &f)
-		} else {
-			sub.setHeader(&head, nil, &e, nil, false)
-		}
-		s.sendPublish(sub, &head, &e, nil, stamp, &now)
-		s.advancePosition(stamp)
-		s.mesh.count.replayed.Add(1)
-	}
-}
-
-// hasByAMQP reports whether a native peer needs no replay of a message from another protocol,
-// because such messages are sent over AMQP. Only a cluster member gets a replay of such messages
-// that it has missed, because it needs them for its retention log.
-func (s *session) hasByAMQP(r *replay, stamp int64) bool {
-	if s.isMember.Load() {
-		return stamp > r.routed
-	}
-	return stamp <= r.live
-}
-
-// mayBeReplayed is like mayRelayTo, but takes a publisher's name from the log. The name is empty
-// for another protocol.
-func (s *session) mayBeReplayed(from string) bool {
-	if from == "" || s.isMember.Load() {
-		return true
-	}
-	return from != s.name && !s.mesh.opts.Server && wire.TenantOf(from) == s.tenant
-}
-
-// nativeHeader returns the flags and id of a publish that is replayed to a native peer.
-func (s *session) nativeHeader(r *replay, line []byte, f *wire.Frame) wire.Frame {
-	head := wire.Frame{Type: wire.Publish, HasID: true, Flags: cmp.Or(f.Flags, wire.FlagSlot)}
-	head.ID, _ = s.mesh.retained.IDOf(line)
-	// A member may already have the publishes of other members.
-	if r.origins != nil || s.isMember.Load() {
-		head.Flags |= wire.FlagReplayed
-	}
-	return head
-}
-
-// replayKeys returns the subscriptions through which a topic's publishes are replayed to the
-// session. keep, unless nil, filters the routes. The log holds neither the properties of a publish
-// nor the route that a group picked for it. Routes with a predicate are therefore left out, and
-// send delivers their copies at once. In a "pick any" group, every route of the active tier is
-// included.
-func (s *session) replayKeys(topic string, keep func(*routetable.Route) bool) (keys []subscriptionKey) {
-	if s.isMember.Load() {
-		return []subscriptionKey{memberKey(topic)}
-	}
-	var scratch [4]routetable.Group
-	var static pick.Static
-	name := "topic:" + topic
-	peers := pick.Resolver{WholeTier: true, Hop: func(m *routetable.Match) pick.Hop {
-		if m.Hop.Scheme != "peer" {
-			return pick.Hop{Status: pick.Missing}
-		}
-		return pick.Hop{Status: pick.Up}
-	}}
-	for _, g := range s.mesh.table.Snapshot().LookupInto(scratch[:0], name, static.Property) {
-		g = static.Unconditional(g)
-		for _, m := range peers.Choose(&g) {
-			if m.Hop.Name != s.name || (keep != nil && !keep(m.Route)) {
-				continue
-			}
-			if k := s.keyOf(m.Route, name); !slices.Contains(keys, k) {
-				keys = append(keys, k)
-			}
-		}
-	}
-	return keys
-}
-
-// covers reports whether a route looks back to the stamp, or leads to a router being replayed to.
-func (r *replay) covers(route *routetable.Route, stamp int64, wanted *interests) bool {
-	if r.origins == nil {
-		return lookBackOf(route) > float64(r.began-stamp)
-	}
-	id, ok := linkstate.ParseID(route.Origin[strings.LastIndexByte(route.Origin, '/')+1:])
-	node, isReplayedTo := r.origins[id]
-	return ok && isReplayedTo && stamp > wanted.since(node, route.Pattern)
-}
-
-// lookBackOf returns the msg_from of a subscription, in nanoseconds.
-func lookBackOf(r *routetable.Route) float64 {
-	text, ok := strings.CutPrefix(r.Note, notePrefix)
-	if !ok || !strings.HasPrefix(r.Origin, "peer:") {
-		return 0
-	}
-	far, err := strconv.ParseFloat(text, 64)
-	if err != nil || math.IsNaN(far) {
-		return 0
-	}
-	return far
-}
-
-func (m *Mesh) maxLookBack(s *session) (far float64) {
-	for _, r := range m.table.Snapshot().OfOrigin(originOf(s.name)) {
-		far = max(far, lookBackOf(r))
-	}
-	return far
 }

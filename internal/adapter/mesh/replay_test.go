@@ -151,7 +151,7 @@ func TestAPublishThatIsInFlightDuringAWholeReplayIsStillSent(t *testing.T) {
 	alice = r.dial("alice", "ws")
 	alice.identify("alice")
 	alice.react()
-	r.until("the replay has passed the publish", locked(func() bool { return s.replay == nil && s.replayedUpTo > stamp }))
+	r.until("the replay has passed the publish", locked(func() bool { return s.replay == nil && s.replayed.upTo > stamp }))
 	if !locked(func() bool { return s.shouldSendLive(stamp, false) })() {
 		t.Error("the publish counts as replayed")
 	}

@@ -66,18 +66,15 @@ type session struct {
 	log            ackLog  // persists deliveryState
 	loggedPosition int64   // the position last written to log
 	replay         *replay // nil unless the session is catching up
-	replayedUpTo   int64   // the stamp at which the last replay ended
-	// unreplayed lists the stamps below replayedUpTo that no replay has read. An entry is needed
-	// only while its publishes are in flight.
-	unreplayed    []stampRange
-	inCluster     clusterPosition
-	resume        resumeState
-	echoes        dedup.Map[uint64, echo]     // see brokerpatterns.go
-	pending       map[wire.ID]*pendingRequest // keyed by the id that the peer was sent
-	pendingBytes  int                         // the size of the pending requests
-	meter         memory.Meter                // charges out and pending to the budget
-	announced     map[linkstate.Key]bool      // what the peer knows (announce.go); nil for a component
-	subscriptions map[subscriptionKey]*subscription
+	replayed       replayedStamps
+	inCluster      clusterPosition
+	resume         resumeState
+	echoes         dedup.Map[uint64, echo]     // see brokerpatterns.go
+	pending        map[wire.ID]*pendingRequest // keyed by the id that the peer was sent
+	pendingBytes   int                         // the size of the pending requests
+	meter          memory.Meter                // charges out and pending to the budget
+	announced      map[linkstate.Key]bool      // what the peer knows (announce.go); nil for a component
+	subscriptions  map[subscriptionKey]*subscription
 	// unacked maps each publish whose ack is deferred (durable.go) to the connection that gets the
 	// ack.
 	unacked          map[publishKey]*conn
@@ -96,6 +93,10 @@ func newSession(m *Mesh, name string) *session {
 		echoes: dedup.Map[uint64, echo]{Size: maxRecent},
 	}
 }
+
+// isNative reports whether the peer is another Fingerpost router whose link is up. It is false until
+// the link's setup is complete, and again once the link is lost.
+func (s *session) isNative() bool { return s.nativeID.Load() != 0 }
 
 // send buffers a frame and flushes it as flush does.
 func (s *session) send(by *conn, f *wire.Frame) {
@@ -180,7 +181,7 @@ func (s *session) flush(by *conn) {
 
 // enqueue adds a publish to the send queue. The caller holds s.mu.
 func (s *session) enqueue(p queuedPublish, now time.Time) {
-	p.native = s.nativeID.Load() != 0
+	p.native = s.isNative()
 	s.out.push(p)
 	if p.isPersisted() {
 		s.logRecord(recordQueued, p.frame)
@@ -210,7 +211,7 @@ func (s *session) transmit(p *queuedPublish) {
 		return
 	}
 	// The first attempt may have been long ago, so the publish is marked as replayed.
-	if p.sent && s.out.tries == 1 && (p.native || s.nativeID.Load() != 0) {
+	if p.sent && s.out.tries == 1 && (p.native || s.isNative()) {
 		f.Flags |= wire.FlagReplayed
 		s.sendLocked(&f)
 		return
@@ -270,7 +271,7 @@ func (s *session) tick(now time.Time) (waits bool) {
 		if lost != nil {
 			s.logAcked(lost)
 		}
-		if s.replay != nil && !s.replay.busy {
+		if s.replay != nil && s.replay.isIdle() {
 			s.mesh.running.Go(s.catchUp)
 		}
 		s.pump(now)

@@ -133,7 +133,7 @@ func (c *conn) judge(now time.Time) (goesOn bool) {
 // Native peers both send heartbeats, because a ping may wait long behind data on a slow line.
 func (c *conn) sendHeartbeat(s *session, now time.Time) (hasHeartbeat bool) {
 	_, isTCP := c.socket.(*tcpTransport)
-	hasHeartbeat = s.nativeID.Load() != 0 || (isTCP && c.isSetUp.Load())
+	hasHeartbeat = s.isNative() || (isTCP && c.isSetUp.Load())
 	if hasHeartbeat && now.Sub(c.heartbeatAt) >= heartbeatEvery {
 		c.heartbeatAt = now
 		c.reply(newHeartbeat())

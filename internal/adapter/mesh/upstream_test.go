@@ -223,7 +223,7 @@ func TestFailover(t *testing.T) {
 	there := func(r *router) func() bool {
 		return func() bool {
 			s := r.mesh.findSession("us")
-			return s != nil && s.connected.Load() && s.nativeID.Load() != 0
+			return s != nil && s.connected.Load() && s.isNative()
 		}
 	}
 	first.until("we are there", there(first))
@@ -314,7 +314,7 @@ func TestLinkWithAProof(t *testing.T) {
 				alice.close()
 				bob.close()
 				hub.mesh.findSession("us").currentConn().transport.Abort(errClosed)
-				us.until("it has gone", func() bool { s := us.mesh.findSession("us"); return s.nativeID.Load() == 0 })
+				us.until("it has gone", func() bool { s := us.mesh.findSession("us"); return !s.isNative() })
 			}
 		})
 	}
