@@ -102,11 +102,11 @@ func (o *nameOutlet) Deliver(batch []*forwarder.Copy) (int, error) {
 			c.Settle(forwarder.Postponed())
 			continue
 		}
-		at := o.router.publish(&e, &d)
+		_, isPublished := o.router.publish(&e, &d)
 		switch {
-		case at < 0 && e.retry == forwarder.RetryBackPressure:
+		case !isPublished && e.retry == forwarder.RetryBackPressure:
 			c.Settle(forwarder.Outcome{Kind: wire.Released})
-		case at < 0:
+		case !isPublished:
 			c.Settle(forwarder.Postponed())
 		case e.receipts != nil:
 			thenAll(e.receipts, c.Settle)

@@ -552,13 +552,13 @@ func (c *conn) handleEvent() {
 	if large {
 		c.router.large.Lock()
 	}
-	at := c.router.publish(e, &c.dirty)
+	at, isPublished := c.router.publish(e, &c.dirty)
 	if large {
 		c.router.large.Unlock()
 	}
 	if e.receipts != nil {
 		c.answerLater(e.receipts, slices.Clone(c.frame.ref), at)
-	} else if e.wantsAnswer && at > 0 {
+	} else if e.wantsAnswer && isPublished {
 		c.accept(&c.dirty, c.frame.ref, at)
 	}
 }

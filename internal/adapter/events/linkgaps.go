@@ -24,7 +24,7 @@ type demander struct {
 // noteHeard records that the routers behind a link were in reach at a time. The caller holds r.mu.
 func (r *Router) noteHeard(c *conn, at int64) {
 	for id := range c.link.paths {
-		if d := r.demanders[id]; d != nil && c.link.marked {
+		if d := r.demanders[id]; d != nil && c.link.isLive() {
 			d.heardAt = max(d.heardAt, at)
 			clear(d.expired)
 		}

@@ -101,8 +101,8 @@ func (c *conn) handleMail(origin string, seq uint64, e *event) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	at := r.now() - age
-	number := r.originOf(origin)
-	if at >= r.began.UnixNano() || seq <= m.lastSeq[origin] || number == 0 {
+	number, isTracked := r.originOf(origin)
+	if at >= r.began.UnixNano() || seq <= m.lastSeq[origin] || !isTracked {
 		return nil
 	}
 	if n := len(m.ring.chunks); n > 0 {

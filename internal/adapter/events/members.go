@@ -79,14 +79,14 @@ func (r *Router) IsLinked(id string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c := r.conns[linkPrefix+keyOf(id)]
-	return c != nil && c.link.marked
+	return c != nil && c.link.isLive()
 }
 
 func (c *conn) isMember() bool { return c.link != nil && c.link.isMember }
 
 // updateMemberLinks rebuilds r.members.links after a link has changed. The caller holds r.mu.
 func (r *Router) updateMemberLinks() {
-	r.members.links = slices.DeleteFunc(r.list(), func(c *conn) bool { return !c.isMember() || !c.link.marked })
+	r.members.links = slices.DeleteFunc(r.list(), func(c *conn) bool { return !c.isMember() || !c.link.isLive() })
 }
 
 // tellShareable sends a member the types that a component has declared shareable. The list precedes

@@ -129,3 +129,13 @@ func (r *Router) CloseConnection(name string) bool {
 	c.ws.Abort(errOperator)
 	return true
 }
+
+// Stall returns how long a send may take before it is reported as stalled.
+func (r *Router) Stall() time.Duration { return r.options.Stall }
+
+// Window returns the number and the memory of the events that are retained for replay.
+func (r *Router) Window() (events, bytes int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.ring.count, r.ring.bytes
+}
