@@ -82,6 +82,8 @@ type Client struct {
 	done         chan struct{} // closed when run has ended
 	responseDial sync.Mutex    // held while responseConn is being dialled
 
+	goroutines sync.WaitGroup // the handlers and the reader of responseConn, for which Close waits
+
 	mu           sync.Mutex      // guards the fields below, and the output of conn
 	conn         *websocket.Conn // nil while disconnected
 	responseConn *websocket.Conn // if nil, responses use conn
@@ -93,10 +95,7 @@ type Client struct {
 	topics   map[string]*served
 	requests map[string]*Response // keyed by request id
 	serving  map[servedKey]*Request
-	seated   int             // requests that count against Options.Concurrent
-	atWork   int             // running handlers, including any whose request id has been reused
-	idle     []chan struct{} // closed when no handler is running
-	handlers sync.WaitGroup
+	handlers handlerCount
 	events   []func() // callbacks to run when mu is released
 	onRole   func(topic string, role Role)
 	onError  func(error)
@@ -197,20 +196,18 @@ func (c *Client) Close() {
 	}
 	c.cancel()
 	<-c.done
-	c.handlers.Wait()
+	c.goroutines.Wait()
 }
 
 // Idle waits until no handler is running, or returns the cause of ctx if ctx ends first. To shut
 // down without losing responses, call Unserve, then Idle, then Close.
 func (c *Client) Idle(ctx context.Context) error {
 	c.mu.Lock()
-	if c.atWork == 0 {
-		c.release()
+	idle := c.handlers.whenIdle()
+	c.release()
+	if idle == nil {
 		return nil
 	}
-	idle := make(chan struct{})
-	c.idle = append(c.idle, idle)
-	c.release()
 	select {
 	case <-idle:
 		return nil

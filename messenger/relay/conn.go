@@ -288,7 +288,7 @@ func (c *Client) openResponseConn(ctx context.Context) error {
 		return nil
 	}
 	c.responseConn = responses
-	c.handlers.Add(1)
+	c.goroutines.Add(1)
 	c.release()
 	go c.readResponseConn(main, responses)
 	return nil
@@ -296,7 +296,7 @@ func (c *Client) openResponseConn(ctx context.Context) error {
 
 // readResponseConn reads the second connection. When that ends, it aborts the main connection too.
 func (c *Client) readResponseConn(main, responses *websocket.Conn) {
-	defer c.handlers.Done()
+	defer c.goroutines.Done()
 	err := c.read(responses)
 	responses.End(websocket.Normal, "")
 	c.mu.Lock()

@@ -150,12 +150,12 @@ func (o *outlet) deliver(cp *forwarder.Copy) {
 		o.bridge.take(id)
 		cp.Settle(forwarder.Outcome{Kind: wire.Released})
 	}
-	_, reason, told, _ := o.conn.queue(nil, &m, o.plan)
-	if told {
+	q := o.conn.queue(nil, &m, o.plan)
+	if q.wasToldActive {
 		o.bridge.broker.roles.check(o.conn, o.plan.address)
 	}
-	if reason != codeNone {
-		m.settle(reason)
+	if q.failure != codeNone {
+		m.settle(q.failure)
 	}
 }
 

@@ -265,7 +265,7 @@ func (b *Broker) start(nc net.Conn, already []byte, key *Key, secure bool) {
 func (b *Broker) newConn(nc net.Conn, already []byte, key *Key, secure bool) *Conn {
 	c := &Conn{
 		broker: b, serial: b.serial.Add(1), domain: key.Domain, key: key.Name, hash: key.hash, remote: nc.RemoteAddr().String(), secure: secure,
-		since: time.Now(), room: make(chan struct{}, 1), toldGeneration: 1,
+		since: time.Now(), room: make(chan struct{}, 1), told: newToldRoles(),
 	}
 	name := b.prefix + strconv.FormatUint(c.serial, 10)
 	c.address = "relay-conn:" + name
@@ -374,7 +374,7 @@ func (b *Broker) Connections() []Connection {
 	for _, c := range b.all() {
 		c.mu.Lock()
 		list = append(list, Connection{
-			Name: c.name(), Key: c.key, Domain: c.domain, Remote: c.remote, Secure: c.secure, Since: c.since, Topics: c.served,
+			Name: c.name(), Key: c.key, Domain: c.domain, Remote: c.remote, Secure: c.secure, Since: c.since, Topics: c.told.served,
 			Pending: int(max(c.pending.Load(), 0)), Waiting: len(c.sendQueue.ops) - c.sendQueue.first, Received: c.receivedOps.Load(), Sent: c.sent,
 		})
 		c.mu.Unlock()

@@ -433,7 +433,7 @@ func TestNoRequestComesBehindTheReplyToAnUnserve(t *testing.T) {
 	h.eventually("the unserve waits for the table", func() bool {
 		server.mu.Lock()
 		defer server.mu.Unlock()
-		return server.told["relay:acme/t"].asking
+		return server.told.of("relay:acme/t").asking
 	})
 	c.send(`[{"op":"head","topic":"t","id":"1","ref":"1"}]`)
 	h.eventually("the request is on its way", func() bool {

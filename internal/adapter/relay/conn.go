@@ -55,18 +55,16 @@ type Conn struct {
 	gone         atomic.Bool // the connection has ended, and lookups no longer find it
 	isAvoided    atomic.Bool // the peer is a silent server, so requests take other routes if there are any
 
-	mu             sync.Mutex // guards the fields below, and the writing side of ws; a leaf lock
-	sendQueue      sendQueue
-	meter          memory.Meter    // counts the memory of sendQueue
-	told           map[string]told // the roles that it has been told, keyed by topic address
-	toldGeneration uint64          // incremented whenever told changes
-	served         int             // the number of topics that it serves
-	over           bool            // the connection has ended, so nothing more is queued
-	late           bool            // the connection is in Broker.lateList
-	answers        *answerList     // answers to the ops in sendQueue, or nil
-	answering      bool            // a goroutine is delivering answers
-	closing        int             // the close code if the router began the close, or 0
-	sent           uint64          // ops
+	mu        sync.Mutex // guards the fields below, and the writing side of ws; a leaf lock
+	sendQueue sendQueue
+	meter     memory.Meter // counts the memory of sendQueue
+	told      toldRoles
+	over      bool        // the connection has ended, so nothing more is queued
+	late      bool        // the connection is in Broker.lateList
+	answers   *answerList // answers to the ops in sendQueue, or nil
+	answering bool        // a goroutine is delivering answers
+	closing   int         // the close code if the router began the close, or 0
+	sent      uint64      // ops
 }
 
 // name returns the connection's name, as used in routes and shown to operators.
@@ -309,12 +307,7 @@ func (c *Conn) end(err error) {
 	}
 	c.sendQueue = sendQueue{}
 	c.meter.Close()
-	topics := make([]string, 0, len(c.told))
-	for t := range c.told {
-		topics = append(topics, t)
-	}
-	c.told = nil
-	c.served = 0
+	topics := c.told.takeAll()
 	code := c.closing
 	c.unlock(b)
 	b.run()

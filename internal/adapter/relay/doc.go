@@ -13,6 +13,7 @@
 //
 //	conn.go       Conn.run reads a message, and scan.go slices the ops out of its text
 //	op.go         Conn.do checks each op; keys.go says who may do what
+//	pass.go       passes it on, by the next three files
 //	plan.go       finds the server for a request, cached until the table changes
 //	address.go    finds the client for a response, by an address that is checked once
 //	sendqueue.go  holds the frame for the destination, under that connection's lock

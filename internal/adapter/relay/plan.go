@@ -32,7 +32,7 @@ type plan struct {
 	isFormer   bool   // That server only finishes a request, and may no longer be active.
 	discards   bool   // A null route matched the last op.
 	routes     usedRoutes
-	// told is the value of to.toldGeneration when that server last knew that it is active, or 0.
+	// told is the value of to.told.generation when that server last knew that it is active, or 0.
 	told uint64
 }
 

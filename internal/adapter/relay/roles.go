@@ -7,9 +7,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/net/websocket"
 	"github.com/fingerpost/fingerpost/routetable"
 )
+
+// Only the table knows who serves a topic, and anybody may edit it. So one goroutine follows the table
+// and tells the servers. Suppose that A and B serve a topic, and A's route is deleted. The watcher
+// looks the topic up in the table before the change and in the current one, and finds A and B. It
+// tells A "none" and B "active". told.go keeps a server from being told the same twice.
 
 // role is a connection's role on a topic, as derived from the table.
 type role uint8
@@ -23,17 +27,6 @@ const (
 func (r role) String() string {
 	return [...]string{roleNone: "none", roleStandby: "standby", roleActive: "active"}[r]
 }
-
-// told is the role on a topic that was last announced to a connection. Conn.mu guards it.
-type told struct {
-	role   role
-	own    bool // the connection serves the topic by its own route
-	asking bool // a serve or unserve is in progress, and the reply will state the role
-}
-
-// maxTold limits the remembered roles on topics that a connection did not ask to serve. A forgotten
-// role is simply sent again.
-const maxTold = 1000
 
 // roles notifies connections when their roles change. For each topic in a change of the table, it
 // checks the servers that were active before, the servers that are active now, and the connection
@@ -52,16 +45,25 @@ type roles struct {
 	seen  uint64 // the generation of the last change
 }
 
-// item is one pending check. It concerns a changed route, one connection's role on a topic, or a
-// whole topic.
+// item is one pending check.
 type item struct {
-	after   *routetable.Snapshot // the table after a route changed; nil for other items
-	pattern string
-	address string
+	kind itemKind
+
+	after   *routetable.Snapshot // the table after the route has changed
+	pattern string               // the route's
+	address string               // the route's
 
 	conn  *Conn
 	topic string // the topic's address
 }
+
+type itemKind uint8
+
+const (
+	routeChanged itemKind = iota // check the topics of a route; uses after, pattern and address
+	roleInDoubt                  // check one connection's role; uses conn and topic
+	serverLeft                   // check the servers of a topic; uses topic
+)
 
 func newRoles(b *Broker) *roles {
 	s := b.table.Snapshot()
@@ -75,8 +77,8 @@ func (r *roles) note(ch routetable.Change) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.seen = ch.Generation
-	for row := range ch.Lists().Where(func(pattern, _ string) bool { return fitsRelay(pattern) }) {
-		r.items = append(r.items, item{after: s, pattern: row.Pattern, address: row.Address})
+	for route := range ch.Lists().Where(func(pattern, _ string) bool { return fitsRelay(pattern) }) {
+		r.items = append(r.items, item{kind: routeChanged, after: s, pattern: route.Pattern, address: route.Address})
 	}
 	if len(r.items) > 0 {
 		r.poke()
@@ -87,7 +89,7 @@ func (r *roles) note(ch routetable.Change) {
 func (r *roles) check(c *Conn, address string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.items = append(r.items, item{conn: c, topic: address})
+	r.items = append(r.items, item{kind: roleInDoubt, conn: c, topic: address})
 	r.poke()
 }
 
@@ -95,7 +97,7 @@ func (r *roles) check(c *Conn, address string) {
 func (r *roles) left(address string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.items = append(r.items, item{topic: address})
+	r.items = append(r.items, item{kind: serverLeft, topic: address})
 	r.poke()
 }
 
@@ -161,12 +163,12 @@ func (r *roles) look(items []item) {
 	defer b.free()
 	for i := range items {
 		x := &items[i]
-		switch {
-		case x.after == nil && x.conn == nil:
+		switch x.kind {
+		case serverLeft:
 			r.topic(b, x.topic, nil)
-		case x.after == nil:
+		case roleInDoubt:
 			r.tell(b, x.conn, x.topic)
-		default:
+		case routeChanged:
 			if x.after != r.current {
 				r.before = r.current
 				r.current = x.after
@@ -184,13 +186,12 @@ func (r *roles) changed(b *batch, x *item) {
 		r.topic(b, name, named)
 		return
 	}
+	// A wildcard or a name that leads to another may affect any topic.
 	topics := map[string]bool{}
 	for _, c := range r.broker.all() {
-		c.mu.Lock()
-		for t := range c.told {
+		for _, t := range c.topics() {
 			topics[t] = true
 		}
-		c.mu.Unlock()
 	}
 	for t := range topics {
 		r.topic(b, t, named)
@@ -235,84 +236,6 @@ func (r *roles) tell(b *batch, c *Conn, address string) {
 	}
 }
 
-// learn records a role, and notifies the connection if the role has changed. It returns false if s
-// is no longer the current table.
-func (c *Conn) learn(s *routetable.Snapshot, address string, is role, own bool) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.broker.table.Snapshot() != s {
-		return false
-	}
-	t := c.told[address]
-	if c.over || t.asking || (t.role == is && t.own == own) {
-		return true
-	}
-	if t.role != is {
-		c.sayRole(address, is)
-	}
-	c.setTold(address, told{role: is, own: own})
-	return true
-}
-
-// setTold records what a connection has been told about a topic. The caller holds c.mu.
-func (c *Conn) setTold(address string, now told) {
-	was := c.told[address]
-	if was.own != now.own {
-		if now.own {
-			c.served++
-		} else {
-			c.served--
-		}
-	}
-	c.toldGeneration++
-	c.broker.silence.isStale.Store(true)
-	if now == (told{}) {
-		delete(c.told, address)
-		return
-	}
-	if c.told == nil {
-		c.told = map[string]told{}
-	}
-	if len(c.told) >= maxTold {
-		for t, x := range c.told {
-			if !x.own && !x.asking && t != address {
-				delete(c.told, t)
-				break
-			}
-		}
-	}
-	c.told[address] = now
-}
-
-// sayRole queues a role op. The caller holds c.mu.
-func (c *Conn) sayRole(address string, is role) {
-	buf, _ := c.sendQueue.at()
-	before := len(*buf)
-	b, at := websocket.BeginFrame(*buf, false)
-	*buf = websocket.EndFrame(c.appendRole(b, address, is), at, true, false)
-	c.sendQueue.grew(len(*buf) - before)
-}
-
-// appendRole appends the message of a role op.
-func (c *Conn) appendRole(b []byte, address string, is role) []byte {
-	b = append(b, `[{"op":"role","topic":`...)
-	b = appendText(b, address[len("relay:")+len(c.domain)+1:])
-	return append(append(append(b, `,"role":"`...), is.String()...), `"}]`...)
-}
-
-// tellActive notifies a server that it is active, before the first op that is forwarded to it. It
-// returns false if the server knows already. The caller holds c.mu.
-func (c *Conn) tellActive(p *plan) bool {
-	t := c.told[p.address]
-	if t.role == roleActive || (t.asking && c.sendQueue.holds) { // the reply will state the role
-		return false
-	}
-	c.sayRole(p.address, roleActive)
-	t.role = roleActive
-	c.setTold(p.address, t)
-	return true
-}
-
 // roleOf derives a connection's role on a topic from the table.
 func (b *Broker) roleOf(s *routetable.Snapshot, c *Conn, address, pattern string, room *[]routetable.Group) role {
 	if slices.Contains(b.active(s, address, c.domain, room), c) {
@@ -322,68 +245,4 @@ func (b *Broker) roleOf(s *routetable.Snapshot, c *Conn, address, pattern string
 		return roleStandby
 	}
 	return roleNone
-}
-
-// topics returns the addresses of the topics for which the connection has been told a role.
-func (c *Conn) topics() []string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	list := make([]string, 0, len(c.told))
-	for t := range c.told {
-		list = append(list, t)
-	}
-	return list
-}
-
-// asks suppresses role notifications while c's own serve or unserve is in progress. If hold is
-// true, ops from other connections wait until the reply is queued.
-func (c *Conn) asks(p *plan, hold bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if hold {
-		c.sendQueue.hold()
-	}
-	t := c.told[p.address]
-	t.asking = true
-	c.setTold(p.address, t)
-}
-
-// commit queues the reply array of a message, and records the roles that it states. If the table
-// has changed a role since then, a role op follows the reply, ahead of any op that results from the
-// new role.
-func (c *Conn) commit(w *work) {
-	for c.mu.Lock(); ; c.mu.Lock() {
-		s := c.broker.table.Snapshot()
-		if !slices.ContainsFunc(w.asked, func(a asked) bool { return a.after != s }) {
-			break
-		}
-		c.mu.Unlock()
-		for i := range w.asked {
-			w.asked[i].look(c, s, &w.groups)
-		}
-	}
-	defer c.mu.Unlock()
-	if len(w.reply) > 0 && !c.over {
-		c.sendQueue.say(append(w.reply, ']'))
-	}
-	for i := range w.asked {
-		a := &w.asked[i]
-		if slices.ContainsFunc(w.asked[i+1:], func(later asked) bool { return later.plan.address == a.plan.address }) {
-			continue
-		}
-		if a.is != a.role && !c.over {
-			c.sendQueue.say(c.appendRole(nil, a.plan.address, a.is))
-		}
-		c.setTold(a.plan.address, told{role: a.is, own: a.own})
-	}
-	c.sendQueue.letGo()
-	w.reply = w.reply[:0]
-	w.asked = w.asked[:0]
-}
-
-// look reads the connection's role from the table s.
-func (a *asked) look(c *Conn, s *routetable.Snapshot, room *[]routetable.Group) {
-	a.after = s
-	a.own = s.Find(a.plan.pattern, c.address, c.origin) != nil
-	a.is = c.broker.roleOf(s, c, a.plan.address, a.plan.pattern, room)
 }

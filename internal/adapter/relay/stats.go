@@ -72,7 +72,7 @@ func (b *Broker) Stats() Stats {
 		s.Connections++
 		s.Pending += int(max(c.pending.Load(), 0))
 		c.mu.Lock()
-		s.Topics += c.served
+		s.Topics += c.told.served
 		c.mu.Unlock()
 	}
 	for k := range b.stats.ops {
