@@ -65,7 +65,7 @@ func (n *Node) ListenWith(o ListenOptions) (net.Addr, error) {
 	n.passing.addListener(&o)
 	port = balancer.Listen(port, o.ProxyFrom, n.log)
 	ln := amqp.ListenOn(port, amqp.ListenOptions{
-		TLS: o.TLS, WebSocket: o.WebSocket, Accept: n.listeners.reserveSocket, Over: n.listeners.releaseSocket, Divert: n.listeners.divert(&o),
+		TLS: o.TLS, WebSocket: o.WebSocket, Accept: n.listeners.reserveSocket, SocketClosed: n.listeners.releaseSocket, Divert: n.listeners.divert(&o),
 		CheckUpgrade: func(r *http.Request) error { return n.listeners.checkUpgrade(r, &o) },
 		Failing: func(err error) {
 			if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
@@ -184,7 +184,7 @@ func (ls *listenerSet) admit(c *conn) {
 // Access.HTTP. The connections end with the node, not with the HTTP server.
 func (n *Node) WebSocket(o WebSocketOptions) http.Handler {
 	ln := amqp.NewListener(amqp.ListenOptions{
-		Accept: n.listeners.reserveSocket, Over: n.listeners.releaseSocket,
+		Accept: n.listeners.reserveSocket, SocketClosed: n.listeners.releaseSocket,
 		CheckUpgrade: func(r *http.Request) error { return n.listeners.checkUpgrade(r, nil) },
 	})
 	n.mu.Lock()

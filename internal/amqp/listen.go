@@ -18,6 +18,16 @@ import (
 	"github.com/fingerpost/fingerpost/internal/net/socket"
 )
 
+// A caller that limits sockets must learn of each one's end exactly once, however far it got:
+//
+//	Accept ─ TLS handshake ─ Divert ─ newConn ─ Conn.Serve ─ connEnded ─ SocketClosed
+//	  │           │ fails       │ serves  │ refuses                          ▲
+//	  ▼ refuses   └─────────────┴─────────┴──────────────────────────────────┘
+//	closed, and no further callback
+//
+// connEnded is about an AMQP connection, and SocketClosed about a socket. On a WebSocket port,
+// listen.Limit calls Accept and SocketClosed, since a socket counts there before it is upgraded.
+
 // ListenOptions configures a listener. The zero value accepts every peer on plain TCP.
 type ListenOptions struct {
 	TLS       *tls.Config       // nil: plain TCP
@@ -35,9 +45,9 @@ type ListenOptions struct {
 	// CheckUpgrade may refuse a WebSocket handshake; the client gets the error with status 403. Nil refuses none.
 	CheckUpgrade func(*http.Request) error
 
-	// Over is called once for each accepted socket, when it is closed. err is not nil if the TLS
-	// handshake failed.
-	Over func(nc net.Conn, err error)
+	// SocketClosed is called once for each accepted socket. err is not nil if the TLS handshake
+	// failed.
+	SocketClosed func(nc net.Conn, err error)
 
 	// Failing, if not nil, is called for each failed attempt to accept a connection. The attempts
 	// slow down to about one a second.
@@ -54,7 +64,7 @@ type Listener struct {
 
 	mu      sync.Mutex // guards what follows
 	conns   map[*Conn]struct{}
-	shaking map[net.Conn]struct{} // sockets in the TLS handshake, or in Divert
+	opening map[net.Conn]struct{} // sockets in the TLS handshake, or in Divert
 	closed  bool
 	served  sync.WaitGroup
 }
@@ -90,17 +100,20 @@ func ListenOn(ln net.Listener, o ListenOptions) *Listener {
 
 // NewListener makes a listener without a port: its connections come by WebSocket.
 func NewListener(o ListenOptions) *Listener {
-	return &Listener{options: o, conns: map[*Conn]struct{}{}, shaking: map[net.Conn]struct{}{}}
+	if o.SocketClosed == nil {
+		o.SocketClosed = func(net.Conn, error) {}
+	}
+	return &Listener{options: o, conns: map[*Conn]struct{}{}, opening: map[net.Conn]struct{}{}}
 }
 
 // Addr is the address that was bound.
 func (l *Listener) Addr() net.Addr { return l.listener.Addr() }
 
 // Serve accepts connections until Close. newConn returns the Conn for a socket, or nil to refuse
-// it. ended, which may be nil, is called when a connection has ended.
-func (l *Listener) Serve(newConn func(net.Conn) *Conn, ended func(*Conn, error)) error {
+// it. connEnded, which may be nil, is called when a connection has ended.
+func (l *Listener) Serve(newConn func(net.Conn) *Conn, connEnded func(*Conn, error)) error {
 	if l.options.WebSocket != nil {
-		return l.serveWeb(newConn, ended)
+		return l.serveWeb(newConn, connEnded)
 	}
 	retry := backoff.Backoff{First: 5 * time.Millisecond, Max: time.Second}
 	for {
@@ -117,13 +130,13 @@ func (l *Listener) Serve(newConn func(net.Conn) *Conn, ended func(*Conn, error))
 			continue
 		}
 		retry.Reset()
-		l.serve(nc, l.options.TLS, newConn, ended)
+		l.serve(nc, l.options.TLS, newConn, connEnded)
 	}
 }
 
 // serve starts serving one socket, with a TLS handshake unless secure is nil. Close waits until the
-// socket is released.
-func (l *Listener) serve(nc net.Conn, secure *tls.Config, newConn func(net.Conn) *Conn, ended func(*Conn, error)) {
+// socket is finished.
+func (l *Listener) serve(nc net.Conn, secure *tls.Config, newConn func(net.Conn) *Conn, connEnded func(*Conn, error)) {
 	if l.options.Accept != nil && !l.limitsSockets() && !l.options.Accept(nc) {
 		nc.Close()
 		return
@@ -132,44 +145,38 @@ func (l *Listener) serve(nc net.Conn, secure *tls.Config, newConn func(net.Conn)
 	defer l.mu.Unlock()
 	if l.closed {
 		nc.Close()
-		l.gone(nc, nil)
+		l.reportClosed(nc, nil)
 		return
 	}
 	l.served.Add(1)
 	if secure != nil || l.options.Divert != nil {
-		l.shaking[nc] = struct{}{}
-		go l.shake(nc, secure, newConn, ended)
+		l.opening[nc] = struct{}{}
+		go l.open(nc, secure, newConn, connEnded)
 		return
 	}
-	go l.run(l.add(nc, newConn), nc, ended)
+	go l.run(l.add(nc, newConn), nc, connEnded)
 }
 
-// release is the last step for a socket that serve has taken.
-func (l *Listener) release(socket net.Conn, err error) {
-	l.gone(socket, err)
+// finish is the last step for a socket that Close waits for.
+func (l *Listener) finish(socket net.Conn, err error) {
+	l.reportClosed(socket, err)
 	l.served.Done()
+}
+
+// reportClosed calls SocketClosed, unless listen.Limit does that for the socket.
+func (l *Listener) reportClosed(socket net.Conn, err error) {
+	if !l.limitsSockets() {
+		l.options.SocketClosed(socket, err)
+	}
 }
 
 // limitsSockets reports whether the connection limit is applied by listen.Limit. A WebSocket port
 // counts its sockets from the start, before they are AMQP connections.
 func (l *Listener) limitsSockets() bool { return l.listener != nil && l.options.WebSocket != nil }
 
-// gone calls Over, unless listen.Limit does that for the socket.
-func (l *Listener) gone(nc net.Conn, err error) {
-	if !l.limitsSockets() {
-		l.over(nc, err)
-	}
-}
-
-func (l *Listener) over(nc net.Conn, err error) {
-	if l.options.Over != nil {
-		l.options.Over(nc, err)
-	}
-}
-
-// shake performs the TLS handshake, calls Divert, and serves the connection. newConn runs after the
+// open performs the TLS handshake, calls Divert, and serves the connection. newConn runs after the
 // handshake, so it can inspect the peer's certificate.
-func (l *Listener) shake(socket net.Conn, secure *tls.Config, newConn func(net.Conn) *Conn, ended func(*Conn, error)) {
+func (l *Listener) open(socket net.Conn, secure *tls.Config, newConn func(net.Conn) *Conn, connEnded func(*Conn, error)) {
 	nc, err := acceptTLS(socket, secure)
 	var first []byte
 	var isServed bool
@@ -177,11 +184,11 @@ func (l *Listener) shake(socket net.Conn, secure *tls.Config, newConn func(net.C
 		first, isServed = l.options.Divert(nc)
 	}
 	l.mu.Lock()
-	delete(l.shaking, socket)
+	delete(l.opening, socket)
 	if err != nil || isServed || l.closed {
 		l.mu.Unlock()
 		socket.Close()
-		l.release(socket, err)
+		l.finish(socket, err)
 		return
 	}
 	c := l.add(nc, newConn)
@@ -191,7 +198,7 @@ func (l *Listener) shake(socket net.Conn, secure *tls.Config, newConn func(net.C
 	} else {
 		nc.Close() // Sends TLS's close_notify.
 	}
-	l.run(c, socket, ended)
+	l.run(c, socket, connEnded)
 }
 
 // acceptTLS returns nc itself if secure is nil.
@@ -218,20 +225,20 @@ func (l *Listener) add(nc net.Conn, newConn func(net.Conn) *Conn) *Conn {
 	return c
 }
 
-func (l *Listener) run(c *Conn, socket net.Conn, ended func(*Conn, error)) {
+func (l *Listener) run(c *Conn, socket net.Conn, connEnded func(*Conn, error)) {
 	if c == nil {
 		socket.Close()
-		l.release(socket, nil)
+		l.finish(socket, nil)
 		return
 	}
 	err := c.Serve()
 	l.mu.Lock()
 	delete(l.conns, c)
 	l.mu.Unlock()
-	if ended != nil {
-		ended(c, err)
+	if connEnded != nil {
+		connEnded(c, err)
 	}
-	l.release(socket, nil)
+	l.finish(socket, nil)
 }
 
 // Stop stops accepting connections. Existing connections continue.
@@ -261,21 +268,24 @@ func (l *Listener) Close(ctx context.Context) {
 	for c := range l.conns {
 		conns = append(conns, c)
 	}
-	for nc := range l.shaking {
+	for nc := range l.opening {
 		nc.Close()
 	}
 	l.mu.Unlock()
 	for _, c := range conns {
 		c.Close(l.goingAway())
 	}
-	over := make(chan struct{})
-	go func() { l.served.Wait(); close(over) }()
+	allFinished := make(chan struct{})
+	go func() {
+		l.served.Wait()
+		close(allFinished)
+	}()
 	select {
-	case <-over:
+	case <-allFinished:
 	case <-ctx.Done():
 		for _, c := range conns {
 			c.Abort(ctx.Err())
 		}
-		<-over
+		<-allFinished
 	}
 }

@@ -345,7 +345,7 @@ func TestTLSAndCertificates(t *testing.T) {
 	ca, stranger := certs.New(t), certs.New(t)
 	over := make(chan error, 16)
 	address := serveTLS(t, &tls.Config{Certificates: []tls.Certificate{ca.Pair(t, "server")}, ClientCAs: ca.Pool, ClientAuth: tls.VerifyClientCertIfGiven},
-		amqp.ListenOptions{Over: func(_ net.Conn, err error) { over <- err }})
+		amqp.ListenOptions{SocketClosed: func(_ net.Conn, err error) { over <- err }})
 	for _, c := range []struct {
 		name   string
 		config *tls.Config

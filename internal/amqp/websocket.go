@@ -27,7 +27,7 @@ type WebSocketOptions struct {
 
 // WebSocket returns an http.Handler that adds its WebSocket connections to l. newConn and ended are
 // as in Serve.
-func (l *Listener) WebSocket(o WebSocketOptions, newConn func(net.Conn) *Conn, ended func(*Conn, error)) http.Handler {
+func (l *Listener) WebSocket(o WebSocketOptions, newConn func(net.Conn) *Conn, connEnded func(*Conn, error)) http.Handler {
 	gate := websocket.Gate{Origins: o.Origins, Protocol: wsProtocol, Alias: wsProtocolAzure, Speaks: "AMQP 1.0"}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if check := l.options.CheckUpgrade; check != nil {
@@ -39,7 +39,7 @@ func (l *Listener) WebSocket(o WebSocketOptions, newConn func(net.Conn) *Conn, e
 		if nc, already := gate.Upgrade(w, r); nc != nil {
 			s := websocket.NewStream(nc, already, false)
 			s.Peer = trust.RequestPeer(r)
-			l.serve(s, nil, newConn, ended)
+			l.serve(s, nil, newConn, connEnded)
 		}
 	})
 }
@@ -48,9 +48,9 @@ func (l *Listener) WebSocket(o WebSocketOptions, newConn func(net.Conn) *Conn, e
 const maxUpgradeHeader = 16 << 10
 
 // serveWeb is Serve of a listener for WebSockets.
-func (l *Listener) serveWeb(newConn func(net.Conn) *Conn, ended func(*Conn, error)) error {
+func (l *Listener) serveWeb(newConn func(net.Conn) *Conn, connEnded func(*Conn, error)) error {
 	srv := &http.Server{
-		Handler:           l.WebSocket(*l.options.WebSocket, newConn, ended),
+		Handler:           l.WebSocket(*l.options.WebSocket, newConn, connEnded),
 		BaseContext:       trust.BaseContext,
 		ReadHeaderTimeout: HandshakeTimeout, IdleTimeout: HandshakeTimeout, MaxHeaderBytes: maxUpgradeHeader,
 		ErrorLog: log.New(io.Discard, "", 0), // bad requests are answered, but not logged
@@ -60,7 +60,7 @@ func (l *Listener) serveWeb(newConn func(net.Conn) *Conn, ended func(*Conn, erro
 	if accept == nil {
 		accept = func(net.Conn) bool { return true }
 	}
-	ln = listen.Limit(ln, accept, func(nc net.Conn) { l.over(nc, nil) })
+	ln = listen.Limit(ln, accept, func(nc net.Conn) { l.options.SocketClosed(nc, nil) })
 	if l.options.TLS != nil {
 		ln = tls.NewListener(ln, l.options.TLS)
 	}
