@@ -2,56 +2,65 @@ package move
 
 import (
 	"cmp"
-	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
 // A count of 0 does not prove that a queue is empty. RabbitMQ omits the messages that a consumer
-// holds, and counts 0 for a quorum queue that hangs. So the carriers are deleted, each quorum queue
-// must answer an attach, and then a poll must find neither a message nor a consumer.
+// holds, and counts 0 for a quorum queue that hangs. So a retirement whose queues all look empty takes
+// these steps, at most one change for each poll:
+//
+//	1  it waits until they have looked empty for emptyFor, a second
+//	2  it deletes the carriers, so that any messages which they hold are counted again
+//	3  it attaches to each quorum queue, and fails if one does not answer
+//	4  it is done once no queue has a consumer, and fails if one stays for consumersLingerFor
+//
+// With --accept outsiders, step 4 ignores consumers. If a queue must be waited for again, the
+// confirmation begins anew.
 
 // consumersLingerFor is how long a broker may still count a carrier or a probe as a consumer after
 // it has detached.
 const consumersLingerFor = 5 * time.Second
 
-// confirmation holds the state of a retirement while all queues look empty.
+// confirmation holds the state of a retirement while all queues look empty. The zero value is step 1.
 type confirmation struct {
-	emptySince    time.Time
-	consumedSince time.Time // when a consumer was first found; zero before that
-	isProbed      bool      // the quorum queues have been probed with an attach
-	silent        []Omission
+	empty    stopwatch
+	isProbed bool       // step 3 is over
+	silent   []Omission // the quorum queues that have not answered
+	consumed stopwatch
+}
+
+// stopwatch measures the time since it was first read.
+type stopwatch struct{ began time.Time }
+
+func (s *stopwatch) elapsed(at time.Time) time.Duration {
+	s.began = cmp.Or(s.began, at)
+	return at.Sub(s.began)
 }
 
 // confirmEmpty takes the next step toward Done for queues that all look empty.
 func (r *RetireRun) confirmEmpty(x *Retirement, c *Change, queues []*Address, at time.Time) error {
-	r.emptySince = cmp.Or(r.emptySince, at)
-	if at.Sub(r.emptySince) < emptyFor {
+	if r.confirmation.empty.elapsed(at) < emptyFor {
 		r.status.WaitsFor = wait(forAllStayingEmpty)
 		return nil
 	}
 	r.status.WaitsFor = wait(forConsumers)
 	r.deleteCarriers(x, c, queues)
-	if c.IsEmpty() && !r.isProbed {
+	if c.IsEmpty() && !r.confirmation.isProbed {
 		c.Probes = x.probesOf(queues)
 	}
 	if !c.IsEmpty() {
-		return nil
+		return nil // The caller applies the change, and polls again.
 	}
-	if len(r.silent) > 0 {
-		return &Remains{IsUncertain: true, Queues: r.silent}
+	if silent := r.confirmation.silent; len(silent) > 0 {
+		return &Remains{IsUncertain: true, Queues: silent}
 	}
-	consumed := x.findConsumed(queues)
-	if len(consumed) == 0 || r.acceptsOutsiders {
+	switch consumed := x.findConsumed(queues); {
+	case len(consumed) == 0 || r.acceptsOutsiders:
 		r.status.Step = Done
 		r.status.WaitsFor = Wait{}
-		return nil
-	}
-	r.consumedSince = cmp.Or(r.consumedSince, at)
-	if at.Sub(r.consumedSince) >= consumersLingerFor {
+	case r.confirmation.consumed.elapsed(at) >= consumersLingerFor:
 		return &Remains{IsUncertain: true, Queues: consumed}
 	}
 	return nil
@@ -69,10 +78,14 @@ func (x *Retirement) probesOf(queues []*Address) (probes []survey.Trial) {
 
 // NoteProbes records the old broker's answers to the probes of a change.
 func (r *RetireRun) NoteProbes(probes []survey.Trial, refusals map[survey.Trial]survey.Refusal) {
-	r.isProbed = true
+	r.confirmation.noteProbes(probes, refusals)
+}
+
+func (c *confirmation) noteProbes(probes []survey.Trial, refusals map[survey.Trial]survey.Refusal) {
+	c.isProbed = true
 	for _, probe := range probes {
 		if refusal := refusals[probe]; refusal.Reason != "" && !refusal.IsMissing {
-			r.silent = append(r.silent, Omission{probe.Name, "it counts 0, as a quorum queue that hangs does, and has not taken a receiver: " + refusal.Reason})
+			c.silent = append(c.silent, Omission{probe.Name, "it counts 0, as a quorum queue that hangs does, and has not taken a receiver: " + refusal.Reason})
 		}
 	}
 }
@@ -85,21 +98,4 @@ func (x *Retirement) findConsumed(queues []*Address) (consumed []Omission) {
 		}
 	}
 	return consumed
-}
-
-// OtherUses returns the reasons why the old broker may still be needed afterwards. A retirement
-// empties only one virtual host.
-func (x *Retirement) OtherUses() (reasons []string) {
-	old := x.Features[x.Old]
-	hops := slices.Clone(old.Neighbours)
-	if old.Server != "" && old.Server == x.Features[x.New].Server && !slices.Contains(hops, x.New) {
-		hops = append(hops, x.New)
-	}
-	if len(hops) > 0 {
-		reasons = append(reasons, fmt.Sprintf("other hops dial the same host and port: %s", strings.Join(hops, ", ")))
-	}
-	if old.Product == survey.RabbitMQ && x.hadOtherProtocols(x.Old) {
-		reasons = append(reasons, "clients have used otherProtocols, and the router does not know their virtual hosts: rabbitmqctl list_vhosts shows all")
-	}
-	return reasons
 }

@@ -38,7 +38,7 @@ type RetireRun struct {
 	queues         map[string]*carrying // keyed by queue address
 	leftShrankAt   time.Time            // when the count of a left queue last fell, or the step Carry began
 	tidied         Tidying
-	confirmation
+	confirmation   confirmation
 }
 
 // Start returns a run that begins with the check.
