@@ -11,8 +11,18 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// A subscription follows the table. Each review looks its address up, and compares the result with
-// its links. The functions here run under Subscription.following.
+// A subscription follows the table, but must not leave messages behind at a hop that still works. Each
+// review looks its address up, and compares the wanted hops with its links. Suppose that it receives
+// at B, and the table now wants A:
+//
+//	B is up     it stays at B until B is empty and A is steady; it then attaches at A, and leaves B
+//	B is down   it attaches at A at once
+//
+// A hop that refuses the link counts as down for a while, so that its group's next route is tried. The
+// subscription ends if every hop of a required group has refused it for good.
+//
+// A subscription is established once Subscribe has had its answer. Before that it has received nothing,
+// and changes hops freely. The functions here run under Subscription.following.
 
 const (
 	// steadyAfter is how long a hop must be up before a subscription leaves a living hop for it.
@@ -55,9 +65,16 @@ func (s *Subscription) follow() {
 	s.endIfRefused(allowed)
 }
 
+func (s *Subscription) isEstablished() bool { return isClosed(s.answered) }
+
 func (s *Subscription) followsTable() bool {
-	hasDynamicAddress := isClosed(s.answered) && slices.ContainsFunc(s.wanted, s.isDynamic)
-	return s.wanted[0].route != nil && !hasDynamicAddress && !s.isPinned()
+	switch {
+	case s.wanted[0].route == nil:
+		return false // Its address names the hop itself.
+	case s.isEstablished() && slices.ContainsFunc(s.wanted, s.isDynamic):
+		return false // Its address exists only at the hop that has made it.
+	}
+	return !s.isPinned()
 }
 
 // choose returns the hops that the table picks for the subscription, or nil if it has no required
@@ -145,26 +162,46 @@ func (s *Subscription) awaitsAnswer(to destination) bool {
 	return !s.isRefusedBy(to.hop)
 }
 
-// addLinks attaches at the wanted hops. While a living hop is still to be left, the required ones
-// wait until they are steady and it is empty.
-func (s *Subscription) addLinks() {
-	var isLeaving, hasLostHop, hasEmptied bool
+// handover says how far a subscription is in leaving the required hops that it no longer wants.
+type handover uint8
+
+const (
+	noHandover      handover = iota // it wants all its required hops
+	handoverBusy                    // the hops that it will leave still send messages
+	handoverEmptied                 // one of them is empty
+	handoverLost                    // one of them is down
+)
+
+// observeHandover returns the furthest state of any link. A wanted link does not count as quiet.
+func (s *Subscription) observeHandover() (state handover) {
 	for _, l := range s.links {
-		if l.isWanted() {
+		switch {
+		case l.isWanted():
 			l.quietSince = time.Now()
-		} else if !l.to.optional && isClosed(s.answered) {
-			isLeaving = true
-			hasLostHop = hasLostHop || l.seen.isDown
-			hasEmptied = hasEmptied || l.isEmpty()
+		case l.to.optional || !s.isEstablished():
+		case l.seen.isDown:
+			state = handoverLost
+		case l.isEmpty():
+			state = max(state, handoverEmptied)
+		default:
+			state = max(state, handoverBusy)
 		}
 	}
+	return state
+}
+
+// addLinks attaches at the wanted hops.
+func (s *Subscription) addLinks() {
+	state := s.observeHandover()
 	for _, to := range s.wanted {
 		if s.linkAt(to) != nil || s.isRefusedBy(to.hop) {
 			continue
 		}
 		upFor := s.messenger.prepare(to.endpoint)
-		mustWait := isLeaving && !hasLostHop && !to.optional
-		if !mustWait || (hasEmptied && upFor >= steadyAfter) {
+		switch {
+		case to.optional, state == noHandover, state == handoverLost:
+			s.addLink(to)
+		case state == handoverEmptied && upFor >= steadyAfter:
 			s.addLink(to)
 		}
 	}
@@ -184,13 +221,22 @@ func (s *Subscription) removeLinks() {
 			hasSteady = hasSteady || s.linkAt(to).seen.upFor >= steadyAfter
 		}
 	}
+	mayLeave := func(l *subLink) bool {
+		switch {
+		case !s.isEstablished():
+			return true
+		case l.seen.isDown && !l.seen.isAttached:
+			return true
+		case l.seen.isDown && len(successors) > 0:
+			return true // Its peer is silent and may resume, so it stays until another hop has taken over.
+		case l.seen.awaitsHop:
+			return false // Messages that Forward has not been able to send on would be stranded.
+		}
+		return hasSteady && !isWaiting && l.isEmpty()
+	}
 	var kept []*subLink
 	for _, l := range s.links {
-		// A link that is attached at a hop which is down has a silent peer, which may resume.
-		isLost := l.seen.isDown && (!l.seen.isAttached || len(successors) > 0)
-		isReplaced := hasSteady && !isWaiting && l.isEmpty() && !l.seen.awaitsHop
-		mayLeave := isLost || isReplaced || !isClosed(s.answered)
-		if mayLeave && !l.isWanted() {
+		if !l.isWanted() && mayLeave(l) {
 			l.leave(successors)
 		} else {
 			kept = append(kept, l)
@@ -218,7 +264,7 @@ func (s *Subscription) reportAnswers() {
 		s.mu.Unlock()
 	}
 	isWaiting := time.Since(s.began) < otherHopsWait && slices.ContainsFunc(s.wanted, s.awaitsAnswer)
-	if !isClosed(s.answered) && !isWaiting && groupWithout(s.wanted, s.isAttachedAt) == nil {
+	if !s.isEstablished() && !isWaiting && groupWithout(s.wanted, s.isAttachedAt) == nil {
 		close(s.answered)
 	}
 }
@@ -227,7 +273,7 @@ func (s *Subscription) reportAnswers() {
 // for good, unless it still receives at a hop that it was about to leave.
 func (s *Subscription) endIfRefused(allowed []destination) {
 	refused := groupWithout(allowed, func(to destination) bool {
-		return !s.isRefusedBy(to.hop) || (isClosed(s.answered) && mayPass(s.refusals[to.hop.Key].err))
+		return !s.isRefusedBy(to.hop) || (s.isEstablished() && mayPass(s.refusals[to.hop.Key].err))
 	})
 	if refused == nil || slices.ContainsFunc(s.links, func(l *subLink) bool { return !l.isWanted() }) {
 		return
