@@ -12,7 +12,7 @@ trustLoopback: true               # loopback clients are admins; set false behin
 tableCredentials: false           # use logins that are written in the addresses of routes
 deadLetter: ""                    # the name that failed messages are sent to, such as DLQ
 shutdownGrace: 10s                # time for messages in flight to settle after SIGTERM
-shutdownSpread: 0s                # time over which passed and relayed clients are closed
+shutdownSpread: 0s                # time over which the clients of brokers are closed
 log: {level: info, format: text}  # debug, info, warn or error; text or json
 
 # Logins with a JWT, whose scopes give the rights.

@@ -51,8 +51,8 @@ type Config struct {
 	// With `shutdownSpread`, each passed client's wait begins when its turn to be closed comes, and
 	// the wait for all other messages begins at the last turn.
 	ShutdownGrace Duration `yaml:"shutdownGrace"`
-	// ShutdownSpread is the time over which the router [closes its passed and relayed
-	// clients](operating.md#shutdown) after SIGTERM, so that they do not all log in elsewhere at once.
+	// ShutdownSpread is the time over which the router [closes](operating.md#shutdown) its passed
+	// clients and those of other protocols after SIGTERM, so that they do not all log in elsewhere at once.
 	// Default: `0s`.
 	ShutdownSpread Duration `yaml:"shutdownSpread"`
 	// Users is the users file, as `routectl user add` writes it. It is read again when it changes.

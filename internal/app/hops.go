@@ -32,8 +32,8 @@ type Hop struct {
 	// ProxyPassword is the password of the user in `proxy`.
 	ProxyPassword Secret `yaml:"proxyPassword"`
 	// ProxyProtocol begins each connection to the hop and its failovers with a PROXY header of
-	// version 2, before TLS. The header has the client's address for a passed or relayed client,
-	// and otherwise the router's address. The hop must expect it.
+	// version 2, before TLS. The header has the client's address for a passed client or one of
+	// another protocol, and otherwise the router's address. The hop must expect it.
 	ProxyProtocol bool `yaml:"proxyProtocol"`
 	// User is the user to log in as, by SCRAM, or by `PLAIN` under TLS. It needs `password` or `oauth`.
 	// Default: none; with `oauth`, its `clientID`.

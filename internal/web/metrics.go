@@ -382,7 +382,7 @@ var (
 	passedRefusals          = metric{"passed_refusals_total", "Connections and links that clients did not get, by reason: the broker was unreachable, or refused the login, connection or link.", prometheus.CounterValue, []string{"hop", "reason"}}
 	passedUnreachable       = metric{"passed_hop_unreachable", "1 while clients wait for the broker or are turned away, until it answers or 5 minutes after the last, else 0.", prometheus.GaugeValue, []string{"hop"}}
 	hopAddressUp            = metric{"hop_address_up", "0 while an address of a hop with failover is down, silent or failing, else 1. The role is active for the first address, and for all of a spread hop; otherwise it is standby.", prometheus.GaugeValue, []string{"hop", "address", "role"}}
-	hopAddressConnections   = metric{"hop_address_connections", "Open connections to an address of a hop with failover, relayed ones included.", prometheus.GaugeValue, []string{"hop", "address"}}
+	hopAddressConnections   = metric{"hop_address_connections", "Open connections to an address of a hop with failover, also those of other protocols.", prometheus.GaugeValue, []string{"hop", "address"}}
 	passedStuckLinks        = metric{"passed_stuck_links", "Links that have been moving for 30 s.", prometheus.GaugeValue, nil}
 	passedSplitTransactions = metric{"passed_split_transactions_total", "Transactions rolled back because they spanned two brokers.", prometheus.CounterValue, nil}
 	passedWaitingAddresses  = metric{"passed_waiting_addresses", "Addresses, in the whole cluster, whose move has begun and has waited 30 s for routectl.", prometheus.GaugeValue, nil}
