@@ -96,7 +96,7 @@ func allowsNameIn(g *admin.Grants, address string) bool {
 
 // askedFor returns the address that needs the sender's permission. It may be a view of the payload.
 func (p *plan) askedFor(l *inboundLink, d *delivery) string {
-	if p.found {
+	if p.isFound() {
 		return p.addressOf(&d.Message)
 	}
 	if name, ok := d.lookupName(); ok {

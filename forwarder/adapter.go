@@ -198,7 +198,7 @@ func (ps *planSet) ownedPlan(x *inquiry, p *plan, l *inboundLink, to string, has
 		return false
 	}
 	p.address = name
-	p.found = true
+	p.markRouted()
 	p.hops.foreign = true
 	p.setOnlyHop(outlet, hop, ps.node.options.DeliveryTimeout)
 	return true

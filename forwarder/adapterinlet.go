@@ -220,7 +220,7 @@ func (n *Node) sendOwn(to string, payload []byte, onOutcome func(Outcome)) bool 
 		d.extra.naming.give(to, false)
 	}
 	p := n.plans.find(l, &d.Message)
-	sent := p.found && p.problem.text == "" && !p.discarded && n.makeCopies(d, p, &b) > 0
+	sent := p.isFound() && p.problem.text == "" && !p.isDiscarded() && n.makeCopies(d, p, &b) > 0
 	if !sent {
 		d.recycle()
 		n.stats.count.managementUnanswered.Add(1)

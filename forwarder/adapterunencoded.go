@@ -72,7 +72,7 @@ func (p *plan) isStraight(scheme string) bool {
 			return false
 		}
 	}
-	discards := p.discarded || len(p.lookup.nulls) > 0
+	discards := p.isDiscarded() || len(p.lookup.nulls) > 0
 	hasProblem := p.problem.text != "" || p.unreachable != 0
-	return p.found && !discards && !hasProblem
+	return p.isFound() && !discards && !hasProblem
 }

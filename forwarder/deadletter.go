@@ -176,11 +176,11 @@ func (c *conn) routeLetter(letter *delivery, name string) {
 		}
 	}
 	switch {
-	case !p.hasReceiver() || p.refuses:
+	case !p.hasReceiver() || p.isRefused():
 		c.countLookup(p)
 		c.node.stats.noteUnrouted(l, letter, reasonNoDeadLetterRoute)
 		letter.giveUp(cause.Unwanted, outcomeOf(cause.Unwanted, nil))
-	case p.discarded:
+	case p.isDiscarded():
 		c.countLookup(p)
 		letter.accept()
 	case c.node.makeCopies(letter, p, c.deadLetterBatch()) == 0:

@@ -62,7 +62,7 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 	l.sampleAddress(d, p)
 	switch {
 	case isExpired:
-		if !p.found && l.owner == nil {
+		if !p.isFound() && l.owner == nil {
 			c.node.stats.countNotFound(l, d, p, false) // The message expired because it had no route.
 		}
 		d.fail(cause.Expired, nil)
@@ -172,7 +172,7 @@ func (l *inboundLink) screenMarks(d *delivery) (isStamped, ok bool) {
 
 // isRouted reports whether a plan has a route for the link. On a link with a target, taps alone do
 // not count as a route.
-func (l *inboundLink) isRouted(p *plan) bool { return p.found && !(p.tapsOnly && l.hasTarget) }
+func (l *inboundLink) isRouted(p *plan) bool { return p.isFound() && !(p.hasOnlyTaps() && l.hasTarget) }
 
 // dispatch carries out a plan that was found, and reports whether it added copies to b.
 func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
@@ -192,15 +192,15 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 		d.reject(cause.Refused, wire.CondNotImplemented, "a hop of this address accepts only AMQP messages of message-format 0")
 	case d.stream != nil && !d.stream.arrived && p.wantsWhole():
 		d.stream.deferUntilWhole()
-	case p.refuses:
+	case p.isRefused():
 		c.countLookup(p)
 		c.node.stats.noteUnrouted(l, d, p.problem.text)
 		d.reject(cause.Unroutable, p.problem.condition, p.problem.text)
-	case p.discarded:
+	case p.isDiscarded():
 		c.countDiscarded(l, d, p)
 		d.accept()
 	default:
-		if p.tapsOnly {
+		if p.hasOnlyTaps() {
 			c.countTapsOnly(l, d, p)
 		} else {
 			l.restoreCredit()
@@ -235,11 +235,11 @@ func (c *conn) endWithoutReceiver(l *inboundLink, d *delivery, p *plan, b *batch
 	switch {
 	case p.declined != 0 && !l.inlet.quiet:
 		return c.decline(l, d, p, b)
-	case p.quiet && !d.needsReceiver():
+	case p.lacksSubscriber() && !d.needsReceiver():
 		return c.dispatch(l, d, p, b)
-	case p.tapsOnly && (d.Settled || !l.isOrphaned(d)):
+	case p.hasOnlyTaps() && (d.Settled || !l.isOrphaned(d)):
 		return c.dispatch(l, d, p, b)
-	case l.inlet.quiet && !p.found:
+	case l.inlet.quiet && !p.isFound():
 		d.fail(cause.Unwanted, nil)
 		return false
 	}

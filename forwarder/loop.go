@@ -195,7 +195,7 @@ func (c *conn) targetWins(l *inboundLink, d *delivery) bool {
 		return true
 	}
 	p := c.node.plans.find(l, &d.Message)
-	return !p.found || (c.peerID == "" && l.wasRouted(&d.Message, p.addressOf(&d.Message)))
+	return !p.isFound() || (c.peerID == "" && l.wasRouted(&d.Message, p.addressOf(&d.Message)))
 }
 
 // routedTo returns the message's own address. ok is false if the message has none, or if it is

@@ -183,7 +183,8 @@ func (c *conn) currentCaller() admin.Caller {
 
 // newManagementPlan returns the plan of every message on a management link.
 func newManagementPlan(d *managementEndpoint) *plan {
-	p := &plan{address: managementAddress, found: true}
+	p := &plan{address: managementAddress}
+	p.markRouted()
 	p.setOnlyHop(d, &routetable.Hop{Scheme: "admin", Text: "admin:", Key: "admin:"}, 0)
 	return p
 }

@@ -139,7 +139,7 @@ func (l *inboundLink) judgeForMembers(d *delivery, p *plan) memberVerdict {
 		lacksCredit:  d.isUnthrottled(),
 		cannotBeHeld: !l.mayHold(d),
 		hasReceiver:  p.hasReceiver(),
-		isUnread:     p.quiet || p.hasFallback || p.declined != 0 || (!p.hasReceiver() && l.needsNoReceiver(d)),
+		isUnread:     p.lacksSubscriber() || p.hasFallback || p.declined != 0 || (!p.hasReceiver() && l.needsNoReceiver(d)),
 		isLetter:     !p.hasReceiver() && n.deadLetterName(p.deadLetter) != "",
 	}
 

@@ -52,7 +52,7 @@ func (l *inboundLink) routeFromMember(d *delivery, b *batch) bool {
 	switch {
 	case p == nil:
 		d.reject(cause.Refused, wire.CondDecodeError, "the annotation "+receiversKey+" is malformed")
-	case !p.found:
+	case !p.isFound():
 		d.fail(cause.NoReceiver, nil)
 	case !c.node.cluster.awaitsDetach(p):
 		return c.dispatch(l, d, p, b)
@@ -162,7 +162,7 @@ func (c *conn) planFromMember(l *inboundLink, encoded []byte) *plan {
 	return p.plan
 }
 
-// makeMemberPlan makes one group from the receivers of each interest. The plan's found is false if
+// makeMemberPlan makes one group from the receivers of each interest. The plan is unmatched if
 // none of the required receivers is left.
 func (ps *planSet) makeMemberPlan(l *inboundLink, entries []receiversEntry) *memberPlan {
 	ps.node.stats.count.plans.Add(1)
@@ -190,7 +190,9 @@ func (ps *planSet) makeMemberPlan(l *inboundLink, entries []receiversEntry) *mem
 	for i := range p.groups {
 		p.groups[i].byCredit = true
 	}
-	p.found = b.counted > 0 || (b.optional > 0 && !slices.ContainsFunc(entries, func(e receiversEntry) bool { return !e.optional }))
+	if b.count.required > 0 || (b.count.optional > 0 && !slices.ContainsFunc(entries, func(e receiversEntry) bool { return !e.optional })) {
+		p.markRouted()
+	}
 	p.prepareCopies()
 	return p
 }

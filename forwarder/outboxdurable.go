@@ -313,7 +313,7 @@ func (in *Inlet) resend(r *Receipt) {
 	d.extra.durable.makeResend()
 	p := c.node.plans.find(l, &d.Message)
 	switch {
-	case p.hasTarget(r.mayNeed) && !p.refuses && c.mayUse(l, d, p):
+	case p.hasTarget(r.mayNeed) && !p.isRefused() && c.mayUse(l, d, p):
 		if c.node.traces.Any() {
 			l.beginTrace(d)
 			if d.traced {

@@ -39,7 +39,7 @@ func (d *delivery) finish() {
 	switch why, state := d.combineOutcomes(); {
 	case why == cause.Accepted:
 		d.accept()
-	case why == cause.LoopAhead, d.plan.tapsOnly: // These failures have no dead letter yet.
+	case why == cause.LoopAhead, d.plan.hasOnlyTaps(): // These failures have no dead letter yet.
 		d.fail(why, state)
 	default:
 		d.giveUp(why, outcomeOf(why, state))
@@ -72,11 +72,11 @@ func (d *delivery) combineOutcomes() (cause.Cause, *wire.State) {
 	switch p := d.plan; {
 	case p.declined != 0:
 		return d.declinedOutcome(p)
-	case p.tapsOnly && d.link.needsNoReceiver(d):
+	case p.hasOnlyTaps() && d.link.needsNoReceiver(d):
 		return cause.Accepted, nil
-	case p.tapsOnly && !isRead:
+	case p.hasOnlyTaps() && !isRead:
 		return cause.NoRoute, nil
-	case p.tapsOnly:
+	case p.hasOnlyTaps():
 		return cause.NoRoute, cause.Rejection(p.problem.condition, p.problem.text)
 	}
 	var count [wire.Modified + 1]int
@@ -242,7 +242,7 @@ func (d *delivery) reject(why cause.Cause, condition wire.Symbol, text string) {
 // giveUp reports a failure to the sender. A pre-settled message is counted as dropped instead,
 // unless its copies were already counted.
 func (d *delivery) giveUp(why cause.Cause, o Outcome) {
-	hadCopies := len(d.copies) > 0 && !d.plan.tapsOnly
+	hadCopies := len(d.copies) > 0 && !d.plan.hasOnlyTaps()
 	if d.Settled && !hadCopies && !d.extras().letter.isLetter { // The failed message is counted for its letter.
 		d.conn.node.stats.count.dropped[why.Rule().Drop].Add(1)
 	}

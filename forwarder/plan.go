@@ -7,7 +7,6 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -25,11 +24,8 @@ type plan struct {
 	unreachable int32                         // counts routes whose address cannot be reached
 	maxCopies   int32                         // the largest number of copies that a message can have
 
-	found     bool // the message is sent somewhere, discarded, or refused for a reason
-	refuses   bool // the message is rejected with problem
-	discarded bool // only null routes or topics without subscribers match
-	quiet     bool // only topics without subscribers count, so the message is unrouted
-	tapsOnly  bool // all targets are optional: they get copies, but the message counts as unrouted
+	result planResult // what becomes of the messages: see planresult.go
+
 	single    bool // every message gets one copy, for target, through one or two routes
 	isShared  bool // the plan is, or was, in planSet.shared
 	tested    bool // the plan depends on the message's properties
@@ -105,9 +101,6 @@ func (p *plan) addressOf(m *Message) string {
 // isByAnswers reports whether the plan belongs in the decision tree, and not under its address.
 func (p *plan) isByAnswers() bool { return p.tested || p.anyName }
 
-// hasReceiver reports whether the plan leads to more than taps and topics without a subscriber.
-func (p *plan) hasReceiver() bool { return p.found && !p.tapsOnly && !p.quiet }
-
 // hopKinds says which kinds of hop a plan leads to.
 type hopKinds struct {
 	receiver  bool // a client's link, which gets no router annotations
@@ -120,15 +113,6 @@ type hopKinds struct {
 	onward    bool // a hop that may look the message's address up again
 	byAddress bool // a dialled hop whose route has no name, so it gets the message's address
 	byOwnName bool // a dialled hop that may route by the message's own address
-}
-
-// planProblem says why a plan leads nowhere.
-type planProblem struct {
-	condition wire.Symbol
-	text      string // what the sender is told
-
-	absentHop     string // a hop that a route names and that is not there
-	unmatchedName string // a name that a route leads to and that no route matches
 }
 
 // fixedCopy is a target that is reached only through groups with pick=all.

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -96,7 +95,7 @@ func (ps *planSet) planDirect(p *plan, l *inboundLink, hop *routetable.Hop, to s
 		return
 	}
 	p.address = cmp.Or(to, l.target)
-	p.found = true
+	p.markRouted()
 	p.hops.dialled = true
 	p.hops.onward = true
 	p.noteTarget(hop.Name, "")
@@ -118,15 +117,10 @@ type planner struct {
 	under   askedName            // the name whose routes are being added
 	table   *routetable.Snapshot // the table or the view in which that name was looked up
 
-	all      map[Outlet]*planTarget // the targets that always get a copy, one for each hop
-	termini  map[hopTarget]terminus // the terminus of each dialled target so far
-	counted  int                    // targets that are not optional
-	optional int
-	nulls    int // null routes that are not optional
-	quiet    int // topics without a subscriber that are not optional
-	deep     bool
-	lookups  int
-	problem  string
+	all     map[Outlet]*planTarget // the targets that always get a copy, one for each hop
+	termini map[hopTarget]terminus // the terminus of each dialled target so far
+	count   targetCount
+	lookups int
 
 	choosing map[choosingName]bool
 
@@ -168,7 +162,6 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 			}
 			if g.Matches[j].Hop == nil {
 				b.plan.unreachable++
-				b.problem = g.Matches[j].Problem
 				continue
 			}
 			used.routes = append(used.routes, routes[j])
@@ -220,9 +213,9 @@ func (b *planner) withStandIns(g *routetable.Group, outer planTarget, depth int)
 	var members []routetable.Match
 	for _, part := range g.Parts() {
 		t := planTarget{hop: name, optional: outer.optional, inPickOneGroup: true, lookup: &lookup{}}
-		counted := b.counted + b.nulls
+		counted := b.count.endings()
 		t.inner = b.groups([]routetable.Group{part}, t.lookup, outer, depth)
-		t.onlyTaps = !t.optional && b.counted+b.nulls == counted
+		t.onlyTaps = !t.optional && b.count.endings() == counted
 		if len(t.inner) > 0 {
 			b.nest(&t, targetRef{place, int32(len(targets))})
 			targets = append(targets, t)
@@ -269,8 +262,8 @@ func (b *planner) merge(t *planTarget) bool {
 		old.hasNodesTimeout = t.hasNodesTimeout
 		old.retry = t.retry
 		old.deadLetter = t.deadLetter
-		b.optional--
-		b.counted++
+		b.count.optional--
+		b.count.required++
 	}
 	return true
 }
@@ -294,9 +287,9 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 		// A group can pick null, or a name that leads to it.
 		canBePicked := picksOne || (outer.inPickOneGroup && t.optional == outer.optional)
 		if !t.optional {
-			b.nulls++
+			b.count.nulls++
 		} else if canBePicked {
-			b.optional++
+			b.count.optional++
 		}
 		return t, canBePicked
 	case scheme == "link":
@@ -359,7 +352,6 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 			b.plan.hops.foreign = true
 		} else {
 			b.plan.unreachable++
-			b.problem = "this router has no adapter enabled for the scheme " + m.Hop.Scheme + ":"
 		}
 	}
 	if t.outlet == nil {
@@ -426,9 +418,9 @@ func (b *planner) neighbour(s Scheme, hop *routetable.Hop, name string) *sendQue
 
 func (b *planner) tally(t *planTarget) {
 	if t.optional {
-		b.optional++
+		b.count.optional++
 	} else {
-		b.counted++
+		b.count.required++
 	}
 }
 
@@ -453,10 +445,7 @@ func (b *planner) checkLookups(groups []routetable.Group) bool {
 	p.deps.volatile = true
 	p.temporary = isTested
 	if err != nil {
-		p.found = true
-		p.refuses = true
-		p.declined = 0
-		p.problem = planProblem{condition: cause.CondLoop, text: err.Error()}
+		p.refuseTooManyNames(err)
 		for i := range groups {
 			p.lookup.routes = append(p.lookup.routes, b.node.stats.routes.find(groups[i].Matches)...)
 		}
@@ -482,7 +471,7 @@ func (b *planner) name(r *routetable.Route, t planTarget, outer *lookup, depth i
 	}
 	b.lookups++
 	if depth > routetable.MaxDepth {
-		b.deep = true
+		b.count.isTooDeep = true
 		return t, false
 	}
 	under := b.under
@@ -500,7 +489,7 @@ func (b *planner) name(r *routetable.Route, t planTarget, outer *lookup, depth i
 		used = &lookup{}
 		t.lookup = used
 	}
-	counted := b.counted + b.nulls
+	counted := b.count.endings()
 	start := len(b.plan.groups)
 	t.inner = b.groups(groups, used, t, depth+1)
 	picksOne := slices.ContainsFunc(b.plan.groups[start:], func(g planGroup) bool { return !g.rule.All() })
@@ -510,7 +499,7 @@ func (b *planner) name(r *routetable.Route, t planTarget, outer *lookup, depth i
 		}
 		b.choosing[key] = true
 	}
-	t.onlyTaps = !t.optional && b.counted+b.nulls == counted
+	t.onlyTaps = !t.optional && b.count.endings() == counted
 	b.noteRetained(&t, b.under.varies)
 	b.under = under
 	b.table = table
@@ -521,7 +510,7 @@ func (b *planner) name(r *routetable.Route, t planTarget, outer *lookup, depth i
 		switch {
 		case routetable.AllowsNoSubscriber(t.hop.Scheme) && t.optional:
 		case routetable.AllowsNoSubscriber(t.hop.Scheme):
-			b.quiet++
+			b.count.emptyTopics++
 		case b.plan.problem.unmatchedName == "":
 			b.plan.problem.unmatchedName = t.hop.LookupName()
 		}
@@ -536,33 +525,8 @@ func (b *planner) conclude() {
 	if b.lookups > 0 {
 		p.lookup.dedupe()
 	}
-	if b.lastResort != "" && b.counted+b.nulls == 0 && len(p.retained) == 0 {
+	if b.lastResort != "" && b.count.endings() == 0 && len(p.retained) == 0 {
 		p.retained = []string{b.lastResort}
 	}
-	switch {
-	case b.counted > 0 || (b.optional == 0 && len(p.roots) > 0):
-		p.found = true
-	case b.optional > 0 && b.nulls+b.quiet > 0:
-		// The message is discarded, except for the taps.
-		p.found = true
-		p.quiet = b.nulls == 0
-	case b.optional > 0:
-		p.found = true
-		p.tapsOnly = true
-		p.problem.text = "no route that counts matches the address " + p.address
-	case b.nulls > 0 || b.quiet > 0:
-		p.found = true
-		p.discarded = true
-		p.quiet = b.nulls == 0
-	case b.deep:
-		p.found = true
-		p.problem.text = "the address leads through more than 8 names"
-		p.problem.condition = cause.CondLoop
-	}
-	p.refuses = p.problem.text != "" && !p.tapsOnly
-	if p.found && !p.tapsOnly {
-		p.declined = 0
-	} else if p.declined != 0 {
-		p.problem = planProblem{}
-	}
+	p.conclude(b.count)
 }

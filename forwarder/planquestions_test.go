@@ -54,7 +54,7 @@ func scanned(t testing.TB, to string, properties map[string]any) *Message {
 func describe(p *plan, m *Message) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%q by %q found=%v refuses=%v discarded=%v taps=%v declined=%d unreachable=%d %v %q roots=%v matched=%d",
-		p.nameOf(m), p.addressOf(m), p.found, p.refuses, p.discarded, p.tapsOnly, p.declined, p.unreachable, p.problem, p.chosen, p.roots, len(p.lookup.routes))
+		p.nameOf(m), p.addressOf(m), p.isFound(), p.isRefused(), p.isDiscarded(), p.hasOnlyTaps(), p.declined, p.unreachable, p.problem, p.chosen, p.roots, len(p.lookup.routes))
 	for _, g := range p.groups {
 		fmt.Fprintf(&b, "\n  all=%v", g.rule.All())
 		for _, t := range g.targets {

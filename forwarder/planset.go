@@ -63,7 +63,7 @@ func (ps *planSet) findWithin(l *inboundLink, m *Message, attempts int) *plan {
 	case p.temporary, !p.anyName && len(to) > maxPlanName:
 	case p.isByAnswers():
 		ps.keepByAnswers(x, l, view(to), hasTo, depends.questions, p)
-	case hasTo && l.sharesByAddress() && p.found:
+	case hasTo && l.sharesByAddress() && p.isFound():
 		p.isShared = true
 		ps.shared.put(l.inlet.own, p.name, p)
 	default:

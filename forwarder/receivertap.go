@@ -20,7 +20,7 @@ import (
 // optional route may be the reason.
 func (l *inboundLink) skipsOptional(d *delivery, p *plan) bool {
 	isUnfit := p.hops.foreign && (d.stream != nil || d.isOpaque())
-	if d.extras().reroute.hasOptionalCopies || isUnfit || p.refuses {
+	if d.extras().reroute.hasOptionalCopies || isUnfit || p.isRefused() {
 		return true
 	}
 	return p.hops.onward && !l.conn.mayUse(l, d, p)

@@ -242,7 +242,7 @@ func findRouteChanges(refs []copyRef, stranded map[*Copy]*strandedCopy) {
 			return
 		}
 		p := d.conn.node.plans.find(d.link, &d.Message)
-		if p == d.plan || p.refuses || !d.conn.mayUse(d.link, d, p) {
+		if p == d.plan || p.isRefused() || !d.conn.mayUse(d.link, d, p) {
 			return
 		}
 		key := change{c.plannedTarget(), p}

@@ -46,7 +46,7 @@ func (s *source) missingForCarrier(p *plan) string {
 			mayAvoidBroker = true
 		}
 	}
-	if !needsBroker || mayAvoidBroker || p.hasFallback || p.refuses {
+	if !needsBroker || mayAvoidBroker || p.hasFallback || p.isRefused() {
 		return "a route from " + strconv.Quote(s.config.To) + " to another broker"
 	}
 	return ""

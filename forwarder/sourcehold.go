@@ -59,7 +59,7 @@ func (s *source) missingForTarget() string {
 	case p == nil:
 	case !p.hasReceiver():
 		return "a route or a receiver for " + strconv.Quote(s.config.To)
-	case p.refuses:
+	case p.isRefused():
 		return "a usable route: " + p.problem.text
 	default:
 		if t := p.missingTarget(p.roots, (*planTarget).present); t != nil {
@@ -136,7 +136,7 @@ func (s *source) holdUndeliverable(d *delivery, p *plan) bool {
 		s.hold(heldMessage{delivery: d, why: heldForReceiver, due: d.conn.clock() + int64(lastBackOff)})
 		return true
 	}
-	if p.hasReceiver() && !p.discarded && !p.refuses {
+	if p.hasReceiver() && !p.isDiscarded() && !p.isRefused() {
 		s.window.noteDestination(p, d.conn.clock())
 	}
 	if p.hasReceiver() || (p.declined != 0 && !s.waitsForSelector(d, p)) {

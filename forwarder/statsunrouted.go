@@ -212,7 +212,7 @@ func (c *conn) countTapsOnly(l *inboundLink, d *delivery, p *plan) {
 // countDiscarded counts a message that only null routes or topics without subscribers match.
 func (c *conn) countDiscarded(l *inboundLink, d *delivery, p *plan) {
 	c.countLookup(p)
-	if p.quiet {
+	if p.lacksSubscriber() {
 		c.node.stats.count.unrouted.Add(1)
 		c.node.stats.lost.add(l.addressOf(d), reasonNobodyReads, wallTime(c.clock()), true)
 	} else {

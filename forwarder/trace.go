@@ -119,7 +119,7 @@ func (d *delivery) senderName() string {
 func (d *delivery) traceRoutes(p *plan) {
 	x := d.extra.trace
 	table := d.conn.node.table.Snapshot()
-	if p.found {
+	if p.isFound() {
 		x.Address = peerText(masked(p.addressOf(&d.Message)))
 	}
 	x.Routes = x.Routes[:0]

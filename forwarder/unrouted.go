@@ -339,7 +339,7 @@ const reasonDeclined = "no selector matches"
 // decline ends a declined message, and reports whether it added copies for taps to b.
 func (c *conn) decline(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 	l.restoreCredit()
-	if p.tapsOnly || d.isUnreadableFor(p) {
+	if p.hasOnlyTaps() || d.isUnreadableFor(p) {
 		return c.dispatch(l, d, p, b)
 	}
 	c.countLookup(p)

@@ -28,7 +28,7 @@ func (l *inboundLink) holdForLostRouter(d *delivery, p *plan) bool {
 	if c.node.awaiter == nil || !c.node.awaiter.HasLostRouters() || l.link == nil || d.Settled {
 		return false
 	}
-	if d.needsReceiver() || d.isRoutedAsDeadLetter() || !(p.quiet || l.allowsNoSubscriber(d)) {
+	if d.needsReceiver() || d.isRoutedAsDeadLetter() || !(p.lacksSubscriber() || l.allowsNoSubscriber(d)) {
 		return false
 	}
 	address := strings.Clone(cmp.Or(p.addressOf(&d.Message), view(l.wholeAddress(d))))
