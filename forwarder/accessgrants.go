@@ -5,34 +5,54 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/amqp/engine"
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// mayUse reports whether the client may send a message by a plan. The client's grants must allow
-// the address that matched the plan or, if no route matched, the address that was asked for. A plan
-// for a single address caches the answer. The caller holds the lock.
+// A client may send only to the addresses that its account grants. Checking the address that matched
+// is not enough, because the next broker or router trusts this node, and not the client. Suppose that a
+// client may send to public/*, and the table has
+//
+//	public/* --> amqp://next/$1
+//
+// The address public/$management would reach the management endpoint of next. And a message on a link
+// to public/x, whose own address is secret, would be routed by secret there. So if a hop may look the
+// message up again (hopKinds.onward), the client also needs permission for every name that the hop may
+// route by. The planner lists the targets that the client has chosen in plan.chosen.
+//
+// Most of the answer is the same for all messages of a plan that serves one address, so such a plan
+// remembers the latest account that was allowed. A plan that serves many addresses remembers none.
+
+// mayUse reports whether the client may send a message by a plan. The caller holds the lock.
 func (c *conn) mayUse(l *inboundLink, d *delivery, p *plan) bool {
-	if l.kind == neighbourLink && !c.mayPass(l, p.askedFor(l, d)) {
+	switch {
+	// The first two answers are never cached in the plan.
+	case l.kind == neighbourLink && !c.mayPass(l, p.askedFor(l, d)):
 		return false
-	}
-	if p.hops.onward && c.isOutsider() && !c.mayCarry(d, p) {
+	case p.hops.onward && c.isOutsider() && !c.mayCarry(d, p):
 		return false
-	}
-	if sendAlike(p.allowed.Load(), c.account) {
+	case sendAlike(p.allowed.Load(), c.account):
 		return true
-	}
-	if !c.account.Send.Allow(p.askedFor(l, d)) || (p.hops.onward && c.isOutsider() && !c.mayUseOnward(p, &d.Message)) {
-		return false
-	}
-	if c.isOutsider() && !c.mayUseLinkRoute(cmp.Or(p.hidden, c.node.table.Snapshot()), p.askedFor(l, d)) {
+	case !c.grantsAllow(l, d, p):
 		return false
 	}
 	if !p.anyName {
 		p.allowed.Store(c.account)
 	}
 	return true
+}
+
+// grantsAllow is the part of mayUse that depends only on the account, the plan and the address.
+func (c *conn) grantsAllow(l *inboundLink, d *delivery, p *plan) bool {
+	address := p.askedFor(l, d)
+	switch {
+	case !c.account.Send.Allow(address):
+		return false
+	case !c.isOutsider():
+		return true
+	case p.hops.onward && !c.mayUseOnward(p, &d.Message):
+		return false
+	}
+	return c.mayUseLinkRoute(cmp.Or(p.hidden, c.node.table.Snapshot()), address)
 }
 
 // mayCarry reports whether the client may use the names in this message that the next node may
@@ -94,7 +114,8 @@ func allowsNameIn(g *admin.Grants, address string) bool {
 	return g.Allow(name) || (!reserved && g.Allow(address))
 }
 
-// askedFor returns the address that needs the sender's permission. It may be a view of the payload.
+// askedFor returns the address that needs the sender's permission: the one that matched the plan or,
+// if no route matched, the one that was asked for. It may be a view of the payload.
 func (p *plan) askedFor(l *inboundLink, d *delivery) string {
 	if p.isFound() {
 		return p.addressOf(&d.Message)
@@ -103,149 +124,4 @@ func (p *plan) askedFor(l *inboundLink, d *delivery) string {
 		return view(name)
 	}
 	return l.target
-}
-
-// mayName returns an error if a sender may not attach to its target.
-func (c *conn) mayName(in *inboundLink) *engine.LinkError {
-	switch {
-	case in.target == managementAddress && c.caller.Role == admin.RoleNone:
-		admin.AuditNoRole(c.node.core, c.caller)
-		return unauthorized("this client has no role at $management: log in as a user who has one, or with a token that has the scope fingerpost.role:ROLE (ANONYMOUS has one only from loopback, without a proxy, while trustLoopback is on)")
-	case in.hasTarget && in.target != managementAddress && !(c.account.Send.Allow(in.target) && c.mayPass(in, in.target)):
-		return unauthorized("this client may not send to this address")
-	}
-	return nil
-}
-
-// mayReceive returns an error if a receiver may not attach to its address, which is its source or the
-// name that it chose for management replies.
-func (c *conn) mayReceive(r *receiver, isSource bool) *engine.LinkError {
-	switch {
-	case !r.isPattern && c.node.dynamicTargets.has(r.address):
-		return nil
-	case strings.HasPrefix(r.address, replyPrefix) && (isSource || !r.private):
-		return &engine.LinkError{
-			Condition: wire.CondNotAllowed,
-			Text:      "names that begin with $ are reserved, and this is not the dynamic target of an attached sender",
-		}
-	case isSource && strings.HasPrefix(r.address, "$"):
-		return refuseOwnName(r.address)
-	case c.isGranted(r):
-		return nil
-	case !c.isInScope(r):
-		return unauthorized("this user may tap, and receive by a pattern, only within its edit list")
-	case r.isPattern:
-		return unauthorized("a receiver on a pattern needs role operator")
-	}
-	if scheme, ok := routetable.ReservedScheme(r.address); ok && r.isTap && !routetable.AllowsNoSubscriber(scheme) {
-		return &engine.LinkError{
-			Condition: wire.CondNotAllowed,
-			Text:      "no tap exists for " + scheme + ": addresses; use the counters of their routes, or for Rembus calls routectl trace",
-		}
-	}
-	return unauthorized("this client may not receive from this address")
-}
-
-// isGranted reports whether the client's account allows a receiver. A receiver on a pattern needs
-// the role that may write such routes, since a pattern can match addresses that no list
-// anticipates.
-func (c *conn) isGranted(r *receiver) bool {
-	switch {
-	case r.toRouter:
-		return c.mayTakeReplies()
-	case r.isContainerReply:
-		return allowsNameIn(c.account.Receive, r.address)
-	case r.private:
-		return true
-	case !c.isInScope(r):
-		return false
-	case r.isPattern:
-		return c.account.Role >= admin.RoleOperator
-	}
-	return c.account.Receive.Allow(r.address) && allowsNameIn(c.account.Receive, r.address)
-}
-
-// isInScope reports whether a receiver is neither a tap nor on a pattern, or else is within the client's scope.
-func (c *conn) isInScope(r *receiver) bool {
-	return (!r.isTap && !r.isPattern) || c.account.Scope().Covers(r.pattern())
-}
-
-// mayTakeReplies reports whether the other end may receive the replies for the node id that it
-// claims. Any client can claim any id.
-func (c *conn) mayTakeReplies() bool {
-	return c.isToNeighbour() || c.account.Receive.Cover(replyPattern(c.peerID))
-}
-
-// hasAllLinks reports whether the other end has reached its limit of links. The caller holds the
-// lock.
-func (c *conn) hasAllLinks() bool {
-	links := c.links
-	if c.passed != nil {
-		links += c.passed.Links()
-	}
-	hasLimit := c.member == nil && (c.client.accepted || c.isToNeighbour())
-	return hasLimit && links >= c.node.access.Load().Limits.Links
-}
-
-// tooManyLinks counts and returns the refusal of a link beyond the limit.
-func (c *conn) tooManyLinks() *engine.LinkError {
-	c.node.stats.count.linksRefused.Add(1)
-	return &engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "too many links on this connection (limits.links)"}
-}
-
-// grants returns what a peer may do on links that it attaches. A peer that no route names is known
-// only from senders' direct URLs. It may be a server that those senders control, so it gets no more
-// rights than any client. If scoped operators exist, the same holds for every peer without an entry
-// in Hops, since a scoped operator may have written its route.
-func (p *peer) grants() *admin.Account {
-	a := p.node.access.Load()
-	listed := p.node.hops.settings.Load().accounts[HopKey(&p.endpoint)]
-	switch {
-	case p.account != nil:
-		return p.account
-	case listed != nil:
-		return listed
-	case p.named.Load() && !a.hasTeams():
-		return &admin.Account{Send: admin.GrantsOfPubSub(), Receive: admin.GrantsOfPubSub()}
-	case !a.hasLogins():
-		return &admin.Account{}
-	}
-	return &admin.Account{Send: nobody(), Receive: nobody()}
-}
-
-// hasTeams reports whether a scoped operator could log in.
-func (a *access) hasTeams() bool {
-	users, ok := a.Users.(interface{ HasScopedOperators() bool })
-	return a.Tokens != nil || (ok && users.HasScopedOperators())
-}
-
-// accountsOf returns the account for each entry of h.By, keyed by HopKey.
-func accountsOf(h Hops) map[string]*admin.Account {
-	accounts := map[string]*admin.Account{}
-	for key, hop := range h.By {
-		if hop != nil {
-			accounts[key] = &admin.Account{Send: grantsOfHop(hop.Send), Receive: grantsOfHop(hop.Receive)}
-		}
-	}
-	return accounts
-}
-
-func grantsOfHop(patterns []string) *admin.Grants {
-	if patterns == nil {
-		return admin.GrantsOfPubSub()
-	}
-	g, err := admin.NewGrants(patterns)
-	if err != nil {
-		return nobody()
-	}
-	return g
-}
-
-// updateAccounts gives open connections to hops the grants that are now in force.
-func (hs *hopSet) updateAccounts() {
-	for _, c := range hs.node.connections() {
-		if c.dialled != nil && c.dialled.account == nil {
-			c.transport.Do(func() { c.account = c.dialled.grants() })
-		}
-	}
 }

@@ -6,6 +6,18 @@ import (
 	"github.com/fingerpost/fingerpost/internal/pick"
 )
 
+// A plan lists where a message may go, and this file decides where one message does go. Suppose that
+// the plan has a fixed copy for the hop audit, and a group that picks a or b:
+//
+//	fixed     audit    every message gets this copy, with no decision
+//	picking   a, b     the group's rule picks one, by their state and load at this moment
+//
+// The message gets two copies. If the group were "audit or b" with pick=any, the fixed copy would
+// serve that group too, and be the only one. No hop ever gets two copies of a message.
+//
+// The copies go into a batch, which the caller hands to the outlets after it has released the lock
+// (batch.go).
+
 // makeCopies adds to b a copy for each hop that the plan picks, and returns the number of copies. The
 // caller holds the lock of d.conn, if there is one.
 func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
@@ -31,19 +43,13 @@ func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 			d.copyToGroup(gi, b, at)
 		}
 	}
-	removed := 0
+
+	moved := 0
 	if d.extra != nil {
-		if d.extra.pull.history != nil {
-			d.dropServedCopies()
-		}
-		if d.extra.hasMeshID() {
-			d.dropRepeatedTranslations()
-			d.dropRepeatedCopies()
-		}
-		if d.extra.durable.receipt != nil {
-			removed = d.splitDurable(b)
-		}
+		moved = d.reviseCopies(b)
 	}
+
+	// The set of copies is final. Outlets see none of them before the batch is delivered.
 	for i := range d.copies {
 		d.awaitCopy(d.copies[i].role)
 	}
@@ -65,7 +71,7 @@ func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 	for i := range d.copies {
 		b.add(&d.copies[i])
 	}
-	made := len(d.copies) + removed
+	made := len(d.copies) + moved
 	b.fanOut = made
 	if made > 0 && d.counting == 0 {
 		d.finish() // All copies are optional, so the sender waits for none.
@@ -73,66 +79,21 @@ func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 	return made
 }
 
-// classifyCopies works out which copies are demoted, and which may time out or be dropped.
-func (d *delivery) classifyCopies(at int64) {
-	switch len(d.copies) {
-	case 0:
-		return
-	case 1:
-		c := &d.copies[0]
-		q := c.queue
-		isRequiredAtQueue := q != nil && c.counts()
-		if isRequiredAtQueue && d.link != nil {
-			d.link.recent.note(q, q, at)
-		}
-		if isRequiredAtQueue && d.mayDemote() {
-			d.demoteIfSlow(c, q, at)
-		}
-		c.droppable = !c.counts() || d.isUnthrottled()
-		c.timed = !c.counts()
-		return
+// reviseCopies removes the new copies for hops that have had the message, and moves those that the
+// outbox must keep to deliveries of their own. It returns the number of copies that the outbox has
+// taken out.
+func (d *delivery) reviseCopies(b *batch) (moved int) {
+	if d.extra.pull.history != nil { // A source retries the message.
+		d.dropServedCopies()
 	}
-	d.classifyFanOut(at)
-}
-
-// mayDemote reports whether the message may free its sender's credit without waiting for a slow hop.
-func (d *delivery) mayDemote() bool { return d.Settled && d.stream == nil }
-
-func (d *delivery) classifyFanOut(at int64) {
-	many := d.counting > 1
-	unthrottled := d.isUnthrottled()
-	if first, last := d.outerRequiredCopies(); d.link != nil && first != nil && first.queue != nil {
-		d.link.recent.note(first.queue, last.queue, at)
+	if d.extra.hasMeshID() { // The mesh may bring the message by several paths.
+		d.dropRepeatedTranslations()
+		d.dropRepeatedCopies()
 	}
-	if d.mayDemote() {
-		d.demoteSlowCopies()
+	if d.extra.durable.receipt != nil {
+		return d.splitDurable(b)
 	}
-	for i := range d.copies {
-		c := &d.copies[i]
-		c.timed = many || !c.counts()
-		c.droppable = unthrottled || !c.counts()
-	}
-}
-
-// outerRequiredCopies returns the first and the last of the new copies that count, or nil if none does.
-func (d *delivery) outerRequiredCopies() (first, last *Copy) {
-	if d.counting == 0 {
-		return nil, nil
-	}
-	i := 0
-	j := len(d.copies) - 1
-	for !d.copies[i].counts() {
-		i++
-	}
-	for !d.copies[j].counts() {
-		j--
-	}
-	return &d.copies[i], &d.copies[j]
-}
-
-// isUnthrottled reports whether neither an outcome nor credit slows the sender.
-func (d *delivery) isUnthrottled() bool {
-	return d.Settled && d.link != nil && !d.link.rules().hasCredit
+	return 0
 }
 
 // copyToGroup makes the copies of a group: one for each target, or one for the target that it picks.
@@ -144,6 +105,7 @@ func (d *delivery) copyToGroup(gi int32, b *batch, at int64) {
 		}
 		return
 	}
+	// The group needs no pick if another route has made a copy for one of its hops.
 	for _, ti := range g.reusable {
 		// A required group must not reuse an optional copy in place of its own pick.
 		if c := d.copyTo(g.targets[ti].outlet); c != nil && (c.counts() || d.plan.isOptionalGroup(gi)) {
@@ -160,7 +122,9 @@ func (d *delivery) copyToTarget(gi, ti int32, b *batch, at int64) {
 	g := &d.plan.groups[gi]
 	t := &g.targets[ti]
 	if t.outlet == nil {
-		if t.onlyTaps && !g.rule.All() { // All hops are down, so the message waits for the first.
+		// A group picks a name with only taps when all its targets are down. The message then waits
+		// for the first target that has a required hop.
+		if t.onlyTaps && !g.rule.All() {
 			if first := slices.IndexFunc(g.targets, func(t planTarget) bool { return !t.onlyTaps }); first >= 0 {
 				d.copyToTarget(gi, int32(first), b, at)
 				return
@@ -177,6 +141,22 @@ func (d *delivery) copyToTarget(gi, ti int32, b *batch, at int64) {
 		return
 	}
 	d.addCopy(gi, ti, at)
+}
+
+// shareCopy lets a new copy serve a second target with the same hop. If only the second target is
+// required, that target's options and group decide how the copy is handled.
+func (d *delivery) shareCopy(c *Copy, to targetRef, at int64) {
+	t := to.in(d.plan)
+	if c.counts() || t.optional {
+		c.isShared = c.isShared || (!t.optional && t.member == nil)
+		return
+	}
+	c.role = roleRequired
+	if t.member == nil { // A member's target also lists the receivers there, so it is not replaced.
+		c.group = to.group
+		c.target = to.target
+		c.expires = d.expiry(at, t)
+	}
 }
 
 // copyTo returns the copy that goes to an outlet, or nil. It skips an optional copy whose outcome

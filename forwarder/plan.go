@@ -1,7 +1,6 @@
 package forwarder
 
 import (
-	"hash/maphash"
 	"sync/atomic"
 	"time"
 
@@ -11,10 +10,34 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// plan is the cached result of a table lookup, with each hop resolved to its outlet. It saves each
-// message from following names and searching for outlets. A plan is cached by its address, which
-// saves the lookup too, or by the routes that apply (planquestions.go). Links share plans, so only
-// the atomics change once a plan is cached.
+// A lookup is too slow to be made for each message, and so are following its names and finding its
+// outlets. A plan keeps the result of all three. For the address orders, the table
+//
+//	orders  --> route:billing
+//	billing --> amqp://a/billing ; pick=first
+//	billing --> amqp://b/billing ; pick=first
+//
+// gives this plan:
+//
+//	roots       [0]
+//	groups[0]   pick=all     targets[0]  the name billing, with inner [1]
+//	groups[1]   pick=first   targets[0]  the send queue to a
+//	                         targets[1]  the send queue to b
+//	fixed       []           no hop gets every message
+//	picking     [1]          each message asks this group for one target
+//	maxCopies   1
+//	result      planRouted
+//
+// A copy names its target by position, such as group 1, target 0. If a releases the copy, it moves to
+// target 1 of the same plan, without a new lookup.
+//
+// planner.go makes a plan, plancopies.go derives fixed and picking, and dispatch.go makes a message's
+// copies from them. A plan is cached by its address (planset.go), or by the routes that apply
+// (planquestions.go). It is valid until the routes of a name that it has looked up change, or one of
+// its send queues is replaced (plancache.go).
+
+// plan is the cached result of a table lookup, with each hop resolved to its outlet. Links share
+// plans, so only the atomics change once a plan is cached.
 //
 // Every message reads the fields up to target. They fill few cache lines, which matters because
 // with many addresses no plan stays in the processor's cache.
@@ -36,7 +59,7 @@ type plan struct {
 	isLarge   bool // a group picks one of more than pick.MaxSmall targets: see planread.go
 	hops      hopKinds
 
-	hasOptional bool // an optional route takes part: see receivertap.go
+	hasOptional bool // an optional route takes part: see optional.go
 
 	declined routetable.Selective // if no route counts, the kinds of route whose predicates failed
 
@@ -127,111 +150,21 @@ type planGroup struct {
 	rule     pick.Group
 	outer    targetRef // the target whose name led to this group
 	byCredit bool      // least-busy prefers local consumers that have credit: see membertarget.go
-	isOnly   bool      // the outer name leads only to one hop of this group
+	isOnly   bool      // the outer name leads only to this group, which takes one target
 
 	// reusable lists the targets whose copy by another route serves this group too: see
 	// pick.Group.ReusesCopies.
 	reusable []int32
 }
 
-// planTarget is one route in a plan. It has either a hop's outlet or, for a name, the groups that the
-// name leads to. The fields that every message reads come first.
-type planTarget struct {
-	outlet         Outlet
-	queue          *sendQueue    // the outlet, if that is a send queue
-	route          *routeCount   // nil if the hop comes from no route
-	timeout        time.Duration // the delivery timeout; 0 for a name that sets none
-	optional       bool
-	isNull         bool
-	inPickOneGroup bool   // a group above it picks one target, so it may get no copy
-	isShard        bool   // queue is the shard of the link that made the plan: see queueFor
-	hash           uint32 // the hash of outlet
-
-	member   *memberTarget // nil unless the hop is at a member of the cluster
-	consumer *receiver     // nil unless the hop is a competing consumer
-	interest uint64        // a hash of the interest of the hop, or 0 unless that is a receiver of this router
-
-	hop   *routetable.Hop
-	topic *routetable.Hop // the last topic that routes have led to on the way here, or nil
-	inner []int32
-	retry int // how often a copy may be sent again; -1 means no limit
-	// lookup lists the routes that count as matched if this name is followed. It is set only for a
-	// name with inPickOneGroup.
-	lookup *lookup
-
-	deadLetter string // the route's dead-letter name; empty means the node's
-
-	// onlyTaps marks a name that leads to optional routes alone, as an event name without a
-	// subscriber does. A group treats it as a hop that is down.
-	onlyTaps bool
-
-	hasNodesTimeout bool // no route has set timeout: see Copy.postponeTimeout
-}
-
-// ensureTimeout gives the target the node's delivery timeout, unless a route has set one.
-func (t *planTarget) ensureTimeout(nodes time.Duration) {
-	if t.timeout == 0 {
-		t.timeout = nodes
-		t.hasNodesTimeout = true
-	}
-}
-
-func (t *planTarget) setOutlet(o Outlet) {
-	t.outlet = o
-	t.hash = uint32(maphash.Comparable(planSeed, o))
-	t.queue, _ = o.(*sendQueue)
-	t.isShard = t.queue != nil && t.queue.isShard()
-}
-
 // setOnlyHop makes the plan lead to one hop that comes from no route.
 func (p *plan) setOnlyHop(o Outlet, hop *routetable.Hop, timeout time.Duration) {
-	t := planTarget{hop: hop, retry: -1}
+	t := planTarget{hop: hop, retry: noRetryLimit}
 	t.ensureTimeout(timeout)
 	t.setOutlet(o)
 	p.groups = []planGroup{{targets: []planTarget{t}}}
 	p.roots = []int32{0}
 	p.prepareCopies()
-}
-
-// present reports whether the target can be expected to take a copy.
-func (t *planTarget) present() bool {
-	if t.queue != nil {
-		return t.queue.Present()
-	}
-	if t.outlet == nil {
-		return !t.onlyTaps
-	}
-	return t.outlet.Present()
-}
-
-// isUp reports whether a group may pick the target. A name is down if all its hops are, not counting
-// the hops of optional routes.
-func (p *plan) isUp(t *planTarget) bool {
-	if t.outlet != nil || t.onlyTaps {
-		return t.present()
-	}
-	isUp := true // The name may lead to null alone.
-	p.eachHop(t, func(hop *planTarget) bool {
-		if hop.optional != t.optional {
-			return true
-		}
-		isUp = hop.present()
-		return !isUp
-	})
-	return isUp
-}
-
-func (t *planTarget) busy() int {
-	if t.outlet == nil {
-		return 0
-	}
-	if t.isShard { // The hop's load is the sum over all its shards.
-		return int(t.queue.peer.busyShards.Load())
-	}
-	if t.queue != nil {
-		return t.queue.Busy()
-	}
-	return t.outlet.Busy()
 }
 
 // at returns a target by its position.

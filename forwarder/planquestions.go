@@ -2,10 +2,8 @@ package forwarder
 
 import (
 	"encoding/binary"
-	"slices"
 	"strings"
 	"sync"
-	"unsafe"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -22,6 +20,15 @@ import (
 // The tree's nodes are entries of planSet.byAnswers. An entry's key is the id of a question, followed
 // by its answer. The first question is always the message's own address or, without one, the link's
 // target. Its key has no id, and holds instead everything that the planner reads from the link.
+//
+// With the routes "shop/* --> route:stock/$1", "stock/a* --> A" and "stock/b* --> B", the tree is:
+//
+//	Which routes match the address?
+//	└─ shop/*     a branch: which routes match stock/$1?
+//	   ├─ stock/a*    the plan that leads to A, for shop/apples and shop/anchovies
+//	   └─ stock/b*    the plan that leads to B, for shop/beans
+//
+// plandependence.go says which lookups become questions.
 
 // A key of planSet.byAnswers begins with one of these.
 const (
@@ -150,7 +157,7 @@ func (x *inquiry) readProperty(name string) (string, bool) {
 	return value, ok
 }
 
-// askFirst asks the first question.
+// askFirst asks the first question, and leaves its key in x.key.
 func (x *inquiry) askFirst(l *inboundLink, to string, hasTo bool) *routetable.Matched {
 	x.answered.link = nil
 	name := to
@@ -161,8 +168,9 @@ func (x *inquiry) askFirst(l *inboundLink, to string, hasTo bool) *routetable.Ma
 	case l.conn.node.plans.isSpecial(to):
 		written = to
 	}
-	hasMore := l.inlet.own != "" || l.inlet.inside != "" || written != ""
-	flags := bit(hasTo) | bit(l.hasTarget)<<1 | bit(l.conn.client.direct)<<2 | bit(hasMore)<<3 | bit(l.inlet.filter != nil)<<4 | bit(l.isCarrier())<<5
+	hasMore := l.inlet.own != "" || l.inlet.inside != "" || written != "" // Three more texts follow.
+	flags := bit(hasTo) | bit(l.hasTarget)<<1 | bit(l.conn.client.direct)<<2 | bit(hasMore)<<3 |
+		bit(l.inlet.filter != nil)<<4 | bit(l.isCarrier())<<5
 	x.key = appendText(append(x.key[:0], firstQuestion, flags), l.target)
 	if hasMore {
 		x.key = appendText(appendText(appendText(x.key, l.inlet.own), l.inlet.inside), written)
@@ -219,6 +227,7 @@ func (x *inquiry) match(name string) *routetable.Matched {
 
 // findByAnswers follows the decision tree to a valid plan, or returns nil.
 func (ps *planSet) findByAnswers(x *inquiry, l *inboundLink, to string, hasTo bool) *plan {
+	// The message may have the same first answer as the link's previous one, which needs no key.
 	if a := &x.answered; a.link == l && a.hasTo == hasTo && !l.plans.changed {
 		name := to
 		if !hasTo {
@@ -233,6 +242,7 @@ func (ps *planSet) findByAnswers(x *inquiry, l *inboundLink, to string, hasTo bo
 	}
 	x.askFirst(l, to, hasTo)
 	for last := l.plans.last; ; {
+		// The link's latest plan is in the processor's cache, so it is tried before the tree's entry.
 		if last != nil && last.isByAnswers() && last.key == string(x.key) && last.isValid(ps.node, x.snapshot) {
 			if last.tested && last.needsOneQuestion() {
 				x.answered = firstAnswer{l, hasTo, last}
@@ -268,151 +278,4 @@ func bit(b bool) byte {
 		return 1
 	}
 	return 0
-}
-
-// view returns bytes as a string without copying them. It is valid while they do not change.
-func view(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
-
-// bytesOf returns the bytes of a string, which must not be changed.
-func bytesOf(s string) []byte { return unsafe.Slice(unsafe.StringData(s), len(s)) }
-
-// dependence records what a plan depends on while the plan is made. A lookup whose answer may
-// differ between messages becomes a question (planquestions.go). Every name that is looked up is
-// added to plan.deps, even a name that is specific to the message for which the plan is made. Each
-// pattern of the plan matches one of these names, so the plan becomes invalid when any of its
-// groups changes.
-type dependence struct {
-	inquiry *inquiry
-	plan    *plan
-
-	questions []question
-	varying   []string // the names that were derived from this message's address
-}
-
-// askedName is a name that the planner has looked up.
-type askedName struct {
-	text string
-	// varies is set if a message with another address, but the same answers so far, would look up a
-	// different name here.
-	varies    bool
-	question  int // if it varies, the index of its question; the first is 0
-	selective routetable.Selective
-}
-
-// first records the names that routetable.Snapshot.Route tried, up to the name that matched, and
-// returns that name. If no name matched, or only fallback routes did, the plan depends on all the
-// names.
-func (d *dependence) first(l *inboundLink, to string, hasTo bool, groups []routetable.Group, found bool) askedName {
-	p := d.plan
-	if !hasTo && !l.hasTarget {
-		return askedName{}
-	}
-	stops := found && !slices.ContainsFunc(groups, func(g routetable.Group) bool { return g.Fallback })
-	m := d.inquiry.askFirst(l, to, hasTo)
-	own := askedName{text: d.inquiry.names[0], varies: hasTo && !m.Plain && !l.conn.node.plans.isSpecial(to), selective: m.Selective}
-	p.tested = m.Tested
-	p.anyName = own.varies
-	isOwn := len(groups) > 0 && p.address == own.text
-	p.byOwnName = own.varies && isOwn
-	d.note(own)
-	// These routes may have been unusable only because of text captured from this address.
-	if !isOwn && len(m.Keys) > 0 {
-		d.bind()
-	}
-
-	var others []string
-	if name, ok := routetable.URLName(to); ok {
-		others = append(others, name)
-	}
-	if hasTo && l.hasTarget {
-		others = append(others, l.target)
-	}
-	last := own
-	for _, name := range others {
-		if stops && p.address == last.text {
-			break
-		}
-		last = d.fixed(name)
-		own.selective |= last.selective
-	}
-	p.selective = own.selective != 0
-	if !found {
-		p.declined = own.selective
-	}
-	if isOwn {
-		return own
-	}
-	return askedName{text: p.address}
-}
-
-// inner records the lookup of the name that a route leads to. under is the name that the route
-// matched.
-func (d *dependence) inner(r *routetable.Route, name string, under askedName) askedName {
-	if !under.varies || !r.HasCaptures() || !d.plan.anyName {
-		return d.fixed(name)
-	}
-	m := d.inquiry.matcher.Match(d.inquiry.snapshot, name, d.inquiry.property)
-	d.plan.tested = d.plan.tested || m.Tested
-	d.questions = append(d.questions, question{kind: askCaptured, route: r, of: under.question})
-	return d.note(askedName{name, !m.Plain, len(d.questions), m.Selective})
-}
-
-// fixed records the lookup of a name that every message of the plan has.
-func (d *dependence) fixed(name string) askedName {
-	a := askedName{text: name}
-	if d.inquiry.snapshot.HasWhen() {
-		if m := d.inquiry.matcher.Match(d.inquiry.snapshot, name, d.inquiry.property); m.Tested {
-			d.plan.tested = true
-			a.selective = m.Selective
-			d.questions = append(d.questions, question{kind: askName, name: name})
-		}
-	}
-	return d.note(a)
-}
-
-func (d *dependence) note(a askedName) askedName {
-	if a.varies {
-		d.varying = append(d.varying, a.text)
-	}
-	d.plan.deps.add(a.text)
-	return a
-}
-
-// expand records the use of a route that matched the name given by under. If the route's address
-// has the scheme route:, a later message can repeat the substitution of captures as a question.
-// Captured text in any other address yields a different hop for each message address, so the plan
-// is then restricted to its own address.
-func (d *dependence) expand(r *routetable.Route, under askedName) {
-	if under.varies && r.HasCaptures() {
-		if _, ok := r.AppendName(nil, under.text); !ok {
-			d.bind()
-		}
-	}
-}
-
-// bind restricts the plan to its own address, because the plan contains text from that address or
-// was shaped by it.
-func (d *dependence) bind() {
-	if !d.plan.anyName {
-		return
-	}
-	d.plan.anyName = false
-	d.plan.byOwnName = false
-	d.questions = append(d.questions, question{kind: askAddress})
-}
-
-// conclude removes the address from a plan that serves any address with the same answers.
-func (d *dependence) conclude() {
-	p := d.plan
-	hopNeedsAddress := p.hops.foreign || p.hops.neighbour || p.hops.replyLink
-	if hopNeedsAddress || p.problem.text != "" || slices.Contains(d.varying, p.problem.unmatchedName) {
-		d.bind()
-	}
-	if !p.anyName {
-		return
-	}
-	p.name = ""
-	if p.byOwnName {
-		p.address = ""
-	}
 }

@@ -1,6 +1,8 @@
 package forwarder
 
 import (
+	"cmp"
+
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -70,6 +72,13 @@ type planProblem struct {
 	unmatchedName string // a name that a route leads to and that no route matches
 }
 
+func (p *plan) noteAbsentHop(text string) { p.problem.absentHop = text }
+
+// noteUnmatchedName keeps the first such name.
+func (p *plan) noteUnmatchedName(name string) {
+	p.problem.unmatchedName = cmp.Or(p.problem.unmatchedName, name)
+}
+
 // targetCount is what the planner has found at the ends of a plan's routes.
 type targetCount struct {
 	required    int  // the hops of required routes
@@ -79,11 +88,31 @@ type targetCount struct {
 	isTooDeep   bool // a route leads through more than routetable.MaxDepth names
 }
 
-// endings counts the required routes that take a message off the router's hands.
-func (n targetCount) endings() int { return n.required + n.nulls }
+func (n *targetCount) noteHop(isOptional bool) {
+	if isOptional {
+		n.optional++
+	} else {
+		n.required++
+	}
+}
+
+// noteMadeRequired records that a required route has joined an optional route to the same hop.
+func (n *targetCount) noteMadeRequired() {
+	n.optional--
+	n.required++
+}
+
+func (n *targetCount) noteNull() { n.nulls++ }
+
+func (n *targetCount) noteEmptyTopic() { n.emptyTopics++ }
+
+func (n *targetCount) noteTooDeep() { n.isTooDeep = true }
+
+// endings counts the required routes that end at a hop or at null.
+func (n *targetCount) endings() int { return n.required + n.nulls }
 
 // result is the table at the top of this file. hasGroups says whether the plan has any target.
-func (n targetCount) result(hasGroups bool) planResult {
+func (n *targetCount) result(hasGroups bool) planResult {
 	hasTaps := n.optional > 0
 	switch {
 	case n.required > 0:

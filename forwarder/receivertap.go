@@ -1,53 +1,10 @@
 package forwarder
 
 import (
-	"cmp"
-	"slices"
-
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/linkroute"
-	"github.com/fingerpost/fingerpost/routetable"
 )
-
-// Optional routes, which include the routes of taps, have one rule: a sender gets the outcome that
-// it would get if they were not in the table. The sender's outcome therefore ignores their copies
-// (see copyRole). If an optional route would still affect the outcome, the message is routed
-// without the optional routes.
-
-// skipsOptional reports whether a message is routed without the optional routes of its plan. That
-// is so if these routes already have their copies, or if the plan refuses the message and an
-// optional route may be the reason.
-func (l *inboundLink) skipsOptional(d *delivery, p *plan) bool {
-	isUnfit := p.hops.foreign && (d.stream != nil || d.isOpaque())
-	if d.extras().reroute.hasOptionalCopies || isUnfit || p.isRefused() {
-		return true
-	}
-	return p.hops.onward && !l.conn.mayUse(l, d, p)
-}
-
-// requiredPlan returns the plan that a message would have in place of p if no route were optional. It
-// is not cached. The caller holds the lock.
-func (l *inboundLink) requiredPlan(d *delivery, p *plan) *plan {
-	c := l.conn
-	to, hasTo := d.lookupName()
-	required, _ := c.node.plans.planRoutes(c.inquire(cmp.Or(p.hidden, c.node.table.Snapshot()), &d.Message), l, string(to), hasTo, true)
-	// Clearing tested keeps the link's next message from finding this plan in the decision tree.
-	required.hidden = p.hidden
-	required.tested = false
-	return required
-}
-
-// areOptional reports whether all routes of the groups are optional.
-func areOptional(groups []routetable.Group) bool {
-	return !slices.ContainsFunc(groups, func(g routetable.Group) bool {
-		return slices.ContainsFunc(g.Matches, func(m routetable.Match) bool { return !m.Route.Optional })
-	})
-}
-
-func (p *plan) isOptionalGroup(gi int32) bool {
-	return !slices.ContainsFunc(p.groups[gi].targets, func(t planTarget) bool { return !t.optional })
-}
 
 // isOnlyRequired reports whether all other copies of the message are optional.
 func (d *delivery) isOnlyRequired(c *Copy) bool {
@@ -175,22 +132,6 @@ func (c *Copy) failOverAs(required *Copy, more *[]*Copy) retryStep {
 		c.expires = d.expiry(now(), c.plannedTarget())
 	}
 	return step
-}
-
-// shareCopy lets a new copy serve a second target with the same hop. If only the second target is
-// required, that target's options and group decide how the copy is handled.
-func (d *delivery) shareCopy(c *Copy, to targetRef, at int64) {
-	t := to.in(d.plan)
-	if c.counts() || t.optional {
-		c.isShared = c.isShared || (!t.optional && t.member == nil)
-		return
-	}
-	c.role = roleRequired
-	if t.member == nil { // A member's target also lists the receivers there, so it is not replaced.
-		c.group = to.group
-		c.target = to.target
-		c.expires = d.expiry(at, t)
-	}
 }
 
 // tapProperties returns the link properties that answer a tap. The messages of passed links are

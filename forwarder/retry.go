@@ -219,11 +219,6 @@ func (c *Copy) clearDelay() {
 	}
 }
 
-// targetRef is the position of a target in a plan.
-type targetRef struct{ group, target int32 }
-
-func (x targetRef) in(p *plan) *planTarget { return p.at(x.group, x.target) }
-
 // leaves appends the hops that the groups of a name pick.
 func (d *delivery) leaves(all []targetRef, groups []int32) []targetRef {
 	for _, gi := range groups {
@@ -410,22 +405,6 @@ func (c *Copy) alternatives(yield func(*planTarget) bool) {
 			}
 		}
 	}
-}
-
-// eachHop yields a target that is a hop, or the hops that a name leads to. It returns false as soon
-// as yield does.
-func (p *plan) eachHop(t *planTarget, yield func(*planTarget) bool) bool {
-	if t.outlet != nil || t.onlyTaps {
-		return yield(t)
-	}
-	for _, gi := range t.inner {
-		for i := range p.groups[gi].targets {
-			if !p.eachHop(&p.groups[gi].targets[i], yield) {
-				return false
-			}
-		}
-	}
-	return true
 }
 
 // A copy may be sent unsettled although no sender waits for its outcome. Either its sender has
