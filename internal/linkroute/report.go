@@ -10,7 +10,6 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -174,126 +173,6 @@ func (r *Router) Hops() (all []HopState) {
 	}
 	slices.SortFunc(all, func(a, b HopState) int { return cmp.Compare(a.Name, b.Name) })
 	return all
-}
-
-// tallyOf returns the counts that the next flush adds to the far end's route.
-func (c *Client) tallyOf(far *farEnd) *admin.RowCounters {
-	if !far.isTallied {
-		far.isTallied = true
-		c.tallied = append(c.tallied, far)
-	}
-	return &far.tally
-}
-
-func (c *Client) flushTallies() {
-	if len(c.tallied) == 0 {
-		return
-	}
-	at := time.Now()
-	for _, far := range c.tallied {
-		far.tally.LastUsed = at
-		if far.counter != nil {
-			far.counter.Add(far.tally)
-			if !far.isSender {
-				far.counter.AddReceived(far.tally.Matched)
-			}
-			far.hop.countMessages(far.tally.Copied, far.isSender)
-			far.counts().messages.Add(far.tally.Copied)
-			far.counts().accepted.Add(far.tally.Delivered)
-		}
-		if far.isSender && far.hop != nil {
-			far.hop.counter.AddAccepted(far.tally.Delivered)
-		}
-		far.outcomes.flush()
-		far.tally = admin.RowCounters{}
-		far.isTallied = false
-		far.usedAt = at
-	}
-	c.flushUsages(at)
-	clear(c.tallied)
-	c.tallied = c.tallied[:0]
-}
-
-// The time to settle is measured for one in every sampleEvery of a sender's messages.
-const sampleEvery = 64
-
-// started is the origin of delivery.sentAt.
-var started = time.Now()
-
-// countOutcome counts the first outcome of a delivery, if it is a failure or the delivery is
-// sampled. A consumer's release of prefetched messages does not count as a failure.
-func (d *delivery) countOutcome(kind wire.StateKind, state []byte) {
-	far := d.far
-	if far == nil || far.hop == nil || d.outcome != wire.StateNone {
-		return
-	}
-	if d.sentAt != 0 {
-		far.hop.counter.AddSettleTime(time.Since(started) - d.sentAt)
-	}
-	if kind == wire.Accepted || (kind != wire.Rejected && !d.link.isSender) {
-		return
-	}
-	s := new(wire.State)
-	if s.Parse(state) != nil {
-		*s = wire.State{Kind: kind}
-	}
-	if far.counter != nil {
-		far.counter.AddFailure(s)
-	}
-	if d.link.isSender {
-		far.hop.counter.AddFailure(s)
-	}
-}
-
-// trace holds the record of a passed message, and the traces that receive it.
-type trace struct {
-	admin.TracedMessage
-	readers []*admin.Trace
-}
-
-// beginTrace starts a record for the delivery if a trace selects it. For a message to a receiver,
-// the record names the client as the hop of the copy.
-func (d *delivery) beginTrace() {
-	l := d.link
-	far := d.far
-	address := cmp.Or(d.to, l.address, l.created)
-	readers := l.client.router.Traces.Select(address)
-	if readers == nil {
-		return
-	}
-	client := clip(l.client.conn.Engine.Remote().ContainerID)
-	broker := clip(far.destination.broker.Name + "/" + cmp.Or(far.address, address))
-	x := admin.TracedMessage{
-		Time: time.Now().UTC(), Sender: client, User: clip(l.client.conn.Engine.User()), Remote: l.client.conn.RemoteAddr().String(),
-		Address: clip(address), PreSettled: d.incoming == nil || d.incoming.Settled, Copies: []admin.TracedCopy{{Hop: broker}},
-		Routes: []admin.TracedRoute{{Pattern: clip(far.route.Pattern), Address: clip(far.route.Address)}},
-	}
-	if !l.isSender {
-		x.Sender = broker
-		x.Copies[0].Hop = client
-	}
-	d.trace = &trace{x, readers}
-}
-
-func (t *trace) noteOutcome(state []byte) {
-	if s := new(wire.State); s.Parse(state) == nil && s.Error != nil {
-		t.Error = clip(describe(s.Error))
-	}
-}
-
-func (d *delivery) endTrace() {
-	t := d.trace
-	t.Outcome = d.outcome.String()
-	t.Millis = float64(time.Since(t.Time).Microseconds()) / 1e3
-	if d.outcome == wire.StateNone {
-		t.Error = "a link has ended before the outcome"
-	}
-	t.Copies[0].Outcome = t.Outcome
-	t.Copies[0].Error = t.Error
-	t.Copies[0].Millis = t.Millis
-	for _, reader := range t.readers {
-		reader.Add(&t.TracedMessage)
-	}
 }
 
 // clip makes a peer's text fit for operators: bounded, valid UTF-8, and without a password.
