@@ -1,0 +1,71 @@
+package forwarder
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+)
+
+// A receiver that accepts transfers and settles none produces no outcome that could be counted. The
+// clock detects it, because the number of sent copies minus unsettled copies stays the same from
+// tick to tick. This is only reported, and does not affect any message.
+
+// answers is the clock's latest observation of a link's settlements.
+type answers struct {
+	settled uint64 // sendQueue.sent minus the unsettled copies
+	// noneSince is the start of the period in which copies have been unsettled and settled has not
+	// changed, or 0.
+	noneSince int64
+}
+
+// observeAnswers records at a tick how many copies are unsettled, and how many of them the node is
+// about to settle itself. The caller holds the lock.
+func (q *sendQueue) observeAnswers(at int64, unsettled, abandoned int) {
+	x := &q.answers
+	settled := q.sent - uint64(unsettled)
+	hasAnswered := settled != x.settled
+	if hasAnswered && q.peer != nil {
+		q.peer.answeredAt = at
+	}
+	x.settled = settled + uint64(abandoned)
+	if unsettled == abandoned || q.sending != nil { // A large message cannot be settled before its end.
+		x.noneSince = 0
+	} else if hasAnswered || x.noneSince == 0 {
+		x.noneSince = at
+	}
+}
+
+// unansweredFor returns how long the link has had unsettled copies and settled none, or 0 if that is less
+// than the delivery timeout. The caller holds the lock.
+func (q *sendQueue) unansweredFor(at int64) time.Duration {
+	if q.backlog == nil || q.link == nil || q.answers.noneSince == 0 || at-q.answers.noneSince < int64(q.node.options.DeliveryTimeout) {
+		return 0
+	}
+	var unsettled uint64 // The clock does not visit a receiver that has become idle, so count again.
+	q.link.Unsettled(func(d *engine.OutDelivery) {
+		if _, ok := d.Context.(*Copy); ok {
+			unsettled++
+		}
+	})
+	if unsettled == 0 || q.sent-unsettled != q.answers.settled {
+		return 0
+	}
+	return time.Duration(at - q.answers.noneSince)
+}
+
+// describeUnanswered names the link that has settled nothing for longest, if there is one. The hop is
+// failing if its other links have settled nothing either. The caller holds the lock.
+func (p *peer) describeUnanswered(at int64) (reason string, isFailing bool) {
+	if p.member != nil { // A member reports on its own receivers and hops.
+		return "", false
+	}
+	var longest time.Duration
+	for _, q := range p.allQueues() {
+		if d := q.unansweredFor(at); d > longest {
+			longest = d
+			reason = fmt.Sprintf("%s: it has taken copies, and settled none for %v", q.describe(), d.Round(time.Second))
+		}
+	}
+	return reason, longest > 0 && at-p.answeredAt >= int64(p.node.options.DeliveryTimeout)
+}
