@@ -14,6 +14,16 @@ import (
 	"github.com/fingerpost/fingerpost/internal/base/stack"
 )
 
+// A broker is to see each client as it would without the router, so each client gets a connection of
+// its own to it. The dial runs in a goroutine, and far ends wait in broker.ends meanwhile:
+//
+//	brokerFor --> dialling ---- Opened ----> open ---- close, abort ----> closing
+//	              conn is nil                  |                             |
+//	                 | failDial                | Closed                      | Closed
+//	                 +-------------------------+---------> remove <----------+
+//
+// Opened attaches the far ends that have waited. brokerend.go has the ways to remove.
+
 // broker is a client's own connection to one broker. Links that the broker attaches are refused.
 type broker struct {
 	engine.NoHandler

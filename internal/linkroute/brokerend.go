@@ -12,6 +12,16 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
+// When a connection to a broker ends, the client should see what it would see on a direct connection,
+// but only if it depends on that broker:
+//
+//	the connection                             the client
+//	never opened                               its far ends try their next candidate
+//	had its home, a link or a transaction      is disconnected, so that its reconnect logic runs
+//	had only standbys or next far ends         notices nothing; they are attached again later
+//
+// The router itself closes a connection that is no home and has been unused for a second.
+
 // refusalOf returns the error for the client if err means that a broker refused the connection.
 // Otherwise it returns nil.
 func refusalOf(err error) *wire.Error {

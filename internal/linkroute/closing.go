@@ -12,12 +12,11 @@ import (
 // When a client's connection or one of its brokers' ends, frames may still be queued for the other
 // side. They are passed on first, and the other side then ends in the same way:
 //
-//	a vital broker is lost   closeFor      the farewell is due
-//	the client's queue is    closeWhenSent the client gets the close, or a hang-up; this waits
-//	empty                                  at most windDown
-//	the client is gone       beginClosing  its sessions end
-//	the brokers' queue is    closeBrokers  each broker gets the client's close, or an abort; this
-//	empty                                  has a deadline only in a shutdown
+//  1. closeFor decides to end the connection, for example because a vital broker is lost.
+//  2. closeWhenSent sends the client its frames, for at most windDown, and then closes or hangs up.
+//  3. beginClosing ends the client's sessions.
+//  4. closeBrokers sends the brokers their frames, and then the client's close or an abort. This
+//     step has a deadline only in a shutdown.
 //
 // If the client ends its connection itself, only the last two steps happen.
 

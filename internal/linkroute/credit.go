@@ -15,12 +15,15 @@ import (
 // loses credit only if its broker revokes some, because not every client library copes with losing
 // credit. If a client therefore has more credit than the formula gives, its extra messages are
 // queued.
+//
+// For example, a receiver has given 100 credits, and has got 30 messages when it moves. The old
+// broker's credit is set to 0, and the new broker gets 70. The client sends no flow for that.
 
 // sides returns the link on which messages arrive and the link on which they leave. The broker's
 // side is nil while there is no far end that accepts flows.
 func (l *link) sides() (from, to *engine.Link) {
 	end := l.far
-	if !l.isAnswered {
+	if !l.isAnswered { // A client may send flows before its attach is answered.
 		end = l.next
 	}
 	var far *engine.Link
@@ -46,10 +49,10 @@ func (l *link) updateCredit() {
 		l.owedFlow.clear()
 	}
 	l.passOwedFlow()
-	if from.Draining() && to.Draining() && !isStopped { // More credit would only begin the sender's drain again.
-		return
-	}
-	if isStopped && !l.isSender && l.main().presettles {
+	switch {
+	case !isStopped && from.Draining() && to.Draining():
+		return // More credit would only begin the sender's drain again.
+	case isStopped && !l.isSender && l.main().presettles:
 		// Artemis forgets a pre-settled message that it is about to send when it loses the credit
 		// for it. A drain makes that much rarer.
 		from.SetCredit(from.Credit(), from.Credit() > 0 || from.Draining())
@@ -59,10 +62,11 @@ func (l *link) updateCredit() {
 	if isStopped {
 		credit = 0
 	}
-	if l.isSender && !to.HasLostCredit() {
+	if l.isSender && !to.HasLostCredit() { // A client keeps its credit unless the broker revokes some.
 		credit = max(credit, from.Credit())
 	}
-	from.SetCredit(credit, to.Draining() && !isStopped && (credit > 0 || from.Draining()))
+	drains := to.Draining() && !isStopped && (credit > 0 || from.Draining())
+	from.SetCredit(credit, drains)
 }
 
 // drainIsComplete reports whether a receiver that drains will get no further message.
@@ -102,10 +106,10 @@ func (l *link) handleReceiverFlow(f *wire.Flow) {
 	}
 	l.pump()
 	switch {
-	case !f.Echo && f.Properties == nil:
+	case !f.Echo && f.Properties == nil: // The flow had only credit, which pump has passed on.
 	case from != nil && !l.move.withholdsCredit():
 		from.SendFlow(&wire.Flow{Echo: f.Echo, Properties: f.Properties})
-	case f.Echo && to != nil:
+	case f.Echo && to != nil: // No sender can be asked, so the router answers.
 		to.SendFlow(nil)
 	}
 }

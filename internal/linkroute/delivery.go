@@ -8,6 +8,16 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
+// The router never settles a passed message itself, unless it has to discard it. So it pairs the two
+// deliveries, and relays each side's state to the other:
+//
+//	waiting ---- begin -----> sending ------ complete ---> complete ---- finishIfOver ---> reused
+//	   |                                        ^                      (both sides have settled
+//	   +------- discard ----> discarded --------+                       or are gone)
+//
+// For example, a sender's unsettled message is complete when its last frame has been written to the
+// broker. It counts in farEnd.open, and so holds up a move, until the broker has settled it.
+
 // delivery pairs an incoming delivery with the outgoing delivery that relays it. It is finished,
 // and the struct is reused, when all its frames have been passed on and neither side holds it
 // unsettled.

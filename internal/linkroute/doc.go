@@ -20,7 +20,8 @@
 //	dial.go            tries the addresses of a broker; illnode.go has those that answer but do not serve
 //	failback.go        reports the clients that are still at a standby
 //	silence.go         notices a silent broker; replacement.go closes its connections if another answers
-//	broker.go          a connection to a broker; farend.go attaches a link there, and farendgone.go ends it
+//	broker.go          a connection to a broker; brokerend.go has its end
+//	farend.go          attaches a link on that connection; farendgone.go has its end
 //	role.go            what each far end is to its link; linkname.go keeps their names apart
 //	link.go            the attach of a client's link; detach.go has its end
 //	delivery.go        one message and its outcome; messagehead.go reads its address
@@ -36,11 +37,12 @@
 //	moveunit.go        the sessions that move together, because they have shared a transaction
 //	earliertable.go    the old table that such a unit keeps, so that an edit does not split a transaction
 //	standby.go         attaches a link also at its future broker; standbydue.go moves a subscriber there
-//	renewal.go         a connection whose token will expire
+//	renewal.go         a connection whose token will expire; renewalmove.go moves its links
 //	clienttoken.go     a token that the client renews at its home
 //	otherprotocols.go  a plain socket to the home, for a client that does not speak AMQP 1.0
 //	report.go          the state that operators see; preview.go has the warnings about an edit
 //	counts.go          the counters for metrics; problems.go reports outages, stuck moves and split transactions
+//	tally.go           counts messages in batches; trace.go records them for a trace
 //	hopseries.go       which hops have metric series of their own
 //	features.go        the features that a broker is known to lack
 //	retire.go          the clients of a broker that is to be stopped

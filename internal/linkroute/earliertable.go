@@ -5,6 +5,10 @@ import "slices"
 // A table edit must not split a transaction. So a moveUnit keeps its earlier table while it has an
 // open transaction or moving links. If the earlier table routes a new link to the broker of the
 // unit's transactions, the link is still attached there, and later moves with the unit.
+//
+// For example, a session has received a message from broker A in a transaction, and an edit routes
+// everything to B. The client now attaches a sender for its reply. That sender is attached at A, so
+// the commit succeeds, and both links then move to B.
 
 // earlierTable is the table that a unit has not switched away from yet, and the client's home
 // according to that table.

@@ -8,7 +8,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// A far end can end from either side, and its link may or may not depend on it. Every end goes
+// A far end can end from either side, and its link may or may not depend on it. These ends go
 // through finish, which tells the link unless the link has disowned the far end before:
 //
 //	cause                              entry             the link hears of it

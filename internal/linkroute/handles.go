@@ -8,6 +8,9 @@ import (
 // An anonymous sender may use any number of addresses, but a broker allows a session only so many
 // links: RabbitMQ 256. So the addresses of a route share one far end where they can. The remaining
 // additional far ends give up their handles when those run short.
+//
+// For example, a sender uses "orders.1" to "orders.500", which one route leads unchanged to a broker
+// with ANONYMOUS-RELAY. The first 8 addresses get a far end each, and the others share a ninth.
 
 const (
 	// maxOtherEnds bounds the additional far ends in one session at a broker.
@@ -21,14 +24,20 @@ const (
 // anonymous far end.
 func (l *link) mayShare(t *target, ch choice) bool {
 	d := &ch.all[0]
-	// Without a link that names the kind, Artemis may create a topic in place of a queue.
-	needsKind := d.kind != "" || d.route.Capabilities != ""
 	// Only the refusal of its own far end keeps an address at its former broker. See fallBack.
 	mayFallBack := l.far.isSelf() && l.predatesClaim(t.address)
 	if t.served != nil {
 		mayFallBack = t.served.key != d.key
 	}
-	return len(ch.all) == 1 && d.address == t.address && !needsKind && !mayFallBack
+	switch {
+	case len(ch.all) > 1:
+		return false // The route's group chooses a broker for each address.
+	case d.address != t.address:
+		return false // The broker would read the address in the message, which is not translated.
+	case d.kind != "" || d.route.Capabilities != "":
+		return false // Without a link that names the kind, Artemis may create a topic in place of a queue.
+	}
+	return !mayFallBack
 }
 
 // sharedEnd returns the anonymous far end of a destination's route, and attaches it if that is due.
@@ -65,7 +74,7 @@ func (b *broker) relaysAnonymously() bool {
 // ones are detached, and the far end has to wait for the broker's answer.
 func (far *farEnd) claimHandle() bool {
 	bs := far.link.session.far.Get(far.broker)
-	if bs == nil || bs.engine.Ended() {
+	if bs == nil || bs.engine.Ended() { // The far end gets a new session.
 		return true
 	}
 	used, limit := bs.engine.Handles()
@@ -73,15 +82,12 @@ func (far *farEnd) claimHandle() bool {
 	if used < limit && (used < share || !far.isAdditional()) {
 		return true
 	}
-	var others []*farEnd
-	for x := range far.broker.ends.All {
-		if x.session == bs && x.engine != nil && (x.isDetaching || x.isAdditional()) {
-			others = append(others, x)
-		}
-	}
-	// If the client's own links hold all handles, the attach fails as it would directly.
-	if len(others) == 0 || (used < limit && uint64(len(others)) < share) {
-		return true
+	others := bs.dispensableEnds()
+	switch {
+	case len(others) == 0:
+		return true // If the client's own links hold all handles, the attach fails as it would directly.
+	case used < limit && uint64(len(others)) < share:
+		return true // The additional far ends have not used up their share.
 	}
 	for _, x := range others {
 		if !x.isDetaching && x.isIdle() {
@@ -126,4 +132,14 @@ func (l *link) detachIdleEnds() {
 			far.detach(true, nil)
 		}
 	}
+}
+
+// dispensableEnds returns the session's far ends whose handles could become free.
+func (bs *brokerSession) dispensableEnds() (ends []*farEnd) {
+	for far := range bs.broker.ends.All {
+		if far.session == bs && far.engine != nil && (far.isDetaching || far.isAdditional()) {
+			ends = append(ends, far)
+		}
+	}
+	return ends
 }

@@ -14,6 +14,15 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
+// At a listener that has a home, the client should not be able to tell the router from that broker. So
+// the router holds back its own answers until the broker has given its:
+//
+//	the client sends   the router                                          with
+//	its login          logs in at the home, if that has login: client      Verify
+//	its open           opens there, and answers with the broker's open     Answer
+//
+// Verify keeps its socket for Answer, so that the broker sees one login.
+
 // login holds a client's login when a broker verifies it.
 type login struct {
 	isBrokers   bool // a broker verifies the client, not the router

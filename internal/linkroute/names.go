@@ -129,9 +129,9 @@ func (far *farEnd) translate() *wire.Attach {
 		}
 	}
 	switch {
-	case !isOrdinary:
+	case !isOrdinary: // The address is passed as it is.
 	case far.isAtFirstHome() && !l.isAnonymous() && far.broker.prefixes != prefixes{}:
-		address = l.address
+		address = l.address // The client has spelled it for this broker.
 	default:
 		capabilities = withKind(capabilities, cmp.Or(kindOfParent(far.route), far.kind))
 		if _, k := far.broker.prefixes.cut(address); k == "" && !strings.Contains(address, "://") {

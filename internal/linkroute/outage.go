@@ -11,6 +11,9 @@ import (
 // new link, or an anonymous sender's message, waits while no broker of its route is reachable.
 // After the delivery timeout the client's connection is closed, and its own reconnect logic takes
 // over.
+//
+// For example, a sender attaches while its only broker restarts. The attach stays unanswered, and the
+// broker is dialled again every 500 ms. If it is back in time, the client sees only a slow attach.
 
 // redialEvery is how often a client's waiting links try their brokers again.
 const redialEvery = 500 * time.Millisecond
@@ -49,8 +52,8 @@ func (l *link) checkOutage() {
 	switch {
 	case isPast(deadline):
 		c.giveUpOn(l.waitedFor())
-	case l.next != nil:
-	case l.move.view != c.view:
+	case l.next != nil: // A dial is under way.
+	case l.move.view != c.view: // Another table may lead to a broker that is up.
 		l.connectFirst()
 	default:
 		c.wakeAt(c.redialAt)

@@ -21,8 +21,7 @@ import (
 //   - Outdated: new sessions use a successor, which is a second connection with a fresh token. It has
 //     the same container id, because that is a part of a durable subscription's name.
 //   - Vacating: the connection is outdated, and a session that has only senders and receivers of
-//     declared queues also moves to the successor (move.go). Every other session is pinned: it stays,
-//     with its new links. So do the other sessions of its moveUnit.
+//     declared queues also moves to the successor (renewalmove.go).
 
 // brokerRenewal is the state of a connection's token.
 type brokerRenewal struct {
@@ -56,8 +55,7 @@ func (b *broker) renew() {
 		return
 	}
 	if !b.conn.TakesNewToken() {
-		b.renewal.isOutdated = true
-		b.client.markStale()
+		b.setOutdated(true)
 		return
 	}
 	// This goroutine ends when the connection closes, or when the client's context is cancelled.
@@ -73,8 +71,7 @@ func (b *broker) handleRenewal(err error) {
 	if !b.isInUse() {
 		return
 	}
-	b.renewal.isOutdated = err != nil
-	b.client.markStale()
+	b.setOutdated(err != nil)
 	if err != nil {
 		b.retryRenewal(err)
 	} else {
@@ -117,8 +114,7 @@ func (b *broker) hasPredecessor() bool {
 
 // restore lets a connection that gets no successor serve all sessions until the next try.
 func (b *broker) restore(why error) {
-	b.renewal.isOutdated = false
-	b.client.markStale()
+	b.setOutdated(false)
 	b.retryRenewal(why)
 }
 
@@ -140,3 +136,9 @@ func (b *broker) replaceIfVacating() {
 
 // isVacating reports whether every session that can move to a successor does so.
 func (b *broker) isVacating() bool { return b.renewal.isOutdated && !b.conn.Token().KeepsLinks() }
+
+// setOutdated changes the connection's state, after which the client's links may have to move.
+func (b *broker) setOutdated(isOutdated bool) {
+	b.renewal.isOutdated = isOutdated
+	b.client.markStale()
+}

@@ -2,6 +2,15 @@ package linkroute
 
 import "slices"
 
+// When a connection is vacating (renewal.go), its links move to the successor by an ordinary move
+// (move.go). But a transaction cannot span two connections, so a moveUnit uses only one to each
+// broker. If any of its links cannot go on elsewhere, the unit is pinned: it stays, with its new
+// links too.
+//
+// For example, one session has a sender and a receiver of a declared queue, and another has a sender
+// and a subscriber. The first session moves. The second is pinned until its subscriber detaches, and
+// then its sender moves.
+
 // noteChange is called after a link has been added or removed. It makes the client check again
 // whether the unit must stay on its connection.
 func (l *link) noteChange() {
@@ -69,31 +78,21 @@ func (l *link) detachVacating(old *farEnd) {
 }
 
 // keptBroker returns the connection on which a new far end must be attached. It returns nil if the
-// far end should use the same connection as a new session would. A unit uses only one connection
-// to a broker, because a transaction cannot span two.
+// far end should use the same connection as a new session would.
 func (far *farEnd) keptBroker() *broker {
 	l := far.link
+	u := l.session.unit
 	if maker := l.client.temporary[far.address]; maker != nil && maker.key == far.key {
-		return maker.broker
+		return maker.broker // A temporary node belongs to the connection that created it.
 	}
 	for _, b := range slices.Backward(l.client.brokers) {
-		isLeaving := far.role().isMove() && b.isVacating() && !l.session.unit.isPinned
+		isLeaving := far.role().isMove() && u.leaves(b)
 		isUsable := b.Key == far.key && !b.isClosing
-		if isUsable && !isLeaving && l.session.unit.uses(b) {
+		if isUsable && !isLeaving && u.uses(b) {
 			return b
 		}
 	}
-	for _, x := range l.session.unit.move.links { // The unit is about to use the connection that its links move to.
-		next := x.next
-		hasBroker := next != nil && next.broker != nil
-		if !hasBroker || next.broker.Key != far.key || next.broker.isEnding() {
-			continue
-		}
-		if !next.isVacating() || l.session.unit.isPinned {
-			return next.broker
-		}
-	}
-	return nil
+	return u.nextBroker(far.key)
 }
 
 // uses reports whether the unit has an open transaction or a working link on the connection b.
@@ -110,4 +109,22 @@ func (u *moveUnit) uses(b *broker) bool {
 		}
 	}
 	return false
+}
+
+// leaves reports whether the unit's links move away from the connection b.
+func (u *moveUnit) leaves(b *broker) bool { return b.isVacating() && !u.isPinned }
+
+// nextBroker returns the connection to a broker that the unit's links are moving to, or nil.
+func (u *moveUnit) nextBroker(key string) *broker {
+	for _, l := range u.move.links {
+		next := l.next
+		hasBroker := next != nil && next.broker != nil
+		if !hasBroker || next.broker.Key != key || next.broker.isEnding() {
+			continue
+		}
+		if !next.isVacating() || u.isPinned {
+			return next.broker
+		}
+	}
+	return nil
 }

@@ -7,6 +7,10 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
+// The counters of routes and hops are shared by all clients, and too dear to update for each message.
+// So a message is counted in its far end's tally, under the client's lock, and Client.Flush adds the
+// tallies to those counters. A read of 100 messages on one link thus costs one update.
+
 // tallyOf returns the counts that the next flush adds to the far end's route.
 func (c *Client) tallyOf(far *farEnd) *admin.RowCounters {
 	if !far.isTallied {

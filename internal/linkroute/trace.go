@@ -8,6 +8,9 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
+// An operator's trace shows passed messages in the same form as routed ones, with one route and one
+// copy. The record begins when a delivery gets its far end, and is published when it is finished.
+
 // trace holds the record of a passed message, and the traces that receive it.
 type trace struct {
 	admin.TracedMessage

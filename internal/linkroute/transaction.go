@@ -10,6 +10,19 @@ import (
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
+// When a client declares a transaction, it is not yet known at which broker that will be used. So the
+// router answers the declare itself (coordinator.go), and binds the transaction at its first use:
+//
+//	the client                  the transaction                        the broker
+//	declares                    gets the router's id
+//	sends or acknowledges       touch sets at; the frame waits         gets a declare
+//	                            handleAnswer sets brokerID             gets the frame, with its own id
+//	discharges                  advance waits until unsent is 0        gets the discharge
+//	gets the broker's outcome   finish
+//
+// If the transaction touches a second broker or a message route, it is spoiled: the first broker
+// gets a rollback, and the client's commit is rejected.
+
 // transaction is a local transaction of the client (AMQP 1.0 part 4). The router assigns its own
 // id, and declares the transaction at a broker when a link first uses it. Frames that name the
 // transaction wait until that broker has returned its id.
