@@ -12,6 +12,9 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
+// The router checks its configuration file before it makes a node. A program that calls NewNode has
+// no such file, so its options are checked here, and all faults are reported at once.
+
 // validate returns an error that names every option that is out of range. The ranges are the same
 // as in the router's configuration file.
 func (o Options) validate() error {

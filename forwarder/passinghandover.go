@@ -8,6 +8,17 @@ import (
 	"github.com/fingerpost/fingerpost/internal/linkroute"
 )
 
+// An edit can give a link route to an address whose links the node is serving. Those links are then
+// handed over to linkroute, without a detach, and that needs their original attach again.
+//
+// For example, after `orders --> amqp://a` has become a link route:
+//
+//	a sender of "orders"     before its next message (ClaimTransfer), or by the clock (passClaimedLinks)
+//	a receiver of "orders"   by the clock, once it has no copy in flight
+//	an anonymous sender      before its first message to "orders"
+//
+// A message that is routed before its link has been handed over gets a hiddenPlan.
+
 // ClaimTransfer hands a sender over before a message that is to be passed, or that belongs to a
 // transaction.
 func (c *conn) ClaimTransfer(l *engine.Link, t *wire.Transfer, payload []byte) {
@@ -19,17 +30,22 @@ func (c *conn) ClaimTransfer(l *engine.Link, t *wire.Transfer, payload []byte) {
 		return
 	}
 	revision := c.node.table.Snapshot().Revision()
+	isClaimed := false
 	switch {
-	case c.passed != nil && wire.PeekState(t.State) == wire.Transactional,
-		in.hasTarget && in.unclaimedAt != revision+1 && c.node.passing.links.Claims(c.naming(), recallAttach(l)),
-		// Messages from another router are not claimed, since it may have given them another
-		// address to route by.
-		!in.hasTarget && c.peerID == "" && c.passing().ClaimsMessage(payload, !t.More):
-		c.forwardPending()
-		in.passToBroker()
+	case c.passed != nil && wire.PeekState(t.State) == wire.Transactional:
+		isClaimed = true // Only linkroute knows the client's transactions.
+	case in.hasTarget:
+		isClaimed = !in.isUnclaimedAt(revision) && c.node.passing.links.Claims(c.naming(), recallAttach(l))
+	case c.peerID != "": // Another router may have given the message another address to route by.
 	default:
-		in.unclaimedAt = revision + 1
+		isClaimed = c.passing().ClaimsMessage(payload, !t.More)
 	}
+	if !isClaimed {
+		in.noteUnclaimed(revision)
+		return
+	}
+	c.forwardPending()
+	in.passToBroker()
 }
 
 // askedAttach holds the encoded attach of a link, without its name and address, for a later
@@ -136,7 +152,7 @@ func (c *conn) passClaimedLinks() (isWaiting bool) {
 func (l *inboundLink) hiddenPlan(d *delivery) *plan {
 	c := l.conn
 	table := l.conn.node.table.Snapshot()
-	if !table.HasLinkRoutes() || l.unclaimedAt == table.Revision()+1 || !c.client.accepted || l.kind != senderLink {
+	if !table.HasLinkRoutes() || l.isUnclaimedAt(table.Revision()) || !c.client.accepted || l.kind != senderLink {
 		return nil
 	}
 	to, hasTo := d.lookupName()
@@ -145,9 +161,9 @@ func (l *inboundLink) hiddenPlan(d *delivery) *plan {
 		address = string(to)
 	}
 	if !c.node.passing.links.ClaimsSender(table, c.naming(), address) {
-		// ClaimTransfer sets unclaimedAt for all other links.
+		// ClaimTransfer notes this for all other links.
 		if c.client.front != nil && l.hasTarget {
-			l.unclaimedAt = table.Revision() + 1
+			l.noteUnclaimed(table.Revision())
 		}
 		return nil
 	}
@@ -159,3 +175,9 @@ func (l *inboundLink) hiddenPlan(d *delivery) *plan {
 	p.hidden = hidden
 	return p
 }
+
+// isUnclaimedAt reports whether the link's latest message was found to need no link route in the
+// given revision of the table.
+func (l *inboundLink) isUnclaimedAt(revision uint64) bool { return l.unclaimedAt == revision+1 }
+
+func (l *inboundLink) noteUnclaimed(revision uint64) { l.unclaimedAt = revision + 1 }

@@ -16,6 +16,10 @@ import (
 // (quarantineprobe.go) send them one at a time on separate connections, while other senders keep
 // using the usual link.
 //
+// For example, the broker detaches the link with an error while A, B and C are in flight. Sent alone,
+// A is accepted, B ends the probe's link, and C is accepted. B is probed again, fails again, and is
+// rejected. Had all three failed, it would have been an outage, and none would have been rejected.
+//
 // Package quarantine chooses the copy to probe, and gives the verdict.
 //
 // The peer's lock guards everything here.

@@ -6,6 +6,16 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
+// A failed probe alone does not show whether the message or the broker is at fault. A message is
+// therefore rejected only after two failures in a row with an error that a message may cause, and with
+// one more piece of evidence:
+//
+//   - The target has accepted another message between the two failures.
+//   - No other message waits, this one has failed for LoneAfter, and the one before it did not fail
+//     in the same way.
+//
+// The one exception is a message that is refused as unauthorized, and has another user's user-id.
+
 // LoneAfter is how long a copy must keep failing before it is rejected, if no other copy waits for
 // the hop. It is longer than a short outage, and short enough for a sender that waits for each
 // outcome.
@@ -46,16 +56,10 @@ const (
 // been an outage. Judge updates it, and the caller clears it when the hop accepts a message.
 func (g *Group[C]) Judge(p Probe, unexplained *wire.Symbol, at int64) Verdict {
 	x := g.Probing
-	t := g.Target
 	why := p.Refusal
 	g.Probing = nil
 	if !p.Sent {
-		g.unreachable++
-		t.probeAt = at + int64(min(time.Duration(g.unreachable)*250*time.Millisecond, time.Second))
-		if g.unreachable >= unreachableFrom {
-			return Unreachable
-		}
-		return Unsent
+		return g.judgeUnsent(at)
 	}
 	g.unreachable = 0
 	switch {
@@ -69,16 +73,7 @@ func (g *Group[C]) Judge(p Probe, unexplained *wire.Symbol, at int64) Verdict {
 		g.MovedAt = at
 		return Guilty
 	}
-	t.probeAt = at + int64(min(time.Duration(t.failures)*100*time.Millisecond, time.Second))
-	t.NoteFailure()
-	x.failedAt = at
-	x.accepted = t.accepted
-	x.condition = why.Condition
-	if !why.mayBlame() {
-		x.errors = 0
-	} else if x.errors++; x.errors == 1 {
-		x.firstAt = at
-	}
+	g.noteFailure(x, why, at)
 	// If the hop has accepted no other message meanwhile, this message is blamed only if the
 	// previous message did not fail in the same way.
 	failsAlone := p.Alone && at-x.firstAt >= int64(LoneAfter) && *unexplained != why.Condition && !why.suggestsOutage()
@@ -93,4 +88,32 @@ func (g *Group[C]) Judge(p Probe, unexplained *wire.Symbol, at int64) Verdict {
 		return GiveUp
 	}
 	return Retry
+}
+
+// judgeUnsent handles a probe that got no link, which says nothing about its message.
+func (g *Group[C]) judgeUnsent(at int64) Verdict {
+	g.unreachable++
+	g.Target.probeAt = at + int64(min(time.Duration(g.unreachable)*250*time.Millisecond, time.Second))
+	if g.unreachable >= unreachableFrom {
+		return Unreachable
+	}
+	return Unsent
+}
+
+// noteFailure records that the hop has ended the link of the suspect's probe, and delays the next one.
+func (g *Group[C]) noteFailure(x *Suspect[C], why Refusal, at int64) {
+	t := g.Target
+	t.probeAt = at + int64(min(time.Duration(t.failures)*100*time.Millisecond, time.Second))
+	t.NoteFailure()
+	x.failedAt = at
+	x.accepted = t.accepted
+	x.condition = why.Condition
+	if !why.mayBlame() {
+		x.errors = 0
+		return
+	}
+	x.errors++
+	if x.errors == 1 {
+		x.firstAt = at
+	}
 }
