@@ -6,9 +6,27 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
+
+// A copy passes between two owners. Its outlet has it until there is an outcome, and the sender's
+// connection then decides whether that outcome is final.
+//
+//	            the link to a dialled hop broke: inDoubt
+//	              ┌──────────┐
+//	              ▼          │
+//	made ───▶ queued ───▶ sent                      at the outlet: sendqueue.go, transmit.go
+//	           ▲  │          │
+//	     retry │  ▼          ▼
+//	          has an outcome (Copy.end)             at the sender's connection: settle.go
+//	              │          │
+//	              │          ▼
+//	              │     awaits its dead letter
+//	              ▼          │
+//	            ended ◀──────┘
+//
+// A queued copy gets an outcome if it times out, or if its hop is gone. Apart from its state, a copy has
+// a role, which says whether the sender waits for it.
 
 // Copy is one message on its way to one hop. The node passes copies to an [Outlet], which reports
 // each outcome with [Copy.Settle].
@@ -45,18 +63,17 @@ type Copy struct {
 
 // copyExtras holds the fields that only streamed, retried, failed and traced copies need.
 type copyExtras struct {
-	reader      *streamReader // the copy's position in a stream
-	due         int64         // when a released copy is resent; 0 means now
-	isReported  bool          // see reportTaken
-	acquired    bool          // a receiver has had it before
-	heldBy      uint64        // the drain during which it was last queued: see outboundLink.drain
-	releases    uint32        // how often it was sent again after a release
-	attempts    uint32        // how often it was in flight on a link that broke
-	tried       pick.Tried    // the targets of its group that were already tried
-	triedAround []triedGroup  // the same for outer groups
-	standIn     *Copy         // the copy that counts in place of a merged copy: see standsInFor
-	deadLetter  *deadLetter   // nil unless the copy has failed and has a dead letter
-	endedAt     int64         // when the copy ended; set only if the message is traced
+	resendDelay   // see retrydelay.go
+	failoverState // see retryfailover.go
+
+	attempts   uint32 // how often it was in flight on a link that broke
+	acquired   bool   // a receiver has had it before
+	isReported bool   // see reportTaken
+
+	reader     *streamReader // the copy's position in a stream
+	heldBy     uint64        // the drain during which it was last queued: see outboundLink.drain
+	deadLetter *deadLetter   // nil unless the copy has failed and has a dead letter
+	endedAt    int64         // when the copy ended; set only if the message is traced
 }
 
 var noCopyExtras copyExtras // never written
@@ -76,11 +93,13 @@ func (c *Copy) ensureExtras() *copyExtras {
 	return c.extra
 }
 
+// copyState says how far a copy has got at its present hop. It keeps its value when the copy gets an
+// outcome.
 type copyState uint8
 
 const (
-	copyQueued copyState = iota
-	copySent             // the peer has some or all of it
+	copyQueued copyState = iota // the peer has none of it
+	copySent                    // the peer has some or all of it
 )
 
 // copyRole says whether a copy counts, which means that the sender's outcome waits for it.
@@ -150,6 +169,11 @@ func (c *Copy) Hop() *routetable.Hop { return c.plannedTarget().hop }
 // plannedTarget returns the target that the copy goes to.
 func (c *Copy) plannedTarget() *planTarget { return c.delivery.plan.at(c.group, c.target) }
 
+func (c *Copy) setTarget(to targetRef) {
+	c.group = to.group
+	c.target = to.target
+}
+
 func (c *Copy) outlet() Outlet { return c.plannedTarget().outlet }
 
 // Settle reports the copy's outcome. Call it exactly once, from any goroutine that holds no
@@ -196,40 +220,5 @@ func (c *Copy) timeOut(at int64) {
 		c.end(cause.Expired, nil)
 	} else {
 		c.end(cause.Late, nil)
-	}
-}
-
-// copyRef points to a copy whose delivery may be recycled before the reference is used. The
-// reference is valid, under the lock of conn, while delivery.serial equals serial.
-type copyRef struct {
-	delivery *delivery
-	serial   uint32
-	conn     *conn
-	copy     *Copy
-}
-
-// isReferenced is the lowest bit of delivery.serial. It is set while a copyRef to the delivery may exist.
-const isReferenced = 1
-
-// reference returns the serial for a copyRef.
-func (d *delivery) reference() uint32 { return d.serial.Or(isReferenced) | isReferenced }
-
-func refTo(c *Copy) copyRef {
-	d := c.delivery
-	return copyRef{delivery: d, serial: d.reference(), conn: d.conn, copy: c}
-}
-
-// eachLive calls f for the copies whose deliveries are still in use, under the lock of their senders. The
-// caller holds no lock.
-func eachLive(refs []copyRef, f func(*delivery, *Copy)) {
-	for len(refs) > 0 {
-		c := refs[0].conn
-		c.lock()
-		for ; len(refs) > 0 && refs[0].conn == c; refs = refs[1:] {
-			if r := refs[0]; r.delivery.serial.Load() == r.serial {
-				f(r.delivery, r.copy)
-			}
-		}
-		c.release()
 	}
 }

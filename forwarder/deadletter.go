@@ -1,9 +1,6 @@
 package forwarder
 
 import (
-	"cmp"
-	"strings"
-
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/deadletter"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -12,7 +9,13 @@ import (
 
 // A message or a copy that fails may get a dead letter: a new delivery with the same bare message,
 // routed by the dead-letter name. The failed message or copy stays pending until the letter has its
-// outcome, and counts as accepted if the letter is accepted.
+// outcome. For example, with the dead-letter name dlq, a broker rejects a message's only copy:
+//
+//	the hop of dlq accepts the letter    the copy counts as accepted, and so the sender is told
+//	the letter fails in any way          the copy keeps its rejection, which the sender gets
+//
+// A letter does not wait for a route, and gets no letter of its own. deadletterrules.go says which
+// failures get one.
 //
 // The letter belongs to the link that the message arrived on. It shares that connection's lock, its
 // memory counts against that sender, and a slow destination slows that sender as any hop does.
@@ -68,7 +71,7 @@ func (d *delivery) deadLetterMessage(why cause.Cause, o Outcome) bool {
 		return false
 	}
 	d.ensureExtras().letter.noteSent(x)
-	d.awaitCopy(roleRequired)
+	d.awaitCopy(roleRequired) // The sender waits for the letter as for a copy.
 	d.sendDeadLetter(x, func() {
 		d.releaseCopy(roleRequired)
 		if x.accepted {
@@ -115,7 +118,8 @@ func (d *delivery) sendDeadLetter(x *deadLetter, done func()) {
 		done()
 		return
 	}
-	if b := c.node.budget; b.Used()+c.memory.uncounted+int64(len(d.Payload)) > exhaustedFrom(b) { // A fan-out may have many letters.
+	// Each letter copies the payload, and a fan-out may have many letters.
+	if b := c.node.budget; b.Used()+c.memory.uncounted+int64(len(d.Payload)) > exhaustedFrom(b) {
 		count.deadLettersFailed.Add(1)
 		done()
 		return
@@ -134,7 +138,7 @@ func (d *delivery) sendDeadLetter(x *deadLetter, done func()) {
 		done()
 	})
 	if wire.ScanHead(letter.Payload, &letter.scan) != nil {
-		letter.giveUp(cause.Unwanted, outcomeOf(cause.Unwanted, nil))
+		letter.giveUpLetter()
 		return
 	}
 	letter.readHeader()
@@ -179,14 +183,17 @@ func (c *conn) routeLetter(letter *delivery, name string) {
 	case !p.hasReceiver() || p.isRefused():
 		c.countLookup(p)
 		c.node.stats.noteUnrouted(l, letter, reasonNoDeadLetterRoute)
-		letter.giveUp(cause.Unwanted, outcomeOf(cause.Unwanted, nil))
+		letter.giveUpLetter()
 	case p.isDiscarded():
 		c.countLookup(p)
 		letter.accept()
 	case c.node.makeCopies(letter, p, c.deadLetterBatch()) == 0:
-		letter.giveUp(cause.Unwanted, outcomeOf(cause.Unwanted, nil))
+		letter.giveUpLetter()
 	}
 }
+
+// giveUpLetter ends a dead letter that gets no copy.
+func (d *delivery) giveUpLetter() { d.giveUp(cause.Unwanted, outcomeOf(cause.Unwanted, nil)) }
 
 // reasonNoDeadLetterRoute is the reason shown for a dead-letter name in the list of unrouted
 // addresses.
@@ -224,106 +231,6 @@ func (c *conn) deliverDeadLetters() {
 	c.release()
 	b.deliver(c.node, false)
 	c.node.unsentLetters.Add(-1)
-}
-
-// deadLetterName returns a route's dead-letter name or, if that is empty, the node's.
-func (n *Node) deadLetterName(ofRoute string) string { return cmp.Or(ofRoute, *n.deadLetter.Load()) }
-
-// letterForMessage returns the dead letter of a message that has failed as a whole, or nil if it has
-// none. The caller holds the lock of d.conn.
-func (d *delivery) letterForMessage(why cause.Cause, o Outcome) *deadLetter {
-	c := d.conn
-	l := d.link
-	rule := why.Rule()
-	switch {
-	case l == nil || !l.rules().hasLetters, d.isCarried():
-		return nil
-	case rule.Letter == cause.NoLetter, d.isDeadLetter():
-		return nil
-	// Only the first router knows whether another copy was delivered, which makes the loop
-	// harmless.
-	case why.IsLoop() && c.peerID != "" && l.rules().isPushed:
-		return nil
-	}
-	p := d.plan
-	if len(d.copies) == 0 { // The message may have failed before it was looked up and authorised.
-		if l.kind == sourceLink && l.hasTarget {
-			l.routeBy(d, l.target)
-		}
-		p = c.node.plans.find(l, &d.Message)
-	}
-	name := c.node.deadLetterName(p.deadLetter)
-	if name == "" || (len(d.copies) == 0 && !c.mayUse(l, d, p)) || d.hasUncheckedNames() {
-		return nil
-	}
-	x := &deadLetter{name: name, cause: why, address: p.askedFor(l, d), original: o}
-	x.problem = cmp.Or(errorText(o), cause.Unselected.Rule().LetterText)
-	for cp := range d.countedCopies {
-		x.hop = cmp.Or(x.hop, cp.Hop().Text)
-	}
-	return x
-}
-
-// letterForCopy returns the dead letter of a copy that was not accepted and is not sent again, or nil
-// if it has none. The caller holds the lock of d.conn.
-func (d *delivery) letterForCopy(c *Copy) *deadLetter {
-	t := c.plannedTarget()
-	l := d.link
-	name := t.deadLetter
-	if !t.optional || c.counts() { // An optional copy gets a letter only if its route names one.
-		name = d.conn.node.deadLetterName(name)
-	}
-	switch {
-	case name == "", l == nil, !l.rules().isTraffic, l.inlet.quiet, !l.rules().hasLetters && !d.Settled && !c.isAttempt():
-		return nil
-	case c.isRetriedByOutbox(), d.isCarried():
-		return nil
-	case l.kind == sourceLink && !d.Settled && c.counts() && c.isOutage(): // The source or its broker keeps the message.
-		return nil
-	// The message was pulled by a source at an earlier router, and that source retries it.
-	case d.isPulled() && c.counts() && c.cause == cause.BackPressure:
-		return nil
-	case d.Settled && (c.queue == nil || c.state == copySent): // The payload was not kept.
-		return nil
-	}
-	rule := c.cause.Rule()
-	switch {
-	case rule.Letter == cause.NoLetter, d.isDeadLetter(), d.hasUncheckedNames():
-		return nil
-	case c.cause == cause.LoopAhead: // The whole message gets a letter if all its copies loop.
-		return nil
-	// The shutdown has cut the copy's retries short.
-	case c.cause == cause.Released && d.conn.node.draining.Load():
-		return nil
-	}
-	problem := cmp.Or(errorText(c.outcome), rule.LetterText)
-	if c.cause == cause.Late {
-		problem += " within " + t.timeout.String()
-	}
-	return &deadLetter{
-		name:     name,
-		cause:    c.cause,
-		address:  d.plan.addressOf(&d.Message),
-		hop:      t.hop.Text,
-		problem:  problem,
-		original: c.outcome,
-	}
-}
-
-// errorText returns the error of a rejection as "condition: description", or "".
-func errorText(o Outcome) string {
-	if o.Kind != wire.Rejected || o.State.Error == nil || o.State.Error.Condition == "" {
-		return ""
-	}
-	return strings.TrimSuffix(string(o.State.Error.Condition)+": "+o.State.Error.Description, ": ")
-}
-
-// maxPeerText bounds, in bytes, a text from a peer that the node repeats.
-const maxPeerText = 1 << 10
-
-// peerText returns a copy of a peer's text that is bounded and valid as an AMQP string.
-func peerText(text string) string {
-	return strings.Clone(strings.ToValidUTF8(text[:min(len(text), maxPeerText)], "\uFFFD"))
 }
 
 // isDeadLetter reports whether this router or another has made the message a dead letter.

@@ -9,6 +9,21 @@ import (
 	"github.com/fingerpost/fingerpost/internal/base/prefetch"
 )
 
+// A sender may have its outcome while a tap still reads the message, and a message may wait before it
+// has any copy. A delivery keeps the message through all that. Its state follows from its fields:
+//
+//	arrives ───▶ routed ───▶ in flight ───▶ answered ───▶ free
+//	              │  ▲  └────────│─────────────▲
+//	              ▼  │           │       accepted or failed without a copy
+//	              held ◀─────────┘
+//	                     its only receiver has left
+//
+//	routed      It is being looked up, under the lock: forward.go.
+//	held        It is in its link's held list, and has no copies: held.go.
+//	in flight   counting > 0. Copies that count, or its dead letter, have no outcome yet.
+//	answered    The sender has its outcome. It stays so while pending > 0, for the other copies.
+//	free        It is in a free list, and will be another message.
+
 // delivery is a message from its arrival until its last copy has ended. The lock of conn guards it.
 // For the node's own messages, conn is Node.self.
 //

@@ -153,8 +153,7 @@ func (d *delivery) shareCopy(c *Copy, to targetRef, at int64) {
 	}
 	c.role = roleRequired
 	if t.member == nil { // A member's target also lists the receivers there, so it is not replaced.
-		c.group = to.group
-		c.target = to.target
+		c.setTarget(to)
 		c.expires = d.expiry(at, t)
 	}
 }

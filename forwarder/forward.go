@@ -5,12 +5,25 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// forward takes a message from its inbound link to the batch of copies. The caller holds the
-// connection's lock, and hands the batch to the outlets after releasing it. Each outlet later
-// reports its copy's outcome, and delivery.finish then answers the sender.
+// Every message that arrives must be forwarded, held or ended, and nothing may block meanwhile. This
+// file makes that decision, under the lock of the sender's connection:
+//
+//	forward     screens the message (screen.go)
+//	  route     finds its plan (planset.go), and checks order and permission
+//	    ├─ dispatch             The plan has a receiver. Each hop gets a copy (dispatch.go).
+//	    ├─ hold                 The message waits, and the clock calls route again (held.go).
+//	    └─ endWithoutReceiver   It is rejected, released or accepted (unrouted.go).
+//
+// The copies are only added to a batch. The caller hands that to the outlets after it has released the
+// lock, since a goroutine may hold only one connection's lock. Each outlet later reports its copy's
+// outcome (settle.go), and delivery.finish then answers the sender.
+//
+// A call of fail, reject or accept ends the message, and may recycle its delivery at once. So each of
+// them is the last thing that its case does.
+
+// forward takes a message that has just arrived. The caller holds the lock.
 func (c *conn) forward(l *inboundLink, d *delivery) {
 	// A source screens each delivery attempt itself, after it has chosen the address to route by.
 	if l.kind != sourceLink && !l.screen(d) {
@@ -20,11 +33,11 @@ func (c *conn) forward(l *inboundLink, d *delivery) {
 		d.copyPayload() // The message may have to be sent again.
 		c.prefetchBuffer(len(d.Payload))
 		if cutoff := c.node.cutoff.Load(); cutoff != nil && cutoff.applies(l, d) {
-			l.hold(heldMessage{delivery: d, why: heldUntilClose})
+			l.hold(heldMessage{delivery: d, why: heldUntilClose}) // The node is stopping.
 			return
 		}
 	}
-	if c.editsDone != c.editsBegun {
+	if c.editsDone != c.editsBegun { // A message must see the receivers that its connection has attached.
 		l.hold(heldMessage{delivery: d, why: heldForEdit, due: c.editsBegun})
 		return
 	}
@@ -40,25 +53,16 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 	}
 	isExpired := d.expiresAt != 0 && d.isExpired(c.clock())
 	switch {
-	case l.held.blocks && !isExpired && l.mayHold(d): // This saves the lookup.
-		l.hold(heldMessage{delivery: d})
+	case l.held.blocks && !isExpired && l.mayHold(d): // It must wait whatever its plan is.
+		l.hold(heldMessage{delivery: d, why: heldInOrder})
 		return false
 	case l.kind == managementLink:
 		return c.handleRequest(d, b)
 	case l.kind == memberLink:
 		return l.routeFromMember(d, b)
 	}
-	p := cmp.Or(d.extras().durable.plan, l.hiddenPlan(d))
-	switch {
-	case p != nil:
-	case l.kind == senderLink && b == &c.reader.batch:
-		p = c.node.plans.findInRead(l, &d.Message)
-	default:
-		p = c.node.plans.find(l, &d.Message)
-	}
-	if p.hasOptional && l.skipsOptional(d, p) {
-		p = l.requiredPlan(d, p)
-	}
+
+	p := l.findPlan(d, b)
 	l.sampleAddress(d, p)
 	switch {
 	case isExpired:
@@ -67,108 +71,49 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 		}
 		d.fail(cause.Expired, nil)
 	case l.held.watched && l.wouldOvertake(b) && l.mayHold(d):
-		l.hold(heldMessage{delivery: d})
-	// A receiver of the plan has detached, and its route is about to be removed.
+		l.hold(heldMessage{delivery: d, why: heldInOrder})
 	case l.held.watched && d.extras().unrouted.wasOrphaned() && p.hasLostReceiver():
+		// A receiver of the plan has detached, and its route is about to be removed.
 		l.hold(heldMessage{delivery: d, why: heldForRoute})
 	case !c.mayUse(l, d, p):
 		d.fail(cause.Unauthorized, c.refusalOf(d, p))
 	case !c.node.cluster.hasFastPath(c) && l.holdForMembers(d, p):
-		// holdForMembers has held or ended the message.
+		// The table may lack a member's receivers, so holdForMembers has held or ended the message.
 	case l.owner != nil && l.owner.holdUndeliverable(d, p):
-		// The owner has held the message.
+		// A source keeps a message that cannot be delivered now.
 	case p.hasReceiver():
 		return c.dispatch(l, d, p, b)
+
+	// No required receiver would get the message now.
 	case l.holdForLostRouter(d, p):
 		// The message waits for a subscriber to return.
-	case !l.holdForReceiver(d, p):
+	case l.holdForReceiver(d, p):
+		// The message waits for a route.
+	default:
 		return c.endWithoutReceiver(l, d, p, b)
 	}
 	return false
 }
 
-// mayHold reports whether a message can wait in the link's held list. A streamed message from a
-// source cannot: it would block its session, and with it the outcomes that earlier messages wait
-// for.
-func (l *inboundLink) mayHold(d *delivery) bool { return d.stream == nil || l.kind != sourceLink }
-
-// screen makes the checks that need no lookup, which depend on the kind of link. It reports whether
-// the message should be routed. If not, the message already has its outcome. Every message passes
-// here first, so its trace begins here.
-func (l *inboundLink) screen(d *delivery) bool {
-	if l.kind == memberLink {
-		return d.annotated || l.screenFromMember(d) // A deferred stream comes here twice.
-	}
-	if l.conn.node.traces.Any() {
-		l.beginTrace(d)
-	}
-	hasFields := d.hasScreenedFields()
-	if !hasFields && !d.hasAnnotations() && !l.rules().screensAll {
-		return true
-	}
+// findPlan returns the plan by which a message is routed.
+func (l *inboundLink) findPlan(d *delivery, b *batch) *plan {
 	c := l.conn
-	// The message was screened when its first part arrived, and was then deferred.
-	if d.stream != nil && d.stream.arrived {
-		return true
+	p := cmp.Or(d.extras().durable.plan, l.hiddenPlan(d))
+	switch {
+	case p != nil: // The outbox or a link route has decided the plan.
+	case l.kind == senderLink && c.isReaderBatch(b):
+		p = c.node.plans.findInRead(l, &d.Message)
+	default:
+		p = c.node.plans.find(l, &d.Message)
 	}
-	isStamped, ok := l.screenMarks(d)
-	if !ok {
-		return false
+	if p.hasOptional && l.skipsOptional(d, p) {
+		return l.requiredPlan(d, p)
 	}
-	if l.kind == neighbourLink {
-		d.ensureExtras().naming.lookUpAs(l.target)
-	}
-	if hasFields {
-		d.readHeader()
-	}
-	if d.isExpired(d.receivedAt) {
-		d.fail(cause.Expired, nil)
-		return false
-	}
-	if isStamped {
-		isDuplicate := c.recordArrival(l, d)
-		if isDuplicate {
-			d.accept()
-			return false
-		}
-	}
-	if l.kind == neighbourLink {
-		l.storeForNeighbour(d)
-	}
-	if hasFields {
-		c.learnReplyRoute(d)
-	}
-	return true
+	return p
 }
 
-// screenMarks reads the annotations that routers have added to a message. isStamped reports whether
-// the message has a stampKey annotation. If ok is false, the message is in a loop or is a stray
-// reply, and already has its outcome.
-func (l *inboundLink) screenMarks(d *delivery) (isStamped, ok bool) {
-	if l.hasKnownMarks(d) {
-		d.annotated = true
-		d.onlyAnnotated = true
-		return false, true
-	}
-	c := l.conn
-	members := c.node.cluster.membership.Load()
-	via, isStamped := d.readMarks()
-	if d.annotated && d.scan.DeliveryAnnotations.Present() {
-		l.readGivenName(d)
-		l.readNeed(d)
-	}
-	if l.kind == replyLink && !c.checkReply(d) {
-		return false, false
-	}
-	mayBeInLoop := d.annotated && l.rules().checksLoops && !d.isCarried()
-	if mayBeInLoop && !c.checkReturn(l, d, via) {
-		return false, false
-	}
-	if !isStamped {
-		l.rememberMarks(d, members)
-	}
-	return isStamped, true
-}
+// isReaderBatch reports whether b is for messages that have just arrived, and not for held ones.
+func (c *conn) isReaderBatch(b *batch) bool { return b == &c.reader.batch }
 
 // isRouted reports whether a plan has a route for the link. On a link with a target, taps alone do
 // not count as a route.
@@ -180,6 +125,7 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 		d.traceRoutes(p)
 	}
 	switch {
+	// These messages cannot go where the plan leads, and get no copy at all.
 	case d.extras().loop.returned && l.wasRouted(&d.Message, p.addressOf(&d.Message)):
 		d.reject(cause.Loop, cause.CondLoop, "routing loop: this router has already routed the message by this address")
 	case d.isUnreadableFor(p):
@@ -190,8 +136,11 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 	case d.isOpaque() && p.hops.foreign:
 		c.countLookup(p)
 		d.reject(cause.Refused, wire.CondNotImplemented, "a hop of this address accepts only AMQP messages of message-format 0")
+
+	// A large message that some hop needs whole is routed again after its last frame.
 	case d.stream != nil && !d.stream.arrived && p.wantsWhole():
 		d.stream.deferUntilWhole()
+
 	case p.isRefused():
 		c.countLookup(p)
 		c.node.stats.noteUnrouted(l, d, p.problem.text)
@@ -200,77 +149,39 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 		c.countDiscarded(l, d, p)
 		d.accept()
 	default:
-		if p.hasOnlyTaps() {
-			c.countTapsOnly(l, d, p)
-		} else {
-			l.restoreCredit()
-		}
-		if l.isRouted(p) {
-			l.plans.noteRouted(p, &d.Message)
-		}
-		if b == &c.reader.batch && !c.reader.delivering.Load() {
-			c.reader.delivering.Store(true)
-		}
-		if c.node.makeCopies(d, p, b) > 0 {
-			return true
-		}
-		if pulled := d.extras().pull.history; (pulled != nil && pulled.complete) || d.extras().mesh.isRepeat {
-			// Earlier attempts have served every hop. The plan decides the outcome, since those
-			// hops may all be taps.
-			d.finish()
-			return false
-		}
+		return c.copyToHops(l, d, p, b)
+	}
+	return false
+}
+
+// copyToHops adds the message's copies to b, and reports whether there were any. If not, it ends the
+// message.
+func (c *conn) copyToHops(l *inboundLink, d *delivery, p *plan, b *batch) bool {
+	if p.hasOnlyTaps() {
+		c.countTapsOnly(l, d, p)
+	} else {
+		l.restoreCredit()
+	}
+	if l.isRouted(p) {
+		l.plans.noteRouted(p, &d.Message)
+	}
+	if c.isReaderBatch(b) && !c.reader.delivering.Load() { // Held messages must not overtake this batch.
+		c.reader.delivering.Store(true)
+	}
+	switch {
+	case c.node.makeCopies(d, p, b) > 0:
+		return true
+	case d.hasServedAllHops():
+		d.finish() // The plan decides the outcome, since those hops may all be taps.
+	default:
 		d.fail(cause.Gone, nil)
 	}
 	return false
 }
 
-// endWithoutReceiver ends a message that no required receiver would get, and that does not wait for
-// a receiver to attach. It reports whether it added copies for taps to b.
-func (c *conn) endWithoutReceiver(l *inboundLink, d *delivery, p *plan, b *batch) bool {
-	targetLacksRoute := l.hasTarget && !l.isRouted(p) && p.declined == 0
-	if targetLacksRoute && !l.needsNoReceiver(d) {
-		l.limitCredit()
-	}
-	switch {
-	case p.declined != 0 && !l.inlet.quiet:
-		return c.decline(l, d, p, b)
-	case p.lacksSubscriber() && !d.needsReceiver():
-		return c.dispatch(l, d, p, b)
-	case p.hasOnlyTaps() && (d.Settled || !l.isOrphaned(d)):
-		return c.dispatch(l, d, p, b)
-	case l.inlet.quiet && !p.isFound():
-		d.fail(cause.Unwanted, nil)
-		return false
-	}
-	d.countUnrouted()
-	c.countLookup(p)
-	if d.traced {
-		d.traceRoutes(p)
-	}
-	accepted := l.needsNoReceiver(d)
-	c.node.stats.countNotFound(l, d, p, accepted)
-	switch {
-	case accepted:
-		d.accept()
-	case !d.Settled && l.isOrphaned(d):
-		l.wait.timedOut = true
-		d.fail(cause.Unselected, nil)
-	case len(l.wholeAddress(d)) > routetable.MaxTextBytes:
-		d.reject(cause.Unroutable, wire.CondNotFound, l.noRouteText(d, p))
-	default:
-		d.reject(cause.NoRoute, wire.CondNotFound, l.noRouteText(d, p))
-	}
-	return false
-}
-
-// needsNoReceiver reports whether a message is accepted even if no receiver gets it.
-func (l *inboundLink) needsNoReceiver(d *delivery) bool {
-	return l != nil && !d.needsReceiver() && l.allowsNoSubscriber(d)
-}
-
-// allowsNoSubscriber reports whether the message goes to a name that may lack subscribers.
-func (l *inboundLink) allowsNoSubscriber(d *delivery) bool {
-	scheme, ok := routetable.ReservedScheme(l.addressOf(d))
-	return ok && routetable.AllowsNoSubscriber(scheme)
+// hasServedAllHops reports whether a message got no copy because all its hops have had it: from a
+// source's earlier attempt, or by another path through the mesh.
+func (d *delivery) hasServedAllHops() bool {
+	x := d.extras()
+	return (x.pull.history != nil && x.pull.history.complete) || x.mesh.isRepeat
 }

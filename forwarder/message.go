@@ -53,14 +53,14 @@ type messageExtras struct {
 	durable   durableRole     // outboxdurable.go: its role in sending a durable message
 	letter    letterState     // deadletter.go: its dead letter, or that it is one
 	unrouted  unroutedState   // unrouted.go: its search for a receiver
-	onOutcome outcomeCallback // settle.go: who gets its outcome, if not a link
+	onOutcome outcomeCallback // settlesender.go: who gets its outcome, if not a link
 	trace     *messageTrace   // trace.go: its record, if a trace has selected it
 
 	// These parts are a byte or two each, and share one word.
 	need    need         // need.go: the receivers that it needs to be accepted
 	loop    loopState    // loop.go: whether it has been here before
 	failure failureState // outcome.go: why it has failed
-	reroute rerouteState // receivertap.go: its part in being routed a second time
+	reroute rerouteState // retrywait.go: its part in being routed a second time
 }
 
 var noMessageExtras messageExtras // never written

@@ -4,56 +4,93 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/net/silence"
 )
+
+// A copy must not wait for ever for a receiver that takes nothing, or answers nothing. At each tick, the
+// node's clock checks every send queue that has work:
+//
+//	a copy that is    ends if                                           as
+//	not yet sent      its route's timeout has passed                    Late: released
+//	                  its message's time to live has passed             Expired: rejected
+//	                  the hop is stuck, drained or at its hard limit    health.Judge decides
+//	sent              it is timed, and FanOutTimeout has passed         Overdue: modified
+//	                  no credit covers it, beyond the hard limit        Overdue: modified
+//
+// So the only required copy of a message has no timeout once it is sent, and its receiver may take as
+// long as it needs. dispatchclassify.go says which copies are timed.
 
 // check applies the timeouts and limits of a send queue at a tick of the clock. It walks the sent
 // copies once, and the waiting ones at most once. The caller holds no lock.
 func (q *sendQueue) check(at int64) {
 	q.mu.Lock()
-	q.passSettled()
-	var over []*Copy
-	q.delayed, over = q.expire(q.delayed, at, 0, over)
-	over = q.checkSuspects(at, over)
-	verdict, needsStandby := q.judge(at)
-	q.observeOutput(at)
-	q.arrangeTurns(at)
-	q.observeProgress(at)
-	demote := q.updateHealth(at)
-	over = q.sweepWaiting(at, over)
-	q.announceBacklog(at)
-	unanswered := q.sweepSent(at)
-	q.forgetGone()
-	if q.competes { // Copies may have left the queue without a flow frame.
-		q.publishCredit()
-	}
-	over = q.mergeShard(over)
-	refused := q.peer != nil && q.refused.Load()
-	if refused {
-		q.retryRefused(at)
-	}
-	// Another route may have come up, and the next dial of this hop may take long to fail.
-	awaitsDownHop := q.waiting.count > 0 && q.peer != nil && q.peer.isUnreachable()
+	found := q.inspect(at)
 	q.unlock()
-	q.node.settle(over)
-	demoteQueued(demote, q, at)
-	eachLive(unanswered, func(d *delivery, c *Copy) {
+
+	// The rest needs the locks of the copies' senders, or of other hops.
+	q.node.settle(found.over)
+	demoteQueued(found.toDemote, q, at)
+	eachLive(found.unanswered, func(d *delivery, c *Copy) {
 		if c.counts() {
 			d.releaseCredit()
 		}
 	})
-	if awaitsDownHop {
+	switch {
+	case found.awaitsDownHop: // Another route may have come up, and the next dial may take long to fail.
 		q.failOver(hopIsUnreachable)
-	} else if refused {
+	case found.isRefused:
 		q.failOver(hopIsInterrupted)
 	}
-	if needsStandby {
-		q.avoid(verdict)
+	if found.needsStandby {
+		q.avoid(found.verdict)
 	}
+}
+
+// tickFindings is the work that a tick leaves for after the queue's lock is released.
+type tickFindings struct {
+	over       []*Copy   // the copies that have left the queue with an outcome
+	toDemote   []copyRef // the copies to demote, because the hop is slow
+	unanswered []copyRef // the sent copies whose senders need their credit back
+
+	awaitsDownHop bool // copies wait for a hop that cannot be reached
+	isRefused     bool // the hop has refused the link
+	needsStandby  bool // the peer does not answer: see silent.go
+	verdict       silence.Verdict
+}
+
+// inspect is the part of check that runs under the queue's lock.
+func (q *sendQueue) inspect(at int64) (found tickFindings) {
+	// First come the copies that are neither waiting nor owed an answer.
+	q.passSettled()
+	q.delayed, found.over = q.expire(q.delayed, at, 0, nil)
+	found.over = q.checkSuspects(at, found.over)
+
+	// The hop's health must be current before the sweeps, which depend on it.
+	found.verdict, found.needsStandby = q.judge(at)
+	q.observeOutput(at)
+	q.arrangeTurns(at)
+	q.observeProgress(at)
+	found.toDemote = q.updateHealth(at)
+
+	found.over = q.sweepWaiting(at, found.over)
+	q.announceBacklog(at)
+	found.unanswered = q.sweepSent(at)
+	q.forgetGone()
+	if q.competes { // Copies may have left the queue without a flow frame.
+		q.publishCredit()
+	}
+
+	found.over = q.mergeShard(found.over)
+	found.isRefused = q.peer != nil && q.refused.Load()
+	if found.isRefused {
+		q.retryRefused(at)
+	}
+	found.awaitsDownHop = q.waiting.count > 0 && q.peer != nil && q.peer.isUnreachable()
+	return found
 }
 
 // sweepWaiting applies health.Judge to each waiting copy, and appends the copies that end to over.
@@ -73,6 +110,7 @@ func (q *sendQueue) sweepWaiting(at int64, over []*Copy) []*Copy {
 		shares = map[*inboundLink]int{}
 		defer func() { q.shares = shares }()
 	}
+	// A stuck receiver gives up to half of its waiting copies to its rivals.
 	toYield := 0
 	elsewhere := false
 	if stuck && q.isClientReceiver() {
@@ -130,7 +168,8 @@ func (q *sendQueue) sweepSent(at int64) (unanswered []copyRef) {
 				return
 			}
 			unsettled++
-			if (cp.isUncovered() && q.link.Whole(d) && !left.Take(len(cp.delivery.Payload))) || cp.isOverdue(at) {
+			isBeyondLimit := cp.isUncovered() && q.link.Whole(d) && !left.Take(len(cp.delivery.Payload))
+			if isBeyondLimit || cp.isOverdue(at) {
 				abandoned = append(abandoned, cp)
 				return
 			}
@@ -156,6 +195,15 @@ func (q *sendQueue) forgetGone() {
 		defer q.level.mu.Unlock()
 		maps.DeleteFunc(q.level.blocked, func(l *inboundLink, _ struct{}) bool { return l.gone.Load() })
 	}
+}
+
+// expiry returns when an unsent copy times out.
+func (d *delivery) expiry(from int64, t *planTarget) int64 {
+	at := from + int64(t.timeout)
+	if d.expiresAt != 0 && d.expiresAt < at {
+		at = d.expiresAt
+	}
+	return at
 }
 
 // isLate reports whether an unsent copy has timed out. Its timeout begins no earlier than since,
@@ -185,78 +233,10 @@ func (q *sendQueue) expire(list []*Copy, at, since int64, over []*Copy) (_, _ []
 	return list, over
 }
 
-// delay holds a released copy until it is due. The caller holds the lock.
-func (q *sendQueue) delay(cp *Copy) {
-	i, _ := slices.BinarySearchFunc(q.delayed, cp, func(x, y *Copy) int {
-		if x.extras().due <= y.extras().due { // Copies with equal times keep their order.
-			return -1
-		}
-		return 1
-	})
-	q.delayed = slices.Insert(q.delayed, i, cp)
-	q.setAlarm(q.delayed[0].extras().due)
-}
-
 // abandon settles copies without their receiver's answer. The caller holds the lock.
 func (q *sendQueue) abandon(copies []*Copy) {
 	for _, cp := range copies {
 		cp.out.Settle()
 		q.finish(cp, cause.Overdue, nil)
 	}
-}
-
-// alarm calls a send queue back between the ticks of the node's clock. The queue's lock guards it.
-type alarm struct {
-	at    int64       // the earliest time that the queue has asked for, or 0
-	timer *time.Timer // nil until the first alarm
-}
-
-// setAlarm schedules handleAlarm to run no later than at. The caller holds the lock.
-func (q *sendQueue) setAlarm(at int64) {
-	a := &q.alarm
-	if a.at != 0 && a.at <= at {
-		return
-	}
-	a.at = at
-	if wait := time.Duration(at - now()); a.timer == nil {
-		a.timer = time.AfterFunc(wait, func() { q.node.clock.schedule(q.handleAlarm) })
-	} else {
-		a.timer.Reset(wait)
-	}
-}
-
-// handleAlarm queues the delayed copies that are due, ends the copies that a hop has released or
-// cannot accept, and checks whether the hop is slow.
-func (q *sendQueue) handleAlarm() {
-	q.mu.Lock()
-	at := now()
-	q.alarm.at = 0
-	if q.behind && q.link != nil {
-		q.detachBehind()
-	}
-	i := 0
-	for ; i < len(q.delayed) && q.delayed[i].extras().due <= at; i++ {
-		cp := q.delayed[i]
-		cp.clearDelay()
-		q.push(cp)
-	}
-	q.delayed = slices.Delete(q.delayed, 0, i)
-	if len(q.delayed) > 0 {
-		q.setAlarm(q.delayed[0].extras().due)
-	}
-	var over []*Copy
-	if q.peer != nil {
-		q.passReleased(at)
-		over = q.endMalformed(nil)
-	}
-	refs := q.updateHealth(at)
-	if q.link != nil {
-		q.sendWaiting()
-	}
-	if q.drainUntil != 0 {
-		q.resume()
-	}
-	q.unlock()
-	q.node.settle(over)
-	demoteQueued(refs, q, at)
 }

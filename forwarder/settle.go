@@ -5,10 +5,22 @@ import (
 	"unsafe"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
-	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/prefetch"
 )
+
+// A copy gets its outcome under the lock of its receiver's connection, but its delivery is guarded by
+// the lock of the sender's. No goroutine holds both. So outlets collect the copies that have outcomes,
+// release their lock, and pass the copies to Node.settle. Under the sender's lock, each copy then takes
+// one of these ways:
+//
+//	accepted                     it ends
+//	released, with another way   it goes to an outlet again, once the lock is released: retry.go
+//	failed, with a dead letter   it ends when that letter has its outcome: deadletter.go
+//	failed otherwise             it ends with that outcome
+//
+// When the last copy that counts has ended, their outcomes are combined (outcome.go), and the sender is
+// answered (settlesender.go).
 
 // settle passes the outcomes of copies to their deliveries, and clears the slice. It locks each
 // sender's connection once. The caller holds no connection's lock.
@@ -113,35 +125,44 @@ func (d *delivery) handleCopyOutcome(c *Copy, again *[]*Copy) {
 }
 
 // recoverCopy retries a copy that was not accepted, or sends its dead letter. It reports whether it
-// did either.
+// did either. If not, the caller ends the copy.
 func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
-	step := retryEnded
 	d.conn.countHopFailure(c)
-	c.isShared = c.isShared || (c.role == roleSharedAfterFailover && c.plannedTarget().member == nil)
+	if c.role == roleSharedAfterFailover && c.plannedTarget().member == nil {
+		c.isShared = true // This could not be set at the merge, while an outlet had the copy.
+	}
 	if c.findsReceiverGone() {
 		c.end(cause.Gone, nil)
 	}
+
+	step := retryEnded
 	switch {
 	case c.outcome.Kind == wire.Released:
 		step = d.nextStep(c, again)
 	case d.isPulled():
 		step = d.reviseOutcome(c, again)
 	}
-	switch {
-	case step == retryResend:
+	switch step {
+	case retryResend:
 		c.queue = d.queueFor(c.plannedTarget())
 		*again = append(*again, c)
 		return true
-	case step == retryAwaitRoute:
+	case retryAwaitRoute:
 		return true
-	// Released would promise that no receiver has it.
-	case c.outcome.Kind == wire.Released && c.inDoubt:
+	}
+
+	// The copy goes nowhere else.
+	if c.outcome.Kind == wire.Released && c.inDoubt {
+		// Released would promise that no receiver has the message, so the sender is told modified.
 		c.end(cause.InDoubt, nil)
 	}
-	if c.role == roleOptional && step != retryMerged {
+	if step == retryMerged { // Another copy serves its hop, so it has not failed.
+		return false
+	}
+	if c.role == roleOptional {
 		c.role = roleFailed
 	}
-	return step != retryMerged && d.deadLetterCopy(c)
+	return d.deadLetterCopy(c)
 }
 
 // endCopy ends a copy, and finishes the delivery after the last copy that counts.
@@ -160,86 +181,4 @@ func (d *delivery) endCopy(c *Copy) {
 	case d.pending == 0:
 		d.recycle()
 	}
-}
-
-// settle gives the sender its outcome and frees the message's credit. Only copies that do not count
-// may still be in flight. A message that was not delivered comes here through fail.
-func (d *delivery) settle(o Outcome) {
-	if d.stream != nil && d.stream.delayOutcome(o) {
-		return
-	}
-	if d.senderWaits() && d.link.owner != nil {
-		d.link.owner.handleOutcome(d, o)
-	}
-	if d.traced {
-		d.traceOutcome(o)
-	}
-	d.answered = true
-	d.relieveSender()
-	held := false
-	if d.senderWaits() {
-		d.conn.countOutcome(d.link, o.Kind)
-		held = d.sendDisposition(o)
-		if key := d.extras().identity.arrival; o.Kind != wire.Accepted && key != (arrivalKey{}) {
-			d.conn.node.repeats.Remove(key)
-		}
-		d.forgetSender()
-	} else if o.Kind == wire.Accepted && d.link != nil && d.link.kind == inletLink && !d.extras().durable.isAttempt {
-		d.conn.countOutcome(d.link, o.Kind)
-	}
-	if o.Kind != wire.Accepted && !d.Settled {
-		d.forgetServed()
-	}
-	if x := &d.extras().onOutcome; x.isSet() {
-		x.callOnce(o)
-	}
-	if d.uncredited {
-		d.link.credit.uncredited--
-	}
-	if d.link != nil && !held {
-		d.link.returnCredit()
-	}
-	if d.pending == 0 {
-		d.recycle()
-	}
-}
-
-// sendDisposition sends the outcome. It returns true if the delivery keeps its credit until the
-// sender settles it (receiver settle mode second).
-func (d *delivery) sendDisposition(o Outcome) (held bool) {
-	d.incoming.Context = nil
-	if d.incoming.Link().ReceiverMode() == engine.ReceiverSecond {
-		d.incoming.Context = d.link
-		held = true
-	}
-	switch {
-	case o.Kind == wire.Accepted:
-		d.incoming.SettleAs(o.Kind)
-	case o.Kind == wire.Released && d.link.kind == memberLink && d.unseenCondition() != "":
-		d.incoming.Settle(cause.Rejection(d.unseenCondition(), ""))
-	case o.Kind != wire.Rejected && d.conn.rejectsFailures():
-		d.incoming.Settle(d.asRejection(o))
-	case o.Kind == wire.Released:
-		d.incoming.SettleAs(o.Kind)
-	case d.conn.peerID != "":
-		d.incoming.Settle(d.extra.failure.cause.Tell(o.State))
-	default:
-		d.incoming.Settle(o.State)
-	}
-	return held
-}
-
-// outcomeCallback passes the outcome of a message to a sender inside the process, such as an inlet.
-// The function runs under the lock of the delivery's connection.
-type outcomeCallback struct{ f func(Outcome) }
-
-func (x *outcomeCallback) isSet() bool { return x.f != nil }
-
-func (x *outcomeCallback) set(f func(Outcome)) { x.f = f }
-
-func (x *outcomeCallback) clear() { x.f = nil }
-
-func (x *outcomeCallback) callOnce(o Outcome) {
-	x.f(o)
-	x.clear()
 }

@@ -208,7 +208,7 @@ func (s *source) endPause(mended bool) {
 			continue
 		}
 		h.why = heldInOrder
-		s.link.held.blocks = true
+		s.link.held.block()
 		p.trial = append(p.trial, copyRef{delivery: h.delivery, serial: h.delivery.reference()})
 		if mended {
 			h.delivery.forgetObstacles()

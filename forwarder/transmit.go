@@ -10,6 +10,20 @@ import (
 	"github.com/fingerpost/fingerpost/internal/base/prefetch"
 )
 
+// A send queue turns its copies into transfers, in order, as far as the link's credit goes. The payload
+// is shared by all copies of a message, so it is never changed. A copy that needs another header or
+// other annotations is sent as two parts:
+//
+//	as it arrived     [ header | annotations | bare message ]     the payload, with no copying
+//	with a new head   [ header | annotations ] [ bare message ]   a head that is made for this copy
+//
+// A new head is needed for a broker or a router, which gets this node's marks; for a receiver, which
+// must not get other routers' marks; and if the time to live or the delivery count has changed.
+//
+// A copy that is sent pre-settled counts as accepted once it is written. Any other stays with the link
+// until its receiver answers, or the link ends. Both reach sendQueue.finish, which passes the copy to
+// settle.go after the lock is released.
+
 // sendWaiting sends queued copies while the link accepts them. The caller holds the lock.
 func (q *sendQueue) sendWaiting() {
 	if q.backlog == nil || (q.replay != nil && !q.sendReplay()) {
@@ -55,32 +69,38 @@ func (q *sendQueue) resume() {
 
 // trySend sends a copy, or ends it if it cannot be sent. It returns false if the copy has to wait.
 func (q *sendQueue) trySend(cp *Copy) bool {
+	// These copies leave the queue whatever the link's credit is.
 	if cp.delivery.needsReceiver() && q.conn != nil && q.stopPulledCopy(cp) {
 		return true
 	}
-	if q.outboundLink != nil && q.suspects != nil {
+	if q.outboundLink != nil && q.suspects != nil { // A message has broken this link: see quarantine.go.
 		if s := q.suspects[cp.delivery.link]; s != nil && s.holdsBack(cp) {
 			s.park(cp)
 			return true
 		}
 	}
+
 	l := q.link
-	if l == nil || !l.CanSend() || (q.peer != nil && q.peer.isRenewing) {
+	switch {
+	case l == nil || !l.CanSend():
 		return false
+	case q.peer != nil && q.peer.isRenewing:
+		return false // The connection is about to be replaced.
+	case q.is(health.Doubted) && cp.hasAlternative():
+		return false // The peer is silent, and an unsent copy can still take another route.
 	}
-	if q.is(health.Doubted) && cp.hasAlternative() {
-		return false
-	}
+
 	m := &cp.delivery.Message
 	id, isRemote := q.remoteNode()
-	if m.annotated && isRemote && q.wouldLoop(cp.delivery) {
+	switch {
+	case m.annotated && isRemote && q.wouldLoop(cp.delivery):
 		q.finish(cp, cause.LoopAhead, nil)
 		return true
-	}
-	if m.expiresAt != 0 && m.isExpired(q.conn.clock()) {
+	case m.expiresAt != 0 && m.isExpired(q.conn.clock()):
 		q.finish(cp, cause.Expired, nil)
 		return true
 	}
+
 	head := []byte(nil)
 	body := m.Payload
 	mayChangeHeader := m.expiresAt != 0 || cp.extras().acquired
@@ -96,29 +116,31 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 		q.finish(cp, cause.TooLarge, nil)
 		return true
 	}
-	// If our token has expired, the copy is sent unsettled. Only an outcome would show that the
-	// broker refuses it, and Artemis silently drops pre-settled messages in that case.
-	settled := m.wantsNoOutcome() && !(q.peer != nil && q.conn.transport.Token().HasExpired())
-	switch l.SenderMode() {
-	case engine.SenderSettled:
-		settled = true
-	case engine.SenderUnsettled:
-		settled = false
-	}
+
+	settled := q.sendsSettled(m)
+	bodyStart := len(m.Payload) - len(body)
 	if m.stream != nil {
-		return q.trySendStream(cp, settled, head, len(m.Payload)-len(body))
+		return q.trySendStream(cp, settled, head, bodyStart)
 	}
 	if !l.Fits(len(head) + len(body)) {
-		whole := len(body) == len(m.Payload)
 		m.copyPayload() // The engine may read it after the reader's buffer is reused.
-		if whole {
-			body = m.Payload
-		} else {
-			body = m.Payload[m.scan.Bare:]
-		}
+		body = m.Payload[bodyStart:]
 	}
 	cp.out.Context = cp
 	return q.noteResult(cp, settled, l.Send(&cp.out, settled, m.Format, head, body))
+}
+
+// sendsSettled reports whether a message is sent pre-settled on the queue's link.
+func (q *sendQueue) sendsSettled(m *Message) bool {
+	switch q.link.SenderMode() {
+	case engine.SenderSettled:
+		return true
+	case engine.SenderUnsettled:
+		return false
+	}
+	// If our token has expired, the copy is sent unsettled. Only an outcome would show that the
+	// broker refuses it, and Artemis silently drops pre-settled messages in that case.
+	return m.wantsNoOutcome() && !(q.peer != nil && q.conn.transport.Token().HasExpired())
 }
 
 // trySendStream starts to send a streamed copy, from an offset in the message.
@@ -217,19 +239,24 @@ func (q *sendQueue) finish(cp *Copy, why cause.Cause, state *wire.State) {
 	q.conn.deferSettle(cp)
 }
 
-// handleLostCopy handles a copy that was in flight when its link ended. A dialled hop gets it again
-// if possible. An attached receiver is gone, and it is unknown whether it got the copy.
+// handleLostCopy handles a copy that was in flight when its link ended, so that it is unknown whether
+// the peer has it. A dialled hop gets it again, as a copy in doubt, if the route's retry option and the
+// copy's timeout allow that. An attached receiver is gone, so its copy ends.
 func (q *sendQueue) handleLostCopy(cp *Copy) {
-	if t := cp.extras().reader; q.peer != nil && q.peer.member == nil && (t == nil || q.rewind(t)) {
+	reader := cp.extras().reader
+	isDialledHop := q.peer != nil && q.peer.member == nil
+	if isDialledHop && (reader == nil || q.rewind(reader)) {
 		q.resendLater(cp)
 		return
 	}
+	// A receiver may have said at its attach what outcome its unsettled messages should get.
 	switch said := q.defaultOutcome(); {
 	case cp.delivery.Settled:
 		q.finish(cp, cause.Gone, nil)
-	// If the connection has ended, the copy may never have left the router.
-	case said == nil, cp.extras().reader != nil, said.Kind == wire.Accepted && q.conn.transport.Engine.Done():
+	case said == nil, reader != nil:
 		q.finish(cp, cause.Lost, nil)
+	case said.Kind == wire.Accepted && q.conn.transport.Engine.Done():
+		q.finish(cp, cause.Lost, nil) // The connection has ended, so the copy may never have left the router.
 	case said.Kind == wire.Modified:
 		q.finish(cp, cause.Lost, said)
 	default:

@@ -1,9 +1,6 @@
 package forwarder
 
 import (
-	"cmp"
-	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -12,187 +9,22 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// heldList holds the messages of a link that cannot be routed yet. They have no copies. The clock
-// routes each message again when it is due, and a newer message does not overtake a held message
-// that is about to be routed. The lock of the link's connection guards the list.
-type heldList struct {
-	messages []heldMessage // oldest first
-
-	blocks     bool   // one of the messages holds up all later messages
-	resuming   bool   // some messages are being delivered to their outlets
-	watched    bool   // the link is in Node.watched
-	generation uint64 // the table's generation at the latest recheck
-}
-
-type heldMessage struct {
-	delivery *delivery
-	why      holdReason
-	due      int64 // when it is routed again; for heldForEdit, the value of conn.editsDone
-
-	// plan is the plan of a failed attempt, or nil. The message becomes due early when that plan is
-	// invalid or, if it is nil, when the table changes.
-	plan *plan
-}
-
-// holdReason says what a message waits for. A message held for one of the first four reasons blocks
-// later messages.
-type holdReason uint8
-
-const (
-	heldInOrder     holdReason = iota // the messages before it
-	heldForEdit                       // the routes that its connection has asked for: see receiveredits.go
-	heldForMembers                    // see memberjoin.go, membergap.go and memberleave.go
-	heldForRoute                      // see holdForReceiver
-	heldForReceiver                   // a receiver for a temporary queue or a source's message, or at a lost router
-	heldUntilClose                    // the end of its connection: see Node.Stop
-	heldForRetry                      // this and the reasons below are for sources: see sourcehold.go
-	heldForCapacity
-	heldRefused
-)
-
-// hold adds a message to the held list.
-func (l *inboundLink) hold(h heldMessage) {
-	x := &l.held
-	h.delivery.copyPayload()
-	i, _ := slices.BinarySearchFunc(x.messages, h.delivery.seq, func(y heldMessage, seq uint64) int { return cmp.Compare(y.delivery.seq, seq) })
-	x.messages = slices.Insert(x.messages, i, h)
-	if h.why == heldInOrder && (!x.blocks || i == 0) {
-		l.conn.node.clock.scheduleRecheck()
-	}
-	x.blocks = x.blocks || h.why <= heldForRoute
-	l.watch()
-}
-
-// unhold removes a message, if it is held.
-func (l *inboundLink) unhold(d *delivery) {
-	l.held.messages = slices.DeleteFunc(l.held.messages, func(h heldMessage) bool { return h.delivery == d })
-}
-
-// wouldOvertake reports whether a message that was just looked up has to wait behind held messages.
-// These may be in a batch other than b, or may have been looked up in an older table.
-func (l *inboundLink) wouldOvertake(b *batch) bool {
-	x := &l.held
-	areInOtherBatch := x.resuming && b == &l.conn.reader.batch
-	areOfOlderTable := len(x.messages) > 0 && l.plans.generation != x.generation
-	return x.blocks || areInOtherBatch || areOfOlderTable
-}
-
-// dropHeld ends the held messages of a link that is gone. Their sender was never told that they
-// were accepted. Messages that only wait for their turn are still routed, as they would have been
-// without that wait.
-func (l *inboundLink) dropHeld() {
-	all := l.held.messages
-	isStuck := l.source() != nil
-	l.held.messages = nil
-	for _, h := range all {
-		isStuck = isStuck || h.why == heldForRoute
-		if !isStuck && h.why < heldForRoute {
-			l.held.messages = append(l.held.messages, h)
-			continue
-		}
-		h.delivery.forgetSender()
-		h.delivery.fail(cause.SenderGone, nil)
-	}
-	l.unwatchIfIdle() // Otherwise links that come and go would accumulate.
-}
-
-// recheck routes the held messages that are due. The clock calls it without a lock.
-func (l *inboundLink) recheck(at int64) {
-	c := l.conn
-	var b batch
-	for {
-		c.lock()
-		if c.reader.delivering.Load() { // Earlier copies are still on their way. AfterInput asks again.
-			c.reader.recheckWanted.Store(true)
-			c.release()
-			return
-		}
-		c.at = at
-		sent := l.routeHeld(&b, at)
-		l.held.resuming = sent
-		l.recheckTarget()
-		l.unwatchIfIdle()
-		l.scheduleCredit()
-		c.release()
-		if !sent {
-			return
-		}
-		b.deliver(c.node, false)
-	}
-}
-
-// routeHeld adds the copies of the held messages that are due to b, and reports whether there were any.
-func (l *inboundLink) routeHeld(b *batch, at int64) (sent bool) {
-	x := &l.held
-	table := l.conn.node.table.Snapshot()
-	s := l.source()
-	all := x.messages
-	tableChanged := table.Generation() != x.generation
-	x.messages = nil
-	x.generation = table.Generation()
-	x.blocks = false
-	for i, h := range all {
-		isDue := h.delivery.isExpired(at) || (tableChanged && (h.plan == nil || !h.plan.isValid(l.conn.node, table)))
-		switch h.why {
-		case heldRefused, heldUntilClose:
-			isDue = false
-		case heldForEdit:
-			isDue = h.due <= l.conn.editsDone
-		case heldForCapacity:
-			isDue = isDue || s.mayRetry(at, l.credit.inFlight-len(x.messages)-len(all[i:]))
-		default:
-			isDue = isDue || h.due <= at
-		}
-		if !isDue {
-			l.hold(h)
-			continue
-		}
-		l.logForMeshAgain(h.delivery)
-		sent = l.route(h.delivery, b) || sent
-	}
-	return sent
-}
-
-// watch makes the clock recheck the link at each tick, and when the table changes.
-func (l *inboundLink) watch() {
-	if n := l.conn.node; !l.held.watched {
-		l.held.watched = true
-		n.mu.Lock()
-		n.watched[l] = struct{}{}
-		n.mu.Unlock()
-	}
-}
-
-// unwatchIfIdle undoes watch if the link waits for nothing.
-func (l *inboundLink) unwatchIfIdle() {
-	n := l.conn.node
-	x := &l.held
-	awaitsCredit := l.credit.limited && l.link != nil
-	if x.watched && len(x.messages) == 0 && !x.resuming && !awaitsCredit {
-		x.watched = false
-		x.blocks = false
-		n.mu.Lock()
-		delete(n.watched, l)
-		n.mu.Unlock()
-	}
-}
-
-// recheckWatched rechecks all watched links, and returns their number.
-func (n *Node) recheckWatched(at int64) int {
-	n.mu.Lock()
-	links := slices.Collect(maps.Keys(n.watched))
-	n.mu.Unlock()
-	for _, l := range links {
-		l.recheck(at)
-	}
-	return len(links)
-}
-
-// A link whose target matches no route has one credit. Its message waits up to Options.RouteWait
-// for a route, and so do the messages in flight when a target loses its routes. After that the
-// message is rejected. If the lost route belonged to a receiver that has left, the message is
-// released instead, since the sender may usefully try again. An earlier router's messages that wait
-// here slow the others on their link only if its credit is very small.
+// A sender may start before its receiver, and a receiver may restart. So a message without a receiver
+// does not always fail at once. It may wait up to Options.RouteWait in its link's held list (held.go):
+//
+//	the unsettled message is                waits   and if no receiver comes, it is
+//	on a link whose target has no route     yes     rejected: not-found
+//	likewise, since a receiver has left     yes     released: the sender may usefully try again
+//	on an anonymous link                    no      rejected: not-found
+//	for a topic without subscribers         no      accepted; but see unroutedlost.go and need.go
+//	declined by all selectors               no      see unrouteddeclined.go
+//
+// A message that fails here may get a dead letter instead (deadletterrules.go).
+//
+// A waiting message holds up its link's later messages, and the link's window shrinks to one. After a
+// wait for a receiver that left has timed out, later messages do not wait, until the target has a route
+// again. An earlier router's messages that wait here slow the others on their link only if its credit
+// is very small.
 //
 // A JMS requester often sends its request before it attaches a consumer to its temporary queue. A
 // reply therefore waits up to Options.RouteWait for that consumer. A waiting reply blocks no other
@@ -222,27 +54,108 @@ type routeWait struct {
 	unmatched uint64 // the latest table generation in which no route is known to match the target
 }
 
+func (x *routeWait) setTimedOut(is bool) { x.timedOut = is }
+
+func (x *routeWait) noteUnmatched(generation uint64) { x.unmatched = generation }
+
 // holdForReceiver holds a message that has no receiver, if the message may wait, and reports
-// whether it did. Another router's dead letter may not wait, since the sender of the original
-// message is waiting for its outcome.
+// whether it did. A held message comes here again at each recheck.
 func (l *inboundLink) holdForReceiver(d *delivery, p *plan) bool {
-	n := l.conn.node
 	switch until := d.unroutedSince() + int64(l.conn.routeWait()); {
-	case l.link == nil, l.conn.clock() >= until, d.isRoutedAsDeadLetter(), d.isUnreadableFor(p):
+	case l.link == nil:
+		return false // The sender is an adapter, or has left.
+	case l.conn.clock() >= until:
+		return false
+	case d.isRoutedAsDeadLetter():
+		return false // At an earlier router, the failed message's sender waits for this outcome.
+	case d.isUnreadableFor(p):
 		return false
 	case l.isForTemporaryQueue(d):
 		d.releaseCredit()
 		l.hold(heldMessage{delivery: d, why: heldForReceiver})
-	case !l.hasTarget, d.Settled, l.isRouted(p), p.declined != 0, l.needsNoReceiver(d), n.isDead(l.addressOf(d)):
+		return true
+	case !l.mayAwaitRoute(d, p):
 		return false
-	case l.wait.timedOut && l.isOrphaned(d):
-		return false
-	default:
-		d.countUnrouted()
-		l.limitCredit()
-		l.hold(heldMessage{delivery: d, why: heldForRoute})
 	}
+	d.countUnrouted()
+	l.limitCredit()
+	l.hold(heldMessage{delivery: d, why: heldForRoute})
 	return true
+}
+
+// mayAwaitRoute reports whether a message may hold up its link until the target has a route.
+func (l *inboundLink) mayAwaitRoute(d *delivery, p *plan) bool {
+	switch {
+	case !l.hasTarget:
+		return false // The link's other addresses would wait too.
+	case d.Settled:
+		return false
+	case l.isRouted(p), p.declined != 0:
+		return false // The target has routes, which later messages may be able to use.
+	case l.needsNoReceiver(d):
+		return false
+	case l.conn.node.isDead(l.addressOf(d)):
+		return false // No receiver can ever attach to this address again.
+	}
+	hasWaitedInVain := l.wait.timedOut && l.isOrphaned(d)
+	return !hasWaitedInVain
+}
+
+// endWithoutReceiver ends a message that no required receiver would get, and that does not wait for
+// a receiver to attach. It reports whether it added copies for taps to b.
+func (c *conn) endWithoutReceiver(l *inboundLink, d *delivery, p *plan, b *batch) bool {
+	targetLacksRoute := l.hasTarget && !l.isRouted(p) && p.declined == 0
+	if targetLacksRoute && !l.needsNoReceiver(d) {
+		l.limitCredit()
+	}
+	switch {
+	case p.declined != 0 && !l.inlet.quiet:
+		return c.decline(l, d, p, b)
+	case p.lacksSubscriber() && !d.needsReceiver():
+		return c.dispatch(l, d, p, b) // The message is accepted, and its taps get their copies.
+	case p.hasOnlyTaps() && (d.Settled || !l.isOrphaned(d)):
+		// The taps get their copies, and the message still fails as unrouted. An orphaned message
+		// gives them none, since it is released, and may be sent again.
+		return c.dispatch(l, d, p, b)
+	case l.inlet.quiet && !p.isFound():
+		d.fail(cause.Unwanted, nil) // The adapter expects that, so it does not count as unrouted.
+	default:
+		c.endUnrouted(l, d, p)
+	}
+	return false
+}
+
+// endUnrouted counts and ends a message that gets no copy because it has no receiver.
+func (c *conn) endUnrouted(l *inboundLink, d *delivery, p *plan) {
+	d.countUnrouted()
+	c.countLookup(p)
+	if d.traced {
+		d.traceRoutes(p)
+	}
+	accepted := l.needsNoReceiver(d)
+	c.node.stats.countNotFound(l, d, p, accepted)
+	switch {
+	case accepted:
+		d.accept()
+	case !d.Settled && l.isOrphaned(d):
+		l.wait.setTimedOut(true)
+		d.fail(cause.Unselected, nil) // The sender is told released.
+	case len(l.wholeAddress(d)) > routetable.MaxTextBytes: // No receiver can have such a long address.
+		d.reject(cause.Unroutable, wire.CondNotFound, l.noRouteText(d, p))
+	default:
+		d.reject(cause.NoRoute, wire.CondNotFound, l.noRouteText(d, p))
+	}
+}
+
+// needsNoReceiver reports whether a message is accepted even if no receiver gets it.
+func (l *inboundLink) needsNoReceiver(d *delivery) bool {
+	return l != nil && !d.needsReceiver() && l.allowsNoSubscriber(d)
+}
+
+// allowsNoSubscriber reports whether the message goes to a name that may lack subscribers.
+func (l *inboundLink) allowsNoSubscriber(d *delivery) bool {
+	scheme, ok := routetable.ReservedScheme(l.addressOf(d))
+	return ok && routetable.AllowsNoSubscriber(scheme)
 }
 
 // unroutedSince returns when a message began to wait for a route: at its arrival, or when its receiver
@@ -281,7 +194,7 @@ func (l *inboundLink) recheckTarget() {
 		// The target's route may lead to a name that has no route.
 		unserved := l.targetPlan() == nil && l.wait.timedOut
 		l.restoreCredit()
-		l.wait.timedOut = unserved
+		l.wait.setTimedOut(unserved)
 	}
 }
 
@@ -295,17 +208,23 @@ func (l *inboundLink) isOrphaned(d *delivery) bool {
 	if !l.hasTarget || p == nil || !p.hasLostReceiver() || l.conn.node.isDead(l.addressOf(d)) {
 		return false
 	}
+
+	// That receiver's plan must have been for the link's target, or for this message's own address.
 	to, _ := d.routedTo()
-	if p.anyName {
-		return p.address == l.target || string(l.plans.lastName) == string(to) || (p.byOwnName && string(l.plans.lastName) == l.target)
+	switch lastName := l.plans.lastName; {
+	case p.address == l.target:
+		return true
+	case p.anyName: // Such a plan does not record its address, so the link does.
+		return string(lastName) == string(to) || (p.byOwnName && string(lastName) == l.target)
 	}
-	return p.address == l.target || p.name == string(to)
+	return p.name == string(to)
 }
 
 // hasLostReceiver reports whether a receiver that counts in the plan has detached.
 func (p *plan) hasLostReceiver() bool {
 	return p.hasQueue(func(t *planTarget) bool {
-		return (!t.optional && t.queue.peer == nil && t.queue.gone.Load()) || t.member.hasLostReceiver()
+		isGoneHere := !t.optional && t.queue.peer == nil && t.queue.gone.Load()
+		return isGoneHere || t.member.hasLostReceiver()
 	})
 }
 
@@ -313,11 +232,12 @@ func (p *plan) hasLostReceiver() bool {
 // queue counts as having a route, since its messages wait without holding each other up. The caller
 // holds the lock.
 func (l *inboundLink) targetHasRoute() bool {
-	if o, _ := l.conn.node.owned(l.target, l.inlet.inside); o != nil || l.conn.node.dynamicTargets.isTemporary(l.target, capTemporaryQueue) {
+	n := l.conn.node
+	if o, _ := n.owned(l.target, l.inlet.inside); o != nil || n.dynamicTargets.isTemporary(l.target, capTemporaryQueue) {
 		return true
 	}
-	s := l.conn.node.table.Snapshot()
-	if !l.conn.node.plans.changedSince(s, l.wait.unmatched, l.target) {
+	s := n.table.Snapshot()
+	if !n.plans.changedSince(s, l.wait.unmatched, l.target) {
 		return false
 	}
 	_, _, ok := s.Route(nil, "", false, l.target, true, nil)
@@ -325,95 +245,7 @@ func (l *inboundLink) targetHasRoute() bool {
 		ok = l.conn.inquire(s, &Message{}).askFirst(l, "", false).Selective != 0
 	}
 	if !ok {
-		l.wait.unmatched = s.Generation()
+		l.wait.noteUnmatched(s.Generation())
 	}
 	return ok
-}
-
-// A message is declined if its address has routes, but no route's predicate matches it. It does not
-// wait for a route, since that would hold up later messages that do have a route.
-
-// reasonDeclined is the reason shown for a declined message in the list of unrouted addresses.
-const reasonDeclined = "no selector matches"
-
-// decline ends a declined message, and reports whether it added copies for taps to b.
-func (c *conn) decline(l *inboundLink, d *delivery, p *plan, b *batch) bool {
-	l.restoreCredit()
-	if p.hasOnlyTaps() || d.isUnreadableFor(p) {
-		return c.dispatch(l, d, p, b)
-	}
-	c.countLookup(p)
-	c.countDeclined(l, d)
-	if why, state := d.declinedOutcome(p); why == cause.Accepted {
-		d.accept()
-	} else {
-		d.plan = p // A source that pauses for this message reads the plan to report why.
-		d.fail(why, state)
-	}
-	return false
-}
-
-func (c *conn) countDeclined(l *inboundLink, d *delivery) {
-	c.node.stats.count.unrouted.Add(1)
-	c.node.stats.count.unselected.Add(1)
-	c.node.stats.noteUnrouted(l, d, reasonDeclined)
-}
-
-// declinedOutcome returns the sender's outcome, which depends on who declined the message:
-//
-//	competing consumers     released: it is work that somebody has to do
-//	receivers of copies     accepted: they asked not to get it
-//	only other routes       rejected
-//
-// A message that was queued for a receiver that has left is released, since that receiver did want
-// it. A pulled message with a failed copy is released where it would otherwise be accepted.
-func (d *delivery) declinedOutcome(p *plan) (cause.Cause, *wire.State) {
-	switch {
-	case d.isUnreadableFor(p): // No predicate has declined the message.
-		return cause.Unroutable, d.unreadableOutcome()
-	case p.declined&routetable.SelectiveCompeting != 0, d.extras().unrouted.wasOrphaned():
-		return cause.Unselected, nil
-	case d.isRoutedAsDeadLetter(): // The dead letter's sender must learn that no receiver got it.
-		return cause.Unroutable, cause.Rejection(wire.CondNotFound, reasonDeclined)
-	case p.declined&routetable.SelectiveCopy != 0, d.link != nil && d.link.allowsNoSubscriber(d):
-		if d.extras().need == needDelivery {
-			return cause.Unselected, nil
-		}
-		return cause.Accepted, nil
-	case d.link == nil:
-		return cause.Unroutable, cause.Rejection(wire.CondNotFound, reasonDeclined)
-	}
-	return cause.Unroutable, cause.Rejection(wire.CondNotFound, d.link.noRouteText(d, &plan{})+cause.DeclinedSuffix)
-}
-
-// A predicate that cannot read a message has neither chosen nor declined it. Any guess would lose the
-// message for a receiver that wants it, or send it down a route that is meant for others. So there is
-// one rule: a message that a predicate of a required route cannot read is rejected, and gets no copy.
-//
-// A stream begins only after its properties have arrived, so a large message is as readable as a
-// small one.
-
-// reasonUnreadable is the reason shown for an unreadable message in the list of unrouted addresses.
-const reasonUnreadable = "a selector cannot read it"
-
-// isUnreadableFor reports whether a predicate of a required route could not read the message when
-// its plan was looked up.
-func (d *delivery) isUnreadableFor(p *plan) bool {
-	return p.selective && d.extras().unrouted.isUnreadable
-}
-
-func (c *conn) rejectUnreadable(l *inboundLink, d *delivery, p *plan) {
-	c.countLookup(p)
-	c.node.stats.count.unrouted.Add(1)
-	c.node.stats.noteUnrouted(l, d, reasonUnreadable)
-	d.fail(cause.Unroutable, d.unreadableOutcome())
-}
-
-func (d *delivery) unreadableOutcome() *wire.State {
-	const text = "a route or a receiver of this address has a selector or a when, which cannot read this message: "
-	if d.isOpaque() {
-		return cause.Rejection(wire.CondNotImplemented, fmt.Sprintf("%sits message-format is %#x; send messages of format 0, and not as a batch",
-			text, d.Format))
-	}
-	return cause.Rejection(wire.CondDecodeError, text+"its properties are malformed")
 }

@@ -1,0 +1,122 @@
+package forwarder
+
+import (
+	"cmp"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+)
+
+// Not every failure gets a dead letter. The cause must call for one (cause.Rule.Letter), the message
+// must not be a dead letter itself, and a name must apply:
+//
+//	what has failed        the name of its dead letter
+//	a required copy        that of its route, or else the node's
+//	an optional copy       that of its route; the node's does not apply
+//	the whole message      the first among its required routes, or else the node's
+//
+// So a rejected copy for a mirror gets no letter, unless the mirror's route names one. A message whose
+// copies have failed gets no further letter as a whole, whatever became of theirs. The exception is a
+// message all of whose copies have looped.
+//
+// There is no letter either if somebody else keeps the message and will try again: a source, the outbox,
+// or an adapter that waits for the outcome.
+
+// deadLetterName returns a route's dead-letter name or, if that is empty, the node's.
+func (n *Node) deadLetterName(ofRoute string) string { return cmp.Or(ofRoute, *n.deadLetter.Load()) }
+
+// letterForMessage returns the dead letter of a message that has failed as a whole, or nil if it has
+// none. The caller holds the lock of d.conn.
+func (d *delivery) letterForMessage(why cause.Cause, o Outcome) *deadLetter {
+	c := d.conn
+	l := d.link
+	switch {
+	case l == nil, !l.rules().hasLetters:
+		return nil // The node, a member or an adapter handles the failure itself.
+	case d.isCarried():
+		return nil // A carrier leaves the message in its queue.
+	case why.Rule().Letter == cause.NoLetter, d.isDeadLetter():
+		return nil
+	case why.IsLoop() && c.peerID != "" && l.rules().isPushed:
+		return nil // Only the first router knows whether another copy was delivered, which makes the loop harmless.
+	}
+
+	// A message without copies may have failed before it was looked up and authorised.
+	p := d.plan
+	hasNoCopies := len(d.copies) == 0
+	if hasNoCopies {
+		if l.kind == sourceLink && l.hasTarget {
+			l.routeBy(d, l.target)
+		}
+		p = c.node.plans.find(l, &d.Message)
+	}
+	name := c.node.deadLetterName(p.deadLetter)
+	switch {
+	case name == "":
+		return nil
+	case hasNoCopies && !c.mayUse(l, d, p), d.hasUncheckedNames():
+		return nil // The letter would take the message where its sender may not send.
+	}
+
+	x := &deadLetter{name: name, cause: why, address: p.askedFor(l, d), original: o}
+	x.problem = cmp.Or(errorText(o), cause.Unselected.Rule().LetterText)
+	for cp := range d.countedCopies {
+		x.hop = cmp.Or(x.hop, cp.Hop().Text)
+	}
+	return x
+}
+
+// letterForCopy returns the dead letter of a copy that was not accepted and is not sent again, or nil
+// if it has none. The caller holds the lock of d.conn.
+func (d *delivery) letterForCopy(c *Copy) *deadLetter {
+	t := c.plannedTarget()
+	name := t.deadLetter
+	if !t.optional || c.counts() {
+		name = d.conn.node.deadLetterName(name)
+	}
+	if name == "" || d.isHandledElsewhere(c) || !d.mayBecomeLetter(c) {
+		return nil
+	}
+	problem := cmp.Or(errorText(c.outcome), c.cause.Rule().LetterText)
+	if c.cause == cause.Late {
+		problem += " within " + t.timeout.String()
+	}
+	return &deadLetter{
+		name:     name,
+		cause:    c.cause,
+		address:  d.plan.addressOf(&d.Message),
+		hop:      t.hop.Text,
+		problem:  problem,
+		original: c.outcome,
+	}
+}
+
+// isHandledElsewhere reports whether the failure of a copy is left to whoever has sent its message.
+func (d *delivery) isHandledElsewhere(c *Copy) bool {
+	switch l := d.link; {
+	case l == nil, !l.rules().isTraffic, l.inlet.quiet:
+		return true // The message is the node's own, a management request, or an adapter's aside.
+	case !l.rules().hasLetters && !d.Settled && !c.isAttempt():
+		return true // A member or an adapter waits for the outcome.
+	case c.isRetriedByOutbox(), d.isCarried():
+		return true
+	case l.kind == sourceLink && !d.Settled && c.counts() && c.isOutage():
+		return true // The source or its broker keeps the message.
+	}
+	// A source at an earlier router retries a message that has met back-pressure.
+	return d.isPulled() && c.counts() && c.cause == cause.BackPressure
+}
+
+// mayBecomeLetter reports whether the message and the copy's cause allow a dead letter.
+func (d *delivery) mayBecomeLetter(c *Copy) bool {
+	switch {
+	case d.Settled && (c.queue == nil || c.state == copySent):
+		return false // The payload was not kept.
+	case c.cause.Rule().Letter == cause.NoLetter, d.isDeadLetter(), d.hasUncheckedNames():
+		return false
+	case c.cause == cause.LoopAhead:
+		return false // The whole message gets a letter if all its copies loop.
+	case c.cause == cause.Released && d.conn.node.draining.Load():
+		return false // The shutdown has cut the copy's retries short.
+	}
+	return true
+}
