@@ -153,7 +153,7 @@ func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn) error
 		return true
 	}
 	for !awaitUnderLock(ctx, limit, old, next, change) {
-		if left >= first {
+		if left >= first { // Nothing was settled during a whole wait.
 			p.setPaused(false)
 			return whyUnchanged(next)
 		}

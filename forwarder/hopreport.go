@@ -84,6 +84,7 @@ func (n *Node) Hops() []HopState {
 	return all
 }
 
+// state describes the peer. The caller holds no lock.
 func (p *peer) state() HopState {
 	x := HopState{Hop: endpointText(&p.endpoint), State: string(admin.HopIdle), Copies: p.count.copies.Load()}
 	p.mu.Lock()
@@ -105,8 +106,18 @@ func (p *peer) state() HopState {
 	case p.failure.Reason != "":
 		x.State = string(admin.HopFailed)
 	}
-	var refused, blocked *sendQueue // each is the queue in that state whose target sorts first
 	at := now()
+	p.describeQueues(&x, at)
+	unanswered, isFailing := p.describeUnanswered(at)
+	x.Reason = cmp.Or(x.Reason, unanswered)
+	x.Failing = isFailing
+	return x
+}
+
+// describeQueues adds up the peer's queues in x. A refused or blocked link is a better reason than the
+// connection's. The caller holds the lock.
+func (p *peer) describeQueues(x *HopState, at int64) {
+	var refused, blocked *sendQueue // each is the queue in that state whose target sorts first
 	hasLink := false
 	for _, q := range p.allQueues() {
 		x.Waiting += q.Busy()
@@ -117,7 +128,7 @@ func (p *peer) state() HopState {
 		switch {
 		case !q.refused.Load():
 			hasLink = hasLink || (q.link != nil && q.attachment.askedIn == nil)
-		case q.isAbandoned && !q.used:
+		case q.isAbandoned && !q.used: // Its route was removed: see hopforget.go.
 		case refused == nil || q.target < refused.target:
 			refused = q
 		}
@@ -137,10 +148,6 @@ func (p *peer) state() HopState {
 		x.Reason = refused.describe() + ": " + why.Reason
 		x.Condition = string(why.Condition)
 	}
-	unanswered, isFailing := p.describeUnanswered(at)
-	x.Reason = cmp.Or(x.Reason, unanswered)
-	x.Failing = isFailing
-	return x
 }
 
 func (hs *hopSet) entities() (list []Entity) {
