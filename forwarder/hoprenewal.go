@@ -282,9 +282,8 @@ func (s *source) unsettled(waited time.Duration) int {
 }
 
 func (s *source) detachForRenewal() []*engine.Session {
-	if l := s.link; l != nil {
-		s.idleLink = l // This detach must not close the connection.
-		l.link.Detach(nil)
+	if s.link != nil {
+		s.detachUntilNeeded()
 	}
 	return []*engine.Session{s.peer.session}
 }

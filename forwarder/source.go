@@ -22,14 +22,15 @@ import (
 // source pulls messages from one broker queue, on an inbound link of the kind sourceLink. Its work
 // is split over these files:
 //
-//   - source.go keeps the link attached.
-//   - sourcewindow.go gives the link credit, using sourcedestination.go and sourcepace.go.
-//   - sourcehold.go holds the messages that cannot be delivered yet, and forgets those that the
-//     broker takes back.
-//   - sourceretry.go records their attempts.
-//   - sourcerefusal.go says which failures are final.
-//   - sourcepause.go pauses the source after a final failure.
-//   - sourcecarry.go has the special rules of a carrier.
+//	source.go           the link is kept attached; sourceidle.go detaches it while there is no receiver
+//	sourcewindow.go     it gets credit, by sourcedemand.go, unless sourcemissing.go finds an obstacle
+//	sourcehold.go       a message is admitted, and held if it has no receiver
+//	sourceoutcome.go    its outcome goes to the broker, or it is held for a retry
+//	sourceretry.go      its attempts are recorded
+//	sourcerefusal.go    some failures are final
+//	sourcepause.go      the source pauses after a final failure, or after lost links (sourceloss.go)
+//	sourcewithdraw.go   unsent copies end when the broker has the message back (also sourcetakenback.go)
+//	sourcecarry.go      a carrier has special rules
 //
 // A source has its own connection. A broker counts a redelivery for every unsettled message when a
 // connection ends, and it may end or block a connection because of what the node sends on it.
@@ -285,7 +286,7 @@ const retireGrace = 5 * time.Second
 // link's credit. The caller holds the lock.
 func (s *source) checkLink(at int64) {
 	switch {
-	case s.isRetired() && (s.link == nil || s.link.credit.inFlight == len(s.held()) || at-s.retiredAt.Load() > int64(retireGrace)):
+	case s.isRetired() && (!s.awaitsOutcomes() || at-s.retiredAt.Load() > int64(retireGrace)):
 		s.cancel()
 	case s.link != nil && !s.attached && at-s.askedAt > int64(attachTimeout):
 		s.disconnect(fmt.Errorf("the broker has not answered the attach within %v", attachTimeout))
@@ -299,6 +300,17 @@ func (s *source) checkLink(at int64) {
 		s.checkWindow(at)
 		s.link.scheduleCredit()
 	}
+}
+
+// awaitsOutcomes reports whether the link has messages that are not held. The caller holds the lock.
+func (s *source) awaitsOutcomes() bool {
+	return s.link != nil && s.link.credit.inFlight != len(s.held())
+}
+
+// detachUntilNeeded detaches the link and keeps the connection. The caller holds the lock.
+func (s *source) detachUntilNeeded() {
+	s.idleLink = s.link // handleDetached then knows that the broker has not ended it.
+	s.link.link.Detach(nil)
 }
 
 // attachTimeout leaves a broker time to elect a leader for the queue.

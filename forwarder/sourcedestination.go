@@ -1,12 +1,19 @@
 package forwarder
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
 	"github.com/fingerpost/fingerpost/routetable"
 )
+
+// If each message has its own address, a source learns where a message goes only by pulling it. So it
+// remembers where recent messages went, and expects the next ones to go there too.
+//
+// For example, a queue has messages for "slow" and for "fast". While both are destinations, the source
+// keeps pulling for "fast" although "slow" has no credit, up to maxHeld. If it has seen only "slow", its
+// window fills. After lookAroundAfter it notices that the route to "fast" has had no message, and pulls
+// a few more at a time to look for one.
 
 // destination is a set of hops that messages have gone to.
 type destination struct {
@@ -58,22 +65,35 @@ func (w *pullWindow) noteDestination(p *plan, at int64) {
 // caller holds the lock.
 func (s *source) checkWindow(at int64) {
 	w := &s.window
-	table := s.node.table.Snapshot()
-	if i := slices.IndexFunc(w.destinations, func(x destination) bool { return !x.isStale && !x.plan.isValid(s.node, table) }); i >= 0 {
-		w.destinations[i].isStale = true
+	if w.markStale(s.node) {
 		s.node.clock.schedule(s.node.withdrawCopies)
 	}
-	if len(w.destinations) > 1 {
-		latest := w.destinations[len(w.destinations)-1]
-		w.destinations = slices.DeleteFunc(w.destinations, func(x destination) bool {
-			isIdle := at-x.usedAt > int64(forgetDestinationAfter) && w.demandOf(x.plan).spare > 0
-			return x != latest && (isIdle || x.isStale)
-		})
-	}
+	w.forgetDestinations(at)
 	if w.fullSince != 0 && at-w.fullSince >= int64(lookAroundAfter) && s.onlyPlan() == nil {
-		w.fullSince = at
-		w.othersWait = s.hasRouteBeside(w.destinations)
+		w.noteLookAround(at, s.hasRouteBeside(w.destinations))
 	}
+}
+
+// markStale marks the first destination whose plan has become invalid, and reports whether there was one.
+func (w *pullWindow) markStale(n *Node) bool {
+	table := n.table.Snapshot()
+	i := slices.IndexFunc(w.destinations, func(x destination) bool { return !x.isStale && !x.plan.isValid(n, table) })
+	if i >= 0 {
+		w.destinations[i].isStale = true
+	}
+	return i >= 0
+}
+
+// forgetDestinations forgets the destinations that are stale or idle, except for the latest.
+func (w *pullWindow) forgetDestinations(at int64) {
+	if len(w.destinations) <= 1 {
+		return
+	}
+	latest := w.destinations[len(w.destinations)-1]
+	w.destinations = slices.DeleteFunc(w.destinations, func(x destination) bool {
+		isIdle := at-x.usedAt > int64(forgetDestinationAfter) && w.demandOf(x.plan).spare > 0
+		return x != latest && (isIdle || x.isStale)
+	})
 }
 
 // maxRoutesAround bounds the routes that hasRouteBeside reads. With more routes, it returns true.
@@ -100,23 +120,4 @@ func (s *source) hasRouteBeside(destinations []destination) bool {
 		}
 	}
 	return false
-}
-
-// drainWait is how long a drain waits for a source to fetch its messages. If a drain ends with
-// credit left, the client concludes that the queue is empty.
-const drainWait = 100 * time.Millisecond
-
-// awaitPulled keeps a receiver's drain open for drainWait, if a source pulls for it. The caller holds the lock.
-func (q *sendQueue) awaitPulled() {
-	if !q.isPulledFor.Load() || q.backlog == nil {
-		return
-	}
-	at := q.conn.clock()
-	q.drainUntil = cmp.Or(q.drainUntil, at+int64(drainWait))
-	if q.link.Draining() && q.link.Credit() > 0 && at < q.drainUntil {
-		q.setAlarm(q.drainUntil)
-	} else {
-		q.drainUntil = 0
-	}
-	q.link.HoldDrain(q.drainUntil != 0)
 }

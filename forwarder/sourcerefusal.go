@@ -11,7 +11,12 @@ import (
 // A sender decides for itself what to do with a message that was not accepted. For a pulled message
 // the routers have to decide. After an outage (see cause.Rule) the source tries again. Any other
 // failure is final: the message becomes a dead letter, or its source pauses. This file has the
-// cases in which the decision depends on more than the cause.
+// cases in which the decision depends on more than the cause:
+//
+//	a receiver answers            the source
+//	modified                      tries again, and takes the tenth such answer as a rejection
+//	modified, undeliverable-here  bars that hop, and takes it as a rejection if no other route is left
+//	released                      tries again; a client's release may lead to a dead letter (isOutage)
 
 // isPulled reports whether a source, here or at an earlier router, has the message unsettled.
 func (m *Message) isPulled() bool {
@@ -63,50 +68,6 @@ func (d *delivery) deliverElsewhere(c *Copy, more *[]*Copy) retryStep {
 func (c *Copy) isBarred() bool {
 	barred := c.delivery.extras().pull.attempt.barred
 	return len(barred) > 0 && slices.Contains(barred, c.outlet())
-}
-
-// isWithdrawn reports whether the broker has taken the copy's message back, or is about to. Sending
-// the copy would then deliver the message twice. Any holder of the copy may call it.
-func (c *Copy) isWithdrawn() bool {
-	s := c.delivery.link.source()
-	if s == nil || c.droppable || c.delivery.wantsNoOutcome() {
-		return false
-	}
-	isRequeued := c.delivery.link.gone.Load() || c.delivery.extras().pull.isTakenBack.Load()
-	return isRequeued || s.isRetired() || s.strandedAt.Load() != 0
-}
-
-// stopPulledCopy ends a copy that must not be sent, and reports whether it did. The caller holds the lock.
-func (q *sendQueue) stopPulledCopy(cp *Copy) bool {
-	switch {
-	case cp.isWithdrawn():
-		q.finish(cp, cause.Withdrawn, nil)
-	case cp.isBarred():
-		q.finish(cp, cause.Modified, &wire.State{Kind: wire.Modified, UndeliverableHere: true})
-	default:
-		return false
-	}
-	return true
-}
-
-// withdrawCopies ends the withdrawn copies in all send queues. It also makes sources reroute the
-// copies that wait for a competing consumer under an old plan, which lacks the consumers that have
-// attached since. The caller holds no lock.
-func (n *Node) withdrawCopies() {
-	table := n.table.Snapshot()
-	for _, q := range n.busyQueues() {
-		q.mu.Lock()
-		over := q.removeIf(nil, func(cp *Copy) bool {
-			isStale := q.competes && cp.delivery.link.source() != nil && cp.delivery.isPulled() && cp.delivery.stream == nil && !cp.delivery.plan.isValid(n, table)
-			if !isStale && !cp.isWithdrawn() {
-				return false
-			}
-			cp.end(cause.Withdrawn, nil)
-			return true
-		})
-		q.unlock()
-		n.settle(over)
-	}
 }
 
 // isOutage reports whether a copy has failed because no receiver was available, and not because a

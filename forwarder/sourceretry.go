@@ -13,6 +13,10 @@ import (
 // accepted the message get no second copy. Second, once a required copy has failed, the message is
 // marked as "owed". An owed message is accepted only when a receiver really gets it, and not merely
 // because no remaining receiver's selector matches it.
+//
+// For example, a message goes to the brokers x and y. x accepts it and y is down, so x is served and the
+// message is owed. The retries make a copy for y alone. If the source's link ends meanwhile, the history
+// is lost and x gets the message again, but the source still knows by a fingerprint that it is owed.
 
 // pullHistory records the earlier attempts to deliver a pulled message.
 type pullHistory struct {
@@ -93,6 +97,12 @@ func (x *owedMessages) add(m *Message) {
 	}
 }
 
+func (x *owedMessages) remove(m *Message) {
+	if len(x.fingerprints) > 0 {
+		delete(x.fingerprints, m.fingerprint())
+	}
+}
+
 func (x *owedMessages) has(m *Message) (ok bool) {
 	if len(x.fingerprints) > 0 {
 		_, ok = x.fingerprints[m.fingerprint()]
@@ -133,6 +143,7 @@ func (s *source) beginAttempt(d *delivery) {
 // noteFailure adds a failed attempt to the message's history, and returns the history. The caller
 // holds the lock.
 func (s *source) noteFailure(d *delivery) *pullHistory {
+	s.report.Retries++
 	history := d.ensureHistory()
 	history.failures++
 	history.noteCopies(d)
@@ -150,7 +161,7 @@ func (h *pullHistory) noteCopies(d *delivery) {
 		case !c.ended:
 		case c.outcome.Kind == wire.Accepted:
 			h.served = append(h.served, c.Hop().Text)
-			h.taken = h.taken || (c.counts() && (c.isDeadLettered() || !c.leadsToRouter() || d.extras().need == needDelivery))
+			h.taken = h.taken || c.isAcceptanceCertain()
 		case c.counts():
 			h.owed = true
 			refused = refused || c.cause == cause.Modified
@@ -161,13 +172,23 @@ func (h *pullHistory) noteCopies(d *delivery) {
 	}
 }
 
+// isAcceptanceCertain reports whether the acceptance of a copy shows that a required receiver has the message.
+func (c *Copy) isAcceptanceCertain() bool {
+	switch {
+	case !c.counts():
+		return false
+	case c.isDeadLettered() || !c.leadsToRouter():
+		return true
+	}
+	// A router also accepts what no selector matches, unless it was told that the message is owed.
+	return c.delivery.extras().need == needDelivery
+}
+
 // noteSettled forgets a message that leaves its queue. The caller holds the lock.
 func (s *source) noteSettled(d *delivery) {
 	delete(s.missingAtHops, d.seq)
-	delete(s.window.aside, d.seq)
-	if len(s.owed.fingerprints) > 0 {
-		delete(s.owed.fingerprints, d.fingerprint())
-	}
+	s.window.forgetAside(d)
+	s.owed.remove(&d.Message)
 }
 
 // leadsToRouter reports whether the copy's hop looks the message up in a table of its own.
@@ -181,9 +202,9 @@ func (d *delivery) dropServedCopies() {
 	history := d.extra.pull.history
 	before := len(d.copies)
 	isServed := func(t planTarget) bool { return t.outlet != nil && slices.Contains(history.served, t.hop.Text) }
-	hasOne := func(g *planGroup) bool { return !g.rule.All() && slices.ContainsFunc(g.targets, isServed) }
+	hasServedHop := func(g *planGroup) bool { return !g.rule.All() && slices.ContainsFunc(g.targets, isServed) }
 	isNeedless := func(c *Copy) bool {
-		return isServed(*c.plannedTarget()) || (hasOne(&d.plan.groups[c.group]) && c.othersAll(hasOne))
+		return isServed(*c.plannedTarget()) || (hasServedHop(&d.plan.groups[c.group]) && c.othersAll(hasServedHop))
 	}
 	mayDrop := history.taken
 	for i := range d.copies {

@@ -1,0 +1,118 @@
+package forwarder
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+)
+
+// A source takes no messages that it knows it cannot deliver, and tells the operator what it lacks. If
+// it has a To, one plan answers that for all messages before any is pulled. For example, To is "orders",
+// whose route leads to a broker that is down. The source gives no credit, and reports that it waits for
+// "the hop amqp://broker/orders". Without a To, only the held messages show what is missing.
+
+// lacksReceiver reports whether the source's To leads to no receiver, whatever the message.
+func (s *source) lacksReceiver() bool {
+	p := s.onlyPlan()
+	return p != nil && !p.hasReceiver()
+}
+
+// missingForTarget returns what prevents the delivery of every message of a source that has a To,
+// or "". The caller holds the lock.
+func (s *source) missingForTarget() string {
+	if missing := s.missingForLink(); missing != "" {
+		return missing
+	}
+	switch p := s.onlyPlan(); {
+	case p == nil:
+	case !p.hasReceiver():
+		return "a route or a receiver for " + strconv.Quote(s.config.To)
+	case p.isRefused():
+		return "a usable route: " + p.problem.text
+	default:
+		if t := p.missingTarget(p.roots, (*planTarget).present); t != nil {
+			return "the hop " + t.hop.Text
+		}
+	}
+	return ""
+}
+
+// missingTarget returns a target that the groups need and that is not ready, or nil.
+func (p *plan) missingTarget(groups []int32, isReady func(*planTarget) bool) *planTarget {
+	for _, gi := range groups {
+		g := &p.groups[gi]
+		var missing *planTarget
+		for i := range g.targets {
+			switch t := &g.targets[i]; {
+			case t.optional, t.onlyTaps && g.rule.All():
+				missing = nil
+			case t.outlet == nil && !t.onlyTaps:
+				missing = p.missingTarget(t.inner, isReady)
+			case isReady(t):
+				missing = nil
+			default:
+				missing = t
+			}
+			// One missing target decides a group that needs all, and one ready target any other group.
+			if g.rule.All() == (missing != nil) {
+				break
+			}
+		}
+		if missing != nil {
+			return missing
+		}
+	}
+	return nil
+}
+
+// waitingFor says why the source takes no messages although it is not paused, or what its held
+// messages lack. The caller holds the lock.
+func (s *source) waitingFor() string {
+	if missing := s.missingForTarget(); missing != "" {
+		return missing
+	}
+	if i := slices.IndexFunc(s.held(), func(h heldMessage) bool { return h.why == heldForReceiver }); i >= 0 {
+		d := s.held()[i].delivery
+		if s.node.plans.find(s.link, &d.Message).declined != 0 {
+			return "a receiver of " + strconv.Quote(s.link.addressOf(d)) + " whose selector takes the held messages"
+		}
+		return "a route or a receiver for " + strconv.Quote(s.link.addressOf(d))
+	}
+	var oldest uint64
+	missing := ""
+	for seq, text := range s.missingAtHops {
+		if missing == "" || seq < oldest {
+			oldest = seq
+			missing = text
+		}
+	}
+	if missing == "" && (len(s.held()) >= maxHeld || slices.ContainsFunc(s.held(), func(h heldMessage) bool { return h.due != 0 })) {
+		return "receivers that accept the held messages"
+	}
+	return missing
+}
+
+// noteMissingAtHop records what a message lacks after its attempt has failed at a dialled hop. Its
+// next attempt may wait there for a long time, and the source should not look healthy meanwhile.
+// The caller holds the lock.
+func (s *source) noteMissingAtHop(d *delivery) {
+	delete(s.missingAtHops, d.seq)
+	for i := range d.copies {
+		c := &d.copies[i]
+		if !c.counts() || !c.cause.Rule().Outage || (!c.isDialled() && c.cause != cause.BackPressure) {
+			continue
+		}
+		missing := "the hop " + masked(c.Hop().Text)
+		if c.cause == cause.BackPressure {
+			missing = "capacity at " + masked(c.Hop().Text) + quoteError(c.outcome)
+		} else if c.leadsToRouter() && c.state == copySent && !c.inDoubt {
+			missing = "a receiver of " + strconv.Quote(s.link.addressOf(d)) + " at " + masked(c.Hop().Text)
+		}
+		if s.missingAtHops == nil {
+			s.missingAtHops = map[uint64]string{}
+		}
+		s.missingAtHops[d.seq] = missing
+		return
+	}
+}

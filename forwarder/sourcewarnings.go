@@ -1,0 +1,131 @@
+package forwarder
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// A source has no sender who would see its failures, so it has to tell the operator. This file builds
+// those texts: what may lose messages although the source runs, and why a message was refused.
+
+// warnAtDeliveryCount is half of what a RabbitMQ quorum queue allows by default.
+const warnAtDeliveryCount = 10
+
+// logWarning is the warning for a source whose messages have offsets.
+const logWarning = "it reads a log (a stream or a partition) and keeps no position: after each reconnect, messages are skipped or repeated"
+
+// noteWarnings logs a warning if a new message shows that its queue is a log, or has redelivered it
+// often. The caller holds the lock.
+func (s *source) noteWarnings(d *delivery) {
+	annotations := d.scan.MessageAnnotations.Of(d.Payload)
+	if !s.readsLog && bytes.Contains(annotations, []byte("-offset")) &&
+		(hasAnnotation(annotations, "x-stream-offset") || hasAnnotation(annotations, "x-opt-offset")) {
+		s.noteLog()
+	}
+	if count := d.deliveryCount(); count > max(warnAtDeliveryCount, s.redelivered) {
+		s.redelivered = count
+		s.node.log.Warn("a source's message has a high delivery count: the broker may soon discard it",
+			"source", s.config.Name, "deliveryCount", count)
+	}
+}
+
+// noteLog warns, once, that the source reads a log. The caller holds the lock.
+func (s *source) noteLog() {
+	if !s.readsLog {
+		s.readsLog = true
+		s.node.log.Warn("a source cannot deliver every message: "+logWarning, "source", s.config.Name, "url", s.config.URL)
+	}
+}
+
+// deliveryCount returns how often the broker has delivered the message before.
+func (m *Message) deliveryCount() uint32 {
+	var header wire.Header
+	if m.resent {
+		_, _ = header.Parse(m.scan.Header.Of(m.Payload)) // readHeader has parsed it before.
+	}
+	return header.DeliveryCount
+}
+
+// warning says what may lose messages although the source runs, or returns "".
+func (s *source) warning() string {
+	switch {
+	case s.readsLog:
+		return logWarning
+	case s.redelivered > 0:
+		return fmt.Sprintf("a message has come with a delivery count of %d: the broker may discard such messages", s.redelivered)
+	}
+	return ""
+}
+
+// loopWarnEvery is the least time between two warnings of one source about a loop.
+const loopWarnEvery = time.Minute
+
+// noteDeadLetter counts a dead letter that was accepted. It reports a loop, which is a fault of the
+// routes and would otherwise empty the queue unnoticed. The caller holds the lock.
+func (s *source) noteDeadLetter(x *deadLetter) {
+	s.report.DeadLettered++
+	if !x.cause.IsLoop() {
+		return
+	}
+	s.noteError(describeLoop(x.original) + ", and has gone to the dead letter " + strconv.Quote(x.name) + ": change the routes")
+	s.loops++
+	if at := now(); at-s.loopWarnedAt >= int64(loopWarnEvery) {
+		s.loopWarnedAt = at
+		s.node.log.Warn("routing loop: a source's messages return to it",
+			"source", s.config.Name, "total", s.loops, "error", s.report.LastError)
+	}
+}
+
+func describeLoop(o Outcome) string { return "a message is in a loop" + quoteError(o) }
+
+// quoteError returns the error of a rejection on one line, in parentheses after a space, or "".
+func quoteError(o Outcome) string {
+	if text := errorText(o); text != "" {
+		return fmt.Sprintf(" (%.300s)", strings.Join(strings.Fields(text), " "))
+	}
+	return ""
+}
+
+// describeRejection says on one line why a message was refused, why no dead letter has taken it, and
+// what to do.
+func (d *delivery) describeRejection(o Outcome) string {
+	what := "a message was rejected" + quoteError(o)
+	fix := "fix the cause and run routectl source resume"
+	if d.extra.failure.cause.IsLoop() {
+		what = describeLoop(o)
+		fix = "change the routes"
+	}
+	const remove = ", or take the message out of the queue"
+	switch letters := d.failedLetters(); {
+	case d.isCarried():
+		return what + ", and stays in the old queue: " + fix + remove
+	case d.stream != nil:
+		return what + ", and is too large for a dead letter: " + fix + remove
+	case len(letters) > 0 && !d.isOpaque():
+		return what + ", and the dead letter " + strconv.Quote(letters[0].name) + " has not taken it: give that name a receiver that accepts it, or " + fix
+	// The message's head may be unreadable.
+	case d.isOpaque(), d.extra.failure.cause.Rule().Letter == cause.NoLetter:
+		return what + ", and cannot become a dead letter: " + fix + remove
+	case d.isDeadLetter():
+		return what + ", and is a dead letter already: " + fix + remove
+	}
+	return what + ", and no dead letter takes it: set a dead letter, or " + fix
+}
+
+// failedLetters returns the dead letters of the message and of its copies that were not accepted.
+func (d *delivery) failedLetters() []*deadLetter {
+	letters := []*deadLetter{d.extras().letter.sent}
+	for i := range d.copies {
+		if c := &d.copies[i]; c.ended {
+			letters = append(letters, c.extras().deadLetter)
+		}
+	}
+	return slices.DeleteFunc(letters, func(x *deadLetter) bool { return x == nil || x.accepted })
+}

@@ -1,0 +1,57 @@
+package forwarder
+
+import (
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// A broker takes a message back when the source's link ends, and gives it to the next consumer. A copy
+// that still waits in a send queue would then be a second delivery, so it is withdrawn. For example, a
+// source has pulled 14 messages, and a receiver has 10 of them when the link breaks. The other 4 copies
+// end unsent. The 10 cannot be recalled, and will be delivered again.
+
+// isWithdrawn reports whether the broker has taken the copy's message back, or is about to. Sending
+// the copy would then deliver the message twice. Any holder of the copy may call it.
+func (c *Copy) isWithdrawn() bool {
+	s := c.delivery.link.source()
+	if s == nil || c.droppable || c.delivery.wantsNoOutcome() {
+		return false
+	}
+	isRequeued := c.delivery.link.gone.Load() || c.delivery.extras().pull.isTakenBack.Load()
+	return isRequeued || s.isRetired() || s.strandedAt.Load() != 0
+}
+
+// stopPulledCopy ends a copy that must not be sent, and reports whether it did. The caller holds the lock.
+func (q *sendQueue) stopPulledCopy(cp *Copy) bool {
+	switch {
+	case cp.isWithdrawn():
+		q.finish(cp, cause.Withdrawn, nil)
+	case cp.isBarred():
+		q.finish(cp, cause.Modified, &wire.State{Kind: wire.Modified, UndeliverableHere: true})
+	default:
+		return false
+	}
+	return true
+}
+
+// withdrawCopies ends the withdrawn copies in all send queues. It also makes sources reroute the
+// copies that wait for a competing consumer under an old plan, which lacks the consumers that have
+// attached since. The caller holds no lock.
+func (n *Node) withdrawCopies() {
+	table := n.table.Snapshot()
+	for _, q := range n.busyQueues() {
+		q.mu.Lock()
+		over := q.removeIf(nil, func(cp *Copy) bool {
+			d := cp.delivery
+			mayBeRetried := q.competes && d.link.source() != nil && d.isPulled() && d.stream == nil
+			isStale := mayBeRetried && !d.plan.isValid(n, table)
+			if !isStale && !cp.isWithdrawn() {
+				return false
+			}
+			cp.end(cause.Withdrawn, nil)
+			return true
+		})
+		q.unlock()
+		n.settle(over)
+	}
+}
