@@ -2,19 +2,25 @@ package forwarder
 
 import (
 	"context"
-	"encoding/hex"
 	"fmt"
-	"hash/maphash"
-	"math/rand/v2"
 	"net"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
+
+// An adapter links routers into a mesh by its own protocol, but AMQP messages need credit, streaming and
+// outcomes all the way. So the adapter gives the node a byte stream to each such router, and the node runs
+// an AMQP connection over it. The other router is then a peer like a dialled hop, with a send queue for
+// each address:
+//
+//	NewNeighbour ---> connected <---> disconnected ---> Leave ---> removed
+//
+// One end connects by NeighbourOptions.Dial, and the other by Take. adapterrepeats.go recognises a message
+// that arrives by two paths.
 
 // Neighbour is another router that an adapter is connected to. Either end may open the AMQP
 // connection between them. AMQP messages use that connection whatever protocol the adapter speaks,
@@ -184,106 +190,7 @@ func (c *conn) mayPass(l *inboundLink, address string) bool {
 	return c.dialled.neighbour.May(address)
 }
 
-// stampKey is the annotation between nodes that identifies a message arriving by two paths. Its 16
-// bytes are the id of the first node and the message's number there.
-const stampKey = "x-opt-fingerpost-id"
-
-type stamp [16]byte
-
-// meshIdentity is how the routers of a mesh recognise a message.
-type meshIdentity struct {
-	stamp   stamp      // zero until the message needs one
-	arrival arrivalKey // the message's entry in Node.repeats, or zero
-}
-
-func (x *meshIdentity) hasStamp() bool { return x.stamp != stamp{} }
-
-func (x *meshIdentity) setStamp(s stamp) { x.stamp = s }
-
-func (x *meshIdentity) clearStamp() { x.stamp = stamp{} }
-
-// ensureStamp gives the message a new stamp of the node, unless it has a stamp.
-func (x *meshIdentity) ensureStamp(n *Node) {
-	if !x.hasStamp() {
-		x.stamp = n.newStamp()
-	}
-}
-
-func (x *meshIdentity) noteArrival(key arrivalKey) { x.arrival = key }
-
-// firstStamp returns a random first number, since the node's id outlives the process and neighbours
-// remember the stamps that they have seen.
-func firstStamp() uint64 { return rand.Uint64() }
-
-func (n *Node) newStamp() (s stamp) {
-	hex.Decode(s[:8], []byte(n.id))
-	for i, number := 8, n.stamps.Add(1); i < 16; i++ {
-		s[i] = byte(number >> (8 * (15 - i)))
-	}
-	return s
-}
-
-func (m *Message) readStamp() {
-	const bin8 = 0xa0
-	raw, ok, err := wire.LookupAnnotation(m.scan.MessageAnnotations.Of(m.Payload), stampKey)
-	if ok && err == nil && len(raw) == 2+len(stamp{}) && raw[0] == bin8 {
-		m.ensureExtras().identity.setStamp(stamp(raw[2:]))
-	}
-}
-
-// append appends the stamp as an encoded binary.
-func (s *stamp) append(dst []byte) []byte { return append(append(dst, 0xa0, byte(len(s))), s[:]...) }
-
-// stampForNeighbours gives a message its mesh-wide id, unless it already has one.
-func (d *delivery) stampForNeighbours() {
-	d.ensureExtras().identity.ensureStamp(d.conn.node)
-	d.markForNeighbours(d.plan.addressOf(&d.Message))
-}
-
-// arrivalKey identifies a message for one name, whichever link it arrives on.
-type arrivalKey struct {
-	stamp stamp
-	name  uint64 // a hash of the name
-}
-
-// maxRepeats is the number of recent messages from neighbours that the node recognises as repeats.
-const maxRepeats = 1 << 16
-
 // isToNeighbour reports whether the connection belongs to a Neighbour.
 func (c *conn) isToNeighbour() bool { return c.dialled != nil && c.dialled.neighbour != nil }
 
-// recordArrival remembers a message, and reports whether it had already arrived for the same address
-// by another path. It covers messages from neighbours, and those that the stamping node itself has sent
-// by an amqp: hop. A resent message is not a duplicate, since the first transfer may have been lost.
-func (c *conn) recordArrival(l *inboundLink, d *delivery) (isDuplicate bool) {
-	cameByHop := l.kind == senderLink && c.claimsOtherNode() && d.annotated
-	if l.kind != neighbourLink && !cameByHop {
-		return false
-	}
-	d.readStamp()
-	if l.kind != neighbourLink && !d.extras().identity.stamp.isOf(c.peerID) {
-		d.ensureExtras().identity.clearStamp()
-	}
-	if d.extras().identity.stamp == (stamp{}) {
-		return false
-	}
-	w := arrivalKey{stamp: d.extras().identity.stamp}
-	if l.hasTarget {
-		w.name = maphash.String(planSeed, l.target)
-	} else if to, ok := d.ownAddress(); ok {
-		w.name = maphash.Bytes(planSeed, to)
-	}
-	if !d.resent && !c.node.repeats.Add(w) {
-		c.node.stats.count.repeats.Add(1)
-		return true
-	}
-	d.ensureExtras().identity.noteArrival(w)
-	return false
-}
-
-// isOf reports whether the stamp was made by the given node.
-func (s *stamp) isOf(node string) bool {
-	var id [8]byte
-	_, err := hex.Decode(id[:], []byte(node))
-	return err == nil && id == [8]byte(s[:8])
-}
+func (d *delivery) isFromNeighbour() bool { return d.link != nil && d.link.kind == neighbourLink }

@@ -11,6 +11,14 @@ import (
 // A route that leads to a topic translates a message. Several routers of a mesh may have that route,
 // so a message can reach the topic both here and through a neighbour. The rule is that a router
 // serves each topic once for each message: the first delivery to reach the topic claims it.
+//
+// For example, A and B both have the route topic:eu → topic:all. A message for topic:eu enters at A, and
+// B gets it twice with the same stamp: as topic:eu, and translated as topic:all. A claim and an arrival
+// (adapterrepeats.go) are the same entry of Node.repeats, so the order does not matter:
+//
+//	first at B  it records                           the second
+//	topic:eu    its arrival, and claims topic:all    is dropped as a repeat when it arrives
+//	topic:all   its arrival                          is routed, but makes no copies for topic:all
 
 // topicClaimer is an InletOptions.Source whose messages have ids of their own between routers.
 type topicClaimer interface {
@@ -31,7 +39,8 @@ func (p *plan) markTopic(name *planTarget) {
 // dropRepeatedTranslations removes the new copies for topics that have had the message. The caller
 // holds the lock.
 func (d *delivery) dropRepeatedTranslations() {
-	if !d.plan.hops.topic || d.resent || d.extra.durable.isResend {
+	isSentAgain := d.resent || d.extra.durable.isResend() // The claim is that of its own earlier attempt.
+	if !d.plan.hops.topic || isSentAgain {
 		return
 	}
 	d.dropRepeats(func(c *Copy) bool {
@@ -40,25 +49,24 @@ func (d *delivery) dropRepeatedTranslations() {
 	})
 }
 
+// claimTopic reports whether this delivery is the one that serves a topic.
 func (d *delivery) claimTopic(address string) bool {
 	x := d.extra
 	if claimer, ok := x.origin.source.(topicClaimer); ok {
 		return claimer.ClaimTopic(&d.Message, address)
 	}
 	key := arrivalKey{x.identity.stamp, maphash.String(planSeed, address)}
-	if key == x.identity.arrival || slices.Contains(x.mesh.claimed, key) {
-		return true
-	}
-	// The first router does not record the address that the sender has used.
-	wasSentHere := x.loop.returned && d.isFromNeighbour() && d.link.wasRouted(&d.Message, address)
-	if wasSentHere || !d.conn.node.repeats.Add(key) {
+	switch {
+	case key == x.identity.arrival, slices.Contains(x.mesh.claimed, key):
+		return true // This very delivery has made the entry.
+	case x.loop.returned && d.isFromNeighbour() && d.link.wasRouted(&d.Message, address):
+		return false // It entered here under that address, and the first router records no arrival.
+	case !d.conn.node.repeats.Add(key):
 		return false
 	}
 	x.mesh.noteClaimed(key)
 	return true
 }
-
-func (d *delivery) isFromNeighbour() bool { return d.link != nil && d.link.kind == neighbourLink }
 
 // isTranslatedHere reports whether a neighbour's message has done its job by reaching a route to a
 // topic, even if it makes no copy for that topic.

@@ -1,8 +1,10 @@
 package forwarder
 
-import (
-	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
-)
+import "github.com/fingerpost/fingerpost/forwarder/internal/cause"
+
+// A message that goes from one client of an adapter to others of the same adapter need never become an
+// AMQP message. For example, a Rembus client publishes 100 messages with QoS 0 to a topic that has two Rembus
+// subscribers. The adapter hands its own frames to those two, and the node only finds them and counts.
 
 // SendStraight does what Send and Flush would do for n pre-settled messages to one address, without
 // encoding them as AMQP messages. It applies only if no trace is running, and if the table copies
@@ -37,9 +39,16 @@ func (in *Inlet) SendStraight(address []byte, n int, give func(Outlet) (taken in
 			c.node.stats.count.dropped[cause.DropGone].Add(uint64(n - taken))
 		}
 	}
+	in.countStraight(p, n, accepted)
+	return true
+}
+
+// countStraight counts n messages, and the results of their copies in in.given.
+func (in *Inlet) countStraight(p *plan, n, accepted int) {
+	c := in.conn
 	c.lock()
 	defer c.release()
-	l.countMessages(n)
+	in.link.countMessages(n)
 	for _, r := range p.lookup.routes {
 		c.tally(r).matched += uint32(n)
 	}
@@ -55,7 +64,6 @@ func (in *Inlet) SendStraight(address []byte, n int, give func(Outlet) (taken in
 		}
 	}
 	c.counters.pending.outcomes[acceptedIndex] += uint32(accepted)
-	return true
 }
 
 // directResult records how many copies a route's hop accepted in SendStraight.

@@ -2,7 +2,6 @@ package forwarder
 
 import (
 	"bytes"
-	"encoding/hex"
 	"slices"
 	"unicode/utf8"
 
@@ -15,6 +14,18 @@ import (
 // queue. It is in a loop if the router has routed it by the same address before, or if it keeps
 // returning under new addresses. Two message annotations, added to copies for dialled hops, record
 // its path. A pass through any member of a cluster counts as a pass through the others.
+//
+//	viaKey     lists the ids of the routers that it has passed
+//	passesKey  has a mark for each pass: a hash of the router's id and the address that it routed by
+//
+// For example, A routes "orders" to B, and B sends the message back to A:
+//
+//	as "orders"    checkReturn finds A's id, and dispatch finds the mark of A and "orders": it is rejected
+//	as "orders.2"  checkReturn finds A's id, but the mark is new: it is routed
+//	a fourth time  it is rejected whatever its address (loopmark.MaxPasses)
+//
+// loopmesh.go keeps a message from being sent back to a neighbour at all.
+
 const (
 	viaKey    = loopmark.ViaKey
 	passesKey = loopmark.PassesKey
@@ -109,43 +120,6 @@ func (d *delivery) appendPasses(dst, encoded []byte, node *marker) []byte {
 	return node.append(dst, l, d.plan.addressOf(&d.Message))
 }
 
-// passedInMesh reports whether the given node has had a message under an address, since the
-// message entered the mesh. That is so if the node has routed it by that address, or if all routers
-// after the node have.
-func (d *delivery) passedInMesh(node, address string) bool {
-	via := d.annotation(viaKey)
-	if s := d.extras().identity.stamp; s != (stamp{}) {
-		via = via[max(bytes.LastIndex(via, hex.AppendEncode(nil, s[:8])), 0):]
-	}
-	at := bytes.LastIndex(via, bytesOf(node))
-	if node == "" || at < 0 {
-		return false
-	}
-	if !d.isFromNeighbour() {
-		return true
-	}
-	hasRouted := func(node string) bool {
-		return bytes.Contains(d.annotation(passesKey), appendPassMark(make([]byte, 0, markSize), node, address))
-	}
-	const entrySize = 2 + nodeIDLen // a node id, encoded as str8
-	isUnchanged := d.link.target == address
-	for later := via[at+len(node):]; isUnchanged && len(later) >= entrySize; later = later[entrySize:] {
-		isUnchanged = hasRouted(view(later[entrySize-nodeIDLen : entrySize]))
-	}
-	return isUnchanged || hasRouted(node)
-}
-
-// wouldLoop reports whether the queue leads to a mesh neighbour that has had the message under the
-// queue's address.
-func (q *sendQueue) wouldLoop(d *delivery) bool {
-	p := q.peer
-	if p == nil || p.neighbour == nil {
-		return false
-	}
-	entersHere := !d.isFromNeighbour() && d.extras().identity.stamp.isOf(q.node.id)
-	return !entersHere && d.passedInMesh(p.nodeID, q.target)
-}
-
 // checkReturn records whether a message has been here before, and rejects it after too many passes.
 // It reports whether the message should be routed. The caller holds the lock.
 func (c *conn) checkReturn(l *inboundLink, d *delivery, via []byte) bool {
@@ -155,11 +129,7 @@ func (c *conn) checkReturn(l *inboundLink, d *delivery, via []byte) bool {
 	if d.extras().loop.forgetsPasses {
 		return true
 	}
-	// Ids are random and have a fixed length, so a byte search is as good as parsing the list.
-	passes := bytes.Count(via, bytesOf(c.node.id))
-	for _, id := range l.otherMembers() {
-		passes += bytes.Count(via, bytesOf(id))
-	}
+	passes := l.countPasses(via)
 	if passes == 0 {
 		return true
 	}
@@ -179,6 +149,16 @@ func (c *conn) checkReturn(l *inboundLink, d *delivery, via []byte) bool {
 	return true
 }
 
+// countPasses returns how often the encoded viaKey names this node, or a member that counts as this node.
+func (l *inboundLink) countPasses(via []byte) int {
+	// Ids are random and have a fixed length, so a byte search is as good as parsing the list.
+	passes := bytes.Count(via, bytesOf(l.conn.node.id))
+	for _, id := range l.otherMembers() {
+		passes += bytes.Count(via, bytesOf(id))
+	}
+	return passes
+}
+
 // targetWins reports whether a returning message is routed by its link's target instead of by its
 // own address. The target usually wins, since the message's own address is usually the one by which
 // it left this router.
@@ -195,7 +175,7 @@ func (c *conn) targetWins(l *inboundLink, d *delivery) bool {
 		return true
 	}
 	p := c.node.plans.find(l, &d.Message)
-	return !p.isFound() || (c.peerID == "" && l.wasRouted(&d.Message, p.addressOf(&d.Message)))
+	return !p.isFound() || (!c.claimsRouter() && l.wasRouted(&d.Message, p.addressOf(&d.Message)))
 }
 
 // routedTo returns the message's own address. ok is false if the message has none, or if it is
@@ -206,68 +186,3 @@ func (m *Message) routedTo() (to []byte, ok bool) {
 	}
 	return m.ownAddress()
 }
-
-// Most messages that go from one router to the next carry the same loop marks as the message before.
-// Each connection therefore remembers the last marks that it wrote and read. It then need not
-// encode or parse them again.
-
-// maxCachedMarks bounds the bytes that a connection remembers, for an address and for annotations.
-const maxCachedMarks = 512
-
-// markCache holds the last marks of a connection. The connection's lock guards it.
-type markCache struct {
-	address []byte // the address by which a message without annotations was last routed
-	written []byte // the annotations that this message got
-
-	read    []byte      // annotations that held nothing but the marks of other routers
-	members *membership // the cluster's members when read was checked, since their marks count as ours
-}
-
-func (c *conn) ensureMarks() *markCache {
-	if c.marks == nil {
-		c.marks = &markCache{}
-	}
-	return c.marks
-}
-
-// appendOnwardAnnotations appends the annotations of a message that goes to a dialled hop or to
-// another router. q.conn may be nil, since a message in doubt is encoded while its hop is disconnected.
-func (q *sendQueue) appendOnwardAnnotations(dst []byte, d *delivery, o onward) []byte {
-	address := d.plan.addressOf(&d.Message)
-	dependsOnlyOnAddress := !d.hasAnnotations() && d.extra == nil && o == (onward{}) && !d.plan.hops.replyLink && d.link.source() == nil
-	if !dependsOnlyOnAddress || q.conn == nil || len(address) > maxCachedMarks {
-		return d.appendAnnotations(dst, &q.node.marker, o)
-	}
-	x := q.conn.ensureMarks()
-	if x.written == nil || string(x.address) != address {
-		x.address = append(x.address[:0], address...)
-		x.written = d.appendAnnotations(x.written[:0], &q.node.marker, o)
-	}
-	return append(dst, x.written...)
-}
-
-// hasKnownMarks reports whether a message has the annotations that rememberMarks last saw.
-func (l *inboundLink) hasKnownMarks(d *delivery) bool {
-	x := l.conn.marks
-	if x == nil || l.kind != senderLink || len(x.read) == 0 {
-		return false
-	}
-	return bytes.Equal(x.read, d.annotationSections()) && x.members == l.conn.node.cluster.membership.Load()
-}
-
-// rememberMarks notes the annotations of a message that screenMarks has let pass, if they are
-// only marks and the message has not been here before. members is the membership from before that
-// check.
-func (l *inboundLink) rememberMarks(d *delivery, members *membership) {
-	sections := d.annotationSections()
-	hasOnlyMarks := d.onlyAnnotated && d.extra == nil && !d.scan.DeliveryAnnotations.Present()
-	if l.kind != senderLink || !hasOnlyMarks || len(sections) > maxCachedMarks {
-		return
-	}
-	x := l.conn.ensureMarks()
-	x.read = append(x.read[:0], sections...)
-	x.members = members
-}
-
-// annotationSections returns the bytes between the header and the bare message.
-func (m *Message) annotationSections() []byte { return m.Payload[m.scan.Header.End:m.scan.Bare] }

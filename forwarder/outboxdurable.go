@@ -3,7 +3,6 @@ package forwarder
 import (
 	"slices"
 
-	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -11,12 +10,27 @@ import (
 // A message that an adapter acknowledges to its sender must not be lost on its way to a broker, and
 // a slow broker must not delay the other subscribers. The message is therefore routed once,
 // pre-settled, and each copy for an amqp: hop then moves to its own unsettled delivery, called an
-// attempt. The outbox (outbox.go) holds the message until the attempts have ended, and routes it
-// again for each attempt that fails.
+// attempt (outboxattempt.go). The outbox (outbox.go) holds the message until the attempts have ended, and
+// routes it again for each attempt that fails.
 //
 // The guarantee also covers hops that look the message up again (an adapter or a neighbouring
-// router), since they may lead to a broker. The copy for such a hop is an attempt too, and is
-// called a handover (outboxhandover.go).
+// router), since they may lead to a broker. The attempt for such a hop is called a handover.
+//
+// For example, an adapter at router A calls SendDurable for an event, which a route translates to
+// topic:news. A's neighbour B has a route from that topic to a broker, and an outbox on disk. The publish
+// leaves these records:
+//
+//	at  record                                    which says                      file
+//	A   the mesh's retained message and deposits  an unreachable router needs it  outboxretained.go
+//	A   a Receipt, in memory                      the sender awaits an answer     outboxreceipt.go
+//	A   a stamp, in the message                   which message this is           adapterrepeats.go
+//	A   viaKey and passesKey, in the message      A has routed it                 loop.go
+//	A   handoverKey, in the attempt for B         B is to take it over            outboxhandover.go
+//	B   an entry in Node.repeats                  another arrival is a repeat     adapterrepeats.go
+//	B   a Receipt, on disk                        the broker does not have it     outboxstore.go
+//
+// Once B's receipt is on disk, B accepts the attempt. That ends A's receipt, and the sender gets its
+// answer. B's receipt ends when the broker accepts B's own attempt.
 
 // Retry says which failures of a durable message the node retries, instead of reporting them to the
 // sender.
@@ -39,11 +53,8 @@ const (
 // durableRole is a delivery's role in sending a durable message. It is zero for other messages, and
 // does not change while outlets have copies.
 type durableRole struct {
-	receipt   *Receipt
-	isAttempt bool // the delivery has one hop's copy; otherwise it chooses the copies
-	isResend  bool // the other subscribers have had their copies
-
-	isHandover bool // this attempt goes to an adapter or a neighbour, never straight to a broker
+	receipt *Receipt
+	step    durableStep
 
 	// plan is set for a retained message, and is used even if the table has changed since. The
 	// message was stored (see Node.Deposit) for the routers that this plan does not reach. Under a
@@ -51,17 +62,35 @@ type durableRole struct {
 	plan *plan
 }
 
+// durableStep says which of a durable message's deliveries this is.
+type durableStep uint8
+
+const (
+	firstRouting    durableStep = iota // it makes the copies for all subscribers, and the attempts
+	laterRouting                       // it makes only attempts, since the subscribers have had their copies
+	brokerAttempt                      // it has one copy, which may go straight to a broker
+	handoverAttempt                    // it has one copy, which goes to an adapter or a neighbour
+)
+
+func (x *durableRole) isResend() bool { return x.step == laterRouting }
+
+func (x *durableRole) isAttempt() bool { return x.step == brokerAttempt || x.step == handoverAttempt }
+
+func (x *durableRole) isHandover() bool { return x.step == handoverAttempt }
+
 func (x *durableRole) set(role durableRole) { *x = role }
 
 func (x *durableRole) setReceipt(r *Receipt) { x.receipt = r }
 
 func (x *durableRole) setPlan(p *plan) { x.plan = p }
 
-func (x *durableRole) makeResend() { x.isResend = true }
+func (x *durableRole) makeResend() { x.step = laterRouting }
 
 func (x *durableRole) makeAttempt(isHandover bool) {
-	x.isAttempt = true
-	x.isHandover = isHandover
+	x.step = brokerAttempt
+	if isHandover {
+		x.step = handoverAttempt
+	}
 }
 
 // SendDurable is like [Inlet.SendAs] for a pre-settled message, except that some copies are sent
@@ -82,11 +111,14 @@ func (in *Inlet) sendDurable(address string, payload []byte, retry Retry, isRepe
 	var id stamp
 	var deposits []*Receipt
 	p, table := in.planOf(address, payload)
-	role := durableRole{isResend: isRepeat}
+	var role durableRole
+	if isRepeat {
+		role.makeResend()
+	}
 	if p != nil {
 		if names := in.link.retainedNames(address, p); len(names) > 0 {
 			id, deposits = in.logForMesh(names, payload, retry, table)
-			role.plan = p
+			role.setPlan(p)
 		}
 	}
 	hasAttempts := p != nil && p.hasTarget((*planTarget).isDurable)
@@ -95,10 +127,10 @@ func (in *Inlet) sendDurable(address string, payload []byte, retry Retry, isRepe
 		r.await(deposits)
 	}
 	if hasAttempts {
-		role.receipt = r
+		role.setReceipt(r)
 		return r, in.send(address, payload, nil, role, id)
 	}
-	if r != nil {
+	if r != nil { // The receipt waits only for its deposits.
 		r.endRouting(true)
 	}
 	if !isRepeat {
@@ -187,180 +219,4 @@ func (p *plan) leadsTo(t *planTarget, f func(*planTarget) bool) bool {
 		}
 	}
 	return f(t)
-}
-
-// mayGoTo reports whether f holds for the copy's target, or for any target that could be picked in
-// its place.
-func (c *Copy) mayGoTo(f func(*planTarget) bool) bool {
-	p := c.delivery.plan
-	for gi := range c.enclosingGroups() {
-		g := &p.groups[gi]
-		for i := 0; !g.rule.All() && i < len(g.targets); i++ {
-			if p.leadsTo(&g.targets[i], f) {
-				return true
-			}
-		}
-	}
-	return f(c.plannedTarget())
-}
-
-// splitDurable moves each new copy that may go to an amqp: hop to an attempt, which it adds to b.
-// It returns how many copies it removed from the delivery. The caller holds the lock.
-func (d *delivery) splitDurable(b *batch) (removed int) {
-	role := d.extra.durable
-	before := len(d.copies)
-	kept := 0
-	r := role.receipt
-	hasOthers := false
-	for i := range d.copies {
-		switch c := &d.copies[i]; {
-		case c.counts() && c.mayGoTo((*planTarget).isDurable) && !c.mayGoTo(r.hasGoneTo):
-			b.add(d.beginAttempt(c))
-		case role.isResend:
-			c.end(cause.Accepted, nil)
-			d.conn.countEnded(c)
-		default:
-			hasOthers = hasOthers || c.counts()
-			d.copies[kept] = *c
-			kept++
-		}
-	}
-	clear(d.copies[kept:])
-	d.copies = d.copies[:kept]
-	d.extra.onOutcome.clear() // The receipt does not wait for the other subscribers.
-	r.endRouting(hasOthers)
-	return before - kept
-}
-
-// beginAttempt makes an unsettled delivery of a durable message, and returns that delivery's
-// equivalent of c.
-func (d *delivery) beginAttempt(c *Copy) *Copy {
-	r := d.extra.durable.receipt
-	p := d.plan
-	a := r.newDelivery(d.link)
-	a.plan = p
-	a.seq = d.seq
-	x := a.extra
-	x.origin.setTag(d.extra.origin.tag)
-	x.identity.setStamp(d.extra.identity.stamp)
-	x.mesh.setPublish(d.extra.mesh.Publish)
-	x.durable.makeAttempt(!c.mayGoTo((*planTarget).isBroker))
-	if p.hops.neighbour {
-		a.stampForNeighbours()
-	}
-	if c.mayGoTo((*planTarget).isNeighbour) {
-		a.setPayload(withHandoverKey(a.Payload, []byte(encodedTrue)))
-	}
-	if d.traced {
-		a.joinTrace(d.extra.trace)
-	}
-	if len(p.picking) > 0 { // Another route may need several copies.
-		a.copies = make([]Copy, 0, p.maxCopies)
-	}
-	a.copies = append(a.copies, *c)
-	c = &a.copies[0]
-	c.delivery = a
-	a.awaitCopy(c.role)
-	if p.hops.member {
-		a.noteMemberCopies(a.conn.clock())
-	}
-	t := c.plannedTarget()
-	r.beginAttempt(t.hopName())
-	x.onOutcome.set(func(o Outcome) {
-		if x.failure.cause != cause.BackPressure && a.rescue(t, o) {
-			o = outcomeOf(cause.Accepted, nil)
-		}
-		if r.endAttempt(t, p, x.durable.isHandover, x.failure.cause, o) && a.traced {
-			x.trace.noteHeld()
-		}
-	})
-	return c
-}
-
-// newDelivery returns a delivery of the message that shares its payload. The caller holds the lock of l.
-func (r *Receipt) newDelivery(l *inboundLink) *delivery {
-	d := newDelivery(l.conn, l, nil)
-	d.receivedAt = r.receivedAt
-	d.setPayload(r.payload)
-	d.readHeader()
-	x := d.ensureExtras()
-	x.durable.setReceipt(r)
-	x.origin.setSource(l.inlet.source)
-	x.naming.lookUpAs(r.address)
-	l.credit.inFlight++
-	d.charge(deliveryBytes)
-	return d
-}
-
-// setPayload gives the message a payload that is well-formed, and never changes.
-func (m *Message) setPayload(payload []byte) {
-	m.Payload = payload
-	m.owned = true
-	wire.ScanHead(payload, &m.scan)
-	m.readMarks()
-}
-
-// resend routes a durable message again, for the hops that lack it. The copies leave with Flush.
-func (in *Inlet) resend(r *Receipt) {
-	c := in.conn
-	l := in.link
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	d := r.newDelivery(l)
-	l.seq++
-	d.seq = l.seq
-	d.Settled = true
-	d.extra.durable.makeResend()
-	p := c.node.plans.find(l, &d.Message)
-	switch {
-	case p.hasTarget(r.mayNeed) && !p.isRefused() && c.mayUse(l, d, p):
-		if c.node.traces.Any() {
-			l.beginTrace(d)
-			if d.traced {
-				d.traceRoutes(p)
-			}
-		}
-		c.node.makeCopies(d, p, &c.reader.batch)
-		return
-	case len(p.lookup.nulls) > 0:
-		c.node.stats.count.discarded.Add(1)
-		r.endRouting(false)
-	default:
-		r.awaitRoute(p)
-	}
-	d.accept()
-}
-
-// isAttempt reports whether the copy is the unsettled copy of a durable message.
-func (c *Copy) isAttempt() bool { return c.delivery.extras().durable.isAttempt }
-
-// isRetriedByOutbox reports whether the outbox handles the copy's failure, so that the copy gets no
-// dead letter. A rejection by the next router for lack of a route does get a dead letter.
-func (c *Copy) isRetriedByOutbox() bool {
-	role := &c.delivery.extras().durable
-	if !role.isAttempt {
-		return false
-	}
-	if c.cause == cause.BackPressure {
-		return true
-	}
-	return !role.isHandover && role.receipt.retry >= RetryOutages && c.outcome.Kind != wire.Rejected
-}
-
-// extendWait renews the timeout of a waiting attempt, and reports whether it did. It does so if a
-// timeout would only make the outbox send the copy to the same hop again, behind later messages.
-// The caller holds the lock of the copy's queue.
-func (c *Copy) extendWait(at int64) bool {
-	if !c.isAttempt() || c.delivery.extra.durable.receipt.retry < RetryOutages || c.delivery.isExpired(at) || c.hasAlternative() {
-		return false
-	}
-	n := c.queue.node
-	t := c.plannedTarget()
-	if s := n.table.Snapshot(); !c.delivery.plan.hasSameRoutes(n, s) { // A subscriber may have come or gone.
-		if r := s.Row(t.route.id); r == nil || r.Address != t.hop.Text {
-			return false
-		}
-	}
-	c.expires = c.delivery.expiry(at, t)
-	return true
 }

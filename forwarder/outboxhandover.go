@@ -2,7 +2,6 @@ package forwarder
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -11,6 +10,14 @@ import (
 // a hop takes over responsibility for a durable message. It accepts the attempt at the point where
 // it would acknowledge a sender of its own. From then on that hop does the retries, so its other
 // subscribers get the message only once.
+//
+// A neighbour splits the message that it takes over into two deliveries:
+//
+//	attempt with handoverKey --+--> the message: pre-settled, and routed with a Receipt of this router
+//	                           +--> a placeholder: holds the link's credit, and is accepted when that
+//	                                Receipt has any answer
+//
+// The receipt has its answer when it is on disk, or else when its hops have answered.
 
 // handoverKey is the delivery annotation that asks a neighbour to take a message over.
 const handoverKey = "x-opt-fingerpost-durable"
@@ -18,7 +25,7 @@ const handoverKey = "x-opt-fingerpost-durable"
 // Retry returns the value that an adapter should pass to [Inlet.SendDurable] when it forwards this
 // message.
 func (m *Message) Retry() Retry {
-	if role := &m.extras().durable; role.isAttempt {
+	if role := &m.extras().durable; role.isAttempt() {
 		return role.receipt.retry
 	}
 	return RetryBackPressure
@@ -50,105 +57,52 @@ func withHandoverKey(payload, value []byte) []byte {
 }
 
 // storeForNeighbour makes a neighbour's message a durable message of this node, if the neighbour
-// asks for that. The message is then routed pre-settled. A placeholder delivery holds the link's
-// credit until the receipt has an answer. While the outbox is full the message is not persisted, so
-// the answer is late and the missing credit slows the neighbour. The caller holds the lock.
+// asks for that. The caller holds the lock.
 func (l *inboundLink) storeForNeighbour(d *delivery) {
-	if !d.senderWaits() || d.stream != nil || d.isOpaque() || !hasAnnotation(d.scan.DeliveryAnnotations.Of(d.Payload), handoverKey) {
+	if !d.asksForHandover() {
 		return
 	}
-	c := l.conn
-	o := l.conn.node.outbox
 	d.setPayload(withHandoverKey(d.Payload, nil))
-	p, table := l.planAndTable(&d.Message)
-	isAllowed := c.mayUse(l, d, p)
-	isFull := l.isOutboxFull(l.target, p)
-	var deposits []*Receipt
-	if id, retry := d.extras().identity.stamp, RetryAll; isAllowed && id != (stamp{}) {
-		if isFull {
-			retry = RetryBackPressure
-		}
-		deposits, _ = c.node.logForMesh(l.retainedNames(l.target, p), id, &d.Message, retry, table)
-		d.extra.durable.setPlan(p)
-	}
-	r := o.add(l.target, d.Payload, RetryAll, isAllowed && p.hasTarget((*planTarget).isBroker) && !isFull)
-	r.await(deposits)
+	r := l.addHandover(d)
 
-	waiting := d.passSenderOn()
+	placeholder := d.passSenderOn()
 	d.Settled = true
 	l.credit.inFlight++
 	d.extra.durable.setReceipt(r)
 	d.extra.onOutcome.set(r.endUnrouted)
+	c := l.conn
 	r.thenLater(func(Outcome) {
 		c.lock()
 		defer c.release()
-		waiting.accept()
+		placeholder.accept()
 	})
 }
 
-// An adapter may itself send an acknowledged message to a hop that no route leads to, such as a
-// linked router that is unreachable. The adapter then deposits the message in the outbox, which
-// stores it, counts it and answers its sender. The outbox does not route a deposit: the adapter
-// sends and settles it.
+// asksForHandover reports whether a message has handoverKey, and is one that the outbox can hold.
+func (d *delivery) asksForHandover() bool {
+	canBeTaken := d.senderWaits() && d.stream == nil && !d.isOpaque()
+	return canBeTaken && hasAnnotation(d.scan.DeliveryAnnotations.Of(d.Payload), handoverKey)
+}
 
-// Deposit adds a message for a hop to the outbox, which stores it but does not route it. The
-// adapter sends the message itself, and then calls [Receipt.Settle]. The payload must be a
-// well-formed AMQP message, and must not change.
-func (n *Node) Deposit(hop string, payload []byte, retry Retry) *Receipt {
-	r := n.outbox.add(hop, payload, retry, true)
-	r.charge(hop)
+// addHandover retains a neighbour's message for the mesh, and adds it to the outbox. While the outbox is
+// full the message is taken all the same, but is not persisted. The answer is then late, and the missing
+// credit slows the neighbour.
+func (l *inboundLink) addHandover(d *delivery) *Receipt {
+	n := l.conn.node
+	p, table := l.planAndTable(&d.Message)
+	isAllowed := l.conn.mayUse(l, d, p)
+	isFull := l.isOutboxFull(l.target, p)
+	var deposits []*Receipt
+	if identity := &d.extras().identity; isAllowed && identity.hasStamp() {
+		retry := RetryAll
+		if isFull {
+			retry = RetryBackPressure // Such deposits are not persisted either.
+		}
+		deposits, _ = n.logForMesh(l.retainedNames(l.target, p), identity.stamp, &d.Message, retry, table)
+		d.extra.durable.setPlan(p)
+	}
+	mayStore := isAllowed && p.hasTarget((*planTarget).isBroker) && !isFull
+	r := n.outbox.add(l.target, d.Payload, RetryAll, mayStore)
+	r.await(deposits)
 	return r
-}
-
-// SetDepositor registers restore for a scheme. [Node.OpenOutbox] calls it, oldest first, for each
-// deposit that an earlier run has left for a hop of that scheme.
-func (n *Node) SetDepositor(scheme string, restore func(hop string, payload []byte, r *Receipt)) {
-	n.outbox.mu.Lock()
-	defer n.outbox.mu.Unlock()
-	n.outbox.depositors[scheme] = restore
-}
-
-// IsHopFull reports whether further deposits for a hop have to wait at their senders.
-func (n *Node) IsHopFull(hop string) bool { return n.outbox.isHopFull(hop) }
-
-// Settle removes a deposit from the outbox. Its sender gets the outcome, unless it has already been
-// answered. Call it once.
-func (r *Receipt) Settle(o Outcome) { r.endUnrouted(o) }
-
-// await keeps the receipt open until each deposit is answered. The caller must not have released the receipt yet.
-func (r *Receipt) await(deposits []*Receipt) {
-	for _, deposit := range deposits {
-		r.outbox.mu.Lock()
-		r.open++
-		r.outbox.mu.Unlock()
-		deposit.thenLater(r.endUnrouted)
-	}
-}
-
-func (r *Receipt) charge(hop string) {
-	r.outbox.mu.Lock()
-	defer r.outbox.mu.Unlock()
-	r.charged = append(r.charged, hop)
-	r.outbox.addBacklog(hop, r.size())
-}
-
-// returnDeposit reports whether a restored message is a deposit, and if so gives it back to its
-// adapter. A deposit whose adapter is missing stays stored. It must not be routed, because its
-// address names a hop, and a catch-all route would match that.
-func (o *outbox) returnDeposit(r *Receipt) bool {
-	scheme, _, hasScheme := strings.Cut(r.address, ":")
-	o.mu.Lock()
-	restore := o.depositors[scheme]
-	isName := !hasScheme || o.inlets[strings.ToLower(scheme)] != nil
-	o.mu.Unlock()
-	switch {
-	case restore != nil:
-		r.charge(r.address)
-		restore(r.address, r.payload, r)
-	case isName:
-		return false
-	default:
-		o.node.log.Warn("a stored message stays in the outbox: no adapter takes its address", "address", peerText(r.address))
-	}
-	return true
 }

@@ -13,6 +13,13 @@ import (
 // The mesh adapter therefore sees every durable message for each topic that the message passes,
 // whether or not the topic has routes. A neighbour retains the message under the same id, and so
 // recognises a repeat.
+//
+// Each router must get either a copy or a deposit, so both are decided by one snapshot of the table. For
+// example, B sends topic:news to a broker, and the link to B is lost:
+//
+//	before the message is planned    Retain finds no route to B, and makes a deposit
+//	while the message is held        logForMeshAgain makes a new plan, and the deposit
+//	while its attempt is on the way  rescue makes the deposit, and the attempt counts as accepted
 
 // Retainer keeps durable messages for the routers that cannot currently be routed to. Its methods
 // may run under a lock of the node, and may call no method of the node except [Node.Deposit] and
@@ -70,10 +77,13 @@ func (l *inboundLink) retainedNames(address string, p *plan) []string {
 	x := &l.conn.node.outbox.retainer
 	scheme, _ := routetable.ReservedScheme(address)
 	switch {
-	// The member that routed the message has retained it.
-	case x.Retainer == nil || l.inlet.filter != nil:
+	case x.Retainer == nil:
 		return nil
-	case scheme != x.scheme || l.inlet.own != "" || slices.Contains(p.retained, address): // The mesh retains its own publish.
+	case l.inlet.filter != nil: // The member that routed the message has retained it.
+		return nil
+	case l.inlet.own != "": // The mesh has retained its own publish under its address.
+		return p.retained
+	case scheme != x.scheme || slices.Contains(p.retained, address): // The address is no topic, or is listed.
 		return p.retained
 	}
 	return append([]string{address}, p.retained...)

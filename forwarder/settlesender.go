@@ -65,7 +65,7 @@ func (d *delivery) settle(o Outcome) {
 // isFromAdapter reports whether the delivery is one that an adapter has sent, and not a further attempt
 // that the outbox has made of it.
 func (d *delivery) isFromAdapter() bool {
-	return d.link != nil && d.link.kind == inletLink && !d.extras().durable.isAttempt
+	return d.link != nil && d.link.kind == inletLink && !d.extras().durable.isAttempt()
 }
 
 // sendDisposition sends the outcome. It returns true if the delivery keeps its credit until the

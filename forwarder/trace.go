@@ -147,7 +147,7 @@ func (d *delivery) traceRoutes(p *plan) {
 // traceOutcome records what the sender of a traced message is told.
 func (d *delivery) traceOutcome(o Outcome) {
 	x := d.extra.trace
-	if x.isDurable && (!d.extra.durable.isAttempt || (x.Outcome != "" && o.Kind == wire.Accepted)) {
+	if x.isDurable && (!d.extra.durable.isAttempt() || (x.Outcome != "" && o.Kind == wire.Accepted)) {
 		return
 	}
 	x.Outcome = o.Kind.String()
