@@ -76,10 +76,6 @@ func (x *meshPassage) noteClaimed(key arrivalKey) { x.claimed = append(x.claimed
 // noteRepeats records that some copies were dropped as repeats, and whether those were all.
 func (x *meshPassage) noteRepeats(areAll bool) { x.isRepeat = areAll }
 
-// flagMeshID is the sender flag of a copy whose annotation stampKey holds its mesh id. Without the
-// flag, that annotation was written by a client or is left from an earlier trip through the mesh.
-const flagMeshID = 4
-
 // meshID returns the message's id in the mesh, or zero.
 func (x *messageExtras) meshID() stamp { return cmp.Or(stamp(x.mesh.ID), x.identity.stamp) }
 

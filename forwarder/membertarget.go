@@ -2,11 +2,9 @@ package forwarder
 
 import (
 	"cmp"
-	"encoding/binary"
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -18,63 +16,13 @@ import (
 // that a group may or may not pick gets its own copy, because that copy may come back and be
 // rerouted without affecting the other interests.
 //
+// For example, the member b has two subscribers of "orders" with different selectors that both match, and
+// a competing consumer whose turn it is. b gets two copies: one that names both subscribers' interests, and
+// one that names the consumer's. memberannotation.go has the format.
+//
 // Copies travel on the peer's shards (hopshards.go), where each sender target has its own shard.
 // That keeps a sender's messages in order, whichever interests they are for. A large message or a
 // slow receiver does not hold up senders with other targets.
-
-// receiversKey is the delivery annotation of a copy for a member. Its value is binary: one byte of
-// sender flags, and then the entries.
-const receiversKey = "x-opt-fingerpost-receivers"
-
-// flagSeveralHops is the sender flag of a link that sends other messages to other hops. A stuck
-// receiver may then hold only a share of that link's credit: see Copy.isOverShare.
-const flagSeveralHops = 1
-
-// flagPulled is the sender flag of a message that a source has pulled and not yet settled.
-const flagPulled = 2
-
-// receiversEntry is one interest in the annotation, with the options of the routes that led to it.
-// It is encoded as four unsigned varints: id, flags, timeout in milliseconds, and retry + 1.
-type receiversEntry struct {
-	id        uint64
-	optional  bool
-	hasRivals bool // the sending router has other competing consumers for the copy
-	timeout   time.Duration
-	retry     int
-
-	hasNodesTimeout bool // see planTarget
-}
-
-func (e receiversEntry) append(dst []byte) []byte {
-	flags := bit(e.optional) | bit(e.hasRivals)<<1 | bit(e.hasNodesTimeout)<<2
-	for _, v := range [...]uint64{e.id, uint64(flags), uint64((e.timeout + time.Millisecond - 1).Milliseconds()), uint64(e.retry + 1)} {
-		dst = binary.AppendUvarint(dst, v)
-	}
-	return dst
-}
-
-// maxEntryValue bounds the timeout and the retry of an entry, so that no sum with them overflows.
-const maxEntryValue = 1<<31 - 1
-
-// parseReceivers decodes entries. ok is false if they are malformed.
-func parseReceivers(b []byte) (entries []receiversEntry, ok bool) {
-	for len(b) > 0 {
-		var v [4]uint64
-		for i := range v {
-			var n int
-			v[i], n = binary.Uvarint(b)
-			if n <= 0 {
-				return nil, false
-			}
-			b = b[n:]
-		}
-		entries = append(entries, receiversEntry{
-			id: v[0], optional: v[1]&1 != 0, hasRivals: v[1]&2 != 0, hasNodesTimeout: v[1]&4 != 0,
-			timeout: time.Duration(min(v[2], maxEntryValue)) * time.Millisecond, retry: int(min(v[3], maxEntryValue)) - 1,
-		})
-	}
-	return entries, true
-}
 
 // memberTarget is the part of a planTarget that leads to a member.
 type memberTarget struct {
@@ -116,7 +64,7 @@ func (t *planTarget) join(other *planTarget) {
 		e.optional = e.optional && old.optional
 		e.timeout = old.timeout
 		e.hasNodesTimeout = old.hasNodesTimeout
-		if old.retry < 0 || (e.retry >= 0 && old.retry > e.retry) {
+		if old.retry < 0 || (e.retry >= 0 && old.retry > e.retry) { // The higher limit wins, and a negative one is none.
 			e.retry = old.retry
 		}
 	}
@@ -130,28 +78,47 @@ func (b *planner) concludeMembers() {
 		if t.member == nil {
 			continue
 		}
-		in := t.member.first
-		if all := b.all[in.conn]; t.inPickOneGroup && all != nil {
-			// This receiver gets the message anyway, and must not get it twice.
-			if e, ok := all.member.entries[in]; ok {
-				e.optional = e.optional && t.optional
-				all.member.entries[in] = e
-				t.outlet = all.outlet
-			}
+		if t.inPickOneGroup {
+			b.shareCopy(t)
 		}
 		if g.rule.ByLoad() {
-			e := t.member.entries[in]
-			e.hasRivals = len(g.targets) > 1
 			g.byCredit = true
-			t.member.entries[in] = e
+			t.member.setRivals(len(g.targets) > 1)
 		}
 	}
 	for _, t := range b.plan.targets {
-		if m := t.member; m != nil {
-			for _, e := range slices.SortedFunc(maps.Values(m.entries), func(a, b receiversEntry) int { return cmp.Compare(a.id, b.id) }) {
-				m.encoded = e.append(m.encoded)
-			}
+		if t.member != nil {
+			t.member.encode()
 		}
+	}
+}
+
+// shareCopy makes a target that a group may pick use its member's shared copy, if that names the same
+// interest. Those receivers get the message anyway, and must not get it twice.
+func (b *planner) shareCopy(t *planTarget) {
+	in := t.member.first
+	shared := b.all[in.conn]
+	if shared == nil {
+		return
+	}
+	if e, ok := shared.member.entries[in]; ok {
+		e.optional = e.optional && t.optional
+		shared.member.entries[in] = e
+		t.outlet = shared.outlet
+	}
+}
+
+func (t *memberTarget) setRivals(hasRivals bool) {
+	e := t.entries[t.first]
+	e.hasRivals = hasRivals
+	t.entries[t.first] = e
+}
+
+// encode fills t.encoded, in the order of the ids.
+func (t *memberTarget) encode() {
+	byID := func(a, b receiversEntry) int { return cmp.Compare(a.id, b.id) }
+	for _, e := range slices.SortedFunc(maps.Values(t.entries), byID) {
+		t.encoded = e.append(t.encoded)
 	}
 }
 
@@ -201,48 +168,14 @@ func (c *Copy) addRemoteBusy(copies int32) {
 
 func (q *sendQueue) leadsToMember() bool { return q.peer != nil && q.peer.member != nil }
 
-// appendForMember appends the annotations of a copy for a member, which name its receivers there.
-func (q *sendQueue) appendForMember(dst []byte, cp *Copy, at int64) []byte {
-	const vbin8, vbin32 = 0xa0, 0xb0
-	m := &cp.delivery.Message
-	entries := cp.plannedTarget().member.encoded
-	var flags byte
-	if l := cp.delivery.link; l != nil && l.sendsByMessage() && l.recent.areSeveral(at) {
-		flags = flagSeveralHops
-	}
-	if m.isPulled() {
-		flags |= flagPulled
-	}
-	if m.extras().hasMeshID() {
-		flags |= flagMeshID
-	}
-	dst, start := wire.BeginSection(dst, wire.CodeDeliveryAnnotations)
-	dst = wire.AppendKey(dst, receiversKey)
-	if size := 1 + len(entries); size < 256 {
-		dst = append(dst, vbin8, byte(size), flags)
-	} else {
-		dst = append(binary.BigEndian.AppendUint32(append(dst, vbin32), uint32(size)), flags)
-	}
-	dst = append(dst, entries...)
-	n := 1
-	var others wire.Entries
-	others.Reset(m.scan.DeliveryAnnotations.Of(m.Payload))
-	for others.Next() {
-		if string(others.Key()) != receiversKey {
-			dst = append(dst, others.Entry()...)
-			n++
-		}
-	}
-	return m.appendAnnotationsForMember(wire.EndSection(dst, start, n))
-}
-
 // handleMemberOutcome subtracts an ended copy from its remote interest's busy count. If the member
 // has handed the copy back unsent, the copy is treated as if a local send queue had returned it.
 // The caller holds the lock of d.conn.
 func (d *delivery) handleMemberOutcome(c *Copy) {
 	c.addRemoteBusy(-1)
 	t := c.plannedTarget()
-	if t.member == nil || c.cause.Rule().Member == "" || c.outcome.Kind != wire.Released || c.delivery.Settled {
+	isHandedBack := t.member != nil && c.cause.Rule().Member != "" && c.outcome.Kind == wire.Released
+	if !isHandedBack || c.delivery.Settled {
 		return
 	}
 	c.state = copyQueued
@@ -263,74 +196,3 @@ func (d *delivery) hasOtherRequiredCopy(c *Copy) bool {
 	}
 	return false
 }
-
-// When competing consumers are at several members, least-busy adds these penalties to their loads.
-// A local consumer with credit therefore always wins. Among the others, a consumer without credit
-// is chosen only when the consumers with credit have noCreditLoad more copies in flight. That
-// penalty is small because members announce their credit only at each tick, and a consumer that
-// asks for one message at a time is without credit most of the time.
-const (
-	elsewhereLoad = 1 << 24
-	noCreditLoad  = 32
-)
-
-// loadInCluster returns the load by which a target is chosen, if its group has byCredit set. b may
-// be nil.
-func (t *planTarget) loadInCluster(b *batch) int {
-	if t.member != nil {
-		return t.member.first.load()
-	}
-	chosen := b.count(t)
-	if t.consumer != nil {
-		return t.consumer.load(chosen)
-	}
-	return elsewhereLoad + t.busy() + chosen
-}
-
-func (in *remoteInterest) load() int {
-	if in.hasCredit.Load() {
-		return elsewhereLoad + in.Busy()
-	}
-	return elsewhereLoad + noCreditLoad + in.Busy()
-}
-
-// load returns the load of a competing consumer. coming is the number of copies already chosen for
-// it.
-func (r *receiver) load(coming int) int {
-	if int(r.spareCredit.Load()) > coming {
-		return r.Busy() + coming
-	}
-	return elsewhereLoad + noCreditLoad + r.Busy() + coming
-}
-
-// isIdle reports whether a target would send a copy at once. Any goroutine may call it.
-func (t *planTarget) isIdle() bool {
-	if t.member != nil {
-		return t.member.first.Present() && t.member.first.hasCredit.Load()
-	}
-	return t.queue != nil && t.queue.isIdle()
-}
-
-// maxRivalRoutes bounds the routes of one pattern that hasRivalElsewhere reads.
-const maxRivalRoutes = 1024
-
-// hasRivalElsewhere reports whether another member may have a consumer with credit that competes
-// with this queue's consumer. The caller holds the lock.
-func (q *sendQueue) hasRivalElsewhere() bool {
-	if !q.competes || q.link == nil || q.node.cluster.membership.Load() == nil {
-		return false
-	}
-	routes, ok := q.node.table.Snapshot().RowsOf(q.link.Context.(*receiver).pattern(), maxRivalRoutes)
-	for _, r := range routes {
-		if name, isRemote := strings.CutPrefix(r.Origin, routetable.OriginMember); isRemote {
-			if in := q.node.cluster.remoteInterest(name); in != nil && in.hasCredit.Load() {
-				return true
-			}
-		}
-	}
-	return !ok
-}
-
-// mayHandBack reports whether the copy came from a member that has other consumers for it, and that
-// awaits its outcome.
-func (c *Copy) mayHandBack() bool { return c.delivery.plan.hasRivals && !c.delivery.wantsNoOutcome() }

@@ -1,0 +1,153 @@
+package forwarder
+
+import (
+	"encoding/binary"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// The router where a message enters does all the routing. So a copy for a member has to say which
+// receivers there should get it, and by which options. It does so in a delivery annotation, whose value is
+// binary: one byte of sender flags, and then an entry for each interest. For example:
+//
+//	02           flagPulled
+//	07           the interest 7
+//	00           required, without rivals, and with its route's own timeout
+//	b0 ea 01     a timeout of 30,000 ms
+//	00           no limit on retries
+//
+// Members of different releases read each other's annotations, so this format must not change.
+
+// receiversKey is the name of that annotation.
+const receiversKey = "x-opt-fingerpost-receivers"
+
+// flagSeveralHops is the sender flag of a link that sends other messages to other hops. A stuck
+// receiver may then hold only a share of that link's credit: see Copy.isOverShare.
+const flagSeveralHops = 1
+
+// flagPulled is the sender flag of a message that a source has pulled and not yet settled.
+const flagPulled = 2
+
+// flagMeshID is the sender flag of a copy whose annotation stampKey holds its mesh id. Without the
+// flag, that annotation was written by a client or is left from an earlier trip through the mesh.
+const flagMeshID = 4
+
+// receiversEntry is one interest in the annotation, with the options of the routes that led to it.
+// It is encoded as four unsigned varints: id, flags, timeout in milliseconds, and retry + 1.
+type receiversEntry struct {
+	id        uint64
+	optional  bool
+	hasRivals bool // the sending router has other competing consumers for the copy
+	timeout   time.Duration
+	retry     int
+
+	hasNodesTimeout bool // see planTarget
+}
+
+// These are the flags of an entry.
+const (
+	entryOptional = 1 << iota
+	entryHasRivals
+	entryHasNodesTimeout
+)
+
+func (e receiversEntry) append(dst []byte) []byte {
+	flags := bit(e.optional)*entryOptional | bit(e.hasRivals)*entryHasRivals | bit(e.hasNodesTimeout)*entryHasNodesTimeout
+	dst = binary.AppendUvarint(dst, e.id)
+	dst = binary.AppendUvarint(dst, uint64(flags))
+	dst = binary.AppendUvarint(dst, uint64((e.timeout + time.Millisecond - 1).Milliseconds()))
+	return binary.AppendUvarint(dst, uint64(e.retry+1))
+}
+
+// maxEntryValue bounds the timeout and the retry of an entry, so that no sum with them overflows.
+const maxEntryValue = 1<<31 - 1
+
+// parseReceivers decodes entries. ok is false if they are malformed.
+func parseReceivers(b []byte) (entries []receiversEntry, ok bool) {
+	for len(b) > 0 {
+		var v [4]uint64
+		for i := range v {
+			var n int
+			v[i], n = binary.Uvarint(b)
+			if n <= 0 {
+				return nil, false
+			}
+			b = b[n:]
+		}
+		entries = append(entries, receiversEntry{
+			id:              v[0],
+			optional:        v[1]&entryOptional != 0,
+			hasRivals:       v[1]&entryHasRivals != 0,
+			hasNodesTimeout: v[1]&entryHasNodesTimeout != 0,
+			timeout:         time.Duration(min(v[2], maxEntryValue)) * time.Millisecond,
+			retry:           int(min(v[3], maxEntryValue)) - 1,
+		})
+	}
+	return entries, true
+}
+
+// appendForMember appends the annotations of a copy for a member, which name its receivers there.
+func (q *sendQueue) appendForMember(dst []byte, cp *Copy, at int64) []byte {
+	const vbin8, vbin32 = 0xa0, 0xb0
+	m := &cp.delivery.Message
+	entries := cp.plannedTarget().member.encoded
+	flags := cp.delivery.senderFlags(at)
+	dst, start := wire.BeginSection(dst, wire.CodeDeliveryAnnotations)
+	dst = wire.AppendKey(dst, receiversKey)
+	if size := 1 + len(entries); size < 256 {
+		dst = append(dst, vbin8, byte(size), flags)
+	} else {
+		dst = append(binary.BigEndian.AppendUint32(append(dst, vbin32), uint32(size)), flags)
+	}
+	dst = append(dst, entries...)
+	n := 1
+	var others wire.Entries
+	others.Reset(m.scan.DeliveryAnnotations.Of(m.Payload))
+	for others.Next() {
+		if string(others.Key()) != receiversKey {
+			dst = append(dst, others.Entry()...)
+			n++
+		}
+	}
+	return m.appendAnnotationsForMember(wire.EndSection(dst, start, n))
+}
+
+// senderFlags returns the first byte of the annotation.
+func (d *delivery) senderFlags(at int64) (flags byte) {
+	if l := d.link; l != nil && l.sendsByMessage() && l.recent.areSeveral(at) {
+		flags = flagSeveralHops
+	}
+	if d.isPulled() {
+		flags |= flagPulled
+	}
+	if d.extras().hasMeshID() {
+		flags |= flagMeshID
+	}
+	return flags
+}
+
+// scanFromMember finds the member's annotation in a message whose format is not AMQP's. Only that
+// annotation precedes the opaque part.
+func (m *Message) scanFromMember() {
+	if !m.isOpaque() || m.scan.Bare != 0 {
+		return
+	}
+	if rest, err := wire.SkipValue(m.Payload); err == nil {
+		end := len(m.Payload) - len(rest)
+		m.scan = wire.Sections{DeliveryAnnotations: wire.Span{End: uint32(end)}, Bare: end}
+	}
+}
+
+// receivers returns the value of receiversKey, or nil, and whether that is the only delivery annotation.
+func (m *Message) receivers() (value []byte, isAlone bool) {
+	var entries wire.Entries
+	entries.Reset(m.scan.DeliveryAnnotations.Of(m.Payload))
+	for entries.Next() {
+		if string(entries.Key()) == receiversKey {
+			value, _ = textOf(entries.Value())
+			return value, entries.Len() == 1
+		}
+	}
+	return nil, false
+}
