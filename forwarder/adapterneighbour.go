@@ -12,15 +12,15 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// An adapter links routers into a mesh by its own protocol, but AMQP messages need credit, streaming and
-// outcomes all the way. So the adapter gives the node a byte stream to each such router, and the node runs
-// an AMQP connection over it. The other router is then a peer like a dialled hop, with a send queue for
-// each address:
+// An adapter links routers into a mesh by its own protocol, but AMQP messages need credit, streaming
+// and outcomes all the way. So the adapter gives the node a byte stream to each such router, and the
+// node runs an AMQP connection over it. The other router is then a peer like a dialled hop, with a
+// send queue for each address:
 //
 //	NewNeighbour ---> connected <---> disconnected ---> Leave ---> removed
 //
-// One end connects by NeighbourOptions.Dial, and the other by Take. adapterrepeats.go recognises a message
-// that arrives by two paths.
+// One end connects by NeighbourOptions.Dial, and the other by Take. adapterrepeats.go recognises a
+// message that arrives by two paths.
 
 // Neighbour is another router that an adapter is connected to. Either end may open the AMQP
 // connection between them. AMQP messages use that connection whatever protocol the adapter speaks,

@@ -17,8 +17,8 @@ import (
 //	first   from B  (stamp, topic:news) is new    it is recorded and routed
 //	second  from C  (stamp, topic:news) is known  it is accepted and dropped
 //
-// If the first is not accepted in the end, its record is removed, so that it can be sent again. The same
-// message under another address is no repeat; adaptertranslation.go deals with that.
+// If the first is not accepted in the end, its record is removed, so that it can be sent again. The
+// same message under another address is no repeat; adaptertranslation.go deals with that.
 
 // stampKey is the annotation between nodes that identifies a message arriving by two paths. Its 16
 // bytes are the id of the first node and the message's number there.

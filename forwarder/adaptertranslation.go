@@ -12,9 +12,9 @@ import (
 // so a message can reach the topic both here and through a neighbour. The rule is that a router
 // serves each topic once for each message: the first delivery to reach the topic claims it.
 //
-// For example, A and B both have the route topic:eu → topic:all. A message for topic:eu enters at A, and
-// B gets it twice with the same stamp: as topic:eu, and translated as topic:all. A claim and an arrival
-// (adapterrepeats.go) are the same entry of Node.repeats, so the order does not matter:
+// For example, A and B both have the route topic:eu → topic:all. A message for topic:eu enters at A,
+// and B gets it twice with the same stamp: as topic:eu, and translated as topic:all. A claim and an
+// arrival (adapterrepeats.go) are the same entry of Node.repeats, so the order does not matter:
 //
 //	first at B  it records                           the second
 //	topic:eu    its arrival, and claims topic:all    is dropped as a repeat when it arrives

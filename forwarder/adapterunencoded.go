@@ -2,9 +2,10 @@ package forwarder
 
 import "github.com/fingerpost/fingerpost/forwarder/internal/cause"
 
-// A message that goes from one client of an adapter to others of the same adapter need never become an
-// AMQP message. For example, a Rembus client publishes 100 messages with QoS 0 to a topic that has two Rembus
-// subscribers. The adapter hands its own frames to those two, and the node only finds them and counts.
+// A message that goes from one client of an adapter to others of the same adapter need never become
+// an AMQP message. For example, a Rembus client publishes 100 messages with QoS 0 to a topic that
+// has two Rembus subscribers. The adapter hands its own frames to those two, and the node only finds
+// them and counts.
 
 // SendStraight does what Send and Flush would do for n pre-settled messages to one address, without
 // encoding them as AMQP messages. It applies only if no trace is running, and if the table copies

@@ -36,7 +36,7 @@ func (d *delivery) letterForMessage(why cause.Cause, o Outcome) *deadLetter {
 		return nil // A carrier leaves the message in its queue.
 	case why.Rule().Letter == cause.NoLetter, d.isDeadLetter():
 		return nil
-	case why.IsLoop() && c.peerID != "" && l.rules().isPushed:
+	case why.IsLoop() && c.claimsRouter() && l.rules().isPushed:
 		return nil // Only the first router knows whether another copy was delivered, which makes the loop harmless.
 	}
 

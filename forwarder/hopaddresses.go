@@ -7,8 +7,8 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// A hop may have several addresses. Package failover remembers, for the whole node, which of them answer
-// and how many connections each has. This file connects a peer to that record.
+// A hop may have several addresses. Package failover remembers, for the whole node, which of them
+// answer and how many connections each has. This file connects a peer to that record.
 
 // failoverHop describes a hop to package failover.
 func (hs *hopSet) failoverHop(endpoint *routetable.Hop) failover.Hop {

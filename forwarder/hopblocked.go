@@ -17,9 +17,9 @@ import (
 // A hop is blocked if one of its links is blocked, and no link has accepted anything for
 // BlockedAfter.
 //
-// For example, a broker stops giving credit for "orders" and goes on taking "audit". After 5 s the link
-// to "orders" is blocked, and its waiting copies move to other routes if they have any. The hop is not
-// blocked. If "audit" stops too, the hop is blocked 5 s later.
+// For example, a broker stops giving credit for "orders" and goes on taking "audit". After 5 s the
+// link to "orders" is blocked, and its waiting copies move to other routes if they have any. The hop
+// is not blocked. If "audit" stops too, the hop is blocked 5 s later.
 //
 // The clock stores timestamps, and the states are computed from them. The peer's lock guards
 // everything here that is not atomic.

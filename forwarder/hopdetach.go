@@ -8,14 +8,15 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// An outbound link can end because of its target, because of one message, or for no fault at all, and the
-// peer rarely says which. Attaching again at once would hammer a broker whose queue is missing, and waiting
-// would delay good messages behind a bad one. So the end is first classified, and then acted on.
+// An outbound link can end because of its target, because of one message, or for no fault at all,
+// and the peer rarely says which. Attaching again at once would hammer a broker whose queue is
+// missing, and waiting would delay good messages behind a bad one. So the end is first classified,
+// and then acted on.
 //
-// For example, a broker ends a link with an error. If the link has sent nothing, it was refused: the route
-// counts as down, and the next attach is sent after a second. If it has carried messages, one of those may
-// be the cause: they go into quarantine (quarantine.go), and the link is replaced at once. In either case
-// the waiting copies stay queued.
+// For example, a broker ends a link with an error. If the link has sent nothing, it was refused: the
+// route counts as down, and the next attach is sent after a second. If it has carried messages, one
+// of those may be the cause: they go into quarantine (quarantine.go), and the link is replaced at
+// once. In either case the waiting copies stay queued.
 
 // linkEnd has the facts about the end of an outbound link.
 type linkEnd struct {
@@ -40,8 +41,8 @@ const (
 	detachRefused                     // the peer does not want the link now
 )
 
-// handleDetached keeps the copies of a lost link, and decides when it is replaced. The caller holds the
-// lock.
+// handleDetached keeps the copies of a lost link, and decides when it is replaced. The caller holds
+// the lock.
 func (q *sendQueue) handleDetached(err error) {
 	at := now()
 	end := q.forgetLink(err)
@@ -139,8 +140,9 @@ func (q *sendQueue) reattachAtOnce() {
 	q.peer.recovery.attachDue = true
 }
 
-// handleBreak replaces a link that a message may have broken. It does so at once, so that other messages
-// do not wait. A link that breaks again within reattachAfter counts as refused between attempts.
+// handleBreak replaces a link that a message may have broken. It does so at once, so that other
+// messages do not wait. A link that breaks again within reattachAfter counts as refused between
+// attempts.
 func (q *sendQueue) handleBreak(why quarantine.Refusal, at int64) {
 	isRepeated := q.attachment.noteBreak(at)
 	switch {

@@ -15,8 +15,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/net/silence"
 )
 
-// A peer has one goroutine while it is needed. It dials the hop's addresses in turn, waits for the end of
-// the connection, and starts again after a pause that grows from 100 ms to 5 s:
+// A peer has one goroutine while it is needed. It dials the hop's addresses in turn, waits for the
+// end of the connection, and starts again after a pause that grows from 100 ms to 5 s:
 //
 //	ensureConnected  starts the goroutine
 //	  redial         repeats serveOnce for as long as isNeeded

@@ -12,8 +12,8 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// A send queue to a dialled hop outlives its links and connections. It attaches a link when it has a copy
-// and its peer is connected, and its copies wait while it has none:
+// A send queue to a dialled hop outlives its links and connections. It attaches a link when it has a
+// copy and its peer is connected, and its copies wait while it has none:
 //
 //	         attach          handleAttached
 //	no link -------> asked -----------------> attached

@@ -246,8 +246,8 @@ func (p *peer) use(c *conn, s *engine.Session) {
 	p.owner.attach(c)
 }
 
-// claimsRouter reports whether the other end says that it is a Fingerpost router. Any client can say so:
-// see conn.isRouter.
+// claimsRouter reports whether the other end says that it is a Fingerpost router. Any client can say
+// so: see conn.isRouter.
 func (c *conn) claimsRouter() bool { return c.peerID != "" }
 
 // attach attaches the reply link and the links of the send queues.

@@ -2,12 +2,12 @@ package forwarder
 
 import "github.com/fingerpost/fingerpost/forwarder/internal/cause"
 
-// A copy that is in flight when its link breaks is in doubt: the hop may have it or not. It is sent again
-// on the next link, ahead of the waiting copies and with a higher delivery-count.
+// A copy that is in flight when its link breaks is in doubt: the hop may have it or not. It is sent
+// again on the next link, ahead of the waiting copies and with a higher delivery-count.
 //
-// For example, a route has no retry option, and the link breaks 20 s into a timeout of 30 s. The copy gets
-// 30 s anew. Later breaks do not extend that time, and the first break after it ends the copy as in doubt.
-// With retry 0 the first break does. A pre-settled copy is never sent again.
+// For example, a route has no retry option, and the link breaks 20 s into a timeout of 30 s. The
+// copy gets 30 s anew. Later breaks do not extend that time, and the first break after it ends the
+// copy as in doubt. With retry 0 the first break does. A pre-settled copy is never sent again.
 
 // resendLater keeps a copy of a broken link for handleDetached, or ends it. The caller holds the lock.
 func (q *sendQueue) resendLater(cp *Copy) {

@@ -5,9 +5,9 @@ import "slices"
 // A peer may allow fewer links than the node has shards. A shard that gets no link is therefore merged
 // into one that has a link, and its senders only lose their isolation.
 //
-// For example, a broker accepts the links of the shards 3 and 8, and refuses that of 12. The copies of 12
-// move to the less busy of the two, and so do its later copies. When that shard is retired, 12 is retired
-// with it, and may ask for a link again. If no shard has a link, the hop counts as down.
+// For example, a broker accepts the links of the shards 3 and 8, and refuses that of 12. The copies
+// of 12 move to the less busy of the two, and so do its later copies. When that shard is retired, 12
+// is retired with it, and may ask for a link again. If no shard has a link, the hop counts as down.
 
 // refusesShards reports whether the peer has refused a shard's link. Remembering this for the whole
 // peer saves each new sender from discovering it with its first messages.

@@ -15,8 +15,9 @@ import (
 // for targets, and the last maxShards for anonymous links. Two targets, or two anonymous links, share
 // a shard only when all are in use.
 //
-// For example, three clients send to "orders" and one to "audit", all by a route to amqp://broker. The three
-// share one shard and the fourth has another, so a large audit message delays no order.
+// For example, three clients send to "orders" and one to "audit", all by a route to amqp://broker,
+// and their messages have a "to". The three share one shard and the fourth has another, so a large
+// audit message delays no order.
 
 const maxShards = 255
 

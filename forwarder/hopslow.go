@@ -8,10 +8,10 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 )
 
-// A sender has one credit window for all its hops, so one slow hop could use it up and stop the rest.
-// Two rules prevent that. A pre-settled copy for a slow hop is demoted if its sender has a faster hop:
-// the sender no longer waits for it, and the hard limit may drop it. And if a link sends other messages
-// to other hops, a stuck hop may hold only a quarter of that link's credit.
+// A sender has one credit window for all its hops, so one slow hop could use it up and stop the
+// rest. Two rules prevent that. A pre-settled copy for a slow hop is demoted if its sender has a
+// faster hop: the sender no longer waits for it, and the hard limit may drop it. And if a link sends
+// other messages to other hops, a stuck hop may hold only a quarter of that link's credit.
 //
 // For example, pre-settled prices go to two receivers, and one stops reading. Once its queue has been
 // full for 100 ms, its copies are demoted, and the other receiver sets the pace. If both are slow, the

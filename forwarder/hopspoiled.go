@@ -7,13 +7,13 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// A streamed copy may have to be cut short, and only Fingerpost routers are known to honour an abort. At
-// any other peer the link is then spoiled: the only way to take the half message back is to detach it. A
-// dialled hop gets a new link at once, and a client is told to attach again.
+// A streamed copy may have to be cut short, and only Fingerpost routers are known to honour an
+// abort. At any other peer the link is then spoiled: the only way to take the half message back is
+// to detach it. A dialled hop gets a new link at once, and a client is told to attach again.
 
-// awaitBeforeDetach is how long a spoiled link waits for the outcomes of its earlier messages. RabbitMQ
-// stores those messages but sends no outcome after a detach, so without the wait they would be resent and
-// stored twice.
+// awaitBeforeDetach is how long a spoiled link waits for the outcomes of its earlier messages.
+// RabbitMQ stores those messages but sends no outcome after a detach, so without the wait they would
+// be resent and stored twice.
 const awaitBeforeDetach = 2 * time.Second
 
 // detachSpoiled detaches the spoiled links: see awaitBeforeDetach. The node's clock flushes every

@@ -9,7 +9,8 @@ import "time"
 //	a connection without traffic for idlePeer     is closed
 //	a peer without queues and without connection  is removed
 //
-// A plan may still point to a retired queue, and its next copy brings the queue back: see peer.reinstate.
+// A plan may still point to a retired queue, and its next copy brings the queue back: see
+// peer.reinstate.
 
 // idlePeer is how long a connection to a peer is kept without traffic.
 const idlePeer = 5 * time.Minute

@@ -75,7 +75,7 @@ func (c *conn) handleSenderAttach(l *engine.Link) *engine.LinkError {
 	if in.kind == neighbourLink {
 		in.inlet.filter = c.dialled.neighbour.Filter
 	}
-	if in.kind == senderLink && c.peerID == "" {
+	if in.kind == senderLink && !c.claimsRouter() {
 		in.clientSession = l.Session()
 	}
 	if err := c.mayName(in); err != nil {
@@ -155,7 +155,7 @@ func (m *Message) isOpaque() bool { return m.Format != 0 }
 // failed.
 func (c *conn) scanHead(d *delivery) bool {
 	if d.isOpaque() {
-		d.scanOpaque(c.peerID != "")
+		d.scanOpaque(c.claimsRouter())
 	} else if err := wire.ScanHead(d.Payload, &d.scan); err != nil {
 		d.reject(cause.Refused, wire.CondDecodeError, err.Error())
 		return false

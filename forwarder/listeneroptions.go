@@ -114,7 +114,7 @@ const (
 // rejectsFailures reports whether the other end is a client that gets every failure as a rejection.
 // A router never does, since it would treat a rejection as final and not try its other routes.
 func (c *conn) rejectsFailures() bool {
-	return c.client.accepted && c.peerID == "" && c.member == nil && c.node.access.Load().options(c.client.listener).RejectFailures
+	return c.client.accepted && !c.claimsRouter() && c.member == nil && c.node.access.Load().options(c.client.listener).RejectFailures
 }
 
 // asRejection returns the rejection that replaces a released or a modified outcome.

@@ -149,7 +149,8 @@ func (c *conn) checkReturn(l *inboundLink, d *delivery, via []byte) bool {
 	return true
 }
 
-// countPasses returns how often the encoded viaKey names this node, or a member that counts as this node.
+// countPasses returns how often the encoded viaKey names this node, or a member that counts as this
+// node.
 func (l *inboundLink) countPasses(via []byte) int {
 	// Ids are random and have a fixed length, so a byte search is as good as parsing the list.
 	passes := bytes.Count(via, bytesOf(l.conn.node.id))

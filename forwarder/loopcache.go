@@ -3,9 +3,9 @@ package forwarder
 import "bytes"
 
 // Most messages that go from one router to the next carry the same loop marks as the message before.
-// Each connection therefore remembers the last marks that it wrote and read. It then need not
-// encode or parse them again. For example, a million messages for "orders" without annotations of their
-// own cost the first router one encoding of x-opt-via and the passes, and the second router one check.
+// Each connection therefore remembers the last marks that it wrote and read. It then need not encode
+// or parse them again. For example, a million messages for "orders" without annotations of their own
+// cost the first router one encoding of x-opt-via and the passes, and the second router one check.
 
 // maxCachedMarks bounds the bytes that a connection remembers, for an address and for annotations.
 const maxCachedMarks = 512

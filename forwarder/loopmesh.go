@@ -9,8 +9,9 @@ import (
 // forth. A router therefore makes no copy for a neighbour that has had the message under the
 // same address. The marks of loop.go tell which have.
 //
-// For example, a message for topic:news has come from A through B to C. C sends it to neither of them. If
-// C translates it to topic:all, both get that, unless they have routed it by topic:all themselves.
+// For example, a message for topic:news has come from A through B to C. C sends it to neither of
+// them. If C translates it to topic:all, both get that, unless they have routed it by topic:all
+// themselves.
 
 // passedInMesh reports whether the given node has had a message under an address, since the
 // message entered the mesh.

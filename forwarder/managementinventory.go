@@ -150,7 +150,7 @@ func (n *Node) Connections() []Connection {
 func (c *conn) container() string {
 	open := c.transport.Engine.Remote()
 	id := open.ContainerID
-	if c.peerID != "" {
+	if c.claimsRouter() {
 		id = routerName(open)
 	}
 	return id[:min(len(id), 200)]

@@ -8,8 +8,8 @@ import (
 )
 
 // The router where a message enters does all the routing. So a copy for a member has to say which
-// receivers there should get it, and by which options. It does so in a delivery annotation, whose value is
-// binary: one byte of sender flags, and then an entry for each interest. For example:
+// receivers there should get it, and by which options. It does so in a delivery annotation, whose
+// value is binary: one byte of sender flags, and then an entry for each interest. For example:
 //
 //	02           flagPulled
 //	07           the interest 7

@@ -6,17 +6,18 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Competing consumers may be attached at several members. A message should go to one that can take it at
-// once, and preferably without crossing to another member. So least-busy adds penalties to their loads:
+// Competing consumers may be attached at several members. A message should go to one that can take
+// it at once, and preferably without crossing to another member. So least-busy adds penalties to
+// their loads:
 //
 //	consumer                  load
 //	here, with credit         its copies
 //	elsewhere, with credit    its copies + elsewhereLoad
 //	anywhere, without credit  its copies + elsewhereLoad + noCreditLoad
 //
-// A local consumer with credit therefore always wins. The penalty for having no credit is small because
-// members announce their credit only at each tick, and a consumer that asks for one message at a time is
-// without credit most of the time.
+// A local consumer with credit therefore always wins. The penalty for having no credit is small
+// because members announce their credit only at each tick, and a consumer that asks for one message
+// at a time is without credit most of the time.
 
 // These are the penalties.
 const (

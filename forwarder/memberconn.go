@@ -21,8 +21,8 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// A router needs routes to the receivers at each other member. It learns them on the connection that it
-// dials to that member, as announcements on one link:
+// A router needs routes to the receivers at each other member. It learns them on the connection that
+// it dials to that member, as announcements on one link:
 //
 //	a                                  b
 //	attach to receiversAddress  ---->
@@ -30,7 +30,8 @@ import (
 //	adds a route to each, reports a gap if it owes one, and counts b as connected
 //	                            <----  from then on, the changes
 //
-// The routes outlive the connection, so that a short break loses nothing. member.go decides when they go.
+// The routes outlive the connection, so that a short break loses nothing. member.go decides when
+// they go.
 
 // processProperty is the property of a member's open frame that changes at each start of its
 // process, so that a restart can be detected. Release 0.1.1 does not send it.

@@ -29,8 +29,8 @@ type fromMember struct {
 	sweptAt int64
 }
 
-// routeFromMember replaces the lookup in route, for a message from a member. It reports whether it added
-// copies to b.
+// routeFromMember replaces the lookup in route, for a message from a member. It reports whether it
+// added copies to b.
 func (l *inboundLink) routeFromMember(d *delivery, b *batch) bool {
 	c := l.conn
 	receivers, _ := d.receivers()

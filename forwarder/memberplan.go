@@ -8,10 +8,10 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// A member's message names interests and not an address, so it cannot use the plans of the table. Its
-// plan is made from the receivers of those interests, and is cached by the annotation's bytes. For example,
-// all copies that name the interests 7 and 9 share a plan with two groups, until a receiver joins or leaves
-// one of the two.
+// A member's message names interests and not an address, so it cannot use the plans of the table.
+// Its plan is made from the receivers of those interests, and is cached by the annotation's bytes.
+// For example, all copies that name the interests 7 and 9 share a plan with two groups, until a
+// receiver joins or leaves one of the two.
 
 // memberPlan is a plan for the receivers of some interests. It is valid while those interests keep
 // their versions.

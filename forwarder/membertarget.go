@@ -16,9 +16,9 @@ import (
 // that a group may or may not pick gets its own copy, because that copy may come back and be
 // rerouted without affecting the other interests.
 //
-// For example, the member b has two subscribers of "orders" with different selectors that both match, and
-// a competing consumer whose turn it is. b gets two copies: one that names both subscribers' interests, and
-// one that names the consumer's. memberannotation.go has the format.
+// For example, the member b has two subscribers of "orders" with different selectors that both
+// match, and a competing consumer whose turn it is. b gets two copies: one that names both
+// subscribers' interests, and one that names the consumer's. memberannotation.go has the format.
 //
 // Copies travel on the peer's shards (hopshards.go), where each sender target has its own shard.
 // That keeps a sender's messages in order, whichever interests they are for. A large message or a

@@ -47,7 +47,7 @@ type Message struct {
 type messageExtras struct {
 	naming    messageNaming   // routeby.go: the address to route by, if not its own
 	origin    inletOrigin     // adapterinlet.go: where an adapter's message came from
-	identity  meshIdentity    // adapterneighbour.go: its stamp between neighbours
+	identity  meshIdentity    // adapterrepeats.go: its stamp between neighbours
 	mesh      meshPassage     // membermesh.go: what a member of a cluster notes about it
 	pull      pullState       // sourceretry.go: a source's attempts to deliver it
 	durable   durableRole     // outboxdurable.go: its role in sending a durable message

@@ -31,7 +31,7 @@ func (m *Message) needsReceiver() bool { return m.extras().need >= needReceiver 
 // readNeed applies the need that the router at the other end has given a message, if any.
 func (l *inboundLink) readNeed(d *delivery) {
 	section := d.scan.DeliveryAnnotations.Of(d.Payload)
-	if len(section) == 0 || l.conn.peerID == "" || !l.rules().takesNeeds {
+	if len(section) == 0 || !l.conn.claimsRouter() || !l.rules().takesNeeds {
 		return
 	}
 	if raw, ok, err := wire.LookupAnnotation(section, needKey); ok && err == nil {

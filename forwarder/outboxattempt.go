@@ -5,9 +5,9 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// The copies of one delivery share its sender's wait, so a broker's copy must not stay with those of the
-// other subscribers. It becomes an attempt: an unsettled delivery with that one copy, whose outcome goes to
-// the message's Receipt.
+// The copies of one delivery share its sender's wait, so a broker's copy must not stay with those of
+// the other subscribers. It becomes an attempt: an unsettled delivery with that one copy, whose
+// outcome goes to the message's Receipt.
 //
 // For example, a message has a subscriber s and the brokers x and y, and y is full at first:
 //

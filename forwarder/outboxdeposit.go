@@ -7,9 +7,10 @@ import "strings"
 // stores it, counts it and answers its sender. The outbox does not route a deposit: the adapter
 // sends and settles it.
 //
-// For example, the router B is unreachable when a publish that it needs arrives here. The mesh deposits
-// the message for B, and the publisher is answered once that is on disk. If this router restarts,
-// returnDeposit gives the message back to the mesh. The mesh calls Receipt.Settle when B has it.
+// For example, the router B is unreachable when a publish that it needs arrives here. The mesh
+// deposits the message for B, and the publisher is answered once that is on disk. If this router
+// restarts, returnDeposit gives the message back to the mesh. The mesh calls Receipt.Settle when B
+// has it.
 
 // Deposit adds a message for a hop to the outbox, which stores it but does not route it. The
 // adapter sends the message itself, and then calls [Receipt.Settle]. The payload must be a

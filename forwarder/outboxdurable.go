@@ -10,15 +10,15 @@ import (
 // A message that an adapter acknowledges to its sender must not be lost on its way to a broker, and
 // a slow broker must not delay the other subscribers. The message is therefore routed once,
 // pre-settled, and each copy for an amqp: hop then moves to its own unsettled delivery, called an
-// attempt (outboxattempt.go). The outbox (outbox.go) holds the message until the attempts have ended, and
-// routes it again for each attempt that fails.
+// attempt (outboxattempt.go). The outbox (outbox.go) holds the message until the attempts have
+// ended, and routes it again for each attempt that fails.
 //
 // The guarantee also covers hops that look the message up again (an adapter or a neighbouring
 // router), since they may lead to a broker. The attempt for such a hop is called a handover.
 //
 // For example, an adapter at router A calls SendDurable for an event, which a route translates to
-// topic:news. A's neighbour B has a route from that topic to a broker, and an outbox on disk. The publish
-// leaves these records:
+// topic:news. A's neighbour B has a route from that topic to a broker, and an outbox on disk. The
+// publish leaves these records:
 //
 //	at  record                                    which says                      file
 //	A   the mesh's retained message and deposits  an unreachable router needs it  outboxretained.go

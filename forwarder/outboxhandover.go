@@ -84,9 +84,9 @@ func (d *delivery) asksForHandover() bool {
 	return canBeTaken && hasAnnotation(d.scan.DeliveryAnnotations.Of(d.Payload), handoverKey)
 }
 
-// addHandover retains a neighbour's message for the mesh, and adds it to the outbox. While the outbox is
-// full the message is taken all the same, but is not persisted. The answer is then late, and the missing
-// credit slows the neighbour.
+// addHandover retains a neighbour's message for the mesh, and adds it to the outbox. While the
+// outbox is full the message is taken all the same, but is not persisted. The answer is then late,
+// and the missing credit slows the neighbour.
 func (l *inboundLink) addHandover(d *delivery) *Receipt {
 	n := l.conn.node
 	p, table := l.planAndTable(&d.Message)

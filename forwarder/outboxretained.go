@@ -14,8 +14,8 @@ import (
 // whether or not the topic has routes. A neighbour retains the message under the same id, and so
 // recognises a repeat.
 //
-// Each router must get either a copy or a deposit, so both are decided by one snapshot of the table. For
-// example, B sends topic:news to a broker, and the link to B is lost:
+// Each router must get either a copy or a deposit, so both are decided by one snapshot of the table.
+// For example, B sends topic:news to a broker, and the link to B is lost:
 //
 //	before the message is planned    Retain finds no route to B, and makes a deposit
 //	while the message is held        logForMeshAgain makes a new plan, and the deposit

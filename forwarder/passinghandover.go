@@ -36,7 +36,7 @@ func (c *conn) ClaimTransfer(l *engine.Link, t *wire.Transfer, payload []byte) {
 		isClaimed = true // Only linkroute knows the client's transactions.
 	case in.hasTarget:
 		isClaimed = !in.isUnclaimedAt(revision) && c.node.passing.links.Claims(c.naming(), recallAttach(l))
-	case c.peerID != "": // Another router may have given the message another address to route by.
+	case c.claimsRouter(): // Another router may have given the message another address to route by.
 	default:
 		isClaimed = c.passing().ClaimsMessage(payload, !t.More)
 	}
@@ -157,7 +157,7 @@ func (l *inboundLink) hiddenPlan(d *delivery) *plan {
 	}
 	to, hasTo := d.lookupName()
 	address := l.target
-	if !l.hasTarget && c.peerID == "" {
+	if !l.hasTarget && !c.claimsRouter() {
 		address = string(to)
 	}
 	if !c.node.passing.links.ClaimsSender(table, c.naming(), address) {

@@ -149,7 +149,7 @@ type planGroup struct {
 	targets  []planTarget
 	rule     pick.Group
 	outer    targetRef // the target whose name led to this group
-	byCredit bool      // least-busy prefers local consumers that have credit: see membertarget.go
+	byCredit bool      // least-busy prefers local consumers that have credit: see membercompete.go
 	isOnly   bool      // the outer name leads only to this group, which takes one target
 
 	// reusable lists the targets whose copy by another route serves this group too: see

@@ -50,7 +50,7 @@ type suspect = quarantine.Suspect[*Copy]
 
 // leadsToBroker reports whether the node dialled the connection, and the peer is not a Fingerpost
 // router. A router rejects a bad message instead of ending its link.
-func (c *conn) leadsToBroker() bool { return c.peerID == "" && c.dialledBy != nil }
+func (c *conn) leadsToBroker() bool { return !c.claimsRouter() && c.dialledBy != nil }
 
 // suspectsMessage reports whether a copy that was in flight or just released may be why the queue's
 // link ended with err. That is so if the hop's error suggests it, if the hop ended the link without

@@ -87,7 +87,7 @@ func (d *delivery) sendDisposition(o Outcome) (keepsCredit bool) {
 		d.incoming.Settle(d.asRejection(o))
 	case o.Kind == wire.Released:
 		d.incoming.SettleAs(o.Kind)
-	case d.conn.peerID != "":
+	case d.conn.claimsRouter():
 		// Another router is also told the cause.
 		d.incoming.Settle(d.extra.failure.cause.Tell(o.State))
 	default:

@@ -8,8 +8,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
-// A carried message should behave in its new queue as it would have in the old one. Some of what a broker
-// leaves in a message would be acted on a second time, or misread, by the next broker:
+// A carried message should behave in its new queue as it would have in the old one. Some of what a
+// broker leaves in a message would be acted on a second time, or misread, by the next broker:
 //
 //	a ttl that RabbitMQ has applied already  is ignored
 //	RabbitMQ's further routing keys          are dropped

@@ -13,8 +13,8 @@ import (
 //	a broker, router, adapter   the pace (sourcepace.go), or twice what a later router reports as taken
 //	null                        unlimited
 //
-// A source whose messages all share one plan asks that plan. Any other source cannot know where the next
-// message will go, and asks the plans of its recent messages (sourcedestination.go).
+// A source whose messages all share one plan asks that plan. Any other source cannot know where the
+// next message will go, and asks the plans of its recent messages (sourcedestination.go).
 
 // demand is how many messages a hop can have at once (total), and how many more it could accept now
 // (spare).

@@ -10,10 +10,10 @@ import (
 // If each message has its own address, a source learns where a message goes only by pulling it. So it
 // remembers where recent messages went, and expects the next ones to go there too.
 //
-// For example, a queue has messages for "slow" and for "fast". While both are destinations, the source
-// keeps pulling for "fast" although "slow" has no credit, up to maxHeld. If it has seen only "slow", its
-// window fills. After lookAroundAfter it notices that the route to "fast" has had no message, and pulls
-// a few more at a time to look for one.
+// For example, a queue has messages for "slow" and for "fast". While both are destinations, the
+// source keeps pulling for "fast" although "slow" has no credit, up to maxHeld. If it has seen only
+// "slow", its window fills. After lookAroundAfter it notices that the route to "fast" has had no
+// message, and pulls a few more at a time to look for one.
 
 // destination is a set of hops that messages have gone to.
 type destination struct {
@@ -74,7 +74,8 @@ func (s *source) checkWindow(at int64) {
 	}
 }
 
-// markStale marks the first destination whose plan has become invalid, and reports whether there was one.
+// markStale marks the first destination whose plan has become invalid, and reports whether there was
+// one.
 func (w *pullWindow) markStale(n *Node) bool {
 	table := n.table.Snapshot()
 	i := slices.IndexFunc(w.destinations, func(x destination) bool { return !x.isStale && !x.plan.isValid(n, table) })

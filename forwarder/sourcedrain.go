@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// A client that polls sends a drain, and concludes that the queue is empty if the drain ends with credit
-// left. A source pulls only a few messages ahead, so the rest are still at the broker at that moment. The
-// drain is therefore held open while the source fetches them.
+// A client that polls sends a drain, and concludes that the queue is empty if the drain ends with
+// credit left. A source pulls only a few messages ahead, so the rest are still at the broker at that
+// moment. The drain is therefore held open while the source fetches them.
 
 // drainWait is how long a drain waits for a source to fetch its messages.
 const drainWait = 100 * time.Millisecond

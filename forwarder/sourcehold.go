@@ -14,9 +14,9 @@ import (
 //	  ^                        | no receiver                   | failed
 //	  +------ the held list <--+-------------------------------+
 //
-// For example, a message for "orders" finds no receiver. It is held, and is looked up again each second
-// and when the table changes. If the link ends first, the held list is dropped, and the broker has the
-// message back.
+// For example, a message for "orders" finds no receiver. It is held, and is looked up again each
+// second and when the table changes. If the link ends first, the held list is dropped, and the
+// broker has the message back.
 
 // sourceFailures is a source's state for the messages that have failed. The source's lock guards
 // it.
@@ -39,7 +39,8 @@ func (s *source) held() []heldMessage {
 	return s.link.held.messages
 }
 
-// admit begins an attempt to deliver a message. If it returns false, the message is held or has failed.
+// admit begins an attempt to deliver a message. If it returns false, the message is held or has
+// failed.
 func (s *source) admit(d *delivery) bool {
 	l := d.link
 	c := d.conn
@@ -98,7 +99,8 @@ func (s *source) holdUndeliverable(d *delivery, p *plan) bool {
 	return true
 }
 
-// othersMayFlow reports whether later messages may have a receiver, although one with this plan has none.
+// othersMayFlow reports whether later messages may have a receiver, although one with this plan has
+// none.
 func (s *source) othersMayFlow(p *plan) bool {
 	dependsOnProperties := p.tested || p.declined != 0
 	return dependsOnProperties || (s.config.To == "" && s.hasRouteBeside(nil))

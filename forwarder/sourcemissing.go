@@ -7,10 +7,11 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 )
 
-// A source takes no messages that it knows it cannot deliver, and tells the operator what it lacks. If
-// it has a To, one plan answers that for all messages before any is pulled. For example, To is "orders",
-// whose route leads to a broker that is down. The source gives no credit, and reports that it waits for
-// "the hop amqp://broker/orders". Without a To, only the held messages show what is missing.
+// A source takes no messages that it knows it cannot deliver, and tells the operator what it lacks.
+// If it has a To, one plan answers that for all messages before any is pulled. For example, To is
+// "orders", whose route leads to a broker that is down. The source gives no credit, and reports that
+// it waits for "the hop amqp://broker/orders". Without a To, only the held messages show what is
+// missing.
 
 // lacksReceiver reports whether the source's To leads to no receiver, whatever the message.
 func (s *source) lacksReceiver() bool {

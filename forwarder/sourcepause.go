@@ -52,7 +52,8 @@ type sourcePause struct {
 // is reports whether there is a pause in the given state. p may be nil.
 func (p *sourcePause) is(state pauseState) bool { return p != nil && p.state == state }
 
-// retryAfter makes the trial begin after a delay even if nothing changes, unless an operator is needed.
+// retryAfter makes the trial begin after a delay even if nothing changes, unless an operator is
+// needed.
 func (p *sourcePause) retryAfter(delay time.Duration) {
 	if p.state == pausedUntilChange {
 		p.state = pausedUntilRetry
@@ -74,7 +75,8 @@ func (p *sourcePause) addToTrial(d *delivery) {
 	p.trial = append(p.trial, copyRef{delivery: d, serial: d.reference()})
 }
 
-// pruneTrial forgets the messages that have ended or only wait for a route, and returns how many are left.
+// pruneTrial forgets the messages that have ended or only wait for a route, and returns how many are
+// left.
 func (p *sourcePause) pruneTrial(s *source) int {
 	p.trial = slices.DeleteFunc(p.trial, func(r copyRef) bool {
 		isReused := r.delivery.serial.Load() != r.serial

@@ -14,9 +14,10 @@ import (
 // marked as "owed". An owed message is accepted only when a receiver really gets it, and not merely
 // because no remaining receiver's selector matches it.
 //
-// For example, a message goes to the brokers x and y. x accepts it and y is down, so x is served and the
-// message is owed. The retries make a copy for y alone. If the source's link ends meanwhile, the history
-// is lost and x gets the message again, but the source still knows by a fingerprint that it is owed.
+// For example, a message goes to the brokers x and y. x accepts it and y is down, so x is served and
+// the message is owed. The retries make a copy for y alone. If the source's link ends meanwhile, the
+// history is lost and x gets the message again, but the source still knows by a fingerprint that it
+// is owed.
 
 // pullHistory records the earlier attempts to deliver a pulled message.
 type pullHistory struct {
@@ -172,7 +173,8 @@ func (h *pullHistory) noteCopies(d *delivery) {
 	}
 }
 
-// isAcceptanceCertain reports whether the acceptance of a copy shows that a required receiver has the message.
+// isAcceptanceCertain reports whether the acceptance of a copy shows that a required receiver has
+// the message.
 func (c *Copy) isAcceptanceCertain() bool {
 	switch {
 	case !c.counts():

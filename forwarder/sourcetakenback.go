@@ -7,9 +7,10 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 )
 
-// A broker may put a message back into its queue because it has been unsettled for too long, while the
-// link lives on. The message may then go to another consumer, so the source must not deliver its own
-// copy too. If the message is held, it is dropped. If it has copies, those that are unsent are withdrawn.
+// A broker may put a message back into its queue because it has been unsettled for too long, while
+// the link lives on. The message may then go to another consumer, so the source must not deliver its
+// own copy too. If the message is held, it is dropped. If it has copies, those that are unsent are
+// withdrawn.
 
 // TakenBack settles a source's message that its broker has put back into the queue. A new link would
 // do too, but would cost all other unsettled messages a redelivery.

@@ -10,9 +10,10 @@ package forwarder
 // other hop says nothing about the consumers behind it, so its demand is found by trial. See
 // sourcedemand.go.
 //
-// For example, the only receiver has 7 credits and 3 unsettled copies, so its demand is 10. The source
-// has those 3 messages unsettled, and gives the broker 11 credits. If the receiver releases one message,
-// that is set aside while it waits for its retry, and so does not keep the next one at the broker.
+// For example, the only receiver has 7 credits and 3 unsettled copies, so its demand is 10. The
+// source has those 3 messages unsettled, and gives the broker 11 credits. If the receiver releases
+// one message, that is set aside while it waits for its retry, and so does not keep the next one at
+// the broker.
 
 const (
 	// lookahead is how many messages wait for a receiver's next credit. They hide the round trip to
@@ -76,8 +77,8 @@ func (w *pullWindow) noteFull() {
 	}
 }
 
-// noteLookAround records whether messages for another route may wait behind a window that has long been
-// full. The next look is due after the same time again.
+// noteLookAround records whether messages for another route may wait behind a window that has long
+// been full. The next look is due after the same time again.
 func (w *pullWindow) noteLookAround(at int64, othersWait bool) {
 	w.fullSince = at
 	w.othersWait = othersWait
@@ -114,8 +115,8 @@ func (s *source) mayPull() bool {
 	return !s.awaitsHop()
 }
 
-// chooseCredit is limitCredit without its bookkeeping. have is the broker's present credit, and free the
-// most that the link's memory allows.
+// chooseCredit is limitCredit without its bookkeeping. have is the broker's present credit, and free
+// the most that the link's memory allows.
 func (s *source) chooseCredit(have, free int) int {
 	l := s.link
 	if !s.mayPull() {

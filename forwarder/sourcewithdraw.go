@@ -5,10 +5,10 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// A broker takes a message back when the source's link ends, and gives it to the next consumer. A copy
-// that still waits in a send queue would then be a second delivery, so it is withdrawn. For example, a
-// source has pulled 14 messages, and a receiver has 10 of them when the link breaks. The other 4 copies
-// end unsent. The 10 cannot be recalled, and will be delivered again.
+// A broker takes a message back when the source's link ends, and gives it to the next consumer. A
+// copy that still waits in a send queue would then be a second delivery, so it is withdrawn. For
+// example, a source has pulled 14 messages, and a receiver has 10 of them when the link breaks. The
+// other 4 copies end unsent. The 10 cannot be recalled, and will be delivered again.
 
 // isWithdrawn reports whether the broker has taken the copy's message back, or is about to. Sending
 // the copy would then deliver the message twice. Any holder of the copy may call it.

@@ -143,7 +143,7 @@ func (n *Node) join(c *conn) {
 	switch {
 	case c.dialled != nil:
 		c.class = connHop
-	case c.peerID != "":
+	case c.claimsRouter():
 		c.class = connRouter
 	case c.transport.Transport()[0] == 'w':
 		c.class = connWebSocket
