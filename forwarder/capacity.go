@@ -85,27 +85,31 @@ func (p *plan) measure(groups []int32, most int, ofHop func(*planTarget) int) in
 	least := most
 	for _, gi := range groups {
 		g := &p.groups[gi]
-		lo := 0
-		hi := len(g.targets)
-		sum := 0
 		if !g.rule.All() {
-			lo, hi = g.rule.ActiveTier(func(i int) bool { return p.isUp(&g.targets[i]) })
+			least = min(least, p.measureAlternatives(g, least, ofHop))
+			continue
 		}
-		for i := lo; i < hi && (sum < least || g.rule.All()); i++ {
-			switch t := &g.targets[i]; {
-			case t.optional:
-				sum = unlimited
-			case g.rule.All():
+		for i := range g.targets {
+			if t := &g.targets[i]; !t.optional {
 				least = min(least, p.measureTarget(t, least, ofHop))
-			case hi-lo == 1 || p.isUp(t):
-				sum = min(sum+p.measureTarget(t, least, ofHop), unlimited)
 			}
-		}
-		if !g.rule.All() {
-			least = min(least, sum)
 		}
 	}
 	return least
+}
+
+// measureAlternatives adds up the targets that a group could pick now, until the sum reaches most.
+func (p *plan) measureAlternatives(g *planGroup, most int, ofHop func(*planTarget) int) (sum int) {
+	from, to := g.rule.ActiveTier(func(i int) bool { return p.isUp(&g.targets[i]) })
+	for i := from; i < to && sum < most; i++ {
+		switch t := &g.targets[i]; {
+		case t.optional:
+			sum = unlimited
+		case to-from == 1 || p.isUp(t): // A tier's only target gets the messages even if it is down.
+			sum = min(sum+p.measureTarget(t, most, ofHop), unlimited)
+		}
+	}
+	return sum
 }
 
 func (p *plan) measureTarget(t *planTarget, most int, ofHop func(*planTarget) int) int {

@@ -6,7 +6,15 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// The engine calls the methods in this file under the connection's lock.
+// The engine calls the methods in this file under the connection's lock. The Context of a link says what
+// the link is to the node:
+//
+//	*inboundLink    messages arrive on it
+//	*receiver       a client or a router receives on it
+//	*sendQueue      the node has attached it to send to a dialled hop
+//	announcer, *memberConn, gapReport    members tell each other of their receivers and gaps
+//
+// The Context of a transfer is its *delivery if it arrives, and its *Copy or *replayed if it leaves.
 
 // Attached answers the peer's attach, or handles its answer to our attach.
 func (c *conn) Attached(l *engine.Link) {

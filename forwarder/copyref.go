@@ -24,6 +24,9 @@ func refTo(c *Copy) copyRef {
 	return copyRef{delivery: d, serial: d.reference(), conn: d.conn, copy: c}
 }
 
+// isLive reports whether the reference still means its copy. The caller holds the lock of r.conn.
+func (r copyRef) isLive() bool { return r.delivery.serial.Load() == r.serial }
+
 // eachLive calls f for the copies whose deliveries are still in use, under the lock of their senders. The
 // caller holds no lock.
 func eachLive(refs []copyRef, f func(*delivery, *Copy)) {
@@ -31,7 +34,7 @@ func eachLive(refs []copyRef, f func(*delivery, *Copy)) {
 		c := refs[0].conn
 		c.lock()
 		for ; len(refs) > 0 && refs[0].conn == c; refs = refs[1:] {
-			if r := refs[0]; r.delivery.serial.Load() == r.serial {
+			if r := refs[0]; r.isLive() {
 				f(r.delivery, r.copy)
 			}
 		}

@@ -92,7 +92,7 @@ func (w *deferredWork) flushBusy() {
 func (w *deferredWork) forwardUpdates() {
 	for _, p := range w.progress {
 		p.conn.lock()
-		if p.delivery.serial.Load() == p.serial && !p.copy.ended && p.delivery.senderWaits() {
+		if p.isLive() && !p.copy.ended && p.delivery.senderWaits() {
 			if s := p.delivery.link.source(); s != nil {
 				s.noteTaken(p.delivery)
 			} else {

@@ -70,6 +70,7 @@ func (d *delivery) combineOutcomes() (cause.Cause, *wire.State) {
 	// If nobody reads the outcome, its details would only cost allocations.
 	isRead := d.senderWaits() || d.extras().onOutcome.isSet() || d.extras().pull.history != nil
 	switch p := d.plan; {
+	// In the first four cases no copy counts, and the plan decides as if the taps were not there.
 	case p.declined != 0:
 		return d.declinedOutcome(p)
 	case p.hasOnlyTaps() && d.link.needsNoReceiver(d):
@@ -92,7 +93,9 @@ func (d *delivery) combineOutcomes() (cause.Cause, *wire.State) {
 	switch {
 	case counted == count[wire.Accepted]:
 		return cause.Accepted, nil
-	case !isRead, counted == count[wire.Released] && d.hasLoopInDoubt():
+	case !isRead:
+		return cause.Lost, nil
+	case counted == count[wire.Released] && d.hasLoopInDoubt(): // Released would promise too much.
 		return cause.Lost, nil
 	case counted == 1, counted == count[wire.Released]:
 		return worst.cause, worst.outcome.State

@@ -6,7 +6,18 @@ import (
 	"github.com/fingerpost/fingerpost/internal/pick"
 )
 
-// prepareCopies works out once what makeCopies would otherwise have to find for each message.
+// A plan's groups form a tree, and walking it for each message would be slow. So the tree is flattened
+// once, into the copies that every message gets, and the groups at which a message has to pick:
+//
+//	orders  --> amqp://audit/orders               fixed:   audit
+//	orders  --> route:billing                     picking: the group of billing
+//	billing --> amqp://a/billing ; pick=any       maxCopies: 2
+//	billing --> amqp://b/billing ; pick=any
+//
+// The most common plan has one fixed copy and nothing to pick. It is marked as single, and holds its
+// target among the fields that every message reads.
+
+// prepareCopies fills in the fields of a complete plan that makeCopies reads.
 func (p *plan) prepareCopies() {
 	p.collectCopies(p.roots)
 	p.findSingle()

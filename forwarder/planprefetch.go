@@ -10,7 +10,14 @@ import (
 // With thousands of addresses or predicates, a message's hash bucket, plan and send queue are not
 // in the processor's cache. Each of these loads needs the result of the previous load. Consecutive
 // messages are therefore looked up together, and each step is prefetched for all of them. They are
-// forwarded in order, before any other frame of the connection is handled.
+// forwarded in order, before any other frame of the connection is handled. For three messages:
+//
+//	deferLookup      prefetches the buckets 1, 2 and 3, as the messages arrive
+//	forwardPending   reads the buckets, and prefetches the plans 1, 2 and 3
+//	                 reads the plans, and prefetches the send queues 1, 2 and 3
+//	                 forwards the messages 1, 2 and 3
+//
+// What these steps find is only a guess, which planSet.find checks.
 
 // pendingLookup is a message whose lookup was deferred. Its plan is cached either by address, or
 // "by answers" in the decision tree that planquestions.go describes.
@@ -51,6 +58,8 @@ func (c *conn) deferLookup(l *inboundLink, d *delivery) bool {
 	case d.stream != nil:
 		return false
 	case last != nil && last.isByAnswers():
+		// The message will probably be looked up by answers. Prefetching helps only if predicates
+		// lead the link's messages to different plans, each by one question.
 		if !l.plans.changed || !last.tested || !last.needsOneQuestion() || l.kind != senderLink {
 			return false
 		}
@@ -60,7 +69,7 @@ func (c *conn) deferLookup(l *inboundLink, d *delivery) bool {
 		}
 		read = x.read
 	case l.hasTarget || l.kind == memberLink || !l.recent.areSeveral(d.receivedAt):
-		return false
+		return false // The link uses no shared plans, or so few that they are in the processor's cache.
 	default:
 		to, _ := d.To()
 		bucket, tag = c.node.plans.shared.bucket(to)
@@ -104,22 +113,8 @@ func (c *conn) forwardPending() {
 	}
 	c.reader.pending = nil // Forwarding may detach a link, which may lead here again.
 	c.askPending(all)
-	for i := range all {
-		if g := &all[i]; g.bucket != nil {
-			g.guess = g.bucket.first(g.bucket.tagged(g.tag))
-			prefetch.ToRead(g.guess, planHead)
-		}
-	}
-	for i := range all {
-		all[i].delivery.copyIfUnsettled()
-		if p := all[i].guess; p != nil {
-			prefetch.ToRead(unsafe.StringData(p.key), 1)
-			if q := p.target.queue; q != nil {
-				prefetch.ToRead(q, 1)
-				prefetch.Start(&q.busy)
-			}
-		}
-	}
+	prefetchPlans(all)
+	prefetchQueues(all)
 	for i := range all {
 		g := &all[i]
 		if l := g.delivery.link; g.table == nil && g.guess != nil && g.guess.scheme == l.inlet.own {
@@ -131,6 +126,31 @@ func (c *conn) forwardPending() {
 	clear(all)
 	c.reader.pending = all[:0]
 	c.reader.ahead = nil
+}
+
+// prefetchPlans guesses each plan from its bucket.
+func prefetchPlans(all []pendingLookup) {
+	for i := range all {
+		if g := &all[i]; g.bucket != nil {
+			g.guess = g.bucket.first(g.bucket.tagged(g.tag))
+			prefetch.ToRead(g.guess, planHead)
+		}
+	}
+}
+
+// prefetchQueues prefetches the key and the send queue of each guess. It also copies the payloads, which
+// gives the plans time to load.
+func prefetchQueues(all []pendingLookup) {
+	for i := range all {
+		all[i].delivery.copyIfUnsettled()
+		if p := all[i].guess; p != nil {
+			prefetch.ToRead(unsafe.StringData(p.key), 1)
+			if q := p.target.queue; q != nil {
+				prefetch.ToRead(q, 1)
+				prefetch.Start(&q.busy)
+			}
+		}
+	}
 }
 
 // askPending asks the first question for each lookup by answers, and prefetches its bucket.

@@ -1,11 +1,8 @@
 package forwarder
 
 import (
-	"hash/maphash"
-	"math/bits"
 	"sync/atomic"
 
-	"github.com/fingerpost/fingerpost/internal/base/prefetch"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -60,10 +57,11 @@ func (ps *planSet) findWithin(l *inboundLink, m *Message, attempts int) *plan {
 		return ps.findWithin(l, m, attempts-1) // A receiver may have left, with its route, since s.
 	}
 	switch {
-	case p.temporary, !p.anyName && len(to) > maxPlanName:
+	case p.temporary: // It has met a limit, which the next message may not meet.
+	case !p.anyName && len(to) > maxPlanName: // Its address is too long to be kept.
 	case p.isByAnswers():
 		ps.keepByAnswers(x, l, view(to), hasTo, depends.questions, p)
-	case hasTo && l.sharesByAddress() && p.isFound():
+	case hasTo && l.sharesByAddress() && p.isFound(): // Unmatched addresses stay in their link's cache.
 		p.isShared = true
 		ps.shared.put(l.inlet.own, p.name, p)
 	default:
@@ -83,10 +81,12 @@ func (ps *planSet) findCached(s *routetable.Snapshot, l *inboundLink, m *Message
 	to, hasTo := m.lookupName()
 	shares := hasTo && l.sharesByAddress()
 	if p := l.conn.reader.ahead.planFor(s, m, to, hasTo); p != nil && p.isValid(ps.node, s) {
-		return p
+		return p // planprefetch.go has already found it.
 	}
+
+	// The next message of a link is usually found in the same way as the one before. So that way is
+	// tried first, and the other way second.
 	last := l.plans.last
-	// The next message of a link is usually found in the same way as the one before.
 	answersFirst := last != nil && last.isByAnswers()
 	if !answersFirst {
 		if p := ps.findByAddress(s, l, to, hasTo, shares); p != nil {
@@ -96,7 +96,7 @@ func (ps *planSet) findCached(s *routetable.Snapshot, l *inboundLink, m *Message
 		return last
 	}
 	if p := ps.findByAnswers(l.conn.inquire(s, m), l, view(to), hasTo); p != nil {
-		if !p.isByAnswers() {
+		if !p.isByAnswers() { // It is a large plan that another link has made.
 			l.cachePlan(p, hasTo)
 		}
 		return p
@@ -153,125 +153,4 @@ func (d *delivery) planOfAddress() *plan {
 	p, _ := c.node.plans.makePlan(c.inquire(c.node.table.Snapshot(), &d.Message), d.link, string(to), hasTo)
 	p.generation.Store(d.extras().pull.attempt.generation)
 	return p
-}
-
-// sharedPlans is a fixed-size cache of plans for all links. Different links would make the same
-// plans, and one shared cache stays in the processor's cache where a cache per link would not.
-// Readers take no lock. If two writers collide, one plan is lost and made again.
-type sharedPlans struct {
-	buckets atomic.Pointer[[sharedBuckets]planBucket] // nil until the first put
-
-	// The node's clock owns these.
-	generation uint64 // the table's generation at the last sweep
-	sweptAt    int64
-}
-
-// planBucket fills one cache line. Its tags only hint at which plan to compare, and the plan's key
-// decides.
-type planBucket struct {
-	tags  atomic.Uint64 // one byte for each plan, lowest first
-	plans [bucketPlans]atomic.Pointer[plan]
-}
-
-const (
-	bucketPlans   = 7
-	sharedBuckets = 8 << 10
-)
-
-var planSeed = maphash.MakeSeed()
-
-func (x *sharedPlans) isEmpty() bool { return x.buckets.Load() == nil }
-
-// bucket returns the bucket of a key, and the key's tag, which is never 0. The bucket is nil before
-// the first put.
-func (x *sharedPlans) bucket(key []byte) (b *planBucket, tag uint8) {
-	all := x.buckets.Load()
-	if all == nil {
-		return nil, 0
-	}
-	h := maphash.Bytes(planSeed, key)
-	return &all[h%sharedBuckets], max(uint8(h>>56), 1)
-}
-
-// tagged returns a mask with the top bit set in the byte of each slot that has the tag. Rarely, the
-// byte above a match is a false positive.
-func (b *planBucket) tagged(tag uint8) uint64 {
-	const ones = 0x01010101010101 // a 1 in each slot's byte
-	x := b.tags.Load() ^ uint64(tag)*ones
-	return (x - ones) &^ x & (ones << 7)
-}
-
-// first returns the plan in the first slot that tagged found, or nil.
-func (b *planBucket) first(places uint64) *plan {
-	if places == 0 {
-		return nil
-	}
-	return b.plans[bits.TrailingZeros64(places)/8].Load()
-}
-
-// get returns the valid plan of a key for links with that InletOptions.Own, or nil.
-func (x *sharedPlans) get(n *Node, s *routetable.Snapshot, own string, key []byte) *plan {
-	b, tag := x.bucket(key)
-	if b == nil {
-		return nil
-	}
-	for places := b.tagged(tag); places != 0; places &= places - 1 {
-		p := b.first(places)
-		prefetch.ToRead(p, planHead)
-		if p != nil && p.key == string(key) && p.scheme == own && p.isValid(n, s) {
-			return p
-		}
-	}
-	return nil
-}
-
-func (x *sharedPlans) put(own, key string, p *plan) {
-	if x.buckets.Load() == nil {
-		x.buckets.CompareAndSwap(nil, new([sharedBuckets]planBucket))
-	}
-	p.scheme = own
-	p.key = key
-	if len(key) <= len(p.shortKey) {
-		p.key = view(append(p.shortKey[:0], key...))
-	}
-	b, tag := x.bucket([]byte(key))
-	at := b.placeFor(p, tag)
-	b.plans[at].Store(p)
-	b.tags.And(^(uint64(0xff) << (8 * at)))
-	b.tags.Or(uint64(tag) << (8 * at))
-}
-
-// placeFor returns the slot of a plan with the same key, else a free one, else any.
-func (b *planBucket) placeFor(p *plan, tag uint8) int {
-	at := int(tag) % bucketPlans
-	for i := bucketPlans - 1; i >= 0; i-- {
-		if old := b.plans[i].Load(); old == nil {
-			at = i
-		} else if old.key == p.key && old.scheme == p.scheme {
-			return i
-		}
-	}
-	return at
-}
-
-// sweep removes invalid plans, at most once in planSweepInterval.
-func (x *sharedPlans) sweep(n *Node, at int64) {
-	s := n.table.Snapshot()
-	if s.Generation() == x.generation || at-x.sweptAt < int64(planSweepInterval) {
-		return
-	}
-	x.generation = s.Generation()
-	x.sweptAt = at
-	all := x.buckets.Load()
-	if all == nil {
-		return
-	}
-	for i := range all {
-		for j := range bucketPlans {
-			place := &all[i].plans[j]
-			if p := place.Load(); p != nil && !p.isValid(n, s) {
-				place.CompareAndSwap(p, nil)
-			}
-		}
-	}
 }

@@ -27,7 +27,8 @@ func (c *Copy) idleRival() int32 {
 	}
 	own := int(c.target)
 	isRival := func(i int) bool {
-		return i != own && g.rule.SameTier(i, own) && !c.extras().tried.Has(i) && g.targets[i].isIdle() && c.mayMoveTo(&g.targets[i])
+		isCandidate := i != own && g.rule.SameTier(i, own) && !c.extras().tried.Has(i)
+		return isCandidate && g.targets[i].isIdle() && c.mayMoveTo(&g.targets[i])
 	}
 	if g.rule.IsWatching() {
 		for level := range pick.Unready {

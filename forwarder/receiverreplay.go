@@ -3,7 +3,6 @@ package forwarder
 import (
 	"bytes"
 	"fmt"
-	"math"
 	"strings"
 	"time"
 
@@ -11,6 +10,13 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
+
+// A receiver of events may ask for past ones, and must then get each event once and in order, although
+// new ones keep coming. The steps are:
+//
+//	replayAsked           reads from_time from the attach, which is not answered yet
+//	pendingReplay.begin   adds the route while the scheme forwards nothing, and answers the attach
+//	sendReplay            sends the past events, while new ones wait in the send queue
 
 // Replayer is a [Scheme] whose messages are ordered, as the messages of event: are. A receiver can
 // ask for past messages with from_time, as a source filter or a link property. A receiver that
@@ -146,12 +152,12 @@ func timeText(v any) (string, error) {
 // begin asks the scheme to add the receiver's route. It runs on the node's clock.
 func (b *pendingReplay) begin() {
 	r := b.receiver
-	f := b.receiver.cursor
-	if b.from == Restart && f.previous != nil && !f.previous.end(b) {
+	position := r.cursor
+	if b.from == Restart && position.previous != nil && !position.previous.end(b) {
 		return
 	}
-	f.previous = nil
-	f.scheme.Replay(b.name, f.key, b.from, func(p Replay) {
+	position.previous = nil
+	position.scheme.Replay(b.name, position.key, b.from, func(p Replay) {
 		c := r.conn
 		defer c.node.edits.await() // The scheme forwards nothing until the route is there.
 		c.lock()
@@ -163,9 +169,9 @@ func (b *pendingReplay) begin() {
 		if p != nil {
 			r.ensureBacklog()
 			r.replay = p
-			f.next = p.Tag()
+			position.next = p.Tag()
 		} else {
-			f.next = f.scheme.Now()
+			position.next = position.scheme.Now()
 		}
 		r.addRoute(r.subscription())
 		b.accept()
@@ -218,57 +224,4 @@ func (q *sendQueue) sendReplayed(b []byte) bool {
 	sent := q.link.Send(&x.out, settled, 0, nil, b)
 	q.cursor.noteSent(x.tag, settled, sent)
 	return sent != engine.Refused
-}
-
-// isOrdered reports whether the copy has a position in a Replayer's order.
-func (c *Copy) isOrdered() bool {
-	return c.delivery.link != nil && c.delivery.link.inlet.inside != "" && !c.delivery.extras().letter.isLetter && !c.isAttempt()
-}
-
-// mayNotMiss reports whether the hop must be notified if it misses the copy.
-func (c *Copy) mayNotMiss() bool { return c.isOrdered() && !c.plannedTarget().optional }
-
-// isClientReceiver reports whether a client attached the queue's link. Such a receiver can be told of
-// a gap, whatever its route and address.
-func (q *sendQueue) isClientReceiver() bool { return q.peer == nil && !q.toRouter }
-
-// orderedDeadline returns when an ordered copy expires. Without a time to live it waits for as long
-// as the queue has capacity.
-func (c *Copy) orderedDeadline() int64 {
-	if c.delivery.expiresAt != 0 {
-		return c.delivery.expiresAt
-	}
-	return math.MaxInt64
-}
-
-// mustWait reports whether a copy has to be queued rather than offered to the link at once.
-func (q *sendQueue) mustWait(cp *Copy) bool {
-	othersGoFirst := q.waiting.count > 0 || (q.cursor != nil && q.replay != nil)
-	return othersGoFirst || cp.extras().due != 0 || q.behind
-}
-
-// fallBehind records that the queue refused an ordered copy. The queue then sends no more ordered
-// copies, and its link is detached so that the receiver reattaches for what it missed. The caller
-// holds the lock and perhaps the scheme's lock, so an alarm does the detaching.
-func (q *sendQueue) fallBehind() {
-	if !q.behind {
-		q.behind = true
-		q.setAlarm(now())
-	}
-}
-
-// detachBehind detaches a link that has fallen behind. The caller holds the lock.
-func (q *sendQueue) detachBehind() {
-	r, ok := q.link.Context.(*receiver)
-	if !ok {
-		return
-	}
-	q.node.stats.count.behind.Add(1)
-	q.node.log.Warn("slow receiver detached: too many events are queued for it",
-		"address", r.address, "origin", r.origin(), "events", q.waiting.count, "bytes", q.bytes)
-	text := "too many events are queued: attach again, with " + fromTime + ` "restart", or the time of the last event that came`
-	if q.cursor == nil {
-		text = "too many events are queued: attach again; the missed events are at event:req/TYPE, with " + fromTime + ", the time of the last event that came"
-	}
-	q.link.Detach(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: text})
 }

@@ -8,6 +8,9 @@ import (
 // message cannot change, so the name travels to the next router in a delivery annotation. There it
 // replaces the message's own address in every respect, and is passed on. Receivers and brokers
 // never get the annotation, and it is trusted only from routers.
+//
+// For example, the dead letter of a message to orders still has that address, but both this router and
+// the next look it up as dlq.
 
 // routeByKey is the delivery annotation that holds the name.
 const routeByKey = "x-opt-fingerpost-route-by"

@@ -174,6 +174,12 @@ func (q *sendQueue) add(copies, ended []*Copy) ([]*Copy, error) {
 	return ended, nil
 }
 
+// mustWait reports whether a copy has to be queued rather than offered to the link at once.
+func (q *sendQueue) mustWait(cp *Copy) bool {
+	othersGoFirst := q.waiting.count > 0 || (q.cursor != nil && q.replay != nil)
+	return othersGoFirst || cp.extras().due != 0 || q.behind
+}
+
 // commitAdded adds to busy the copies that the method add has queued or sent. An atomic write waits
 // for all earlier writes, so a caller with many queues does this last.
 func (q *sendQueue) commitAdded() {
@@ -319,3 +325,7 @@ func (q *sendQueue) close() {
 	q.replay = nil
 	q.deferWake(q.publish())
 }
+
+// isClientReceiver reports whether a client attached the queue's link. Such a receiver can be told of
+// a gap, whatever its route and address.
+func (q *sendQueue) isClientReceiver() bool { return q.peer == nil && !q.toRouter }
