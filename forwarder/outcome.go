@@ -213,7 +213,7 @@ func (q *sendQueue) peerKind() cause.Peer {
 	switch {
 	case q.leadsToMember():
 		return cause.Member
-	case q.conn.peerID != "":
+	case q.conn.claimsRouter():
 		return cause.Router
 	case q.peer != nil:
 		return brokerKind(q.conn.transport.Engine)

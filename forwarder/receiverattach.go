@@ -36,7 +36,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 		return c.handleAnnouncerAttach(l)
 	case c.member != nil && address == gapAddress:
 		return c.handleGapAttach(l)
-	case c.peerID != "" && address == replyPattern(c.peerID):
+	case c.claimsRouter() && address == replyPattern(c.peerID):
 		return c.handleReplyAttach(l)
 	}
 
@@ -79,7 +79,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 		mu:       c.transport.Mutex(),
 		conn:     c,
 		link:     l,
-		toSource: c.peerID != "",
+		toSource: c.claimsRouter(),
 		competes: r.pick != routetable.PickAll,
 	}
 	var replay *pendingReplay

@@ -151,7 +151,7 @@ func (c *conn) learnReplyRoute(d *delivery) {
 		if id, ok := replyNode(d.replyTo()); ok {
 			c.learnPath(id)
 		}
-	case c.client.accepted && c.peerID == "":
+	case c.client.accepted && !c.claimsRouter():
 		if to := d.replyTo(); to != nil {
 			c.learnContainerRoute(to)
 		}
@@ -187,7 +187,7 @@ func (c *conn) handleReplyAttach(l *engine.Link) *engine.LinkError {
 }
 
 // claimsOtherNode reports whether the peer has named a node id other than this node's.
-func (c *conn) claimsOtherNode() bool { return c.peerID != "" && c.peerID != c.node.id }
+func (c *conn) claimsOtherNode() bool { return c.claimsRouter() && c.peerID != c.node.id }
 
 // isRouter reports whether a peer that claims a node id is treated as a router. If the node has
 // logins, the peer must be logged in, a neighbour, or local.

@@ -57,7 +57,7 @@ func (l *inboundLink) giveName(d *delivery, name string) {
 // readGivenName applies the name that the router at the other end has given a message, if any.
 func (l *inboundLink) readGivenName(d *delivery) {
 	section := d.scan.DeliveryAnnotations.Of(d.Payload)
-	if len(section) == 0 || l.conn.peerID == "" || !l.rules().takesNames || d.extras().naming.given != "" {
+	if len(section) == 0 || !l.conn.claimsRouter() || !l.rules().takesNames || d.extras().naming.given != "" {
 		return
 	}
 	raw, ok, err := wire.LookupAnnotation(section, routeByKey)
