@@ -273,7 +273,7 @@ func (s *Subscription) reportAnswers() {
 // for good, unless it still receives at a hop that it was about to leave.
 func (s *Subscription) endIfRefused(allowed []destination) {
 	refused := groupWithout(allowed, func(to destination) bool {
-		return !s.isRefusedBy(to.hop) || (s.isEstablished() && mayPass(s.refusals[to.hop.Key].err))
+		return !s.isRefusedBy(to.hop) || (s.isEstablished() && isTemporary(s.refusals[to.hop.Key].err))
 	})
 	if refused == nil || slices.ContainsFunc(s.links, func(l *subLink) bool { return !l.isWanted() }) {
 		return
@@ -283,10 +283,10 @@ func (s *Subscription) endIfRefused(allowed []destination) {
 	s.finish(err)
 }
 
-// mayPass reports whether a refusal may be temporary. A queue is away while its node of a cluster
+// isTemporary reports whether a refusal may be temporary. A queue is away while its node of a cluster
 // restarts, and a router that stops detaches its links. A broker that has not noticed a lost
 // connection still has a consumer at a durable subscription.
-func mayPass(err error) bool {
+func isTemporary(err error) bool {
 	temporary := []string{wire.CondInternalError, wire.CondIllegalState, wire.CondResourceLocked, wire.CondDetachForced}
 	e, ok := errors.AsType[*Error](err)
 	return ok && slices.Contains(temporary, e.Condition)

@@ -45,11 +45,11 @@ type ListenOptions struct {
 	// CheckUpgrade may refuse a WebSocket handshake; the client gets the error with status 403. Nil refuses none.
 	CheckUpgrade func(*http.Request) error
 
-	// SocketClosed is called once for each accepted socket. err is not nil if the TLS handshake
-	// failed.
+	// SocketClosed is called once for each socket that Accept has not refused. err is not nil if the
+	// TLS handshake failed.
 	SocketClosed func(nc net.Conn, err error)
 
-	// Failing, if not nil, is called for each failed attempt to accept a connection. The attempts
+	// Failing, if not nil, is called each time the operating system gives no socket. The attempts
 	// slow down to about one a second.
 	Failing func(error)
 

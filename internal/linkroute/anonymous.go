@@ -16,7 +16,8 @@ import (
 //
 //	to "audit"     the main far end, at A
 //	to "orders"    an additional far end at B; the first message waits for its attach
-//	B refuses it   the message is rejected, and so are those of the next second; the link goes on
+//	B refuses it   unless "orders" has a former broker, the message is rejected, and so are those of
+//	               the next second; the link goes on
 //	B is down      the message waits (outage.go)
 //
 // A message that waits holds up the link's later ones. anonymoustargets.go caches the lookups,

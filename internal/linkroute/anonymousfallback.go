@@ -85,7 +85,7 @@ func (l *link) needsFormer(t *target, wanted *farEnd, refusal *wire.Error) bool 
 		f.noteProblem(describe(refusal))
 		return true
 	case !wanted.isAttached:
-		answerBy := t.foundAt.Add(patienceInTransaction)
+		answerBy := t.foundAt.Add(patienceInTransaction) // This wait too blocks the client.
 		l.client.wakeAt(answerBy)
 		if !isPast(answerBy) {
 			return false

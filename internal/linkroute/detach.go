@@ -94,7 +94,7 @@ func (l *link) advanceDetach() {
 		return // The link ends with its session or its connection.
 	}
 	l.cancelMove()
-	l.dropStandby()
+	l.dropStandby() // This comes first, since detachAtBrokers would close the standby's subscription.
 	main := l.main()
 	l.detachAtBrokers(main)
 	l.detachAtClient(main)

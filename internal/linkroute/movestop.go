@@ -19,7 +19,8 @@ import (
 //	      the old broker confirms, the senders are held, and all links switch
 //
 // Had the client never been idle, the second try would have begun at 20 s. The far ends at the new
-// broker stay attached between the tries.
+// broker stay attached between the tries. Any finished delivery of the unit counts as progress, so
+// beside a busy sender of the same unit, such a consumer stays without credit.
 
 const (
 	// patience is how long a move may make no progress, and also the pause before the next try.

@@ -29,7 +29,7 @@ import (
 type standbyState uint8
 
 const (
-	standbyRefused   standbyState = iota // the route leads nowhere that the client may use
+	standbyUntried   standbyState = iota // no attach is tried: the route leads nowhere that the client may use
 	standbyAttaching                     // the broker has not answered
 	standbyChecking                      // the broker has attached the link; a coordinator may be outstanding
 	standbyReady                         // the broker has accepted the link, or the link is there already
@@ -58,7 +58,7 @@ func (x *standby) state() standbyState {
 	case x.isReady:
 		return standbyReady
 	case x.far == nil:
-		return standbyRefused
+		return standbyUntried
 	case x.far.isDisowned():
 		return standbyFailed
 	case x.far.isAttached:

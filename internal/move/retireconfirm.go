@@ -12,7 +12,7 @@ import (
 // these steps, at most one change for each poll:
 //
 //	1  it waits until they have looked empty for emptyFor, a second
-//	2  it deletes the carriers, so that any messages which they hold are counted again
+//	2  it deletes the carriers, the sources that empty the queues, so that what they hold is counted again
 //	3  it attaches to each quorum queue, and fails if one does not answer
 //	4  it is done once no queue has a consumer, and fails if one stays for consumersLingerFor
 //

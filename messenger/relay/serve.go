@@ -6,7 +6,8 @@ import (
 )
 
 // The relay forgets a server's topics when its connection ends. So the client keeps them, from Serve
-// until Unserve or a refusal, and serves them again after each reconnect. served.go runs the handlers.
+// until Unserve, and serves them again after each reconnect. Only a topic that the relay refuses in
+// Serve itself is not kept. served.go runs the handlers.
 
 // Role is a client's status on a topic that it serves.
 type Role string

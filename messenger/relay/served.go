@@ -9,12 +9,11 @@ import (
 )
 
 // A requester may send its next request, even with the same id, as soon as it has the end of a response.
-// The handler's goroutine may not have ended by then. So a served request ends in two steps:
+// The handler's goroutine may not have ended by then, so two things are counted apart:
 //
-//	its head arrives                        it takes one of Options.Concurrent seats, and its handler starts
-//	the handler has returned, and the end   it leaves its seat
-//	of the response is sent or has failed
-//	its goroutine ends                      it no longer counts for Client.Idle
+//   - A request has one of Options.Concurrent seats from its head until its handler has returned, and
+//     the end of the response is sent or has failed.
+//   - It counts as running, for Client.Idle, until its goroutine ends.
 //
 // A request that finds no free seat is refused as Busy. A cancel ends the handler's context, but the
 // request keeps its seat until the handler returns.
@@ -95,7 +94,7 @@ func (c *Client) handleRequest(p *op) (full *incoming) {
 			r.fail(&Error{Code: Cancelled, Topic: p.Topic, Message: "the client cancelled"})
 		}
 		return nil
-	// The id of an answered or cancelled request may be reused before its handler returns.
+	// The id of an answered or cancelled request may be reused before its goroutine ends.
 	case p.Op == "head" && (r == nil || r.out.err != nil):
 		r = c.begin(key, p)
 	case r != nil && p.Data != nil:

@@ -112,7 +112,7 @@ func (r *Router) mustWaitHere(e *event) bool {
 func (r *Router) noteFull(k *kind, payload []byte) {
 	if key := (typeKey{k.typ, k.response}); r.full[key] == nil {
 		r.full[key] = slices.Clone(payload)
-		r.wanted()
+		r.scheduleDemands()
 	}
 }
 
@@ -122,7 +122,7 @@ func (r *Router) recheckFull() {
 	for key, payload := range r.full {
 		if !r.inlet.MustWait(addressOf(key.typ, key.response), payload) {
 			delete(r.full, key)
-			r.wanted()
+			r.scheduleDemands()
 		}
 	}
 }

@@ -210,7 +210,7 @@ func (r *Router) loop() {
 		case <-r.stop:
 			r.saveTakers()
 			return
-		case <-r.demands:
+		case <-r.demandsDue:
 			r.tellAllDemands()
 			r.saveTakers()
 			continue

@@ -21,7 +21,8 @@ import (
 //	markers  the events that it has seen        linkLive
 //
 // A link has routes, event:req/TYPE → event-conn:@ROUTER, only once it is live. An event that is
-// published before that stays in the ring, and is replayed when the markers arrive.
+// published before that is replayed when the markers arrive, if it is in the ring. That needs a route
+// to replay:ring.
 //
 // linkdial.go dials, linkdemands.go and linkreplay.go handle the demands and the markers, and
 // linkevent.go the events.
@@ -249,7 +250,7 @@ func (c *conn) unlink(why error) {
 	r.mu.Unlock()
 	c.dirty.flush()
 	c.log.Warn("router link lost", "reason", words(why))
-	r.wanted()
+	r.scheduleDemands()
 }
 
 func isLink(h *routetable.Hop) bool {

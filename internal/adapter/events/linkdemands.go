@@ -46,10 +46,10 @@ func (m routersByType) merge(other routersByType, keep func(id string) bool) {
 
 const directions = 2
 
-// wanted schedules an update of the demands sent on all links. It is safe to call under any lock.
-func (r *Router) wanted() {
+// scheduleDemands schedules an update of the demands sent on all links. It is safe to call under any lock.
+func (r *Router) scheduleDemands() {
 	select {
-	case r.demands <- struct{}{}:
+	case r.demandsDue <- struct{}{}:
 	default:
 	}
 }
@@ -185,7 +185,7 @@ func (c *conn) handleDemands() error {
 			r.replayTo(c)
 		}
 	}
-	r.wanted()
+	r.scheduleDemands()
 	return nil
 }
 

@@ -64,7 +64,7 @@ func (c *conn) handleMarkers() error {
 		r.replayMailTo(c)
 	}
 	r.replayTo(c)
-	r.wanted()
+	r.scheduleDemands()
 	return nil
 }
 

@@ -213,7 +213,7 @@ func (r *Router) sweepMail(now int64) {
 	for key, box := range m.of {
 		if box.conn == nil && now > box.until {
 			delete(m.of, key)
-			r.wanted()
+			r.scheduleDemands()
 		}
 		needed = earlier(needed, box.oldest(now))
 	}

@@ -83,7 +83,7 @@ func (c *conn) handleMailbox(text []byte) error {
 	for _, address := range f.Addresses {
 		box.addresses[address] = true
 	}
-	r.wanted()
+	r.scheduleDemands()
 	return nil
 }
 

@@ -113,12 +113,12 @@ type Router struct {
 	began   time.Time // the base of the router's clock, which ignores changes of the wall clock
 	stop    chan struct{}
 
-	demands chan struct{} // signals that the demands may have changed
-	dialer  func(ctx context.Context, url string, o websocket.DialOptions) (*websocket.Conn, error)
-	unwatch func()
-	untrim  func()       // ends the budget's calls of trim
-	links   atomic.Int32 // routers that are linked
-	present sync.Map     // a copy of conns, for readers that cannot take mu
+	demandsDue chan struct{} // signals that the demands may have changed
+	dialer     func(ctx context.Context, url string, o websocket.DialOptions) (*websocket.Conn, error)
+	unwatch    func()
+	untrim     func()       // ends the budget's calls of trim
+	links      atomic.Int32 // routers that are linked
+	present    sync.Map     // a copy of conns, for readers that cannot take mu
 
 	hasNewTypes atomic.Bool // a route of an event has changed since members.subscribed was made
 
@@ -200,7 +200,7 @@ func New(core *admin.Core, o Options) *Router {
 		restartPoints: restartPoints{window: int64(o.Window)},
 		// ownSeq starts at the current time, so that sequence numbers also increase across
 		// restarts.
-		demands: make(chan struct{}, 1), dialer: websocket.Dial, ownSeq: uint64(time.Now().UnixMicro()),
+		demandsDue: make(chan struct{}, 1), dialer: websocket.Dial, ownSeq: uint64(time.Now().UnixMicro()),
 		origins: []string{o.ID}, seen: []*seen{nil},
 	}
 	r.firstSeq = r.ownSeq
@@ -277,7 +277,7 @@ func (r *Router) noteChange(ch routetable.Change) {
 		r.hasNewTypes.Store(true)
 	}
 	if hasRoute(ch, isOwn) {
-		r.wanted()
+		r.scheduleDemands()
 	}
 }
 

@@ -36,7 +36,8 @@ func (r *Router) publish(e *event, d *dirty) (at int64, isPublished bool) {
 	defer r.mu.Unlock()
 	r.keepEvents()
 	at = r.tick()
-	if e.wantsAnswer && r.stopping && len(r.members.ids) > 0 {
+	hasOtherMembers := len(r.members.ids) > 0
+	if e.wantsAnswer && r.stopping && hasOtherMembers {
 		return 0, false
 	}
 	r.distribute(e, &arrival{id: eventID{r.options.ID, r.nextSeq(e)}, at: at}, d)
@@ -48,7 +49,8 @@ type linkEventResult uint8
 
 const (
 	eventPublished    linkEventResult = iota
-	eventDuplicate                    // it has been seen, or its origin is beyond maxOrigins
+	eventDuplicate                    // it has been seen
+	eventUntracked                    // it is dropped, because maxOrigins other routers are known
 	eventNotShareable                 // its type may not cross this link
 )
 
@@ -62,7 +64,10 @@ func (r *Router) publishFrom(from *conn, id eventID, e *event, d *dirty) linkEve
 		return eventNotShareable
 	}
 	index, isTracked := r.originOf(id.origin)
-	if !isTracked || !r.seen[index].add(id.seq, at) {
+	if !isTracked {
+		return eventUntracked
+	}
+	if !r.seen[index].add(id.seq, at) {
 		return eventDuplicate
 	}
 	r.distribute(e, &arrival{from: from, id: id, originIndex: index, at: at}, d)
@@ -137,7 +142,7 @@ func (r *Router) sendToRouters(k *kind, e *event, a *arrival, links []*conn, pay
 			r.unsafe[a.id] = nil // The amqp: hops here do not have it yet: see handover.go.
 		}
 	case e.wantsAnswer && r.shareable[k.typ] && !e.isRepeat:
-		// The answer promises the event to the amqp: hops of other routers too.
+		// The answer promises the event to the takers too: other routers that route it to amqp: hops.
 		if r.depositForTakers(k, e, a.id.seq, payload, d) {
 			isSent = true
 		}

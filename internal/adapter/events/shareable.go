@@ -67,7 +67,7 @@ func (r *Router) share(types []string) bool {
 	for _, t := range types {
 		r.shareable[t] = true
 	}
-	r.wanted()
+	r.scheduleDemands()
 	return true
 }
 

@@ -6,9 +6,11 @@ import (
 	"time"
 )
 
-// An event without a subscriber is dropped, and its sender is not told. Operators see such types in a
-// tally. A type that never had a route is NOT WIRED, and one whose last route was removed is HANDLER
-// GONE. It leaves the tally when it gets a subscriber.
+// An event without a subscriber counts as dropped, although a replay may still find it, and its sender
+// is not told. Operators see such types in a tally.
+//
+// A type that never had a route is NOT WIRED, and one whose last route was removed is HANDLER GONE.
+// Either leaves the tally when it gets a subscriber.
 
 // Unrouted describes a type whose latest event had no subscriber.
 type Unrouted struct {

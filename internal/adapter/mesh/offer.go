@@ -10,22 +10,26 @@ import (
 )
 
 // A publish may reach a subscriber that is offline, slow, or still catching up from the retention log.
-// It must arrive once and in order, so it is either sent now or left to a replay (replay.go):
+// It must arrive once and in order, so it is either sent now or left to a replay (replay.go). A peer
+// is reactive while it wants publishes. The first row that applies decides:
 //
-//	the subscriber                     a retained publish           one that is not retained
-//	may not get it                     skipped                      skipped
-//	is offline or not reactive         left to a later replay       skipped
-//	has a replay under way             left to that replay          sent
-//	has a full queue                   left to a replay, begun now  dropped
-//	is none of these                   sent                         sent
+//	the subscriber                            a retained publish            one that is not retained
+//	may not get it                            skipped                       skipped
+//	has a full queue, is named and reactive   left to a replay, begun now   dropped
+//	has a full queue otherwise                dropped                       dropped
+//	is offline or not reactive                left in the log               skipped
+//	has a replay under way                    left to that replay           sent
+//	is none of these                          sent                          sent
 //
-// A peer is reactive while it wants publishes. Only a named, reactive peer can be switched to a replay.
-// A replay follows only routes without a predicate, so a publish that came by another route counts as
-// not retained wherever a replay would have to send it.
+// What is left in the log arrives only if a replay begins when the peer returns, and covers it.
+// A replay follows only routes without a predicate. So a publish that came by another route counts as
+// not retained in the second and the fifth row, and an offline subscriber never gets it.
 //
 // An AMQP sender of an unsettled message waits for an outcome. If the publish is sent, the
-// subscriber's ack gives that outcome. If it is left to a replay, it is accepted at once. If it is not
-// retained and the subscriber is offline or not reactive, it is released.
+// subscriber's ack gives that outcome. If it is left in the log, it is accepted at once. If it is
+// skipped in the fourth row, it is released. A dropped one goes back to the forwarder with ErrBusy, and
+// is released too unless its group has another route. A pattern's subscriber cannot acknowledge, so
+// its copies are accepted unless they are dropped.
 
 // offerResult says what has become of a publish that was offered to a subscription.
 type offerResult uint8

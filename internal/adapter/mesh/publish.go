@@ -14,6 +14,9 @@ import (
 //
 // A publish has two ids. The ack carries the one that the publisher gave. Within the mesh, it has
 // an id that is unique among all publishers, by which routers drop a copy that took a second path.
+//
+// The publisher may be a router. That is a native peer if it is a Fingerpost router, and a member if
+// it is also in this cluster. A broker is any other Rembus router, such as rembus.python's.
 
 // handlePublish accepts and acknowledges a publish. The publisher is not told of one that is dropped.
 func (c *conn) handlePublish(f *wire.Frame) error {

@@ -15,6 +15,9 @@ import (
 //	  else, the table is as it was at the lookup                  A is told "active" if need be; the op is queued
 //	  else                                                        the lookup is stale, and is repeated
 //
+// A message from another protocol has no lookup here, since the forwarder has chosen its server. It
+// is never stale.
+//
 // One case needs no active server. If A gets a request's head, and the roles then change because a
 // server has fallen silent or has recovered, A still gets the rest, as the former server (unfinished.go).
 

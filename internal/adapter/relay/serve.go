@@ -10,10 +10,10 @@ import (
 // A serve op adds a route, and its reply states the server's role. From the moment of the edit, other
 // connections may find the route and queue requests. The server must read the reply first:
 //
-//	asks     holds back what others queue for the connection, and suppresses role ops for the topic
-//	command  edits the table
-//	ask      reads the role for the reply
-//	commit   queues the reply, then a role op if the role has changed since, then what was held back
+//	beginAsking  holds back what others queue for the connection, and suppresses the topic's role ops
+//	command      edits the table
+//	readRole     reads the role for the reply
+//	commit       queues the reply, then a role op if the role has changed since, then what was held back
 //
 // An unserve holds nothing back, because the requests that the server got while active precede the reply.
 
@@ -38,11 +38,11 @@ func (c *Conn) serve(w *work, o *op, p *plan) {
 		w.refuse(o, badRequest, "A connection serves at most 100 topics")
 		return
 	}
-	c.asks(p, true)
+	c.beginAsking(p, true)
 	if !serves {
 		c.command(admin.Subscribe{Origin: c.origin, Pattern: p.pattern, Address: c.address, Pick: routetable.PickFirst})
 	}
-	w.ok(o, c.ask(w, p).stated.String())
+	w.ok(o, c.readRole(w, p).stated.String())
 }
 
 // serves returns the number of topics that c serves, whether active or not.
@@ -58,9 +58,9 @@ const maxTopics = 100
 // unserve removes c's route for a topic, but leaves operators' routes.
 func (c *Conn) unserve(w *work, o *op, p *plan) {
 	if c.broker.table.Snapshot().Find(p.pattern, c.address, c.origin) != nil {
-		c.asks(p, false)
+		c.beginAsking(p, false)
 		c.command(admin.Unsubscribe{Origin: c.origin, Pattern: p.pattern, Address: c.address})
-		c.ask(w, p).stated = roleNone // even if other routes lead to c
+		c.readRole(w, p).stated = roleNone // even if other routes lead to c
 	}
 	w.ok(o, "")
 }
@@ -75,8 +75,8 @@ func (c *Conn) command(cmd admin.Command) {
 // fault is a broken invariant: the connection ends with 1011.
 type fault struct{ error }
 
-// ask records c's role on a topic according to the table, to be sent with the reply.
-func (c *Conn) ask(w *work, p *plan) *asked {
+// readRole records c's role on a topic according to the table, to be sent with the reply.
+func (c *Conn) readRole(w *work, p *plan) *asked {
 	a := asked{plan: p}
 	a.look(c, c.broker.table.Snapshot(), &w.groups)
 	a.stated = a.current
@@ -89,9 +89,9 @@ func (c *Conn) ask(w *work, p *plan) *asked {
 	return &w.asked[len(w.asked)-1]
 }
 
-// asks suppresses role notifications while c's own serve or unserve is in progress. If hold is
+// beginAsking suppresses role notifications while c's own serve or unserve is in progress. If hold is
 // true, ops from other connections wait until the reply is queued.
-func (c *Conn) asks(p *plan, hold bool) {
+func (c *Conn) beginAsking(p *plan, hold bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if hold {
