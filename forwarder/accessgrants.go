@@ -17,7 +17,10 @@ import (
 // The address public/$management would reach the management endpoint of next. And a message on a link
 // to public/x, whose own address is secret, would be routed by secret there. So if a hop may look the
 // message up again (hopKinds.onward), the client also needs permission for every name that the hop may
-// route by. The planner lists the targets that the client has chosen in plan.chosen.
+// route by. Of the link targets that a client can choose by a capture, only the management endpoint and
+// the reserved schemes need such a permission. The planner lists those in plan.chosen.
+//
+// These checks apply to an outsider, which is a client or a hop that has a send list.
 //
 // Most of the answer is the same for all messages of a plan that serves one address, so such a plan
 // remembers the latest account that was allowed. A plan that serves many addresses remembers none.

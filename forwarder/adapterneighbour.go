@@ -28,7 +28,7 @@ import (
 //
 // Each link carries the messages for one address, which is the link's target, and the other end
 // routes by that address. The other end accepts and drops a message that has already reached it for
-// the same address.
+// the same address, unless its delivery-count is above 0.
 type Neighbour struct{ peer *peer }
 
 // NeighbourOptions configures a Neighbour. Name is required.

@@ -17,8 +17,9 @@ import (
 //	first   from B  (stamp, topic:news) is new    it is recorded and routed
 //	second  from C  (stamp, topic:news) is known  it is accepted and dropped
 //
-// If the first is not accepted in the end, its record is removed, so that it can be sent again. The
-// same message under another address is no repeat; adaptertranslation.go deals with that.
+// If the first is not accepted in the end, its record is removed, so that it can be sent again. A
+// message whose delivery-count is above 0 is neither recorded nor dropped, since its first transfer may
+// have been lost. The same message under another address is no repeat: see adaptertranslation.go.
 
 // stampKey is the annotation between nodes that identifies a message arriving by two paths. Its 16
 // bytes are the id of the first node and the message's number there.
@@ -87,8 +88,8 @@ type arrivalKey struct {
 // maxRepeats is the number of recent messages from neighbours that the node recognises as repeats.
 const maxRepeats = 1 << 16
 
-// recordArrival remembers a message, and reports whether it had already arrived for the same address
-// by another path. A resent message is not a duplicate, since the first transfer may have been lost.
+// recordArrival reports whether a message had already arrived for the same address by another path,
+// and remembers it if not. A resent message is neither looked up nor remembered.
 func (c *conn) recordArrival(l *inboundLink, d *delivery) (isDuplicate bool) {
 	if !c.readTrustedStamp(l, d) {
 		return false

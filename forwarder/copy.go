@@ -39,7 +39,8 @@ type Copy struct {
 	delivery *delivery  // the message
 	queue    *sendQueue // nil for an adapter's outlet
 
-	// The node sets these before an outlet gets the copy. They do not change while the outlet has it.
+	// The node sets these before an outlet gets the copy. After that, only a send queue changes any:
+	// expires and droppable.
 	group, target int32 // the target's position in delivery.plan
 	route         *routeCount
 	expires       int64 // when it times out if still unsent; a send queue may postpone that
@@ -49,7 +50,7 @@ type Copy struct {
 
 	// The lock of delivery.conn guards these.
 	role  copyRole
-	ended bool // the copy has its outcome
+	ended bool // the sender's connection has taken its outcome: see endCopy
 
 	// The outlet owns these until it settles the copy.
 	state    copyState
@@ -213,8 +214,8 @@ func causeOfRefusal(err error) cause.Cause {
 	return cause.Gone
 }
 
-// timeOut ends a copy that was not sent in time. A copy that is in doubt is not rejected as
-// expired, since its hop may have it.
+// timeOut ends a copy that was not sent in time. If the copy is in doubt, timeOut does not reject it as
+// expired, since its hop may have it. trySend makes no such exception for a copy whose turn has come.
 func (c *Copy) timeOut(at int64) {
 	if c.delivery.isExpired(at) && !c.inDoubt {
 		c.end(cause.Expired, nil)

@@ -38,13 +38,13 @@ type delivery struct {
 	copies   []Copy
 
 	// pending counts the copies without an outcome. counting counts the pending copies that the
-	// sender waits for. Invariant: counting <= pending, and the delivery is answered once counting
-	// is 0.
+	// sender waits for. Invariant: counting <= pending, and a delivery that has copies is
+	// answered once counting is 0.
 	pending  int32
 	counting int32
 
 	serial      atomic.Uint32 // changes when a delivery that has a copyRef is recycled
-	answered    bool          // the sender has its outcome
+	answered    bool          // the sender has its outcome, or waits for another delivery
 	uncredited  bool          // the message holds no credit although it is not answered
 	chainLength uint8         // the number of deliveries after this one in a free list
 	relieved    bool          // the message's memory no longer counts against its sender

@@ -14,7 +14,7 @@ import (
 // its session window, gives no credit, or stops reading. A link that has held up copies in one of
 // these ways for BlockedAfter is blocked. Its route counts as down, so groups pick their other
 // routes. The link stays blocked until the hop could accept a copy, so no message has to probe it.
-// A hop is blocked if one of its links is blocked, and no link has accepted anything for
+// A hop is blocked if one of its links is blocked, and no link has taken a transfer for
 // BlockedAfter.
 //
 // For example, a broker stops giving credit for "orders" and goes on taking "audit". After 5 s the
@@ -79,14 +79,14 @@ func (p *peer) sharedObstacle() engine.Obstacle {
 }
 
 // observeIntake updates the queue's timestamps at a tick. A hop that gives outcomes but no credit
-// yet is merely slow. Outcomes do not unblock a link that is already blocked.
+// yet still makes progress. Outcomes do not unblock a link that is already blocked.
 func (q *sendQueue) observeIntake(at int64) {
 	x := &q.intake
 	obstacle := q.obstacle()
 	unsettled := q.Busy() - q.waiting.count - len(q.delayed)
-	isSlow := obstacle == engine.NoCredit && unsettled < x.unsettled && !q.linkIsBlocked(at)
+	isSettling := obstacle == engine.NoCredit && unsettled < x.unsettled && !q.linkIsBlocked(at)
 	q.observeOutput(at)
-	took := q.sent != x.sent || isSlow || q.outputMovedSince(at)
+	took := q.sent != x.sent || isSettling || q.outputMovedSince(at)
 	x.sent = q.sent
 	x.unsettled = unsettled
 	if took {

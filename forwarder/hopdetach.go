@@ -14,9 +14,9 @@ import (
 // and then acted on.
 //
 // For example, a broker ends a link with an error. If the link has sent nothing, it was refused: the
-// route counts as down, and the next attach is sent after a second. If it has carried messages, one
-// of those may be the cause: they go into quarantine (quarantine.go), and the link is replaced at
-// once. In either case the waiting copies stay queued.
+// route counts as down, and the next attach is sent after a second. If it has carried messages, and the
+// error is one that a message can cause, they go into quarantine (quarantine.go), and the link is
+// replaced at once. Any other error counts as a refusal. In each case the waiting copies stay queued.
 
 // linkEnd has the facts about the end of an outbound link.
 type linkEnd struct {
@@ -141,8 +141,8 @@ func (q *sendQueue) reattachAtOnce() {
 }
 
 // handleBreak replaces a link that a message may have broken. It does so at once, so that other
-// messages do not wait. A link that breaks again within reattachAfter counts as refused between
-// attempts.
+// messages do not wait. If the link breaks again within reattachAfter, the next attach waits for
+// half of that time, and the route counts as down meanwhile.
 func (q *sendQueue) handleBreak(why quarantine.Refusal, at int64) {
 	isRepeated := q.attachment.noteBreak(at)
 	switch {

@@ -2,12 +2,12 @@ package forwarder
 
 import "github.com/fingerpost/fingerpost/forwarder/internal/health"
 
-// A send queue stores facts about its hop, and package health derives the hop's state from them.
+// A send queue stores facts about its link, and package health derives the queue's state from them.
 // The queue publishes the state in one atomic, which other connections read without the queue's
 // lock. For example, a receiver gives no more credit while its senders go on:
 //
 //	the queue has been full for 100 ms     Slow     pre-settled copies are demoted (hopslow.go)
-//	copies have waited 1 s, and none left  Stuck    a sender's link may have only a share of copies here
+//	no waiting copy was sent for 1 s       Stuck    a sender's link may have only a share of copies here
 //	a dialled hop has held it up for 5 s   Blocked  its route counts as down (hopblocked.go)
 
 // state returns the hop's state as last published. Any goroutine may call it.

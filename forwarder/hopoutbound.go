@@ -29,7 +29,8 @@ type outboundLink struct {
 	hop *routetable.Hop
 	queueKey
 
-	// refused is set from when the peer refuses or closes the link until it gives credit on a new one.
+	// refused is set from when the peer refuses the link, or breaks it repeatedly, until it gives
+	// credit on a new one.
 	refused    atomic.Bool
 	drain      atomic.Uint64   // identifies the drain in force, or is 0; written under Node.mu
 	session    *engine.Session // the link's own session, if the peer needs one for each link

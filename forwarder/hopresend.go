@@ -7,7 +7,8 @@ import "github.com/fingerpost/fingerpost/forwarder/internal/cause"
 //
 // For example, a route has no retry option, and the link breaks 20 s into a timeout of 30 s. The
 // copy gets 30 s anew. Later breaks do not extend that time, and the first break after it ends the
-// copy as in doubt. With retry 0 the first break does. A pre-settled copy is never sent again.
+// copy with the cause InDoubt, which its sender sees as modified. With retry 0, the very first break ends
+// it so. A pre-settled copy is never sent again.
 
 // resendLater keeps a copy of a broken link for handleDetached, or ends it. The caller holds the lock.
 func (q *sendQueue) resendLater(cp *Copy) {

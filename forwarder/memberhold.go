@@ -59,7 +59,7 @@ type memberCase struct {
 	cannotBeHeld bool // it is a source's streamed message, which cannot be held
 
 	hasReceiver bool // its plan has a required receiver
-	isUnread    bool // its plan may end it without an intended receiver, though a member may have one
+	isUnread    bool // it may be accepted although nobody reads it, as for a topic without subscribers
 	isLetter    bool // it has no receiver, and would become a dead letter
 
 	standing  standing

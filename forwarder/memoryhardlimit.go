@@ -2,10 +2,14 @@ package forwarder
 
 import "github.com/fingerpost/fingerpost/forwarder/internal/health"
 
-// The hard limit has one rule: it bounds the copies at a hop that no sender's credit covers. These
-// are optional copies, pre-settled copies that come from an inlet or whose message also goes to
-// faster hops, and copies whose sender has detached. All other copies wait, since credit holds
-// their senders back.
+// The hard limit has one rule: it bounds the copies at a hop that no sender's credit covers. These are:
+//
+//   - optional copies, such as those for a tap, a receiver that only watches
+//   - pre-settled copies that come from an inlet
+//   - pre-settled copies whose message also goes to faster hops
+//   - copies whose sender has detached
+//
+// All other copies wait, since credit holds their senders back.
 //
 // The rule is applied to a copy when it arrives. It is applied again at each tick, because senders
 // detach and the limit can fall. Sent copies and queued copies are limited separately.

@@ -17,7 +17,8 @@ import (
 // timeout.
 //
 // For example, 250 of 256 MiB are used. Each turn reserves 1.5 MiB, so four sessions get one. The
-// others stay paused, and are considered again at the next tick.
+// others stay paused, and are considered again at the next tick. So that something always finishes,
+// the first four turns may exceed the budget by an eighth.
 
 // hasTurn reports whether the session may finish its partial message whatever the pressure.
 func (f *inboundSession) hasTurn() bool { return f.finishBy != 0 }

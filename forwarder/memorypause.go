@@ -8,8 +8,8 @@ import (
 
 // Credit counts messages, and cannot safely be revoked. When the budget runs short, a sender that
 // holds too much is therefore paused by closing its session's window. Outcomes and the connection's
-// other sessions are not affected. Windows are either open or closed, because some clients (rhea)
-// send no part of a message unless the window fits all of it.
+// other sessions are not affected. The budget never narrows a window but closes it, because some
+// clients (rhea) send no part of a message unless the window fits all of it.
 //
 // For example, a link got credit for 1000 small messages, and now sends messages of 500 KB. The budget
 // becomes tight, and the fair share is 4 MiB. With more than 8 MiB in flight and credit left, the link

@@ -3,9 +3,9 @@ package forwarder
 import "github.com/fingerpost/fingerpost/internal/amqp/wire"
 
 // A router accepts some messages that no receiver gets: messages for a topic without subscribers,
-// and messages that receivers of copies decline. A pulled message would then be lost from its
-// queue, so it carries a requirement, called its need. The need travels to the next router in a
-// delivery annotation, by the same rules as a given name (routeby.go).
+// and messages that receivers of copies decline. A message that the router has pulled from a
+// broker's queue would then be lost, so it carries a requirement, called its need. The need travels to
+// the next router in a delivery annotation, by the same rules as a given name (routeby.go).
 
 // need is the requirement for accepting a message. Each value includes the values before it.
 type need uint8

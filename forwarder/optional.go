@@ -15,7 +15,8 @@ import (
 // rejected as a whole if any hop of its plan cannot take it. So such a message is routed by a second
 // plan, without any of the optional routes.
 //
-// Three other places keep the rule:
+// The rule has one exception: with a tap, an address whose names nest too deeply fails as unrouted, and
+// not as a loop (planresult.go). Three other places keep the rule:
 //
 //	planner.merge, shareCopy   a required and an optional route lead to one hop
 //	retrywait.go               a message that has optional copies waits for a new receiver

@@ -170,7 +170,7 @@ func (c *Copy) isRetriedByOutbox() bool {
 	case !role.isAttempt():
 		return false
 	case c.cause == cause.BackPressure:
-		return true // Every kind of Retry covers this.
+		return true // Every kind of Retry covers this, also for a handover that was postponed.
 	case role.isHandover():
 		return false // The hop that takes over does the retries, so its failure is final.
 	}

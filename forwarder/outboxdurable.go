@@ -11,7 +11,7 @@ import (
 // a slow broker must not delay the other subscribers. The message is therefore routed once,
 // pre-settled, and each copy for an amqp: hop then moves to its own unsettled delivery, called an
 // attempt (outboxattempt.go). The outbox (outbox.go) holds the message until the attempts have
-// ended, and routes it again for each attempt that fails.
+// ended, and routes it again for each failure that its Retry covers.
 //
 // The guarantee also covers hops that look the message up again (an adapter or a neighbouring
 // router), since they may lead to a broker. The attempt for such a hop is called a handover.
@@ -107,12 +107,12 @@ func (in *Inlet) RepeatDurable(address string, payload []byte) (*Receipt, error)
 	return in.sendDurable(address, payload, RetryAll, true)
 }
 
-func (in *Inlet) sendDurable(address string, payload []byte, retry Retry, isRepeat bool) (r *Receipt, err error) {
+func (in *Inlet) sendDurable(address string, payload []byte, retry Retry, isResend bool) (r *Receipt, err error) {
 	var id stamp
 	var deposits []*Receipt
 	p, table := in.planOf(address, payload)
 	var role durableRole
-	if isRepeat {
+	if isResend {
 		role.makeResend()
 	}
 	if p != nil {
@@ -133,7 +133,7 @@ func (in *Inlet) sendDurable(address string, payload []byte, retry Retry, isRepe
 	if r != nil { // The receipt waits only for its deposits.
 		r.endRouting(true)
 	}
-	if !isRepeat {
+	if !isResend {
 		err = in.send(address, payload, nil, role, stamp{})
 	}
 	return r, err

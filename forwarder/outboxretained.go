@@ -51,8 +51,8 @@ type retainer struct {
 func (n *Node) SetRetainer(scheme string, x Retainer) { n.outbox.retainer = retainer{x, scheme} }
 
 // noteRetained adds to the plan the name that a required route leads to, if the name has the
-// retainer's scheme. A name that a group may pick counts only if it has no routes, and the message
-// would reach nothing else.
+// retainer's scheme. A name in a group that picks one route may not get the message, so it is not
+// added. If it has no required route, it becomes lastResort, for a message that reaches nothing else.
 func (b *planner) noteRetained(t *planTarget, varies bool) {
 	if t.hop.Scheme != b.node.outbox.retainer.scheme {
 		return

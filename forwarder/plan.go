@@ -55,13 +55,13 @@ type plan struct {
 	anyName   bool // the plan serves every address with the same routes, so name is empty
 	byOwnName bool // anyName is set and the message's own address matched, so address is empty
 	selective bool // a route that is not optional has a predicate, which may or may not hold
-	hasRivals bool // the sending member has other competing consumers
+	hasRivals bool // the cluster member that sent the message knows other competing consumers for it
 	isLarge   bool // a group picks one of more than pick.MaxSmall targets: see planread.go
 	hops      hopKinds
 
 	hasOptional bool // an optional route takes part: see optional.go
 
-	declined routetable.Selective // if no route counts, the kinds of route whose predicates failed
+	declined routetable.Selective // if no required route applies, the kinds of route whose predicates failed
 
 	key    string  // the key in a sharedPlans
 	scheme string  // InletOptions.Own of the links that a plan in planSet.shared serves
@@ -144,7 +144,7 @@ type fixedCopy struct {
 	to *planTarget
 }
 
-// planGroup is a group of routes. Target i is member i of the rule.
+// planGroup is a group of routes. The rule that picks among them knows each target by its index.
 type planGroup struct {
 	targets  []planTarget
 	rule     pick.Group

@@ -137,7 +137,7 @@ func (d *dependence) note(a askedName) askedName {
 // is then restricted to its own address.
 func (d *dependence) expand(r *routetable.Route, under askedName) {
 	if under.varies && r.HasCaptures() {
-		if _, ok := r.AppendName(nil, under.text); !ok {
+		if _, leadsToName := r.AppendName(nil, under.text); !leadsToName {
 			d.bind()
 		}
 	}

@@ -11,9 +11,11 @@ import "github.com/fingerpost/fingerpost/forwarder/internal/cause"
 //	   group picks. A copy that has tried all routes of such a group ends.
 //	3. A new lookup of the whole message, if its only receiver has left.   retrywait.go
 //
-// Otherwise the copy ends as released, or with a dead letter. A copy that has timed out in its queue
-// takes none of these ways. Nor does one that is rejected or modified, except for a source's message
-// (sourcerefusal.go) and for the case of findsReceiverGone.
+// Otherwise the copy ends as released, or with a dead letter. If an earlier attempt has left it in
+// doubt, it ends as modified instead, since a hop may have it.
+//
+// A copy that has timed out in its queue takes none of these ways. Nor does one that is rejected or
+// modified, except for a source's message (sourcerefusal.go) and for the case of findsReceiverGone.
 //
 // delivery.recoverCopy calls nextStep, and carries out the result.
 

@@ -34,6 +34,7 @@ func (d *delivery) waitAgain(c *Copy) bool {
 	clear(waiting.copies)
 	waiting.copies = waiting.copies[:0]
 	waiting.ensureExtras().unrouted.noteOrphaned(now())
+	// The message is looked up again in its turn, and only then waits if it still has no route.
 	waiting.link.hold(heldMessage{delivery: waiting, why: heldInOrder})
 	return true
 }

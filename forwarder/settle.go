@@ -17,7 +17,7 @@ import (
 //	accepted                     it ends
 //	released, with another way   it goes to an outlet again, once the lock is released: retry.go
 //	failed, with a dead letter   it ends when that letter has its outcome: deadletter.go
-//	failed otherwise             it ends with that outcome
+//	failed otherwise             it ends with that outcome, or as modified if it is released and in doubt
 //
 // When the last copy that counts has ended, their outcomes are combined (outcome.go), and the sender is
 // answered (settlesender.go).

@@ -8,7 +8,10 @@ import (
 
 // A broker discards a message that is rejected, or that is released too often. A pulled message
 // that cannot be delivered therefore gets no outcome. The source holds it, unsettled, and routes it
-// again until it is accepted. Each attempt passes these hooks of inboundLink.route:
+// again until it is accepted or expires. A streamed message cannot be held (sourceloss.go). A carrier,
+// a source that brings a moved queue's messages to the new broker, leaves expiry to the brokers.
+//
+// Each attempt passes these hooks of inboundLink.route:
 //
 //	admit --> lookup --> holdUndeliverable --> copies --> handleOutcome (sourceoutcome.go)
 //	  ^                        | no receiver                   | failed

@@ -21,6 +21,9 @@ import (
 //	  bring it again
 //	the link ends because a message is too large            until an operator resumes the source
 //	3 links in a row end as soon as they have credit        the same
+//
+// A pause with a time ends sooner if the table changes. A streamed message that was refused has no such
+// time: it waits for a change, and after a lost link for at least the time above.
 
 // freeLosses is how often in a row a link may end with unsettled messages before the source slows down.
 const freeLosses = 4

@@ -13,11 +13,12 @@ import (
 //	                   ^                   |
 //	                   +--- refused again -+
 //
-//	state               what begins the trial
-//	pausedUntilResumed  routectl source resume
-//	pausedUntilChange   that; a change of the table, of a watched plan or of the dead letter; or the
-//	                    expiry of a refused message
-//	pausedUntilRetry    all those, or a time
+//	the trial begins                       pausedUntilResumed  pausedUntilChange  pausedUntilRetry
+//	at routectl source resume              yes                 yes                yes
+//	when the table, a watched plan or the  no                  yes                yes
+//	  dead letter changes
+//	when a refused message expires         no                  yes                yes
+//	at a set time                          no                  no                 yes
 //
 // A pause outlives the link, because asking a broker for the same message after each reconnect would
 // use up the message's redeliveries. sourceloss.go has the pauses that begin with the end of a link.

@@ -10,9 +10,10 @@ import (
 )
 
 // A retry of a pulled message differs from its first attempt in two ways. First, hops that have
-// accepted the message get no second copy. Second, once a required copy has failed, the message is
-// marked as "owed". An owed message is accepted only when a receiver really gets it, and not merely
-// because no remaining receiver's selector matches it.
+// accepted the message get no second copy; dropServedCopies has the exception for routers. Second,
+// once a required copy has failed, the message is marked as "owed".
+// An owed message is accepted only when a receiver really gets it, and not merely because no
+// remaining receiver's selector matches it.
 //
 // For example, a message goes to the brokers x and y. x accepts it and y is down, so x is served and
 // the message is owed. The retries make a copy for y alone. If the source's link ends meanwhile, the

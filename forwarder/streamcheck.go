@@ -14,7 +14,8 @@ import (
 //	a copy that has begun takes no bytes       its patience     the copy is aborted
 //	a required copy has not begun, while       StalledAfter     the copy is removed from its queue
 //	  another has and the sender is held back
-//	the sender sends no frame although it may  DeliveryTimeout  the message fails
+//	the sender sends no frame, and the stream  DeliveryTimeout  the message fails, even if the memory
+//	  does not hold it back                                     budget has paused its session
 //	the sender of a failed message is silent   StalledAfter     it gets the outcome now
 //
 // streamprogress.go has a copy's patience, and tells a slow line from one that has stopped.
