@@ -27,18 +27,21 @@ func (s *session) replayRecord(r *replay, line []byte) {
 	stamp, from, frame, err := retain.ParseRecord(line, r.scratch, &f)
 	from, isForRouters := strings.CutSuffix(from, forRouters)
 	r.scratch = frame
-	if err != nil {
-		return
-	}
-	native := s.isNative()
 	switch {
+	case err != nil:
+		return
 	case isForRouters && stamp > r.routed:
 		return // The routers' routes had returned, and the message used them: see crossing.go.
 	case !s.mayBeReplayed(from) || s.isStandby():
 		return
-	case s.mesh.hasPrivateTopics.Load() && !s.mesh.mayReceive(s, string(f.Name)):
+	}
+	topic := string(f.Name)
+	if s.mesh.hasPrivateTopics.Load() && !s.mesh.mayReceive(s, topic) {
 		return
-	case native && from == "" && !isForRouters && s.hasByAMQP(r, stamp):
+	}
+	native := s.isNative()
+	isOfOtherProtocol := from == "" && !isForRouters
+	if native && isOfOtherProtocol && s.hasByAMQP(r, stamp) {
 		return
 	}
 	now := time.Time{}
@@ -48,7 +51,7 @@ func (s *session) replayRecord(r *replay, line []byte) {
 		}
 		return (stamp > r.live && !isForRouters) || r.covers(route, stamp, &s.mesh.native.interests)
 	}
-	for _, k := range s.replayKeys(string(f.Name), covered) {
+	for _, k := range s.replayKeys(topic, covered) {
 		sub := &subscription{s, k}
 		e := envelope{id: f.ID.Bytes(), hasID: f.HasID, flags: f.Flags, data: f.Data}
 		e.sender = cmp.Or(from, foreignSender)
