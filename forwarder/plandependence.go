@@ -69,7 +69,8 @@ func (d *dependence) first(l *inboundLink, to string, hasTo bool, groups []route
 
 	isFinal := found && !slices.ContainsFunc(groups, func(g routetable.Group) bool { return g.Fallback })
 	last := own
-	for _, name := range laterNames(l, to, hasTo) {
+	var scratch [2]string
+	for _, name := range appendLaterNames(scratch[:0], l, to, hasTo) {
 		if isFinal && p.address == last.text {
 			break
 		}
@@ -86,9 +87,9 @@ func (d *dependence) first(l *inboundLink, to string, hasTo bool, groups []route
 	return askedName{text: p.address}
 }
 
-// laterNames returns the names that routetable.Snapshot.Route tries after a message's own address: the
-// name inside that address if it is a URL, and then the link's target.
-func laterNames(l *inboundLink, to string, hasTo bool) (names []string) {
+// appendLaterNames appends the names that routetable.Snapshot.Route tries after a message's own
+// address: the name inside that address if it is a URL, and then the link's target.
+func appendLaterNames(names []string, l *inboundLink, to string, hasTo bool) []string {
 	if name, ok := routetable.URLName(to); ok {
 		names = append(names, name)
 	}
