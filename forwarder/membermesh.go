@@ -55,9 +55,10 @@ func (x *meshPassage) emptied() meshPassage {
 	return meshPassage{served: x.served[:0], claimed: x.claimed[:0], mark: x.mark[:0]}
 }
 
-// unshare gives a passage that was copied its own served and mark.
+// unshare gives a passage that was copied buffers of its own, since emptied reuses the originals.
 func (x *meshPassage) unshare() {
 	x.served = slices.Clone(x.served)
+	x.claimed = slices.Clone(x.claimed)
 	x.mark = slices.Clone(x.mark)
 }
 
