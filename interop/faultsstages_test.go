@@ -200,6 +200,10 @@ func (b *faultBench) try(t *testing.T, f fault) (problems []string) {
 	if err := x.ship.ship(ctx); err != nil {
 		problems = append(problems, err.Error())
 	}
+	select { // A trap behind the last frame may still be springing.
+	case <-x.sprung:
+	case <-ctx.Done():
+	}
 	x.again.Wait()
 	cancel()
 	wg.Wait()
