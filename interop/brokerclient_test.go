@@ -187,11 +187,11 @@ func goClientReadsStream(t *testing.T, b *rabbit) {
 func goClientConsumes(t *testing.T, address, queue string) {
 	c := goClientAt(t, address, queue, messenger.Hop{})
 	const jobs = 30
-	for id := range uint64(jobs) {
-		c.send(id)
-	}
+	// The first job is alone until it is done, because a stop would release it without a failed attempt.
+	c.send(0)
 	done := map[any]bool{}
 	var first sync.Once
+	var sendOthers sync.Once
 	for len(done) < jobs {
 		ctx, stop := context.WithCancel(c.ctx)
 		c.must(c.Consume(ctx, "q", nil, func(_ context.Context, d *messenger.Delivery) (err error) {
@@ -204,13 +204,18 @@ func goClientConsumes(t *testing.T, address, queue string) {
 				t.Errorf("job %v has the delivery count %d; done before: %v", id, d.Message.DeliveryCount, done[id])
 			}
 			done[id] = true
-			if len(done)%10 == 0 {
+			if len(done) == 1 || len(done)%10 == 0 {
 				stop()
 			}
 			return nil
 		}))
 		stop()
 		c.must(c.ctx.Err())
+		sendOthers.Do(func() {
+			for id := uint64(1); id < jobs; id++ {
+				c.send(id)
+			}
+		})
 	}
 }
 
