@@ -10,7 +10,8 @@ import (
 // A hop gets one copy of a message, however many routes lead there. The manual gives three reasons for
 // another one:
 //
-//   - The earlier copy was released, or its link broke before the answer.
+//   - The earlier copy was released, or its link broke before the answer. A source and an outbox also
+//     repeat a copy of a fan-out whose answer is overdue.
 //   - A connection between two routers on its path broke, or its source's broker delivered it again. Each such
 //     event repeats the message once.
 //   - A router tries the message again after a failure, and cannot know which places behind the next one have it.
@@ -217,8 +218,12 @@ func (w *world) isFinal(first, later *arrival, f fate) bool {
 	switch {
 	case w.isReleased(first), w.isInDoubt(first):
 		return false
-	case first.answer == accept, !m.isPulled() && !m.durable:
+	case !m.isPulled() && !m.durable:
 		return true
+	case first.answer == accept:
+		// The answer may cross the tick at which the node gives the copy up.
+		isOverdue := f.copies[inAll] > 1 && first.to-first.from >= fanOutTimeout
+		return !isOverdue
 	}
 	return m.isPulled() && first.answer.isRefusal() && f.requires(first.place) && w.staysPaused(first, later, f)
 }
