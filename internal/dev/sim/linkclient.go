@@ -421,10 +421,12 @@ func (t *task) bridge() {
 	for t.in != nil && len(t.in.held) > 0 && t.isReady() {
 		x := t.in.held[0]
 		if x.answer == nil && x.forebears < maxForebears {
-			if !t.out.canSend() {
+			switch {
+			case t.out.canSend():
+				x.answer = t.answer(x.parcel)
+			case !x.holdsUpOwnSession():
 				return
 			}
-			x.answer = t.answer(x.parcel)
 		}
 		if x.handout != nil && x.answer != nil && x.answer.awaitsOutcome() { // By message routes it might wait for itself.
 			return
@@ -491,6 +493,12 @@ type heldDelivery struct {
 	at      time.Duration
 	isBegun bool
 	answer  *parcel // set if the answer is sent before the message is settled
+}
+
+// holdsUpOwnSession reports whether the message came by a message route from the session that now holds it.
+// The session's window may then stay closed until the message is settled: see docs/reference/limits.md.
+func (x *heldDelivery) holdsUpOwnSession() bool {
+	return x.handout == nil && x.parcel.link.session == x.link.session
 }
 
 func (t *task) newLink(address string, a *wire.Attach) *appLink {
