@@ -76,7 +76,7 @@ var differences = []difference{
 		measures: []string{reordered},
 		applies: func(w workload.Workload, tree, release workload.Counts) bool {
 			restartsConsume := w.Path == workload.Router && w.Workers.Client == workload.Consume && w.Workers.Restarts > 0
-			return restartsConsume && tree.Reordered+tree.Failed <= release.Reordered+release.Failed
+			return restartsConsume && tree.FailedOrReordered() <= release.FailedOrReordered()
 		},
 	},
 	{

@@ -89,11 +89,16 @@ func (l *ledger) counts() (c workload.Counts) {
 		case j.completions == 0:
 			c.Lost++
 		}
-		if j.completions > 1 {
+		// A copy that is still in a queue will be worked on when somebody reads that queue.
+		if j.completions > 0 && j.completions+j.queued > 1 {
 			c.Doubled++
 		}
-		if j.isOvertaken {
+		willBeLate := !j.isSeen && j.queued > 0 && n < l.latest[j.sender]
+		if j.isOvertaken || willBeLate {
 			c.Reordered++
+		}
+		if j.isOvertaken && !j.isTaken {
+			c.FailedLate++
 		}
 		c.Attempts += j.attempts
 	}

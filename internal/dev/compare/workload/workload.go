@@ -105,13 +105,18 @@ type Counts struct {
 	Lost      int // accepted or pre-settled, but neither completed nor in a queue
 	Stranded  int // accepted or pre-settled, and still in a queue when nothing moves any more
 	Failed    int // unsettled, and the sender was not told accepted
-	Doubled   int // completed more than once
-	Reordered int // overtaken by a later job of the same session
+	Doubled   int // completed more than once, or completed and still in a queue
+	Reordered int // overtaken by a later job of the same session, also while it is still in a queue
 	Attempts  int // attempts that brokers have counted as failed
+
+	FailedLate int // both failed and reordered
 }
 
 // Undelivered returns the number of jobs that are lost, stranded or failed.
 func (c Counts) Undelivered() int { return c.Lost + c.Stranded + c.Failed }
+
+// FailedOrReordered returns the number of jobs that are failed, reordered or both.
+func (c Counts) FailedOrReordered() int { return c.Failed + c.Reordered - c.FailedLate }
 
 // Jobs returns the number of jobs of all senders.
 func (w Workload) Jobs() (n int) {
