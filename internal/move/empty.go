@@ -39,7 +39,7 @@ func (x *activity) update(e survey.End, at time.Time) {
 
 // emptying holds the state of an address during the step Empty.
 type emptying struct {
-	emptySince time.Time // zero unless the old queue looks empty
+	empty stopwatch // runs while the old queue looks empty
 	// goal is the consumed count at which the receivers have taken the first counted backlog. It is
 	// 0 if no backlog was counted.
 	goal uint64
@@ -66,7 +66,7 @@ func (r *Run) judgeEmpty(v view, a *Address, s *state, at time.Time) {
 		s.status.Step = Senders
 		s.status.WaitsFor = Wait{}
 	case a.IsCarried() && (count == nil || hasBacklog || !s.status.WaitsFor.IsZero()):
-		s.emptySince = time.Time{}
+		s.empty = stopwatch{}
 		s.isEmpty = s.hasTakenBacklog() || (s.receivers.idle >= r.request.Quiet && v.seen.hasReceivers(a, r.request.Quiet))
 		s.status.WaitsFor = awaitedQuiet
 		if hasBacklog && s.status.Scheduled < *count {
@@ -77,7 +77,7 @@ func (r *Run) judgeEmpty(v view, a *Address, s *state, at time.Time) {
 		s.waitUnchanged(at, r.request.Quiet, awaitedQuiet)
 		s.isEmpty = s.isEmpty && at.Sub(s.receivers.changedAt) >= r.request.Quiet
 	case count == nil:
-		s.emptySince = time.Time{}
+		s.empty = stopwatch{}
 		s.status.WaitsFor = wait(forCount, s.backlog.Reason)
 	default:
 		s.waitUnchanged(at, emptyFor, wait(forStayingEmpty))
@@ -88,13 +88,10 @@ func (r *Run) judgeEmpty(v view, a *Address, s *state, at time.Time) {
 // period. Until then, its status shows awaited.
 func (s *state) waitUnchanged(at time.Time, period time.Duration, awaited Wait) {
 	if !s.status.WaitsFor.IsZero() {
-		s.emptySince = time.Time{}
+		s.empty = stopwatch{}
 		return
 	}
-	if s.emptySince.IsZero() {
-		s.emptySince = at
-	}
-	s.isEmpty = at.Sub(s.emptySince) >= period
+	s.isEmpty = s.empty.elapsed(at) >= period
 	s.status.WaitsFor = awaited
 }
 

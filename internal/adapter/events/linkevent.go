@@ -55,11 +55,11 @@ func (c *conn) handleLinkEvent(path []string) error {
 		}
 	}
 	c.received.Add(1)
-	result := r.publishFrom(c, id, e, &c.dirty)
+	mayCross := r.publishFrom(c, id, e, &c.dirty)
 	if e.receipts != nil {
 		r.awaitSafety(id, e.receipts)
 	}
-	if result == eventNotShareable {
+	if !mayCross {
 		c.log.Debug("event from a linked router refused: its type is not shareable", "type", string(e.typ))
 		c.refuse(&c.dirty, f.ref, "not_shareable", "this type is not shareable here, and has no subscriber behind this router")
 	}

@@ -44,34 +44,23 @@ func (r *Router) publish(e *event, d *dirty) (at int64, isPublished bool) {
 	return at, true
 }
 
-// linkEventResult says what has become of an event that came over a link.
-type linkEventResult uint8
-
-const (
-	eventPublished    linkEventResult = iota
-	eventDuplicate                    // it has been seen
-	eventUntracked                    // it is dropped, because maxOrigins other routers are known
-	eventNotShareable                 // its type may not cross this link
-)
-
-// publishFrom sequences an event that came over a link.
-func (r *Router) publishFrom(from *conn, id eventID, e *event, d *dirty) linkEventResult {
+// publishFrom sequences an event that came over a link, and reports whether its type may cross that link.
+func (r *Router) publishFrom(from *conn, id eventID, e *event, d *dirty) (mayCross bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.keepEvents()
 	at := r.tick()
 	if !r.crosses(from, e) {
-		return eventNotShareable
+		return false
 	}
 	index, isTracked := r.originOf(id.origin)
-	if !isTracked {
-		return eventUntracked
+	if !isTracked { // The event is dropped, because maxOrigins other routers are known.
+		return true
 	}
-	if !r.seen[index].add(id.seq, at) {
-		return eventDuplicate
+	if isNew := r.seen[index].add(id.seq, at); isNew {
+		r.distribute(e, &arrival{from: from, id: id, originIndex: index, at: at}, d)
 	}
-	r.distribute(e, &arrival{from: from, id: id, originIndex: index, at: at}, d)
-	return eventPublished
+	return true
 }
 
 // distribute routes, retains and queues an event. The caller holds r.mu.

@@ -69,7 +69,7 @@ func (s *sheet) commaLines(y *yamlSource, routes []placedRoute) bool {
 		}
 		rest = strings.TrimRight(rest, "\r\n")
 		beginsLine := first >= at && strings.Trim(p.pre, " \t") == ""
-		isAloneOnLine := beginsLine && (rest == "" || rest[0] == '#')
+		isAloneOnLine := beginsLine && isBlankOrComment(rest)
 		lacksComma := !comma && i < len(routes)-1
 		if !isAloneOnLine || lacksComma || (i > 0 && !y.onlyComments(at, first)) {
 			return false
