@@ -35,7 +35,7 @@ const (
 // loopState is what the node has concluded from the marks of a message.
 type loopState struct {
 	returned      bool // the message has been at this node before
-	forgetsPasses bool // its earlier passes are ignored and dropped: see source.pullMark
+	forgetsPasses bool // the message's earlier passes are ignored and dropped: see source.pullMark
 }
 
 func (x *loopState) noteReturn() { x.returned = true }

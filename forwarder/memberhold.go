@@ -42,25 +42,25 @@ func (x *cluster) hasFastPath(c *conn) bool {
 type memberVerdict uint8
 
 const (
-	memberRoutes       memberVerdict = iota // it is routed now
-	memberReturns                           // it goes back to its sender
-	memberHoldsBriefly                      // it and the link's later messages wait for something that ends soon
-	memberHoldsLink                         // they wait, but it is returned after the delivery timeout
-	memberHoldsMessage                      // the same, but later messages may overtake it
-	memberStoresFirst                       // its connection waits for the disk, and then it is judged again
+	memberRoutes       memberVerdict = iota // the message is routed now
+	memberReturns                           // the message goes back to its sender
+	memberHoldsBriefly                      // the link's messages wait for something that ends soon
+	memberHoldsLink                         // the link's messages wait, each until the delivery timeout
+	memberHoldsMessage                      // only this message waits, until the delivery timeout
+	memberStoresFirst                       // the connection waits for the disk, and then the message is judged again
 )
 
 // memberCase has the facts from which a memberVerdict follows.
 type memberCase struct {
 	isReply      bool
-	isShared     bool // its address belongs to the cluster's address space
+	isShared     bool // the address belongs to the cluster's address space
 	isSettled    bool
-	lacksCredit  bool // it is pre-settled and no credit slows its sender, so held messages would pile up
-	cannotBeHeld bool // it is a source's streamed message, which cannot be held
+	lacksCredit  bool // no credit slows this pre-settling sender, so held messages would pile up
+	cannotBeHeld bool // the message is a stream that a source has pulled
 
-	hasReceiver bool // its plan has a required receiver
-	isUnread    bool // it may be accepted although nobody reads it, as for a topic without subscribers
-	isLetter    bool // it has no receiver, and would become a dead letter
+	hasReceiver bool // the plan has a required receiver
+	isUnread    bool // the message may be accepted although nobody reads it, as at an empty topic
+	isLetter    bool // the message has no receiver, and would become a dead letter
 
 	standing  standing
 	hasJoined bool

@@ -66,10 +66,10 @@ type durableRole struct {
 type durableStep uint8
 
 const (
-	firstRouting    durableStep = iota // it makes the copies for all subscribers, and the attempts
-	laterRouting                       // it makes only attempts, since the subscribers have had their copies
-	brokerAttempt                      // it has one copy, which may go straight to a broker
-	handoverAttempt                    // it has one copy, which goes to an adapter or a neighbour
+	firstRouting    durableStep = iota // the delivery makes the copies for all subscribers, and the attempts
+	laterRouting                       // the delivery makes only attempts; the subscribers have their copies
+	brokerAttempt                      // the only copy may go straight to a broker
+	handoverAttempt                    // the only copy goes to an adapter or a neighbour
 )
 
 func (x *durableRole) isResend() bool { return x.step == laterRouting }

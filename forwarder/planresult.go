@@ -36,9 +36,9 @@ const (
 	planNoSubscriber
 
 	// The table has decided the message's fate.
-	planDiscarded // it is accepted, and gets no copy
-	planRefused   // it is rejected with plan.problem
-	planRouted    // it gets copies, and those that are required decide its outcome
+	planDiscarded // the message is accepted, and gets no copy
+	planRefused   // the message is rejected with plan.problem
+	planRouted    // the message gets copies, and the required ones decide its outcome
 )
 
 // isFound reports whether the routes lead anywhere at all, be it to a tap, to null or to a refusal.

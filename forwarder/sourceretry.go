@@ -40,7 +40,7 @@ type pullState struct {
 	history *pullHistory // nil unless the source has held the message after a failure
 	attempt pullAttempt  // the present attempt
 
-	isTakenBack atomic.Bool // its broker has requeued it; any holder of a copy may read this
+	isTakenBack atomic.Bool // the broker has requeued the message; any holder of a copy may read this
 	isTaken     bool        // a later router has reported that a receiver has it
 }
 

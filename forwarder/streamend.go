@@ -24,8 +24,8 @@ type streamState uint8
 
 const (
 	streamLive        streamState = iota // the message has not failed; it may be whole
-	streamOwesOutcome                    // it has failed, and stream.verdict waits for the last frame
-	streamDead                           // it has failed or was aborted, and nothing is awaited
+	streamOwesOutcome                    // the message has failed, and stream.verdict waits for the last frame
+	streamDead                           // the message has failed or was aborted, and nothing is awaited
 )
 
 // isLive reports whether the copies may go on. The caller holds s.mu.

@@ -23,9 +23,9 @@ import (
 type fate uint8
 
 const (
-	copyStays    fate = iota // it has no alternative that is up
-	copyMoves                // its alternatives replace it
-	copyIsServed             // it ends, because another copy already goes to the chosen hop
+	copyStays    fate = iota // no alternative is up
+	copyMoves                // the alternatives replace the copy
+	copyIsServed             // the copy ends, because another one already goes to the chosen hop
 )
 
 // alternatives returns the destinations that would replace the copy's own, even if they are down.

@@ -166,8 +166,8 @@ func (s *Subscription) awaitsAnswer(to destination) bool {
 type handover uint8
 
 const (
-	noHandover      handover = iota // it wants all its required hops
-	handoverBusy                    // the hops that it will leave still send messages
+	noHandover      handover = iota // the subscription wants all its required hops
+	handoverBusy                    // the hops to be left still send messages
 	handoverEmptied                 // one of them is empty
 	handoverLost                    // one of them is down
 )

@@ -127,7 +127,7 @@ type outCopy struct {
 	out      engine.OutDelivery
 	settled  bool // the copy is sent pre-settled
 
-	isRefused bool // its hop has rejected it, and would do so again; set before its outcome
+	isRefused bool // the hop has rejected the copy, and would do so again; set before the outcome
 }
 
 // attempts is the history of a copy, which it takes along to another hop.

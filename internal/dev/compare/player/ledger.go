@@ -19,11 +19,11 @@ type ledger struct {
 
 type job struct {
 	sender      int
-	isTaken     bool // its sender was told accepted, or has sent it pre-settled
+	isTaken     bool // the sender was told accepted, or has sent the job pre-settled
 	isSeen      bool
 	isOvertaken bool
 	completions int
-	queued      int // its copies in the brokers' queues
+	queued      int // the copies in the brokers' queues
 	attempts    int
 }
 
