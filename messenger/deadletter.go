@@ -32,16 +32,23 @@ type deadLetter struct {
 	isLast  bool // every other required copy has arrived
 }
 
-// isRefusal reports whether an encoded rejection is about the message. It is not if the peer is full, or is
-// a broker or a router that lacks the address for now.
+// isRefusal reports whether an encoded rejection is about the message.
 func (c *conn) isRefusal(rejected []byte, target string) bool {
 	isRabbitMQBehindRouter := strings.HasPrefix(target, "/queues/") || strings.HasPrefix(target, "/exchanges/")
 	var s wire.State
-	if s.Parse(rejected) != nil || deadletter.IsBackPressure(s.Error, c.isAtRabbitMQ || isRabbitMQBehindRouter) {
+	switch {
+	case s.Parse(rejected) != nil:
 		return false
+	case deadletter.IsBackPressure(s.Error, c.isAtRabbitMQ || isRabbitMQBehindRouter):
+		return false // The peer is full.
+	case s.Error == nil:
+		return true
+	case s.Error.Condition == deadletter.CondReleased, s.Error.Condition == deadletter.CondModified:
+		return false // A router reports an outage in this way.
+	case s.Error.Condition == wire.CondNotFound:
+		return !product.IsBroker(c.transport.Engine.Remote()) // A broker or a router may get the address later.
 	}
-	lacksAddress := s.Error != nil && s.Error.Condition == wire.CondNotFound
-	return !lacksAddress || !product.IsBroker(c.transport.Engine.Remote())
+	return true
 }
 
 // dueLetter returns the dead letter of the first refused copy that has one, or nil.

@@ -65,6 +65,8 @@ func TestForwardFromAQueueObeysDeadLetter(t *testing.T) {
 		routes    string
 	}{
 		"a full hop calls for no letter":                 {wire.CondResourceLimitExceeded, letterRoute},
+		"a rejection for released calls for no letter":   {"fingerpost:released", letterRoute},
+		"a rejection for modified calls for no letter":   {"fingerpost:modified", letterRoute},
 		"a letter without a route loses nothing":         {"app:invalid", ""},
 		"a letter that is rejected itself loses nothing": {"app:invalid", "DEAD --> @B/dead\n"},
 	} {

@@ -44,6 +44,13 @@ func (n Note) Annotate(section []byte) (_ []byte, err error) {
 	return section, nil
 }
 
+// A listener with rejectFailures reports the outcomes released and modified as rejections with these
+// conditions. Such a rejection does not say that the message is at fault.
+const (
+	CondReleased = wire.Symbol("fingerpost:released")
+	CondModified = wire.Symbol("fingerpost:modified")
+)
+
 // IsBackPressure reports whether the error of a rejection says that the hop is full or busy, so that
 // the message is not at fault. RabbitMQ gives no error for that before release 4.3.
 func IsBackPressure(e *wire.Error, isFromRabbitMQ bool) bool {
