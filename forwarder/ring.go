@@ -34,9 +34,18 @@ func (c *Copy) overtakes(other *Copy) bool {
 	return c.delivery.priority > other.delivery.priority && c.delivery.link != other.delivery.link && c.mayOvertake()
 }
 
-// mayOvertake is false for events, which keep their order. Large messages do too, because two that
-// were ordered differently in two queues would wait for each other.
-func (c *Copy) mayOvertake() bool { return !c.isOrdered() && c.delivery.stream == nil }
+// mayOvertake reports whether a copy may be moved ahead in its queue.
+func (c *Copy) mayOvertake() bool {
+	switch d := c.delivery; {
+	case c.isOrdered():
+		return false // Events keep their order.
+	case d.stream != nil:
+		return false // Two large messages that were ordered differently in two queues would wait for each other.
+	case d.extras().durable.receipt != nil:
+		return false // The publisher's earlier messages may have come by another link, from the outbox.
+	}
+	return true
+}
 
 func (r *ring) pushFront(c *Copy) {
 	r.growIfFull()
