@@ -43,8 +43,7 @@ var differences = []difference{
 		applies: func(w workload.Workload, tree, release workload.Counts) bool {
 			const prefetch = 100
 			x := w.Workers
-			keepsInvalid := x.Client == workload.Forward && w.Path != workload.Router && x.BadEvery > 0 && !x.DeadLetter
-			return keepsInvalid && w.Jobs()/x.BadEvery >= x.Count*prefetch && tree.Lost <= release.Lost
+			return keepsInvalid(w) && w.Jobs()/x.BadEvery >= x.Count*prefetch && tree.Lost <= release.Lost
 		},
 	},
 	{
@@ -55,6 +54,15 @@ var differences = []difference{
 			keepsFailed := w.Workers.Client == workload.Forward && w.Workers.FailEvery > 0
 			linkEnds := len(w.Events) + w.Workers.Restarts
 			return keepsFailed && tree.Attempts <= release.Attempts+linkEnds*w.Jobs()
+		},
+	},
+	{
+		// A kept job is unsettled, so its link cannot follow an edit of the home.
+		line:     "a queue's undeliverable messages.",
+		measures: []string{stranded, failed},
+		applies: func(w workload.Workload, tree, release workload.Counts) bool {
+			isMoved := w.Path == workload.Home && w.Has(workload.Edit)
+			return keepsInvalid(w) && isMoved && tree.Lost <= release.Lost
 		},
 	},
 	{line: "**Senders take turns,**", measures: []string{lost, stranded}, applies: onlyShiftsLosses},
@@ -90,11 +98,30 @@ var differences = []difference{
 		line:     "**A lost hop's messages fail over.**",
 		measures: []string{doubled},
 		applies: func(w workload.Workload, tree, release workload.Counts) bool {
-			hasStandby := w.Path == workload.Hops && w.Group != ""
-			losesHop := w.Has(workload.Kill) || w.Has(workload.Restart)
-			return hasStandby && losesHop && !isClearlyWorse(tree.Doubled, release.Doubled+release.Failed)
+			return failsOver(w) && !isClearlyWorse(tree.Doubled, release.Doubled+release.Failed)
 		},
 	},
+	{
+		// Jobs that failed before now reach a queue. Each job that does so must use no more attempts.
+		line:     "**A lost hop's messages fail over.**",
+		measures: []string{attempts},
+		applies: func(w workload.Workload, tree, release workload.Counts) bool {
+			forAsManyJobs := tree.Attempts * (w.Jobs() - release.Failed) / max(w.Jobs()-tree.Failed, 1)
+			return failsOver(w) && !isClearlyWorse(forAsManyJobs, release.Attempts)
+		},
+	},
+}
+
+// failsOver reports whether a dialled hop with a standby is lost.
+func failsOver(w workload.Workload) bool {
+	hasStandby := w.Path == workload.Hops && w.Group != ""
+	return hasStandby && (w.Has(workload.Kill) || w.Has(workload.Restart))
+}
+
+// keepsInvalid reports whether Forward reads a queue with invalid jobs, and has no dead letter for them.
+func keepsInvalid(w workload.Workload) bool {
+	x := w.Workers
+	return x.Client == workload.Forward && w.Path != workload.Router && x.BadEvery > 0 && !x.DeadLetter
 }
 
 // onlyShiftsLosses holds if no more jobs go undelivered, although the pre-settled ones have a larger share of them.
