@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -156,10 +157,15 @@ func (r *faultRun) stopWithMessageInFlight(s *site) {
 		n, closed := r.copies.attached(s), isDone(idle.Done())
 		return n == 0 && closed, fmt.Sprintf("%d are attached; closed: %t", n, closed)
 	})
+	// If the outcome and the close have both come before Wait is called, go-amqp reports either.
+	var waiting sync.WaitGroup
+	defer waiting.Wait()
+	waiting.Go(func() {
+		if outcome, err := receipt.Wait(ctx); stateInWords(outcome) != "accepted" {
+			r.t.Errorf("the message in flight at %s ends %s: %v", s.name, stateInWords(outcome), err)
+		}
+	})
 	r.must("accept during the shutdown", receiver.AcceptMessage(ctx, message))
-	if outcome, err := receipt.Wait(ctx); stateInWords(outcome) != "accepted" {
-		r.t.Errorf("the message in flight at %s ends %s: %v", s.name, stateInWords(outcome), err)
-	}
 	s.wait()
 }
 

@@ -28,6 +28,7 @@ public final class OidcArtemis {
             .setPersistenceEnabled(false)
             .setJMXManagementEnabled(false)
             .setCriticalAnalyzer(false)
+            .setMaxDiskUsage(-1) // By default Artemis blocks its senders if the disk is 90 % full.
             .addAcceptorConfiguration("amqp", "tcp://127.0.0.1:" + args[0] + "?protocols=AMQP")
             .putSecurityRoles("#", Set.of(all))
             .addAddressSetting("#", new AddressSettings().setAutoDeleteQueues(false).setAutoDeleteAddresses(false));

@@ -97,8 +97,11 @@ await withConsole(url, async (page) => {
   await row(markup).getByText("the new broker, which refuses a link").waitFor();
   await row("invoices").getByText("unauthorized-access").waitFor();
   await turn("held up");
+  // The console polls a busy router seldom, but at once when its page becomes visible.
+  const showing = await page.evaluate(() => setInterval(() => document.dispatchEvent(new Event("visibilitychange")), 2000));
   await page.locator(".problems li").filter({ hasText: "invoices" }).getByText("move stuck").waitFor();
   await page.locator(".problems li").getByText("to go on: routectl move 'shop.*'").waitFor();
+  await page.evaluate((timer) => clearInterval(timer), showing);
   await turn("a problem");
   await inspect("stuck");
   await row(markup).getByRole("link", { name: markup }).click();
