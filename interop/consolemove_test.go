@@ -70,8 +70,8 @@ func growBacklog(t *testing.T, front, queue string) {
 
 // The page of addresses shows a move of 40 queues between two brokers, then one that is refused, and then
 // 10,000 addresses. If $SCREENSHOTS names a directory, the browser leaves pictures there.
+// The test runs alone, because two brokers and a browser keep two cores busy.
 func TestTheConsoleShowsAMove(t *testing.T) {
-	t.Parallel()
 	old, fresh := startArtemis(t), startArtemis(t)
 	front, bulk, control, web, dir := ports.Reserve(t), ports.Reserve(t), ports.Reserve(t), ports.Reserve(t), t.TempDir()
 	hop := func(b *artemis) string {
