@@ -135,7 +135,10 @@ func TestUpgradeKeepsStateAndConfiguration(t *testing.T) {
 		systemctl restart fingerpost
 		routectl add invoices null
 		routectl add refunds route:invoices`)
-	routes := m.run("routectl", "list")
+	// Unlike the columns of "routectl list", these are the same in every release.
+	const listOrigins = `routectl list -o json | grep -E '"(pattern|origin)":'`
+	routes := m.run("routectl", "store", "-")
+	origins := m.run("sh", "-c", listOrigins)
 	if status := m.run("routectl", "status"); strings.Contains(status, version) {
 		t.Fatalf("the release calls itself %s:\n%s", version, status)
 	}
@@ -146,7 +149,8 @@ func TestUpgradeKeepsStateAndConfiguration(t *testing.T) {
 	m.want(version, "routectl", "status")
 	m.want("no problems", "routectl", "status")
 	m.want("more.yaml", "cat", "/etc/fingerpost/router.yaml")
-	m.want(routes, "routectl", "list")
+	m.want(routes, "routectl", "store", "-")
+	m.want(origins, "sh", "-c", listOrigins)
 	m.want("add refunds", "routectl", "history")
 	m.want("accepted", "routectl", "send", "refunds", "hello")
 	m.followReadme()
