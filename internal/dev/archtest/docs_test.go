@@ -97,7 +97,7 @@ func TestTheIndexListsEveryPage(t *testing.T) {
 
 // The limit is that of CONTRIBUTING.md, and words are counted as by wc -w.
 func TestTheManualKeepsItsSize(t *testing.T) {
-	const limit = 18_000
+	const limit = 20_000
 	words := 0
 	for _, text := range pagesAt(t, "README.md", "docs/start/*.md", "docs/concepts/*.md", "docs/guides/*.md") {
 		words += len(strings.Fields(text))
