@@ -28,9 +28,10 @@ const (
 	sixth   release = "0.5.0"
 	seventh release = "0.6.0"
 	eighth  release = "0.7.0"
+	ninth   release = "0.8.0"
 )
 
-var releases = []release{first, second, third, fourth, fifth, sixth, seventh, eighth}
+var releases = []release{first, second, third, fourth, fifth, sixth, seventh, eighth, ninth}
 
 // commits has the commit of each release, which names its folders in testdata.
 var commits = map[release]string{
@@ -42,6 +43,7 @@ var commits = map[release]string{
 	sixth:   "8c6f0b75",
 	seventh: "039e2a5d",
 	eighth:  "34e0306e",
+	ninth:   "4c935acc",
 }
 
 // stored returns the path of something that the release stored.
