@@ -20,7 +20,10 @@ type difference struct {
 	applies  func(w workload.Workload, tree, release workload.Counts) bool
 }
 
-// differences lists all that are intended. Keep each as narrow as its line.
+// prefetch is the most that Consume takes ahead.
+const prefetch = 100
+
+// differences lists all that are intended. Keep each as narrow as its line. None can cover lost.
 var differences = []difference{
 	{
 		// More jobs meet the outage, and each is tried. A queue must still give none up.
@@ -31,7 +34,7 @@ var differences = []difference{
 	{
 		// A router tries no job again, so each that meets the outage ends there.
 		line:     "`Consume` goes on while failed jobs wait.",
-		measures: []string{lost, stranded, failed},
+		measures: []string{dropped, stranded, failed},
 		applies: func(w workload.Workload, _, _ workload.Counts) bool {
 			return hasFailingConsume(w) && w.Path == workload.Router
 		},
@@ -41,9 +44,8 @@ var differences = []difference{
 		line:     "a queue's undeliverable messages.",
 		measures: []string{stranded, failed},
 		applies: func(w workload.Workload, tree, release workload.Counts) bool {
-			const prefetch = 100
 			x := w.Workers
-			return keepsInvalid(w) && w.Jobs()/x.BadEvery >= x.Count*prefetch && tree.Lost <= release.Lost
+			return keepsInvalid(w) && w.Jobs()/x.BadEvery >= x.Count*prefetch && tree.Gone() <= release.Gone()
 		},
 	},
 	{
@@ -57,16 +59,17 @@ var differences = []difference{
 		},
 	},
 	{
-		// A kept job is unsettled, so its link cannot follow an edit of the home.
+		// A kept job is unsettled, so its link cannot follow an edit of the home. Only the jobs at the
+		// new home may wait.
 		line:     "a queue's undeliverable messages.",
 		measures: []string{stranded, failed},
 		applies: func(w workload.Workload, tree, release workload.Counts) bool {
 			isMoved := w.Path == workload.Home && w.Has(workload.Edit)
-			return keepsInvalid(w) && isMoved && tree.Lost <= release.Lost
+			return keepsInvalid(w) && isMoved && tree.Gone() <= release.Gone() && isNoWorseWithout(tree.BehindKept, tree, release)
 		},
 	},
-	{line: "**Senders take turns,**", measures: []string{lost, stranded}, applies: onlyShiftsLosses},
-	{line: "**Sessions take turns,**", measures: []string{lost, stranded}, applies: onlyShiftsLosses},
+	{line: "**Senders take turns,**", measures: []string{dropped, stranded}, applies: onlyShiftsLosses},
+	{line: "**Sessions take turns,**", measures: []string{dropped, stranded}, applies: onlyShiftsLosses},
 	{
 		// The first broker may be killed once more, which costs each job that is kept there an attempt.
 		line:     "returns to its first broker",
@@ -75,7 +78,7 @@ var differences = []difference{
 			x := w.Workers
 			mayBeKept := w.Jobs()/cmp.Or(x.FailEvery, math.MaxInt) + w.Jobs()/cmp.Or(x.BadEvery, math.MaxInt)
 			mayReturn := x.Client == workload.Forward && w.Group == "first"
-			return mayReturn && tree.Attempts <= release.Attempts+mayBeKept && tree.Lost <= release.Lost
+			return mayReturn && tree.Attempts <= release.Attempts+mayBeKept && tree.Gone() <= release.Gone()
 		},
 	},
 	{
@@ -88,10 +91,21 @@ var differences = []difference{
 		},
 	},
 	{
+		// Competing workers take 100 ahead after a pre-settled job. If all stop at once, nobody else can
+		// take the jobs that they release, and the senders are told so.
+		line:     "At a router it prefetches 100 again",
+		measures: []string{failed},
+		applies: func(w workload.Workload, tree, release workload.Counts) bool {
+			x := w.Workers
+			allStop := w.Path == workload.Router && x.Client == workload.Consume && x.Count > 1 && x.Restarts > 0
+			return allStop && hasPresettled(w) && isNoWorseWithout(min(tree.Released, x.Count*prefetch), tree, release)
+		},
+	},
+	{
 		line:     "**A stop** cuts off",
 		measures: []string{failed},
 		applies: func(w workload.Workload, tree, release workload.Counts) bool {
-			return !isClearlyWorse(tree.Undelivered()-mayBeCutOff(w), release.Undelivered())
+			return isNoWorseWithout(mayBeCutOff(w), tree, release)
 		},
 	},
 	{
@@ -112,6 +126,15 @@ var differences = []difference{
 	},
 }
 
+// isNoWorseWithout reports whether the tree delivers about as much as the release, but for so many jobs.
+func isNoWorseWithout(jobs int, tree, release workload.Counts) bool {
+	return !isClearlyWorse(tree.Undelivered()-jobs, release.Undelivered())
+}
+
+func hasPresettled(w workload.Workload) bool {
+	return slices.ContainsFunc(w.Senders, func(s workload.Sender) bool { return s.Presettled })
+}
+
 // failsOver reports whether a dialled hop with a standby is lost.
 func failsOver(w workload.Workload) bool {
 	hasStandby := w.Path == workload.Hops && w.Group != ""
@@ -127,7 +150,7 @@ func keepsInvalid(w workload.Workload) bool {
 // onlyShiftsLosses holds if no more jobs go undelivered, although the pre-settled ones have a larger share of them.
 func onlyShiftsLosses(w workload.Workload, tree, release workload.Counts) bool {
 	haveTurns := w.Path == workload.Router && len(w.Senders) > 1
-	return haveTurns && !isClearlyWorse(tree.Undelivered(), release.Undelivered())
+	return haveTurns && hasPresettled(w) && isNoWorseWithout(0, tree, release)
 }
 
 // mayBeCutOff returns how many jobs steady senders send in the second half of a stop, and workers send

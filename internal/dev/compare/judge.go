@@ -9,6 +9,7 @@ import (
 // The names of the measures.
 const (
 	lost      = "lost"
+	dropped   = "dropped"
 	stranded  = "stranded"
 	failed    = "failed"
 	doubled   = "doubled"
@@ -25,7 +26,8 @@ type measure struct {
 // A fate includes the graver ones, so that it is no finding if a job now fails which was lost before.
 var measures = []measure{
 	{lost, func(c workload.Counts) int { return c.Lost }},
-	{stranded, func(c workload.Counts) int { return c.Lost + c.Stranded }},
+	{dropped, workload.Counts.Gone},
+	{stranded, func(c workload.Counts) int { return c.Gone() + c.Stranded }},
 	{failed, workload.Counts.Undelivered},
 	{doubled, func(c workload.Counts) int { return c.Doubled }},
 	{reordered, func(c workload.Counts) int { return c.Reordered }},
@@ -45,7 +47,7 @@ type playFunc func() (workload.Counts, error)
 type verdict struct {
 	tree, release workload.Counts // the counts of the last round
 	rounds        int
-	worse         []string // the measures in which the tree's best round is clearly worse than the release's worst
+	worse         []string // the measures in which the tree's best round is worse than the release's worst
 	excuse        string   // the line of an intended difference that has covered a measure
 }
 
@@ -63,7 +65,12 @@ func judge(w workload.Workload, intended []difference, tree, release playFunc) (
 		trees = append(trees, v.tree)
 		releases = append(releases, v.release)
 		suspects = slices.DeleteFunc(suspects, func(m measure) bool {
-			if !isClearlyWorse(slices.Min(m.ofAll(trees)), slices.Max(m.ofAll(releases))) {
+			best := slices.Min(m.ofAll(trees))
+			worst := slices.Max(m.ofAll(releases))
+			if m.name == lost { // An accepted job has no allowance, and nothing excuses its loss.
+				return best <= worst
+			}
+			if !isClearlyWorse(best, worst) {
 				return true
 			}
 			i := slices.IndexFunc(intended, func(d difference) bool { return d.covers(m.name, w, v.tree, v.release) })

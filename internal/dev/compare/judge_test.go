@@ -25,7 +25,7 @@ func (r results) play() playFunc {
 func TestJudge(t *testing.T) {
 	intended := []difference{{
 		line:     "Failures become doubles.",
-		measures: []string{doubled},
+		measures: []string{lost, doubled},
 		applies:  func(_ workload.Workload, tree, release workload.Counts) bool { return tree.Doubled <= release.Failed },
 	}}
 	for name, tc := range map[string]struct {
@@ -33,20 +33,57 @@ func TestJudge(t *testing.T) {
 		worse         []string
 		rounds        int
 	}{
-		"equal sides play once":          {results{{Lost: 50}}, results{{Lost: 50}}, nil, 1},
-		"a few more are not clear":       {results{{Lost: 3, Attempts: 120}}, results{{Attempts: 100}}, nil, 1},
-		"a milder fate is not worse":     {results{{Failed: 50}}, results{{Lost: 50}}, nil, 1},
-		"a graver fate is worse":         {results{{Stranded: 50}}, results{{Failed: 50}}, []string{stranded}, rounds},
-		"a gain pays for no other loss":  {results{{Reordered: 9}}, results{{Lost: 50}}, []string{reordered}, rounds},
-		"one good round clears the tree": {results{{Failed: 50}, {Failed: 50}, {}}, results{{}}, nil, 3},
-		"a race in the release is noise": {results{{Failed: 50}}, results{{}, {Failed: 50}}, nil, 2},
-		"an intended difference":         {results{{Doubled: 9}}, results{{Failed: 9}}, nil, 1},
-		"more than is intended":          {results{{Doubled: 20}}, results{{Failed: 9}}, []string{doubled}, rounds},
-		"it covers only its measures":    {results{{Doubled: 9, Attempts: 9}}, results{{Failed: 9}}, []string{attempts}, rounds},
+		"equal sides play once":              {results{{Lost: 50}}, results{{Lost: 50}}, nil, 1},
+		"one more lost job is worse":         {results{{Lost: 51}}, results{{Lost: 50}}, []string{lost}, rounds},
+		"a dropped job pays for no lost one": {results{{Lost: 1}}, results{{Dropped: 50}}, []string{lost}, rounds},
+		"nothing excuses a lost job":         {results{{Lost: 9}}, results{{Dropped: 9, Failed: 9}}, []string{lost}, rounds},
+		"a few more are not clear":           {results{{Dropped: 3, Attempts: 120}}, results{{Attempts: 100}}, nil, 1},
+		"a milder fate is not worse":         {results{{Failed: 50}}, results{{Lost: 50}}, nil, 1},
+		"a graver fate is worse":             {results{{Stranded: 50}}, results{{Failed: 50}}, []string{stranded}, rounds},
+		"a gain pays for no other loss":      {results{{Reordered: 9}}, results{{Lost: 50}}, []string{reordered}, rounds},
+		"one good round clears the tree":     {results{{Failed: 50}, {Failed: 50}, {}}, results{{}}, nil, 3},
+		"a race in the release is noise":     {results{{Failed: 50}}, results{{}, {Failed: 50}}, nil, 2},
+		"an intended difference":             {results{{Doubled: 9}}, results{{Failed: 9}}, nil, 1},
+		"more than is intended":              {results{{Doubled: 20}}, results{{Failed: 9}}, []string{doubled}, rounds},
+		"it covers only its measures":        {results{{Doubled: 9, Attempts: 9}}, results{{Failed: 9}}, []string{attempts}, rounds},
 	} {
 		v, err := judge(workload.Workload{}, intended, tc.tree.play(), tc.release.play())
 		if err != nil || !slices.Equal(v.worse, tc.worse) || v.rounds != tc.rounds {
 			t.Errorf("%s: got %q after %d rounds and error %v, want %q after %d", name, v.worse, v.rounds, err, tc.worse, tc.rounds)
+		}
+	}
+}
+
+func TestIntendedDifferencesAreNarrow(t *testing.T) {
+	type counts = workload.Counts
+	unsettled := []workload.Sender{{Jobs: 40}, {Jobs: 40}}
+	mixed := []workload.Sender{{Jobs: 40}, {Jobs: 40, Presettled: true}}
+	atRouter := func(senders []workload.Sender, workers workload.Workers) workload.Workload {
+		return workload.Workload{Path: workload.Router, Senders: senders, Workers: workers}
+	}
+	restarting := workload.Workers{Client: workload.Consume, Count: 3, Restarts: 1}
+	editedHome := workload.Workload{
+		Path:    workload.Home,
+		Senders: unsettled,
+		Workers: workload.Workers{Client: workload.Forward, Count: 1, BadEvery: 7},
+		Events:  []workload.Event{{Kind: workload.Edit}},
+	}
+	for name, tc := range map[string]struct {
+		workload      workload.Workload
+		tree, release counts
+		worse         []string
+	}{
+		"turns shift losses to pre-settled jobs": {atRouter(mixed, workload.Workers{}), counts{Dropped: 20}, counts{Failed: 20}, nil},
+		"turns lose no accepted job":             {atRouter(mixed, workload.Workers{}), counts{Lost: 20}, counts{Failed: 20}, []string{lost}},
+		"a kept job holds up the new home":       {editedHome, counts{Stranded: 30, BehindKept: 30}, counts{}, nil},
+		"a kept job strands nothing else":        {editedHome, counts{Stranded: 30, BehindKept: 20}, counts{}, []string{stranded, failed}},
+		"stopping workers release their jobs":    {atRouter(mixed, restarting), counts{Failed: 11, Released: 11}, counts{}, nil},
+		"stopping workers fail no other job":     {atRouter(mixed, restarting), counts{Failed: 11}, counts{}, []string{failed}},
+		"only a pre-settled job raises prefetch": {atRouter(unsettled, restarting), counts{Failed: 11, Released: 11}, counts{}, []string{failed}},
+	} {
+		v, err := judge(tc.workload, differences, results{tc.tree}.play(), results{tc.release}.play())
+		if err != nil || !slices.Equal(v.worse, tc.worse) {
+			t.Errorf("%s: got %q and error %v, want %q", name, v.worse, err, tc.worse)
 		}
 	}
 }

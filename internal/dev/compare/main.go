@@ -133,9 +133,9 @@ func (c *comparison) compareSeed(seed uint64) {
 func (c *comparison) printCounts(w workload.Workload, v verdict) {
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
 	defer table.Flush()
-	fmt.Fprintf(table, "of %d jobs\tlost\tstranded\tfailed\tdoubled\treordered\tattempts\t\n", w.Jobs())
+	fmt.Fprintf(table, "of %d jobs\tlost\tdropped\tstranded\tfailed\tdoubled\treordered\tattempts\t\n", w.Jobs())
 	row := func(name string, n workload.Counts) {
-		fmt.Fprintf(table, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t\n", name, n.Lost, n.Stranded, n.Failed, n.Doubled, n.Reordered, n.Attempts)
+		fmt.Fprintf(table, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t\n", name, n.Lost, n.Dropped, n.Stranded, n.Failed, n.Doubled, n.Reordered, n.Attempts)
 	}
 	row(c.tree.name, v.tree)
 	row(c.release.name, v.release)

@@ -22,14 +22,14 @@ const (
 )
 
 // broker is a scripted broker with the durable queue "jobs". It stores a message before it confirms
-// it. A message to "done" completes its job.
+// it. A message to "done" completes its job, and nobody reads any other queue.
 type broker struct {
 	world   *world
 	address string
 	product workload.Product
 	confirm time.Duration
 	// receive is given each message under the lock, and returns its outcome.
-	receive func(target string, m *amqp.Message) wire.StateKind
+	receive func(target string, m *amqp.Message) wire.State
 
 	mu        sync.Mutex   // guards what follows, and the engines of the connections
 	listener  net.Listener // nil while the broker is down
@@ -89,7 +89,7 @@ func (b *broker) interrupt(e workload.Event) {
 		b.listener.Close()
 		b.listener = nil
 		for _, c := range slices.Clone(b.conns) {
-			if e.Kind == workload.Kill {
+			if e.Kind != workload.Restart {
 				c.end(io.EOF)
 			} else {
 				c.engine.Close(&wire.Error{Condition: wire.CondConnectionForced})
@@ -99,20 +99,43 @@ func (b *broker) interrupt(e workload.Event) {
 	})
 }
 
-func (b *broker) store(target string, m *amqp.Message) wire.StateKind {
+func (b *broker) store(target string, m *amqp.Message) wire.State {
 	n := numberOf(m)
 	if target == "done" {
 		b.world.ledger.noteCompleted(n)
-		return wire.Accepted
+	}
+	if target != "jobs" {
+		return wire.State{Kind: wire.Accepted}
+	}
+	if b.world.Capacity > 0 && len(b.ready) >= b.world.Capacity {
+		return rejectionWhenFull(b.product)
 	}
 	if !b.world.hasOneWorker() {
 		b.world.ledger.noteSeen(n)
 	}
-	b.world.ledger.noteQueued(n, 1)
+	b.world.ledger.noteQueued(n, b.address, 1)
 	m.Header = &amqp.MessageHeader{Durable: true, Priority: 4}
 	b.stored++
 	b.ready = append(b.ready, &entry{position: b.stored, message: m})
-	return wire.Accepted
+	return wire.State{Kind: wire.Accepted}
+}
+
+// rejectionWhenFull returns a product's answer at a full queue. RabbitMQ 4.2 gives no reason.
+func rejectionWhenFull(product workload.Product) wire.State {
+	if product == workload.RabbitMQ {
+		return wire.State{Kind: wire.Rejected}
+	}
+	return wire.State{Kind: wire.Rejected, Error: &wire.Error{Condition: wire.CondResourceLimitExceeded}}
+}
+
+// startAudit starts the broker that gets the second copy of a fan-out.
+func (w *world) startAudit() {
+	b := &broker{world: w, address: auditAddress, confirm: time.Millisecond}
+	b.receive = func(_ string, m *amqp.Message) wire.State {
+		w.ledger.noteAudited(numberOf(m))
+		return wire.State{Kind: wire.Accepted}
+	}
+	b.do(b.listen)
 }
 
 // deliver gives the ready jobs to the consumers in turn.
@@ -133,7 +156,7 @@ func (b *broker) deliver() {
 	}
 }
 
-func (b *broker) remove(e *entry) { b.world.ledger.noteQueued(numberOf(e.message), -1) }
+func (b *broker) remove(e *entry) { b.world.ledger.noteQueued(numberOf(e.message), b.address, -1) }
 
 // requeue puts a job back in its old place, or gives it up at the delivery limit.
 func (b *broker) requeue(e *entry, hasFailed bool) {
@@ -147,7 +170,11 @@ func (b *broker) requeue(e *entry, hasFailed bool) {
 		b.world.ledger.noteAttempt(numberOf(e.message))
 	}
 	if e.message.Header.DeliveryCount >= limit {
-		b.remove(e)
+		// A Plain worker uses up attempts by its own doing, at any version. Its job goes to a dead-letter
+		// queue and counts as stranded, so that each lost job is the product's fault.
+		if b.world.Workers.Client != workload.Plain {
+			b.remove(e)
+		}
 		return
 	}
 	i, _ := slices.BinarySearchFunc(b.ready, e, func(x, y *entry) int { return cmp.Compare(x.position, y.position) })

@@ -139,7 +139,7 @@ func (c *brokerConn) Transfer(d *engine.InDelivery, payload []byte, _ bool) {
 	d.Context = &isOpen
 	c.broker.after(c.broker.confirm, func() {
 		if isOpen {
-			d.Settle(&wire.State{Kind: outcome})
+			d.Settle(&outcome)
 		}
 	})
 }

@@ -9,7 +9,8 @@ import (
 
 // ledger records what becomes of each job. It is safe for concurrent use.
 type ledger struct {
-	badEvery int
+	badEvery  int
+	isAudited bool
 
 	mu      sync.Mutex
 	jobs    []job       // indexed by the job's number; each sender has a range, in the order of sending
@@ -18,20 +19,24 @@ type ledger struct {
 }
 
 type job struct {
-	sender      int
-	isTaken     bool // the sender was told accepted, or has sent the job pre-settled
-	isSeen      bool
-	isOvertaken bool
-	completions int
-	queued      int // the copies in the brokers' queues
-	attempts    int
+	sender       int
+	isPresettled bool
+	isReleased   bool // the sender was told released
+	isTaken      bool // the sender was told accepted, or has sent the job pre-settled
+	isSeen       bool
+	isOvertaken  bool
+	completions  int
+	audits       int
+	queued       int // the copies in the brokers' queues
+	atFirst      int // those of them at the first broker
+	attempts     int
 }
 
 func newLedger(w workload.Workload) *ledger {
-	l := &ledger{badEvery: w.Workers.BadEvery, latest: map[int]int{}}
+	l := &ledger{badEvery: w.Workers.BadEvery, isAudited: w.Table.FanOut, latest: map[int]int{}}
 	for i, s := range w.Senders {
 		for range s.Jobs {
-			l.jobs = append(l.jobs, job{sender: i})
+			l.jobs = append(l.jobs, job{sender: i, isPresettled: s.Presettled})
 		}
 	}
 	return l
@@ -52,10 +57,20 @@ func (l *ledger) update(n int, change func(*job)) {
 	}
 }
 
-func (l *ledger) noteTaken(n int)          { l.update(n, func(j *job) { j.isTaken = true }) }
-func (l *ledger) noteCompleted(n int)      { l.update(n, func(j *job) { j.completions++ }) }
-func (l *ledger) noteAttempt(n int)        { l.update(n, func(j *job) { j.attempts++ }) }
-func (l *ledger) noteQueued(n, change int) { l.update(n, func(j *job) { j.queued += change }) }
+func (l *ledger) noteTaken(n int)     { l.update(n, func(j *job) { j.isTaken = true }) }
+func (l *ledger) noteCompleted(n int) { l.update(n, func(j *job) { j.completions++ }) }
+func (l *ledger) noteAttempt(n int)   { l.update(n, func(j *job) { j.attempts++ }) }
+func (l *ledger) noteReleased(n int)  { l.update(n, func(j *job) { j.isReleased = true }) }
+func (l *ledger) noteAudited(n int)   { l.update(n, func(j *job) { j.audits++ }) }
+
+func (l *ledger) noteQueued(n int, broker string, change int) {
+	l.update(n, func(j *job) {
+		j.queued += change
+		if broker == firstBroker {
+			j.atFirst += change
+		}
+	})
+}
 
 // noteSeen records a job's arrival at the place where the order is judged. Later arrivals do not count.
 func (l *ledger) noteSeen(n int) {
@@ -77,20 +92,32 @@ func (l *ledger) sinceProgress() time.Duration {
 func (l *ledger) counts() (c workload.Counts) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	var firstHasInvalid bool
+	var strandedAtSecond int
 	for n, j := range l.jobs {
 		if l.isBad(n) {
+			firstHasInvalid = firstHasInvalid || j.atFirst > 0
 			continue
 		}
+		isGone := j.completions+j.queued == 0 || (l.isAudited && j.audits == 0)
 		switch {
 		case !j.isTaken:
 			c.Failed++
-		case j.completions == 0 && j.queued > 0:
-			c.Stranded++
-		case j.completions == 0:
+		case isGone && j.isPresettled:
+			c.Dropped++
+		case isGone:
 			c.Lost++
+		case j.completions == 0:
+			c.Stranded++
+			if j.atFirst == 0 {
+				strandedAtSecond++
+			}
+		}
+		if j.isReleased {
+			c.Released++
 		}
 		// A copy that is still in a queue will be worked on when somebody reads that queue.
-		if j.completions > 0 && j.completions+j.queued > 1 {
+		if (j.completions > 0 && j.completions+j.queued > 1) || j.audits > 1 {
 			c.Doubled++
 		}
 		willBeLate := !j.isSeen && j.queued > 0 && n < l.latest[j.sender]
@@ -101,6 +128,9 @@ func (l *ledger) counts() (c workload.Counts) {
 			c.FailedLate++
 		}
 		c.Attempts += j.attempts
+	}
+	if firstHasInvalid {
+		c.BehindKept = strandedAtSecond
 	}
 	return c
 }

@@ -29,6 +29,8 @@ const (
 	firstBroker   = "127.0.0.1:2"
 	secondBroker  = "127.0.0.1:3"
 	targetAddress = "127.0.0.1:4" // the service to which Forward sends
+	targetRouter  = "127.0.0.1:5" // the router in front of that target, if it is a queue
+	auditAddress  = "127.0.0.1:6"
 )
 
 const (
@@ -82,13 +84,11 @@ func (w *world) play() workload.Counts {
 	if w.Path != workload.Router {
 		brokers = []*broker{w.startBroker(firstBroker), w.startBroker(secondBroker)}
 	}
-	var router *router
-	if w.Path != workload.Queue {
-		router = w.startRouter()
+	if w.Table.FanOut {
+		w.startAudit()
 	}
-	w.startWorkers()
-	w.startSenders()
 
+	var router *router
 	var events sync.WaitGroup
 	for _, e := range w.Events {
 		events.Go(func() {
@@ -96,6 +96,9 @@ func (w *world) play() workload.Counts {
 			switch e.Kind {
 			case workload.Kill, workload.Restart:
 				brokers[0].interrupt(e)
+			case workload.KillStandby:
+				brokers[1].interrupt(e)
+				time.Sleep(e.For)
 			case workload.Stop:
 				router.restart(e.For)
 			case workload.Edit:
@@ -106,6 +109,13 @@ func (w *world) play() workload.Counts {
 			}
 		})
 	}
+	synctest.Wait() // The events of time 0 come first.
+	if w.Path != workload.Queue {
+		router = w.startRouter()
+	}
+	w.startWorkers()
+	w.startSenders()
+
 	events.Wait()
 	w.sleepUntil(w.Workers.FailFrom + w.Workers.FailFor)
 	time.Sleep(quietTime)

@@ -52,26 +52,66 @@ func (w *world) routesTo(format string, hosts []string) (text string) {
 }
 
 func (r *router) routes(brokers []string) string {
-	switch r.world.Path {
-	case workload.Hops:
-		return r.world.routesTo("jobs --> amqp://%s/jobs", brokers)
-	case workload.Home:
-		return r.world.routesTo("MAIN --> amqp://%s ; mode=link", brokers)
+	w := r.world
+	names, pattern, queue := w.nameRoutes()
+	switch {
+	case w.Path == workload.Hops:
+		return names + w.routesTo(pattern+" --> amqp://%s/"+queue, brokers)
+	case w.Path == workload.Home:
+		return w.routesTo("MAIN --> amqp://%s ; mode=link", brokers)
+	case pattern != "jobs":
+		names += pattern + " --> route:" + queue + "\n"
 	}
-	return r.world.routesTo("unused --> amqp://%s", brokers)
+	return names + w.routesTo("unused --> amqp://%s", brokers)
+}
+
+// addressOf returns the address to which a sender sends.
+func (w *world) addressOf(s workload.Sender) string {
+	switch {
+	case w.Table == workload.Table{}:
+		return "jobs"
+	case s.NewName:
+		return "orders.v2.jobs"
+	}
+	return "orders.jobs"
+}
+
+// nameRoutes returns the routes of the workload's Table. A further route must lead from pattern to
+// queue, which stands for "jobs".
+func (w *world) nameRoutes() (routes, pattern, queue string) {
+	pattern = w.addressOf(workload.Sender{})
+	queue = "jobs"
+	if w.Table.FanOut {
+		routes += "orders.* --> route:orders.audit\norders.audit --> amqp://" + auditAddress + "/audit\n"
+	}
+	if w.Table.Rename {
+		routes += "orders.* --> route:orders.v2.$1\n"
+		pattern = "orders.v2.*"
+		queue = "$1"
+	}
+	if w.Table.Name {
+		routes += pattern + " --> route:WORK/" + queue + "\n"
+		pattern = "WORK/*"
+		queue = "$1"
+	}
+	return routes, pattern, queue
 }
 
 func (r *router) start() {
 	w := r.world
-	node, err := forwarder.NewNode(r.table, forwarder.Options{DeliveryTimeout: w.Timeout, Network: &w.network, Log: w.log})
-	must(err)
 	options := forwarder.ListenOptions{Address: routerAddress, Shared: w.Workers.Count > 1}
 	if w.Path == workload.Home {
 		options.Home = "MAIN"
 	}
-	_, err = node.ListenWith(options)
+	r.node.Store(w.startNode(r.table, options))
+}
+
+func (w *world) startNode(table *routetable.Table, listener forwarder.ListenOptions) *forwarder.Node {
+	node, err := forwarder.NewNode(table, forwarder.Options{DeliveryTimeout: w.Timeout, Network: &w.network, Log: w.log})
 	must(err)
-	r.node.Store(node)
+	_, err = node.ListenWith(listener)
+	must(err)
+	return node
 }
 
 // restart stops the node and starts a new one, unless that is already under way.

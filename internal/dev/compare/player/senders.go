@@ -44,7 +44,7 @@ func (w *world) startSenders() {
 	}
 	first := 0
 	for _, described := range w.Senders {
-		s := &sender{Sender: described, ledger: w.ledger, first: first}
+		s := &sender{Sender: described, ledger: w.ledger, address: w.addressOf(described), first: first}
 		time.AfterFunc(s.Start, func() { w.withSessions(context.Background(), hosts, s.sendRest) })
 		first += s.Jobs
 	}
@@ -52,9 +52,10 @@ func (w *world) startSenders() {
 
 type sender struct {
 	workload.Sender
-	ledger *ledger
-	first  int // the number of its first job
-	sent   int
+	ledger  *ledger
+	address string
+	first   int // the number of its first job
+	sent    int
 }
 
 // sendRest sends the remaining jobs, without waiting for their outcomes.
@@ -66,7 +67,7 @@ func (s *sender) sendRest(session *amqp.Session) error {
 	}
 	var links []*amqp.Sender
 	for range s.Links {
-		link, err := session.NewSender(ctx, "jobs", options)
+		link, err := session.NewSender(ctx, s.address, options)
 		if err != nil {
 			return err
 		}
@@ -84,19 +85,23 @@ func (s *sender) sendRest(session *amqp.Session) error {
 
 func (s *sender) send(ctx context.Context, link *amqp.Sender, n int) error {
 	if s.Presettled {
-		err := link.Send(ctx, newJob(n, "jobs"), nil)
+		err := link.Send(ctx, newJob(n, s.address), nil)
 		if err == nil {
 			s.ledger.noteTaken(n)
 		}
 		return err
 	}
-	receipt, err := link.SendWithReceipt(ctx, newJob(n, "jobs"), nil)
+	receipt, err := link.SendWithReceipt(ctx, newJob(n, s.address), nil)
 	if err != nil {
 		return err
 	}
 	go func() {
-		if isAccepted(receipt.Wait(ctx)) {
+		state, _ := receipt.Wait(ctx) // After an error there is no state, and the job has failed.
+		switch state.(type) {
+		case *amqp.StateAccepted:
 			s.ledger.noteTaken(n)
+		case *amqp.StateReleased:
+			s.ledger.noteReleased(n)
 		}
 	}()
 	return nil

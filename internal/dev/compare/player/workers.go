@@ -7,7 +7,6 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dev/compare/workload"
 	"github.com/fingerpost/fingerpost/messenger"
 )
@@ -37,8 +36,7 @@ func (w *world) startWorkers() {
 		}
 	}
 	if w.Workers.Client == workload.Forward {
-		target := &broker{world: w, address: targetAddress, confirm: w.Workers.Pace, receive: w.serveForwarded}
-		target.do(target.listen)
+		w.startTarget()
 	}
 	if w.Workers.SendsOn && w.Path == workload.Router {
 		go w.withSessions(context.Background(), []string{routerAddress}, w.collectResults)
@@ -139,7 +137,11 @@ func (w *world) collectResults(session *amqp.Session) error {
 
 // consume is one life of a worker that is written with the side's messenger.
 func (w *world) consume(ctx context.Context, hosts []string) {
-	routes := w.routesTo("IN --> amqp://%s/jobs", hosts) + "jobs --> amqp://" + targetAddress + "/done"
+	next := targetAddress
+	if w.Workers.TargetCapacity > 0 {
+		next = targetRouter
+	}
+	routes := w.routesTo("IN --> amqp://%s/jobs", hosts) + "*jobs --> amqp://" + next + "/done"
 	if w.Workers.DeadLetter {
 		routes += " ; dead-letter=dead\ndead --> amqp://" + targetAddress + "/dead"
 	}
@@ -168,19 +170,4 @@ func (w *world) handleConsumed(_ context.Context, d *messenger.Delivery) error {
 		w.ledger.noteCompleted(n)
 	}
 	return err
-}
-
-// serveForwarded is the service to which Forward sends.
-func (w *world) serveForwarded(target string, m *amqp.Message) wire.StateKind {
-	if target == "dead" {
-		return wire.Accepted
-	}
-	switch w.check(numberOf(m)) {
-	case errInvalid:
-		return wire.Rejected
-	case errOutage:
-		return wire.Released
-	}
-	w.ledger.noteCompleted(numberOf(m))
-	return wire.Accepted
 }

@@ -8,6 +8,9 @@ import (
 const (
 	ms = time.Millisecond
 	s  = time.Second
+
+	// slowConfirm is long enough for an event to find many jobs unconfirmed.
+	slowConfirm = 400 * ms
 )
 
 // Generate returns the workload of a seed. It chooses the ingredients independently, as far as they
@@ -17,7 +20,7 @@ func Generate(seed uint64) Workload {
 	w := Workload{
 		Path:    oneOf(g, Router, Router, Hops, Home, Queue, Queue),
 		Product: oneOf(g, Artemis, RabbitMQ),
-		Confirm: oneOf(g, 1*ms, 20*ms, 400*ms),
+		Confirm: oneOf(g, 1*ms, 20*ms, slowConfirm),
 		Timeout: oneOf(g, 3*s, 10*s, 30*s),
 	}
 	switch w.Path {
@@ -38,6 +41,23 @@ func Generate(seed uint64) Workload {
 	}[w.Path]
 	for range oneOf(g, 0, 0, 1, 1, 2) {
 		w.Events = append(w.Events, g.event(kinds, oneOf(g, w.Senders...)))
+	}
+	// Only a router's hops have unconfirmed copies to move, so they meet this more often.
+	if w.Group != "" && (g.oneIn(6) || (w.Path == Hops && g.oneIn(2))) {
+		w.Confirm = slowConfirm
+		w.Events = append(w.Events, g.outageWithoutStandby(oneOf(g, w.Senders...))...)
+	}
+	if (w.Path == Hops || w.Path == Home) && g.oneIn(6) {
+		w.Capacity = oneOf(g, 20, 100)
+	}
+	if w.Workers.Client == Forward && g.oneIn(3) {
+		w.Workers.TargetCapacity = oneOf(g, 5, 20)
+	}
+	if (w.Path == Router || w.Path == Hops) && g.oneIn(3) {
+		w.Table = Table{Name: g.oneIn(2), Rename: g.oneIn(2), FanOut: g.oneIn(2)}
+		for i := range w.Senders {
+			w.Senders[i].NewName = w.Table.Rename && g.oneIn(2)
+		}
 	}
 	return w
 }
@@ -106,4 +126,17 @@ func (g generator) event(kinds []Kind, near Sender) Event {
 		e.For = g.between(500*ms, 5*s)
 	}
 	return e
+}
+
+// outageWithoutStandby returns a short outage of the first broker while a sender's jobs are under way.
+// The second broker is not running yet, or fails at the same time, and it comes back much later.
+func (g generator) outageWithoutStandby(near Sender) []Event {
+	first := Event{
+		Kind: oneOf(g, Kill, Restart),
+		At:   near.Start + g.between(1*ms, oneOf(g, slowConfirm, slowConfirm, 2*s)),
+		For:  g.between(500*ms, 5*s),
+	}
+	second := Event{Kind: KillStandby, At: oneOf(g, 0, 0, first.At)}
+	second.For = first.At + 60*s - second.At
+	return []Event{first, second}
 }

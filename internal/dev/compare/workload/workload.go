@@ -17,9 +17,12 @@ type Workload struct {
 	Product Product       // what the brokers behave like
 	Confirm time.Duration // how long a broker takes to confirm a message
 	Timeout time.Duration // the router's delivery timeout
-	Senders []Sender
-	Workers Workers
-	Events  []Event
+	Table   Table
+	// Capacity is how many jobs may wait in a broker's queue before it rejects more. 0 means any number.
+	Capacity int
+	Senders  []Sender
+	Workers  Workers
+	Events   []Event
 }
 
 // Path says what lies between the senders and the workers.
@@ -32,6 +35,13 @@ const (
 	Home   Path = "a router's home"         // all clients reach the brokers by a link route
 	Queue  Path = "a queue"                 // all clients dial the brokers, and there is no router
 )
+
+// Table says what a router's message routes do besides leading to the workers.
+type Table struct {
+	Name   bool // jobs pass a named route
+	Rename bool // a route gives the senders' address a new name, which its own pattern matches
+	FanOut bool // each job must also reach an audit queue
+}
 
 // Product is a kind of broker, named as in its open frame.
 type Product string
@@ -49,6 +59,7 @@ type Sender struct {
 	Gap        time.Duration // between jobs; 0 sends a batch
 	Links      int           // the links take equal shares of the jobs, one link after the other
 	Presettled bool
+	NewName    bool // it sends to the result of the table's rename
 }
 
 // Workers describes the workers, which are all alike.
@@ -68,6 +79,10 @@ type Workers struct {
 	BadEvery   int
 	DeadLetter bool // the route of Forward has the column dead-letter
 
+	// TargetCapacity makes the target of Forward a slow queue behind a router of its own, which is
+	// full with so many jobs. With 0, the target is a service that Forward dials.
+	TargetCapacity int
+
 	Restarts     int // how often each worker is stopped and started
 	RestartEvery time.Duration
 }
@@ -82,7 +97,7 @@ const (
 	Forward Client = "Forward"
 )
 
-// Event is something that happens to the router or to the first broker.
+// Event is something that happens to the router or to a broker.
 type Event struct {
 	Kind Kind
 	At   time.Duration
@@ -94,26 +109,33 @@ type Kind string
 
 // The kinds.
 const (
-	Kill    Kind = "the first broker is killed"
-	Restart Kind = "the first broker restarts"
-	Stop    Kind = "the router is stopped"
-	Edit    Kind = "the table is edited" // to lead to the second broker; without brokers, another address gets a route
+	Kill        Kind = "the first broker is killed"
+	Restart     Kind = "the first broker restarts"
+	KillStandby Kind = "the second broker is killed" // at time 0, it is not running when the others start
+	Stop        Kind = "the router is stopped"
+	Edit        Kind = "the table is edited" // to lead to the second broker; without brokers, another address gets a route
 )
 
 // Counts is the result of a run. Invalid jobs are in none of the counts.
 type Counts struct {
-	Lost      int // accepted or pre-settled, but neither completed nor in a queue
+	Lost      int // accepted, but neither completed nor in a queue, or without its audit copy
+	Dropped   int // the same, but pre-settled
 	Stranded  int // accepted or pre-settled, and still in a queue when nothing moves any more
 	Failed    int // unsettled, and the sender was not told accepted
-	Doubled   int // completed more than once, or completed and still in a queue
+	Doubled   int // completed or audited more than once, or completed and still in a queue
 	Reordered int // overtaken by a later job of the same session, also while it is still in a queue
 	Attempts  int // attempts that brokers have counted as failed
 
 	FailedLate int // both failed and reordered
+	Released   int // failed, and the sender was told released
+	BehindKept int // stranded at the second broker, while the first still has an invalid job
 }
 
-// Undelivered returns the number of jobs that are lost, stranded or failed.
-func (c Counts) Undelivered() int { return c.Lost + c.Stranded + c.Failed }
+// Gone returns the number of jobs that are lost or dropped.
+func (c Counts) Gone() int { return c.Lost + c.Dropped }
+
+// Undelivered returns the number of jobs that are gone, stranded or failed.
+func (c Counts) Undelivered() int { return c.Gone() + c.Stranded + c.Failed }
 
 // FailedOrReordered returns the number of jobs that are failed, reordered or both.
 func (c Counts) FailedOrReordered() int { return c.Failed + c.Reordered - c.FailedLate }
@@ -134,16 +156,22 @@ func (w Workload) Has(kind Kind) bool {
 // String describes the workload, with one part on each line.
 func (w Workload) String() string {
 	path := "through " + string(w.Path)
-	if w.Path != Queue {
+	if w.Path != Queue || w.Workers.TargetCapacity > 0 {
 		path += fmt.Sprintf(", delivery timeout %v", w.Timeout)
 	}
-	if w.Path != Router {
+	if w.Path != Router || w.Workers.TargetCapacity > 0 {
 		path += fmt.Sprintf(", %s confirms in %v", w.Product, w.Confirm)
 	}
 	if w.Group != "" {
 		path += ", two brokers with pick=" + w.Group
 	}
+	if w.Capacity > 0 {
+		path += fmt.Sprintf(", a queue holds %d jobs", w.Capacity)
+	}
 	lines := []string{path}
+	if w.Table != (Table{}) {
+		lines = append(lines, fmt.Sprintf("table %+v", w.Table))
+	}
 	for _, s := range w.Senders {
 		lines = append(lines, fmt.Sprintf("sender %+v", s))
 	}
@@ -174,6 +202,9 @@ func (w Workers) String() string {
 	}
 	if w.DeadLetter {
 		text += ", with dead-letter"
+	}
+	if w.TargetCapacity > 0 {
+		text += fmt.Sprintf(", to a queue for %d jobs behind a router", w.TargetCapacity)
 	}
 	if w.Restarts > 0 {
 		text += fmt.Sprintf(", %d restarts %v apart", w.Restarts, w.RestartEvery)
