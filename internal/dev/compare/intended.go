@@ -53,7 +53,7 @@ var differences = []difference{
 		line:     "a queue's undeliverable messages.",
 		measures: []string{attempts},
 		applies: func(w workload.Workload, tree, release workload.Counts) bool {
-			keepsFailed := w.Workers.Client == workload.Forward && w.Workers.FailEvery > 0
+			keepsFailed := w.Workers.Client == workload.Forward && (w.Workers.FailEvery > 0 || w.Workers.TargetCapacity > 0)
 			linkEnds := len(w.Events) + w.Workers.Restarts
 			return keepsFailed && tree.Attempts <= release.Attempts+linkEnds*w.Jobs()
 		},
