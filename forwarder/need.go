@@ -46,7 +46,7 @@ func (l *inboundLink) readNeed(d *delivery) {
 
 // hasFailedBefore reports whether the copy was sent before, or has come back from another route.
 func (c *Copy) hasFailedBefore() bool {
-	return c.extras().acquired || c.extras().hasMoved()
+	return c.extras().acquired || c.extras().hasMoved
 }
 
 // onwardOf returns the delivery annotations that a dialled router gets with a copy.

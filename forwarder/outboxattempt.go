@@ -148,8 +148,8 @@ func (in *Inlet) resend(r *Receipt) {
 // its place.
 func (c *Copy) mayGoTo(f func(*planTarget) bool) bool {
 	p := c.delivery.plan
-	for gi := range c.enclosingGroups() {
-		g := &p.groups[gi]
+	for at := range c.enclosingGroups() {
+		g := &p.groups[at.group]
 		for i := 0; !g.rule.All() && i < len(g.targets); i++ {
 			if p.leadsTo(&g.targets[i], f) {
 				return true

@@ -18,6 +18,9 @@ import (
 // to none of them twice. It climbs to an outer group only if it is the only copy that the name has
 // made: were east to send to both a and b, the failure of one copy would be no failure of the name.
 //
+// A route that is down when the copy leaves it does not count as tried. A hop that was never dialled
+// counts as up, so the copy may find the next route down too, and the first may be the one that returns.
+//
 // All this happens within the message's plan, without a new lookup, and under the lock of the sender's
 // connection. If the new hop already has a copy of the message, retrymerge.go takes over.
 
@@ -26,6 +29,8 @@ type failoverState struct {
 	tried       pick.Tried   // the targets of its group that it has left
 	triedAround []triedGroup // the same for outer groups
 	standIn     *Copy        // the copy that counts in place of this merged copy: see standsInFor
+	renewals    int32        // how often a move has given it a new timeout
+	hasMoved    bool         // it has left a route of its group for another
 }
 
 // triedGroup records the tried targets of an outer group.
@@ -34,13 +39,16 @@ type triedGroup struct {
 	tried pick.Tried
 }
 
-func (x *failoverState) hasMoved() bool { return !x.tried.IsEmpty() || len(x.triedAround) > 0 }
+func (x *failoverState) noteMove() { x.hasMoved = true }
+
+func (x *failoverState) countRenewal() { x.renewals++ }
 
 func (x *failoverState) setTried(tried pick.Tried) { x.tried = tried }
 
 func (x *failoverState) inheritTried(from *failoverState) {
 	x.tried = from.tried
 	x.triedAround = from.triedAround
+	x.hasMoved = from.hasMoved
 }
 
 func (x *failoverState) setStandIn(c *Copy) { x.standIn = c }
@@ -68,11 +76,11 @@ func (x *failoverState) setTriedIn(group int32, tried pick.Tried) {
 // tryOtherRoutes moves a copy to an untried route of the innermost group that has one. picked
 // reports whether any enclosing group picks a single route.
 func (d *delivery) tryOtherRoutes(c *Copy, more *[]*Copy) (step retryStep, picked bool) {
-	for gi, tried := range c.enclosingGroups() {
-		if d.plan.groups[gi].rule.All() {
+	for from, tried := range c.enclosingGroups() {
+		if d.plan.groups[from.group].rule.All() {
 			continue
 		}
-		step = d.tryNextRoute(c, gi, tried, more)
+		step = d.tryNextRoute(c, from, tried, more)
 		picked = true
 		if step != retryEnded {
 			break
@@ -81,27 +89,32 @@ func (d *delivery) tryOtherRoutes(c *Copy, more *[]*Copy) (step retryStep, picke
 	return step, picked
 }
 
-// enclosingGroups yields the copy's group with the targets that were tried, and then each outer group
-// whose route is a name that leads only to this copy.
-func (c *Copy) enclosingGroups() iter.Seq2[int32, pick.Tried] {
-	return func(yield func(int32, pick.Tried) bool) {
+// enclosingGroups yields the copy's place in its group, and then in each outer group whose route is a
+// name that leads only to this copy. With each place come the targets of that group that were tried,
+// including the present one.
+func (c *Copy) enclosingGroups() iter.Seq2[targetRef, pick.Tried] {
+	return func(yield func(targetRef, pick.Tried) bool) {
 		groups := c.delivery.plan.groups
-		gi := c.group
-		tried := c.extras().tried.With(c.target)
-		for yield(gi, c.withBarred(gi, tried)) && groups[gi].isOnly {
-			o := groups[gi].outer
-			gi = o.group
-			tried = c.extras().triedIn(o.group).With(o.target)
+		at := targetRef{c.group, c.target}
+		tried := c.extras().tried
+		for yield(at, c.withBarred(at.group, tried.With(at.target))) && groups[at.group].isOnly {
+			at = groups[at.group].outer
+			tried = c.extras().triedIn(at.group)
 		}
 	}
 }
 
-// tryNextRoute moves a copy to an untried route of a group.
-func (d *delivery) tryNextRoute(c *Copy, gi int32, tried pick.Tried, more *[]*Copy) retryStep {
+// tryNextRoute moves a copy from one route of a group to an untried one.
+func (d *delivery) tryNextRoute(c *Copy, from targetRef, tried pick.Tried, more *[]*Copy) retryStep {
+	gi := from.group
 	g := &d.plan.groups[gi]
 	ti := d.choose(g, nil, tried)
 	if ti < 0 {
 		return retryEnded
+	}
+	c.ensureExtras().noteMove()
+	if !d.plan.isUp(from.in(d.plan)) {
+		tried = tried.Without(from.target)
 	}
 	t := &g.targets[ti]
 	if t.outlet == nil {
@@ -125,13 +138,26 @@ func (d *delivery) move(c *Copy, to targetRef, tried pick.Tried) {
 	c.route = t.route
 	c.ensureExtras().setTried(tried)
 	c.extra.clearDelay()
-	if c.state == copySent { // The former hop has seen the message, and the new one gets a full timeout.
+	if c.state == copySent {
 		c.extra.acquired = true
-		c.expires = d.expiry(now(), t)
+		d.renewTimeout(c)
 	}
 	c.state = copyQueued
 	d.countCopy(t)
 	d.copyPayload()
+}
+
+// renewTimeout gives a copy that its former hop has seen a full timeout at the new one. A message that
+// crashes its hops in turn must not go round for ever, so there is one renewal for each route at most.
+func (d *delivery) renewTimeout(c *Copy) {
+	routes := 0
+	for i := range d.plan.groups {
+		routes += len(d.plan.groups[i].targets)
+	}
+	if int(c.extra.renewals) < routes {
+		c.extra.countRenewal()
+		c.expires = d.expiry(now(), c.plannedTarget())
+	}
 }
 
 // tryName moves a copy to a name, which may lead to several hops. The copy goes to the first needed
@@ -217,8 +243,8 @@ func (c *Copy) hasAlternative() bool {
 
 // alternatives yields the hops of the untried routes of the enclosing groups, present or not.
 func (c *Copy) alternatives(yield func(*planTarget) bool) {
-	for gi, tried := range c.enclosingGroups() {
-		g := &c.delivery.plan.groups[gi]
+	for at, tried := range c.enclosingGroups() {
+		g := &c.delivery.plan.groups[at.group]
 		if g.rule.All() {
 			continue
 		}

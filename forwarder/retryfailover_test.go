@@ -1,11 +1,18 @@
 package forwarder_test
 
 import (
+	"context"
+	"io"
+	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // The group's second route is a name. It leads to two receivers, of which x has a copy already and releases it.
@@ -60,5 +67,39 @@ func TestAGroupPassesOverANameWhoseHopsAreAllDown(t *testing.T) {
 		s.put(text("", "finds them down"), false)
 		pass(time.Second)
 		s.wantAcceptedAtOnce(s.put(text("", "takes the standby"), false))
+	})
+}
+
+func TestAMessageThatCrashesItsHopsInTurnEnds(t *testing.T) {
+	runSimulated(t, "two hops", func(t *testing.T) {
+		const timeout = 10 * time.Second
+		r := start(t, forwarder.Options{DeliveryTimeout: timeout})
+		var crashes atomic.Int32
+		for range 2 {
+			var downUntil atomic.Int64
+			crash := func(c *amqp.Conn, _ *engine.Link) {
+				crashes.Add(1)
+				downUntil.Store(time.Now().Add(time.Second).UnixNano())
+				go c.Abort(io.EOF)
+			}
+			b := &broker{t: t, script: brokerScript{fails: func(*wire.Message) failure { return crash }}}
+			ln := listen(t)
+			go ln.Serve(func(nc net.Conn) *amqp.Conn {
+				if time.Now().UnixNano() < downUntil.Load() {
+					nc.Close()
+				}
+				return b.take(nc)
+			}, func(*amqp.Conn, error) {})
+			t.Cleanup(func() { ln.Close(context.Background()) })
+			r.mergeLines("q --> amqp://" + ln.Addr().String() + "/q ; pick=first")
+		}
+		s := r.send("q")
+		x := s.put(body("", 1), false)
+		pass(3 * timeout)
+		var got string
+		s.conn.Do(func() { got = x.String() })
+		if got != "modified failed" || crashes.Load() < 3 {
+			t.Errorf("after %d crashes the outcome is %q", crashes.Load(), got)
+		}
 	})
 }

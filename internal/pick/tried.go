@@ -1,5 +1,7 @@
 package pick
 
+import "strings"
+
 // Tried is a set of members that have refused a message. It is an immutable value, and the zero
 // Tried is empty.
 type Tried struct {
@@ -32,5 +34,19 @@ func (t Tried) With(i int32) Tried {
 	copy(high, t.high)
 	high[bit/8] |= 1 << (bit % 8)
 	t.high = string(high)
+	return t
+}
+
+// Without returns the set with member i removed. It allocates only for members from 64 on.
+func (t Tried) Without(i int32) Tried {
+	switch {
+	case i < lowMembers:
+		t.low &^= 1 << uint(i)
+	case t.Has(int(i)):
+		bit := int(i - lowMembers)
+		high := []byte(t.high)
+		high[bit/8] &^= 1 << (bit % 8)
+		t.high = strings.TrimRight(string(high), "\x00") // Equal sets must compare as equal.
+	}
 	return t
 }
