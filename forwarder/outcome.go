@@ -116,6 +116,7 @@ const (
 	severityAccepted severity = iota
 	severityFailed
 	severityModified
+	severityFull
 	severityRejected
 	severityRejectedWithError
 	severityRejectedForGood // a source's retry would be rejected again
@@ -125,6 +126,8 @@ func (c *Copy) severity() severity {
 	switch o := c.outcome; {
 	case o.Kind == wire.Rejected && c.delivery.isPulled() && !c.cause.Rule().Outage:
 		return severityRejectedForGood
+	case c.cause == cause.BackPressure && !c.delivery.isPulled(): // A full queue must not hide a refusal.
+		return severityFull
 	case o.Kind == wire.Rejected && o.State.Error != nil:
 		return severityRejectedWithError
 	case o.Kind == wire.Rejected:

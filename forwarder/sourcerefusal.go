@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // A sender decides for itself what to do with a message that was not accepted. For a pulled message
@@ -31,9 +30,6 @@ const maxRefusals = 10
 // another route takes the copy. The caller holds the lock of d.conn.
 func (d *delivery) reviseOutcome(c *Copy, more *[]*Copy) retryStep {
 	switch state := c.outcome.State; {
-	// A rejection needs an error to carry this cause to an earlier router.
-	case c.cause == cause.BackPressure && state.Error == nil:
-		c.end(c.cause, cause.Rejection(wire.CondResourceLimitExceeded, "the queue is full or unavailable"))
 	case c.cause != cause.Modified:
 	case state.UndeliverableHere:
 		return d.deliverElsewhere(c, more)

@@ -55,10 +55,12 @@ func Read(s *wire.State, from Peer) (Cause, *wire.State) {
 		return Rejected, named
 	case s.Error != nil && from >= Router:
 		return readFromRouter(*s.Error, from)
-	case deadletter.IsBackPressure(s.Error, from == RabbitMQ):
-		return BackPressure, s
+	case !deadletter.IsBackPressure(s.Error, from == RabbitMQ):
+		return Rejected, s
+	case s.Error == nil: // Only this router knows that RabbitMQ has answered, so it says what that means.
+		return BackPressure, Rejection(wire.CondResourceLimitExceeded, "the queue is full or unavailable")
 	}
-	return Rejected, s
+	return BackPressure, s
 }
 
 func readFromRouter(e wire.Error, from Peer) (Cause, *wire.State) {

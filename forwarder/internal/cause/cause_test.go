@@ -60,6 +60,13 @@ func TestWhatAnAnswerMeans(t *testing.T) {
 	}
 }
 
+func TestASenderCanTellThatRabbitMQIsFull(t *testing.T) {
+	_, passed := Read(rejected, RabbitMQ)
+	if got, _ := Read(passed, Other); got != BackPressure {
+		t.Errorf("the sender reads the cause %d in %+v", got, passed)
+	}
+}
+
 func TestASenderGetsTheStateWithoutTheCause(t *testing.T) {
 	for _, state := range []*wire.State{Rejection("app:bad", "no"), failed} {
 		if _, got := Read(Overdue.Tell(state), Router); !reflect.DeepEqual(got, state) {
