@@ -87,6 +87,7 @@ func (s *Snapshot) search(dst []Group, addr string, hash uint64, property func(s
 	m := s.caches.matchers.Get().(*Matcher)
 	m.find(s, addr, hash, property)
 	out, first, found = m.appendGroups(dst, s, addr, s.withoutHidden(addr, m.sortedRoutes(s)))
+	out = m.appendSideCopies(out, len(dst), s, addr, first, found)
 	tested = m.matched.Tested
 	s.caches.putMatcher(m)
 	return out, first, found, tested

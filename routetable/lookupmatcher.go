@@ -30,6 +30,8 @@ type Matcher struct {
 	found  []*Route
 	drafts []draftGroup
 	groups []Group
+
+	sideCopies []*Route // the spent routes that still get a copy: see appendSideCopies
 }
 
 // hit is a route that applies.
@@ -368,7 +370,9 @@ func (m *Matcher) sortedRoutes(s *Snapshot) []*Route {
 		}
 	}
 	m.found = routes
-	return s.withoutSpent(sortRoutes(routes), m.fitting.renamings)
+	routes = sortRoutes(routes)
+	m.sideCopies = s.sideCopies(routes, m.fitting.renamings)
+	return s.withoutSpent(routes, m.fitting.renamings)
 }
 
 // fitting holds the routes whose pattern fits an address, and whose predicates are still to be

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/routetable/internal/address"
 	"github.com/fingerpost/fingerpost/routetable/internal/index"
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
@@ -17,6 +18,15 @@ import (
 // Every router can tell that, whoever has renamed it. A name is also renamed if its lookup has come
 // through a route that led back to the pattern. Only that path can tell where a form covers the whole
 // pattern, as with */* --> route:$2/$1, or where a further route has changed the name.
+//
+// A route to a literal name renames nothing. Beside a rename, it is usually a copy:
+//
+//	orders.* --> route:orders.audit
+//	orders.* --> route:orders.v2.$1
+//
+// A message that is sent to orders.v2.uk needs that copy too. The route must not decide where else the
+// message goes, or it would take it from a fallback route or a home. So it is spent like the others, and
+// its group is added to the finished result: see appendSideCopies.
 
 // Behind returns the table in which to look up a name that the route r of s has led to. That is s,
 // or a view of s without the routes that are spent:
@@ -77,10 +87,60 @@ func (s *Snapshot) withoutSpent(routes []*Route, renamings []renaming) []*Route 
 }
 
 func (s *Snapshot) isSpent(r *Route, renamings []renaming) bool {
-	return renamingFor(r, renamings) != nil || slices.ContainsFunc(s.passed, func(p passedRoute) bool {
+	return renamingFor(r, renamings) != nil || s.isSpentByPath(r)
+}
+
+func (s *Snapshot) isSpentByPath(r *Route) bool {
+	return slices.ContainsFunc(s.passed, func(p passedRoute) bool {
 		isUsedFallback := r.Fallback && r.ID == p.route.ID
 		return isUsedFallback || (p.hasLedBack && r.Pattern == p.route.Pattern && r.alwaysLeadsBack())
 	})
+}
+
+// sideCopies returns those of the routes that lead to a literal name, and that only a form with a
+// wildcard has spent. A route that shares a pick with a rename is its alternative, and no copy.
+func (s *Snapshot) sideCopies(routes []*Route, renamings []renaming) (copies []*Route) {
+	if len(renamings) == 0 {
+		return nil
+	}
+	for _, r := range routes {
+		if !r.compiled.template.literal || renamingFor(r, renamings) == nil || s.isSpentByPath(r) {
+			continue
+		}
+		isItsName := func(x renaming) bool { return x.pattern == r.Pattern && x.form.IsLiteral() }
+		isRival := func(o *Route) bool {
+			return r.Pick != PickAll && groupOf(o) == groupOf(r) && !(o.compiled.template.literal && o.alwaysLeadsBack())
+		}
+		if !slices.ContainsFunc(renamings, isItsName) && !slices.ContainsFunc(routes, isRival) {
+			copies = append(copies, r)
+		}
+	}
+	return copies
+}
+
+// appendSideCopies adds the groups of m.sideCopies to the result of a lookup, which begins at dst[base].
+// first and found are as in lookup. A required copy is added only beside another required message route.
+func (m *Matcher) appendSideCopies(dst []Group, base int, s *Snapshot, addr string, first, found bool) []Group {
+	if len(m.sideCopies) == 0 || s.mode(addr) != address.AllRoutes {
+		return dst
+	}
+	isOfLinks := func(g Group) bool { return g.Matches[0].Route.Mode != ModeMessage }
+	takesRequired := found && !slices.ContainsFunc(dst[base:], isOfLinks)
+	m.drafts = groupRoutes(m.drafts[:0], m.sideCopies, func(r *Route) bool {
+		return (r.Optional || takesRequired) && !(r.Fallback && first)
+	})
+	for i := range m.drafts {
+		g := s.expandDraft(&m.drafts[i], addr, 0)
+		at := base
+		for at < len(dst) && (g.Fallback || !dst[at].Fallback) && dst[at].Matches[0].Route.before(g.Matches[0].Route) {
+			at++
+		}
+		dst = slices.Insert(dst, at, g)
+	}
+	for i := range dst[base:] {
+		dst[base+i].Number = i + 1
+	}
+	return dst
 }
 
 // alwaysLeadsBack reports whether the route leads to a name that its own pattern matches, whatever

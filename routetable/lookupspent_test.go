@@ -29,6 +29,7 @@ func loadedWithChange(t *testing.T, text string) (*Snapshot, Change) {
 }
 
 func TestARouteDoesNotMatchItsOwnResultForEver(t *testing.T) {
+	const audited = "o.* --> route:o.audit\no.* --> route:o.v2.$1\no.audit --> h/audit\n"
 	for _, x := range []struct{ name, routes, address, want string }{
 		{"a rename", "o.* --> route:o.v2.$1\no.v2.* --> h/$1", "o.uk", "h/uk"},
 		{"before the match mode", "match: first\no.* --> route:o.v2.$1\no.v2.* --> h/$1", "o.uk", "h/uk"},
@@ -54,6 +55,14 @@ func TestARouteDoesNotMatchItsOwnResultForEver(t *testing.T) {
 		{"another pattern still renames", "o.* --> route:o.v2.$1\n*.uk --> route:$1.uk.gb\n*.gb --> h/$1", "o.v2.uk", "h/o.v2.uk"},
 		{"a name behind the new name", "* --> route:all\nall --> route:sink\nsink --> h", "x", "h"},
 		{"a form that covers its pattern", "*/* --> route:$2/$1\nb/a --> h", "a/b", "h"},
+		{"a copy of the old name", audited + "o.v2.* --> h/$1", "o.uk", "h/audit h/uk"},
+		{"a copy of the new name", audited + "o.v2.* --> h/$1", "o.v2.uk", "h/audit h/uk"},
+		{"the name of the copy", audited + "o.v2.* --> h/$1", "o.audit", "h/audit"},
+		{"a copy beside a fallback", audited + "* --> h/$1 ; fallback", "o.v2.uk", "h/audit h/o.v2.uk"},
+		{"no copy alone", audited, "o.v2.uk", ""},
+		{"no copy beside a link route", audited + "o.v2.* --> amqp://h/$1 ; mode=link", "o.v2.uk", "h/uk"},
+		{"no copy in place of a later pattern", "match: first\n" + audited + "o.v2.* --> h/$1", "o.v2.uk", "h/uk"},
+		{"a rename's standby is no copy", "o.* --> route:o.v2.$1 ; pick=first\no.* --> route:o.rest ; pick=first\no.rest --> h/rest\no.v2.* --> h/$1", "o.v2.uk", "h/uk"},
 		{"recursion that ends", "a/* --> route:$1\nb --> h", "a/a/a/b", "h"},
 		{"recursion that keeps its prefix", "a/%/* --> route:a/$2\na/z --> h", "a/1/2/3/z", "h"},
 	} {
@@ -102,9 +111,10 @@ func TestARenamedAddressGoesToTheHome(t *testing.T) {
 	}
 }
 
-func TestLintAndTheEditNameTheForm(t *testing.T) {
+func TestTheEditNamesTheFormAndLintOneThatJoinsWords(t *testing.T) {
 	for routes, form := range map[string]string{
 		"pay.* --> route:pay.v$1":                        "pay.v*",
+		"pay.* --> route:pay.${1}x":                      "pay.*x",
 		"topic:a/*/** --> topic:a/$1/v2/$2":              "topic:a/*/v2/**",
 		"glob:{a,b}.* --> route:$0.v2":                   "glob:{a,b}.*.v2",
 		"a --> h\nb --> h\n* --> route:a\n* --> route:b": "b",
@@ -115,7 +125,8 @@ func TestLintAndTheEditNameTheForm(t *testing.T) {
 		s, change := loadedWithChange(t, routes)
 		names := func(w Warning) bool { return strings.Contains(w.What, "the form "+form+" counts as renamed") }
 		for who, warnings := range map[string][]Warning{"lint": s.Lint(), "the edit": change.Warnings} {
-			if (form == "" && len(warnings) > 0) || (form != "" && !slices.ContainsFunc(warnings, names)) {
+			isWanted := form != "" && (who == "the edit" || strings.HasPrefix(form, "pay."))
+			if (!isWanted && len(warnings) > 0) || (isWanted && !slices.ContainsFunc(warnings, names)) {
 				t.Errorf("%q: %s says %v, want the form %q", routes, who, warnings, form)
 			}
 		}
@@ -153,4 +164,30 @@ func naiveSpent(all iter.Seq[*Route], addr string) func(*Route) bool {
 		renamed[r.Pattern] = renamed[r.Pattern] || (hasPrefix && hasSuffix && isPossible)
 	}
 	return func(r *Route) bool { return renamed[r.Pattern] && r.alwaysLeadsBack() }
+}
+
+// naiveSideCopies returns the groups of spent routes to literal names that still get a copy.
+func naiveSideCopies(all iter.Seq[*Route], addr string, property func(string) (string, bool), first, found bool) (groups [][]*Route) {
+	isSpent := naiveSpent(all, addr)
+	isLiteral := func(r *Route) bool { return isSpent(r) && !strings.Contains(r.Address, "$") }
+	var applying []*Route
+	isAName := map[string]bool{}
+	for r := range all {
+		isAName[r.Pattern] = isAName[r.Pattern] || r.Address == "route:"+addr
+		if r.compiled.pattern.Match(addr) && (r.compiled.when == nil || property != nil && r.compiled.when.Match(property)) {
+			applying = append(applying, r)
+		}
+	}
+	for _, r := range applying {
+		hasRival := r.Pick != PickAll && slices.ContainsFunc(applying, func(o *Route) bool { return groupOf(o) == groupOf(r) && !isLiteral(o) })
+		if !isLiteral(r) || isAName[r.Pattern] || hasRival || !(found || r.Optional) || (r.Fallback && first) {
+			continue
+		}
+		if i := slices.IndexFunc(groups, func(g []*Route) bool { return groupOf(g[0]) == groupOf(r) }); i >= 0 {
+			groups[i] = append(groups[i], r)
+		} else {
+			groups = append(groups, []*Route{r})
+		}
+	}
+	return groups
 }

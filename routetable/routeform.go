@@ -3,6 +3,8 @@ package routetable
 import (
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
@@ -62,7 +64,7 @@ func nameHead(text string) (head string, ok bool) {
 // formIndex finds the forms of a family's routes by their prefixes, since there may be thousands.
 type formIndex struct {
 	byPrefix map[string][]renaming
-	lengths  []int // the distinct lengths of the prefixes
+	lengths  []int // the distinct lengths of the prefixes, ascending
 }
 
 func (x *formIndex) add(r renaming) {
@@ -71,14 +73,15 @@ func (x *formIndex) add(r renaming) {
 	}
 	prefix := r.form.Prefix()
 	x.byPrefix[prefix] = append(x.byPrefix[prefix], r)
-	if !slices.Contains(x.lengths, len(prefix)) {
-		x.lengths = append(x.lengths, len(prefix))
+	if at, isThere := slices.BinarySearch(x.lengths, len(prefix)); !isThere {
+		x.lengths = slices.Insert(x.lengths, at, len(prefix))
 	}
 }
 
-// appendFirst appends one renaming of the address, if it has any.
+// appendFirst appends one renaming of the address, if it has any. It tries the longest prefix first,
+// because a literal form spends more routes than one with a wildcard.
 func (x *formIndex) appendFirst(dst []renaming, addr string) []renaming {
-	for _, n := range x.lengths {
+	for _, n := range slices.Backward(x.lengths) {
 		for _, r := range x.byPrefix[addr[:min(n, len(addr))]] {
 			if r.form.Fits(addr) {
 				return append(dst, r)
@@ -90,9 +93,13 @@ func (x *formIndex) appendFirst(dst []renaming, addr string) []renaming {
 
 // warnForm names the form of a route's results, because it may cover addresses that nothing has
 // renamed. A literal name covers no others, so it gets a warning only if it makes another route spent.
+// A warning of Lint fails a check, so Lint names only a form that is likely to cover too much.
 func (l *linter) warnForm(dst []Warning, r *Route) []Warning {
 	form := r.findForm()
-	if form == nil || (form.IsLiteral() && !l.hasOtherRename(r)) {
+	switch {
+	case form == nil, form.IsLiteral() && !l.hasOtherRename(r):
+		return dst
+	case !l.isForEdit && !r.compiled.template.joinsWords():
 		return dst
 	}
 	return append(dst, warning(r, "an address of the form "+arrowField(form.Text)+" counts as renamed already: it skips the routes that always lead back to "+
@@ -104,4 +111,17 @@ func (l *linter) warnForm(dst []Warning, r *Route) []Warning {
 func (l *linter) hasOtherRename(r *Route) bool {
 	return l.snapshot.index.Count(textKind(r.Pattern), r.Pattern) <= manyRoutes &&
 		slices.ContainsFunc(l.snapshot.routesOf(r.Pattern), func(o *Route) bool { return o.ID != r.ID && o.alwaysLeadsBack() })
+}
+
+// joinsWords reports whether a capture touches a letter or a digit, as in pay.v$1.
+func (t *template) joinsWords() bool {
+	isOfWord := func(c rune, _ int) bool { return unicode.IsLetter(c) || unicode.IsDigit(c) }
+	for i := 1; i < len(t.parts); i++ {
+		before := t.parts[i-1].lit
+		after := t.parts[i].lit
+		if (after == "" && isOfWord(utf8.DecodeLastRuneInString(before))) || (before == "" && isOfWord(utf8.DecodeRuneInString(after))) {
+			return true
+		}
+	}
+	return false
 }

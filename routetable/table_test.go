@@ -513,7 +513,23 @@ func naiveMatches(s *Snapshot, addr string, property func(string) (string, bool)
 }
 
 // naiveAmong is naiveMatches for a caller that has the routes of s.
-func naiveAmong(s *Snapshot, all iter.Seq[*Route], addr string, property func(string) (string, bool)) (groups [][]*Route) {
+func naiveAmong(s *Snapshot, all iter.Seq[*Route], addr string, property func(string) (string, bool)) [][]*Route {
+	groups, first, found := naiveUnspent(s, all, addr, property)
+	if s.mode(addr) != address.AllRoutes {
+		return groups
+	}
+	for _, side := range naiveSideCopies(all, addr, property, first, found) {
+		at := slices.IndexFunc(groups, func(g []*Route) bool { return g[0].Fallback && !side[0].Fallback || side[0].before(g[0]) })
+		if at < 0 {
+			at = len(groups)
+		}
+		groups = slices.Insert(groups, at, side)
+	}
+	return groups
+}
+
+// naiveUnspent is naiveAmong without the copies that a renamed address gets from routes to literal names.
+func naiveUnspent(s *Snapshot, all iter.Seq[*Route], addr string, property func(string) (string, bool)) (groups [][]*Route, first, found bool) {
 	mode := s.mode(addr)
 	var applying []*Route
 	carried := false
@@ -583,10 +599,10 @@ func naiveAmong(s *Snapshot, all iter.Seq[*Route], addr string, property func(st
 			found = found || !r.Optional && problem == ""
 		}
 		if found {
-			return groups
+			return groups, !fallback, true
 		}
 	}
-	return groups
+	return groups, false, false
 }
 
 // naiveSteered returns the required routes of the winner and then their stand-ins, or nil unless the
