@@ -204,7 +204,11 @@ func (d *delivery) finishIfOver() {
 		far.open--
 		d.setAwaited(false)
 		d.endUsage()
-		l.session.unit.move.noteProgress()
+		if l.isSender && !l.move.holdsMessages() { // The move does not wait for this sender yet.
+			l.session.unit.move.noteSending()
+		} else {
+			l.session.unit.move.noteProgress()
+		}
 		switch tally := c.tallyOf(far); d.outcome {
 		case wire.Accepted:
 			tally.Delivered++

@@ -484,3 +484,27 @@ func TestAnOffsetInTheFirstMessageKeepsAReaderAtItsBroker(t *testing.T) {
 		carry(far, near, "goes on")
 	})
 }
+
+func TestASenderBesideAWaitingReceiverDoesNotStarveIt(t *testing.T) {
+	scene(t, func(w *world) {
+		client, old := w.atHome()
+		near, far := passed(client, old, 0, receiver("r", "orders"))
+		out, target := passed(client, old, 1, sender("s", "log"))
+		passCredit(near, far, 10)
+		passCredit(target, out, 100)
+		far.say("one")
+		near.awaitMessage("one")
+		w.add("orders", w.new.url, asLink)
+		w.new.accept().accept(0)
+		far.isStopped()
+
+		stoppedAt := time.Now()
+		for range 9 {
+			time.Sleep(time.Second)
+			out.transfer(wire.Transfer{Settled: true}, message("", "tick"))
+			target.awaitMessage("tick")
+		}
+		far.hasCredit(9)
+		w.wantEqual("the time without credit", time.Since(stoppedAt).Round(time.Second), 10*time.Second)
+	})
+}

@@ -117,9 +117,8 @@ type unitMove struct {
 	retiring []*link // moved links whose old broker has not answered the detach
 
 	isStopping bool      // the move is in step 2 or 3
-	progress   uint64    // counts the unit's finished deliveries and ended transactions
-	seen       uint64    // the value of progress at seenAt
-	seenAt     time.Time // when the last progress was noticed
+	progress   activity  // the ends of transactions, and of the deliveries that the move waits for
+	sending    activity  // the ends of the deliveries of senders that are not held
 	notBefore  time.Time // earliest time of the next try, unless the client is idle
 
 	// Until sendersRetireBy, a sender that has moved waits for its old broker to read its
@@ -132,7 +131,7 @@ func (m *unitMove) merge(other *unitMove) {
 	m.links = append(m.links, other.links...)
 	m.retiring = append(m.retiring, other.retiring...)
 	m.isStopping = m.isStopping || other.isStopping
-	m.progress++
+	m.noteProgress()
 	if other.sendersRetireBy.After(m.sendersRetireBy) {
 		m.sendersRetireBy = other.sendersRetireBy
 	}
@@ -148,25 +147,16 @@ func (m *unitMove) remove(l *link)         { m.links = except(m.links, l) }
 func (m *unitMove) addRetiring(l *link)    { m.retiring = append(m.retiring, l) }
 func (m *unitMove) removeRetiring(l *link) { m.retiring = except(m.retiring, l) }
 
-func (m *unitMove) noteProgress() { m.progress++ }
+func (m *unitMove) noteProgress() { m.progress.count++ }
+func (m *unitMove) noteSending()  { m.sending.count++ }
 
 func (m *unitMove) beginStopping() {
 	m.isStopping = true
-	m.seen = m.progress
-	m.seenAt = time.Now()
+	m.progress.restart()
+	m.sending.restart()
 }
 
 func (m *unitMove) endStopping() { m.isStopping = false }
-
-// observeProgress returns when progress was last noticed. The clock is read here, so that a
-// delivery only has to count.
-func (m *unitMove) observeProgress() time.Time {
-	if m.seen != m.progress {
-		m.seen = m.progress
-		m.seenAt = time.Now()
-	}
-	return m.seenAt
-}
 
 func (m *unitMove) postpone() { m.notBefore = time.Now().Add(patience) }
 
@@ -178,3 +168,24 @@ func (m *unitMove) noteSwitch() {
 func (m *unitMove) awaitsOldSenders() bool { return !m.sendersRetireBy.IsZero() }
 func (m *unitMove) beginSendersWait()      { m.sendersRetireBy = time.Now().Add(retireTimeout) }
 func (m *unitMove) endSendersWait()        { m.sendersRetireBy = time.Time{} }
+
+// activity counts events, and tells when the latest was noticed. The clock is read by whoever asks, so
+// that a delivery only has to count.
+type activity struct {
+	count  uint64
+	seen   uint64 // the value of count at seenAt
+	seenAt time.Time
+}
+
+func (a *activity) restart() {
+	a.seen = a.count
+	a.seenAt = time.Now()
+}
+
+// observe returns when an event was last noticed, or else the time of the restart.
+func (a *activity) observe() time.Time {
+	if a.seen != a.count {
+		a.restart()
+	}
+	return a.seenAt
+}

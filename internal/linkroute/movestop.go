@@ -19,8 +19,8 @@ import (
 //	      the old broker confirms, the senders are held, and all links switch
 //
 // Had the client never been idle, the second try would have begun at 20 s. The far ends at the new
-// broker stay attached between the tries. Any finished delivery of the unit counts as progress, so
-// beside a busy sender of the same unit, such a consumer stays without credit.
+// broker stay attached between the tries. A finished delivery counts as progress if it is a
+// receiver's, or that of a sender that is held. A sender that goes on sending would hide the wait.
 
 const (
 	// patience is how long a move may make no progress, and also the pause before the next try.
@@ -109,11 +109,13 @@ func (u *moveUnit) holdSenders(links []*link, mayHold bool) (maySwitch bool) {
 
 // resumeIfStuck abandons a try that has made no progress for too long.
 func (u *moveUnit) resumeIfStuck() {
+	progressedAt := u.move.progress.observe()
+	sentAt := u.move.sending.observe()
 	wait := patience
-	if u.transactions > 0 {
-		wait = patienceInTransaction
+	if u.transactions > 0 { // A transaction that still sends is at work, and gets up to the usual time.
+		wait = min(patience, max(sentAt.Sub(progressedAt), 0)+patienceInTransaction)
 	}
-	giveUpAt := u.move.observeProgress().Add(wait)
+	giveUpAt := progressedAt.Add(wait)
 	u.client.wakeAt(giveUpAt)
 	if isPast(giveUpAt) {
 		u.move.postpone()
