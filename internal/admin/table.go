@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/base/memory"
+	"github.com/fingerpost/fingerpost/internal/move/guard"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -370,18 +371,29 @@ func (c *Core) handleLint(caller Caller, _ args) (answer, error) {
 			more++
 			continue
 		}
-		// Clone the strings, so that the route can be collected.
-		list = append(list, map[string]any{
-			"pattern": strings.Clone(w.Pattern),
-			"address": strings.Clone(caller.ShownAddress(w.Address)),
-			"what":    w.What,
-		})
+		list = append(list, caller.shownWarning(w))
 	}
 	body := map[string]any{"warnings": list}
+	// Advice has a key of its own, because it does not fail a check.
+	var advice []any
+	for _, w := range guard.MissingStandbys(s, c.homeNames()) {
+		if len(advice) < maxChangeRows {
+			advice = append(advice, caller.shownWarning(w))
+		}
+	}
+	if advice != nil {
+		body["advice"] = advice
+	}
 	if more > 0 {
 		body["more"] = uint64(more)
 	}
 	return answer{status: StatusOK, body: body}, nil
+}
+
+// shownWarning returns a warning of LINT as the caller may see it.
+func (c Caller) shownWarning(w routetable.Warning) map[string]any {
+	// Clone the strings, so that the route can be collected.
+	return map[string]any{"pattern": strings.Clone(w.Pattern), "address": strings.Clone(c.ShownAddress(w.Address)), "what": w.What}
 }
 
 // handleTest checks expect tests against the running table. The argument expect is a list of maps

@@ -3,6 +3,7 @@ package admin
 import (
 	"slices"
 
+	"github.com/fingerpost/fingerpost/internal/move/guard"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -16,6 +17,12 @@ func SetTableCheck(c *Core, check TableCheck) { c.tableCheck.Store(&check) }
 func (c *Core) checkTable(table *routetable.Snapshot) (warnings []string) {
 	for _, p := range HomeProblems(c, table) {
 		warnings = append(warnings, p.Reason)
+	}
+	// The search for routes of moves reads the whole table, so most edits skip it.
+	if homes := c.homeNames(); slices.ContainsFunc(homes, func(home string) bool { return guard.HasStandby(table, home) }) {
+		for _, w := range guard.MissingStandbys(table, homes) {
+			warnings = append(warnings, guard.WholeText(w))
+		}
 	}
 	if check := c.tableCheck.Load(); check != nil {
 		warnings = append(warnings, (*check)(table)...)

@@ -28,8 +28,8 @@ type editor interface {
 	diff(ctx context.Context, revisions []uint64) (difference, error)
 	diffFile(ctx context.Context, name string, f *routetable.File) (difference, error)
 
-	// lint returns the likely mistakes in the table, and how many more were left out.
-	lint(ctx context.Context) (warnings []routetable.Warning, more int, err error)
+	// lint returns the likely mistakes in the table.
+	lint(ctx context.Context) (findings, error)
 
 	// matchMode returns the table's match mode.
 	matchMode(ctx context.Context) (routetable.MatchMode, error)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fingerpost/fingerpost/internal/move/guard"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -15,22 +16,26 @@ func lintCommand(r *run) *cobra.Command {
 		Short: "warn of likely mistakes in a table",
 		Args:  arguments(cobra.MaximumNArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
-			warnings, more, err := r.lint(c.Context(), argv)
+			found, err := r.lint(c.Context(), argv)
 			if err != nil {
 				return err
 			}
+			warnings := append(found.warnings, found.advice...)
 			err = r.print(warnings, func(p *printer) {
-				for _, w := range warnings {
+				for _, w := range found.warnings {
 					p.line(w.String())
+				}
+				for _, w := range found.advice {
+					p.line(guard.WholeText(w))
 				}
 				if len(warnings) == 0 {
 					p.line("no warnings")
 				}
 			})
-			if more > 0 {
-				fmt.Fprintf(r.env.Stderr, "lint: and %d more: to see all, run routectl store FILE and then routectl lint FILE\n", more)
+			if found.more > 0 {
+				fmt.Fprintf(r.env.Stderr, "lint: and %d more: to see all, run routectl store FILE and then routectl lint FILE\n", found.more)
 			}
-			if err == nil && len(warnings) > 0 {
+			if err == nil && len(found.warnings) > 0 {
 				return silentNo
 			}
 			return err
@@ -38,42 +43,57 @@ func lintCommand(r *run) *cobra.Command {
 	}
 }
 
-// lint returns the warnings, and how many more the router has left out.
-func (r *run) lint(ctx context.Context, argv []string) (warnings []routetable.Warning, more int, err error) {
+// findings is the result of a lint.
+type findings struct {
+	warnings []routetable.Warning
+	more     int                  // how many more warnings the router has left out
+	advice   []routetable.Warning // warnings that leave the exit status as it is
+}
+
+func lintFile(f *routetable.File, table *routetable.Snapshot) findings {
+	return findings{warnings: routetable.JoinWarnings(f.Warnings, table.Lint()), advice: guard.MissingStandbys(table, nil)}
+}
+
+func (r *run) lint(ctx context.Context, argv []string) (findings, error) {
 	if len(argv) == 0 {
 		ed, err := r.editor(ctx, true)
 		if err != nil {
-			return nil, 0, err
+			return findings{}, err
 		}
 		defer ed.close()
 		return ed.lint(ctx)
 	}
 	if r.file != "" {
-		return nil, 0, usage("lint: give FILE or --file, not both")
+		return findings{}, usage("lint: give FILE or --file, not both")
 	}
 	f, t, err := r.openTable(argv[0])
 	if err != nil {
-		return nil, 0, err
+		return findings{}, err
 	}
-	return routetable.JoinWarnings(f.Warnings, t.Snapshot().Lint()), 0, nil
+	return lintFile(f, t.Snapshot()), nil
 }
 
-func (t *local) lint(context.Context) ([]routetable.Warning, int, error) {
-	return routetable.JoinWarnings(t.file.Warnings, t.table.Snapshot().Lint()), 0, nil
+func (t *local) lint(context.Context) (findings, error) {
+	return lintFile(t.file, t.table.Snapshot()), nil
 }
 
-func (t *remote) lint(ctx context.Context) (warnings []routetable.Warning, more int, err error) {
+func (t *remote) lint(ctx context.Context) (findings, error) {
 	a, err := t.ask(ctx, "LINT", nil)
 	if err != nil {
-		return nil, 0, err
+		return findings{}, err
 	}
 	body, _ := a.body.(map[string]any)
-	warnings = []routetable.Warning{}
-	for _, v := range plainList(body["warnings"]) {
+	return findings{warnings: readWarnings(body["warnings"]), more: int(wholeOr(body["more"], 0)), advice: readWarnings(body["advice"])}, nil
+}
+
+// readWarnings decodes a list of an answer to LINT. The result is not nil.
+func readWarnings(list any) []routetable.Warning {
+	warnings := []routetable.Warning{}
+	for _, v := range plainList(list) {
 		m, _ := plain(v).(map[string]any)
 		warnings = append(warnings, routetable.Warning{
 			Pattern: fmt.Sprint(m["pattern"]), Address: fmt.Sprint(m["address"]), What: fmt.Sprint(m["what"]),
 		})
 	}
-	return warnings, int(wholeOr(body["more"], 0)), nil
+	return warnings
 }
