@@ -413,6 +413,9 @@ func (c *Conn) handleDetach(ch uint16, body []byte) error {
 		return nil
 	}
 	if !l.closing {
+		if d.Closed {
+			l.settleAbandoned()
+		}
 		l.session.flush()
 		var why error
 		if d.Error != nil {

@@ -301,7 +301,8 @@ func (d *InDelivery) SendState(state []byte, settled bool) {
 	if l == nil || d.Settled {
 		return
 	}
-	if l.session.conn.phase == phaseOpened {
+	isMisleading := len(state) == 0 && l.peerDetached && l.session.isGoAMQP // See abandoned.go.
+	if l.session.conn.phase == phaseOpened && !isMisleading {
 		kind := wire.PeekState(state)
 		l.session.asRecv.add(l.session, true, d.ID, kind, withBody(kind, state), settled)
 	}
@@ -352,6 +353,9 @@ func (l *Link) SendDetach(closed bool, e *wire.Error) {
 	}
 	if !l.decided {
 		l.AnswerRelayed(l.refusal())
+	}
+	if l.peerDetached && closed {
+		l.settleAbandoned()
 	}
 	l.session.flush()
 	l.closing = true

@@ -13,6 +13,7 @@ type Session struct {
 	hasRemote bool // the peer's begin has arrived
 	ended     bool // either end has ended the session
 	isHeld    bool // see HoldWindow
+	isGoAMQP  bool // see abandoned.go
 
 	// Outgoing: our transfers.
 	initialOut   uint32
@@ -205,6 +206,7 @@ func (c *Conn) handleBegin(ch uint16, body []byte) error {
 	s.most = s.nextIn + c.cfg.Window
 	s.setRemoteWindow(b.IncomingWindow - min(b.IncomingWindow, s.nextOut-s.initialOut))
 	s.remoteHandleMax = b.HandleMax
+	s.isGoAMQP = isFromGoAMQP(&b)
 	c.byRemote.Put(ch, s)
 	if !b.HasRemoteChannel {
 		s.sendBegin()
