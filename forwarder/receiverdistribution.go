@@ -2,6 +2,7 @@ package forwarder
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -13,6 +14,9 @@ const (
 	modeMove = "move" // receivers compete
 	modeCopy = "copy" // each receiver gets a copy
 )
+
+// queuePrefix is how the clients of ActiveMQ Classic and Solace say that an address is a queue.
+const queuePrefix = "queue://"
 
 // AddressRule says whether the receivers of some addresses compete or each get a copy, unless they
 // choose for themselves. [NewAddressRule] returns one.
@@ -59,6 +63,9 @@ func (c *conn) defaultMode(src *wire.Source) wire.Symbol {
 				return rule.mode
 			}
 		}
+	}
+	if strings.HasPrefix(src.Address, queuePrefix) {
+		return modeMove
 	}
 	if _, reserved := routetable.ReservedScheme(src.Address); c.client.shared && !reserved { // Schemes have their own rules.
 		return modeMove
