@@ -40,6 +40,7 @@ listeners:
     streaming: true               # forward messages over 1 MiB while they are still arriving
     routeWait: 30s                # how long a message waits for a route; default: limits.routeWait
     rejectFailures: false         # report released and modified as rejected, for go-amqp's Send
+    routeBy: ""                   # target or to: which decides if a link's target and a message's to differ
     idleTimeout:                  # heartbeat interval; any value turns the early close off; a home has its own
     home: ""                      # a link route that takes all unclaimed links; routectl needs a listener without one
     otherProtocols: ""            # home relays AMQP 0-9-1, Core, OpenWire, STOMP and MQTT to the home
@@ -59,6 +60,7 @@ http:
   allowInsecurePlain: false
   streaming: true
   rejectFailures: false
+  routeBy: ""
   metrics: open                   # or login
   profiles: false                 # true: admins get Go's profiles at /debug/pprof/
   hosts: []                       # Host names to accept on loopback, such as router.example

@@ -62,9 +62,12 @@ func newAccess(a Access) *access {
 		Access:   a,
 		noLogins: NewLogins(nil, nil),
 		trust:    trust.Policy{DistrustLoopback: a.DistrustLoopback, Hosts: h.Hosts},
-		http:     ListenOptions{SASL: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, WholeOnly: h.WholeOnly, RejectFailures: h.RejectFailures},
-		local:    &admin.Account{Role: admin.RoleAdmin, Send: admin.GrantsOfPubSub(), Receive: admin.GrantsOfPubSub()},
-		remote:   &admin.Account{Role: a.AnonymousRole},
+		http: ListenOptions{
+			SASL: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, WholeOnly: h.WholeOnly,
+			RejectFailures: h.RejectFailures, RouteBy: h.RouteBy,
+		},
+		local:  &admin.Account{Role: admin.RoleAdmin, Send: admin.GrantsOfPubSub(), Receive: admin.GrantsOfPubSub()},
+		remote: &admin.Account{Role: a.AnonymousRole},
 	}
 }
 

@@ -30,6 +30,8 @@ type HTTPAccess struct {
 	WholeOnly bool
 	// RejectFailures is [ListenOptions.RejectFailures] for the handler of [Node.WebSocket].
 	RejectFailures bool
+	// RouteBy is [ListenOptions.RouteBy] for the handler of [Node.WebSocket].
+	RouteBy string
 }
 
 // Trust returns the current policy on local peers and host names.

@@ -71,7 +71,9 @@ type clientOrigin struct {
 	from     trust.Peer
 	listener *ListenOptions // nil for the HTTP listener
 
-	direct, shared, wholeOnly bool // the ListenOptions of the same names
+	// These are the ListenOptions of the same names.
+	direct, shared, wholeOnly bool
+	routeBy                   string
 
 	isDelegated bool       // the home's broker checked its login, so it is not a user of the router
 	front       *frontConn // nil unless conn.DialSelf made the connection

@@ -34,6 +34,7 @@ type inboundLink struct {
 	clientSession *engine.Session
 
 	credit     linkCredit
+	lookup     linkLookup
 	plans      planCache
 	sampler    addressSampler
 	recent     recentHops
@@ -86,6 +87,7 @@ func (c *conn) handleSenderAttach(l *engine.Link) *engine.LinkError {
 		in.asked = c.rememberAttach(l)
 		in.attachedAt = c.node.table.Snapshot().Revision()
 	}
+	in.chooseOrder(l)
 	in.joinSession()
 	if t.Dynamic {
 		answer.Capabilities = temporaryCapability(t.Capabilities)

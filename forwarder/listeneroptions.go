@@ -54,6 +54,11 @@ type ListenOptions struct {
 	// libraries that treat those two as success. Other routers still get the true outcomes.
 	RejectFailures bool
 
+	// RouteBy says which address decides if a client's message has a "to", and its link another target.
+	// With "target", the target does, if it has a route. With "to", the message's own address does, if
+	// it has a route. Empty is like "to", but the node lists a problem if the two lead different ways.
+	RouteBy string
+
 	// RouteWait replaces Options.RouteWait for the senders of this listener, unless it is 0. A negative
 	// value turns waiting off.
 	RouteWait time.Duration
@@ -77,6 +82,9 @@ type ListenOptions struct {
 func (o *ListenOptions) validate() error {
 	if o.OtherProtocols && (o.Home == "" || o.WebSocket != nil) {
 		return errors.New("OtherProtocols needs Home, and does not go with WebSocket")
+	}
+	if o.RouteBy != "" && o.RouteBy != routeByTo && o.RouteBy != routeByTarget {
+		return fmt.Errorf("RouteBy is %q: choose %q or %q", o.RouteBy, routeByTo, routeByTarget)
 	}
 	if c := o.TLS; c != nil && len(c.Certificates) == 0 && c.GetCertificate == nil && c.GetConfigForClient == nil {
 		return errors.New("TLS has no certificate: set Certificates or GetCertificate")

@@ -93,7 +93,7 @@ func (ls *listenerSet) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 	o := a.options(listener)
 	owner := &conn{node: ls.node, id: ls.node.nextID.Add(1), client: clientOrigin{
 		accepted: true, from: amqp.PeerOf(nc), listener: listener,
-		direct: o.Direct, shared: o.Shared, wholeOnly: o.WholeOnly,
+		direct: o.Direct, shared: o.Shared, wholeOnly: o.WholeOnly, routeBy: o.RouteBy,
 	}}
 	cfg := ls.node.engineConfig()
 	cfg.IdleTimeout = o.IdleTimeout

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/detour"
 	"github.com/fingerpost/fingerpost/forwarder/internal/failshare"
 	"github.com/fingerpost/fingerpost/forwarder/internal/standby"
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -13,12 +14,13 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// routeObserver joins the node to the packages that watch routes: failshare and standby. It is the
-// node's admin.RouteObserver. The path of a message never comes here.
+// routeObserver joins the node to the packages that watch routes: failshare, standby and detour. It
+// is the node's admin.RouteObserver. The path of a message comes here only from noteDetour.
 type routeObserver struct {
 	node     *Node
 	failures failshare.Watch
 	standbys *standby.Watch
+	detours  detour.Watch
 }
 
 func (o *routeObserver) init(n *Node) {
@@ -61,6 +63,8 @@ func (o *routeObserver) newView(table *routetable.Snapshot) *routeView {
 func (o *routeObserver) Observe(table *routetable.Snapshot) admin.RouteView { return o.newView(table) }
 
 func (o *routeObserver) DownStandbys() []admin.Problem { return o.standbys.Problems() }
+
+func (o *routeObserver) Detours() []admin.Problem { return o.detours.Problems() }
 
 func (o *routeObserver) Outliers() (all []admin.Problem) {
 	for _, v := range o.newView(o.node.table.Snapshot()).lookAtFailures().Outliers() {

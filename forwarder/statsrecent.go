@@ -57,11 +57,11 @@ const (
 // holds the lock, and has not yet dispatched the message.
 func (l *inboundLink) sampleAddress(d *delivery, p *plan) {
 	if d.receivedAt >= l.sampler.next && (d.receivedAt >= l.sampler.refresh || p != l.plans.last || p.anyName) {
-		l.noteAddress(d)
+		l.noteAddress(d, p)
 	}
 }
 
-func (l *inboundLink) noteAddress(d *delivery) {
+func (l *inboundLink) noteAddress(d *delivery, p *plan) {
 	s := &l.sampler
 	at := d.receivedAt
 	to, hasTo := d.lookupName()
@@ -75,6 +75,9 @@ func (l *inboundLink) noteAddress(d *delivery) {
 	// Reply addresses are many and short-lived, and would displace the others.
 	if len(to)+len(l.target) <= maxPlanName && (hasTo || l.hasTarget) && !strings.HasPrefix(view(to), replyPrefix) {
 		l.conn.node.stats.recent.add(to, hasTo, l.target, at)
+		if hasTo && l.lookup.order == toFirstWithWarning {
+			l.noteDetour(d, p)
+		}
 	}
 }
 

@@ -63,6 +63,8 @@ type RouteObserver interface {
 	Outliers() []Problem
 	// DownStandbys returns a warning for each next standby that cannot be reached.
 	DownStandbys() []Problem
+	// Detours returns a warning for each link target that a client's messages pass by.
+	Detours() []Problem
 }
 
 // RouteView is the result of RouteObserver.Observe. Use it from one goroutine.

@@ -52,10 +52,18 @@ func (c *Config) httpAccess() *forwarder.HTTPAccess {
 		AllowInsecurePlain: h.AllowInsecurePlain,
 		WholeOnly:          isOff(h.Streaming),
 		RejectFailures:     h.RejectFailures,
+		RouteBy:            h.RouteBy,
 	}
 }
 
 var hostPattern = regexp.MustCompile(`^(\*|[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*\.?)$`)
+
+func checkRouteBy(value string) error {
+	if value != "" && value != "target" && value != "to" {
+		return fmt.Errorf("%q: write target or to", value)
+	}
+	return nil
+}
 
 // checkHTTPAccess returns what is wrong with the access settings of http, and under which key.
 func (c *Config) checkHTTPAccess() (key string, err error) {
@@ -64,6 +72,9 @@ func (c *Config) checkHTTPAccess() (key string, err error) {
 		if _, err := netip.ParseAddr(name); err != nil && !hostPattern.MatchString(name) {
 			return fmt.Sprintf(".hosts[%d]", i), fmt.Errorf("%q: write a host name without scheme or port, such as router.example, or * for every name", name)
 		}
+	}
+	if err := checkRouteBy(h.RouteBy); err != nil {
+		return ".routeBy", err
 	}
 	switch {
 	case h.Metrics != "" && h.Metrics != "open" && h.Metrics != "login":

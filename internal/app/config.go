@@ -137,6 +137,11 @@ type Listener struct {
 	// clients that treat those two outcomes as success, as go-amqp's `Send` does. Other routers
 	// still get the true outcomes.
 	RejectFailures bool `yaml:"rejectFailures"`
+	// RouteBy says which address decides if a client's message has a `to`, and its link another
+	// target: `target` or `to`. The other is used if that one has no route. Set `target` for workers
+	// that [send received messages on](amqp.md#sending-a-received-message-on). Default: as with
+	// `to`, but `status` warns if the two lead different ways.
+	RouteBy string `yaml:"routeBy"`
 	// RouteWait replaces `limits.routeWait` for the AMQP senders of this listener. `0s` turns waiting
 	// off. A long wait gives back pressure to [senders that have a buffer of their
 	// own](../guides/recipes.md#log-shippers-shovels-and-bridges). Default: `limits.routeWait`.
@@ -190,6 +195,8 @@ type HTTP struct {
 	Streaming *bool `yaml:"streaming"`
 	// RejectFailures is the same as `listeners[].rejectFailures`, for `/amqp`.
 	RejectFailures bool `yaml:"rejectFailures"`
+	// RouteBy is the same as `listeners[].routeBy`, for `/amqp`.
+	RouteBy string `yaml:"routeBy"`
 	// Metrics is `open`, or `login` to require the role `viewer` for `/metrics`. Default: `open`.
 	Metrics string `yaml:"metrics"`
 	// Profiles serves Go's profiles to admins, at `/debug/pprof/`.

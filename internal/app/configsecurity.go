@@ -341,6 +341,12 @@ func (c *Config) checkListener(l *Listener) (key string, err error) {
 	if isRembus(l.URL) && l.RejectFailures {
 		return ".rejectFailures", fmt.Errorf("%s: rejectFailures is for AMQP", l.URL)
 	}
+	if isRembus(l.URL) && l.RouteBy != "" {
+		return ".routeBy", fmt.Errorf("%s: routeBy is for AMQP", l.URL)
+	}
+	if err := checkRouteBy(l.RouteBy); err != nil {
+		return ".routeBy", err
+	}
 	if isRembus(l.URL) && l.RouteWait != nil {
 		return ".routeWait", fmt.Errorf("%s: routeWait is for AMQP", l.URL)
 	}

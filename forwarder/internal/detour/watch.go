@@ -1,0 +1,76 @@
+package detour
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+const (
+	// shownFor is how long a warning outlasts its last message, since some clients stay only for one.
+	shownFor = time.Minute
+	// maxTargets bounds the warnings, because clients choose the addresses.
+	maxTargets = 20
+)
+
+// Watch has the latest detour of each target. The zero value is ready for use.
+type Watch struct {
+	mu       sync.Mutex
+	byTarget map[string]detour
+}
+
+type detour struct {
+	to   string
+	user string
+	from net.Addr
+	at   time.Time
+}
+
+// Note records that a client has sent a message on a link to target, and that it was routed by the
+// address to. That may be a view of the message.
+func (w *Watch) Note(target, to, user string, from net.Addr) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.forgetOld()
+	if _, isKnown := w.byTarget[target]; !isKnown && len(w.byTarget) >= maxTargets {
+		return
+	}
+	if w.byTarget == nil {
+		w.byTarget = map[string]detour{}
+	}
+	w.byTarget[target] = detour{to: strings.Clone(to), user: user, from: from, at: time.Now()}
+}
+
+func (w *Watch) forgetOld() {
+	maps.DeleteFunc(w.byTarget, func(_ string, d detour) bool { return time.Since(d.at) > shownFor })
+}
+
+// Problems returns a warning for each target that a recent message has passed by.
+func (w *Watch) Problems() (all []admin.Problem) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.forgetOld()
+	for target, d := range w.byTarget {
+		client := d.from.String()
+		if d.user != "" {
+			client = fmt.Sprintf("%q at %s", d.user, client)
+		}
+		target = routetable.MaskUserinfo(target)
+		all = append(all, admin.Problem{
+			Severity: admin.SeverityWarning, Type: admin.TypeAddress, Name: target, State: "bypassed",
+			Reason: fmt.Sprintf(`the client %s sends on a link to %q, but its messages go to %q, which is their "to"; `+
+				`clear "to" in the client, or give its listener routeBy: target, or routeBy: to if this is intended`,
+				client, target, routetable.MaskUserinfo(d.to)),
+		})
+	}
+	slices.SortFunc(all, func(a, b admin.Problem) int { return cmp.Compare(a.Name, b.Name) })
+	return all
+}

@@ -1,0 +1,97 @@
+package forwarder
+
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// A message may name one address in its "to", and its link another. The router usually tries "to" first,
+// so that each router can translate the sender's name again. But a worker that sends a received message
+// on often leaves the old "to" in it, and would get the message back for ever. ListenOptions.RouteBy
+// decides for a client's link:
+//
+//	RouteBy    tried first                  if the two lead different ways
+//	"target"   the target, if it has a route
+//	"to"       the message's "to"
+//	""         the message's "to"           status warns: see noteDetour
+//
+// The links of other routers always have "to" first, and no warning.
+
+// These are the values of ListenOptions.RouteBy.
+const (
+	routeByTo     = "to"
+	routeByTarget = "target"
+)
+
+// lookupOrder says which of a message's two addresses its link tries first.
+type lookupOrder uint8
+
+const (
+	toFirst lookupOrder = iota
+	toFirstWithWarning
+	targetFirst
+)
+
+// linkLookup is the part of inboundLink that this file writes.
+type linkLookup struct {
+	order lookupOrder
+
+	// With targetFirst, these save a lookup of the target for each message.
+	hasRoute  bool
+	checkedAt uint64 // 1 plus the table's generation for which hasRoute holds
+}
+
+// chooseOrder sets the order of a link that a peer attaches.
+func (l *inboundLink) chooseOrder(link *engine.Link) {
+	c := l.conn
+	if l.kind != senderLink || !l.hasTarget || !c.client.accepted || c.claimsRouter() {
+		return
+	}
+	// A Messenger means its "to" to be looked up again. It gives both ends of its link the same address.
+	source := link.Remote().Source
+	isMessenger := source != nil && source.Address == l.target
+	switch {
+	case c.client.routeBy == routeByTarget:
+		l.lookup.order = targetFirst
+	case c.client.routeBy == "" && !isMessenger:
+		l.lookup.order = toFirstWithWarning
+	}
+}
+
+// putTargetFirst lets the link's target outrank the message's own address, if the target has a route.
+// The caller holds the lock.
+func (l *inboundLink) putTargetFirst(d *delivery) {
+	if to, hasTo := d.routedTo(); !hasTo || string(to) == l.target {
+		return
+	}
+	x := &l.lookup
+	if at := 1 + l.conn.node.table.Snapshot().Generation(); x.checkedAt != at {
+		x.checkedAt = at
+		x.hasRoute = l.targetHasRoute()
+	}
+	if x.hasRoute {
+		d.ensureExtras().naming.preferTarget(l.target, true)
+	}
+}
+
+// noteDetour records a message whose plan p passes its link's target by, although the target has a
+// required route of its own name. A wildcard does not count, since it may match every target. Only sampled
+// messages come here. The caller holds the lock.
+func (l *inboundLink) noteDetour(d *delivery, p *plan) {
+	address := p.addressOf(&d.Message)
+	if !p.isFound() || address == l.target || slices.Contains(p.deps.names, l.target) {
+		return
+	}
+	c := l.conn
+	pattern, _ := routetable.QuotePattern(l.target)
+	routes, isComplete := c.node.table.Snapshot().RowsOf(pattern, maxRoutesRead)
+	isRequired := func(r *routetable.Route) bool { return !r.Optional && !r.Fallback }
+	if !isComplete || slices.ContainsFunc(routes, isRequired) {
+		c.node.observer.detours.Note(l.target, address, c.userName(), c.transport.RemoteAddr())
+	}
+}
+
+// maxRoutesRead bounds the work of noteDetour. A name with more routes surely has a required one.
+const maxRoutesRead = 16
