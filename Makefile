@@ -115,7 +115,7 @@ check: ## gofmt, go vet, and the tests that need only Go; installs nothing
 
 # Many tests wait for a timer or a process, so four packages run at a time, the longest first. interop builds the programs
 # itself, and would compile their packages a second time if they were not in the build cache yet.
-test: parts ## every package, without the heavy cases; installs gcc, Node.js and AMQP clients if they are missing
+test: parts ## every package, without the heavy cases; installs gcc, Node.js, shells and AMQP clients if they are missing
 	@go build -race ./internal/app ./internal/ctl
 	@$(SUMMED) -timeout 14m -p 4 ./interop ./forwarder ./routetable ./...
 
@@ -269,6 +269,9 @@ parts:
 	command -v node >/dev/null || need+=(nodejs); \
 	command -v npm >/dev/null || need+=(npm); \
 	$(PYTHON) -c 'import proton' 2>/dev/null || need+=(python3-qpid-proton libsasl2-modules); \
+	command -v zsh >/dev/null || need+=(zsh); \
+	command -v fish >/dev/null || need+=(fish); \
+	[ -e /usr/share/bash-completion/bash_completion ] || need+=(bash-completion); \
 	$(PYTHON) -c 'import cbor2, websockets, cryptography' 2>/dev/null || need+=(python3-cbor2 python3-websockets python3-cryptography); \
 	$(APT_INSTALL)
 	@cd testdata/interop; $(NPM_INSTALL)

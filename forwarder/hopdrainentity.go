@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -81,7 +82,7 @@ func (e drainEntity) Operate(caller admin.Caller, operation string, arguments ad
 	if err != nil {
 		return nil, err
 	}
-	command := admin.SetObject{Name: pick.DrainPrefix + hop.String(), Words: strings.ToLower(operation) + " " + quoteWord(hop.String())}
+	command := admin.SetObject{Name: pick.DrainPrefix + hop.String(), Words: strings.ToLower(operation) + " " + shellword.QuoteDouble(hop.String())}
 	if operation == "DRAIN" {
 		command.Text = "drained"
 	}

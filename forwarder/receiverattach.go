@@ -206,7 +206,11 @@ func (r *receiver) warnIfWildcard() {
 	address := fmt.Sprintf("%.200s", masked(r.address))
 	pattern := strings.NewReplacer("#", "*", ">", "*").Replace(address)
 	if r.node.table.Snapshot().Find(pattern, "route:"+address, routetable.OriginOperator) == nil {
+		remedy := guard.Command("add", pattern, "route:"+address)
+		if strings.Contains(remedy, `\`) { // The log doubles a backslash, which would undo the quoting.
+			remedy = "routectl add PATTERN route:ADDRESS"
+		}
 		r.node.log.Warn("a broker's wildcards are literal here, so this receiver gets only the messages to exactly its address: add a route to it",
-			"address", address, "remedy", guard.Command("add", pattern, "route:"+address), "from", r.conn.caller.Remote)
+			"address", address, "remedy", remedy, "from", r.conn.caller.Remote)
 	}
 }

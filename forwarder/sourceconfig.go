@@ -10,6 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/internal/move/guard"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -63,7 +64,6 @@ const (
 var (
 	sourceNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
 	capabilityPattern = regexp.MustCompile(`^[!-+\--~]+$`) // printable ASCII, without blank and comma
-	plainWordPattern  = regexp.MustCompile(`^[A-Za-z0-9_./:,=@+-]+$`)
 )
 
 // Check validates the source. It returns the first error, and the key of the invalid field, such as
@@ -168,10 +168,10 @@ func parseSourceObject(name, text string) (Source, error) {
 
 // command returns the routectl command that adds the source, for the history.
 func (s *Source) command() string {
-	words := []string{"source", "add", s.Name, quoteWord(s.URL)}
+	words := []string{"source", "add", s.Name, shellword.QuoteDouble(s.URL)}
 	for _, flag := range [][2]string{{"--to", s.To}, {"--member", s.Member}, {"--selector", s.Selector}, {"--capabilities", strings.Join(s.Capabilities, ",")}} {
 		if flag[1] != "" {
-			words = append(words, flag[0], quoteWord(flag[1]))
+			words = append(words, flag[0], shellword.QuoteDouble(flag[1]))
 		}
 	}
 	if s.Prefetch != 0 {
@@ -184,11 +184,4 @@ func (s *Source) command() string {
 		words = append(words, "--carry")
 	}
 	return strings.Join(words, " ")
-}
-
-func quoteWord(text string) string {
-	if plainWordPattern.MatchString(text) {
-		return text
-	}
-	return strconv.Quote(text)
 }

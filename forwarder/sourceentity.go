@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -158,7 +159,7 @@ func (x *sourceSet) deleteCommand(name string) admin.SetObject {
 	defer x.mu.Unlock()
 	object := sourceObjectPrefix + name
 	configured := x.isConfigured(name)
-	return admin.SetObject{Name: object, Words: "source delete " + quoteWord(name), Check: func(table *routetable.Snapshot) error {
+	return admin.SetObject{Name: object, Words: "source delete " + shellword.QuoteDouble(name), Check: func(table *routetable.Snapshot) error {
 		switch {
 		case table.Objects()[object] != "":
 			return nil

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/fingerpost/fingerpost/internal/base/shellword"
 )
 
 // maxCommand is how many characters of a command the history keeps.
@@ -42,7 +44,7 @@ func (w *commandWriter) word(s string) {
 	if len(s) > maxCommand*utf8.UTFMax {
 		s = s[:maxCommand*utf8.UTFMax]
 	}
-	w.WriteString(arrowField(s))
+	w.WriteString(shellword.QuoteDouble(s))
 }
 
 func (w *commandWriter) address(s string) { w.word(MaskUserinfo(s)) }

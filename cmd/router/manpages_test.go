@@ -41,6 +41,7 @@ func TestManPagesAndCompletions(t *testing.T) {
 		"bash-completion/completions/fingerpost-router":    "__start_fingerpost-router",
 		"zsh/vendor-completions/_routectl":                 "#compdef routectl",
 		"fish/vendor_completions.d/fingerpost-router.fish": "complete -c fingerpost-router",
+		"fish/vendor_completions.d/routectl.fish":          "commandline -opc | string escape",
 	} {
 		if text, err := os.ReadFile(filepath.Join(share, file)); !strings.Contains(string(text), want) {
 			t.Errorf("%s has no %q: %v", file, want, err)
@@ -52,10 +53,12 @@ func writeCompletions(root *cobra.Command, share string) error {
 	bash := filepath.Join(share, "bash-completion", "completions")
 	zsh := filepath.Join(share, "zsh", "vendor-completions")
 	fish := filepath.Join(share, "fish", "vendor_completions.d")
+	var fishScript strings.Builder
 	return errors.Join(
 		os.MkdirAll(bash, 0o755), root.GenBashCompletionFileV2(filepath.Join(bash, root.Name()), true),
 		os.MkdirAll(zsh, 0o755), root.GenZshCompletionFile(filepath.Join(zsh, "_"+root.Name())),
-		os.MkdirAll(fish, 0o755), root.GenFishCompletionFile(filepath.Join(fish, root.Name()+".fish"), true),
+		os.MkdirAll(fish, 0o755), ctl.WriteFishCompletion(&fishScript, root, true),
+		os.WriteFile(filepath.Join(fish, root.Name()+".fish"), []byte(fishScript.String()), 0o644),
 	)
 }
 

@@ -26,6 +26,14 @@ refuses home.url=broker:5671 url
 refuses home.ca=/ca.pem home.url
 refuses relay.secretName=keys,tls.secretName=tls 'speaks no TLS'
 
+# The notes have a command to paste, from which a shell must read home.url unchanged.
+url="amqp://a\$(false)'b;c"
+command=$(helm install east $chart --dry-run=client --set-literal "home.url=$url" | grep '^  routectl add')
+if [ "$(bash -c "echo $command")" != "routectl add MAIN $url --mode link" ]; then
+	echo "the chart's notes do not quote home.url: $command" >&2
+	exit 1
+fi
+
 deploy/helm/generate.sh "$scratch/generated"
 find "$scratch/generated" -type f -printf '%P\n' | while read -r file; do
 	if ! diff -u "deploy/$file" "$scratch/generated/$file"; then

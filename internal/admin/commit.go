@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -167,9 +168,9 @@ func historyText(cmd Command) string {
 			return ""
 		}
 		if cmd.Mode == routetable.LoadMerge {
-			return "load " + validText(cmd.Source) + " --merge" + forceText(cmd.Force)
+			return "load " + shellword.QuoteDouble(cmd.Source) + " --merge" + forceText(cmd.Force)
 		}
-		return "load " + validText(cmd.Source) + forceText(cmd.Force)
+		return "load " + shellword.QuoteDouble(cmd.Source) + forceText(cmd.Force)
 	}
 	return ""
 }

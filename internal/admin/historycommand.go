@@ -5,6 +5,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -26,7 +27,11 @@ func ReadCommand(a Arguments) (string, error) {
 			words[i] = routetable.MaskUserinfo(word)
 		}
 	}
+	wasQuoted := shellword.IsJoined(text)
 	text = strings.Join(words, " ")
+	if wasQuoted && !shellword.IsJoined(strings.ReplaceAll(text, "***@", "@")) { // A mask has replaced a quote.
+		text = shellword.Quote(text)
+	}
 	if len(text) > maxCommandBytes {
 		text = strings.ToValidUTF8(text[:maxCommandBytes], "") + " …"
 	}

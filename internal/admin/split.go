@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -76,9 +77,9 @@ func (c Split) used() []Share {
 
 // words returns the command as an operator would type it.
 func (c Split) words() string {
-	text := "split " + validText(c.Pattern)
+	text := "split " + shellword.QuoteDouble(c.Pattern)
 	for _, x := range c.Shares {
-		text += " " + validText(routetable.MaskUserinfo(x.Address)) + "=" + strconv.Itoa(x.Weight)
+		text += " " + shellword.QuoteDouble(routetable.MaskUserinfo(x.Address)+"="+strconv.Itoa(x.Weight))
 	}
 	return text
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -22,7 +23,7 @@ func (l *Listener) checkHome() (key string, err error) {
 		return ".send", errors.New("send is for clients that a home broker has logged in: set home too, or give users a send list in the users file")
 	}
 	if hop, err := routetable.ParseHop(l.Home); err == nil && strings.Contains(l.Home, "://") {
-		return ".home", fmt.Errorf("%s is an address: write a name such as MAIN, and add the route with `routectl add MAIN %[1]s --mode link`", hop.Text)
+		return ".home", fmt.Errorf("%s is an address: write a name such as MAIN, and add the route with `routectl add MAIN %s --mode link`", hop.Text, shellword.Quote(hop.Text))
 	}
 	for i, pattern := range l.Send {
 		if _, err := admin.NewGrants([]string{pattern}); err != nil {

@@ -2,12 +2,14 @@ package ctl
 
 import (
 	"context"
+	"io"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -23,7 +25,7 @@ func offerNothing(*routetable.Route, []string) string { return "" }
 func offerPattern(route *routetable.Route, _ []string) string { return route.Pattern }
 
 func offerName(route *routetable.Route, _ []string) string {
-	if name, isLiteral := routetable.LiteralOf(route.Pattern); isLiteral {
+	if name, isLiteral := routetable.LiteralOf(route.Pattern); isLiteral && !strings.Contains(name, "*") {
 		return name
 	}
 	return ""
@@ -76,13 +78,47 @@ func (r *run) completeFromTable(c *cobra.Command) {
 		offer := completers[min(len(argv), len(completers)-1)]
 		for _, x := range r.rowsToComplete(c) {
 			word := offer(x.Route, argv)
-			isPrintable := cell(word) == word // The shell would read a tab or a line break as a separator.
-			if word != "" && isPrintable && strings.HasPrefix(word, typed) && !strings.HasPrefix(x.Pattern, "$") {
+			if isSafeToOffer(word) && strings.HasPrefix(word, typed) && !strings.HasPrefix(x.Pattern, "$") {
 				words = append(words, word)
 			}
 		}
 		slices.Sort(words)
 		return slices.Compact(words), cobra.ShellCompDirectiveNoFileComp
+	}
+}
+
+// isSafeToOffer reports whether a word may stand unquoted on the command line. Any client can put
+// a name into the table. Bash inserts the common prefix of several words as it is, and cobra's
+// scripts evaluate the line at the next Tab. The wildcards of a pattern and the brackets of an IPv6
+// host are allowed, since a shell can only match them against file names.
+func isSafeToOffer(word string) bool {
+	allowed := "*%"
+	if strings.Contains(word, "://[") {
+		allowed += "[]"
+	}
+	for _, c := range allowed {
+		word = strings.ReplaceAll(word, string(c), "_")
+	}
+	return shellword.IsPlain(word) && !strings.HasPrefix(word, "-") // That would be a flag.
+}
+
+// WriteFishCompletion writes cobra's script for fish, with one repair. The script takes the earlier
+// words of the line without their quotes and evaluates them, so they must be quoted again.
+func WriteFishCompletion(w io.Writer, root *cobra.Command, withDescriptions bool) error {
+	var script strings.Builder
+	if err := root.GenFishCompletion(&script, withDescriptions); err != nil {
+		return err
+	}
+	_, err := io.WriteString(w, strings.Replace(script.String(), "(commandline -opc)", "(commandline -opc | string escape)", 1))
+	return err
+}
+
+// repairFishCompletion has the command "completion fish" use WriteFishCompletion.
+func repairFishCompletion(root *cobra.Command) {
+	fish, _, _ := root.Find([]string{"completion", "fish"})
+	fish.RunE = func(c *cobra.Command, _ []string) error {
+		isBare, _ := c.Flags().GetBool("no-descriptions")
+		return WriteFishCompletion(c.OutOrStdout(), root, !isBare)
 	}
 }
 

@@ -169,6 +169,7 @@ func (r *run) root() *cobra.Command {
 	)
 	root.SetHelpCommand(helpCommand(root))
 	root.InitDefaultCompletionCmd("completion")
+	repairFishCompletion(root)
 	for _, c := range root.Commands() {
 		r.completeFromTable(c)
 		if c.Name() == "completion" {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
+	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -129,7 +130,7 @@ func resultOf(ch routetable.Change) result {
 // are.
 func (t *local) save() error {
 	if t.read.InCSV() {
-		return failure("%s: routectl does not write CSV, so nothing was changed: edit it in a spreadsheet, or convert it with routectl --file %[1]s store FILE", t.name)
+		return failure("%s: routectl does not write CSV, so nothing was changed: edit it in a spreadsheet, or convert it with routectl --file %s store FILE", t.name, shellword.Quote(t.name))
 	}
 	defer limitGarbage(t.name)()
 	f := t.table.Snapshot().PackedFile(false)

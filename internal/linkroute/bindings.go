@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -59,7 +60,7 @@ func findAwayExchanges(table *routetable.Snapshot, homes map[managedHome]bool) (
 		found.problems = append(found.problems, admin.Problem{
 			Severity: admin.SeverityWarning, Type: admin.TypeExchange, Name: admin.ListSome(names[at]), State: "split",
 			Reason: fmt.Sprintf("new bindings go to the wrong broker: senders are led to %[2]s, but clients declare their bindings at %[1]s, "+
-				"their home; to move those clients too: routectl retire %[1]s %[2]s", at.home, at.away),
+				"their home; to move those clients too: routectl retire %[3]s", at.home, at.away, shellword.Join(at.home, at.away)),
 		})
 	}
 	return found

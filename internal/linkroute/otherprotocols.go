@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -22,7 +23,7 @@ var errUnreachable = errors.New("cannot be reached")
 // until ctx ends.
 func (r *Router) DialHome(ctx context.Context, client amqp.Ends, home, key string) (_ net.Conn, hop string, err error) {
 	lead := r.view().LeadHome(home, "")
-	err = fmt.Errorf("the home %q has no link route, or only drained ones: add one with routectl add %[1]s amqp://BROKER --mode link", home)
+	err = fmt.Errorf("the home %q has no link route, or only drained ones: add one with routectl add %s amqp://BROKER --mode link", home, shellword.Quote(home))
 	ch := r.choiceAmong(&lead, r.cursorOf, nil)
 	for _, d := range r.order(ch, key) {
 		var nc net.Conn

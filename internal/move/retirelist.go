@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/move/guard"
+	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
@@ -124,7 +124,7 @@ func (x *Retirement) checkList(v *review, list *QueueList) {
 
 func (x *Retirement) checkListOfRabbitMQ(v *review, list *QueueList) {
 	own := x.Features[x.Old].VirtualHostName()
-	listing := "list its queues with: " + guard.ShellWords("rabbitmqctl", "list_queues", "-p", own, "name")
+	listing := "list its queues with: " + shellword.Join("rabbitmqctl", "list_queues", "-p", own, "name")
 	for _, host := range list.VirtualHosts {
 		if host != own {
 			v.addUnacceptable(fmt.Sprintf("--queues lists the virtual host %q, and the hop %s has the virtual host %q",

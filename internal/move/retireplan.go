@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/internal/move/guard"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/internal/pick"
@@ -257,7 +258,7 @@ func (x *Retirement) remedyForNoList() string {
 	case f.IsUnreachable:
 		return "start it, since it cannot be reached"
 	case f.Product == survey.RabbitMQ:
-		return "give --queues FILE with the output of " + guard.ShellWords("rabbitmqctl", "list_queues", "-p", f.VirtualHostName(), "name")
+		return "give --queues FILE with the output of " + shellword.Join("rabbitmqctl", "list_queues", "-p", f.VirtualHostName(), "name")
 	case f.Product == survey.Artemis && f.HasUser:
 		return remedyForList
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -49,14 +50,15 @@ const maxSpelled = 100
 // GroupByCommand returns the names of begun addresses, keyed by the command line that resumes their
 // move. That is the command that last steered the address. After a restart it is the latest move in
 // the history that selects the address. Failing that, it is a command that lists the addresses by
-// name.
+// name. Clients write the first two kinds, and the history shortens long commands, so one is used
+// only if it is safe to paste.
 func GroupByCommand(addresses []*Address, steerers survey.Steerers, history []routetable.Revision) map[string][]string {
 	names := map[string][]string{}
 	byURL := map[string][]*Address{}
 	past := readPastMoves(history)
 	for _, a := range addresses {
 		var words string
-		if x := steerers.Of(a.Name, a.To.Hop); x != nil {
+		if x := steerers.Of(a.Name, a.To.Hop); x != nil && shellword.IsJoined(x.Command) {
 			words = x.Command
 		} else if i := slices.IndexFunc(past, func(m pastMove) bool { return m.selects(a) }); i >= 0 {
 			words = past[i].words
@@ -103,7 +105,7 @@ func (m pastMove) selects(a *Address) bool {
 func readPastMoves(history []routetable.Revision) (all []pastMove) {
 	isRead := map[string]bool{}
 	for _, r := range history {
-		if !strings.HasPrefix(r.Command, "move ") || isRead[r.Command] {
+		if !strings.HasPrefix(r.Command, "move ") || isRead[r.Command] || !shellword.IsJoined(r.Command) {
 			continue
 		}
 		isRead[r.Command] = true

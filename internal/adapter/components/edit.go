@@ -11,6 +11,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -154,11 +155,11 @@ func words(changes map[string]string) string {
 	for _, name := range slices.Sorted(maps.Keys(changes)) {
 		switch release, is := releaseWords(name, changes[name]); {
 		case changes[name] == "":
-			deletes = append(deletes, name)
+			deletes = append(deletes, shellword.QuoteDouble(name))
 		case is:
 			parts = append(parts, release)
 		default:
-			puts = append(puts, name)
+			puts = append(puts, shellword.QuoteDouble(name))
 		}
 	}
 	if len(puts) > 0 {
@@ -178,11 +179,11 @@ func releaseWords(name, text string) (words string, is bool) {
 	if !is || !ok || yaml.Unmarshal([]byte(text), &r) != nil {
 		return "", false
 	}
-	words = "component release " + environment + " " + app + "=" + r.AppDeployment
+	release := app + "=" + r.AppDeployment
 	if r.Version != "" {
-		words += "@" + r.Version
+		release += "@" + r.Version
 	}
-	return words, true
+	return "component release " + shellword.QuoteDouble(environment) + " " + shellword.QuoteDouble(release), true
 }
 
 func changesOf(held, changes map[string]string) (list []routetable.ObjectChange) {

@@ -7,9 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
+	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -221,35 +220,6 @@ func (x *moves) commands() (all []string) {
 }
 
 // Command returns a routectl command that can be pasted into a POSIX shell.
-func Command(words ...string) string { return ShellWords(append([]string{"routectl"}, words...)...) }
-
-// ShellWords returns a line that a POSIX shell reads as these words.
-func ShellWords(words ...string) string {
-	isSpecial := func(r rune) bool {
-		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_./:@=,+", r)
-	}
-	var quoted []string
-	for _, word := range words {
-		switch {
-		case !utf8.ValidString(word) || strings.ContainsFunc(word, func(r rune) bool { return !unicode.IsPrint(r) }):
-			word = dollarQuoted(word)
-		case word == "" || strings.ContainsFunc(word, isSpecial):
-			word = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-		}
-		quoted = append(quoted, word)
-	}
-	return strings.Join(quoted, " ")
-}
-
-// dollarQuoted returns a word in the form $'…' of POSIX.1-2024, which can write any byte as an escape.
-func dollarQuoted(word string) string {
-	text := []byte("$'")
-	for _, c := range []byte(word) {
-		if c < ' ' || c > '~' || c == '\'' || c == '\\' {
-			text = fmt.Appendf(text, `\%03o`, c)
-		} else {
-			text = append(text, c)
-		}
-	}
-	return string(text) + "'"
+func Command(words ...string) string {
+	return shellword.Join(append([]string{"routectl"}, words...)...)
 }

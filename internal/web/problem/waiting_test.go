@@ -52,5 +52,11 @@ func TestAMoveWaitsWhenNoRoutectlHasSteeredItFor30Seconds(t *testing.T) {
 		edit("", routetable.VerbSet, "unnamed", "moved from amqp://old")
 		after(28 * time.Second)
 		after(time.Second, "app.a: routectl move app.a amqp://new --no-carry")
+
+		// A client writes the command of a steering, and that of a move in the history.
+		steering.Command = "move app.a amqp://new; touch marker"
+		admin.SurveyOf(core).NoteSteering(steering, time.Now())
+		edit("move app.a amqp://new $(touch marker)", routetable.VerbAdd, "another", "")
+		after(31*time.Second, "app.a: routectl move 'app.*' amqp://new")
 	})
 }
