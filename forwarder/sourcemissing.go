@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
 // A source takes no messages that it knows it cannot deliver, and tells the operator what it lacks.
@@ -28,7 +29,7 @@ func (s *source) missingForTarget() string {
 	switch p := s.onlyPlan(); {
 	case p == nil:
 	case !p.hasReceiver():
-		return "a route or a receiver for " + strconv.Quote(s.config.To)
+		return admin.WaitingForReceiver + strconv.Quote(s.config.To)
 	case p.isRefused():
 		return "a usable route: " + p.problem.text
 	default:
@@ -78,7 +79,7 @@ func (s *source) waitingFor() string {
 		if s.node.plans.find(s.link, &d.Message).declined != 0 {
 			return "a receiver of " + strconv.Quote(s.link.addressOf(d)) + " whose selector takes the held messages"
 		}
-		return "a route or a receiver for " + strconv.Quote(s.link.addressOf(d))
+		return admin.WaitingForReceiver + strconv.Quote(s.link.addressOf(d))
 	}
 	var oldest uint64
 	missing := ""

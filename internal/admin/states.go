@@ -84,3 +84,6 @@ const (
 	SourceUnused       SourceState = "unused"       // the source is stored, but invalid or overridden
 	SourceElsewhere    SourceState = "elsewhere"    // another member of the cluster runs it
 )
+
+// WaitingForReceiver begins what a source waits for if a name has no receiver. The name follows.
+const WaitingForReceiver = "a route or a receiver for "

@@ -123,7 +123,11 @@ func judgeSource(e admin.Entity) admin.Problem {
 	case admin.SourceElsewhere, admin.SourceDetached:
 		return admin.Problem{}
 	case admin.SourceWaiting:
-		return admin.Problem{Severity: admin.SeverityWarning, State: string(state), Reason: attribute(e, "waitingFor")}
+		reason := attribute(e, "waitingFor")
+		if detaches, _ := e["detachWhenIdle"].(bool); !detaches && strings.HasPrefix(reason, admin.WaitingForReceiver) {
+			reason += "; it keeps what it has prefetched: to give that back to the queue, use --detach-when-idle, or detachWhenIdle in the configuration"
+		}
+		return admin.Problem{Severity: admin.SeverityWarning, State: string(state), Reason: reason}
 	default:
 		return admin.Problem{
 			Severity: admin.SeverityError,
