@@ -131,17 +131,26 @@ func (s *suspects) keepsOrder() bool {
 	return !s.IsOutage() && slices.ContainsFunc(s.List, func(x *suspect) bool { return !x.HasFailed() && x.Copy.inDoubt })
 }
 
-// failOver ends, during an outage, the copies that the hop has released and another route can take.
+// failOver ends the suspects that another route should take: during an outage those that the hop has
+// released, and all if the hop had taken over from another, and is now unreachable itself.
 func (s *suspects) failOver(over []*Copy) []*Copy {
-	if !s.IsOutage() {
-		return over
-	}
+	hasFailedInTurn := s.queue.peer.isUnreachable() && slices.ContainsFunc(s.List, wasLostOnceAtEachHop)
 	for _, x := range slices.Clone(s.List) {
-		if x != s.Probing && !x.Copy.inDoubt && x.Copy.hasAlternative() {
+		switch c := x.Copy; {
+		case x == s.Probing:
+		case s.IsOutage() && !c.inDoubt && c.hasAlternative():
 			over = append(over, s.end(x, cause.Released, nil)...)
+		case hasFailedInTurn && c.mayLeaveInDoubt(hopIsUnreachable) && c.hasAlternative():
+			over = append(over, s.end(x, cause.Returned, nil)...)
 		}
 	}
 	return over
+}
+
+// wasLostOnceAtEachHop reports whether two hops in turn have failed with the copy. They may have a common
+// cause, and only the first may return. After a third loss the copy stays, so that probes can judge it.
+func wasLostOnceAtEachHop(x *suspect) bool {
+	return x.Copy.extras().hasMoved && x.Copy.extras().attempts == 2
 }
 
 // holdsBack reports whether a later copy has to wait. A copy that no credit covers does not.
