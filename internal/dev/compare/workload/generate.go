@@ -54,7 +54,9 @@ func Generate(seed uint64) Workload {
 		w.Workers.TargetCapacity = oneOf(g, 5, 20)
 	}
 	if (w.Path == Router || w.Path == Hops) && g.oneIn(3) {
-		w.Table = Table{Name: g.oneIn(2), Rename: g.oneIn(2), FanOut: g.oneIn(2)}
+		// While no worker is attached to a router, a fan-out is accepted with its audit copy alone.
+		workersLeave := w.Path == Router && (w.Workers.Restarts > 0 || w.Has(Stop))
+		w.Table = Table{Name: g.oneIn(2), Rename: g.oneIn(2), FanOut: g.oneIn(2) && !workersLeave}
 		for i := range w.Senders {
 			w.Senders[i].NewName = w.Table.Rename && g.oneIn(2)
 		}
