@@ -102,6 +102,16 @@ var differences = []difference{
 		},
 	},
 	{
+		// The copy of a second rename took every other turn of the group, so one broker got all jobs. Now
+		// both brokers' workers hold jobs when their links end.
+		line:     "**A renamed address**",
+		measures: []string{attempts},
+		applies: func(w workload.Workload, tree, release workload.Counts) bool {
+			usesNewName := slices.ContainsFunc(w.Senders, func(s workload.Sender) bool { return s.NewName })
+			return usesNewName && w.Group == "any" && tree.Attempts <= 2*release.Attempts
+		},
+	},
+	{
 		line:     "**A stop** cuts off",
 		measures: []string{failed},
 		applies: func(w workload.Workload, tree, release workload.Counts) bool {
