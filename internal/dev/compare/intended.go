@@ -54,8 +54,7 @@ var differences = []difference{
 		measures: []string{attempts},
 		applies: func(w workload.Workload, tree, release workload.Counts) bool {
 			keepsFailed := w.Workers.Client == workload.Forward && (w.Workers.FailEvery > 0 || w.Workers.TargetCapacity > 0)
-			linkEnds := len(w.Events) + w.Workers.Restarts
-			return keepsFailed && tree.Attempts <= release.Attempts+linkEnds*w.Jobs()
+			return keepsFailed && tree.Attempts <= release.Attempts+linkEnds(w)*w.Jobs()
 		},
 	},
 	{
@@ -134,7 +133,48 @@ var differences = []difference{
 			return failsOver(w) && !isClearlyWorse(forAsManyJobs, release.Attempts)
 		},
 	},
+	{
+		// The hop may already have the jobs that failed before.
+		line:     "**A hop that restarts gets its messages back,**",
+		measures: []string{doubled},
+		applies: func(w workload.Workload, tree, release workload.Counts) bool {
+			return hasStandbyDown(w) && !isClearlyWorse(tree.Doubled, release.Doubled+release.Failed)
+		},
+	},
+	{
+		// A second copy is tried like the first. Each copy must use no more attempts.
+		line:     "**A hop that restarts gets its messages back,**",
+		measures: []string{attempts},
+		applies: func(w workload.Workload, tree, release workload.Counts) bool {
+			forAsManyCopies := tree.Attempts * (w.Jobs() + release.Doubled) / (w.Jobs() + tree.Doubled)
+			return hasStandbyDown(w) && !isClearlyWorse(forAsManyCopies, release.Attempts)
+		},
+	},
+	{
+		// Second copies of invalid jobs fill the prefetch of Forward sooner. No more jobs may go undelivered.
+		line:     "**A hop that restarts gets its messages back,**",
+		measures: []string{stranded},
+		applies: func(w workload.Workload, tree, release workload.Counts) bool {
+			return hasStandbyDown(w) && keepsInvalid(w) && isNoWorseWithout(0, tree, release)
+		},
+	},
+	{
+		// A job that became a dead letter is now kept, so it uses an attempt whenever its link ends.
+		line:     "**A full queue behind a router makes no dead letter.**",
+		measures: []string{attempts},
+		applies: func(w workload.Workload, tree, release workload.Counts) bool {
+			x := w.Workers
+			madeDeadLetters := x.TargetCapacity > 0 && x.DeadLetter && w.Product == workload.RabbitMQ
+			return madeDeadLetters && tree.Attempts <= release.Attempts+linkEnds(w)*w.Jobs()
+		},
+	},
 }
+
+// linkEnds returns how often a worker's link may end.
+func linkEnds(w workload.Workload) int { return len(w.Events) + w.Workers.Restarts }
+
+// hasStandbyDown reports whether a dialled hop is lost while its standby is down.
+func hasStandbyDown(w workload.Workload) bool { return failsOver(w) && w.Has(workload.KillStandby) }
 
 // isNoWorseWithout reports whether the tree delivers about as much as the release, but for so many jobs.
 func isNoWorseWithout(jobs int, tree, release workload.Counts) bool {
