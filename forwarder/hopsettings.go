@@ -88,7 +88,8 @@ type Hop struct {
 	WholeOnly bool
 
 	// ClientLogin makes passed links log in with their client's credentials. Message routes and
-	// sources still use User.
+	// sources still use User. The certificate in TLS is shown for a client only if that has given a
+	// password or a token, and the peer has refused a login with a random one.
 	ClientLogin bool
 
 	// Send and Receive limit the links that the hop itself attaches, as a user's lists do. Nil allows plain
@@ -185,7 +186,7 @@ func (hs *hopSet) dialOptions(e *routetable.Hop) ([]amqp.DialOptions, error) {
 		Common: amqp.DialOptions{
 			User: h.User, Password: h.Password, PLAIN: h.HasPassword || h.Password != "",
 			Mechanisms: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, Engine: hs.node.engineConfig(), Tokens: h.Tokens, Proxy: h.Proxy,
-			ProxyProtocol: h.ProxyProtocol, Destination: destination,
+			ProxyProtocol: h.ProxyProtocol, Destination: destination, Outdated: hops.changed,
 		},
 	}
 	if _, isTCP := hs.node.options.Network.(tcpNetwork); !isTCP {

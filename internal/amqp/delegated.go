@@ -37,6 +37,24 @@ func (c Credentials) WithPassword(password string) Credentials {
 	return Credentials{User: c.User, mechanism: mechPlain, response: "\x00" + c.User + "\x00" + password, hasResponse: true}
 }
 
+// HasSecret reports whether the client has given a password or a token that is not empty.
+func (c Credentials) HasSecret() bool {
+	if c.mechanism != mechXOAuth2 {
+		return c.Password() != ""
+	}
+	_, rest, _ := strings.Cut(strings.ToLower(c.response), "auth=bearer ")
+	token, _, _ := strings.Cut(rest, "\x01")
+	return strings.TrimSpace(token) != ""
+}
+
+// WithLogin returns another user's login: by XOAUTH2 if c has that mechanism, and otherwise by PLAIN.
+func (c Credentials) WithLogin(user, secret string) Credentials {
+	if c.mechanism != mechXOAuth2 {
+		return Credentials{User: user}.WithPassword(secret)
+	}
+	return Credentials{User: user, mechanism: mechXOAuth2, response: "user=" + user + "\x01auth=Bearer " + secret + "\x01\x01", hasResponse: true}
+}
+
 func (c Credentials) initialResponse() []byte {
 	if !c.hasResponse {
 		return nil

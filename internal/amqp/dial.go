@@ -61,6 +61,9 @@ type DialOptions struct {
 	// Destination lets the caller recognise the settings that these options were made from. Dial ignores it.
 	Destination Destination
 
+	// Outdated, if not nil, is closed when those settings are replaced. Dial ignores it.
+	Outdated <-chan struct{}
+
 	resolved []string // the IP addresses, with their port, that LookUp has found
 }
 
@@ -70,8 +73,22 @@ type Destination struct {
 	User  string
 }
 
-func (o *DialOptions) hasCertificate() bool {
+// HasCertificate reports whether a dial can present a client certificate.
+func (o *DialOptions) HasCertificate() bool {
 	return o.TLS != nil && (len(o.TLS.Certificates) > 0 || o.TLS.GetClientCertificate != nil)
+}
+
+// WithoutCertificate returns options that present no client certificate, and that resume no TLS
+// session which was made with one.
+func (o *DialOptions) WithoutCertificate() DialOptions {
+	without := *o
+	if o.TLS != nil {
+		without.TLS = o.TLS.Clone()
+		without.TLS.Certificates = nil
+		without.TLS.GetClientCertificate = nil
+		without.TLS.ClientSessionCache = SessionsOf(o.TLS.ClientSessionCache, "no certificate")
+	}
+	return without
 }
 
 // staysOnLoopback reports whether the connection never leaves this machine.
@@ -101,7 +118,7 @@ func Dial(ctx context.Context, o DialOptions, newOwner func(*Conn) Owner) (*Conn
 	if o.Tokens != nil && o.SASL == nil {
 		return dialWithToken(ctx, o, newOwner)
 	}
-	withSASL := o.SASL != nil || o.PLAIN || !o.Passed.IsAnonymous() || o.hasCertificate()
+	withSASL := o.SASL != nil || o.PLAIN || !o.Passed.IsAnonymous() || o.HasCertificate()
 	for {
 		c, err := dialOnce(ctx, o, withSASL, newOwner)
 		if err == nil || withSASL || !wantsSASL(err) {
@@ -180,15 +197,9 @@ func DialTCP(ctx context.Context, address string) (net.Conn, error) {
 }
 
 // DialSocket opens a connection that carries a client's own protocol. It presents no client
-// certificate, because the client could use that to log in as the router. For the same reason it
-// resumes no TLS session that was made with a certificate.
+// certificate, because the client could use that to log in as the router.
 func DialSocket(ctx context.Context, o DialOptions) (net.Conn, error) {
-	if o.TLS != nil {
-		o.TLS = o.TLS.Clone()
-		o.TLS.Certificates = nil
-		o.TLS.GetClientCertificate = nil
-		o.TLS.ClientSessionCache = SessionsOf(o.TLS.ClientSessionCache, "no certificate")
-	}
+	o = o.WithoutCertificate()
 	return o.open(ctx)
 }
 

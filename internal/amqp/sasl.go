@@ -164,7 +164,7 @@ type clientSASL struct {
 }
 
 func newClientSASL(o *DialOptions) *clientSASL {
-	s := &clientSASL{user: o.User, password: o.Password, hasPassword: o.PLAIN, external: o.hasCertificate(), passed: o.Passed}
+	s := &clientSASL{user: o.User, password: o.Password, hasPassword: o.PLAIN, external: o.HasCertificate(), passed: o.Passed}
 	s.plain = o.AllowsPlain()
 	s.isToken = o.Tokens != nil
 	for _, m := range o.Mechanisms {

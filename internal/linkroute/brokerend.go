@@ -96,6 +96,9 @@ func (b *broker) Closed(err error) {
 	if !b.hasAnswered && time.Since(b.openedAt) < failover.MinDialTimeout {
 		b.handleRefusal(err)
 	}
+	if b.hop != nil && !b.isClosing && !b.hasRefusedOpen {
+		b.client.router.Addresses.NoteLoss(b.Name, b.renewal.address)
+	}
 	hasLostLogin := errors.Is(err, engine.ErrLoginExpired) && !b.servesOnlyStandbys()
 	if !b.isClosing && !b.hasPredecessor() && (b.isVital() || hasLostLogin) {
 		b.endClient(err)

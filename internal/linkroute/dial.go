@@ -3,6 +3,7 @@ package linkroute
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -19,12 +20,15 @@ type dialling struct {
 	client     *amqp.Conn // nil for a client of another protocol
 }
 
+// dialFunc connects to one address.
+type dialFunc func(context.Context, amqp.DialOptions) error
+
 // dialEach calls dial for each address until a broker has answered. The caller holds no lock.
-func (r *Router) dialEach(ctx context.Context, d dialling, dial func(context.Context, amqp.DialOptions) error) (err error) {
+func (r *Router) dialEach(ctx context.Context, d dialling, dial dialFunc) (err error) {
 	hasAnswered := func() bool { return err == nil || refusalOf(err) != nil || errors.Is(err, engine.ErrProtocolHeader) }
 	if d.hop == nil {
 		for _, o := range d.addresses {
-			err = d.try(ctx, o, dial)
+			err = r.try(ctx, &d, o, dial)
 			if hasAnswered() {
 				break
 			}
@@ -34,7 +38,7 @@ func (r *Router) dialEach(ctx context.Context, d dialling, dial func(context.Con
 	hop := failover.Hop{Name: d.broker.Name, Spreads: d.broker.Spreads, Addresses: d.broker.Dial}
 	err = errUnreachable // A reload may have left only the addresses that have refused.
 	for i, report := range r.Addresses.Attempts(hop, d.addresses, d.refused...) {
-		err = d.try(ctx, d.addresses[i], dial)
+		err = r.try(ctx, &d, d.addresses[i], dial)
 		if ctx.Err() != nil {
 			return err
 		}
@@ -50,9 +54,8 @@ func (r *Router) dialEach(ctx context.Context, d dialling, dial func(context.Con
 	return err
 }
 
-// try calls dial for one address. The time limit begins after the look-up of the name, and is short
-// only if there is something else to try.
-func (d *dialling) try(ctx context.Context, o amqp.DialOptions, dial func(context.Context, amqp.DialOptions) error) error {
+// try calls dial for one address. The time limit begins after the look-up of the name.
+func (r *Router) try(ctx context.Context, d *dialling, o amqp.DialOptions, dial dialFunc) error {
 	isName, err := o.LookUp(ctx)
 	if isName && d.client != nil {
 		d.client.RestartHandshakeTimeout()
@@ -60,11 +63,22 @@ func (d *dialling) try(ctx context.Context, o amqp.DialOptions, dial func(contex
 	if err != nil {
 		return err
 	}
-	timeout := amqp.HandshakeTimeout
-	if d.hasStandby || len(d.addresses) > 1 {
-		timeout = failover.MinDialTimeout
+	if d.broker.ClientLogin && o.HasCertificate() && o.LoggedIn == nil {
+		return r.dialLending(ctx, d, o, dial)
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	return d.dialInTime(ctx, o, dial)
+}
+
+func (d *dialling) dialInTime(ctx context.Context, o amqp.DialOptions, dial dialFunc) error {
+	ctx, cancel := context.WithTimeout(ctx, d.timeout())
 	defer cancel()
 	return dial(ctx, o)
+}
+
+// timeout returns the time limit for one address, which is short only if there is something else to try.
+func (d *dialling) timeout() time.Duration {
+	if d.hasStandby || len(d.addresses) > 1 {
+		return failover.MinDialTimeout
+	}
+	return amqp.HandshakeTimeout
 }

@@ -18,6 +18,7 @@
 //	temporary.go       routes a temporary address to the broker that created it, for every client
 //	outage.go          links and messages that wait for a broker that is down
 //	dial.go            tries the addresses of a broker; illnode.go has those that answer but do not serve
+//	certificate.go     whether a client that logs in as itself gets the router's certificate
 //	failback.go        reports the clients that are still at a standby
 //	silence.go         notices a silent broker; replacement.go closes its connections if another answers
 //	broker.go          a connection to a broker; brokerend.go has its end

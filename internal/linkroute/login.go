@@ -336,7 +336,7 @@ func (c *Client) onBehalf(b *Broker, addresses []amqp.DialOptions) []amqp.DialOp
 		o.PLAIN = false
 		o.Tokens = nil
 		// No other mechanism may be tried: EXTERNAL would log the client in by the router's
-		// certificate.
+		// certificate. dialLending decides whether the broker sees that certificate at all.
 		o.Mechanisms = []string{o.Passed.Mechanism()}
 		if c.namesVirtualHost() && !b.ForcesVirtualHost {
 			o.Engine.Hostname = theirs.Hostname

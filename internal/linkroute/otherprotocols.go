@@ -64,6 +64,10 @@ func (r *Router) dialSocket(ctx context.Context, client amqp.Ends, b *Broker, ha
 	})
 	if err != nil {
 		r.releaseHop(hop)
+		if isLoginRefused(err) {
+			r.countRefusalAt(b.Name, refusedLogin)
+			return nil, fmt.Errorf("%s: %w", b.Name, err)
+		}
 		return nil, fmt.Errorf("%s %w: %w", b.Name, errUnreachable, err)
 	}
 	hop.connections.Add(1)

@@ -26,8 +26,8 @@ const (
 )
 
 // Problems returns the addresses that are down or failing, the standbys in use, the unreachable brokers
-// that clients need, the stuck moves, the exchanges that are routed away from their bindings, and the
-// latest transaction that spanned two brokers.
+// that clients need, the withheld certificates, the stuck moves, the exchanges that are routed away from
+// their bindings, and the latest transaction that spanned two brokers.
 func (r *Router) Problems() (all []admin.Problem) {
 	all = append(r.degradedHops(), r.standbysInUse()...)
 	r.mu.Lock()
@@ -46,7 +46,7 @@ func (r *Router) Problems() (all []admin.Problem) {
 	if r.split.count > 0 && time.Since(r.split.at) < shownFor && !slices.ContainsFunc(r.split.brokers, r.isLeftSinceSplit) {
 		all = append(all, r.split.describe())
 	}
-	return slices.Concat(all, r.stuck.problems, r.exchanges.problems)
+	return slices.Concat(all, r.withheldCertificates(), r.stuck.problems, r.exchanges.problems)
 }
 
 // isMissed reports whether clients have recently waited for an unreachable hop, or were refused

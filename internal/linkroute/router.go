@@ -107,6 +107,9 @@ type Router struct {
 	exchanges  awayExchanges
 	relayedAt  map[homeUse]int // counts the clients of other protocols
 	passedOver passedOverHops
+
+	passwordChecks map[loanKey]*passwordCheck
+	withheld       map[loanKey]withholding
 }
 
 // New returns a router without clients.
@@ -114,6 +117,8 @@ func New(o Options) *Router {
 	r := &Router{Options: o, clients: map[*Client]struct{}{}, hops: map[string]*hopState{}, logins: map[amqp.Credentials]int{}}
 	r.series.holders = map[string]bool{}
 	r.relayedAt = map[homeUse]int{}
+	r.passwordChecks = map[loanKey]*passwordCheck{}
+	r.withheld = map[loanKey]withholding{}
 	r.stopped, r.stop = context.WithCancel(context.Background())
 	return r
 }

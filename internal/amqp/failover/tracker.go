@@ -61,6 +61,7 @@ type trackedHop struct {
 type address struct {
 	failure     error     // why the latest dial or check failed, or nil
 	dialledAt   time.Time // when the latest dial ended, not counting checks
+	lostAt      time.Time // see Tracker.LostAt
 	isKnown     bool      // a dial or a check has ended
 	isSilent    bool
 	isChecking  bool   // a check is under way
@@ -200,6 +201,9 @@ func (t *Tracker) setFailure(hop, at string, err error) {
 		isOneOfSeveral = len(t.hops[hop].listed) > 1
 		a.failure = err
 		a.isKnown = true
+		if err != nil {
+			a.lostAt = time.Now()
+		}
 	})
 	switch {
 	case !isOneOfSeveral: // The hop's user logs the outage of a whole hop.
@@ -223,6 +227,20 @@ func (t *Tracker) SetFault(hop, at, reason string) {
 // them, or when a dial has a newer result.
 func (t *Tracker) SetSilent(hop, at string, isSilent bool) {
 	t.update(hop, at, func(a *address) { a.isSilent = isSilent && a.isInUse() })
+	if isSilent {
+		t.NoteLoss(hop, at)
+	}
+}
+
+// NoteLoss records for LostAt that a connection to an address has ended unexpectedly.
+func (t *Tracker) NoteLoss(hop, at string) {
+	t.update(hop, at, func(a *address) { a.lostAt = time.Now() })
+}
+
+// LostAt returns when an address was last unreachable, fell silent or lost a connection, or else zero.
+func (t *Tracker) LostAt(hop, at string) (lostAt time.Time) {
+	t.update(hop, at, func(a *address) { lostAt = a.lostAt })
+	return lostAt
 }
 
 // Count adds to the open connections of an address.

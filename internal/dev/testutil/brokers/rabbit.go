@@ -33,6 +33,8 @@ type Rabbit struct {
 	NewAddressesOnly bool // refuse the address forms of RabbitMQ 3, as 4.3 does by default
 	ProxyProtocol    bool // demand a PROXY header
 
+	Settings string // further lines of rabbitmq.conf
+
 	install string // the conda environment; set by Prepare
 }
 
@@ -54,7 +56,7 @@ func (r *Rabbit) Prepare() (err error) {
 		"rabbitmq.conf": "listeners.tcp.1 = " + r.Addr + "\n" +
 			"distribution.listener.interface = 127.0.0.1\n" +
 			"load_definitions = " + r.path("definitions.json") + "\n" +
-			"log.console = false\nlog.file = " + r.Log() + "\nlog.file.level = warning\n",
+			"log.console = false\nlog.file = " + r.Log() + "\nlog.file.level = warning\n" + r.Settings,
 	}
 	if len(r.Cluster) > 0 {
 		files[".erlang.cookie"] = r.Cookie
