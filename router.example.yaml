@@ -31,7 +31,7 @@ addresses:
 # The ports on which AMQP and Rembus clients connect.
 listeners:
   - url: "amqp://127.0.0.1:5672"
-    tls: {cert: "", key: "", clientCA: ""}   # PEM files, for the schemes with TLS
+    tls: {cert: "", key: "", clientCA: "", requireCert: false}   # PEM files, for the schemes with TLS
     proxyProtocol: {from: null}   # load balancers that send a PROXY header, such as [10.0.0.0/24]
     sasl: []                      # login mechanisms; leave out ANONYMOUS to require a login
     allowInsecurePlain: false     # offer PLAIN without TLS to clients that are not local
@@ -54,7 +54,7 @@ listeners:
 # The console, /healthz, /readyz, /metrics, /amqp, the relay, events and the Rembus gateway.
 http:
   listen: "127.0.0.1:8080"        # off if left out
-  tls: {cert: "", key: "", clientCA: ""}
+  tls: {cert: "", key: "", clientCA: "", requireCert: false}
   proxyProtocol: {from: null}
   sasl: []                        # for /amqp; without ANONYMOUS the console needs a login too
   allowInsecurePlain: false
@@ -190,9 +190,9 @@ events:
 components:
   file: ""                        # components.yaml; without it the broker is off
   grpc: ""                        # where components connect, such as 127.0.0.1:6060
-  tls: {cert: "", key: "", clientCA: ""}
+  tls: {cert: "", key: "", clientCA: "", requireCert: false}
   genesis: ""                     # where HTTP requests come in, such as 127.0.0.1:8081
-  genesisTLS: {cert: "", key: "", clientCA: ""}
+  genesisTLS: {cert: "", key: "", clientCA: "", requireCert: false}
   ttl: 1m                         # how long a request may wait for its response
   expiredStatus: 503              # the HTTP status after that
   maxEvent: 5MiB

@@ -44,6 +44,13 @@ func (c *Config) advertiseMistakes() (all []mistake) {
 			"advertise a listener without proxyProtocol, or list only the load balancers",
 		})
 	}
+	requiresCert := slices.ContainsFunc(serving, func(l Listener) bool { return l.TLS.RequireCert })
+	if requiresCert && !slices.ContainsFunc(c.Hops, func(h Hop) bool { return h.Cert != "" }) {
+		all = append(all, mistake{
+			"the advertised address " + advertised + " has tls.requireCert: members that show no certificate are refused",
+			"give each member's advertised address an entry with cert and key under hops, or advertise another listener",
+		})
+	}
 	if c.hasLogins() && slices.ContainsFunc(serving, c.admitsAnybody) {
 		all = append(all, mistake{
 			c.loginKey() + " is set, but the advertised address " + advertised + " takes anonymous clients: they can send to and receive from the whole cluster",

@@ -36,6 +36,8 @@ func TestTheMistakesOfAMemberAreNamed(t *testing.T) {
 		anonymous = "takes anonymous clients"
 		alone     = "no other server to join"
 		topic     = "sources: [{name: in, url: 'amqp://broker/t', capabilities: [topic]"
+
+		requiresCert = "listeners: [{url: 'amqps://10.0.0.1', tls: {cert: c, key: k, clientCA: ca, requireCert: true}}]\n"
 	)
 	listens := func(url string) string { return joinsNATS + "listeners: [{url: '" + url + "'}]" }
 	for _, x := range []struct{ name, advertise, more, want string }{
@@ -62,6 +64,9 @@ func TestTheMistakesOfAMemberAreNamed(t *testing.T) {
 		{"a home's broker checks the logins", at, joinsNATS + "users: u\nlisteners: [{url: 'amqp://0.0.0.0', home: MAIN}]\nhops: [{url: 'amqps://b', login: client}]", ""},
 		{"no broker checks them", at, joinsNATS + "users: u\nlisteners: [{url: 'amqp://0.0.0.0', home: MAIN}]", anonymous},
 		{"only another port is open", at, joinsNATS + "users: u\nlisteners: [{url: 'amqp://127.0.0.1'}, {url: '" + at + "', sasl: [SCRAM-SHA-256]}]", ""},
+
+		{"members have no certificate", "amqps://10.0.0.1", joinsNATS + requiresCert, "members that show no certificate"},
+		{"members have one", "amqps://10.0.0.1", joinsNATS + requiresCert + "hops: [{url: 'amqps://10.0.0.2', cert: c, key: k}]", ""},
 
 		{"no nats", at, "", alone},
 		{"a login alone", at, "nats: {user: u, passwordFile: pw}", alone},

@@ -29,6 +29,10 @@ type TLS struct {
 	// ClientCA is the PEM file of the CAs that sign client certificates. Without it clients are not
 	// asked for a certificate.
 	ClientCA string `yaml:"clientCA"`
+	// RequireCert turns away a client without a certificate of `clientCA` in the TLS handshake, whatever
+	// its protocol and login. Otherwise a certificate is optional, unless an AMQP listener's `sasl` is
+	// `[EXTERNAL]`.
+	RequireCert bool `yaml:"requireCert"`
 }
 
 // isOff reports whether a setting that is on by default was set to false.
@@ -222,6 +226,9 @@ func (l *Listener) tlsConfig() (c *tls.Config, key string, err error) {
 	case strings.HasSuffix(l.URL, genesisPath):
 		c.NextProtos = []string{"h2", "http/1.1"}
 	}
+	if l.TLS.ClientCA == "" && l.TLS.RequireCert {
+		return nil, ".requireCert", errors.New("requireCert needs clientCA: FILE, the CAs that sign client certificates")
+	}
 	if l.TLS.ClientCA == "" {
 		return c, "", nil
 	}
@@ -229,7 +236,7 @@ func (l *Listener) tlsConfig() (c *tls.Config, key string, err error) {
 		return nil, ".clientCA", err
 	}
 	c.ClientAuth = tls.VerifyClientCertIfGiven
-	if len(l.SASL) == 1 && l.SASL[0] == "EXTERNAL" {
+	if l.TLS.RequireCert || slices.Equal(l.SASL, []string{"EXTERNAL"}) {
 		c.ClientAuth = tls.RequireAndVerifyClientCert
 	}
 	return c, "", nil

@@ -49,6 +49,20 @@ func (c *Config) warnOfHomes(log *slog.Logger) {
 	}
 }
 
+// warnOfHomesInFiles logs the mistakes that depend on where the table files route the homes.
+func (c *Config) warnOfHomesInFiles(log *slog.Logger) {
+	table := routetable.New()
+	hops, err := c.hops()
+	if err == nil && slices.ContainsFunc(c.Listeners, func(l Listener) bool { return l.Home != "" }) {
+		err = newTableFiles(admin.New(table, admin.Options{}), slog.New(slog.DiscardHandler)).use(c.Tables)
+	}
+	if err != nil {
+		return // Check reports it.
+	}
+	c.warnOfRelayedHomes(log, table.Snapshot(), hops)
+	warnOfProblems(log, c.loginProblems(table.Snapshot(), hops))
+}
+
 // explainHomes adds the listeners that have a home to an explanation.
 func explainHomes(x *routetable.Explanation, listeners []Listener) {
 	for _, l := range listeners {

@@ -4,11 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 
 	"github.com/fingerpost/fingerpost/forwarder"
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -45,23 +43,14 @@ func (c *Config) warnOfOtherProtocols(log *slog.Logger) {
 	}
 }
 
-// warnOfHomesInFiles logs the homes that the table files route to a hop which cannot get other
-// protocols. It replaces the node's own check when no node is started.
-func (c *Config) warnOfHomesInFiles(log *slog.Logger) {
-	relaying := slices.DeleteFunc(slices.Clone(c.Listeners), func(l Listener) bool { return l.OtherProtocols == "" })
-	if len(relaying) == 0 {
-		return
-	}
-	table := routetable.New()
-	hops, err := c.hops()
-	if err == nil {
-		err = newTableFiles(admin.New(table, admin.Options{}), slog.New(slog.DiscardHandler)).use(c.Tables)
-	}
-	if err != nil {
-		return // Check reports it.
-	}
-	for _, l := range relaying {
-		g, _ := table.Snapshot().LookupLink(l.Home, false)
+// warnOfRelayedHomes logs the homes that a table routes to a hop which cannot get other protocols. It
+// replaces the node's own check when no node is started.
+func (c *Config) warnOfRelayedHomes(log *slog.Logger, table *routetable.Snapshot, hops forwarder.Hops) {
+	for _, l := range c.Listeners {
+		if l.OtherProtocols == "" {
+			continue
+		}
+		g, _ := table.LookupLink(l.Home, false)
 		for _, m := range g.Matches {
 			if m.Hop == nil {
 				continue

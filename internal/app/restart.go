@@ -124,9 +124,10 @@ func fixedHTTP(h HTTP) HTTP {
 	return withoutCertificate(HTTP{Listen: h.Listen, TLS: h.TLS, Origins: h.Origins, ProxyProtocol: h.ProxyProtocol})
 }
 
-// withoutCertificate replaces the names of the TLS files with a placeholder, since they change
-// without a restart.
+// withoutCertificate replaces the names of the TLS files with a placeholder, and clears requireCert,
+// since they change without a restart.
 func withoutCertificate(h HTTP) HTTP {
+	h.TLS.RequireCert = false
 	if h.TLS != (TLS{}) {
 		h.TLS = TLS{Cert: "one", Key: "one"}
 	}
