@@ -88,9 +88,8 @@ func (l *lender) wantOnlyUser(t *testing.T, address string, userSends bool, reas
 			t.Errorf("a client with %s can send", name)
 		}
 	}
-	status, _, code := l.tryCtl(t, "status")
-	if code != 0 || !strings.Contains(status, "no password or token") || strings.Contains(status, "unreachable") {
-		t.Errorf("status exits with %d, and says:\n%s", code, status)
+	if status := l.ctl(t, "status"); !strings.Contains(status, "no password or token") || strings.Contains(status, "unreachable") {
+		t.Errorf("status does not name the withheld certificate, or has the hop as down:\n%s", status)
 	}
 }
 

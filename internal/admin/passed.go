@@ -25,6 +25,9 @@ func PassedLinksOf(c *Core) PassedLinks { return *c.passed.Load() }
 // StandbyInUse is the state in the problem of a hop whose clients stay at a standby.
 const StandbyInUse = "standby"
 
+// CertificateWithheld is the state in the problem of a hop that is dialled without its certificate for some clients.
+const CertificateWithheld = "certificate-withheld"
+
 // PassedCounts holds the counters of passed links, in a bounded number of series.
 type PassedCounts struct {
 	Hops              []PassedHop

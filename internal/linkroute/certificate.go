@@ -223,7 +223,7 @@ func (r *Router) withheldCertificates() (all []admin.Problem) {
 			Severity: admin.SeverityWarning,
 			Type:     admin.TypeHop,
 			Name:     hop,
-			State:    "certificate-withheld",
+			State:    admin.CertificateWithheld,
 			Reason:   strings.Join(slices.Compact(reasons[hop]), "; "),
 		})
 	}

@@ -45,7 +45,7 @@ func foldOutages(all []admin.Problem) (folded []admin.Problem) {
 		outage, isDown := outages[p.Name]
 		switch {
 		case consequences[p.Needs] != nil:
-		case p.Type != admin.TypeHop || !isDown:
+		case p.Type != admin.TypeHop || !isDown, p.State == admin.CertificateWithheld: // That may be why the hop refuses.
 			folded = append(folded, p)
 		case !isListed[p.Name]:
 			isListed[p.Name] = true
