@@ -142,7 +142,7 @@ type hopSettings struct {
 	resumption amqp.Resumption
 }
 
-// maxTLSSessions bounds the sessions that are kept for resumption. An address needs up to two.
+// maxTLSSessions bounds the sessions that are kept for resumption. An address needs up to three.
 const maxTLSSessions = 1024
 
 func newHopSettings(h Hops) *hopSettings {

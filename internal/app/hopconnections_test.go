@@ -33,7 +33,7 @@ type watchedBroker struct {
 }
 
 func newWatchedBroker(t *testing.T, ca *certs.Authority) *watchedBroker {
-	inner := newDesk(t).open("listeners: [{url: 'amqp://127.0.0.1:0'}]").at["amqp"]
+	inner := newDesk(t).open("users: users.yaml\nlisteners: [{url: 'amqp://127.0.0.1:0'}]").at["amqp"]
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -152,10 +152,21 @@ func TestTLSSessionsAreResumedWithTheirOwnIdentityUntilAReload(t *testing.T) {
 	ca := certs.New(t)
 	b := newWatchedBroker(t, ca)
 	s, config := frontOf(t, ca, "dial: 'amqps://"+b.addr+"'")
-	connectBoth := func(when string, isResumed bool) {
+	connectEach := func(when string, isResumed bool) {
+		if _, err := amqp.NewConn(t.Context(), s.via("amqp", "192.0.2.6"), &amqp.ConnOptions{SASLType: amqp.SASLTypePlain("alice", "secret")}); err != nil {
+			t.Fatalf("%v\n%s", err, s.log)
+		}
+		if !isResumed {
+			if got := b.next(s); !strings.HasPrefix(got.from, "127.0.0.1:") || !got.hasCertificate || got.isResumed {
+				t.Errorf("%s, the router's check of passwords arrives as %+v", when, got)
+			}
+		}
+		if got := b.next(s); got != (arrival{"192.0.2.6:4000", true, true}) {
+			t.Errorf("%s, a passed client with a password arrives as %+v", when, got)
+		}
 		s.connectPassed("192.0.2.7")
-		if got := b.next(s); got != (arrival{"192.0.2.7:4000", true, isResumed}) {
-			t.Errorf("%s, a passed client arrives as %+v", when, got)
+		if got := b.next(s); got != (arrival{"192.0.2.7:4000", false, isResumed}) {
+			t.Errorf("%s, an anonymous passed client arrives as %+v", when, got)
 		}
 		nc := s.via("amqp", "192.0.2.8")
 		io.WriteString(nc, amqp091)
@@ -164,9 +175,9 @@ func TestTLSSessionsAreResumedWithTheirOwnIdentityUntilAReload(t *testing.T) {
 			t.Errorf("%s, a relayed client arrives as %+v", when, got)
 		}
 	}
-	connectBoth("at first", false)
-	connectBoth("later", true)
-	connectBoth("still later", true)
+	connectEach("at first", false)
+	connectEach("later", true)
+	connectEach("still later", true)
 	s.reload(config)
-	connectBoth("after a reload", false)
+	connectEach("after a reload", false)
 }
