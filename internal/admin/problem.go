@@ -27,6 +27,7 @@ type Problem struct {
 
 // These are the states of the problems that a RouteObserver finds.
 const (
+	StateBypassed    = "bypassed"
 	StateOutlier     = "outlier"
 	StateStandbyDown = "standby-down"
 )

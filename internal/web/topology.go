@@ -392,7 +392,7 @@ type healthStatus struct {
 }
 
 // problems returns the problems for a page that may be open to anybody. Some reasons may quote
-// files and the configuration, so they are hidden here and only the API shows them.
+// files and the configuration, or name a user. They are hidden here, and only the API shows them.
 func (t *Topology) problems() []admin.Problem {
 	if t.Core == nil {
 		return nil
@@ -400,7 +400,8 @@ func (t *Topology) problems() []admin.Problem {
 	all, _ := admin.Problems(t.Core, admin.Caller{Role: admin.RoleViewer}) // A viewer is not refused.
 	private := []string{admin.TypeCertificate, admin.TypeDisk, admin.TypeFile, admin.TypeSource, admin.TypeConfiguration, admin.TypeCredentials, admin.TypeHome}
 	for i, p := range all {
-		if slices.Contains(private, p.Type) || (p.Type == admin.TypeMember && cluster.State(p.State) != cluster.StateUnreachable) {
+		namesClient := p.State == admin.StateBypassed
+		if namesClient || slices.Contains(private, p.Type) || (p.Type == admin.TypeMember && cluster.State(p.State) != cluster.StateUnreachable) {
 			all[i].Reason = "a viewer can read the reason at /api/v1/problems"
 		}
 	}
