@@ -173,7 +173,8 @@ func TestASlowReceiverAmongMany(t *testing.T) {
 		sent := r.flood("", "A", false, n)
 		other := r.flood("", "B", false, n)
 		r.until("the other has all", func() bool { return b.Load() == n })
-		if s := sent.Load(); s > 100 || a.Load() != s {
+		r.until("the quick hop has what was sent", func() bool { return a.Load() == sent.Load() })
+		if s := sent.Load(); s > 100 {
 			t.Errorf("sent %d to a hop that takes nothing; the other hop got %d", s, a.Load())
 		}
 		_ = other
