@@ -48,6 +48,7 @@ type silence struct {
 // settings holds what the checker needs to know about a node, besides its routes.
 type settings struct {
 	deadLetter         string
+	routeBy            string // ListenOptions.RouteBy
 	timeout, routeWait time.Duration
 	credit             int                        // the credit of each link, or 0 for the default
 	matchFirst         []span                     // periods in which the match mode is "first"

@@ -198,7 +198,7 @@ func (f *flight) enter(at position) fate {
 	if strings.Count(at.passes, at.node+"=") >= 4 {
 		return looping
 	}
-	result = f.lookUp(at, false, at.name, at.target)
+	result = f.lookUpFirst(at)
 	if f.mayReturn || strings.Contains(at.passes, at.node+"=") { // A message that returns is routed by its link's target.
 		returned := at
 		returned.name = cmp.Or(at.target, at.name)
@@ -218,6 +218,21 @@ func (f *flight) enter(at position) fate {
 	result = result.or(f.deadLetter(at, f.settings[at.node].deadLetter))
 	f.fates[question{*f, at}] = result
 	return result
+}
+
+// lookUpFirst routes a message by its own address or by its link's target, in the order of its listener.
+func (f *flight) lookUpFirst(at position) fate {
+	byName := f.lookUp(at, false, at.name, at.target)
+	isFromClient := at.last == nil && !f.pulled
+	if f.settings[at.node].routeBy != "target" || at.target == "" || !isFromClient {
+		return byName
+	}
+	at.name = at.target
+	byTarget := f.lookUp(at, false, at.target)
+	if byTarget.mayMiss { // The target may have had no route.
+		return byTarget.or(byName)
+	}
+	return byTarget
 }
 
 // deadLetter is the fate of the dead letter that a failure may cause. In the model one dead letter

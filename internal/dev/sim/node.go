@@ -60,7 +60,10 @@ func (w *world) newNode(s Step) *node {
 	timeout := s.duration("timeout", 5*time.Second)
 	n := &node{
 		world: w, name: s[1], table: routetable.New(), known: map[string]forwarder.Source{},
-		settings: &settings{deadLetter: s.text("deadLetter"), timeout: timeout, routeWait: s.duration("routeWait", timeout), credit: s.number("credit", 0)},
+		settings: &settings{
+			deadLetter: s.text("deadLetter"), routeBy: s.text("routeBy"), timeout: timeout, routeWait: s.duration("routeWait", timeout),
+			credit: s.number("credit", 0),
+		},
 	}
 	if !w.enrol(n.name, n) {
 		return nil
@@ -114,7 +117,7 @@ func (n *node) start() {
 	if n.isMember {
 		n.router.AwaitMembers()
 	}
-	must(n.router.ListenWith(forwarder.ListenOptions{Address: n.name + ":5672", Home: n.home, RouteWait: n.listenerWait}))
+	must(n.router.ListenWith(forwarder.ListenOptions{Address: n.name + ":5672", Home: n.home, RouteWait: n.listenerWait, RouteBy: n.routeBy}))
 	n.applyMembers()
 	n.applySources()
 }
