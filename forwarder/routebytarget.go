@@ -89,7 +89,7 @@ func (l *inboundLink) noteDetour(d *delivery, p *plan) {
 	routes, isComplete := c.node.table.Snapshot().RowsOf(pattern, maxRoutesRead)
 	isRequired := func(r *routetable.Route) bool { return !r.Optional && !r.Fallback }
 	if !isComplete || slices.ContainsFunc(routes, isRequired) {
-		c.node.observer.detours.Note(l.target, address, c.userName(), c.transport.RemoteAddr())
+		c.node.observer.detours.Note(l.target, address, c.senderName().String())
 	}
 }
 

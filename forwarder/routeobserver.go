@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/detour"
+	"github.com/fingerpost/fingerpost/forwarder/internal/downroute"
 	"github.com/fingerpost/fingerpost/forwarder/internal/failshare"
 	"github.com/fingerpost/fingerpost/forwarder/internal/standby"
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -14,12 +15,13 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// routeObserver joins the node to the packages that watch routes: failshare, standby and detour. It
-// is the node's admin.RouteObserver. The path of a message comes here only from noteDetour.
+// routeObserver joins the node to the packages that watch routes: failshare, standby, downroute and
+// detour. It is the node's admin.RouteObserver. The path of a message comes here only from noteDetour.
 type routeObserver struct {
 	node     *Node
 	failures failshare.Watch
 	standbys *standby.Watch
+	down     downroute.Watch
 	detours  detour.Watch
 }
 
@@ -31,7 +33,7 @@ func (o *routeObserver) init(n *Node) {
 // readFailuresEvery is less than readEvery, so that no failure leaves the routes' readings unseen.
 const readFailuresEvery = 4 * time.Second
 
-// loop keeps both watches up to date. It is not part of the node's clock, since a round over many
+// loop keeps the watches up to date. It is not part of the node's clock, since a round over many
 // routes takes long. It then rests longer too.
 func (o *routeObserver) loop() {
 	n := o.node
@@ -46,6 +48,7 @@ func (o *routeObserver) loop() {
 		v := o.newView(n.table.Snapshot())
 		v.ignoresChecks = true
 		o.standbys.Follow(v.table, v.roles, n.stats.routes.usedFirsts())
+		o.down.Follow(began, v.table, v.roles, n.stats.routes.activeTotals())
 		if began.Sub(failuresReadAt) >= readFailuresEvery {
 			failuresReadAt = began
 			v.lookAtFailures().Advance()
@@ -63,6 +66,8 @@ func (o *routeObserver) newView(table *routetable.Snapshot) *routeView {
 func (o *routeObserver) Observe(table *routetable.Snapshot) admin.RouteView { return o.newView(table) }
 
 func (o *routeObserver) DownStandbys() []admin.Problem { return o.standbys.Problems() }
+
+func (o *routeObserver) DownRoutes() []admin.Problem { return o.down.Problems() }
 
 func (o *routeObserver) Detours() []admin.Problem { return o.detours.Problems() }
 
@@ -122,6 +127,19 @@ func (c *routeCounts) usedFirsts() map[uint64]bool {
 		}
 	}
 	return used
+}
+
+// activeTotals returns the totals of the routes that have recently had messages.
+func (c *routeCounts) activeTotals() map[uint64]downroute.Counts {
+	c.flushMatches()
+	c.active.lock()
+	defer c.active.mu.Unlock()
+	totals := make(map[uint64]downroute.Counts, len(c.active.all))
+	for _, r := range c.active.all {
+		f := r.failures.read()
+		totals[r.id] = downroute.Counts{Matched: r.matched.Load(), Accepted: r.delivered.Load(), Failed: f.total()}
+	}
+	return totals
 }
 
 // Suspects implements failshare.Counters. A route that leads to a name has no copies or failures of its

@@ -52,11 +52,20 @@ const (
 type lostTally struct {
 	mu     sync.Mutex // guards the fields below; a leaf lock
 	of     map[string]*list.Element
-	recent list.List // *Lost values, the latest first
+	recent list.List // *lostEntry values, the latest first
+}
+
+type lostEntry struct {
+	Lost
+	sender senderName // the sender of the latest message, if the address has never had a route
 }
 
 // add counts a message. Long addresses with the same beginning share an entry.
 func (t *lostTally) add(address, reason string, at time.Time, accepted bool) {
+	t.addFrom(senderName{}, address, reason, at, accepted)
+}
+
+func (t *lostTally) addFrom(sender senderName, address, reason string, at time.Time, accepted bool) {
 	// The address is reported as an AMQP string, which must be valid UTF-8.
 	address = strings.ToValidUTF8(address[:min(len(address), maxLostAddress)], "\uFFFD")
 	t.mu.Lock()
@@ -64,18 +73,19 @@ func (t *lostTally) add(address, reason string, at time.Time, accepted bool) {
 	e := t.of[address]
 	if e == nil {
 		if len(t.of) >= maxLost {
-			delete(t.of, t.recent.Remove(t.recent.Back()).(*Lost).Address)
+			delete(t.of, t.recent.Remove(t.recent.Back()).(*lostEntry).Address)
 		}
 		if t.of == nil {
 			t.of = map[string]*list.Element{}
 		}
 		address = strings.Clone(address)
-		e = t.recent.PushFront(&Lost{Address: address, First: at})
+		e = t.recent.PushFront(&lostEntry{Lost: Lost{Address: address, First: at}})
 		t.of[address] = e
 	} else {
 		t.recent.MoveToFront(e)
 	}
-	x := e.Value.(*Lost)
+	x := e.Value.(*lostEntry)
+	x.sender = sender
 	x.Count++
 	x.Last = at
 	x.Reason = reason
@@ -88,7 +98,7 @@ func (t *lostTally) newest() []Lost {
 	defer t.mu.Unlock()
 	all := make([]Lost, 0, len(t.of))
 	for e := t.recent.Front(); e != nil; e = e.Next() {
-		all = append(all, *e.Value.(*Lost))
+		all = append(all, e.Value.(*lostEntry).Lost)
 	}
 	return all
 }
@@ -146,7 +156,7 @@ func (d *delivery) countUnrouted() (isFirst bool) {
 // countNotFound tallies an address that nothing matches. The caller holds the lock.
 func (st *statistics) countNotFound(l *inboundLink, d *delivery, p *plan, accepted bool) {
 	reason := l.whyNotFound(d, p)
-	st.lost.add(l.addressOf(d), reason, wallTime(l.conn.clock()), accepted)
+	st.lost.addFrom(l.conn.senderName(), l.addressOf(d), reason, wallTime(l.conn.clock()), accepted)
 	if reason == reasonHandlerGone {
 		st.count.handlerGone.Add(1)
 	} else {

@@ -528,6 +528,8 @@ tests:
     input_series:
       - {series: 'fingerpost_route_outlier{instance="good", pattern="pay", address="amqp://b"}', values: 1x1 stale}
       - {series: 'fingerpost_route_outlier{instance="bad", pattern="pay", address="amqp://b"}', values: 1x30}
+      - {series: 'fingerpost_route_down{instance="good", pattern="pay", address="route:b"}', values: _x21 1x3 stale}
+      - {series: 'fingerpost_route_down{instance="bad", pattern="pay", address="route:b"}', values: 1x30}
       - {series: 'fingerpost_hop_standby_down{instance="good", hop="amqp://c"}', values: 1x5 stale}
       - {series: 'fingerpost_hop_standby_down{instance="bad", hop="amqp://c"}', values: 1x30}
     alert_rule_test:
@@ -538,6 +540,13 @@ tests:
             exp_annotations:
               summary: "At bad, the route from pay to amqp://b fails far more than its group. routectl status gives the reason."
               runbook: docs/guides/troubleshooting.md#messages-are-not-accepted
+      - alertname: FingerpostRouteDown
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {instance: bad, pattern: pay, address: "route:b", severity: warning}
+            exp_annotations:
+              summary: "At bad, the route from pay to route:b is down, and misses messages."
+              runbook: docs/guides/troubleshooting.md#a-route-is-down
       - alertname: FingerpostStandbyDown
         eval_time: 25m
         exp_alerts:

@@ -28,6 +28,7 @@ type Problem struct {
 // These are the states of the problems that a RouteObserver finds.
 const (
 	StateBypassed    = "bypassed"
+	StateDown        = "down"
 	StateOutlier     = "outlier"
 	StateStandbyDown = "standby-down"
 )

@@ -63,8 +63,19 @@ type RouteObserver interface {
 	Outliers() []Problem
 	// DownStandbys returns a warning for each next standby that cannot be reached.
 	DownStandbys() []Problem
+	// DownRoutes returns a warning for each configured route that is down while messages come for it.
+	DownRoutes() []Problem
+	// Strays returns the senders whose address has never had a route.
+	Strays() []Stray
 	// Detours returns a warning for each link target that a client's messages pass by.
 	Detours() []Problem
+}
+
+// Stray is a sender whose address has never had a route.
+type Stray struct {
+	Address string
+	Sender  string        // empty for an adapter's
+	Waited  time.Duration // how long its message has waited for a route; 0 if that has ended
 }
 
 // RouteView is the result of RouteObserver.Observe. Use it from one goroutine.

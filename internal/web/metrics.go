@@ -194,15 +194,21 @@ func (m Metrics) Collect(ch chan<- prometheus.Metric) {
 // maxWarningSeries bounds the series of a metric that only unwell routes or hops have.
 const maxWarningSeries = 100
 
-func collectRouteWarnings(put func(d metric, v float64, labels ...string), routes admin.RouteObserver) {
+// collectRoutes emits a series for the route of each problem.
+func collectRoutes(put func(d metric, v float64, labels ...string), d metric, problems []admin.Problem) {
 	seen := map[[2]string]bool{} // Routes that differ only in their login have one name.
-	for _, p := range routes.Outliers() {
+	for _, p := range problems {
 		labels := [2]string{strings.ToValidUTF8(p.Pattern, "?"), strings.ToValidUTF8(p.Address, "?")}
 		if !seen[labels] && len(seen) < maxWarningSeries {
 			seen[labels] = true
-			put(routeOutlier, 1, labels[:]...)
+			put(d, 1, labels[:]...)
 		}
 	}
+}
+
+func collectRouteWarnings(put func(d metric, v float64, labels ...string), routes admin.RouteObserver) {
+	collectRoutes(put, routeOutlier, routes.Outliers())
+	collectRoutes(put, routeDown, routes.DownRoutes())
 	standbys := routes.DownStandbys()
 	for _, p := range standbys[:min(len(standbys), maxWarningSeries)] {
 		put(standbyDown, 1, p.Name)
@@ -417,6 +423,7 @@ var (
 	routeMessages  = metric{"route_messages_total", "Messages that used the route. Up to 100 configured routes of the table get their own series; the rest share the series other.", prometheus.CounterValue, []string{"pattern", "address"}}
 	routeCopies    = metric{"route_copies_total", "Copies made for the route, by fate: copied (all), delivered, released, dropped.", prometheus.CounterValue, []string{"pattern", "address", "fate"}}
 	routeOutlier   = metric{"route_outlier", "1 for a route that fails far more than the other routes of its group. Only such routes have a series, at most 100.", prometheus.GaugeValue, []string{"pattern", "address"}}
+	routeDown      = metric{"route_down", "1 for a configured route that is down while messages come for it. Only such routes have a series, at most 100.", prometheus.GaugeValue, []string{"pattern", "address"}}
 	standbyDown    = metric{"hop_standby_down", "1 for a hop that is the next standby of a failover group in use, and cannot be reached. Only such hops have a series, at most 100.", prometheus.GaugeValue, []string{"hop"}}
 	routeOutcomes  = metric{"route_outcomes_total", "Copies of the route, by the outcome with which they left it: accepted, rejected, released, modified. Each route of a split counts only its own copies.", prometheus.CounterValue, []string{"pattern", "address", "outcome"}}
 	hopOutcomes    = metric{"hop_outcomes_total", "Attempts to deliver a copy to the hop, by outcome: accepted, rejected, released, modified. A copy that could not be sent counts as released, and a pre-settled one that was sent as accepted. Copies that expire, loop or wait for a drained hop are left out.", prometheus.CounterValue, []string{"hop", "outcome"}}

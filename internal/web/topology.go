@@ -19,6 +19,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/cluster"
 	"github.com/fingerpost/fingerpost/internal/web/api"
 	"github.com/fingerpost/fingerpost/internal/web/console"
+	"github.com/fingerpost/fingerpost/internal/web/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -400,6 +401,9 @@ func (t *Topology) problems() []admin.Problem {
 	all, _ := admin.Problems(t.Core, admin.Caller{Role: admin.RoleViewer}) // A viewer is not refused.
 	private := []string{admin.TypeCertificate, admin.TypeDisk, admin.TypeFile, admin.TypeSource, admin.TypeConfiguration, admin.TypeCredentials, admin.TypeHome}
 	for i, p := range all {
+		if p.Type == admin.TypeUnrouted {
+			all[i].Reason = problem.WithoutSender(p.Reason)
+		}
 		namesClient := p.State == admin.StateBypassed
 		if namesClient || slices.Contains(private, p.Type) || (p.Type == admin.TypeMember && cluster.State(p.State) != cluster.StateUnreachable) {
 			all[i].Reason = "a viewer can read the reason at /api/v1/problems"

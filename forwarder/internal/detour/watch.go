@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -28,15 +27,14 @@ type Watch struct {
 }
 
 type detour struct {
-	to   string
-	user string
-	from net.Addr
-	at   time.Time
+	to     string
+	client string
+	at     time.Time
 }
 
 // Note records that a client has sent a message on a link to target, and that it was routed by the
 // address to. That may be a view of the message.
-func (w *Watch) Note(target, to, user string, from net.Addr) {
+func (w *Watch) Note(target, to, client string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.forgetOld()
@@ -46,7 +44,7 @@ func (w *Watch) Note(target, to, user string, from net.Addr) {
 	if w.byTarget == nil {
 		w.byTarget = map[string]detour{}
 	}
-	w.byTarget[target] = detour{to: strings.Clone(to), user: user, from: from, at: time.Now()}
+	w.byTarget[target] = detour{to: strings.Clone(to), client: client, at: time.Now()}
 }
 
 func (w *Watch) forgetOld() {
@@ -59,16 +57,12 @@ func (w *Watch) Problems() (all []admin.Problem) {
 	defer w.mu.Unlock()
 	w.forgetOld()
 	for target, d := range w.byTarget {
-		client := d.from.String()
-		if d.user != "" {
-			client = fmt.Sprintf("%q at %s", d.user, client)
-		}
 		target = routetable.MaskUserinfo(target)
 		all = append(all, admin.Problem{
 			Severity: admin.SeverityWarning, Type: admin.TypeAddress, Name: target, State: admin.StateBypassed,
 			Reason: fmt.Sprintf(`the client %s sends on a link to %q, but its messages go to %q, which is their "to"; `+
 				`clear "to" in the client, or give its listener routeBy: target, or routeBy: to if this is intended`,
-				client, target, routetable.MaskUserinfo(d.to)),
+				d.client, target, routetable.MaskUserinfo(d.to)),
 		})
 	}
 	slices.SortFunc(all, func(a, b admin.Problem) int { return cmp.Compare(a.Name, b.Name) })

@@ -54,7 +54,7 @@ var packagesByLayer = [][]string{
 		"forwarder", "internal/example",
 	},
 	5: {
-		"forwarder/internal/detour", "forwarder/internal/standby",
+		"forwarder/internal/detour", "forwarder/internal/downroute", "forwarder/internal/standby",
 		"internal/admin/backup", "internal/admin/tokenlogin", "internal/admin/users", "internal/amqp/oauthclient",
 		"internal/cluster", "internal/ctl/load", "internal/linkroute", "internal/move", "internal/move/backlog", "messenger",
 		"messenger/component", "messenger/event", "messenger/relay",

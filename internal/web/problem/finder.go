@@ -31,6 +31,8 @@ type Finder struct {
 	split   atomic.Pointer[[]admin.Problem] // the problems of split addresses; never nil
 	waiting atomic.Pointer[waitingMoves]    // never nil
 
+	nearNames nearNames
+
 	mu      sync.Mutex // held while a list is made
 	latest  []admin.Problem
 	foundAt time.Time
@@ -146,18 +148,33 @@ func (f *Finder) find(listMembers func() []admin.Entity) []admin.Problem {
 		judgeAll(admin.TypeFile, files, judgeFile), judgeAll(admin.TypeFile, files, judgeDrift), f.unwellHops(), f.passed.Problems(), f.waiting.Load().problems, *f.split.Load(),
 		judgeAll(admin.TypeSource, sources, judgeSource), f.judge(admin.TypeUnrouted, f.unroutedJudge()), f.unwellRoutes(), f.stalled(),
 		f.routes.Detours())
+	others = f.explainStrays(others)
 	memberEntities := listMembers()
 	members := foldMembers(judgeAll(admin.TypeMember, memberEntities, judgeMember))
 	members = withoutRepeats(members, others)
 	others = foldWithCarriers(withoutHopsOf(members, others), sources)
 	all := slices.Concat(notInForce, admin.HomeProblems(f.core, f.core.Table().Snapshot()),
 		f.tightMemory(), members, orphanedCarriers(sources, memberEntities), others)
-	slices.SortStableFunc(all, func(a, b admin.Problem) int { return cmp.Compare(a.Severity, b.Severity) })
+	slices.SortStableFunc(all, func(a, b admin.Problem) int {
+		return cmp.Or(cmp.Compare(a.Severity, b.Severity), cmp.Compare(rankOf(a), rankOf(b)))
+	})
 	ofType := map[string]int{}
 	return slices.DeleteFunc(all, func(p admin.Problem) bool {
 		ofType[p.Type]++
 		return ofType[p.Type] > maxOfType
 	})
+}
+
+// rankOf orders the problems of one severity by harm. A route that is down or fails loses messages
+// that others take for delivered. The sender to an unrouted address is told, and such addresses may be many.
+func rankOf(p admin.Problem) int {
+	switch {
+	case p.Type == admin.TypeRoute && p.Severity == admin.SeverityWarning:
+		return 0
+	case p.Type == admin.TypeUnrouted:
+		return 2
+	}
+	return 1
 }
 
 func (f *Finder) entities(kind string) []admin.Entity {

@@ -9,6 +9,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 const (
@@ -17,7 +18,8 @@ const (
 	toleratedLag = 1000        // entries of the cluster's log, as in the alert
 )
 
-// unwellRoutes returns the routes that fail most of their copies, and then the other outliers.
+// unwellRoutes returns the routes that fail most of their copies, and then the others that are
+// down or are outliers.
 func (f *Finder) unwellRoutes() (all []admin.Problem) {
 	for _, r := range f.node.FailingRoutes() {
 		pattern, address, _ := strings.Cut(r.Name, " --> ")
@@ -32,7 +34,7 @@ func (f *Finder) unwellRoutes() (all []admin.Problem) {
 		all = append(all, p)
 	}
 	failing := all
-	for _, p := range f.routes.Outliers() {
+	for _, p := range slices.Concat(f.routes.DownRoutes(), f.routes.Outliers()) {
 		if !slices.ContainsFunc(failing, func(other admin.Problem) bool { return other.Name == p.Name }) {
 			all = append(all, p)
 		}
@@ -156,18 +158,29 @@ func judgeDrift(e admin.Entity) admin.Problem {
 }
 
 // unroutedJudge returns the verdict function for unrouted addresses. It ignores addresses whose
-// messages are accepted, because a topic may have no subscribers.
+// messages are accepted, because a topic may have no subscribers, and those that have got a route since.
 func (f *Finder) unroutedJudge() func(admin.Entity) admin.Problem {
-	accepted := map[string]bool{}
+	table := f.core.Table().Snapshot()
+	isHarmless := map[string]bool{}
 	for _, x := range f.node.Unrouted() {
-		accepted[x.Address] = x.Accepted
+		isHarmless[x.Address] = x.Accepted || (time.Since(x.Last) <= unroutedFor && isMended(table, x))
 	}
 	return func(e admin.Entity) admin.Problem {
-		if accepted[attribute(e, "address")] {
+		if isHarmless[attribute(e, "address")] {
 			return admin.Problem{}
 		}
 		return judgeUnrouted(e)
 	}
+}
+
+// isMended reports whether an address lacked a route, and now leads to a hop.
+func isMended(table *routetable.Snapshot, x forwarder.Lost) bool {
+	if x.Reason != "not wired" && x.Reason != "handler gone" {
+		return false
+	}
+	groups, _, _ := table.Route(nil, x.Address, true, "", false, nil)
+	isHop := func(c routetable.Candidate) bool { return c.End == routetable.EndHop && !c.Optional }
+	return slices.ContainsFunc(table.Resolve(nil, groups, nil, nil), isHop)
 }
 
 func judgeUnrouted(e admin.Entity) admin.Problem {

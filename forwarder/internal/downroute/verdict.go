@@ -1,0 +1,101 @@
+package downroute
+
+import (
+	"math"
+
+	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// What a down route's messages do depends on its group, and on why it is down:
+//
+//	the route                            its message                counts as missed
+//	leads to a name without a receiver   goes on without it         at once
+//	is in a group that picks another     takes that other route     at once
+//	leads to a hop that may return       waits for that hop         when its copy fails
+
+// verdict describes a route that is down.
+type verdict struct {
+	reason      string // a pick.Role's DownReason
+	consequence string
+	isPassedBy  bool // its messages do not wait for it
+}
+
+// judge gives the verdicts for one table. It reads each pattern's routes once.
+type judge struct {
+	table    *routetable.Snapshot
+	roles    *pick.Roles
+	patterns map[string]*siblings
+}
+
+// siblings sums up the required routes of a pattern.
+type siblings struct {
+	isUp        map[routetable.Pick]bool
+	isBehindUp  map[uint64]bool // the routes that follow an active one in a failover group
+	hasWaitable bool            // one is down, and its messages wait for it
+}
+
+// verdictOn returns false unless a route is down, and the operator should hear of that. r may be nil.
+func (j *judge) verdictOn(r *routetable.Route) (v verdict, isDown bool) {
+	if r == nil || r.Optional || r.Mode != routetable.ModeMessage || !routetable.Configured(r.Origin) {
+		return v, false
+	}
+	v.reason = j.roles.Of(r).DownReason
+	if v.reason == "" || v.reason == pick.DownDrained || j.leadsToTopic(r) {
+		return v, false
+	}
+	others := j.siblingsOf(r.Pattern)
+	isPickedAround := r.Pick != routetable.PickAll && others.isUp[r.Pick]
+	isServed := len(others.isUp) > 0
+	v.isPassedBy = isPickedAround || (v.reason == pick.DownNoReceiver && (isServed || !others.hasWaitable))
+	switch {
+	case others.isBehindUp[r.ID]:
+		return v, false
+	case isPickedAround && r.Pick == routetable.PickFirst:
+		v.consequence = "a standby gets them"
+	case isPickedAround:
+		v.consequence = "the other routes of its group get its share"
+	case isServed:
+		v.consequence = "the other routes still get them, and this one misses its copies"
+	default:
+		v.consequence = "no other route of its pattern gets them"
+	}
+	return v, true
+}
+
+func (j *judge) siblingsOf(pattern string) *siblings {
+	if s := j.patterns[pattern]; s != nil {
+		return s
+	}
+	s := &siblings{isUp: map[routetable.Pick]bool{}, isBehindUp: map[uint64]bool{}}
+	j.patterns[pattern] = s
+	routes, _ := j.table.RowsOf(pattern, math.MaxInt)
+	for _, r := range routes {
+		switch role := j.roles.Of(r); {
+		case r.Optional:
+		case role.Share > 0:
+			s.isUp[r.Pick] = true
+		case r.Pick == routetable.PickFirst && s.isUp[r.Pick]:
+			s.isBehindUp[r.ID] = true
+		case role.Kind == pick.RoleDown && role.DownReason != pick.DownNoReceiver:
+			s.hasWaitable = true
+		}
+	}
+	return s
+}
+
+// leadsToTopic reports whether a route leads only to topics or event names, which need no subscriber.
+func (j *judge) leadsToTopic(r *routetable.Route) bool {
+	start := routetable.Group{Matches: []routetable.Match{pick.WrittenMatch(r)}}
+	hasTopic := false
+	for _, end := range j.table.Resolve(nil, []routetable.Group{start}, nil, nil) {
+		scheme, _ := routetable.ReservedScheme(end.Name)
+		switch {
+		case routetable.AllowsNoSubscriber(scheme) && (end.End == routetable.EndEmpty || end.Optional):
+			hasTopic = true
+		case !end.Optional:
+			return false
+		}
+	}
+	return hasTopic
+}

@@ -1,0 +1,97 @@
+package downroute
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+const (
+	// restartTime is how long a route may miss messages without a warning.
+	restartTime = 10 * time.Second
+	// shownFor is how long a warning outlasts the last message that its route has missed.
+	shownFor = time.Minute
+)
+
+// Counts are the running totals of a route.
+type Counts struct{ Matched, Accepted, Failed uint64 }
+
+// Watch follows the routes that miss messages. The zero value is ready for use.
+type Watch struct {
+	// Only Follow uses these.
+	counts  map[uint64]Counts // by Route.ID, as of the previous call
+	outages map[uint64]span
+
+	mu       sync.Mutex
+	problems []admin.Problem
+}
+
+// span is the time in which a route that is still down has missed messages.
+type span struct{ first, last time.Time }
+
+// Follow takes the totals of the routes that have recently had messages, and keeps the map. Call it
+// about once a second, from one goroutine.
+func (w *Watch) Follow(now time.Time, table *routetable.Snapshot, roles *pick.Roles, counts map[uint64]Counts) {
+	for id := range w.outages {
+		if _, isActive := counts[id]; !isActive {
+			counts[id] = w.counts[id]
+		}
+	}
+	j := judge{table: table, roles: roles, patterns: map[string]*siblings{}}
+	outages := map[uint64]span{}
+	var problems []admin.Problem
+	for id, present := range counts {
+		before := w.counts[id]
+		missed, wasDown := w.outages[id]
+		if !wasDown && (present == before || present.Accepted > before.Accepted) {
+			continue // It is idle or delivers. Finding its role would cost far more.
+		}
+		r := table.Row(id)
+		v, isDown := j.verdictOn(r)
+		if !isDown {
+			continue
+		}
+		if present.Failed > before.Failed || (v.isPassedBy && present.Matched > before.Matched) {
+			missed.last = now
+		}
+		if now.Sub(missed.last) > shownFor {
+			continue
+		}
+		if !wasDown {
+			missed.first = now
+		}
+		outages[id] = missed
+		if now.Sub(missed.first) >= restartTime {
+			problems = append(problems, v.problem(r))
+		}
+	}
+	slices.SortFunc(problems, func(a, b admin.Problem) int { return cmp.Compare(a.Name, b.Name) })
+	w.counts = counts
+	w.outages = outages
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.problems = problems
+}
+
+// Problems returns a warning for each such route, sorted by name. The caller must not change them.
+func (w *Watch) Problems() []admin.Problem {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.problems
+}
+
+func (v verdict) problem(r *routetable.Route) admin.Problem {
+	p := admin.RouteProblem(r.Pattern, r.Address)
+	p.Severity = admin.SeverityWarning
+	p.State = admin.StateDown
+	p.Reason = fmt.Sprintf("messages come for it, but it is down (%s); %s; bring it back, delete it, or set --optional if it may miss messages",
+		v.reason, v.consequence)
+	return p
+}

@@ -1,0 +1,84 @@
+package forwarder_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+)
+
+func TestARouteThatMissesMessagesGetsAWarning(t *testing.T) {
+	for name, c := range map[string]struct{ routes, want string }{
+		"half a fan-out":       {"n --> route:up\nn --> route:gone", "the other routes still get them"},
+		"an active route":      {"n --> route:gone ; pick=first\nn --> route:up ; pick=first", "a standby gets them"},
+		"an active hop":        {"n --> $dead ; pick=first\nn --> route:up ; pick=first", "a standby gets them"},
+		"a share":              {"n --> route:gone ; pick=any\nn --> route:up ; pick=any", "get its share"},
+		"a standby":            {"n --> route:up ; pick=first\nn --> route:gone ; pick=first", ""},
+		"an optional route":    {"n --> route:up\nn --> route:gone ; optional", ""},
+		"a topic":              {"n --> route:up\nn --> topic:news", ""},
+		"a topic behind names": {"n --> route:up\nn --> route:m\nm --> topic:news", ""},
+		"an idle route":        {"n --> route:up\nother --> route:up\nother --> route:gone", ""},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			r := start(t, forwarder.Options{})
+			r.accepting("up")
+			dead := startBroker(t, brokerScript{}).url
+			powerLoss.hit(t, dead)
+			r.mergeLines(strings.ReplaceAll(c.routes, "$dead", dead))
+			if !strings.Contains(c.routes, "$dead") {
+				r.sendFor("n", 9*time.Second)
+			}
+			if all := r.observer().DownRoutes(); len(all) != 0 {
+				t.Errorf("within the time of a restart: %+v", all)
+			}
+			r.sendFor("n", 15*time.Second)
+			all := r.observer().DownRoutes()
+			if len(all) != min(len(c.want), 1) || (len(all) == 1 && !(strings.Contains(all[0].Reason, c.want) && strings.Contains(all[0].Reason, "--optional"))) {
+				t.Errorf("got %+v, want %q", all, c.want)
+			}
+			pass(65 * time.Second)
+			if all := r.observer().DownRoutes(); len(all) != 0 {
+				t.Errorf("a minute after the last message: %+v", all)
+			}
+		})
+	}
+}
+
+func TestTheWarningOfADownRouteEndsWhenItIsBack(t *testing.T) {
+	runSimulated(t, "a receiver returns", func(t *testing.T) {
+		r := start(t, forwarder.Options{}, "n --> route:blue", "n --> route:green")
+		r.accepting("blue")
+		r.sendFor("n", 13*time.Second)
+		if all := r.observer().DownRoutes(); len(all) != 1 || all[0].Name != "n --> route:green" {
+			t.Errorf("got %+v", all)
+		}
+		r.accepting("green")
+		pass(2 * time.Second)
+		if all := r.observer().DownRoutes(); len(all) != 0 {
+			t.Errorf("got %+v", all)
+		}
+	})
+}
+
+func TestADownRouteGetsNoWarningWhileItsMessagesWait(t *testing.T) {
+	runSimulated(t, "a hop is down", func(t *testing.T) {
+		r := start(t, forwarder.Options{DeliveryTimeout: 40 * time.Second})
+		r.accepting("up")
+		dead := startBroker(t, brokerScript{}).url
+		powerLoss.hit(t, dead)
+		r.mergeLines("n --> route:up", "n --> "+dead)
+		s := r.send("n")
+		for range 35 {
+			s.put(body("", 1), false)
+			pass(time.Second)
+		}
+		if all := r.observer().DownRoutes(); len(all) != 0 {
+			t.Errorf("within the timeout: %+v", all)
+		}
+		pass(20 * time.Second)
+		if all := r.observer().DownRoutes(); len(all) != 1 {
+			t.Errorf("after the timeout: %+v", all)
+		}
+	})
+}

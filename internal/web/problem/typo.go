@@ -1,0 +1,146 @@
+package problem
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// A sender to "oders" waits for a route like one whose worker is starting, so it is usually reported only
+// after the delivery timeout. But if "orders" has a route, the address is probably mistyped. It is then
+// reported early, with the sender and that name.
+
+const (
+	// mistypedAfter is how long such a sender may wait, in case its receiver starts a little later.
+	mistypedAfter = 5 * time.Second
+	// searchEvery bounds the cost of looking for names, which reads the whole table.
+	searchEvery = 5 * time.Second
+)
+
+// senderClause begins the part of an unrouted address's reason that only viewers may read.
+const senderClause = "; the sender is "
+
+// WithoutSender returns an unrouted address's reason without the sender and the suggested name.
+func WithoutSender(reason string) string {
+	reason, _, _ = strings.Cut(reason, senderClause)
+	return reason
+}
+
+// explainStrays adds the sender and the suggested name to the problems of unrouted addresses, and adds
+// the problems of waiting senders that have such a name.
+func (f *Finder) explainStrays(all []admin.Problem) []admin.Problem {
+	table := f.core.Table().Snapshot()
+	indexOf := func(s admin.Stray) int {
+		return slices.IndexFunc(all, func(p admin.Problem) bool { return p.Type == admin.TypeUnrouted && p.Name == s.Address })
+	}
+	var strays []admin.Stray
+	for _, s := range f.routes.Strays() {
+		isRepeat := slices.ContainsFunc(strays, func(other admin.Stray) bool { return other.Address == s.Address })
+		isDue := s.Waited >= mistypedAfter || indexOf(s) >= 0
+		if len(strays) < maxOfType && s.Sender != "" && isDue && !isRepeat && !hasRoute(table, s.Address) {
+			strays = append(strays, s)
+		}
+	}
+	names := f.nearNames.find(table, strays)
+	for _, s := range strays {
+		text := senderClause + s.Sender
+		name := names[s.Address]
+		if name != "" {
+			text += fmt.Sprintf("; did you mean %q?", name)
+		}
+		if i := indexOf(s); i >= 0 {
+			all[i].Reason += text
+		} else if name != "" {
+			reason := fmt.Sprintf("a sender has waited %v for a route or a receiver", s.Waited.Round(time.Second)) + text
+			all = append(all, admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeUnrouted, Name: s.Address, State: "waiting", Reason: reason})
+		}
+	}
+	return all
+}
+
+// hasRoute reports whether a required route matches an address.
+func hasRoute(table *routetable.Snapshot, address string) bool {
+	_, _, ok := table.Route(nil, address, true, "", false, nil)
+	return ok
+}
+
+// nearNames remembers for a short time which name each address resembles.
+type nearNames struct {
+	mu         sync.Mutex
+	byAddress  map[string]string // the value is empty if no name is near; immutable
+	searchedAt time.Time
+}
+
+func (n *nearNames) find(table *routetable.Snapshot, strays []admin.Stray) map[string]string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	isNew := func(s admin.Stray) bool { _, isKnown := n.byAddress[s.Address]; return !isKnown }
+	if len(strays) == 0 || (time.Since(n.searchedAt) < searchEvery && !slices.ContainsFunc(strays, isNew)) {
+		return n.byAddress
+	}
+	names := map[string]string{}
+	for _, s := range strays {
+		names[s.Address] = ""
+	}
+	table.Where(func(pattern, _ string) bool {
+		for _, s := range strays {
+			if !isNearlyAlike(s.Address, pattern) || names[s.Address] != "" {
+				continue
+			}
+			// A name that begins with $ is a reply address, which is private, or the router's own.
+			if name, isLiteral := routetable.LiteralOf(pattern); isLiteral && !strings.HasPrefix(name, "$") && hasRoute(table, name) {
+				names[s.Address] = strings.Clone(name)
+			}
+		}
+		return false
+	})
+	n.byAddress = names
+	n.searchedAt = time.Now()
+	return names
+}
+
+// shortestTypo is the length below which too many names differ by one letter on purpose.
+const shortestTypo = 4
+
+// isNearlyAlike reports whether two names differ only in case, and by one missing, added, changed or
+// swapped character. A difference in a digit does not count, since names are often numbered.
+func isNearlyAlike(a, b string) bool {
+	if len(a) > len(b)+utf8.UTFMax || len(b) > len(a)+utf8.UTFMax {
+		return false
+	}
+	isLongEnough := max(len(a), len(b)) >= shortestTypo
+	a, b = trimCommon(a, b, utf8.DecodeRuneInString, func(s string, size int) string { return s[size:] })
+	a, b = trimCommon(a, b, utf8.DecodeLastRuneInString, func(s string, size int) string { return s[:len(s)-size] })
+	switch x, y := utf8.RuneCountInString(a), utf8.RuneCountInString(b); {
+	case x+y == 0:
+		return true
+	case !isLongEnough, x > 2 || y > 2, strings.ContainsFunc(a+b, unicode.IsDigit):
+		return false
+	case x == 2 && y == 2:
+		pair := []rune(a)
+		return strings.EqualFold(string([]rune{pair[1], pair[0]}), b)
+	default:
+		return x <= 1 && y <= 1
+	}
+}
+
+// trimCommon removes the characters that are equal but for their case at one end of two texts.
+func trimCommon(a, b string, peek func(string) (rune, int), drop func(string, int) string) (_, _ string) {
+	for a != "" && b != "" {
+		x, sizeA := peek(a)
+		y, sizeB := peek(b)
+		if unicode.ToLower(x) != unicode.ToLower(y) {
+			break
+		}
+		a = drop(a, sizeA)
+		b = drop(b, sizeB)
+	}
+	return a, b
+}
