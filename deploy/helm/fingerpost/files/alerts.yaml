@@ -129,6 +129,14 @@ groups:
           summary: "At {{ $labels.instance }}, the route from {{ $labels.pattern }} to {{ $labels.address }} fails far more than its group. routectl status gives the reason."
           runbook: docs/guides/troubleshooting.md#messages-are-not-accepted
 
+      - alert: FingerpostRouteDown
+        expr: fingerpost_route_down == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "At {{ $labels.instance }}, the route from {{ $labels.pattern }} to {{ $labels.address }} is down, and misses messages."
+          runbook: docs/guides/troubleshooting.md#a-route-is-down
+
       - alert: FingerpostStandbyDown
         expr: fingerpost_hop_standby_down == 1
         for: 10m
