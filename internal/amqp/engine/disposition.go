@@ -64,6 +64,10 @@ func simpleState(k wire.StateKind) []byte {
 func writeDisposition(s *Session, asReceiver bool, first, last uint32, state []byte, settled bool) {
 	d := wire.Disposition{Role: wire.Role(asReceiver), First: first, Last: last, Settled: settled, State: state}
 	buf, start := wire.BeginFrame(s.conn.out.buf, wire.FrameAMQP, s.local)
+	if len(state) == 0 { // rhea takes the null of a padded frame for an outcome that it does not know.
+		s.conn.out.buf = wire.EndFrame(d.Append(buf), start)
+		return
+	}
 	buf = s.conn.endPerformative(d.Append(buf), start)
 	// The state is too large for the peer's frames, so send only its kind and condition.
 	if uint32(len(buf)-start) > s.conn.peerMaxFrame {
