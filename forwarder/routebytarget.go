@@ -39,8 +39,8 @@ type linkLookup struct {
 	order lookupOrder
 
 	// With targetFirst, these save a lookup of the target for each message.
-	hasRoute  bool
-	checkedAt uint64 // 1 plus the table's generation for which hasRoute holds
+	isDecisive bool
+	checkedAt  uint64 // 1 plus the table's generation for which isDecisive holds
 }
 
 // chooseOrder sets the order of a link that a peer attaches.
@@ -69,11 +69,20 @@ func (l *inboundLink) putTargetFirst(d *delivery) {
 	x := &l.lookup
 	if at := 1 + l.conn.node.table.Snapshot().Generation(); x.checkedAt != at {
 		x.checkedAt = at
-		x.hasRoute = l.targetHasRoute()
+		x.isDecisive = l.isTargetDecisive()
 	}
-	if x.hasRoute {
+	if x.isDecisive {
 		d.ensureExtras().naming.preferTarget(l.target, true)
 	}
+}
+
+// isTargetDecisive reports whether the link's target has a route, or lacks only a receiver. A worker's
+// messages must not return to it while the next consumer restarts, or a topic has no subscriber.
+func (l *inboundLink) isTargetDecisive() bool {
+	scheme, _ := routetable.ReservedScheme(l.target)
+	last := l.plans.last
+	hasLostReceiver := last != nil && last.address == l.target && last.hasLostReceiver()
+	return hasLostReceiver || routetable.AllowsNoSubscriber(scheme) || l.targetHasRoute()
 }
 
 // noteDetour records a message whose plan p passes its link's target by, although the target has a
@@ -88,7 +97,8 @@ func (l *inboundLink) noteDetour(d *delivery, p *plan) {
 	pattern, _ := routetable.QuotePattern(l.target)
 	routes, isComplete := c.node.table.Snapshot().RowsOf(pattern, maxRoutesRead)
 	isRequired := func(r *routetable.Route) bool { return !r.Optional && !r.Fallback }
-	if !isComplete || slices.ContainsFunc(routes, isRequired) {
+	isAlias := func(r *routetable.Route) bool { return r.Address == "route:"+address }
+	if !isComplete || (slices.ContainsFunc(routes, isRequired) && !slices.ContainsFunc(routes, isAlias)) {
 		c.node.observer.detours.Note(l.target, address, c.senderName().String())
 	}
 }

@@ -34,6 +34,7 @@ func TestRouteByDecidesBetweenToAndTheTarget(t *testing.T) {
 		"by default":                       {"", "out", "in", asClient, "in", true},
 		"by a name that leads back":        {"", "out", "alias", asClient, "in", true},
 		"by a name that leads to the link": {"", "in", "alias", asClient, "in", false},
+		"a target that leads to that name": {"", "alias", "in", asClient, "in", false},
 		"a target with only a wildcard":    {"", "any.x", "in", asClient, "in", false},
 		"a target with only a tap":         {"", "tapped", "in", asClient, "in", false},
 		"an address without a route":       {"", "out", "nowhere", asClient, "out", false},
@@ -83,6 +84,24 @@ func TestRouteByTargetFollowsTheTable(t *testing.T) {
 		s.mustSend(body("in", 1), "accepted")
 		if in.arrived() != 1 || out.arrived() != 1 {
 			t.Errorf("in has %d messages, and out %d", in.arrived(), out.arrived())
+		}
+	})
+}
+
+func TestRouteByTargetSendsNothingBackWhileNobodyReads(t *testing.T) {
+	runSimulated(t, "a consumer restarts", func(t *testing.T) {
+		r := start(t, forwarder.Options{}).routingBy("target")
+		in, out := r.accepting("in"), r.accepting("out")
+		r.send("topic:news").mustSend(body("in", 1), "accepted")
+		s := r.send("out")
+		s.mustSend(body("in", 1), "accepted")
+		out.close()
+		pass(time.Second)
+		waiting := s.put(body("in", 1), false)
+		pass(2 * time.Second)
+		out = r.accepting("out")
+		if got := s.outcome(waiting); got != "accepted" || in.arrived() != 0 || out.arrived() != 1 {
+			t.Errorf("the message is %s; in has %d, and out %d", got, in.arrived(), out.arrived())
 		}
 	})
 }
