@@ -140,7 +140,7 @@ type Listener struct {
 	// RouteBy says which address decides if a client's message has a `to`, and its link another
 	// target: `target` or `to`. The other is used if that one has no route. Set `target` for workers
 	// that [send received messages on](amqp.md#sending-a-received-message-on). Default: as with
-	// `to`, but `status` warns if the two lead different ways.
+	// `to`, but `status` warns if the target has a route of its own too.
 	RouteBy string `yaml:"routeBy"`
 	// RouteWait replaces `limits.routeWait` for the AMQP senders of this listener. `0s` turns waiting
 	// off. A long wait gives back pressure to [senders that have a buffer of their
