@@ -4,7 +4,8 @@ package pick
 const MaxSmall = 32
 
 // leastBusyOfMany is leastBusy for a watching group. It takes the next idle member. If there is none,
-// it takes the least busy of the next MaxSmall consumers that have ever given credit.
+// it takes the least busy of the next MaxSmall consumers that have ever given credit, and of all
+// members without a signal.
 //
 // Credit decides only between equals. Otherwise one consumer with a large prefetch would take a whole
 // backlog away from others that ask for one message at a time.
@@ -12,17 +13,22 @@ func (g *Group) leastBusyOfMany(in *Input, lo, hi int, turn uint32) int {
 	start := lo + int(turn%uint32(hi-lo))
 	best := -1
 	least := 0
+	ask := func(i int) (busy int, isUsable bool) {
+		busy, up := in.Busy(i)
+		isUsable = up && !in.Tried.Has(i)
+		if isUsable && (best < 0 || busy < least) {
+			best = i
+			least = busy
+		}
+		return busy, isUsable
+	}
 	// search asks members that signal a readiness, until one is idle or most consumers were asked. It
 	// returns the last, or -1. A signal does not show the copies that the caller has just chosen.
 	search := func(r Readiness, most int) int {
 		return g.FindReady(r, start, func(i int) bool {
-			busy, up := in.Busy(i)
-			if !up || in.Tried.Has(i) {
+			busy, isUsable := ask(i)
+			if !isUsable {
 				return false
-			}
-			if best < 0 || busy < least {
-				best = i
-				least = busy
 			}
 			if g.spans[i].board != g.unwatched {
 				most--
@@ -34,6 +40,11 @@ func (g *Group) leastBusyOfMany(in *Input, lo, hi int, turn uint32) int {
 	if best < 0 || least > 0 {
 		search(HasCredit, 1)
 		last = search(HadCredit, MaxSmall)
+		for _, i := range g.signalless { // One of these may stand for many consumers.
+			if lo <= i && i < hi {
+				ask(i)
+			}
+		}
 	}
 	if best < 0 {
 		return leastBusy(in, lo, hi, turn)

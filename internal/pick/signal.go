@@ -94,6 +94,8 @@ func (g *Group) Watch(signalOf func(member int) *Signal) {
 		if s := signalOf(i); s != nil {
 			at = s.ensureSeat(near)
 			near = at.board
+		} else {
+			g.signalless = append(g.signalless, i)
 		}
 		g.spans[i] = span{at.board, at.bit}
 	}
