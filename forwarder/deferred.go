@@ -82,6 +82,9 @@ func (w *deferredWork) flushBusy() {
 			k++
 		}
 		rest[0].addBusy(int32(-k))
+		if rest[0].competes {
+			rest[0].consumer.share.noteAccepted(uint32(k))
+		}
 		rest = rest[k:]
 	}
 	clear(w.busy)

@@ -62,7 +62,7 @@ func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 		// read the pointer without holding the delivery's lock.
 		d.ensureExtras()
 	}
-	if p.hops.member {
+	if p.hops.member || p.isMembers {
 		d.noteMemberCopies(at)
 	}
 	if d.stream != nil {
@@ -204,23 +204,26 @@ func (d *delivery) countCopy(t *planTarget) {
 // pick=first, or -1 if every usable target has been tried. The batch may be nil. The caller holds
 // the lock of d.conn.
 func (d *delivery) choose(g *planGroup, b *batch, tried pick.Tried) int {
-	i := g.rule.Choose(&pick.Input{
+	in := pick.Input{
 		Up: func(i int) bool { return d.plan.isUp(&g.targets[i]) },
 		Busy: func(i int) (int, bool) {
-			switch t := &g.targets[i]; {
-			case !d.plan.isUp(t):
+			t := &g.targets[i]
+			if !d.plan.isUp(t) {
 				return 0, false
-			case g.byCredit:
-				return t.loadInCluster(b), true
-			default:
-				return t.busy() + b.count(t), true
 			}
+			return t.busy() + b.count(t), true
 		},
 		Property: func(name string) (string, bool) {
 			return d.conn.inquire(d.conn.node.table.Snapshot(), &d.Message).readProperty(name)
 		},
 		Tried: tried,
-	})
+	}
+	var i int
+	if g.sharing != nil {
+		i = d.chooseInCluster(g, b, in)
+	} else {
+		i = g.rule.Choose(&in)
+	}
 	if i >= 0 && g.rule.ByLoad() {
 		b.choose(&g.targets[i])
 	}

@@ -10,5 +10,6 @@ const (
 	returnRoutes    = 10_000
 	streamScripts   = 8
 	whimConnections = 4
+	shiftSeeds      = 200
 	releasedJobs    = 100
 )

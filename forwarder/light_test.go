@@ -9,5 +9,6 @@ const (
 	messagesToMany = 30_000
 	returnRoutes   = 3000
 	streamScripts  = 4
+	shiftSeeds     = 8
 	releasedJobs   = 25
 )

@@ -1,57 +1,181 @@
 package forwarder
 
 import (
+	"math"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Competing consumers may be attached at several members. A message should go to one that can take
-// it at once, and preferably without crossing to another member. So least-busy adds penalties to
-// their loads:
+// Competing consumers may be attached at several members, and a message should go to the one with
+// the fewest unsettled copies. Members do not tell each other of each copy, so the load of another
+// member's consumers is an estimate:
 //
-//	consumer                  load
-//	here, with credit         its copies
-//	elsewhere, with credit    its copies + elsewhereLoad
-//	anywhere, without credit  its copies + elsewhereLoad + noCreditLoad
+//	copies of each = this router's copies for them / their number + the copies of other members
 //
-// A local consumer with credit therefore always wins. The penalty for having no credit is small
-// because members announce their credit only at each tick, and a consumer that asks for one message
-// at a time is without credit most of the time.
+// Each member shares its own messages evenly. So the other members are taken to have given every
+// consumer about as much as they have given those here. Without that term, a member would count
+// all copies of its own consumers but only a part of the others', and send nearly everything away.
+//
+// Among equally busy consumers, one at this router comes first, and the others take turns.
 
-// These are the penalties.
 const (
-	elsewhereLoad = 1 << 24
-	noCreditLoad  = 32
+	// noCreditCopies is added to the copies of a consumer without credit. It is small, because a
+	// consumer that asks for one message at a time is without credit most of the time.
+	noCreditCopies = 32
+	// lastResortCopies outweighs any backlog.
+	lastResortCopies = 1 << 20
+	// ranks is the load of one copy. The remainder of a load orders equally busy consumers.
+	ranks = 256
 )
 
-// loadInCluster returns the load by which a target is chosen, if its group has byCredit set. b may
-// be nil.
-func (t *planTarget) loadInCluster(b *batch) int {
+// sharing is what a least-busy group needs to choose among consumers in a cluster.
+type sharing struct {
+	remote []*remoteInterest
+	sample []*receiver // up to pick.MaxSmall of the consumers here, if there are remote ones
+
+	// hasOlderMember is set if a member does not announce its consumers' size. Such a member keeps
+	// its own messages, so nothing is known of its load. Then each member counts as one consumer, and
+	// any consumer here that has credit comes first.
+	hasOlderMember bool
+	hasOtherHops   bool // a target is neither a consumer nor at a member
+}
+
+func newSharing(targets []planTarget) *sharing {
+	s := &sharing{}
+	for i := range targets {
+		switch t := &targets[i]; {
+		case t.member != nil:
+			s.remote = append(s.remote, t.member.first)
+			s.hasOlderMember = s.hasOlderMember || t.member.first.consumers.Load() == 0
+		case t.consumer == nil:
+			s.hasOtherHops = true
+		case len(s.sample) < pick.MaxSmall:
+			s.sample = append(s.sample, t.consumer)
+		}
+	}
+	if len(s.remote) == 0 {
+		s.sample = nil
+	}
+	return s
+}
+
+// scale weighs the targets of a group for one message.
+type scale struct {
+	*sharing
+	fromMembers int // the copies that a consumer elsewhere is taken to have from other members
+	allowance   int // how many more copies the consumers here may hold, because they keep up
+	noCredit    int // the copies that are added for a consumer without credit
+}
+
+func (s *sharing) scaleAt(at int64) scale {
+	x := scale{sharing: s, noCredit: noCreditCopies}
+	if len(s.sample) == 0 || s.hasOlderMember {
+		return x
+	}
+	x.allowance = math.MaxInt
+	for _, r := range s.sample {
+		x.fromMembers += int(r.share.fromMembers.Load())
+		x.allowance = min(x.allowance, r.allowance(at))
+	}
+	// An even share leaves some consumers one copy behind the others.
+	x.fromMembers = max(x.fromMembers/len(s.sample)-1, 0)
+	return x
+}
+
+// load returns the load by which a target is chosen. It is 0 only for an idle consumer here. coming
+// is the number of copies that the batch will add to the target's send queue.
+func (x *scale) load(t *planTarget, coming int) int {
+	var copies, rank int
+	hasCredit := true
+	switch {
+	case t.consumer != nil:
+		copies = t.consumer.Busy() + coming
+		hasCredit = int(t.consumer.spareCredit.Load()) > coming
+	case t.member != nil:
+		copies, hasCredit = x.estimate(t.member.first)
+		rank = ranks - 1
+		if x.takesTurns() {
+			rank -= int(t.member.first.passedOver.Load())
+		}
+	default:
+		copies = t.busy() + coming
+		rank = ranks - 1
+	}
+	if !hasCredit {
+		copies += x.noCredit
+	}
+	if x.hasOlderMember && (t.consumer == nil || !hasCredit) {
+		copies += lastResortCopies
+	}
+	return copies*ranks + rank
+}
+
+// estimate returns the copies of the least busy of an interest's consumers, and whether it has credit.
+// Credit is announced only at each tick, so a burst also has to fit into the consumers' windows.
+func (x *scale) estimate(in *remoteInterest) (copies int, hasCredit bool) {
+	if x.hasOlderMember {
+		return in.Busy(), in.hasCredit.Load()
+	}
+	consumers := int(in.consumers.Load())
+	all := in.Busy() + x.fromMembers*consumers
+	return all/consumers + x.allowance, in.hasCredit.Load() && all < int(in.window.Load())
+}
+
+// roughLoad is the load by which explain compares an interest with the copies of a consumer here.
+func (in *remoteInterest) roughLoad() int {
+	consumers := int(in.consumers.Load())
+	if consumers == 0 || !in.hasCredit.Load() {
+		return lastResortCopies + in.Busy()
+	}
+	return in.Busy()/consumers + 1 // An idle consumer here comes first.
+}
+
+// chooseInCluster is Choose for a group that has a sharing. The batch may be nil.
+func (d *delivery) chooseInCluster(g *planGroup, b *batch, in pick.Input) int {
+	x := g.sharing.scaleAt(d.conn.clock())
+	in.Busy = func(i int) (int, bool) {
+		t := &g.targets[i]
+		return x.load(t, b.count(t)), d.plan.isUp(t)
+	}
+	i := g.rule.Choose(&in)
+	if i >= 0 && g.targets[i].isPaused() { // It must not get what a consumer with credit could take.
+		x.noCredit = lastResortCopies
+		in.DryRun = true
+		i = g.rule.Choose(&in)
+	}
+	if i >= 0 && g.targets[i].member != nil && x.takesTurns() {
+		g.sharing.takeTurn(g.targets[i].member.first)
+	}
+	return i
+}
+
+// isPaused reports whether a target's consumers have no credit, although they work on no copy.
+func (t *planTarget) isPaused() bool {
 	if t.member != nil {
-		return t.member.first.load()
+		return !t.member.first.hasCredit.Load() && t.member.first.Busy() == 0
 	}
-	chosen := b.count(t)
-	if t.consumer != nil {
-		return t.consumer.load(chosen)
-	}
-	return elsewhereLoad + t.busy() + chosen
+	return t.consumer != nil && t.consumer.window() <= 0
 }
 
-func (in *remoteInterest) load() int {
-	if in.hasCredit.Load() {
-		return elsewhereLoad + in.Busy()
-	}
-	return elsewhereLoad + noCreditLoad + in.Busy()
+// takesTurns reports whether equally busy interests get one turn for each of their consumers.
+// Otherwise the group's rotation gives one to each target.
+func (s *sharing) takesTurns() bool {
+	return len(s.remote) > 1 && !s.hasOlderMember && !s.hasOtherHops
 }
 
-// load returns the load of a competing consumer. coming is the number of copies already chosen for
-// it.
-func (r *receiver) load(coming int) int {
-	if int(r.spareCredit.Load()) > coming {
-		return r.Busy() + coming
+// takeTurn notes that an interest was chosen. When each of its consumers has had a turn, it goes
+// behind the others.
+func (s *sharing) takeTurn(chosen *remoteInterest) {
+	if chosen.turns.Add(1) < chosen.consumers.Load() {
+		return
 	}
-	return elsewhereLoad + noCreditLoad + r.Busy() + coming
+	for _, in := range s.remote {
+		in.passedOver.Store(min(in.passedOver.Load()+1, ranks-2))
+	}
+	chosen.turns.Store(0)
+	chosen.passedOver.Store(0)
 }
 
 // isIdle reports whether a target would send a copy at once. Any goroutine may call it.

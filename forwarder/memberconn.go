@@ -76,6 +76,14 @@ type remoteInterest struct {
 	gone      atomic.Bool
 	hasCredit atomic.Bool  // a competing consumer has credit, as last announced
 	busy      atomic.Int32 // the copies that were routed to it alone, and have no outcome yet
+
+	// These are its interest.Size, but at least 1. They are 0 if the member announces none.
+	consumers atomic.Int32
+	window    atomic.Int32
+
+	// These order equally busy interests: see sharing.takeTurn. A lost update only shifts a turn.
+	turns      atomic.Int32 // how often it was chosen since it last went behind the others
+	passedOver atomic.Int32 // how many others have gone behind it since
 }
 
 // connect dials the member, and tracks its receivers until the connection ends. It reports whether
@@ -264,6 +272,12 @@ func (x *memberConn) apply(a *interest.Announcement) {
 		})
 	}
 	n.cluster.mu.Unlock()
+	for id, size := range a.Sizes {
+		if in := x.interests[id]; in != nil {
+			in.consumers.Store(int32(min(max(size.Consumers, 1), unlimited)))
+			in.window.Store(int32(min(max(size.Window, 1), unlimited)))
+		}
+	}
 	x.setCredit(a.Credit, true)
 	x.setCredit(a.NoCredit, false)
 	for _, id := range a.Removed {

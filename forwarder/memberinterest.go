@@ -87,6 +87,8 @@ func (x *localInterests) add(n *Node, r *routetable.Route) {
 	if in, ok := interest.Of(r); ok && n.cluster.isSharedInterest(in) {
 		if to := n.receiver(strings.TrimPrefix(r.Address, "link:")); to != nil {
 			x.set.Add(in, r.ID, interested{r, to})
+			to.share.route = r
+			to.setWindowIn(x.set)
 		}
 	}
 }

@@ -56,7 +56,7 @@ func (c *conn) planFromMember(l *inboundLink, encoded []byte) *plan {
 // none of the required receivers is left.
 func (ps *planSet) makeMemberPlan(l *inboundLink, entries []receiversEntry) *memberPlan {
 	ps.node.stats.count.plans.Add(1)
-	p := &memberPlan{plan: &plan{}}
+	p := &memberPlan{plan: &plan{isMembers: true}}
 	b := planner{node: ps.node, plan: p.plan, from: l, all: map[Outlet]*planTarget{}}
 	for _, e := range entries {
 		in, version, receivers := ps.node.cluster.local.find(e.id)
@@ -78,7 +78,9 @@ func (ps *planSet) makeMemberPlan(l *inboundLink, entries []receiversEntry) *mem
 		p.hasRivals = p.hasRivals || e.hasRivals
 	}
 	for i := range p.groups {
-		p.groups[i].byCredit = true
+		if g := &p.groups[i]; g.rule.ByLoad() {
+			g.sharing = newSharing(g.targets)
+		}
 	}
 	if b.count.required > 0 || (b.count.optional > 0 && !slices.ContainsFunc(entries, func(e receiversEntry) bool { return !e.optional })) {
 		p.markRouted()

@@ -82,7 +82,9 @@ func (b *planner) concludeMembers() {
 			b.shareCopy(t)
 		}
 		if g.rule.ByLoad() {
-			g.byCredit = true
+			if g.sharing == nil {
+				g.sharing = newSharing(g.targets)
+			}
 			t.member.setRivals(len(g.targets) > 1)
 		}
 	}
@@ -146,8 +148,8 @@ func (in *remoteInterest) Deliver(copies []*Copy) (int, error) { return in.conn.
 func (in *remoteInterest) Present() bool                       { return !in.gone.Load() && in.conn.Present() }
 func (in *remoteInterest) Busy() int                           { return int(in.busy.Load()) }
 
-// noteMemberCopies counts the new copies of a plan that leads to members. The caller holds the lock of
-// d.conn.
+// noteMemberCopies counts the new copies of a plan that leads to members, or comes from one. The
+// caller holds the lock of d.conn.
 func (d *delivery) noteMemberCopies(at int64) {
 	d.toMembers = true
 	for i := range d.copies {
@@ -160,9 +162,13 @@ func (d *delivery) noteMemberCopies(at int64) {
 	}
 }
 
+// addRemoteBusy counts a copy that crosses between members, for the consumers that it loads.
 func (c *Copy) addRemoteBusy(copies int32) {
-	if t := c.plannedTarget(); t.member != nil && t.inPickOneGroup {
+	switch t := c.plannedTarget(); {
+	case t.member != nil && t.inPickOneGroup:
 		t.member.first.busy.Add(copies)
+	case t.consumer != nil && c.delivery.plan.isMembers:
+		t.consumer.share.fromMembers.Add(copies)
 	}
 }
 

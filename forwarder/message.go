@@ -36,7 +36,7 @@ type Message struct {
 	priority  int8 // relative to the default priority
 	resent    bool // the header's delivery-count is above 0
 	traced    bool // extra.trace is set
-	toMembers bool // the plan leads to members of the cluster
+	toMembers bool // the plan leads to members of the cluster, or comes from one
 
 	scan wire.Sections
 }

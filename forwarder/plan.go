@@ -56,6 +56,7 @@ type plan struct {
 	byOwnName bool // anyName is set and the message's own address matched, so address is empty
 	selective bool // a route that is not optional has a predicate, which may or may not hold
 	hasRivals bool // the cluster member that sent the message knows other competing consumers for it
+	isMembers bool // the plan is for the messages of a cluster member: see memberplan.go
 	isLarge   bool // a group picks one of more than pick.MaxSmall targets: see planread.go
 	hops      hopKinds
 
@@ -146,11 +147,11 @@ type fixedCopy struct {
 
 // planGroup is a group of routes. The rule that picks among them knows each target by its index.
 type planGroup struct {
-	targets  []planTarget
-	rule     pick.Group
-	outer    targetRef // the target whose name led to this group
-	byCredit bool      // least-busy prefers local consumers that have credit: see membercompete.go
-	isOnly   bool      // the outer name leads only to this group, which takes one target
+	targets []planTarget
+	rule    pick.Group
+	outer   targetRef // the target whose name led to this group
+	sharing *sharing  // nil unless least-busy chooses for a cluster: see membercompete.go
+	isOnly  bool      // the outer name leads only to this group, which takes one target
 
 	// reusable lists the targets whose copy by another route serves this group too: see
 	// pick.Group.ReusesCopies.

@@ -72,7 +72,7 @@ func (n *Node) describe(hop *routetable.Hop, space, address string) pick.Hop {
 		if r := n.receiver(hop.Name); r != nil {
 			outlet = &r.sendQueue
 		} else if in := n.cluster.remoteInterest(hop.Name); in != nil && in.Present() {
-			return pick.Hop{Status: pick.Up, Busy: in.load}
+			return pick.Hop{Status: pick.Up, Busy: in.roughLoad}
 		} else if in != nil {
 			return pick.Hop{Status: pick.Down}
 		}

@@ -27,6 +27,7 @@ type receiver struct {
 	hasRoute         bool // addRoute was called
 	wantsNotice      bool // the client has asked for announceBacklog
 	ready            readySignal
+	share            consumerShare
 	asked            askedAttach
 	defaultState     *wire.State // the source's default outcome, or nil
 	// paths lists the *replyPath values that use this link. replyRoutes.mu guards it.

@@ -41,6 +41,7 @@ func (r *receiver) signalCredit() {
 	if !r.ready.hadCredit.Load() && r.link.Credit() > 0 {
 		r.ready.hadCredit.Store(true)
 	}
+	r.announceWindow()
 	r.signalReadiness()
 }
 

@@ -20,6 +20,10 @@ type Announcement struct {
 	NoCredit []uint64 `json:"noCredit,omitempty"`
 	More     bool     `json:"more,omitempty"` // further changes did not fit
 
+	// Sizes has the size of each group that is in Added, Credit or NoCredit, if its receivers compete.
+	// Releases up to 0.8.0 neither send nor read it.
+	Sizes map[uint64]Size `json:"sizes,omitempty"`
+
 	// Temporaries holds the changes made by Set.SetTemporaries. It maps each temporary address to
 	// its hop, or to "" if the address was removed. Releases up to 0.2.0 ignore it.
 	Temporaries map[string]string `json:"temporaries,omitempty"`
@@ -33,7 +37,7 @@ type Added struct {
 
 const (
 	announcementBytes = 256 << 10 // roughly the size at which an announcement is full
-	entryBytes        = 32        // the size of a group's entry, besides its texts
+	entryBytes        = 80        // the size of a group's entry, besides its texts
 )
 
 // Encode returns the announcement as an AMQP message.
@@ -117,6 +121,12 @@ func (f *Feed[R]) Next() *Announcement {
 			a.Credit = append(a.Credit, g.ID)
 		case !f.pending[g]:
 			a.NoCredit = append(a.NoCredit, g.ID)
+		}
+		if g.windows != nil && !g.retracted {
+			if a.Sizes == nil {
+				a.Sizes = map[uint64]Size{}
+			}
+			a.Sizes[g.ID] = Size{len(g.windows), g.window}
 		}
 		delete(f.pending, g)
 	}

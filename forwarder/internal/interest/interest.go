@@ -32,6 +32,15 @@ type Group[R any] struct {
 
 	retracted bool // the other members are to have no route to it
 	hasCredit bool // the state last announced; only for competing consumers
+
+	windows map[uint64]int64 // of the consumers that have given credit, by route id; nil unless they compete
+	window  int64            // the sum of windows
+}
+
+// Size says how much work a group of competing consumers can take.
+type Size struct {
+	Consumers int   `json:"consumers"` // those that have ever given credit
+	Window    int64 `json:"window"`    // how many copies they can hold at once, together
 }
 
 // Set has the groups of one router.
@@ -72,11 +81,34 @@ func (s *Set[R]) Add(in Interest, route uint64, r R) {
 			// Credit usually follows the attach at once.
 			s.competing[g] = true
 			g.hasCredit = true
+			g.windows = map[uint64]int64{}
 		}
 		s.announce(g, true)
 	}
 	g.Receivers[route] = r
 	g.Version.Add(1)
+}
+
+// SetWindow records how many copies a competing consumer can hold at once, and announces a change.
+// It ignores a route that the set does not have.
+func (s *Set[R]) SetWindow(in Interest, route uint64, copies int) {
+	g := s.byInterest[in]
+	if g == nil || g.windows == nil {
+		return
+	}
+	if _, ok := g.Receivers[route]; !ok || g.windows[route] == int64(copies) {
+		return
+	}
+	g.window += int64(copies) - g.windows[route]
+	if copies > 0 {
+		g.windows[route] = int64(copies)
+		g.hasCredit = true // Only new credit widens a window.
+	} else {
+		delete(g.windows, route)
+	}
+	if !g.retracted {
+		s.announce(g, false)
+	}
 }
 
 // Remove removes the receiver of a route. A group ends with its last receiver.
@@ -85,6 +117,7 @@ func (s *Set[R]) Remove(in Interest, route uint64) {
 	if g == nil {
 		return
 	}
+	s.SetWindow(in, route, 0)
 	delete(g.Receivers, route)
 	g.Version.Add(1)
 	if len(g.Receivers) == 0 {

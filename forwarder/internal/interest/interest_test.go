@@ -8,7 +8,8 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// The JSON is what release 0.1.1 reads. In a script, +c attaches a receiver of copies, +w a competing consumer
+// The JSON is what release 0.1.1 reads, but for the sizes, which it ignores.
+// In a script, +c attaches a receiver of copies, +w a competing consumer
 // and +t a tap, and a minus detaches the latest. At a dot, the member takes an announcement and it is discarded.
 func TestAMemberHearsOfWhatHasChanged(t *testing.T) {
 	kinds := map[byte]Interest{'c': {Pattern: "c"}, 'w': {Pattern: "w", Pick: routetable.PickAny}, 't': {Pattern: "t", Selector: "a = 1", Optional: true}}
@@ -19,8 +20,11 @@ func TestAMemberHearsOfWhatHasChanged(t *testing.T) {
 		"a group outlasts a receiver":       {"+c +c . -c", `null`},
 		"an id is not used again":           {"+c . -c +c", `{"added":[{"id":2,"pattern":"c"}],"removed":[1]}`},
 		"a group that nobody heard of ends": {". +c -c", `null`},
-		"a new consumer has credit":         {"+w", `{"added":[{"id":1,"pattern":"w","pick":"any"}],"credit":[1]}`},
-		"it loses it":                       {"+w . dry", `{"noCredit":[1]}`},
+		"a new consumer has credit":         {"+w", `{"added":[{"id":1,"pattern":"w","pick":"any"}],"credit":[1],"sizes":{"1":{"consumers":0,"window":0}}}`},
+		"it loses it":                       {"+w . dry", `{"noCredit":[1],"sizes":{"1":{"consumers":0,"window":0}}}`},
+		"those with a window count":         {"+w grant +w grant +w . dry . grant", `{"credit":[1],"sizes":{"1":{"consumers":3,"window":30}}}`},
+		"until they leave":                  {"+w grant +w grant . -w", `{"credit":[1],"sizes":{"1":{"consumers":1,"window":10}}}`},
+		"the same window is no change":      {"+w grant . grant", `null`},
 		"leaving keeps only copies":         {"+c +w +t . leave dry", `{"removed":[2,3]}`},
 		"and announces nothing new":         {". leave +c", `null`},
 	} {
@@ -36,6 +40,8 @@ func TestAMemberHearsOfWhatHasChanged(t *testing.T) {
 				attached[kind]--
 			case 'd':
 				s.UpdateCredit(func(has bool) bool { return has })
+			case 'g':
+				s.SetWindow(kinds['w'], attached['w'], 10)
 			case 'l':
 				s.Leave()
 			default:

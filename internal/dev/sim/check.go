@@ -18,6 +18,7 @@ const (
 	queuesAreSafe      = "queues are safe"
 	gapsAreTold        = "gaps are told"
 	tapsOnlyWatch      = "optional routes change nothing"
+	workIsShared       = "work is shared"
 	noTrace            = "faults leave no trace"
 )
 

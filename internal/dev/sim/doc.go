@@ -79,6 +79,7 @@
 //   - Gaps are told: in a cluster, a receiver of copies that misses an accepted message loses its link once the
 //     members have met again. The gap is reported only if the named member may have routed a message without that
 //     receiver, or was replaced or removed. A removed router accepts nothing.
+//   - Work is shared: where a scenario says so with "got", a competing consumer has had its share, at whichever member.
 //   - Optional routes change nothing: every sixteenth seed is played with and without its optional routes and taps.
 //     Senders are told the same, at the same time.
 //   - Faults leave no trace: a minute after the last fault, healthy receivers get everything. When the clients have

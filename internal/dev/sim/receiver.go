@@ -29,6 +29,20 @@ func (w *world) addReceiver(s Step) {
 	}
 }
 
+// expectShare checks that the receiver has had at "least" and at "most" so many copies.
+func (x *receiver) expectShare(s Step) {
+	w := x.client.world
+	got := 0
+	for _, a := range w.arrivals {
+		if a.consumer == x.name {
+			got++
+		}
+	}
+	if got < s.number("least", 0) || got > s.number("most", got) {
+		w.violate(workIsShared, "expected", nil, "%s has got %d copies", x.name, got)
+	}
+}
+
 func (x *receiver) attachOptions() engine.AttachOptions {
 	s := x.step
 	previous := x.route

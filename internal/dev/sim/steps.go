@@ -33,6 +33,7 @@ func init() {
 		"compare": {"", "", func(*world, Step) {}},
 
 		"accepted": {"", "", (*world).expectAccepted},
+		"got":      {"CLIENT", "least most", on((*receiver).expectShare)},
 
 		// Who takes part.
 		"node":     {"NODE", "credit queue memory frame timeout routeWait routeBy deadLetter", (*world).addNode},

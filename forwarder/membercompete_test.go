@@ -1,0 +1,249 @@
+package forwarder_test
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+)
+
+// shift is some competing consumers of "jobs", and the senders that keep them busy. Each has a
+// member, which a single router ignores.
+type shift struct {
+	workers []shiftWorker
+	senders []shiftSender
+	target  string // the senders' target, if it is not "jobs"
+	isOlder bool   // the members appear to each other as release 0.8.0 does
+}
+
+// shiftWorker does one job at a time, and then gives the credit back.
+type shiftWorker struct {
+	member   int
+	credit   uint32
+	each     time.Duration
+	selector string
+	rejects  bool
+}
+
+// shiftSender numbers its jobs from 0, in the property n.
+type shiftSender struct {
+	member, jobs int
+	pause        time.Duration // between two jobs
+}
+
+// shiftResult is what became of the jobs.
+type shiftResult struct {
+	shares   []int // the jobs of each worker
+	outcomes map[string]int
+	took     time.Duration
+}
+
+func workersAt(member, n int, credit uint32, each time.Duration) []shiftWorker {
+	return slices.Repeat([]shiftWorker{{member: member, credit: credit, each: each}}, n)
+}
+
+func (w shiftWorker) attach(r *router) *manualClient {
+	options := []attachOption{asQueue}
+	if w.selector != "" {
+		options = append(options, selecting(w.selector))
+	}
+	answer := isAccepted
+	if w.rejects {
+		answer = isRejected
+	}
+	h := r.recv("jobs", options...)
+	var freeAt time.Time
+	h.conn.Do(func() {
+		h.auto = func(a *arrival) {
+			freeAt = time.Now().Add(max(time.Until(freeAt), 0) + w.each)
+			time.AfterFunc(time.Until(freeAt), func() {
+				h.conn.Do(func() {
+					a.incoming.Settle(answer)
+					h.link.Grant(h.link.Credit() + 1)
+				})
+			})
+		}
+	})
+	h.credit(w.credit)
+	return h
+}
+
+// play runs the shift at one router, or at a cluster of several.
+func (s shift) play(t *testing.T, routers int) (result shiftResult) {
+	simulated(t, func(t *testing.T) {
+		const route = "work --> route:jobs"
+		var c cluster
+		if routers == 1 {
+			c = cluster{start(t, forwarder.Options{}, route)}
+		} else {
+			c = startCluster(t, routers, forwarder.Options{}, route)
+		}
+		var workers, senders []*manualClient
+		for _, w := range s.workers {
+			workers = append(workers, w.attach(c[w.member%routers]))
+		}
+		pass(time.Millisecond) // The jobs come before any tick has announced credit.
+		for i := 0; s.isOlder && i < routers; i++ {
+			c[i].node.ForgetSizes()
+		}
+		for _, x := range s.senders {
+			senders = append(senders, c[x.member%routers].send(cmp.Or(s.target, "jobs")))
+		}
+		began := time.Now()
+		var sending sync.WaitGroup
+		for i, x := range s.senders {
+			sending.Go(func() {
+				for n := range x.jobs {
+					senders[i].put(withNumber("", n), false)
+					time.Sleep(x.pause)
+				}
+			})
+		}
+		sending.Wait()
+		result.outcomes = map[string]int{}
+		for _, h := range senders {
+			for _, x := range h.sent {
+				result.outcomes[h.outcome(x)]++
+			}
+		}
+		result.took = time.Since(began)
+		for _, h := range workers {
+			result.shares = append(result.shares, h.arrived())
+		}
+	})
+	return result
+}
+
+// mustShare checks that each worker has got its share, give or take slack, and that all jobs were accepted.
+func (r shiftResult) mustShare(t *testing.T, slack int, want ...int) {
+	t.Helper()
+	isNear := func(got, want int) bool { return max(got-want, want-got) <= slack }
+	if !slices.EqualFunc(r.shares, want, isNear) || len(r.outcomes) != 1 || r.outcomes["accepted"] == 0 {
+		t.Errorf("the workers got %v with the outcomes %v, want %v ± %d", r.shares, r.outcomes, want, slack)
+	}
+}
+
+func TestWorkersAtSeveralMembersShareJobs(t *testing.T) {
+	const ms = time.Millisecond
+	even := func(workers, jobs int) []int { return slices.Repeat([]int{jobs}, workers) }
+	for name, c := range map[string]struct {
+		workers []shiftWorker
+		senders []shiftSender
+		want    []int
+		slack   int
+	}{
+		"a large credit does not keep them at the sender's member": {
+			slices.Concat(workersAt(1, 1, 1000, 40*ms), workersAt(2, 3, 1000, 40*ms)), []shiftSender{{1, 120, 0}}, even(4, 30), 1,
+		},
+		"nor does a backlog stay there": {
+			slices.Concat(workersAt(0, 10, 1, time.Second), workersAt(1, 10, 1, time.Second)), []shiftSender{{0, 400, 0}}, even(20, 20), 1,
+		},
+		"a large group shares with the other members": {
+			slices.Concat(workersAt(0, 70, 1000, 40*ms), workersAt(1, 30, 1000, 40*ms)), []shiftSender{{0, 500, 0}}, even(100, 5), 1,
+		},
+		"light traffic stays local": {
+			slices.Concat(workersAt(0, 2, 1, 40*ms), workersAt(1, 2, 1000, 40*ms)), []shiftSender{{0, 40, 30 * ms}}, []int{20, 20, 0, 0}, 0,
+		},
+		"idle workers elsewhere take turns": {
+			slices.Concat(workersAt(1, 1, 1000, ms), workersAt(2, 3, 1000, ms)), []shiftSender{{0, 120, 10 * ms}}, even(4, 30), 1,
+		},
+		"a worker without credit gets nothing": {
+			slices.Concat(workersAt(0, 1, 0, ms), workersAt(1, 1, 1000, ms)), []shiftSender{{0, 90, 0}}, []int{0, 90}, 0,
+		},
+		"a worker that keeps up holds more": {
+			slices.Concat(workersAt(0, 1, 1000, ms/20), workersAt(1, 1, 1000, ms/20)), slices.Repeat([]shiftSender{{0, 750, ms / 4}}, 4),
+			[]int{2000, 1000}, 100, // They share until the local one has shown its pace, by 1,024 jobs.
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			shift{workers: c.workers, senders: c.senders}.play(t, 3).mustShare(t, c.slack, c.want...)
+		})
+	}
+}
+
+// An older member keeps its own sender's jobs, so its worker has enough to do.
+func TestBesideAnOlderMemberLocalCreditComesFirst(t *testing.T) {
+	s := shift{senders: []shiftSender{{0, 100, 0}}, isOlder: true}
+	s.workers = slices.Concat(workersAt(0, 1, 1000, time.Millisecond), workersAt(1, 1, 1000, time.Millisecond))
+	s.play(t, 2).mustShare(t, 0, 100, 0)
+	s.workers[0].credit = 0
+	s.play(t, 2).mustShare(t, 0, 0, 100)
+}
+
+// randomShift has more jobs than its workers can do as they come, since light traffic stays local.
+func randomShift(random *rand.Rand) shift {
+	oneOf := func(values ...int) int { return values[random.IntN(len(values))] }
+	s := shift{target: []string{"jobs", "work"}[random.IntN(2)]}
+	credit := uint32(oneOf(1, 10, 1000))
+	hasSelectors := random.IntN(3) == 0
+	for member := range 3 {
+		s.workers = append(s.workers, workersAt(member, oneOf(0, 1, 1, 2, 3, 8), credit, 40*time.Millisecond)...)
+	}
+	s.workers = append(s.workers, workersAt(random.IntN(3), oneOf(1, 1, 1, 35), credit, 40*time.Millisecond)...)
+	for i := range s.workers {
+		w := &s.workers[i]
+		if random.IntN(4) == 0 {
+			w.each *= 4
+		}
+		if hasSelectors && i > 0 {
+			w.selector = []string{"", "n >= 0", "n >= 5", "n < 0"}[random.IntN(4)]
+		}
+		w.rejects = random.IntN(8) == 0
+	}
+	senders := 1 + random.IntN(3)
+	pause := time.Duration(oneOf(0, 25)*senders) * time.Millisecond / time.Duration(len(s.workers))
+	for range senders {
+		s.senders = append(s.senders, shiftSender{random.IntN(3), 24 * len(s.workers) / senders, pause})
+	}
+	return s
+}
+
+// One router is the naive model of a cluster.
+func TestAClusterSharesJobsAsOneRouterDoes(t *testing.T) {
+	for seed := range uint64(shiftSeeds) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			s := randomShift(rand.New(rand.NewPCG(seed, 2)))
+			alone, spread := s.play(t, 1), s.play(t, 3)
+			want := map[string]int{}
+			isAlike := spread.took <= alone.took*5/4
+			for i, w := range s.workers {
+				got, model := spread.shares[i], alone.shares[i]
+				isAlike = isAlike && max(got-model, model-got) <= 2+model/5
+				if got > 0 {
+					want[map[bool]string{false: "accepted", true: "rejected x:no"}[w.rejects]] += got
+				}
+			}
+			if !isAlike || !maps.Equal(spread.outcomes, want) {
+				t.Errorf("%v\none router: %v\na cluster:  %v", s, alone, spread)
+			}
+		})
+	}
+}
+
+func TestChoosingAmongMembersAllocatesNothing(t *testing.T) {
+	c := startCluster(t, 3, patient)
+	taken := make(chan struct{}, 2)
+	for _, r := range c {
+		h := r.recv("jobs", asQueue)
+		h.conn.Do(func() { h.taken = taken })
+		h.credit(1 << 20)
+	}
+	c.awaitAgreement()
+	in, payload := c[0].node.NewInlet(forwarder.InletOptions{}), encoded(t, body("jobs", 100))
+	n := testing.AllocsPerRun(400, func() {
+		in.Send(payload, nil)
+		in.Send(payload, nil)
+		in.Flush()
+		<-taken
+		<-taken
+	})
+	if crossed := c[1].counter("received") + c[2].counter("received"); n > 2*allocationsAllowed || crossed == 0 {
+		t.Errorf("%v allocations for two messages, and %d have crossed", n, crossed)
+	}
+}
