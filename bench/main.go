@@ -62,6 +62,7 @@ var suites = []suite{
 	{"release", measureRelease},
 	{"release-colossus", measureReleaseColossus},
 	{"release-cluster", measureReleaseCluster},
+	{"release-sharing", measureReleaseSharing},
 	{"relay", measureRelay},
 	{"events", measureEvents},
 	{"mesh", measureMesh},

@@ -219,3 +219,28 @@ func measureReleaseCluster(s settings) (figures []figure) {
 	}
 	return figures
 }
+
+// measureReleaseSharing compares two builds' clusters that have quick consumers at two members, and
+// a sender at one of these.
+func measureReleaseSharing(s settings) []figure {
+	other := s
+	other.router = func() string { return s.against }
+	var turns []func() (*load.Figures, error)
+	for _, build := range []settings{s, other} {
+		members := startMembers(build, 3)
+		for _, r := range members {
+			defer r.end()
+		}
+		a := members[0]
+		b := members[1]
+		o := load.Options{Size: 100, Address: "work", Receivers: 2, Consumers: 4}
+		turns = append(turns, load.Sharing(a.address, b.address, a.cmd.Process.Pid, b.cmd.Process.Pid).Turn(context.Background(), o, s.turn))
+	}
+	r := must(load.Alternate(3*s.count, turns...))
+	const what = "Quick consumers at two members, unsettled: "
+	received := func(f *load.Figures) float64 { return f.CopiesPer }
+	return []figure{
+		compare(what+"CPU per message at both", ns, cpuPerCopy(r[0]), otherBuild, cpuPerCopy(r[1])),
+		compare(what+"throughput", perSecond, load.Column(r[0], received), otherBuild, load.Column(r[1], received)),
+	}
+}

@@ -136,6 +136,13 @@ func between(senders, receivers connect) connect {
 	}
 }
 
+// inTurn connects to each of the peers in turn.
+func inTurn(peers ...connect) connect {
+	return func(ctx context.Context, receives bool, index int, newOwner func(*amqp.Conn) amqp.Owner) (*amqp.Conn, error) {
+		return peers[index%len(peers)](ctx, receives, index, newOwner)
+	}
+}
+
 // viaRelay connects the two ends of each pair by way of a relay.
 func viaRelay(address string) connect {
 	return func(ctx context.Context, receives bool, index int, newOwner func(*amqp.Conn) amqp.Owner) (*amqp.Conn, error) {

@@ -30,6 +30,8 @@ type Router struct {
 	// Address is the host:port of its AMQP listener, and PID is its process id.
 	Address string
 	PID     int
+
+	sharesReceivers bool // next has only every second receiver
 }
 
 // FindRouter finds the program router, beside this program or in PATH.
@@ -149,6 +151,13 @@ func AcrossBoth(senders, receivers string, pid, nextPID int) *Router {
 	return &Router{Address: senders, PID: pid, next: &Router{Address: receivers, PID: nextPID}}
 }
 
+// Sharing is like AcrossBoth, but every second receiver is at the senders' router.
+func Sharing(senders, others string, pid, nextPID int) *Router {
+	r := AcrossBoth(senders, others, pid, nextPID)
+	r.sharesReceivers = true
+	return r
+}
+
 // Turn returns a function that puts the load o on the router and measures it for d.
 func (r *Router) Turn(ctx context.Context, o Options, d time.Duration) func() (*Figures, error) {
 	o.Dial.Address = r.Address
@@ -156,7 +165,11 @@ func (r *Router) Turn(ctx context.Context, o Options, d time.Duration) func() (*
 	o.PID = r.PID
 	dial := direct(o.Dial)
 	if r.next != nil {
-		dial = between(dial, direct(amqp.DialOptions{Address: r.next.Address}))
+		receivers := direct(amqp.DialOptions{Address: r.next.Address})
+		if r.sharesReceivers {
+			receivers = inTurn(dial, receivers)
+		}
+		dial = between(dial, receivers)
 		o.nextPID = r.next.PID
 	}
 	o.pulled = r.broker != nil
