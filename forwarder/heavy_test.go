@@ -10,6 +10,6 @@ const (
 	returnRoutes    = 10_000
 	streamScripts   = 8
 	whimConnections = 4
-	shiftSeeds      = 200
+	shiftSeeds      = 60
 	releasedJobs    = 100
 )

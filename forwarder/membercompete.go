@@ -67,13 +67,18 @@ type scale struct {
 	fromMembers int // the copies that a consumer elsewhere is taken to have from other members
 	allowance   int // how many more copies the consumers here may hold, because they keep up
 	noCredit    int // the copies that are added for a consumer without credit
+
+	// prefersLocal puts the consumers here that have credit before all others. A pre-settled message
+	// needs that too: no outcome shows that it waits at a slow consumer, and it could not move on.
+	prefersLocal bool
 }
 
-func (s *sharing) scaleAt(at int64) scale {
-	x := scale{sharing: s, noCredit: noCreditCopies}
-	if len(s.sample) == 0 || s.hasOlderMember {
+func (s *sharing) scaleFor(d *delivery) scale {
+	x := scale{sharing: s, noCredit: noCreditCopies, prefersLocal: s.hasOlderMember || d.wantsNoOutcome()}
+	if len(s.sample) == 0 || x.prefersLocal {
 		return x
 	}
+	at := d.conn.clock()
 	x.allowance = math.MaxInt
 	for _, r := range s.sample {
 		x.fromMembers += int(r.share.fromMembers.Load())
@@ -106,7 +111,7 @@ func (x *scale) load(t *planTarget, coming int) int {
 	if !hasCredit {
 		copies += x.noCredit
 	}
-	if x.hasOlderMember && (t.consumer == nil || !hasCredit) {
+	if x.prefersLocal && (t.consumer == nil || !hasCredit) {
 		copies += lastResortCopies
 	}
 	return copies*ranks + rank
@@ -134,7 +139,7 @@ func (in *remoteInterest) roughLoad() int {
 
 // chooseInCluster is Choose for a group that has a sharing. The batch may be nil.
 func (d *delivery) chooseInCluster(g *planGroup, b *batch, in pick.Input) int {
-	x := g.sharing.scaleAt(d.conn.clock())
+	x := g.sharing.scaleFor(d)
 	in.Busy = func(i int) (int, bool) {
 		t := &g.targets[i]
 		return x.load(t, b.count(t)), d.plan.isUp(t)

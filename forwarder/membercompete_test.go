@@ -176,6 +176,25 @@ func TestBesideAnOlderMemberLocalCreditComesFirst(t *testing.T) {
 	s.play(t, 2).mustShare(t, 0, 0, 100)
 }
 
+func TestPreSettledJobsStayWithALocalWorkerThatHasCredit(t *testing.T) {
+	if rerunSimulated(t, TestPreSettledJobsStayWithALocalWorkerThatHasCredit) {
+		return
+	}
+	c := startCluster(t, 2, patient)
+	near := c[0].recv("jobs", asQueue).accepts()
+	c[1].recv("jobs", asQueue).credit(10)
+	pass(time.Millisecond)
+	in, payload := c[0].node.NewInlet(forwarder.InletOptions{}), encoded(t, body("jobs", 1))
+	for range 100 {
+		in.Send(payload, nil)
+	}
+	in.Flush()
+	pass(time.Millisecond)
+	if got := near.arrived(); got != 100 {
+		t.Errorf("the local worker got %d of 100", got)
+	}
+}
+
 // randomShift has more jobs than its workers can do as they come, since light traffic stays local.
 func randomShift(random *rand.Rand) shift {
 	oneOf := func(values ...int) int { return values[random.IntN(len(values))] }
@@ -236,9 +255,10 @@ func TestChoosingAmongMembersAllocatesNothing(t *testing.T) {
 	}
 	c.awaitAgreement()
 	in, payload := c[0].node.NewInlet(forwarder.InletOptions{}), encoded(t, body("jobs", 100))
+	done := func(forwarder.Outcome) {}
 	n := testing.AllocsPerRun(400, func() {
-		in.Send(payload, nil)
-		in.Send(payload, nil)
+		in.Send(payload, done)
+		in.Send(payload, done)
 		in.Flush()
 		<-taken
 		<-taken
