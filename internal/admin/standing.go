@@ -2,7 +2,6 @@ package admin
 
 import (
 	"math"
-	"slices"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/pick"
@@ -24,36 +23,20 @@ func StandingOf(role pick.Role) Standing {
 	return Standing{Role: role.String(), Share: role.Share, DownReason: role.DownReason}
 }
 
+var standingAttributes = attributeTable[Standing]{
+	fieldUnlessZero("role", func(s *Standing) *string { return &s.Role }),
+	fieldUnlessZero("share", func(s *Standing) *float64 { return &s.Share }),
+	fieldUnlessZero("downReason", func(s *Standing) *string { return &s.DownReason }),
+	fieldUnlessZero("failedShare", func(s *Standing) *float64 { return &s.FailedShare }),
+	fieldUnlessZero("outlier", func(s *Standing) *bool { return &s.Outlier }),
+	fieldUnlessZero("outcomeMillis", func(s *Standing) *float64 { return &s.OutcomeMillis }),
+}
+
 // StandingAttributes returns the names under which a route has the fields of Standing.
-func StandingAttributes() []string {
-	return []string{"role", "share", "downReason", "failedShare", "outlier", "outcomeMillis"}
-}
+func StandingAttributes() []string { return standingAttributes.names() }
 
-// attribute returns one of the StandingAttributes. It is nil if the field is zero.
-func (s *Standing) attribute(name string) any {
-	switch name {
-	case "role":
-		return unlessZero(s.Role)
-	case "share":
-		return unlessZero(s.Share)
-	case "downReason":
-		return unlessZero(s.DownReason)
-	case "failedShare":
-		return unlessZero(s.FailedShare)
-	case "outlier":
-		return unlessZero(s.Outlier)
-	case "outcomeMillis":
-		return unlessZero(s.OutcomeMillis)
-	}
-	return nil
-}
-
-func unlessZero[T comparable](v T) any {
-	if v == *new(T) {
-		return nil
-	}
-	return v
-}
+// SetAttribute sets one of the StandingAttributes from its value in an answer. It ignores any other name.
+func (s *Standing) SetAttribute(name string, value any) { standingAttributes.set(s, name, value) }
 
 // RouteObserver is what the node knows of routes besides their counters.
 type RouteObserver interface {
@@ -122,12 +105,12 @@ func (x standings) reader(r *routetable.Route, other func(name string) any) func
 		switch {
 		case name == "role": // A plain list needs no more than this.
 			return x.roles.Of(r).String()
-		case !slices.Contains(StandingAttributes(), name):
+		case standingAttributes.find(name) == nil:
 			return other(name)
 		case standing == nil:
 			standing = new(x.of(r))
 		}
-		return standing.attribute(name)
+		return standingAttributes.get(standing, name)
 	}
 }
 
@@ -153,9 +136,9 @@ func (c *Core) addStandings(matches []any, x *routetable.Explanation) {
 		one := matches[i].(map[string]any)
 		hop, _ := routetable.ParseHop(m.Result) // An unusable address has no time.
 		s := all.complete(role, routetable.Match{Route: m.Route, Hop: hop})
-		for _, name := range StandingAttributes() {
-			if value := s.attribute(name); value != nil {
-				one[name] = value
+		for _, a := range standingAttributes {
+			if value := a.get(&s); value != nil {
+				one[a.name] = value
 			}
 		}
 		if c.traffic == nil {

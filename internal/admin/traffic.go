@@ -22,6 +22,20 @@ func (o *Outcomes) Add(x Outcomes) {
 	*o = Outcomes{o.Accepted + x.Accepted, o.Rejected + x.Rejected, o.Released + x.Released, o.Modified + x.Modified}
 }
 
+func (o Outcomes) attribute() map[string]any {
+	return map[string]any{"accepted": o.Accepted, "rejected": o.Rejected, "released": o.Released, "modified": o.Modified}
+}
+
+// ReadOutcomes reads the attribute outcomes of a route or a hop.
+func ReadOutcomes(value any) Outcomes {
+	return Outcomes{
+		Accepted: countIn(value, "accepted"),
+		Rejected: countIn(value, "rejected"),
+		Released: countIn(value, "released"),
+		Modified: countIn(value, "modified"),
+	}
+}
+
 // Traffic holds the outcomes and rates of the copies of a route or a hop. Rates are per second,
 // over the last 5 to 10 s.
 type Traffic struct {
@@ -37,31 +51,40 @@ type Traffic struct {
 	ReceiveRate float64 `json:"receiveRate,omitempty"`
 }
 
-// TrafficAttributes returns the names under which an entity has the fields of Traffic.
-func TrafficAttributes() []string {
-	return []string{"outcomes", "rate", "failureRate", "failing", "lastError", "lastErrorAt"}
+var trafficAttributes = attributeTable[Traffic]{
+	{
+		name: "outcomes",
+		get:  func(t *Traffic) any { return t.Outcomes.attribute() },
+		set:  func(t *Traffic, value any) { t.Outcomes = ReadOutcomes(value) },
+	},
+	field("rate", func(t *Traffic) *float64 { return &t.Rate }),
+	field("failureRate", func(t *Traffic) *float64 { return &t.FailureRate }),
+	field("failing", func(t *Traffic) *bool { return &t.Failing }),
+	field("lastError", func(t *Traffic) *string { return &t.LastError }),
+	{
+		name: "lastErrorAt",
+		get: func(t *Traffic) any {
+			if t.LastErrorAt.IsZero() {
+				return nil
+			}
+			return t.LastErrorAt.UTC().Format(time.RFC3339Nano)
+		},
+		set: func(t *Traffic, value any) {
+			text, _ := value.(string)
+			t.LastErrorAt, _ = time.Parse(time.RFC3339, text)
+		},
+	},
 }
 
+// TrafficAttributes returns the names under which an entity has the fields of Traffic.
+func TrafficAttributes() []string { return trafficAttributes.names() }
+
 // Attribute returns one of the TrafficAttributes, and nil for any other name.
-func (t *Traffic) Attribute(name string) any {
-	switch o := t.Outcomes; name {
-	case "outcomes":
-		return map[string]any{"accepted": o.Accepted, "rejected": o.Rejected, "released": o.Released, "modified": o.Modified}
-	case "rate":
-		return t.Rate
-	case "failureRate":
-		return t.FailureRate
-	case "failing":
-		return t.Failing
-	case "lastError":
-		return t.LastError
-	case "lastErrorAt":
-		if !t.LastErrorAt.IsZero() {
-			return t.LastErrorAt.UTC().Format(time.RFC3339Nano)
-		}
-	}
-	return nil
-}
+func (t *Traffic) Attribute(name string) any { return trafficAttributes.get(t, name) }
+
+// SetTrafficAttribute sets one of the TrafficAttributes from its value in an answer. It ignores any
+// other name. It is no method, since Traffic is part of the public API.
+func SetTrafficAttribute(t *Traffic, name string, value any) { trafficAttributes.set(t, name, value) }
 
 // ActiveRoute is a route that has had messages or failures recently.
 type ActiveRoute struct {

@@ -293,7 +293,7 @@ func readRows(body any) ([]row, error) {
 			if column == "" {
 				name := fmt.Sprint(names[i])
 				x.readCount(name, values[i])
-				readStanding(&x.standing, name, plain(values[i]))
+				x.standing.SetAttribute(name, plain(values[i]))
 			} else if err := readColumn(&op, column, values[i]); err != nil {
 				return nil, err
 			}
@@ -304,11 +304,11 @@ func readRows(body any) ([]row, error) {
 }
 
 // counterNames are the attributes of a route that are counters.
-var counterNames = []any{"matched", "copied", "delivered", "released", "dropped", "lastUsed", "outcomes", "rate", "failureRate", "failing", "lastError", "lastErrorAt"}
+var counterNames = append([]string{"matched", "copied", "delivered", "released", "dropped", "lastUsed"}, admin.TrafficAttributes()...)
 
 // readCount sets one counter of the route. A router without counters sends null.
 func (x *row) readCount(name string, v any) {
-	if v == nil || !slices.Contains(counterNames, any(name)) {
+	if v == nil || !slices.Contains(counterNames, name) {
 		return
 	}
 	if x.count == nil {
@@ -333,7 +333,7 @@ func (x *row) readCount(name string, v any) {
 		if c.Traffic == nil {
 			c.Traffic = &admin.Traffic{}
 		}
-		readTraffic(c.Traffic, name, plain(v))
+		admin.SetTrafficAttribute(c.Traffic, name, plain(v))
 	}
 }
 

@@ -388,8 +388,7 @@ func (t *remote) rows(ctx context.Context, f filter) ([]row, error) {
 	if f.isBrief {
 		names = []any{"pattern", "address", "origin"}
 	} else if f.counted {
-		names = append(names, counterNames...)
-		for _, name := range admin.StandingAttributes() {
+		for _, name := range slices.Concat(counterNames, admin.StandingAttributes()) {
 			names = append(names, name)
 		}
 	} else if f.hasRoles {

@@ -144,7 +144,7 @@ func lookAt(ctx context.Context, m caller) (x look, err error) {
 	x.losts = numbers(x.nowhere, "address", "count")
 	x.failed = map[string]float64{}
 	for _, e := range x.hops {
-		x.failed[e.text("name")] = float64(readOutcomes(e["outcomes"]).Failed())
+		x.failed[e.text("name")] = float64(admin.ReadOutcomes(e["outcomes"]).Failed())
 	}
 	return x, nil
 }

@@ -8,42 +8,6 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
-// readTraffic sets the field of t that corresponds to an attribute of a route.
-func readTraffic(t *admin.Traffic, name string, v any) {
-	switch name {
-	case "outcomes":
-		t.Outcomes = readOutcomes(v)
-	case "rate":
-		t.Rate, _ = v.(float64)
-	case "failureRate":
-		t.FailureRate, _ = v.(float64)
-	case "failing":
-		t.Failing, _ = v.(bool)
-	case "lastError":
-		t.LastError, _ = v.(string)
-	case "lastErrorAt":
-		t.LastErrorAt, _ = time.Parse(time.RFC3339, fmt.Sprint(v))
-	}
-}
-
-// readStanding sets the field of s that corresponds to an attribute of a route, if there is one.
-func readStanding(s *admin.Standing, name string, v any) {
-	switch name {
-	case "role":
-		s.Role, _ = v.(string)
-	case "share":
-		s.Share, _ = v.(float64)
-	case "downReason":
-		s.DownReason, _ = v.(string)
-	case "failedShare":
-		s.FailedShare, _ = v.(float64)
-	case "outlier":
-		s.Outlier, _ = v.(bool)
-	case "outcomeMillis":
-		s.OutcomeMillis, _ = v.(float64)
-	}
-}
-
 // shareCell returns a failed share in percent. Only a share of 0 is shown as 0%.
 func shareCell(share float64) string {
 	if share > 0 && share < 0.01 {
@@ -71,18 +35,6 @@ func drawTrouble(p *printer, pattern, address string, s admin.Standing, lastErro
 	}
 	if lastError != "" {
 		p.line(fmt.Sprintf("last failure: %s: %s (%s)", route, cell(lastError), at.UTC().Format("2006-01-02 15:04:05Z")))
-	}
-}
-
-// readOutcomes reads the attribute outcomes of a route or a hop.
-func readOutcomes(v any) admin.Outcomes {
-	m, _ := v.(map[string]any)
-	count := func(name string) uint64 { return uint64(wholeOr(m[name], 0)) }
-	return admin.Outcomes{
-		Accepted: count("accepted"),
-		Rejected: count("rejected"),
-		Released: count("released"),
-		Modified: count("modified"),
 	}
 }
 

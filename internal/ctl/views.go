@@ -214,9 +214,9 @@ func attributeCell(e entity, attribute string) string {
 	case "copies.sent": // The outcome columns also count only the copies that went to the hop.
 		return fmt.Sprint(wholeOr(e["copies"], 0) - wholeOr(e["received"], 0))
 	case "outcomes.accepted":
-		return fmt.Sprint(readOutcomes(e["outcomes"]).Accepted)
+		return fmt.Sprint(admin.ReadOutcomes(e["outcomes"]).Accepted)
 	case "outcomes":
-		return failuresCell(readOutcomes(e[attribute]))
+		return failuresCell(admin.ReadOutcomes(e[attribute]))
 	case "state":
 		if e.text("health") == string(admin.HopSilent) {
 			return string(admin.HopSilent)

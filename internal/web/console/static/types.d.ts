@@ -27,7 +27,7 @@ interface Traffic { outcomes: Outcomes; rate: number; failureRate: number; faili
 interface Problem { severity: "error" | "warning"; type: string; name: string; state: string; reason: string; pattern?: string; address?: string }
 
 /** What the router says of a route's part in its name. */
-interface Standing { role?: string; downReason?: string; failedShare?: number; outlier?: boolean; outcomeMillis?: number }
+interface Standing { role?: string; share?: number; downReason?: string; failedShare?: number; outlier?: boolean; outcomeMillis?: number }
 
 interface Route extends Traffic, Standing {
   pattern: string; address: string; pick: string; origin: string; note?: string; mode?: string;
