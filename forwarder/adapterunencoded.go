@@ -58,6 +58,7 @@ func (in *Inlet) countStraight(p *plan, n, accepted int) {
 		c.counters.pending.copies[linkInlet] += uint32(g.taken)
 		t.copied += uint32(n)
 		t.delivered += uint32(g.taken)
+		t.preSettled += uint32(g.taken)
 		t.dropped += uint32(n - g.taken)
 		if g.taken < n {
 			why := causeOfRefusal(g.err)

@@ -43,6 +43,11 @@ func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 			d.copyToGroup(gi, b, at)
 		}
 	}
+	if p.hasNames { // shareCopy may change a copy's target, so this comes after all picks.
+		for i := range d.copies {
+			d.conn.countMadeForNames(d.copies[i].plannedTarget())
+		}
+	}
 
 	moved := 0
 	if d.extra != nil {

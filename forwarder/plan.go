@@ -61,6 +61,7 @@ type plan struct {
 	hops      hopKinds
 
 	hasOptional bool // an optional route takes part: see optional.go
+	hasNames    bool // a configured route leads to a name: see statsnames.go
 
 	declined routetable.Selective // if no required route applies, the kinds of route whose predicates failed
 

@@ -118,8 +118,8 @@ func (b *planner) addRoute(g *routetable.Group, m *routetable.Match, count *rout
 
 	picksOne := !pick.All(g)
 	t = newTarget(m, &from.outer, picksOne)
-	leadsSomewhere = b.resolve(&t, m, from, picksOne)
 	t.route = count
+	leadsSomewhere = b.resolve(&t, m, from, picksOne)
 	count.isPicked.Store(picksOne)
 	if t.isNull && !leadsSomewhere {
 		from.used.nulls = append(from.used.nulls, count)
@@ -144,6 +144,9 @@ func newTarget(m *routetable.Match, outer *planTarget, picksOne bool) planTarget
 	}
 	if outer.hasRetryLimit() {
 		t.retry = outer.retry
+	}
+	if !m.Route.Optional { // A tap's failures are not those of the routes that lead to its name.
+		t.names = outer.names
 	}
 	return t
 }
@@ -192,6 +195,7 @@ func (b *planner) merge(t *planTarget) bool {
 	if t.member != nil {
 		old.join(t)
 	}
+	old.names = old.names.with(t.names...)
 	switch {
 	case old.optional == t.optional:
 		// The larger retry and the first dead-letter name apply. The first route keeps its timeout.

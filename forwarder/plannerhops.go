@@ -59,6 +59,7 @@ func (b *planner) tally(t *planTarget) { b.count.noteHop(t.optional) }
 func (b *planner) resolveNull(t, outer *planTarget, picksOne bool) (canBePicked bool) {
 	t.outlet = discard{b.node}
 	t.isNull = true
+	t.names = nil
 	canBePicked = picksOne || (outer.inPickOneGroup && t.optional == outer.optional)
 	switch {
 	case !t.optional:

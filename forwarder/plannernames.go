@@ -45,6 +45,7 @@ func (b *planner) followName(t *planTarget, r *routetable.Route, from *lookupCon
 		return false
 	}
 
+	b.noteName(t, r)
 	outerName := b.under
 	outerTable := b.table
 	groups := b.descend(t, r)

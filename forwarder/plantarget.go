@@ -32,6 +32,8 @@ type planTarget struct {
 	consumer *receiver     // nil unless the hop is a competing consumer
 	interest uint64        // a hash of the interest of the hop, or 0 unless that is a receiver of this router
 
+	names nameCounts // the routes to names that count its copies: see statsnames.go
+
 	hop   *routetable.Hop
 	topic *routetable.Hop // the last topic that routes have led to on the way here, or nil
 	inner []int32

@@ -29,6 +29,7 @@ type failoverState struct {
 	tried       pick.Tried   // the targets of its group that it has left
 	triedAround []triedGroup // the same for outer groups
 	standIn     *Copy        // the copy that counts in place of this merged copy: see standsInFor
+	madeFor     *planTarget  // its own target, from takePlaceOf until it moves
 	renewals    int32        // how often a move has given it a new timeout
 	hasMoved    bool         // it has left a route of its group for another
 }
@@ -52,6 +53,8 @@ func (x *failoverState) inheritTried(from *failoverState) {
 }
 
 func (x *failoverState) setStandIn(c *Copy) { x.standIn = c }
+
+func (x *failoverState) setMadeFor(t *planTarget) { x.madeFor = t }
 
 // triedIn returns the tried targets of an outer group.
 func (x *failoverState) triedIn(group int32) pick.Tried {
@@ -133,10 +136,12 @@ func (d *delivery) tryNextRoute(c *Copy, from targetRef, tried pick.Tried, more 
 func (d *delivery) move(c *Copy, to targetRef, tried pick.Tried) {
 	t := to.in(d.plan)
 	d.conn.tally(c.route).released++
-	d.conn.countFailedCopy(c)
+	d.conn.countFailedCopy(c.route, c)
+	d.conn.countMoveForNames(c, t)
 	c.setTarget(to)
 	c.route = t.route
 	c.ensureExtras().setTried(tried)
+	c.extra.setMadeFor(nil)
 	c.extra.clearDelay()
 	if c.state == copySent {
 		c.extra.acquired = true
@@ -198,6 +203,7 @@ func (d *delivery) tryName(c *Copy, name *planTarget, more *[]*Copy) retryStep {
 func (d *delivery) addCopyBeside(c *Copy, to targetRef) *Copy {
 	d.addCopy(to.group, to.target, now())
 	added := &d.copies[len(d.copies)-1]
+	d.conn.countMadeForNames(added.plannedTarget())
 	if added.role == roleRequired {
 		added.role = c.role
 	}

@@ -100,6 +100,7 @@ func (c *Copy) takePlaceOf(required *Copy) {
 	x := c.ensureExtras()
 	x.inheritTried(&required.extras().failoverState)
 	x.acquired = x.acquired || required.state == copySent
+	x.setMadeFor(c.plannedTarget())
 	c.setTarget(targetRef{required.group, required.target})
 	c.expires = required.expires
 	c.droppable = required.droppable

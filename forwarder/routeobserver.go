@@ -77,20 +77,10 @@ func (o *routeObserver) Outliers() (all []admin.Problem) {
 		p.Severity = admin.SeverityWarning
 		p.State = admin.StateOutlier
 		p.Reason = fmt.Sprintf("%.0f%% of its last %d copies failed, against %.0f%% for the rest of its group; last error: %s",
-			100*v.Own.Share(), v.Own.Total(), 100*v.Rivals.Share(), o.lastErrorOf(v.Behind))
+			100*v.Own.Share(), v.Own.Total(), 100*v.Rivals.Share(), o.node.RouteTraffic(v.Route.ID).LastError)
 		all = append(all, p)
 	}
 	return all
-}
-
-func (o *routeObserver) lastErrorOf(routes []uint64) string {
-	var latest Traffic
-	for _, id := range routes {
-		if t := o.node.RouteTraffic(id); t.LastErrorAt.After(latest.LastErrorAt) {
-			latest = t
-		}
-	}
-	return latest.LastError
 }
 
 // withDownStandbys adds the standbys that cannot be reached to the list of hops.
@@ -136,49 +126,47 @@ func (c *routeCounts) activeTotals() map[uint64]downroute.Counts {
 	defer c.active.mu.Unlock()
 	totals := make(map[uint64]downroute.Counts, len(c.active.all))
 	for _, r := range c.active.all {
+		if r.isCaused {
+			continue
+		}
 		f := r.failures.read()
 		totals[r.id] = downroute.Counts{Matched: r.matched.Load(), Accepted: r.delivered.Load(), Failed: f.total()}
 	}
 	return totals
 }
 
-// Suspects implements failshare.Counters. A route that leads to a name has no copies or failures of its
-// own, so it is listed whenever another route is.
-func (c *routeCounts) Suspects() []uint64 {
+// Suspects implements failshare.Counters.
+func (c *routeCounts) Suspects() (failed []uint64) {
 	c.active.lock()
 	defer c.active.mu.Unlock()
-	var failed, names []uint64
 	for i := range c.active.all {
 		r := &c.active.all[i]
 		if f := r.failures.read(); uint32(f.total()) != r.forRates[0].failed {
 			failed = append(failed, r.id)
-		} else if r.followed.Load() > 0 || (!r.isPicked.Load() && r.copied.Load() == 0) {
-			names = append(names, r.id)
 		}
 	}
-	if failed == nil {
-		return nil
-	}
-	return append(failed, names...)
+	return failed
 }
 
 // Read implements failshare.Counters.
 func (c *routeCounts) Read(id uint64) (present, earlier failshare.Counts) {
-	c.mu.Lock()
-	r := c.byID[id]
-	c.mu.Unlock()
-	if r == nil {
-		return present, earlier
-	}
+	own, caused := c.counts(id)
 	c.active.lock()
 	defer c.active.mu.Unlock()
-	f := r.failures.read()
-	present = failshare.Counts{Accepted: r.delivered.Load(), Failed: f.total()}
-	earlier = present
-	if r.place > 0 {
-		old := c.active.all[r.place-1].forRates[0]
-		earlier.Accepted -= uint64(uint32(present.Accepted) - old.accepted)
-		earlier.Failed -= uint64(uint32(present.Failed) - old.failed)
+	var recent failshare.Counts
+	for _, r := range [...]*routeCount{own, caused} {
+		if r == nil {
+			continue
+		}
+		f := r.failures.read()
+		accepted := r.delivered.Load()
+		present.Accepted += accepted
+		present.Failed += f.total()
+		if r.place > 0 {
+			old := c.active.all[r.place-1].forRates[0]
+			recent.Accepted += uint64(uint32(accepted) - old.accepted)
+			recent.Failed += uint64(uint32(f.total()) - old.failed)
+		}
 	}
-	return present, earlier
+	return present, failshare.Counts{Accepted: present.Accepted - recent.Accepted, Failed: present.Failed - recent.Failed}
 }

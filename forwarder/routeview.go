@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/failshare"
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -35,6 +36,13 @@ func (v *routeView) Roles() *pick.Roles { return v.roles }
 func (v *routeView) Failures(r *routetable.Route) (share float64, isOutlier bool) {
 	verdict := v.lookAtFailures().Judge(r)
 	return verdict.Own.Share(), verdict.IsOutlier
+}
+
+func (v *routeView) Caused(r *routetable.Route) admin.Caused {
+	if !routetable.Configured(r.Origin) { // A copy for another member's receiver counts at both members.
+		return admin.Caused{}
+	}
+	return v.observer.node.stats.routes.causedBy(r.ID)
 }
 
 func (v *routeView) lookAtFailures() *failshare.Look {

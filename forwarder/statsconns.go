@@ -82,6 +82,8 @@ type connCounters struct {
 	tallies *tallies // counts per route; nil until the first message
 	run     planRun  // counts that are not in tallies yet
 
+	hasNames bool // a copy was made by a plan with hasNames; until then, no ending copy reads its plan
+
 	accepted uint32 // copies that the dialled hop has accepted since the last flush
 	sampler  settleSampler
 	failures *failureRuns // nil until a copy fails

@@ -39,6 +39,15 @@ func (f *failures) note(why cause.Cause, state *wire.State, wasSent bool, n uint
 	f.state = state
 }
 
+// takeLatest takes over the latest failure of other, if that is the later one.
+func (f *failures) takeLatest(other failures) {
+	if other.state != nil && (f.state == nil || other.at > f.at) {
+		f.why = other.why
+		f.state = other.state
+		f.at = other.at
+	}
+}
+
 func (f *failures) total() uint64 { return f.rejected + f.released + f.modified }
 
 // report returns the outcomes, given the accepted copies, and the last error.
@@ -118,9 +127,9 @@ func (c *conn) countRouteFailure(r *routeCount, why cause.Cause, state *wire.Sta
 }
 
 // countFailedCopy is countRouteFailure for a copy that has its outcome.
-func (c *conn) countFailedCopy(cp *Copy) {
+func (c *conn) countFailedCopy(r *routeCount, cp *Copy) {
 	why, state := cp.countedOutcome()
-	c.countRouteFailure(cp.route, why, state, cp.state == copySent || cp.extras().acquired, 1)
+	c.countRouteFailure(r, why, state, cp.state == copySent || cp.extras().acquired, 1)
 }
 
 // countedOutcome returns the cause and the state under which a failed attempt is counted. A copy in

@@ -28,6 +28,7 @@ type routeCount struct {
 	lastUsed  atomic.Int64  // 0 means never
 	isActive  atomic.Bool   // the route is in routeCounts.active
 	isOther   bool          // the route has no metric series, so it also counts in routeCounts.other
+	isCaused  bool          // this is the field caused of a route's counters
 
 	followed atomic.Uint64 // messages for which a group picked it, if it leads to a name
 	// isPicked is set if the route's group picks one route, so that only some matched messages use
@@ -38,6 +39,9 @@ type routeCount struct {
 	failures failureLog
 	cursor   pick.Cursor // the cursor of the group that begins with this route
 	id       uint64      // Route.ID
+
+	preSettled atomic.Uint64              // the delivered copies of pre-settled messages
+	caused     atomic.Pointer[routeCount] // nil unless the route has led to a name: see statsnames.go
 }
 
 // routeCounts maps routes to their counters.
@@ -190,7 +194,14 @@ func (n *Node) RowCounters(r *routetable.Route) RowCounters {
 type routeTally struct {
 	route *routeCount
 
-	matched, copied, delivered, released, dropped, followed uint32
+	matched, copied, delivered, released, dropped, followed, preSettled uint32
+}
+
+func (t *routeTally) countAccepted(cp *Copy) {
+	t.delivered++
+	if cp.delivery.Settled {
+		t.preSettled++
+	}
 }
 
 // tallies holds a connection's route tallies, under its lock. With many routes no routeCount is in
@@ -282,13 +293,16 @@ func (c *conn) tally(r *routeCount) *routeTally {
 
 // countEnded counts the end of a copy. The caller holds the lock.
 func (c *conn) countEnded(cp *Copy) {
+	if c.counters.hasNames {
+		c.countEndedForNames(cp)
+	}
 	t := c.tally(cp.route)
 	if cp.outcome.Kind == wire.Accepted {
-		t.delivered++
+		t.countAccepted(cp)
 		return
 	}
 	c.node.stats.count.ended(cp)
-	c.countFailedCopy(cp)
+	c.countFailedCopy(cp.route, cp)
 	if cp.isOrdered() {
 		c.node.stats.countMissed(cp)
 	}
@@ -360,6 +374,7 @@ func (t *routeTally) addTo(r *routeCount) {
 	addTo(&r.released, t.released)
 	addTo(&r.dropped, t.dropped)
 	addTo(&r.followed, t.followed)
+	addTo(&r.preSettled, t.preSettled)
 }
 
 // activeRoutes lists the routes that have recently had messages, each with its window. Idle routes
@@ -475,6 +490,9 @@ func (x *activeRoutes) list(takes func(ActiveRoute) bool) (all []ActiveRoute) {
 	defer x.mu.Unlock()
 	at := now()
 	for i := range x.all {
+		if x.all[i].isCaused {
+			continue
+		}
 		if r := x.all[i].report(at); takes(r) {
 			all = append(all, r)
 		}
@@ -522,16 +540,18 @@ func (n *Node) FailingRoutes() (all []FailingRoute) {
 }
 
 // RouteTraffic returns the outcomes and the rates of the route with the given
-// [routetable.Route.ID]. The result is zero for a route that has not been used.
+// [routetable.Route.ID]. The result is zero for a route that has not been used. A route to a name has
+// no outcomes, but has the last error of the copies that it caused.
 func (n *Node) RouteTraffic(id uint64) Traffic {
 	c := &n.stats.routes
-	c.mu.Lock()
-	r := c.byID[id]
-	c.mu.Unlock()
+	r, caused := c.counts(id)
 	if r == nil {
 		return Traffic{}
 	}
 	f := r.failures.read()
+	if caused != nil {
+		f.takeLatest(caused.failures.read())
+	}
 	t := f.report(r.delivered.Load())
 	c.active.lock()
 	defer c.active.mu.Unlock()

@@ -42,7 +42,7 @@ func wantComplete[T comparable](t *testing.T, table attributeTable[T], full T, u
 }
 
 func TestEachFieldOfARouteIsAnAttribute(t *testing.T) {
-	wantComplete(t, standingAttributes, Standing{"5%", 0.05, "drained", 0.2, true, 1.5})
+	wantComplete(t, standingAttributes, Standing{"5%", 0.05, "drained", 0.2, true, 1.5, Caused{15, 1, 2, 3, 4}})
 	at := time.Date(2026, 3, 1, 9, 30, 12, 5, time.UTC)
 	wantComplete(t, trafficAttributes, Traffic{Outcomes{1, 2, 3, 4}, 5, 6, true, "rejected", at, 0}, "receiveRate")
 }

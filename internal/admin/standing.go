@@ -16,6 +16,39 @@ type Standing struct {
 	FailedShare   float64 `json:"failedShare,omitempty"`   // the part of its recent copies that were not accepted
 	Outlier       bool    `json:"outlier,omitempty"`       // the route fails far more than its group
 	OutcomeMillis float64 `json:"outcomeMillis,omitempty"` // the hop's recent mean time to an outcome
+	Caused        Caused  `json:"caused,omitzero"`
+}
+
+// Caused counts the copies that a configured route has caused, also behind a name that it leads to.
+// Only the member of a cluster that picks the route counts them.
+//
+// Invariant: copies without an outcome = Made - Ended().
+type Caused struct {
+	Made       uint64 `json:"made"`
+	Accepted   uint64 `json:"accepted"`
+	Failed     uint64 `json:"failed"` // rejected or modified
+	Released   uint64 `json:"released"`
+	PreSettled uint64 `json:"preSettled"` // handed on, for a sender that wants no outcome
+}
+
+// Ended returns the number of copies that are no longer in flight.
+func (c Caused) Ended() uint64 { return c.Accepted + c.Failed + c.Released + c.PreSettled }
+
+func (c Caused) attribute() any {
+	if c == (Caused{}) {
+		return nil
+	}
+	return map[string]any{"made": c.Made, "accepted": c.Accepted, "failed": c.Failed, "released": c.Released, "preSettled": c.PreSettled}
+}
+
+func readCaused(value any) Caused {
+	return Caused{
+		Made:       countIn(value, "made"),
+		Accepted:   countIn(value, "accepted"),
+		Failed:     countIn(value, "failed"),
+		Released:   countIn(value, "released"),
+		PreSettled: countIn(value, "preSettled"),
+	}
 }
 
 // StandingOf returns what a role alone says of a route.
@@ -30,6 +63,11 @@ var standingAttributes = attributeTable[Standing]{
 	fieldUnlessZero("failedShare", func(s *Standing) *float64 { return &s.FailedShare }),
 	fieldUnlessZero("outlier", func(s *Standing) *bool { return &s.Outlier }),
 	fieldUnlessZero("outcomeMillis", func(s *Standing) *float64 { return &s.OutcomeMillis }),
+	{
+		name: "caused",
+		get:  func(s *Standing) any { return s.Caused.attribute() },
+		set:  func(s *Standing, value any) { s.Caused = readCaused(value) },
+	},
 }
 
 // StandingAttributes returns the names under which a route has the fields of Standing.
@@ -65,6 +103,7 @@ type Stray struct {
 type RouteView interface {
 	Roles() *pick.Roles
 	Failures(*routetable.Route) (share float64, isOutlier bool)
+	Caused(*routetable.Route) Caused
 	OutcomeTime(*routetable.Hop) time.Duration // 0 if it is not known
 }
 
@@ -121,6 +160,7 @@ func (x standings) complete(role pick.Role, m routetable.Match) Standing {
 		return s
 	}
 	s.FailedShare, s.Outlier = x.view.Failures(m.Route)
+	s.Caused = x.view.Caused(m.Route)
 	if m.Hop != nil {
 		s.OutcomeMillis = math.Ceil(float64(x.view.OutcomeTime(m.Hop))/float64(time.Microsecond)) / 1000
 	}

@@ -196,12 +196,24 @@ func (x row) rateCell() string {
 	if !x.hasTraffic() {
 		return ""
 	}
+	if x.isMissingMessages() {
+		return "-"
+	}
 	return perSecond(x.count.Rate) + "/s"
 }
+
+// isMissingMessages reports whether messages come for a route that is down. Its rate counts them,
+// although it delivers none.
+func (x row) isMissingMessages() bool { return x.standing.DownReason != "" && x.count.Rate > 0 }
 
 func (x row) failedShareCell() string {
 	if !x.hasTraffic() || x.standing.Role == "" { // A router of an earlier release does not know it.
 		return ""
+	}
+	caused := x.standing.Caused
+	hasNoAnswer := caused.Made > 0 && caused.Ended() == 0
+	if x.standing.FailedShare == 0 && (hasNoAnswer || x.isMissingMessages()) { // 0% would say that all is well.
+		return "-"
 	}
 	return shareCell(x.standing.FailedShare)
 }
@@ -230,12 +242,12 @@ func drawWideRows(p *printer, rows []row) {
 		[]string{"MATCHED", "COPIED", "DELIVERED", "RELEASED", "DROPPED", "LAST-USED", "RATE", "FAILED", "FAILED%", "TIME"}, "ROLE", "COLUMNS", "NOTE")
 	for _, x := range rows {
 		line([]string{patternCell(x.Pattern), x.Address, x.Pick.String(), strconv.Itoa(x.Order), originOf(x.Route)},
-			append(x.count.cells(), x.failedShareCell(), timeCell(x.standing.OutcomeMillis)), x.standing.Role, otherColumns(x.Route), x.Note)
+			append(x.count.cells(x.rateCell()), x.failedShareCell(), timeCell(x.standing.OutcomeMillis)), x.standing.Role, otherColumns(x.Route), x.Note)
 	}
 }
 
 // cells returns the counters as table cells, which are empty if c is nil.
-func (c *rowCount) cells() []string {
+func (c *rowCount) cells(rate string) []string {
 	cells := make([]string, 8)
 	if c == nil {
 		return cells
@@ -248,7 +260,7 @@ func (c *rowCount) cells() []string {
 		cells[5] = at.Format("2006-01-02 15:04:05Z")
 	}
 	if c.Traffic != nil {
-		cells[6] = perSecond(c.Rate) + "/s"
+		cells[6] = rate
 		cells[7] = failuresCell(c.Outcomes)
 	}
 	return cells

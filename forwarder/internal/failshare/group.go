@@ -7,44 +7,46 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// reading holds the totals of some routes, by Route.ID. It is never changed once it is complete.
-type reading map[uint64]Counts
+// reading holds the totals of some routes. It is never changed once it is complete, and windows share it.
+type reading struct {
+	of map[uint64]Counts // by Route.ID
+}
 
 // group holds the counters of routes that are compared with each other, or of a single route.
 type group struct {
-	sharing []uint64            // the members that get a share now
-	behind  map[uint64][]uint64 // for each member, the routes that make its copies
+	present, earlier *reading
 
-	present, earlier reading
+	sharing map[uint64]bool     // the members that are compared now
+	sums    map[*reading]Counts // the copies of all those members since a reading; filled on demand
 }
 
 // since returns the copies that a member has had since a reading.
-func (g *group) since(old reading, member uint64) (sum Counts) {
-	for _, id := range g.behind[member] {
-		from, wasRead := old[id]
-		if !wasRead { // The route has joined since.
-			from = g.earlier[id]
-		}
-		to := g.present[id] // Another goroutine may have made a newer reading than this.
-		sum.Accepted += max(to.Accepted, from.Accepted) - from.Accepted
-		sum.Failed += max(to.Failed, from.Failed) - from.Failed
+func (g *group) since(old *reading, member uint64) Counts {
+	from, wasRead := old.of[member]
+	if !wasRead { // The route has joined since.
+		from = g.earlier.of[member]
 	}
-	return sum
+	to := g.present.of[member] // Another goroutine may have made a newer reading than this.
+	return Counts{max(to.Accepted, from.Accepted) - from.Accepted, max(to.Failed, from.Failed) - from.Failed}
 }
 
-// rivalsSince is since for the routes with which a member shares its traffic now.
-func (g *group) rivalsSince(old reading, member uint64) (sum Counts, hasRivals bool) {
-	if !slices.Contains(g.sharing, member) {
+// rivalsSince is since for the routes with which a member shares its traffic now. The group is summed
+// once for each reading, so that judging all its members is linear.
+func (g *group) rivalsSince(old *reading, member uint64) (rivals Counts, hasRivals bool) {
+	if !g.sharing[member] {
 		return Counts{}, false
 	}
-	for _, id := range g.sharing {
-		if id != member {
+	sum, isKnown := g.sums[old]
+	if !isKnown {
+		for id := range g.sharing {
 			c := g.since(old, id)
 			sum.Accepted += c.Accepted
 			sum.Failed += c.Failed
 		}
+		g.sums[old] = sum
 	}
-	return sum, len(g.sharing) > 1
+	own := g.since(old, member)
+	return Counts{sum.Accepted - own.Accepted, sum.Failed - own.Failed}, len(g.sharing) > 1
 }
 
 // routes reads the groups of a table, each once.
@@ -66,7 +68,7 @@ func (x *routes) groupOf(r *routetable.Route) *group {
 		x.readPattern(r.Pattern)
 	}
 	if x.groups[r.ID] == nil {
-		x.groups[r.ID] = x.read([]routetable.Match{pick.WrittenMatch(r)})
+		x.groups[r.ID] = x.read([]routetable.Match{{Route: r}})
 	}
 	return x.groups[r.ID]
 }
@@ -75,9 +77,11 @@ func (x *routes) readPattern(pattern string) {
 	for _, found := range pick.GroupsOf(x.table, pattern) {
 		members := slices.DeleteFunc(found.Matches, func(m routetable.Match) bool { return !competes(m.Route) })
 		g := x.read(members)
+		g.sharing = map[uint64]bool{}
+		g.sums = map[*reading]Counts{}
 		for _, m := range members {
-			if x.roles.Of(m.Route).Share > 0 {
-				g.sharing = append(g.sharing, m.Route.ID)
+			if x.isCompared(g, m.Route) {
+				g.sharing[m.Route.ID] = true
 			}
 			if found.Owns(m.Route) {
 				x.groups[m.Route.ID] = g
@@ -86,33 +90,25 @@ func (x *routes) readPattern(pattern string) {
 	}
 }
 
-func (x *routes) read(members []routetable.Match) *group {
-	g := &group{behind: map[uint64][]uint64{}, present: reading{}, earlier: reading{}}
-	for _, m := range members {
-		for _, id := range x.findBehind(m) {
-			g.behind[m.Route.ID] = append(g.behind[m.Route.ID], id)
-			present, earlier := x.counters.Read(id)
-			if earlier.Failed == 0 && earlier.Accepted < leastCopies { // A slow canary needs its first copies too.
-				earlier = Counts{}
-			}
-			g.present[id] = present
-			g.earlier[id] = earlier
-		}
-	}
-	return g
+// isCompared reports whether a member gets a share now, or has only just lost its receiver after a
+// failure. A worker that crashes again and again is away for much of the time.
+func (x *routes) isCompared(g *group, r *routetable.Route) bool {
+	role := x.roles.Of(r)
+	return role.Share > 0 || (role.DownReason == pick.DownNoReceiver && g.since(g.earlier, r.ID).Failed > 0)
 }
 
-// findBehind returns the routes that count the copies of a match. A route to a name makes no copies
-// itself, so the routes behind that name stand for it.
-func (x *routes) findBehind(m routetable.Match) []uint64 {
-	ids := []uint64{m.Route.ID}
-	if m.Hop == nil || !m.Hop.IsName() {
-		return ids
+func (x *routes) read(members []routetable.Match) *group {
+	g := &group{
+		present: &reading{make(map[uint64]Counts, len(members))},
+		earlier: &reading{make(map[uint64]Counts, len(members))},
 	}
-	for _, end := range x.table.Resolve(nil, x.table.Inner(nil, m.Hop, nil), nil, nil) {
-		if end.End == routetable.EndHop && !end.Optional && !slices.Contains(ids, end.Route.ID) {
-			ids = append(ids, end.Route.ID)
+	for _, m := range members {
+		present, earlier := x.counters.Read(m.Route.ID)
+		if earlier.Failed == 0 && earlier.Accepted < leastCopies { // A slow canary needs its first copies too.
+			earlier = Counts{}
 		}
+		g.present.of[m.Route.ID] = present
+		g.earlier.of[m.Route.ID] = earlier
 	}
-	return ids
+	return g
 }

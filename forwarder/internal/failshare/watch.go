@@ -43,7 +43,8 @@ func (c Counts) Share() float64 { return float64(c.Failed) / float64(max(c.Total
 type Counters interface {
 	// Suspects lists the routes that may have failed in the last few seconds.
 	Suspects() []uint64
-	// Read returns a route's totals as they are, and as they were those few seconds ago.
+	// Read returns the totals of the copies that a route has caused, also behind a name: as they are,
+	// and as they were those few seconds ago.
 	Read(route uint64) (present, earlier Counts)
 }
 
@@ -57,7 +58,7 @@ type Watch struct {
 // so that a fault which they have had in common does not outlast itself on the slower side.
 type window struct {
 	address      string // a route that is replaced in place keeps its counters
-	older, newer reading
+	older, newer *reading
 	newerAt      time.Time
 }
 
@@ -94,9 +95,6 @@ type Verdict struct {
 	Route       *routetable.Route
 	Own, Rivals Counts
 	IsOutlier   bool
-
-	// Behind lists the routes whose copies Own counts: Route, or those behind the name that it leads to.
-	Behind []uint64
 }
 
 // Judge returns the verdict on a route. It is zero if the route has not failed lately.
@@ -108,7 +106,7 @@ func (l *Look) Judge(r *routetable.Route) Verdict {
 		return Verdict{}
 	}
 	g := l.groupOf(r)
-	v := Verdict{Route: r, Own: g.since(w.older, r.ID), Behind: g.behind[r.ID]}
+	v := Verdict{Route: r, Own: g.since(w.older, r.ID)}
 	v.Rivals, _ = g.rivalsSince(w.older, r.ID)
 	hasEnough := min(v.Own.Total(), v.Rivals.Total()) >= leastCopies
 	isFarWorse := v.Own.Failed*v.Rivals.Total() >= factor*v.Rivals.Failed*v.Own.Total()

@@ -438,6 +438,10 @@ components:
         failedShare: &failedShare {type: number, description: "The part of its recent copies that were not accepted, from 0 to 1."}
         outlier: &outlier {type: boolean, description: It fails far more than the other routes of its group.}
         outcomeMillis: &outcomeMillis {type: number, description: "The mean time that its dialled hop has lately taken to give an outcome, sampled."}
+        caused: &caused
+          type: object
+          description: "The copies that a configured route has caused at this router, also behind a name that it leads to."
+          properties: {made: *count, accepted: *count, failed: *count, released: *count, preSettled: *count}
     Command:
       description: A command of $management, with the columns of a route as further members.
       type: object
@@ -530,6 +534,7 @@ components:
               failedShare: *failedShare
               outlier: *outlier
               outcomeMillis: *outcomeMillis
+              caused: *caused
               rate: {type: number}
               lastError: *text
               lastErrorAt: *time

@@ -6,8 +6,14 @@ import { chip, html, soft } from "./ui.js";
 /** @param {number} sent @param {number | undefined} received the rate to passed receivers; both are per second */
 const rateCell = (sent, received) => [rate(sent), received ? html`<div class="note">${rate(received)} to receivers</div>` : null];
 
-/** @param {Route} route */
-export const routeRate = (route) => rateCell(sendRateOf(route), route.receiveRate);
+/** A route that is down has a rate while messages come for it, but delivers none. @param {Route} route */
+export const routeRate = (route) =>
+  route.role === "down" && route.rate > 0
+    ? html`<span class="error">${rate(route.rate)}</span><div class="note">not delivered</div>`
+    : rateCell(sendRateOf(route), route.receiveRate);
+
+/** @param {Route} route @returns {boolean} whether the route has made copies, and none of them has an outcome */
+const isUnanswered = ({ caused: c }) => c !== undefined && c.accepted + c.failed + c.released + c.preSettled === 0;
 
 /** Returns a function that draws the rate cell of a hop. @param {{ data?: Hop[], at: number }} hops */
 export function useHopRate({ data = [], at }) {
@@ -51,7 +57,7 @@ export const failedShareOf = ({ failedShare = 0, failing, outlier }) =>
 export const routeColumns = [
   ["Role", roleChip],
   ["Rate", routeRate, "number"],
-  ["Failed", (r) => failedShareOf(r) || (r.rate > 0 && r.role !== "down" && soft("0%")), "number"],
+  ["Failed", (r) => failedShareOf(r) || (r.rate > 0 && r.role !== "down" && !isUnanswered(r) && soft("0%")), "number"],
   ["Time to outcome", (r) => r.outcomeMillis && millis(r.outcomeMillis), "number"],
   ["Used", (r) => r.lastUsed && soft(ago(r.lastUsed)), "number"],
 ];

@@ -26,13 +26,16 @@ interface Traffic { outcomes: Outcomes; rate: number; failureRate: number; faili
 
 interface Problem { severity: "error" | "warning"; type: string; name: string; state: string; reason: string; pattern?: string; address?: string }
 
+/** The copies that a configured route has caused, also behind a name. */
+interface Caused { made: number; accepted: number; failed: number; released: number; preSettled: number }
+
 /** What the router says of a route's part in its name. */
-interface Standing { role?: string; share?: number; downReason?: string; failedShare?: number; outlier?: boolean; outcomeMillis?: number }
+interface Standing { role?: string; share?: number; downReason?: string; failedShare?: number; outlier?: boolean; outcomeMillis?: number; caused?: Caused }
 
 interface Route extends Traffic, Standing {
   pattern: string; address: string; pick: string; origin: string; note?: string; mode?: string;
   matched: number; delivered: number; released: number; dropped: number; lastUsed?: string; receiveRate?: number;
-  [column: string]: Scalar | Outcomes | undefined;
+  [column: string]: Scalar | Outcomes | Caused | undefined;
 }
 
 interface Difference { change: string; before?: Route; after?: Route }
