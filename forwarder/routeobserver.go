@@ -58,7 +58,7 @@ func (o *routeObserver) loop() {
 }
 
 func (o *routeObserver) newView(table *routetable.Snapshot) *routeView {
-	v := &routeView{observer: o, table: table, peers: map[string]*peerView{}}
+	v := &routeView{observer: o, table: table, peers: map[routetable.Hop]*peerView{}}
 	v.roles = pick.NewRoles(table, v.downReason)
 	return v
 }

@@ -20,7 +20,7 @@ type routeView struct {
 	ignoresChecks bool
 
 	// These are filled on demand.
-	peers    map[string]*peerView // by peerKey
+	peers    map[routetable.Hop]*peerView // by the hop without its target
 	failures *failshare.Look
 }
 
@@ -53,16 +53,18 @@ func (v *routeView) lookAtFailures() *failshare.Look {
 }
 
 func (v *routeView) OutcomeTime(hop *routetable.Hop) time.Duration {
-	if _, isDialled := pick.DrainedOf(hop); !isDialled {
+	if !isDialledHop(hop) {
 		return 0
 	}
 	return v.peerAt(hop).outcomeTime
 }
 
+func isDialledHop(hop *routetable.Hop) bool { return hop.Scheme == "amqp" || hop.Scheme == "amqps" }
+
 // downReason says why the hop of a match takes nothing now, or returns "".
 func (v *routeView) downReason(m *routetable.Match) string {
 	name, _ := routetable.LiteralOf(m.Route.Pattern)
-	if _, isDialled := pick.DrainedOf(m.Hop); !isDialled {
+	if !isDialledHop(m.Hop) {
 		space, _ := routetable.ReservedScheme(name)
 		if status := v.observer.node.describe(m.Hop, space, name).Status; status == pick.Missing || status == pick.Down {
 			return pick.DownNoReceiver
@@ -82,18 +84,21 @@ func (v *routeView) downReason(m *routetable.Match) string {
 }
 
 func (v *routeView) peerAt(hop *routetable.Hop) *peerView {
-	key := peerKey(hop)
+	key := routetable.Hop{
+		Scheme: hop.Scheme, Host: hop.Host, Port: hop.Port,
+		User: hop.User, Password: hop.Password, HasUser: hop.HasUser, HasPass: hop.HasPass,
+	}
 	if x := v.peers[key]; x != nil {
 		return x
 	}
 	n := v.observer.node
 	name := endpointText(hop)
 	n.mu.Lock()
-	p := n.hops.peers[key]
+	p := n.hops.peers[peerKey(hop)]
 	count := n.stats.hops[name]
 	n.mu.Unlock()
 
-	x := &peerView{refusing: map[string]bool{}}
+	x := &peerView{}
 	v.peers[key] = x
 	x.isUnreachable = n.hops.addresses.IsDown(name) || (!v.ignoresChecks && v.observer.standbys.Failure(name) != nil)
 	if count != nil {
@@ -101,6 +106,7 @@ func (v *routeView) peerAt(hop *routetable.Hop) *peerView {
 	}
 	if p != nil {
 		x.isUnreachable = x.isUnreachable || p.down.Load()
+		x.refusing = map[string]bool{}
 		for _, q := range p.allQueues() {
 			if !q.Present() && !q.isDrained() {
 				x.refusing[q.target] = true // An anonymous link has the empty target.

@@ -165,22 +165,30 @@ func fromWireList(list []any) []any {
 // toWire turns plain Go into values of the codec. Maps are sorted by key, so that equal answers
 // have equal bytes. A string that is not UTF-8 is sent as binary, since a pattern may have any
 // bytes.
-func toWire(v any) any {
-	switch v := v.(type) {
+func toWire(value any) any {
+	if isWireValue(value) {
+		return value
+	}
+	switch v := value.(type) {
 	case string:
-		if !utf8.ValidString(v) {
-			return []byte(v)
-		}
-		return v
+		return []byte(v)
 	case map[string]any:
+		keys := make([]string, 0, 8)
+		for k := range v {
+			keys = append(keys, k)
+		}
+		slices.Sort(keys)
 		m := make(wire.Map, 0, len(v))
-		for _, k := range slices.Sorted(maps.Keys(v)) {
+		for _, k := range keys {
 			m = append(m, wire.KV{Key: validText(k), Value: toWire(v[k])})
 		}
 		return m
 	case Entity:
 		return toWire(map[string]any(v))
 	case []any:
+		if !slices.ContainsFunc(v, func(e any) bool { return !isWireValue(e) }) { // as in most rows of a QUERY
+			return wire.List(v)
+		}
 		list := make(wire.List, len(v))
 		for i, e := range v {
 			list[i] = toWire(e)
@@ -196,11 +204,20 @@ func toWire(v any) any {
 		return int64(v)
 	case uint:
 		return uint64(v)
+	}
+	return fmt.Sprint(value)
+}
+
+// isWireValue reports whether the codec takes a value as it is.
+func isWireValue(value any) bool {
+	switch v := value.(type) {
+	case string:
+		return utf8.ValidString(v)
 	case nil, bool, []byte, int8, int16, int32, int64, uint8, uint16, uint32, uint64, float32, float64,
 		wire.Symbol, wire.Timestamp, wire.UUID, wire.Map, wire.List:
-		return v
+		return true
 	}
-	return fmt.Sprint(v)
+	return false
 }
 
 func validText(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }

@@ -139,17 +139,26 @@ func (x standings) of(r *routetable.Route) Standing {
 
 // reader adds the StandingAttributes to a function that reads the other attributes of a route.
 func (x standings) reader(r *routetable.Route, other func(name string) any) func(name string) any {
+	var role *pick.Role
 	var standing *Standing
 	return func(name string) any {
-		switch {
-		case name == "role": // A plain list needs no more than this.
-			return x.roles.Of(r).String()
-		case standingAttributes.find(name) == nil:
-			return other(name)
-		case standing == nil:
-			standing = new(x.of(r))
+		if name == "role" { // A plain list needs no more than this.
+			role = new(x.roles.Of(r))
+			return role.String()
 		}
-		return standingAttributes.get(standing, name)
+		if value := other(name); value != nil {
+			return value
+		}
+		a := standingAttributes.find(name)
+		switch {
+		case a == nil:
+			return nil
+		case standing == nil && role == nil:
+			standing = new(x.of(r))
+		case standing == nil:
+			standing = new(x.complete(*role, pick.WrittenMatch(r)))
+		}
+		return a.get(standing)
 	}
 }
 

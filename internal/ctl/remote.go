@@ -27,8 +27,9 @@ type remote struct {
 	omitted []string // the router's warnings about what the last store left out
 }
 
-// pageRows is how many entities a query asks for at once.
-const pageRows = 2000
+// pageRows is how many entities a query asks for at once. The router holds a whole page in memory, but
+// finds the roles of a large group anew for each page.
+const pageRows = 5000
 
 // chunkBytes is the most that one LOAD-CHUNK carries.
 const chunkBytes = 1 << 20

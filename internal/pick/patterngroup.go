@@ -48,10 +48,11 @@ func GroupsOf(table *routetable.Snapshot, pattern string) []PatternGroup {
 	for i, r := range routes {
 		matches[i] = WrittenMatch(r)
 		key := keyOf(r)
-		if members[key] == nil {
+		earlier := members[key]
+		if earlier == nil {
 			keys = append(keys, key)
 		}
-		members[key] = append(members[key], i)
+		members[key] = append(earlier, i)
 	}
 	groups := make([]PatternGroup, len(keys))
 	for i, key := range keys {
@@ -65,8 +66,9 @@ func GroupsOf(table *routetable.Snapshot, pattern string) []PatternGroup {
 		g := &groups[i]
 		g.predicate = key.predicate
 		g.Group = routetable.Group{Pattern: pattern, Pick: key.pick, Balance: routes[indexes[0]].Balance, Fallback: key.fallback}
-		for _, j := range indexes {
-			g.Matches = append(g.Matches, matches[j])
+		g.Matches = make([]routetable.Match, len(indexes))
+		for at, j := range indexes {
+			g.Matches[at] = matches[j]
 		}
 	}
 	return groups

@@ -97,6 +97,8 @@ type Roles struct {
 
 	reasons map[uint64]string // the results of downReason, by Route.ID
 	roles   map[uint64]Role   // the routes of the patterns that Of has seen
+
+	outer, inner []routetable.Group // reused for the lookups of a route's own name, and of the next
 }
 
 // NewRoles returns the roles in a table. down says why the hop of a match takes nothing now, or
@@ -109,10 +111,28 @@ func NewRoles(table *routetable.Snapshot, down func(*routetable.Match) string) *
 // Of returns the role of a route among the routes of its pattern. A route with a predicate has the
 // role that it has for the messages which satisfy that predicate.
 func (x *Roles) Of(r *routetable.Route) Role {
-	if _, isKnown := x.roles[r.ID]; !isKnown {
-		x.addPattern(r.Pattern)
+	if role, isKnown := x.roles[r.ID]; isKnown {
+		return role
 	}
+	if g := x.soleGroup(r); g != nil {
+		return roleOf(g, r, x.findDownReason(g, &g.Matches[0]), 1)
+	}
+	x.addPattern(r.Pattern)
 	return x.roles[r.ID]
+}
+
+// soleGroup returns the group of a route that alone serves a plain name, and otherwise nil. Most routes
+// of a large table are such, and their roles need no comparison. The result is valid until the next call.
+func (x *Roles) soleGroup(r *routetable.Route) *routetable.Group {
+	name, isLiteral := routetable.LiteralOf(r.Pattern)
+	if !isLiteral || r.Pick != routetable.PickAll || r.Predicate() != nil || r.HasCaptures() {
+		return nil
+	}
+	x.outer = x.table.LookupUncached(x.outer[:0], name, nil)
+	if len(x.outer) != 1 || len(x.outer[0].Matches) != 1 || x.outer[0].Matches[0].Route.ID != r.ID {
+		return nil
+	}
+	return &x.outer[0]
 }
 
 func (x *Roles) addPattern(pattern string) {
@@ -192,42 +212,68 @@ func (x *Roles) ofGroup(g *routetable.Group) []Role {
 		roles[i].DownReason = x.downReason(g, &g.Matches[i])
 	}
 	for i, share := range Shares(g, func(i int) bool { return roles[i].DownReason == "" }) {
-		role := &roles[i]
-		role.Share = share
-		switch r := g.Matches[i].Route; {
-		case role.DownReason != "":
-			role.Kind = RoleDown
-		case share == 0 || r.Mode == routetable.ModeLinkStandby:
-			*role = Role{Kind: RoleStandby}
-		case r.Optional:
-			role.Kind = RoleOptional
-		case r.Fallback:
-			role.Kind = RoleFallback
-		case g.Pick == routetable.PickAny:
-			role.Kind = RoleShare
-		case g.Pick == routetable.PickFirst || r.Mode != routetable.ModeMessage:
-			role.Kind = RoleActive
-		default:
-			role.Kind = RoleCopy
-		}
+		roles[i] = roleOf(g, g.Matches[i].Route, roles[i].DownReason, share)
 	}
 	return roles
 }
 
-// downReason says why a route of g is down, or returns "". An address that depends on the message
-// counts as up.
+// roleOf returns the role of a route of g, given why it is down or else its share.
+func roleOf(g *routetable.Group, r *routetable.Route, downReason string, share float64) Role {
+	switch {
+	case downReason != "":
+		return Role{Kind: RoleDown, DownReason: downReason}
+	case share == 0 || r.Mode == routetable.ModeLinkStandby:
+		return Role{Kind: RoleStandby}
+	case r.Optional:
+		return Role{Kind: RoleOptional, Share: share}
+	case r.Fallback:
+		return Role{Kind: RoleFallback, Share: share}
+	case g.Pick == routetable.PickAny:
+		return Role{Kind: RoleShare, Share: share}
+	case g.Pick == routetable.PickFirst || r.Mode != routetable.ModeMessage:
+		return Role{Kind: RoleActive, Share: share}
+	}
+	return Role{Kind: RoleCopy, Share: share}
+}
+
+// downReason is findDownReason for a route that may be in several groups.
 func (x *Roles) downReason(g *routetable.Group, m *routetable.Match) string {
 	reason, isKnown := x.reasons[m.Route.ID]
-	switch {
-	case isKnown || m.Hop == nil:
-		return reason
-	case m.Hop.Scheme == "route": // An adapter answers for the names of its scheme.
-		reason = x.downReasonOfName(g, m)
-	default:
-		reason = x.downReasonOfHop(m)
+	if !isKnown && m.Hop != nil {
+		reason = x.findDownReason(g, m)
+		x.reasons[m.Route.ID] = reason
 	}
-	x.reasons[m.Route.ID] = reason
 	return reason
+}
+
+// findDownReason says why a route of g is down, or returns "". An address that depends on the message
+// counts as up.
+func (x *Roles) findDownReason(g *routetable.Group, m *routetable.Match) string {
+	switch {
+	case m.Hop == nil:
+		return ""
+	case m.Hop.Scheme != "route": // An adapter answers for the names of its scheme.
+		return x.downReasonOfHop(m)
+	case x.leadsStraightToAHopThatIsUp(m):
+		return ""
+	}
+	return x.downReasonOfName(g, m)
+}
+
+// leadsStraightToAHopThatIsUp answers for the usual route to a name with one lookup, at a fraction of the
+// cost of following all its routes.
+func (x *Roles) leadsStraightToAHopThatIsUp(name *routetable.Match) bool {
+	next := name.Hop.LookupName()
+	x.inner = x.table.Behind(name.Route, next).LookupUncached(x.inner[:0], next, nil)
+	for i := range x.inner {
+		for j := range x.inner[i].Matches {
+			m := &x.inner[i].Matches[j]
+			if m.Hop != nil && !m.Hop.IsName() && !m.Route.Optional && x.downReasonOfHop(m) == "" {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (x *Roles) downReasonOfHop(m *routetable.Match) string {

@@ -113,3 +113,27 @@ func TestSharesAreWhatChooseGives(t *testing.T) {
 		}
 	}
 }
+
+// A route that alone serves a name takes a shorter way to its role.
+func TestRolesOfSingleRoutes(t *testing.T) {
+	for lines, want := range map[string]string{
+		"q --> a":                                       "copy",
+		"q --> dead":                                    "down",
+		"q --> a ; optional":                            "optional",
+		"q --> a ; fallback":                            "fallback",
+		"q --> a ; mode=link":                           "active",
+		"q --> a ; mode=link-standby":                   "standby",
+		"q --> a\nq* --> b ; mode=link":                 "0%",
+		"q --> route:x\nx --> dead\nx --> a":            "copy",
+		"q --> route:x\nx --> route:y\ny --> a":         "copy",
+		"q --> route:x\nx --> a ; optional":             "down",
+		"q --> route:x ; optional\nx --> a":             "optional",
+		"q --> route:x\nx --> dead\n* --> a ; fallback": "down",
+	} {
+		table := tableOfLines(t, lines).Snapshot()
+		routes, _ := table.RowsOf("q", 1)
+		if got := pick.NewRoles(table, deadHosts).Of(routes[0]).String(); got != want {
+			t.Errorf("%q: got %s, want %s", lines, got, want)
+		}
+	}
+}
