@@ -129,8 +129,15 @@ func (c *routeCounts) activeTotals() map[uint64]downroute.Counts {
 		if r.isCaused {
 			continue
 		}
-		f := r.failures.read()
-		totals[r.id] = downroute.Counts{Matched: r.matched.Load(), Accepted: r.delivered.Load(), Failed: f.total()}
+		sum := downroute.Counts{Matched: r.matched.Load()}
+		for _, part := range [...]*routeCount{r.routeCount, r.caused.Load()} {
+			if part != nil {
+				f := part.failures.read()
+				sum.Accepted += part.delivered.Load()
+				sum.Failed += f.total()
+			}
+		}
+		totals[r.id] = sum
 	}
 	return totals
 }
