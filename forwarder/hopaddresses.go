@@ -21,6 +21,9 @@ func (hs *hopSet) failoverHop(endpoint *routetable.Hop) failover.Hop {
 // followAddresses keeps a hop that is not being dialled down for as long as its addresses are. No
 // copy then has to wait for a dial that fails again. The caller holds the lock.
 func (p *peer) followAddresses() {
+	if p.node.draining.Load() { // See markUndialledDown.
+		return
+	}
 	err := p.node.hops.addresses.Failure(endpointText(&p.endpoint))
 	wasDown := p.down.Swap(err != nil)
 	if wasDown != (err != nil) {

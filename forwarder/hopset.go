@@ -56,6 +56,18 @@ func (hs *hopSet) allPeers() []*peer {
 	return slices.Collect(maps.Values(hs.peers))
 }
 
+// markUndialledDown keeps copies from failing over to a hop that the node is not dialling. A node that
+// stops begins no new dial, so they would wait there although their own hop returns.
+func (hs *hopSet) markUndialledDown() {
+	for _, p := range hs.allPeers() {
+		p.mu.Lock()
+		if p.isHop() && !p.running {
+			p.down.Store(true)
+		}
+		p.mu.Unlock()
+	}
+}
+
 func peerKey(hop *routetable.Hop) string {
 	return fmt.Sprintf("%s|%q|%q|%t%t|%s|%d", hop.Scheme, hop.User, hop.Password, hop.HasUser, hop.HasPass, hop.Host, hop.Port)
 }

@@ -21,6 +21,7 @@ func (n *Node) Stop(ctx context.Context) {
 	n.StopListening()
 	n.cluster.local.leave()
 	n.draining.Store(true)
+	n.hops.markUndialledDown()
 	n.passing.links.Stop()
 	n.finishWork(ctx)
 	n.awaitOutcomes(ctx)
