@@ -101,6 +101,17 @@ var differences = []difference{
 		},
 	},
 	{
+		// A worker that restarts releases what it has taken ahead, and later jobs may overtake those.
+		line:     "At a router it prefetches 100 again",
+		measures: []string{reordered},
+		applies: func(w workload.Workload, tree, release workload.Counts) bool {
+			x := w.Workers
+			mayBeOvertaken := x.Count * x.Restarts * prefetch
+			isAtRouter := w.Path == workload.Router && x.Client == workload.Consume
+			return isAtRouter && tree.Failed < release.Failed && tree.Reordered <= release.Reordered+mayBeOvertaken
+		},
+	},
+	{
 		// The copy of a second rename took every other turn of the group, so one broker got all jobs. Now
 		// both brokers' workers hold jobs when their links end.
 		line:     "**A renamed address**",
