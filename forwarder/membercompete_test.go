@@ -247,7 +247,8 @@ func TestAClusterSharesJobsAsOneRouterDoes(t *testing.T) {
 
 func TestChoosingAmongMembersAllocatesNothing(t *testing.T) {
 	c := startCluster(t, 3, patient)
-	taken := make(chan struct{}, 2)
+	const burst = 20 // Under the race detector, pools lose some of their buffers with each flush.
+	taken := make(chan struct{}, burst)
 	for _, r := range c {
 		h := r.recv("jobs", asQueue)
 		h.conn.Do(func() { h.taken = taken })
@@ -256,14 +257,16 @@ func TestChoosingAmongMembersAllocatesNothing(t *testing.T) {
 	c.awaitAgreement()
 	in, payload := c[0].node.NewInlet(forwarder.InletOptions{}), encoded(t, body("jobs", 100))
 	done := func(forwarder.Outcome) {}
-	n := testing.AllocsPerRun(400, func() {
-		in.Send(payload, done)
-		in.Send(payload, done)
+	n := testing.AllocsPerRun(40, func() {
+		for range burst {
+			in.Send(payload, done)
+		}
 		in.Flush()
-		<-taken
-		<-taken
+		for range burst {
+			<-taken
+		}
 	})
-	if crossed := c[1].counter("received") + c[2].counter("received"); n > 2*allocationsAllowed || crossed == 0 {
-		t.Errorf("%v allocations for two messages, and %d have crossed", n, crossed)
+	if crossed := c[1].counter("received") + c[2].counter("received"); n > burst*allocationsAllowed || crossed == 0 {
+		t.Errorf("%v allocations for %d messages, and %d have crossed", n, burst, crossed)
 	}
 }
