@@ -5,7 +5,7 @@ import "github.com/fingerpost/fingerpost/internal/amqp/wire"
 // A sender may close its link while deliveries have no outcome yet. They belong to the session, and
 // rhea sends nothing more on it once the oldest is 2,048 deliveries old. So they are settled, without
 // an outcome. That must precede the answer to the detach, after which some clients take a disposition
-// for an error.
+// for an error. On a relayed link, only the far end settles.
 //
 // go-amqp is left out. Its Send reports success for such a settlement, and otherwise the link's end.
 

@@ -354,9 +354,6 @@ func (l *Link) SendDetach(closed bool, e *wire.Error) {
 	if !l.decided {
 		l.AnswerRelayed(l.refusal())
 	}
-	if l.peerDetached && closed {
-		l.settleAbandoned()
-	}
 	l.session.flush()
 	l.closing = true
 	if c := l.session.conn; c.IsOpen() {
