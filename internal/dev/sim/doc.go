@@ -88,7 +88,7 @@
 // Link routes promise this:
 //
 //   - Outcomes are the broker's, except for an anonymous message that cannot be passed, and inside a transaction
-//     that then fails.
+//     that then fails. Message routes settle a closed link's messages without an outcome; passed links do not.
 //   - Bytes, tags and order are unchanged. Brokers get no more credit than the client has given.
 //   - Each message and each acknowledgement arrives once, also across a move, unless a break on its own path may
 //     have swallowed it. Only its client's closing detach deletes a durable subscription.

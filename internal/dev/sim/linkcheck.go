@@ -400,6 +400,7 @@ func (w *linkWorld) checkOutcomeOf(p *parcel) {
 		w.fail(linksFollow, "refused", p, "is %s, although its link has message routes", describeState(p.outcome))
 	case hasNotLanded && wire.PeekState(outcome) == wire.Rejected && p.mayBeRefused():
 	case p.mayBeRouted() && !isAccepted(outcome) && w.mayFailByRoute(p):
+	case p.mayBeRouted() && len(outcome) == 0 && p.link.isClosed: // Message routes settle what a closed link leaves.
 	default:
 		w.fail(brokersOutcomes, "made up", p, "is %s, and no broker has said so", describeState(p.outcome))
 	}
