@@ -174,11 +174,32 @@ var differences = []difference{
 		line:     "**A full queue behind a router makes no dead letter.**",
 		measures: []string{attempts},
 		applies: func(w workload.Workload, tree, release workload.Counts) bool {
-			x := w.Workers
-			madeDeadLetters := x.TargetCapacity > 0 && x.DeadLetter && w.Product == workload.RabbitMQ
-			return madeDeadLetters && tree.Attempts <= release.Attempts+linkEnds(w)*w.Jobs()
+			return madeDeadLetters(w) && tree.Attempts <= release.Attempts+linkEnds(w)*w.Jobs()
 		},
 	},
+	{
+		// Only a job that was lost as a dead letter may now arrive late, or twice.
+		line:     "**A full queue behind a router makes no dead letter.**",
+		measures: []string{reordered, doubled},
+		applies: func(w workload.Workload, tree, release workload.Counts) bool {
+			saved := release.Lost - tree.Lost
+			return madeDeadLetters(w) && tree.Reordered <= release.Reordered+saved && tree.Doubled <= release.Doubled+saved
+		},
+	},
+	{
+		// A job that never reached a queue now does, and may use up its attempts there.
+		line:     "**A hop that restarts gets its messages back,**",
+		measures: []string{attempts},
+		applies: func(w workload.Workload, tree, release workload.Counts) bool {
+			saved := release.Dropped + release.Failed - tree.Dropped - tree.Failed
+			return hasStandbyDown(w) && tree.Attempts <= release.Attempts+saved*w.Product.Attempts()
+		},
+	},
+}
+
+// madeDeadLetters reports whether Forward meets a full queue that gives no reason, and has a dead letter.
+func madeDeadLetters(w workload.Workload) bool {
+	return w.Workers.TargetCapacity > 0 && w.Workers.DeadLetter && w.Product == workload.RabbitMQ
 }
 
 // linkEnds returns how often a worker's link may end.

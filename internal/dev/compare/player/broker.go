@@ -160,9 +160,8 @@ func (b *broker) remove(e *entry) { b.world.ledger.noteQueued(numberOf(e.message
 
 // requeue puts a job back in its old place, or gives it up at the delivery limit.
 func (b *broker) requeue(e *entry, hasFailed bool) {
-	limit := uint32(10)
+	limit := uint32(b.product.Attempts())
 	if b.product == workload.RabbitMQ {
-		limit = 20
 		hasFailed = true
 	}
 	if hasFailed {

@@ -52,6 +52,14 @@ const (
 	RabbitMQ Product = "RabbitMQ"                // gives a job 20 attempts, and counts a release as one
 )
 
+// Attempts returns how often the product delivers a job before it gives it up.
+func (p Product) Attempts() int {
+	if p == RabbitMQ {
+		return 20
+	}
+	return 10
+}
+
 // Sender is a client with one session. It reconnects, but sends no job twice.
 type Sender struct {
 	Start      time.Duration
