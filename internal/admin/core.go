@@ -46,7 +46,8 @@ type Core struct {
 
 	mu        sync.Mutex // guards the fields below; a leaf lock
 	providers []Provider
-	homes     []string // the names of the listeners' homes; only appended to
+	answerers map[string]func(question []byte) []byte // by subject; see AnswerMembers
+	homes     []string                                // the names of the listeners' homes; only appended to
 	loads     loads
 	held      []*heldSnapshot
 	diffs     []*heldDiff
@@ -85,6 +86,7 @@ func New(t *routetable.Table, o Options) *Core {
 	}
 	c := &Core{table: t, shared: t, options: o, survey: survey.New(o.Now())}
 	c.batches.New = func() any { return new(batch) }
+	c.answerers = map[string]func([]byte) []byte{}
 	c.born.base = t.Revision()
 	c.unwatch = t.OnPackedChange(c.noteChange)
 	c.providers = []Provider{&tableEntity{c}, &routerEntity{core: c, started: o.Now()}}

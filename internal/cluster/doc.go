@@ -36,6 +36,7 @@
 //	loops.go      keeps loops through globs out of the log, which older releases do not refuse
 //	key.go        the private key of a member, whose public key is on the roster
 //	survey.go     questions to all members; entity.go offers them at the management endpoint
+//	questions.go  the questions that other packages put to the members
 //	addresses.go  the members' surveys of the addresses that passed links use
 //	clients.go    the members' clients of a broker that is being retired
 //	routing.go    what a report says of the member's AMQP connections and settings

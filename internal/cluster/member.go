@@ -163,6 +163,7 @@ func (m *Member) Start(conn *nats.Conn, advertise string, setMembers func(key ed
 		}
 	}))
 	keep(m.log.Listen(topicReport, m.answerReport))
+	keep(m.log.ListenInPieces(topicReport, m.answerQuestion))
 	keep(m.log.ListenInPieces(topicAddresses, m.answerAddresses))
 	keep(m.log.Listen(topicClients, m.answerClients))
 	keep(m.log.Listen(topicClaim, m.noteClaim))

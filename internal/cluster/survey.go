@@ -37,6 +37,11 @@ type question struct {
 	Compare  bool   `cbor:"4,keyasint,omitempty"`
 	Revision uint64 `cbor:"5,keyasint,omitempty"`
 	EditedAt int64  `cbor:"6,keyasint,omitempty"`
+
+	// A question with a Subject is one of admin.AskMembers, and wants no report; see questions.go.
+	Subject string `cbor:"7,keyasint,omitempty"`
+	Data    []byte `cbor:"8,keyasint,omitempty"`
+	Asker   string `cbor:"9,keyasint,omitempty"` // the asker's Member.instance
 }
 
 // Report is a router's description of its own state.
@@ -121,16 +126,21 @@ func (m *Member) report(q question) Report {
 
 func (m *Member) answerReport(data []byte) []byte {
 	var q question
-	if cbor.Unmarshal(data, &q) != nil {
+	if cbor.Unmarshal(data, &q) != nil || q.Subject != "" {
 		return nil
 	}
+	m.awaitPosition(q.Applied)
+	return marshal(m.report(q))
+}
+
+// awaitPosition waits briefly until this member has applied as much of the log as the asker.
+func (m *Member) awaitPosition(applied uint64) {
 	const step = 2 * time.Millisecond
 	for end := time.Now().Add(surveyTimeout / 3); time.Now().Before(end); time.Sleep(step) {
-		if s := m.Status(); s.State != StateOK || s.Applied >= q.Applied {
-			break
+		if s := m.Status(); s.State != StateOK || s.Applied >= applied {
+			return
 		}
 	}
-	return marshal(m.report(q))
 }
 
 // survey returns the reports of the routers that answer, starting with this router's. It ends when

@@ -1,0 +1,84 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/fxamacker/cbor/v2"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+// The questions of admin.AskMembers are sent on the topic of reports. A release that does not know them
+// answers with its report, so it is told from a silent member without a wait.
+
+// answerPiece is a part of a member's answer. A Report can be read as an answerPiece that has only Peer.
+type answerPiece struct {
+	Peer    Peer   `cbor:"1,keyasint"`
+	Data    []byte `cbor:"100,keyasint,omitempty"`
+	HasMore bool   `cbor:"101,keyasint,omitempty"`
+}
+
+// answerQuestion has a subscription of its own, so that a long answer delays no report.
+func (m *Member) answerQuestion(data []byte, reply func([]byte)) {
+	var q question
+	if cbor.Unmarshal(data, &q) != nil || q.Subject == "" || q.Asker == m.instance {
+		return
+	}
+	m.awaitPosition(q.Applied)
+	rest := admin.LocalAnswer(m.core, q.Subject, q.Data)
+	for len(rest) > pieceBytes {
+		reply(marshal(answerPiece{Peer: m.self, Data: rest[:pieceBytes], HasMore: true}))
+		rest = rest[pieceBytes:]
+	}
+	reply(marshal(answerPiece{Peer: m.self, Data: rest}))
+}
+
+// Name implements admin.QuestionLog.
+func (m *Member) Name() string { return m.options.Name }
+
+// AskOthers implements admin.QuestionLog.
+func (m *Member) AskOthers(subject string, data []byte) []admin.MemberAnswer[[]byte] {
+	select {
+	case <-m.started:
+	case <-m.ctx.Done():
+		return nil
+	}
+	others := slices.DeleteFunc(m.members(), func(p Peer) bool { return p.NodeID == m.self.NodeID })
+	if len(others) == 0 {
+		return nil
+	}
+	slices.SortFunc(others, func(a, b Peer) int { return strings.Compare(a.Name, b.Name) })
+	answers := make([]admin.MemberAnswer[[]byte], len(others))
+	for i, p := range others {
+		answers[i] = admin.MemberAnswer[[]byte]{Member: p.Name, Absence: admin.AbsenceSilent}
+	}
+	ctx, cancel := context.WithTimeout(m.ctx, surveyTimeout)
+	defer cancel()
+	q := question{Applied: m.Status().Applied, Asker: m.instance, Subject: subject, Data: data}
+	m.log.Ask(ctx, topicReport, marshal(q), func(data []byte) {
+		var x answerPiece
+		if cbor.Unmarshal(data, &x) != nil {
+			return
+		}
+		if i := slices.IndexFunc(others, func(p Peer) bool { return p.NodeID == x.Peer.NodeID }); i >= 0 {
+			addPiece(&answers[i], x)
+		}
+		if !slices.ContainsFunc(answers, func(a admin.MemberAnswer[[]byte]) bool { return a.Absence == admin.AbsenceSilent }) {
+			cancel()
+		}
+	})
+	return answers
+}
+
+func addPiece(a *admin.MemberAnswer[[]byte], x answerPiece) {
+	a.Answer = append(a.Answer, x.Data...)
+	switch {
+	case x.HasMore:
+	case len(a.Answer) == 0:
+		a.Absence = admin.AbsenceOlder
+	default:
+		a.Absence = ""
+	}
+}
