@@ -148,6 +148,7 @@ func (x *memberConn) follow(all *membership) (wasUp bool, err error) {
 				delete(unconfirmed, y.ID)
 			}
 			if isFirst {
+				n.cluster.noteRoutesArriving(x.name)
 				n.passing.links.ForgetTemporaries(x.name)
 				isFirst = false
 			}

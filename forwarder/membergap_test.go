@@ -278,6 +278,39 @@ func TestAMemberThatHasNotJoinedAcceptsNothingForWantOfAReceiver(t *testing.T) {
 	})
 }
 
+func TestAMessageThatWaitedForAMembersRoutesMakesNoGap(t *testing.T) {
+	for name, c := range map[string]struct {
+		address string
+		lose    func(*pair) // makes a lose b's routes
+	}{
+		"after a restart":                {"topic:t", func(p *pair) { p.restart(0, false) }},
+		"after the member was forgotten": {"work", func(*pair) { pass(45 * time.Second) }},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			p := startPair(t, forwarder.Options{})
+			subscriber, worker := p.cluster[1].accepting("topic:t"), p.cluster[1].recv("work", asQueue).accepts()
+			p.awaitAgreement()
+			p.network.isSplit.Store(true)
+			c.lose(p)
+			a := p.cluster[0]
+			s := a.send(c.address)
+			x := s.put(body("", 1), false)
+			if pass(3 * time.Second); x.answers != 0 {
+				t.Fatalf("the message has ended %s", x)
+			}
+
+			// The message finds b's routes before a has noted that they are complete.
+			defer a.table.OnChange(func(routetable.Change) { a.node.Recheck() })()
+			p.network.isSplit.Store(false)
+			got := s.outcome(x)
+			pass(time.Second)
+			if arrived := subscriber.arrived() + worker.arrived(); got != "accepted" || arrived != 1 || subscriber.ending() != "" {
+				t.Errorf("got %s, %d messages, and %q", got, arrived, subscriber.ending())
+			}
+		})
+	}
+}
+
 func TestAMemberThatShutsDownSendsItsClientsAway(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		p := startPair(t, forwarder.Options{})

@@ -13,7 +13,8 @@ import "github.com/fingerpost/fingerpost/forwarder/internal/cause"
 // A gap is caused by routing a message while another member's routes are missing. It is recorded once
 // for each such absence, so that this router can tell that member even after a restart. For example,
 // c has crashed, and a has removed its routes. The next message at a waits for one write to the disk.
-// Later messages take the fast path again, on which they only compare a time.
+// Later messages take the fast path again, on which they only compare a time. If c's routes are just
+// arriving, the first message waits for them instead, and causes no gap.
 
 // These values of fastPathUntil are not times.
 const (
@@ -151,7 +152,9 @@ func (l *inboundLink) judgeForMembers(d *delivery, p *plan) memberVerdict {
 	c.holdsAll = x.holdsAll(at, p.hops.receiver)
 	verdict := c.verdict()
 	if verdict == memberRoutes && c.mayCauseGap() {
-		if isStored := x.noteRouting(); !isStored {
+		if c.mayHold() && x.canAvoidGap(at) {
+			verdict = memberHoldsBriefly
+		} else if isStored := x.noteRouting(); !isStored {
 			verdict = c.verdictBeforeStore(x.cannotStore)
 		}
 	}
