@@ -39,8 +39,8 @@ func (r *router) outcomeBeside(m *wire.Message) string {
 	return s.outcome(x)
 }
 
+// The clock is simulated, because the error must follow the release within its grace period.
 func TestAMessageThatIsReleasedBeforeAnErrorBreaksTheSharedLinkOnce(t *testing.T) {
-	t.Parallel()
 	for name, c := range map[string]struct {
 		how     failure
 		size    int
@@ -53,8 +53,7 @@ func TestAMessageThatIsReleasedBeforeAnErrorBreaksTheSharedLinkOnce(t *testing.T
 		"it is large":         {how: endsLink(wire.CondInvalidField), size: 3 * mib / 2},
 		"it has a standby":    {how: endsLink(wire.CondInvalidField), standby: true},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runSimulated(t, name, func(t *testing.T) {
 			b := startBroker(t, releasesBad(c.how))
 			r := start(t, forwarder.Options{Name: "r"})
 			r.rows(row{"JOBS", b.url + "/q", pick(routetable.PickFirst)})
