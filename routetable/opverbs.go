@@ -85,9 +85,16 @@ func (t *Table) LoadFile(f *File, mode LoadMode, cols ...Column) (Change, error)
 
 // Op returns the op that loads the file.
 func (f *File) Op(mode LoadMode) Op {
+	routes := f.Routes
+	if f.snapshot != nil { // The records of a PackedFile belong to its table, so a load cannot adopt them.
+		routes = make([]Route, f.Len())
+		for i := range routes {
+			f.at(i, &routes[i])
+		}
+	}
 	return Op{
 		Verb:     VerbLoad,
-		Routes:   f.Routes,
+		Routes:   routes,
 		compiled: f.compiled,
 		once:     f.once,
 		records:  f.distinct,
