@@ -267,6 +267,9 @@ func (r *fileRoute) column(name, value string, at place) error {
 	if c := findColumn(name); c != nil && r.op.Columns&c.set != 0 {
 		return at.errorf("%s is listed twice", name)
 	}
+	if kindOfKey(name) == numberColumn {
+		value = wholeNumber(value) // Programs such as pandas write 95 as 95.0.
+	}
 	if err := SetColumn(&r.op, name, value); err != nil {
 		return at.errorf("%s", err)
 	}

@@ -277,8 +277,6 @@ func (f *File) csvCell(r *fileRoute, key, cell string, at place) (err error) {
 		r.address = at
 		r.hasAddress = true
 		return nil
-	case kindOfKey(key) == numberColumn:
-		cell = wholeNumber(cell)
 	case isFlag(key) && (strings.EqualFold(cell, "yes") || cell == "1"):
 		cell = "true"
 	case isFlag(key) && (strings.EqualFold(cell, "no") || cell == "0"):
