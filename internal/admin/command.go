@@ -51,7 +51,10 @@ type Replace struct {
 type ReplaceAll struct {
 	Pattern   string
 	Addresses []string
-	Mode      routetable.Mode
+
+	// Route and Columns give the columns of every new route.
+	Route   routetable.Route
+	Columns routetable.ColumnSet
 }
 
 // Delete deletes one configured route, or one learned route of Origin.
@@ -220,8 +223,12 @@ func (c ReplaceAll) plan(*routetable.Snapshot) ([]routetable.Op, error) {
 	if err := checkUnmasked(c.Pattern, c.Addresses...); err != nil {
 		return nil, err
 	}
-	op := routetable.Op{Verb: routetable.VerbReplaceAll, Route: routetable.NewRoute(c.Pattern, ""), Addresses: c.Addresses}
-	op.Route.Mode = c.Mode
+	op := routetable.Op{Verb: routetable.VerbReplaceAll, Route: routetable.NewRoute("", ""), Addresses: c.Addresses}
+	if c.Columns != 0 {
+		op.Route = c.Route
+		op.Columns = c.Columns
+	}
+	op.Route.Pattern = c.Pattern
 	return []routetable.Op{op}, nil
 }
 

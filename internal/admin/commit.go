@@ -152,6 +152,8 @@ func historyText(cmd Command) string {
 		}
 	case Split:
 		return cmd.words()
+	case undo:
+		return "undo " + shellword.QuoteDouble(cmd.pattern)
 	case Renew:
 		return cmd.Words
 	case SetObject:

@@ -36,6 +36,8 @@ func CheckWhens(cmd Command, s *routetable.Snapshot) error {
 		return checkWhen(&cmd.Route, s)
 	case Replace:
 		return checkWhen(&cmd.Route, s)
+	case ReplaceAll:
+		return checkWhen(&cmd.Route, s)
 	case Set:
 		return checkWhen(&cmd.Route, s)
 	case Load:

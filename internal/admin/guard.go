@@ -18,6 +18,8 @@ func isGuarded(cmd Command) bool {
 		return !cmd.Force
 	case Rollback:
 		return !cmd.Force
+	case undo:
+		return true
 	case LoadFiles:
 		return slices.ContainsFunc(cmd.Ops, func(op routetable.Op) bool { return op.Verb == routetable.VerbLoad })
 	}

@@ -294,7 +294,10 @@ func (a args) replaceAll() (Command, error) {
 	if len(c.Addresses) == 0 {
 		return nil, refuse(StatusBadRequest, "addresses: empty: use DELETE-PATTERN to delete all routes of a pattern")
 	}
-	c.Mode, err = a.mode()
+	op := routetable.Op{Route: routetable.NewRoute(pattern, "")}
+	err = a.columns(&op)
+	c.Route = op.Route
+	c.Columns = op.Columns
 	return c, err
 }
 

@@ -1,6 +1,10 @@
 package admin
 
-import "github.com/fingerpost/fingerpost/routetable"
+import (
+	"iter"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
 
 // The bounds of a HISTORY of one pattern.
 const (
@@ -14,26 +18,10 @@ const (
 
 // patternHistory returns the recent changes of a pattern's routes, newest first. Each entry also has
 // rows, the pattern's differences, and their total. The first has before, the pattern's configured
-// routes before that change, from which a client can undo it without touching other patterns.
+// routes before that change.
 func (c *Core) patternHistory(caller Caller, pattern string, limit int) []any {
 	list := []any{}
-	var later, work int
-	for _, r := range c.shared.History(0, maxHistory) {
-		later += 1 + r.Added + r.Removed + r.Updated
-		work += later
-		if work > patternHistoryWork || len(list) == min(limit, maxPatternChanges) {
-			break
-		}
-		diff, err := c.shared.PackedDiff(r.Revision-1, r.Revision)
-		if err != nil {
-			break // The history cannot restore this revision, or any older one.
-		}
-		diff.DeleteFunc(func(d routetable.Difference) bool {
-			return !hasPattern(d.Before, pattern) && !hasPattern(d.After, pattern)
-		})
-		if diff.Len() == 0 {
-			continue
-		}
+	for r, diff := range c.changesOf(pattern) {
 		rows := make([]any, min(diff.Len(), maxPatternRows))
 		for i := range rows {
 			rows[i], _ = c.differenceMap(caller, new(diff.At(i)))
@@ -47,8 +35,35 @@ func (c *Core) patternHistory(caller Caller, pattern string, limit int) []any {
 			}
 		}
 		list = append(list, entry)
+		if len(list) == min(limit, maxPatternChanges) {
+			break
+		}
 	}
 	return list
+}
+
+// changesOf yields the recent changes of a pattern's routes, newest first, each with the pattern's differences.
+func (c *Core) changesOf(pattern string) iter.Seq2[routetable.Revision, *routetable.PackedDiff] {
+	return func(yield func(routetable.Revision, *routetable.PackedDiff) bool) {
+		var later, work int
+		for _, r := range c.shared.History(0, maxHistory) {
+			later += 1 + r.Added + r.Removed + r.Updated
+			work += later
+			if work > patternHistoryWork {
+				return
+			}
+			diff, err := c.shared.PackedDiff(r.Revision-1, r.Revision)
+			if err != nil {
+				return // The history cannot restore this revision, or any older one.
+			}
+			diff.DeleteFunc(func(d routetable.Difference) bool {
+				return !hasPattern(d.Before, pattern) && !hasPattern(d.After, pattern)
+			})
+			if diff.Len() > 0 && !yield(r, diff) {
+				return
+			}
+		}
+	}
 }
 
 func hasPattern(r *routetable.Route, pattern string) bool { return r != nil && r.Pattern == pattern }

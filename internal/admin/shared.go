@@ -83,7 +83,7 @@ func (c mirror) plan(*routetable.Snapshot) ([]routetable.Op, error) { return one
 func scopeOf(cmd Command) (shared, local bool) {
 	origin := routetable.OriginSystem
 	switch cmd := cmd.(type) {
-	case Add, Insert, Replace, ReplaceAll, Split, Load, Rollback, SetObject:
+	case Add, Insert, Replace, ReplaceAll, Split, Load, Rollback, undo, SetObject:
 		return true, false
 	case Renew:
 		return len(cmd.Objects) > 0, len(cmd.Objects) == 0
@@ -173,6 +173,8 @@ func (c *Core) proposalOf(caller Caller, cmd Command) Proposal {
 	case Renew:
 		p.IfRevision = x.IfRevision
 		cmd = Renew{Objects: x.Objects}
+	case undo:
+		p.ReadsTable = true
 	case SetObject:
 		p.ReadsTable = x.Check != nil
 	}

@@ -66,8 +66,7 @@ func (c *Core) fileRouteReplacedBy(cmd Command, batch []Command) *routetable.Rou
 }
 
 func (c *Core) configuredRoutes(pattern string) []*routetable.Route {
-	routes, _ := c.table.Snapshot().RowsOf(pattern, maxPatternRoutes)
-	return slices.DeleteFunc(routes, func(r *routetable.Route) bool { return !routetable.Configured(r.Origin) })
+	return configuredRoutesOf(c.table.Snapshot(), pattern, maxPatternRoutes)
 }
 
 // addsPattern reports whether one of the commands adds a route with the pattern.

@@ -58,6 +58,7 @@ var tableOperations = map[string]tableOperation{
 	"BACKLOG":       {RoleViewer, false, false, (*Core).handleBacklog},
 	"FEATURES":      {RoleViewer, false, false, (*Core).handleFeatures},
 	"ROLLBACK":      {RoleOperator, true, false, (*Core).handleRollback},
+	"UNDO":          {RoleOperator, true, false, (*Core).handleUndo},
 	"WATCH":         {RoleViewer, false, false, nil},   // handleTable passes the whole request to handleWatch
 	"TRACE":         {RoleOperator, false, false, nil}, // handled likewise by handleTrace
 }
@@ -87,7 +88,9 @@ func (c *Core) change(caller Caller, cmd Command, dryRun bool, warnings fileWarn
 		return answer{}, err
 	}
 	a := warnings.answer(caller, ch)
-	c.addNewWarnings(a, before, c.table.Snapshot())
+	after := c.table.Snapshot()
+	addWarnings(a.body.(map[string]any), EditWarnings(cmd, before, after, ch.Warnings)...)
+	c.addNewWarnings(a, before, after)
 	c.warnOfLinkHops(a, ch)
 	c.newLinkReview(before).warn(a, ch)
 	return a, nil
@@ -376,7 +379,7 @@ func (c *Core) handleLint(caller Caller, _ args) (answer, error) {
 	body := map[string]any{"warnings": list}
 	// Advice has a key of its own, because it does not fail a check.
 	var advice []any
-	for _, w := range guard.MissingStandbys(s, c.homeNames()) {
+	for _, w := range append(guard.MissingStandbys(s, c.homeNames()), MixedPicks(s)...) {
 		if len(advice) < maxChangeRows {
 			advice = append(advice, caller.shownWarning(w))
 		}

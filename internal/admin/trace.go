@@ -226,7 +226,8 @@ type TraceFilter struct {
 	ID       string // if not empty, only messages with this id
 }
 
-func (f TraceFilter) takes(m *TracedMessage) bool {
+// Takes reports whether a record passes the filter.
+func (f TraceFilter) Takes(m *TracedMessage) bool {
 	if f.ID != "" && m.ID != f.ID {
 		return false
 	}
@@ -241,7 +242,7 @@ func SetTraceFilter(t *Trace, f TraceFilter) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.filter = f
-	t.waiting = slices.DeleteFunc(t.waiting, func(m *TracedMessage) bool { return !f.takes(m) })
+	t.waiting = slices.DeleteFunc(t.waiting, func(m *TracedMessage) bool { return !f.Takes(m) })
 	t.bytes = 0
 	for _, m := range t.waiting {
 		t.bytes += m.size()
@@ -277,7 +278,7 @@ func (t *Trace) Add(m *TracedMessage) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !t.filter.takes(m) || !t.admitLocked() {
+	if !t.filter.Takes(m) || !t.admitLocked() {
 		return
 	}
 	t.waiting = append(t.waiting, m)

@@ -47,10 +47,15 @@ func (c *Core) handleTrace(caller Caller, q request) (answer, error) {
 	case q.replyTo == "":
 		return answer{}, refuse(StatusBadRequest, "reply-to: missing: give the address that the trace goes to")
 	}
+	failures, err := a.flag("failures")
+	if err != nil {
+		return answer{}, err
+	}
 	t, err := c.traces.Start(caller, pattern)
 	if err != nil {
 		return answer{}, err
 	}
+	SetTraceFilter(t, TraceFilter{Failures: failures})
 	return answer{status: StatusOK, trace: &traceFeed{Trace: t, replyTo: q.replyTo, id: q.id}}, nil
 }
 

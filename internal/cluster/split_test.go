@@ -50,3 +50,17 @@ func TestAnEditThatAWatchedFileWouldDefeatIsRefused(t *testing.T) {
 		t.Errorf("a route beside the file's: %v", err)
 	}
 }
+
+func TestAnyMemberUndoesTheEditOfAnother(t *testing.T) {
+	t.Parallel()
+	all := startMembers(t, newNATS(t), "a", "b")
+	a, b := all[0], all[1]
+	a.add("other")
+	a.add("pay") // b need not have seen it.
+	if _, err := admin.Call(b.core, operator, admin.Request{Operation: "UNDO", Arguments: map[string]any{"pattern": "pay"}}); err != nil {
+		t.Fatal(err)
+	}
+	for _, member := range all {
+		member.expect("other")
+	}
+}

@@ -52,7 +52,7 @@ func completersOf(command string) []completer {
 	switch command {
 	case "explain", "recv", "send":
 		return []completer{offerName, offerNothing}
-	case "delete-pattern", "list", "survey", "trace":
+	case "delete-pattern", "history", "list", "survey", "trace", "undo":
 		return []completer{offerPattern, offerNothing}
 	case "delete", "set":
 		return []completer{offerPattern, offerOwnAddress, offerNothing}

@@ -160,7 +160,7 @@ func (r *run) root() *cobra.Command {
 	root.AddCommand(
 		listCommand(r), r.warnOfPasted(explainCommand(r)),
 		loadCommand(r), storeCommand(r), applyCommand(r),
-		diffCommand(r), historyCommand(r), rollbackCommand(r), watchCommand(r), traceCommand(r),
+		diffCommand(r), historyCommand(r), rollbackCommand(r), undoCommand(r), watchCommand(r), traceCommand(r),
 		testCommand(r), lintCommand(r), ruleCommand(r), clusterCommand(r), componentCommand(r), sourceCommand(r),
 		r.warnOfPasted(sendCommand(r)), r.warnOfPasted(recvCommand(r)), statusCommand(r), stateCommand(r), userCommand(r),
 		connectionsCommand(r), linksCommand(r), peersCommand(r), hopsCommand(r), surveyCommand(r), unroutedCommand(r), topCommand(r), benchCommand(r), benchRelayCommand(r), relayVerbs(r),

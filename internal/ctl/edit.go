@@ -15,7 +15,7 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// columnFlag is one of the COLUMNS of add, insert, set and replace.
+// columnFlag is one of the COLUMNS of add, insert, set, replace and replace-all.
 type columnFlag struct {
 	name, usage string
 	bare        bool // may be given without a value, meaning true
@@ -103,7 +103,7 @@ func editCommands(sink func(context.Context, edit) error) []*cobra.Command {
 		}
 	}
 
-	var addColumns, insertColumns, setColumns, replaceColumns func() map[string]any
+	var addColumns, insertColumns, setColumns, replaceColumns, replaceAllColumns func() map[string]any
 	add := verb("add PATTERN ADDRESS", "append a route", "ADD", cobra.ExactArgs(2), func(argv []string) (map[string]any, error) {
 		return rowArguments(argv, addColumns()), nil
 	})
@@ -150,8 +150,13 @@ func editCommands(sink func(context.Context, edit) error) []*cobra.Command {
 		for _, a := range argv[1:] {
 			addresses = append(addresses, text(a))
 		}
-		return map[string]any{"pattern": text(argv[0]), "addresses": addresses}, nil
+		m := replaceAllColumns()
+		m["pattern"] = text(argv[0])
+		m["addresses"] = addresses
+		return m, nil
 	})
+	replaceAllColumns = addColumnFlags(replaceAll.Flags())
+
 	split := verb("split PATTERN ADDRESS=SHARE...",
 		"share the messages of a pattern among addresses, as for a canary", "SPLIT", cobra.MinimumNArgs(2), splitArguments)
 	del := verb("delete PATTERN ADDRESS", "delete one route", "DELETE-ROUTE", cobra.ExactArgs(2), func(argv []string) (map[string]any, error) {
@@ -159,7 +164,6 @@ func editCommands(sink func(context.Context, edit) error) []*cobra.Command {
 	})
 	addOrigin(del)
 	del.Flags().String("mode", "", "the route's `MODE`, if a standby route shares its address")
-	replaceAll.Flags().String("mode", "", "the `MODE` of the new routes")
 	deletePattern := verb("delete-pattern PATTERN", "delete all routes of a pattern", "DELETE-PATTERN", cobra.ExactArgs(1), func(argv []string) (map[string]any, error) {
 		return map[string]any{"pattern": text(argv[0])}, nil
 	})
@@ -255,6 +259,13 @@ func (e edit) check() error {
 	return nil
 }
 
+// replacesAllWithColumns reports whether the edit is a replace-all with a column other than mode.
+func (e edit) replacesAllWithColumns() bool {
+	return e.operation == "REPLACE-ALL" && slices.ContainsFunc(columnFlags, func(c columnFlag) bool {
+		return c.name != "mode" && e.arguments[admin.AttributeName(c.name)] != nil
+	})
+}
+
 func (e edit) wrong(err error) error {
 	return usage("%s: %v", verbOf(e.operation), err)
 }
@@ -345,6 +356,9 @@ func (r *run) printResult(x result) error {
 	return r.print(value, func(p *printer) {
 		for _, w := range x.Warnings {
 			p.line("warning: " + w)
+		}
+		if x.Undone > 0 {
+			p.line(fmt.Sprintf("this takes back revision %d", x.Undone))
 		}
 		if isPlan {
 			p.line(fmt.Sprintf("to make just this change, give --if-revision %d", x.Revision))

@@ -73,6 +73,7 @@ type loadOptions struct {
 // result is what a change did.
 type result struct {
 	Revision uint64   `json:"revision,omitempty"` // a file has none
+	Undone   uint64   `json:"undone,omitempty"`   // the revision that an undo takes back
 	Added    int      `json:"added"`
 	Removed  int      `json:"removed"`
 	Updated  int      `json:"updated"`

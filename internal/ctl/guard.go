@@ -28,6 +28,8 @@ func explainUndoneMove(c *cobra.Command, err error) error {
 		}
 		f.details = append(f.details, cell(line))
 	}
-	f.details = append(f.details, "With --force, "+c.Name()+" goes on all the same, and messages may be left behind.")
+	if c.Flags().Lookup("force") != nil {
+		f.details = append(f.details, "With --force, "+c.Name()+" goes on all the same, and messages may be left behind.")
+	}
 	return f
 }

@@ -77,11 +77,11 @@ func TestAnUnknownCommandGetsASuggestion(t *testing.T) {
 		"routes":                       "list",
 		"rm":                           "delete",
 		"remove orders amqp://a":       "delete",
-		"undo":                         "rollback",
+		"revert":                       "rollback or undo",
 		"rolback 3":                    "rollback",
 		"--url amqp://a stauts":        "status",
 		"-o json rm orders --dry-run":  "delete",
-		"help undo":                    "rollback",
+		"help revert":                  "rollback or undo",
 		"user rm alice --users u.yaml": "remove",
 		"cluster stauts":               "status",
 	} {

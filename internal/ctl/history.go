@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,6 +22,10 @@ type revision struct {
 	Updated  int    `json:"updated"`
 	Objects  int    `json:"objects,omitempty"` // the number of changed objects
 	Gone     bool   `json:"gone,omitempty"`    // the revision can no longer be rolled back to
+
+	// In the history of one pattern, these are its first differences and the number of all.
+	Rows  []differenceRow `json:"rows,omitempty"`
+	Total int             `json:"total,omitempty"`
 }
 
 // who returns the user and the source of a change. A change by the router itself has neither.
@@ -49,15 +54,18 @@ func (x revision) changes() string {
 func historyCommand(r *run) *cobra.Command {
 	limit := 50
 	c := &cobra.Command{
-		Use:   "history",
-		Short: "list the changes of the table, newest first",
-		Args:  arguments(cobra.NoArgs),
-		RunE: func(c *cobra.Command, _ []string) error {
+		Use:   "history [PATTERN]",
+		Short: "list the changes of the table or of one pattern, newest first",
+		Args:  arguments(cobra.MaximumNArgs(1)),
+		RunE: func(c *cobra.Command, argv []string) error {
 			if limit < 1 || limit > 10_000 {
 				return usage("--limit %d: a number from 1 to 10000", limit)
 			}
 			if r.file != "" {
 				return errNeedsRouter()
+			}
+			if len(argv) > 0 {
+				return r.patternHistory(c.Context(), argv[0], limit)
 			}
 			ed, err := r.editor(c.Context(), true)
 			if err != nil {
@@ -75,6 +83,58 @@ func historyCommand(r *run) *cobra.Command {
 	return c
 }
 
+// patternHistory prints the recent changes of one pattern, each with the differences of its routes.
+func (r *run) patternHistory(ctx context.Context, pattern string, limit int) error {
+	p := &pasteReader{run: r}
+	defer p.close()
+	t, request, err := p.openPattern(ctx, "HISTORY", pattern)
+	if err != nil {
+		return err
+	}
+	request["limit"] = int32(limit)
+	a, err := t.ask(ctx, "HISTORY", request)
+	if err != nil {
+		return err
+	}
+	list := []revision{}
+	for _, v := range plainList(a.body) {
+		m, _ := v.(map[string]any)
+		if m["rows"] == nil {
+			return failure("history: the router is too old to list the changes of one pattern: upgrade it, or leave the pattern out")
+		}
+		x := readRevision(m)
+		x.Total = int(wholeOr(m["total"], 0))
+		if x.Rows, err = readDifferenceRows(nil, m["rows"]); err != nil {
+			return err
+		}
+		list = append(list, x)
+	}
+	return r.print(list, func(p *printer) { drawPatternHistory(p, list) })
+}
+
+func drawPatternHistory(p *printer, list []revision) {
+	if len(list) == 0 {
+		p.line("no recent changes of this pattern")
+	}
+	for _, x := range list {
+		p.line(fmt.Sprintf("revision %d  %s  %s  %s", x.Revision, x.when(p), x.who(), x.Command))
+		for line := range strings.Lines(difference{Rows: x.Rows}.text()) {
+			p.line("  " + strings.TrimSuffix(line, "\n"))
+		}
+		if more := x.Total - len(x.Rows); more > 0 {
+			p.line(fmt.Sprintf("  and %d more", more))
+		}
+	}
+}
+
+// when returns the time of a change, to the second unless the output is wide.
+func (x revision) when(p *printer) string {
+	if t, err := time.Parse(time.RFC3339Nano, x.At); err == nil && !p.wide {
+		return t.Format("2006-01-02 15:04:05Z")
+	}
+	return x.At
+}
+
 func drawHistory(p *printer, list []revision) {
 	if len(list) == 0 {
 		p.line("no changes")
@@ -83,16 +143,12 @@ func drawHistory(p *printer, list []revision) {
 	p.columns("REVISION", "AT", "WHO", "CHANGES", "COMMAND")
 	gone := false
 	for _, x := range list {
-		at := x.At
-		if t, err := time.Parse(time.RFC3339Nano, x.At); err == nil && !p.wide {
-			at = t.Format("2006-01-02 15:04:05Z")
-		}
 		number := strconv.FormatUint(x.Revision, 10)
 		if x.Gone {
 			number += " x"
 			gone = true
 		}
-		p.columns(number, at, x.who(), x.changes(), x.Command)
+		p.columns(number, x.when(p), x.who(), x.changes(), x.Command)
 	}
 	if gone {
 		p.line("x: too old to roll back to")

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/move/guard"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -51,7 +52,8 @@ type findings struct {
 }
 
 func lintFile(f *routetable.File, table *routetable.Snapshot) findings {
-	return findings{warnings: routetable.JoinWarnings(f.Warnings, table.Lint()), advice: guard.MissingStandbys(table, nil)}
+	advice := append(guard.MissingStandbys(table, nil), admin.MixedPicks(table)...)
+	return findings{warnings: routetable.JoinWarnings(f.Warnings, table.Lint()), advice: advice}
 }
 
 func (r *run) lint(ctx context.Context, argv []string) (findings, error) {

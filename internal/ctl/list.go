@@ -129,6 +129,7 @@ func listCommand(r *run) *cobra.Command {
 				rows = []row{}
 			}
 			r.warnOfFiles(c.Context(), ed)
+			defer r.nameMatchingPatterns(c.Context(), ed, f, rows)
 			return r.print(rows, func(p *printer) { drawRows(p, rows) })
 		},
 	}

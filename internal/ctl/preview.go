@@ -34,6 +34,11 @@ type shareChange struct {
 // needDryRuns refuses a router that would ignore dryRun in a rollback or a drain, and make the change.
 // Such dry runs came in the same release as SPLIT.
 func (t *remote) needDryRuns(ctx context.Context) error {
+	return t.needOperation(ctx, "SPLIT", "--dry-run: the router is too old to rehearse this command, so nothing was sent: upgrade it to 0.2.0")
+}
+
+// needOperation fails with the refusal unless the router's table has an operation.
+func (t *remote) needOperation(ctx context.Context, operation, refusal string) error {
 	a, err := t.do(ctx, call{
 		operation:  "GET-OPERATIONS",
 		name:       "self",
@@ -44,8 +49,8 @@ func (t *remote) needDryRuns(ctx context.Context) error {
 		return err
 	}
 	operations, _ := plain(a.body).(map[string]any)
-	if !slices.Contains(plainList(operations["table"]), any("SPLIT")) {
-		return failure("--dry-run: the router is too old to rehearse this command, so nothing was sent: upgrade it to 0.2.0")
+	if !slices.Contains(plainList(operations["table"]), any(operation)) {
+		return failure("%s", refusal)
 	}
 	return nil
 }

@@ -24,7 +24,7 @@ const (
 // tableVerbs are the commands whose work grows with the table.
 var tableVerbs = []string{
 	"add", "insert", "set", "replace", "replace-all", "split", "delete", "delete-pattern", "clear",
-	"apply", "load", "store", "diff", "rollback", "list", "explain", "lint", "test", "backup", "restore",
+	"apply", "load", "store", "diff", "rollback", "undo", "list", "explain", "lint", "test", "backup", "restore",
 }
 
 // progress is a line on a terminal that says what a command is doing, and for how long. Other output

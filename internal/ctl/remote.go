@@ -64,6 +64,14 @@ func verbOf(operation string) string {
 }
 
 func (t *remote) apply(ctx context.Context, edits []edit, o applyOptions) (result, error) {
+	if slices.ContainsFunc(edits, edit.replacesAllWithColumns) {
+		// An older router would ignore the columns. They came in the same release as UNDO.
+		const refusal = "replace-all: the router is too old to take columns here, so nothing was sent: " +
+			"upgrade it, or apply a file with replace-all and a set for each route"
+		if err := t.needOperation(ctx, "UNDO", refusal); err != nil {
+			return result{}, err
+		}
+	}
 	if len(edits) == 1 && o == (applyOptions{}) {
 		a, err := t.ask(ctx, edits[0].operation, edits[0].arguments)
 		if err != nil {
@@ -103,6 +111,7 @@ func readResult(a reply) (result, error) {
 	var x result
 	x.Revision = uint64(wholeOr(a.properties["revision"], wholeOr(m["revision"], 0)))
 	x.hasRevision = true
+	x.Undone = uint64(wholeOr(m["undone"], 0))
 	x.Added = int(wholeOr(m["added"], 0))
 	x.Removed = int(wholeOr(m["removed"], 0))
 	x.Updated = int(wholeOr(m["updated"], 0))

@@ -65,7 +65,7 @@ func (r *run) store(ctx context.Context, name string, all bool) error {
 // file, unless replaces is set.
 func (r *run) writeTable(name string, f *routetable.File, replaces bool) (err error) {
 	if name != "-" && !replaces {
-		if old := r.updatable(name); old != nil {
+		if old := r.updatable(name); old != nil && !needsNewJSON(name, old, f) {
 			return r.updateFile(name, old, f)
 		}
 	}
@@ -76,6 +76,14 @@ func (r *run) writeTable(name string, f *routetable.File, replaces bool) (err er
 			return failure("store: %v", err)
 		}
 		write = writerOf(text.Bytes())
+	} else if isJSON(name) {
+		text, err := r.encodeJSON(name, f)
+		if err != nil {
+			return failure("store: %v", err)
+		}
+		write = writerOf(text)
+	} else if strings.EqualFold(filepath.Ext(name), ".csv") {
+		fmt.Fprintln(r.env.Stderr, "warning: the file is not CSV, which routectl does not write: it has lines of PATTERN --> ADDRESS")
 	}
 	if name == "-" {
 		err = write(r.env.Stdout)

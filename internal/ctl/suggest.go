@@ -53,8 +53,8 @@ func synonymsOf(command string) string {
 		return "migrate mv"
 	case "recv":
 		return "consume receive subscribe"
-	case "rollback":
-		return "revert undo"
+	case "rollback", "undo":
+		return "revert"
 	case "send":
 		return "publish"
 	case "set":

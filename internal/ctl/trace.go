@@ -16,17 +16,19 @@ import (
 
 func traceCommand(r *run) *cobra.Command {
 	var count int
+	var only admin.TraceFilter
 	c := &cobra.Command{
 		Use:   "trace PATTERN",
 		Short: "print what becomes of each message whose address matches a pattern",
 		Args:  arguments(cobra.ExactArgs(1)),
-		RunE:  func(c *cobra.Command, argv []string) error { return r.trace(c.Context(), argv[0], count) },
+		RunE:  func(c *cobra.Command, argv []string) error { return r.trace(c.Context(), argv[0], count, only) },
 	}
 	c.Flags().IntVar(&count, "count", 0, "stop after this many `messages`; 0 is until Ctrl-C")
+	c.Flags().BoolVar(&only.Failures, "failures", false, "print only the messages that were not accepted, or that have such a copy")
 	return c
 }
 
-func (r *run) trace(ctx context.Context, pattern string, count int) error {
+func (r *run) trace(ctx context.Context, pattern string, count int, only admin.TraceFilter) error {
 	switch err := routetable.ValidatePattern(pattern); {
 	case r.file != "":
 		return errNeedsRouter()
@@ -40,7 +42,7 @@ func (r *run) trace(ctx context.Context, pattern string, count int) error {
 		return err
 	}
 	defer m.close()
-	if _, err := (&remote{caller: m}).ask(ctx, "TRACE", map[string]any{"pattern": pattern}); err != nil {
+	if _, err := (&remote{caller: m}).ask(ctx, "TRACE", map[string]any{"pattern": pattern, "failures": only.Failures}); err != nil {
 		return err
 	}
 	fmt.Fprintf(r.env.Stderr, "tracing %s\n", cell(pattern))
@@ -62,6 +64,9 @@ func (r *run) trace(ctx context.Context, pattern string, count int) error {
 			fmt.Fprintf(r.env.Stderr, "sampling: %d messages were skipped, because the trace is read too slowly\n", batch.Skipped)
 		}
 		for _, x := range batch.Messages {
+			if !only.Takes(x) { // An older router sends every record.
+				continue
+			}
 			if err := out.item(x, traceText(x)); err != nil {
 				return err
 			}

@@ -142,3 +142,16 @@ func TestATraceThatIsNotReadSamplesAndSaysSo(t *testing.T) {
 	}
 	awaitNoTrace(t, core)
 }
+
+func TestTraceCanPrintOnlyFailures(t *testing.T) {
+	t.Parallel()
+	_, host := startRouter(t)
+	routectl(t, "--url", host, "add", "good", "null")
+	x := startTrace(t, "operator:secret@"+host, "*", "--failures", "--count", "1")
+	for _, to := range []string{"good", "bad"} {
+		routectl(t, "--url", host, "send", to, "the body")
+	}
+	if x.out.Scan(); !strings.Contains(x.out.Text(), "  bad  ") {
+		t.Errorf("got %q", x.out.Text())
+	}
+}

@@ -52,6 +52,7 @@ func endpoints() []endpoint {
 		{get, "history", viewer, "before pattern limit", (*call).listHistory},
 		{get, "diff", viewer, "from to limit", (*call).diff},
 		{post, "rollback", operator, "revision force dryRun", editTable("ROLLBACK")},
+		{post, "undo", operator, "pattern revision dryRun", (*call).undo},
 		{get, "changes", viewer, "snapshot", (*call).streamChanges},
 
 		{post, "messages", operator, "", (*call).sendMessage},

@@ -48,3 +48,18 @@ func TestATraceCanShowOnlyFailures(t *testing.T) {
 	r.nextEvent(failures, "trace").wantContains(`"address":"bad"`).wantAbsent("good")
 	r.want(400, "GET trace?pattern=*&failures=some", "")
 }
+
+func TestUndoTakesBackTheLastChangeOfAPattern(t *testing.T) {
+	r := newRouter(t)
+	r.want(201, "POST routes", `{"pattern": "a", "address": "route:x"}`)
+	r.want(200, "PATCH routes", `{"pattern": "a", "address": "route:x", "note": "later"}`)
+	r.want(201, "POST routes", `{"pattern": "b", "address": "null"}`)
+	r.want(403, "POST undo", `{"pattern": "a"}`, as("viewer"))
+	r.want(400, "POST undo", `{"pattern": "a", "force": true}`)
+	r.want(404, "POST undo", `{"pattern": "c"}`)
+	r.want(409, "POST undo", `{"pattern": "a", "revision": 1}`).wantContains("is revision 2, not 1")
+	r.want(412, "POST undo", `{"pattern": "a"}`, `If-Match: "2"`)
+	r.want(200, "POST undo?dryRun", `{"pattern": "a"}`).wantContains(`"undone":2`, `"revision":3`)
+	r.want(200, "POST undo", `{"pattern": "a", "revision": 2}`, `If-Match: "3"`).wantContains(`"updated":1`)
+	r.want(200, "GET table", "").wantContains("a --> route:x", "b --> null").wantAbsent("later")
+}

@@ -208,6 +208,17 @@ paths:
         - *ifMatch
       requestBody: {content: {application/json: {schema: {type: object, properties: {revision: *count, force: *flag}}}}}
       responses: *changed
+  /api/v1/undo:
+    post:
+      summary: Take back the last change of one pattern, as a new change
+      x-role: operator
+      parameters:
+        - {name: pattern, in: query, schema: *text, description: Instead of the member of the body.}
+        - {name: revision, in: query, schema: *count, description: "Refuse unless this is the pattern's last change."}
+        - *dryRun
+        - *ifMatch
+      requestBody: {content: {application/json: {schema: {type: object, properties: {pattern: *text, revision: *count}}}}}
+      responses: *changed
   /api/v1/changes:
     get:
       summary: Follow the changes of the table
@@ -468,6 +479,7 @@ components:
         note: *text
         warnings: *texts
         objects: *objects
+        undone: *count
         dryRun: {type: boolean, description: Only a dry run has this member and those that follow.}
         diff: *differences
         match: {type: array, items: *text, description: "The match mode before and after, if it would change."}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -177,6 +178,18 @@ func (c *call) listHistory() error {
 		return err
 	}
 	return c.reply(http.StatusOK, entries)
+}
+
+func (c *call) undo() error {
+	if err := c.readEditArguments(); err != nil {
+		return err
+	}
+	for name := range c.arguments {
+		if !slices.Contains([]string{"pattern", "revision", "ifRevision", "dryRun"}, name) {
+			return admin.Refuse(http.StatusBadRequest, "the body has an unknown member, %.100q", name)
+		}
+	}
+	return c.change("UNDO", c.arguments)
 }
 
 func (c *call) diff() error {

@@ -3,7 +3,6 @@ import { useEffect, useState } from "preact/hooks";
 import { messageOf, request, url } from "./api.js";
 import { diffView } from "./change.js";
 import { ago, visible } from "./format.js";
-import { proposeRoutes } from "./nameedit.js";
 import { Card, failure, html, rowButton, soft } from "./ui.js";
 
 const SHOWN_CHANGES = 4;
@@ -12,14 +11,16 @@ const SHOWN_ROWS = 6;
 /** @param {string} pattern @param {number} limit @returns {Promise<NameRevision[]>} */
 const readChanges = async (pattern, limit) => (await request("GET", url("history", { pattern, limit }))).data;
 
-/** Undo is a new edit of this name. A rollback would also undo later changes of other names. @param {string} name @param {number} revision */
-const proposeUndo = (name, revision) =>
-  proposeRoutes(`Undo revision ${revision} for ${visible(name)}?`, name, async () => {
-    const [latest] = await readChanges(name, 1);
-    if (latest?.revision !== revision || !latest.before)
-      throw new Error("Somebody has changed this name meanwhile. Look at its last changes.");
-    return latest.before;
-  });
+/**
+ * Undo is a new edit of this name. A rollback would also undo later changes of other names.
+ * @param {string} pattern @param {number} revision @returns {Proposal}
+ */
+const proposeUndo = (pattern, revision) => ({
+  title: `Undo revision ${revision} for ${visible(pattern)}?`,
+  method: "POST",
+  path: "undo",
+  body: { pattern, revision },
+});
 
 /** Only routectl move can undo a move, since the messages have to follow. @param {NameRevision} change */
 const canUndo = ({ before, command }) => before && !/^(move|retire) /.test(command);

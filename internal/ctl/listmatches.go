@@ -1,0 +1,31 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+// nameMatchingPatterns helps with a list that has found no rows, because its argument is an address
+// and not a pattern. It writes to standard error, so that the listing can still be loaded.
+func (r *run) nameMatchingPatterns(ctx context.Context, ed editor, f filter, rows []row) {
+	if len(rows) > 0 || !f.OfPattern {
+		return
+	}
+	x, _ := ed.explain(ctx, question{address: f.Pattern}) // A hint is not worth an error.
+	var patterns []string
+	for _, m := range x.Matches {
+		if m.Pattern == f.Pattern { // Another filter has hidden its routes.
+			return
+		}
+		if shown := cell(m.Pattern); !slices.Contains(patterns, shown) {
+			patterns = append(patterns, shown)
+		}
+	}
+	if len(patterns) > 0 {
+		fmt.Fprintf(r.env.Stderr, "%s is no pattern of the table, but is matched by %s: routectl explain shows where it goes\n",
+			patternCell(cell(f.Pattern)), admin.ListSome(patterns))
+	}
+}

@@ -1,0 +1,66 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+func undoCommand(r *run) *cobra.Command {
+	var dryRun bool
+	c := &cobra.Command{
+		Use:   "undo PATTERN",
+		Short: "take back the last change of one pattern",
+		Args:  arguments(cobra.ExactArgs(1)),
+		RunE: func(c *cobra.Command, argv []string) error {
+			if r.file != "" {
+				return errNeedsRouter()
+			}
+			p := &pasteReader{run: r}
+			defer p.close()
+			t, request, err := p.openPattern(c.Context(), "UNDO", argv[0])
+			if err != nil {
+				return err
+			}
+			request["dryRun"] = dryRun
+			if revision := wantedRevision(c); revision != nil {
+				request["ifRevision"] = *revision
+			}
+			a, err := t.ask(c.Context(), "UNDO", request)
+			if status, ok := errors.AsType[*statusError](err); ok && status.status == admin.StatusNotImplemented {
+				return failure("undo: the router is too old for this command, so nothing was changed: upgrade it, or use routectl rollback")
+			} else if err != nil {
+				return explainUndoneMove(c, err)
+			}
+			x, err := readResult(a)
+			if err != nil {
+				return err
+			}
+			x.DryRun = dryRun
+			return r.printResult(x)
+		},
+	}
+	addIfRevision(c)
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would change, and change nothing")
+	return c
+}
+
+// openPattern returns the router, and the arguments of an operation on one pasted pattern.
+func (p *pasteReader) openPattern(ctx context.Context, operation, pattern string) (*remote, map[string]any, error) {
+	e := edit{operation: operation, arguments: map[string]any{"pattern": text(pattern)}}
+	if err := p.read(ctx, e); err != nil {
+		return nil, nil, err
+	}
+	ed, err := p.open(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	t, ok := ed.(*remote)
+	if !ok {
+		return nil, nil, errNeedsRouter()
+	}
+	return t, e.arguments, nil
+}
