@@ -10,7 +10,6 @@ func (c *Core) AnswerAll(caller Caller, messages [][]byte, answered func(Reply))
 	var commands []Command
 	flush := func() {
 		before := c.table.Snapshot()
-		first := before
 		links := c.newLinkReview(before)
 		c.commit(caller, commands, func(i int, ch routetable.Change, err error) {
 			q := requests[i]
@@ -22,7 +21,7 @@ func (c *Core) AnswerAll(caller Caller, messages [][]byte, answered func(Reply))
 				// This snapshot may include later edits of the batch, whose warnings are then
 				// reported early.
 				after := c.table.Snapshot()
-				addWarnings(a.body.(map[string]any), EditWarnings(commands[i], first, after, ch.Warnings)...)
+				addWarnings(a.body.(map[string]any), EditWarnings(commands[i], ch, after)...)
 				c.addNewWarnings(a, before, after)
 				before = after
 			}

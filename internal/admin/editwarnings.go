@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,51 +10,85 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// maxComparedRoutes bounds the routes of a pattern, receivers included, that a warning reads.
-const maxComparedRoutes = 2 * maxShares
+const (
+	maxComparedRoutes = 2 * maxShares // the routes of a pattern, receivers included, that a warning reads
+	maxComparedChange = 1000          // a change of more routes gets no such warnings
+)
 
-// EditWarnings compares the table before and after a command, and returns what the command has
-// probably done by mistake. given are the table's own warnings, which it does not repeat.
-func EditWarnings(cmd Command, before, after *routetable.Snapshot, given []routetable.Warning) (texts []string) {
+// EditWarnings returns what a command has probably done by mistake to the groups of its patterns.
+// after is the table with the change ch. It does not repeat the change's own warnings.
+func EditWarnings(cmd Command, ch routetable.Change, after *routetable.Snapshot) (texts []string) {
 	commands := []Command{cmd}
 	if batch, ok := cmd.(Apply); ok {
 		commands = batch.Commands
 	}
+	l := ch.Lists()
+	if max(len(commands), l.Added.Len()+l.Updated.Len()+l.Removed.Len()) > maxComparedChange {
+		return nil
+	}
 	for _, cmd := range commands {
-		for _, w := range warnOfEdit(cmd, before, after, given) {
-			if text := w.String(); !slices.Contains(texts, text) && len(texts) < maxChangeRows {
-				texts = append(texts, text)
+		pattern, checks := checksOf(cmd)
+		routes := configuredRoutesOf(after, pattern, maxComparedRoutes)
+		if len(checks) == 0 || len(routes) == 0 {
+			continue
+		}
+		e := patternEdit{old: routesBefore(l, pattern, routes), routes: routes, given: ch.Warnings}
+		for _, check := range checks {
+			for _, w := range check(e) {
+				if text := w.String(); !slices.Contains(texts, text) && len(texts) < maxChangeRows {
+					texts = append(texts, text)
+				}
 			}
 		}
 	}
 	return texts
 }
 
-func warnOfEdit(cmd Command, before, after *routetable.Snapshot, given []routetable.Warning) []routetable.Warning {
-	fanOut := func(pattern string) []routetable.Warning {
-		isTold := func(w routetable.Warning) bool {
-			return w.Pattern == pattern && strings.Contains(w.What, "get every message")
-		}
-		if slices.ContainsFunc(given, isTold) {
-			return nil
-		}
-		return warnOfFanOut(pattern, before, after)
-	}
+// patternEdit is what a change has done to the configured routes of one pattern.
+type patternEdit struct {
+	old    []*routetable.Route  // sorted only by the column order
+	routes []*routetable.Route  // in table order; not empty
+	given  []routetable.Warning // the table's own warnings
+}
+
+type editCheck func(patternEdit) []routetable.Warning
+
+// checksOf returns the pattern that a command edits, and the checks that apply to it.
+func checksOf(cmd Command) (pattern string, checks []editCheck) {
 	switch cmd := cmd.(type) {
 	case Add:
-		return fanOut(cmd.Route.Pattern)
+		return cmd.Route.Pattern, []editCheck{warnOfFanOut}
 	case Insert:
-		return fanOut(cmd.Route.Pattern)
+		return cmd.Route.Pattern, []editCheck{warnOfFanOut}
 	case Set:
-		return fanOut(cmd.Route.Pattern)
+		return cmd.Route.Pattern, []editCheck{warnOfFanOut}
 	case Replace:
-		return append(fanOut(cmd.Route.Pattern), warnOfDoubledShares(cmd.Route.Pattern, before, after)...)
+		return cmd.Route.Pattern, []editCheck{warnOfFanOut, warnOfDoubledShares}
 	case ReplaceAll:
-		return append(fanOut(cmd.Pattern), warnOfDoubledShares(cmd.Pattern, before, after)...)
+		return cmd.Pattern, []editCheck{warnOfFanOut, warnOfDoubledShares}
 	case Split:
-		return warnOfDroppedColumns(cmd.Pattern, before, after)
+		return cmd.Pattern, []editCheck{warnOfDroppedColumns}
 	}
-	return nil
+	return "", nil
+}
+
+// routesBefore returns the configured routes that a pattern had before a change, given those after it.
+// An earlier snapshot would not do: a member of a cluster may not yet have had the edit before this one.
+func routesBefore(l routetable.ChangeLists, pattern string, routes []*routetable.Route) []*routetable.Route {
+	isOwn := func(p, origin string) bool { return p == pattern && routetable.Configured(origin) }
+	old := slices.Clone(routes)
+	for _, list := range []routetable.RouteList{l.Added, l.Updated} {
+		for r := range list.Where(isOwn) {
+			old = slices.DeleteFunc(old, sameRouteAs(r))
+		}
+	}
+	for _, list := range []routetable.RouteList{l.Before, l.Removed} {
+		for r := range list.Where(isOwn) {
+			old = append(old, new(*r))
+		}
+	}
+	slices.SortStableFunc(old, func(a, b *routetable.Route) int { return cmp.Compare(a.Order, b.Order) })
+	return old
 }
 
 func warningOf(r *routetable.Route, format string, values ...any) routetable.Warning {
@@ -84,7 +119,7 @@ func countPicks(routes []*routetable.Route, like *routetable.Route) (n pickCount
 		return n // Such a name uses only one group.
 	}
 	for _, r := range routes {
-		takesThem := r.Predicate() == nil || (r.When == like.When && r.Selector == like.Selector)
+		takesThem := (r.When == "" && r.Selector == "") || (r.When == like.When && r.Selector == like.Selector)
 		switch {
 		case !takesThem || r.Optional || r.Fallback != like.Fallback || r.Mode != routetable.ModeMessage:
 		case r.Pick == routetable.PickAny:
@@ -113,19 +148,21 @@ func (n pickCounts) group() (name string, rule routetable.Pick) {
 }
 
 // warnOfFanOut warns if the messages of a failover or a split get more copies than before.
-func warnOfFanOut(pattern string, before, after *routetable.Snapshot) []routetable.Warning {
-	old := configuredRoutesOf(before, pattern, maxComparedRoutes)
-	if !slices.ContainsFunc(old, func(r *routetable.Route) bool { return r.Pick != routetable.PickAll }) {
+func warnOfFanOut(e patternEdit) []routetable.Warning {
+	chooses := func(r *routetable.Route) bool { return r.Pick != routetable.PickAll }
+	isTold := func(w routetable.Warning) bool {
+		return w.Pattern == e.routes[0].Pattern && strings.Contains(w.What, "get every message")
+	}
+	if !slices.ContainsFunc(e.old, chooses) || slices.ContainsFunc(e.given, isTold) {
 		return nil
 	}
-	routes := configuredRoutesOf(after, pattern, maxComparedRoutes)
-	for _, r := range slices.Backward(routes) { // A new route is usually the last.
-		was := countPicks(old, r)
+	for _, r := range slices.Backward(e.routes) { // A new route is usually the last.
+		was := countPicks(e.old, r)
 		name, rule := was.group()
 		if name == "" || r.Pick == rule || r.Optional {
 			continue
 		}
-		if copies := countPicks(routes, r).copies(); copies > was.copies() {
+		if copies := countPicks(e.routes, r).copies(); copies > was.copies() {
 			return []routetable.Warning{warningOf(r,
 				"the %s is now a fan-out, and every message that this route takes goes to %d routes: for a %[1]s, give each route --pick %[3]s",
 				name, copies, rule)}
@@ -157,21 +194,18 @@ func MixedPicks(s *routetable.Snapshot) (advice []routetable.Warning) {
 }
 
 // warnOfDoubledShares warns of each route that stays, and gets at least twice its share of the messages.
-func warnOfDoubledShares(pattern string, before, after *routetable.Snapshot) (warnings []routetable.Warning) {
+func warnOfDoubledShares(e patternEdit) (warnings []routetable.Warning) {
 	const rounding = 1e-12
 	noDrain := func(string) bool { return false }
-	was, _ := tableView{before, noDrain}.patternShares(pattern)
-	if len(was) < 2 {
-		return nil
-	}
-	now, _ := tableView{after, noDrain}.patternShares(pattern)
+	was, _ := routeShares(e.old, noDrain)
+	now, _ := routeShares(e.routes, noDrain)
 	shares := map[string]float64{}
 	for _, x := range was {
 		shares[addressKey(x.address)] = x.share
 	}
 	for _, x := range now {
 		if old := shares[addressKey(x.address)]; old > 0 && x.share+rounding >= 2*old {
-			warnings = append(warnings, routetable.Warning{Pattern: pattern, Address: x.address, What: fmt.Sprintf(
+			warnings = append(warnings, routetable.Warning{Pattern: e.routes[0].Pattern, Address: x.address, What: fmt.Sprintf(
 				"its share of the messages rises from %s to %s: to set the shares, use routectl split",
 				pick.PercentText(old), pick.PercentText(x.share))})
 		}
@@ -180,18 +214,13 @@ func warnOfDoubledShares(pattern string, before, after *routetable.Snapshot) (wa
 }
 
 // warnOfDroppedColumns warns of the columns that a split takes from a route which stays, and of those
-// of a removed route which its successors lack. A canary that is taken back has no successor.
-func warnOfDroppedColumns(pattern string, before, after *routetable.Snapshot) (warnings []routetable.Warning) {
-	old := configuredRoutesOf(before, pattern, maxComparedRoutes)
-	routes := configuredRoutesOf(after, pattern, maxComparedRoutes)
-	required := slices.DeleteFunc(slices.Clone(routes), func(r *routetable.Route) bool { return !isRequired(r) })
-	hasNew := slices.ContainsFunc(routes, func(r *routetable.Route) bool { return !slices.ContainsFunc(old, sameRouteAs(r)) })
-	for i, r := range old {
+// of a removed route which its successors lack.
+func warnOfDroppedColumns(e patternEdit) (warnings []routetable.Warning) {
+	required := slices.DeleteFunc(slices.Clone(e.routes), func(r *routetable.Route) bool { return !isRequired(r) })
+	for _, r := range e.old {
 		heirs := required
-		if at := slices.IndexFunc(routes, sameRouteAs(r)); at >= 0 {
-			heirs = routes[at : at+1]
-		} else if !hasNew && i != slices.IndexFunc(old, isRequired) {
-			continue
+		if at := slices.IndexFunc(e.routes, sameRouteAs(r)); at >= 0 {
+			heirs = e.routes[at : at+1]
 		}
 		if lost := lostColumns(r, heirs); len(lost) > 0 {
 			warnings = append(warnings, warningOf(r, "the split drops its %s: routectl undo takes the split back", strings.Join(lost, ", ")))

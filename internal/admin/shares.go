@@ -69,12 +69,17 @@ func (v tableView) patternShares(pattern string) (list []routeShare, weighted bo
 			}
 		}
 	}
+	return routeShares(routes, v.isDrained)
+}
+
+// routeShares is patternShares for the routes of a pattern.
+func routeShares(routes []*routetable.Route, isDrained func(address string) bool) (list []routeShare, weighted bool) {
 	hasRegular := slices.ContainsFunc(routes, isRequired)
 	for _, rule := range []routetable.Pick{routetable.PickAll, routetable.PickAny, routetable.PickFirst} {
 		var group []member
 		for _, r := range routes {
 			if r.Pick == rule && !r.Optional && r.Fallback != hasRegular {
-				group = append(group, member{r, v.isDrained(r.Address)})
+				group = append(group, member{r, isDrained(r.Address)})
 			}
 		}
 		for i, share := range sharesOf(group) {

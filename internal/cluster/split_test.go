@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -62,5 +63,23 @@ func TestAnyMemberUndoesTheEditOfAnother(t *testing.T) {
 	}
 	for _, member := range all {
 		member.expect("other")
+	}
+}
+
+func TestAnEditIsJudgedByWhatAnotherMemberHasJustDone(t *testing.T) {
+	t.Parallel()
+	all := startMembers(t, newNATS(t), "a", "b")
+	all[0].add("other")
+	var answer any
+	for i, arguments := range []map[string]any{{"pick": "first"}, {}} {
+		arguments["pattern"] = "pay"
+		arguments["addresses"] = []any{"amqp://x", "amqp://y"}
+		var err error
+		if answer, err = admin.Call(all[i].core, operator, admin.Request{Operation: "REPLACE-ALL", Arguments: arguments}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if !strings.Contains(fmt.Sprint(answer), "the failover is now a fan-out") {
+		t.Errorf("got %v", answer)
 	}
 }

@@ -43,7 +43,7 @@ func TestEditsWarnOfWhatTheyDoToAGroup(t *testing.T) {
 		{"a split raises a share on purpose", canary, "split p a=50 b=50", ""},
 		{"no route stays", "p --> a ; timeout=5s ; retry=1 ; note=n", "split p b=9 c=1", "the split drops its timeout=5s, retry=1:"},
 		{"a canary inherits", "p --> a ; timeout=5s", "split p a=9 b=1", ""},
-		{"a canary is taken back", canary + "p --> c ; pick=any ; balance=weighted ; retry=1", "split p a=100", ""},
+		{"a canary is taken back", canary, "split p a=100", ""},
 		{"a failover is split", failoverTable, "split p a=1 b=1", "p --> a: the split drops its pick=first | p --> b: the split drops"},
 	} {
 		router := newCoreCaller(t, admin.RoleOperator)

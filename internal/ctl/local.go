@@ -102,13 +102,12 @@ func (t *local) do(cmd admin.Command, dryRun bool) (result, error) {
 	if len(ops) == 0 {
 		return result{Note: "nothing to do"}, nil
 	}
-	before := t.table.Snapshot()
 	ch, err := t.table.Apply(ops...)
 	if err != nil {
 		return result{}, failure("%v", err)
 	}
 	x := resultOf(ch)
-	x.Warnings = append(x.Warnings, admin.EditWarnings(cmd, before, t.table.Snapshot(), ch.Warnings)...)
+	x.Warnings = append(x.Warnings, admin.EditWarnings(cmd, ch, t.table.Snapshot())...)
 	x.DryRun = dryRun
 	if dryRun {
 		return x, nil
