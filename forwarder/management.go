@@ -197,6 +197,7 @@ func (n *Node) registerEntities() {
 	n.core.Register(drainEntity{n})
 	admin.SetTraffic(n.core, n)
 	admin.SetRouteObserver(n.core, &n.observer)
+	admin.SetCanaryNode(n.core, canaryNode{n})
 	admin.SetRecent(n.core, n.stats.recent.list)
 	admin.SetLinkPreview(n.core, n.passing.previewLinks)
 	admin.SetPassedLinks(n.core, n.passing.links)

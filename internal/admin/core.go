@@ -15,6 +15,7 @@ import (
 type Core struct {
 	traffic  TrafficSource // nil without a node
 	observer RouteObserver // nil without a node
+	canary   CanaryNode    // nil without a node
 
 	table   *routetable.Table
 	options Options

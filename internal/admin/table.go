@@ -52,6 +52,7 @@ var tableOperations = map[string]tableOperation{
 	"SURVEY":        {RoleViewer, false, false, (*Core).handleSurvey},
 	"FORGET-SURVEY": {RoleOperator, true, false, (*Core).handleForgetSurvey},
 	"CALLER":        {RoleViewer, false, false, (*Core).handleCaller},
+	"CANARY":        {RoleOperator, false, false, (*Core).handleCanary},
 	"CLIENTS":       {RoleOperator, false, false, (*Core).handleClients},
 	"QUEUES":        {RoleViewer, false, false, (*Core).handleQueues},
 	"TRY":           {RoleOperator, false, false, (*Core).handleTry},

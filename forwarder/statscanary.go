@@ -1,0 +1,87 @@
+package forwarder
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// canaryNode is the node's admin.CanaryNode. It finds everything when it is asked, so a canary adds
+// nothing to the path of a message.
+type canaryNode struct{ node *Node }
+
+func (x canaryNode) Process() string { return x.node.cluster.process }
+
+// Unanswered returns the age of the oldest message for which the route has caused a copy that is queued or
+// unsettled. The counters cannot tell that, since later answers hide a copy that hangs.
+func (x canaryNode) Unanswered(route uint64) time.Duration {
+	own, caused := x.node.stats.routes.counts(route)
+	if own == nil {
+		return 0
+	}
+	at := now()
+	oldest := at
+	for _, q := range x.node.busyQueues() {
+		if q.Busy() == 0 {
+			continue
+		}
+		q.eachCopy(func(cp *Copy) {
+			if d := cp.delivery; d.receivedAt < oldest && !d.Settled && (cp.route == own || slices.Contains(cp.plannedTarget().names, caused)) {
+				oldest = d.receivedAt
+			}
+		})
+	}
+	return time.Duration(at - oldest)
+}
+
+// eachCopy calls f, under the queue's lock, for the copies that are queued or unsettled.
+func (q *sendQueue) eachCopy(f func(*Copy)) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.backlog == nil {
+		return
+	}
+	for i := range q.waiting.count {
+		f(q.waiting.at(i))
+	}
+	for _, cp := range q.delayed {
+		f(cp)
+	}
+	if q.link != nil {
+		q.link.Unsettled(func(d *engine.OutDelivery) {
+			if cp, ok := d.Context.(*Copy); ok {
+				f(cp)
+			}
+		})
+	}
+}
+
+func (x canaryNode) PausedSources(to string) (names []string) {
+	for _, s := range x.node.Sources() {
+		if s.To == to && s.State == string(admin.SourcePaused) {
+			names = append(names, s.Name)
+		}
+	}
+	return names
+}
+
+// canaryProbeLimit bounds the probe of all addresses of a hop, for which routectl waits.
+const canaryProbeLimit = 20 * time.Second
+
+// Probe is needed because a hop that was never dialled counts as up.
+func (x canaryNode) Probe(hop *routetable.Hop) error {
+	ctx, cancel := context.WithTimeout(x.node.ctx, canaryProbeLimit)
+	defer cancel()
+	addresses, err := x.node.hops.dialOptions(hop)
+	for _, address := range addresses {
+		if err = amqp.Probe(ctx, address); err == nil {
+			break
+		}
+	}
+	return err
+}
