@@ -56,7 +56,7 @@ func completersOf(command string) []completer {
 		return []completer{offerPattern, offerNothing}
 	case "delete", "set":
 		return []completer{offerPattern, offerOwnAddress, offerNothing}
-	case "add", "insert", "replace":
+	case "add", "canary", "insert", "replace":
 		return []completer{offerPattern, offerHop, offerNothing}
 	case "move", "replace-all", "split":
 		return []completer{offerPattern, offerHop}

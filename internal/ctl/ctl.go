@@ -164,7 +164,7 @@ func (r *run) root() *cobra.Command {
 		testCommand(r), lintCommand(r), ruleCommand(r), clusterCommand(r), componentCommand(r), sourceCommand(r),
 		r.warnOfPasted(sendCommand(r)), r.warnOfPasted(recvCommand(r)), statusCommand(r), stateCommand(r), userCommand(r),
 		connectionsCommand(r), linksCommand(r), peersCommand(r), hopsCommand(r), surveyCommand(r), unroutedCommand(r), topCommand(r), benchCommand(r), benchRelayCommand(r), relayVerbs(r),
-		moveCommand(r), retireCommand(r), drainCommand(r), undrainCommand(r), logLevelCommand(r), backupCommand(r), restoreCommand(r),
+		canaryCommand(r), moveCommand(r), retireCommand(r), drainCommand(r), undrainCommand(r), logLevelCommand(r), backupCommand(r), restoreCommand(r),
 		versionCommand(r),
 	)
 	root.SetHelpCommand(helpCommand(root))

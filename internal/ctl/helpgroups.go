@@ -35,7 +35,7 @@ func groupCommands(root *cobra.Command) {
 		{"move", "Move to another broker:", "move retire survey"},
 		{"observe", "Observe a router:", "connections hops links peers status top trace unrouted watch"},
 		{"messages", "Send and receive:", "recv send"},
-		{"edit", "More ways to change routes:", "apply delete-pattern insert replace-all set split"},
+		{"edit", "More ways to change routes:", "apply canary delete-pattern insert replace-all set split"},
 		{"files", "History and checks:", "diff history lint rollback test undo"},
 		{"operate", "Operate a router:", "backup cluster drain log-level restore source state undrain user"},
 		{"systems", "Other systems:", "component relay rule"},

@@ -47,12 +47,13 @@ type progress struct {
 func (r *run) showProgress(c *cobra.Command, argv []string) {
 	in, isFile := r.env.Stdin.(*os.File)
 	typed := slices.Contains(argv, "-") && c.Name() != "store" && c.Name() != "backup" && isFile && isTerminal(in)
-	if !r.env.Terminal || typed || c.Parent() != c.Root() || !slices.Contains(tableVerbs, c.Name()) {
+	printsSteps := c.Name() == "canary" // Its progress goes on below each line of its result.
+	if !r.env.Terminal || typed || c.Parent() != c.Root() || !(printsSteps || slices.Contains(tableVerbs, c.Name())) {
 		return
 	}
 	p := &progress{terminal: r.env.Stderr, verb: c.Name(), began: time.Now(), quit: make(chan struct{}), stage: "working"}
 	r.progress = p
-	r.env.Stdout = besideProgress{p, r.env.Stdout, true}
+	r.env.Stdout = besideProgress{p, r.env.Stdout, !printsSteps}
 	r.env.Stderr = besideProgress{p, r.env.Stderr, false}
 	p.running.Go(func() {
 		for wait := progressDelay; ; wait = progressEvery {

@@ -1,0 +1,61 @@
+package canary
+
+import (
+	"math"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+// Op is one edit of the table, as the management endpoint takes it.
+type Op struct {
+	Operation string
+	Arguments map[string]any
+}
+
+// OpsFor returns the edits that give the new address a share in percent. The share 0 takes the canary back.
+//
+// A split that leaves one route resets its pick, so both ends restore the columns from before the first step.
+func (r *Run) OpsFor(share float64) []Op {
+	oldBefore, newBefore := r.plan.OldBefore, r.plan.NewBefore
+	switch {
+	case share == 100:
+		return slices.Concat(r.split(share), r.set(r.Address, oldBefore))
+	case share > 0:
+		return r.split(share)
+	case newBefore == nil:
+		return slices.Concat(r.split(share), r.set(r.old, oldBefore))
+	}
+	// The new address had an optional or a fallback route, which a split would delete.
+	return slices.Concat(r.reset(r.Address), r.reset(r.old), r.set(r.Address, newBefore), r.set(r.old, oldBefore))
+}
+
+func (r *Run) split(share float64) []Op {
+	all := 100.0
+	if share != math.Trunc(share) { // Weights are whole numbers.
+		all = 100_000
+	}
+	weight := math.Round(share * all / 100)
+	return []Op{{"SPLIT", map[string]any{
+		"pattern": r.Name, "addresses": []any{r.old, r.Address}, "weights": []any{int64(all - weight), int64(weight)},
+	}}}
+}
+
+func (r *Run) set(address string, columns map[string]string) []Op {
+	if len(columns) == 0 {
+		return nil
+	}
+	arguments := map[string]any{"pattern": r.Name, "address": address}
+	for name, value := range columns {
+		arguments[name] = value
+	}
+	return []Op{{"SET", arguments}}
+}
+
+func (r *Run) reset(address string) []Op {
+	arguments := map[string]any{"pattern": r.Name, "address": address}
+	for _, name := range admin.CanaryColumns() {
+		arguments[name] = nil
+	}
+	return []Op{{"SET", arguments}}
+}
