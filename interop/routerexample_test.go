@@ -22,7 +22,7 @@ func startExample(t *testing.T, dir string) *example {
 	p := start(t, "example", "env", "-C", dir, "HOME="+dir, "TMPDIR="+dir,
 		routerProgram, "--example", "--listen", "amqp://127.0.0.1:0", "--http", "127.0.0.1:0")
 	e := &example{router: &router{process: p, addr: strings.TrimPrefix(p.line(), "ready amqp://")}}
-	for len(e.commands) < 3 {
+	for len(e.commands) < 5 {
 		line := strings.TrimSpace(p.line())
 		if url, ok := strings.CutPrefix(line, "Open the console: "); ok {
 			e.console = strings.TrimSuffix(url, "/")

@@ -61,6 +61,9 @@ func (e *runningExample) start(a *app.App, ready *bytes.Buffer) (err error) {
 		return err
 	}
 	urls := strings.Fields(strings.ReplaceAll(ready.String(), "ready ", ""))
+	if err := e.hops.StartWorkers(urls[0]); err != nil {
+		return err
+	}
 	if e.senders, err = example.StartSenders(urls[0]); err != nil {
 		return err
 	}
@@ -88,6 +91,11 @@ Try these in another terminal. In a checkout, "go run ./cmd/routectl" is the sam
   %[1]s list
   %[1]s explain pay
   %[1]s send COLOSSUS hello
+
+The worker of ship has two new versions. The first command takes the bad one back, and the second rolls the good one out.
+
+  %[1]s canary ship route:ship-bad --hold 5s --copies 20
+  %[1]s canary ship route:ship-good --hold 5s --copies 20
 `, program)
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/fingerpost/fingerpost/messenger"
 )
 
-// hop describes one receiver, which listens on a port of its own.
+// hop describes one receiver. It listens on a port of its own, unless it is a worker.
 type hop struct {
 	name     string
 	delay    time.Duration // the time that it takes for a message
@@ -27,6 +27,7 @@ orders --> %[3]s ; pick=first
 orders --> %[4]s ; pick=first
 pay --> %[5]s ; pick=any ; balance=weighted ; weight=90
 pay --> %[6]s ; pick=any ; balance=weighted ; weight=10
+ship --> route:ship-old
 `
 
 // closeWait bounds the wait for a peer when a messenger is closed.
@@ -69,6 +70,11 @@ func (hops *Hops) start(h hop) error {
 		return err
 	}
 	hops.addresses = append(hops.addresses, fmt.Sprintf("amqp://%s/%s", listener.Addr(), h.name))
+	hops.serve(h, m)
+	return nil
+}
+
+func (hops *Hops) serve(h hop, m *messenger.Messenger) {
 	hops.running.Go(func() {
 		for {
 			delivery, err := m.Get(context.Background())
@@ -78,7 +84,6 @@ func (hops *Hops) start(h hop) error {
 			hops.running.Go(func() { h.handle(delivery) })
 		}
 	})
-	return nil
 }
 
 // handle settles a delivery. If that fails, the router has gone, and nobody needs the outcome.

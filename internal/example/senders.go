@@ -33,6 +33,7 @@ func StartSenders(router string) (*Senders, error) {
 		{"dave", "HAL9000", 2},
 		{"shop", "orders", 40},
 		{"checkout", "pay", 100},
+		{"warehouse", "ship", 100},
 	} {
 		m, err := s.newMessenger(router)
 		if err != nil {
