@@ -13,6 +13,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/deadletter"
+	"github.com/fingerpost/fingerpost/internal/amqp/routeby"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -83,8 +84,8 @@ func (o *ListenOptions) validate() error {
 	if o.OtherProtocols && (o.Home == "" || o.WebSocket != nil) {
 		return errors.New("OtherProtocols needs Home, and does not go with WebSocket")
 	}
-	if o.RouteBy != "" && o.RouteBy != routeByTo && o.RouteBy != routeByTarget {
-		return fmt.Errorf("RouteBy is %q: choose %q or %q", o.RouteBy, routeByTo, routeByTarget)
+	if !routeby.IsValid(o.RouteBy) {
+		return fmt.Errorf("RouteBy is %q: choose %q or %q", o.RouteBy, routeby.To, routeby.Target)
 	}
 	if c := o.TLS; c != nil && len(c.Certificates) == 0 && c.GetCertificate == nil && c.GetConfigForClient == nil {
 		return errors.New("TLS has no certificate: set Certificates or GetCertificate")

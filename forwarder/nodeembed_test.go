@@ -125,6 +125,7 @@ func TestNewNodeNamesWhatIsWrong(t *testing.T) {
 		"at most HardQueue, 10":             {HardQueue: 10},
 		"Access.AnonymousRole is Role(9)":   {Access: forwarder.Access{AnonymousRole: 9}},
 		"Access.Limits.Sessions is 1000000": {Access: forwarder.Access{Limits: forwarder.Limits{Sessions: 1e6}}},
+		`Access.HTTP.RouteBy is "link"`:     {Access: forwarder.Access{HTTP: &forwarder.HTTPAccess{RouteBy: "link"}}},
 	} {
 		if n, err := forwarder.NewNode(routetable.New(), o); n != nil || err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %q", err, want)

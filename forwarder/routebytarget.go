@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/routeby"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -17,13 +18,11 @@ import (
 //	"to"       the message's "to"
 //	""         the message's "to"           status warns: see noteDetour
 //
+// With "target", two kinds of target decide even without a route: a topic that has no subscriber, and
+// an address whose receiver has left and may be restarting. The message is then treated like any other
+// for that target, and does not go back to its "to".
+//
 // The links of other routers always have "to" first, and no warning.
-
-// These are the values of ListenOptions.RouteBy.
-const (
-	routeByTo     = "to"
-	routeByTarget = "target"
-)
 
 // lookupOrder says which of a message's two addresses its link tries first.
 type lookupOrder uint8
@@ -53,7 +52,7 @@ func (l *inboundLink) chooseOrder(link *engine.Link) {
 	source := link.Remote().Source
 	isMessenger := source != nil && source.Address == l.target
 	switch {
-	case c.client.routeBy == routeByTarget:
+	case c.client.routeBy == routeby.Target:
 		l.lookup.order = targetFirst
 	case c.client.routeBy == "" && !isMessenger:
 		l.lookup.order = toFirstWithWarning
@@ -85,9 +84,11 @@ func (l *inboundLink) isTargetDecisive() bool {
 	return hasLostReceiver || routetable.AllowsNoSubscriber(scheme) || l.targetHasRoute()
 }
 
-// noteDetour records a message whose plan p passes its link's target by, although the target has a
-// required route of its own name. A wildcard does not count, since it may match every target. Only sampled
-// messages come here. The caller holds the lock.
+// noteDetour records a detour, of which status warns. A message makes a detour if its plan p does not
+// lead through its link's target, although the table has a required route for that target. The route's
+// pattern must be the target's exact name, since a wildcard may match every target.
+//
+// It is called only for sampled messages. The caller holds the lock.
 func (l *inboundLink) noteDetour(d *delivery, p *plan) {
 	address := p.addressOf(&d.Message)
 	if !p.isFound() || address == l.target || slices.Contains(p.deps.names, l.target) {

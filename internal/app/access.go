@@ -13,6 +13,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin/users"
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/routeby"
 )
 
 // allowsAnonymous reports whether a sasl setting admits clients that do not log in.
@@ -59,8 +60,8 @@ func (c *Config) httpAccess() *forwarder.HTTPAccess {
 var hostPattern = regexp.MustCompile(`^(\*|[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*\.?)$`)
 
 func checkRouteBy(value string) error {
-	if value != "" && value != "target" && value != "to" {
-		return fmt.Errorf("%q: write target or to", value)
+	if !routeby.IsValid(value) {
+		return fmt.Errorf("%q: write %s or %s", value, routeby.Target, routeby.To)
 	}
 	return nil
 }

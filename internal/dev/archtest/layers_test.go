@@ -73,7 +73,7 @@ var packagesByLayer = [][]string{
 	},
 	0: {
 		"forwarder/internal/health", "internal/amqp/brokername", "internal/amqp/loopmark",
-		"internal/amqp/wire", "internal/base/dedup",
+		"internal/amqp/routeby", "internal/amqp/wire", "internal/base/dedup",
 		"internal/base/duration", "internal/base/jwks", "internal/base/memory", "internal/base/owner", "internal/base/prefetch",
 		"internal/base/keyfile", "internal/base/logqueue", "internal/base/seriesset", "internal/base/shellword", "internal/base/shownurl",
 		"internal/base/smallfile", "internal/base/smallmap", "internal/base/stack", "internal/base/store/journal",
