@@ -131,8 +131,12 @@ func (s *suspects) keepsOrder() bool {
 	return !s.IsOutage() && slices.ContainsFunc(s.List, func(x *suspect) bool { return !x.HasFailed() && x.Copy.inDoubt })
 }
 
-// failOver ends the suspects that another route should take: during an outage those that the hop has
-// released, and all if the hop had taken over from another, and is now unreachable itself.
+// failOver ends the suspects that another route of their group should take, and appends them to over.
+// There are two cases:
+//
+//   - The target has an outage. The suspects that the hop has released move, since it does not have them.
+//   - A suspect has failed over to this hop, which is now unreachable too. Every suspect that may leave
+//     while in doubt then moves, since the earlier hop may be back.
 func (s *suspects) failOver(over []*Copy) []*Copy {
 	hasFailedInTurn := s.queue.peer.isUnreachable() && slices.ContainsFunc(s.List, wasLostOnceAtEachHop)
 	for _, x := range slices.Clone(s.List) {

@@ -29,9 +29,14 @@ type failoverState struct {
 	tried       pick.Tried   // the targets of its group that it has left
 	triedAround []triedGroup // the same for outer groups
 	standIn     *Copy        // the copy that counts in place of this merged copy: see standsInFor
-	madeFor     *planTarget  // its own target, from takePlaceOf until it moves
 	renewals    int32        // how often a move has given it a new timeout
-	hasMoved    bool         // it has left a route of its group for another
+
+	// hasMoved reports that the copy has left one route of its group for another.
+	hasMoved bool
+
+	// madeFor is the target that the copy had before takePlaceOf gave it that of a merged copy. It is
+	// nil before that, and again after the copy's next move.
+	madeFor *planTarget
 }
 
 // triedGroup records the tried targets of an outer group.

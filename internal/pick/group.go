@@ -21,9 +21,11 @@ type Group struct {
 	schedule *schedule // the turns of the first tier in a weighted balance
 	hashKey  hashKey
 
-	spans      []span // where each member signals its readiness; nil until Watch
-	unwatched  *board // the board of the members that have no signal
-	signalless []int  // those members
+	spans     []span // where each member signals its readiness; nil until Watch
+	unwatched *board // the board of the members that have no signal
+
+	// signalless holds the indexes of the members that have no signal.
+	signalless []int
 }
 
 type member struct {

@@ -18,7 +18,9 @@ import (
 type verdict struct {
 	reason      string // a pick.Role's DownReason
 	consequence string
-	isPassedBy  bool // its messages do not wait for it
+
+	// isPassedBy reports that messages go on without the route, instead of waiting for it.
+	isPassedBy bool
 }
 
 // judge gives the verdicts for one table. It reads each pattern's routes once.

@@ -33,14 +33,19 @@ type Group[R any] struct {
 	retracted bool // the other members are to have no route to it
 	hasCredit bool // the state last announced; only for competing consumers
 
-	windows map[uint64]int64 // of the consumers that have given credit, by route id; nil unless they compete
-	window  int64            // the sum of windows
+	// windows holds the window of each consumer that has given credit, keyed by route id. It is nil
+	// unless the receivers compete.
+	windows map[uint64]int64
+	// window is the sum of windows.
+	window int64
 }
 
 // Size says how much work a group of competing consumers can take.
 type Size struct {
-	Consumers int   `json:"consumers"` // those that have ever given credit
-	Window    int64 `json:"window"`    // how many copies they can hold at once, together
+	// Consumers is the number of the group's consumers that have ever given credit.
+	Consumers int `json:"consumers"`
+	// Window is how many copies those consumers can hold at once, together.
+	Window int64 `json:"window"`
 }
 
 // Set has the groups of one router.

@@ -28,8 +28,10 @@ type job struct {
 	completions  int
 	audits       int
 	queued       int // the copies in the brokers' queues
-	atFirst      int // those of them at the first broker
 	attempts     int
+
+	// atFirst is how many of the queued copies are at the first broker.
+	atFirst int
 }
 
 func newLedger(w workload.Workload) *ledger {

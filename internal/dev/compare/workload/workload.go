@@ -67,7 +67,9 @@ type Sender struct {
 	Gap        time.Duration // between jobs; 0 sends a batch
 	Links      int           // the links take equal shares of the jobs, one link after the other
 	Presettled bool
-	NewName    bool // it sends to the result of the table's rename
+
+	// NewName makes the sender use the name that the table's rename leads to.
+	NewName bool
 }
 
 // Workers describes the workers, which are all alike.
