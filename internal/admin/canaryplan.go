@@ -60,7 +60,7 @@ func (c *Core) planCanary(caller Caller, table *routetable.Snapshot, name canary
 			p.Refusals = []string{fmt.Sprintf("%s is down (%s): start the new version first", maskUserinfo(name.address), reason)}
 		}
 	}
-	if before, isKnown := c.findBeforeCanary(caller, name); isKnown {
+	if before, isKnown := c.findBeforeCanary(name); isKnown {
 		p.OldBefore = canaryColumnsOf(before.old)
 		p.NewBefore = canaryColumnsOf(before.new)
 	}
@@ -77,12 +77,12 @@ func leadsToDialledHop(table *routetable.Snapshot, hop *routetable.Hop) bool {
 }
 
 // findBeforeCanary returns the name's routes as they were when the old one last had all messages.
-func (c *Core) findBeforeCanary(caller Caller, name canaryRoutes) (before canaryRoutes, isKnown bool) {
+func (c *Core) findBeforeCanary(name canaryRoutes) (before canaryRoutes, isKnown bool) {
 	if name.share() == 0 {
 		return name, true
 	}
-	for _, change := range c.patternHistory(caller, name.pattern, maxPatternChanges) {
-		past, err := c.shared.Rehearse(Rollback{To: change.(map[string]any)["revision"].(uint64) - 1}.plan)
+	for change := range c.changesOf(name.pattern) {
+		past, err := c.shared.Rehearse(Rollback{To: change.Revision - 1}.plan)
 		if err != nil {
 			break
 		}
