@@ -8,10 +8,10 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/detour"
 	"github.com/fingerpost/fingerpost/forwarder/internal/downroute"
-	"github.com/fingerpost/fingerpost/forwarder/internal/failshare"
 	"github.com/fingerpost/fingerpost/forwarder/internal/standby"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/pick/failshare"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

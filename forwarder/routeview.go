@@ -3,9 +3,9 @@ package forwarder
 import (
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder/internal/failshare"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/pick/failshare"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

@@ -63,7 +63,7 @@ var packagesByLayer = [][]string{
 		"forwarder/internal/interest", "forwarder/internal/quarantine", "internal/admin", "internal/amqp",
 		"internal/cluster/nats",
 	},
-	3: {"forwarder/internal/failshare", "internal/move/guard", "internal/move/survey"},
+	3: {"internal/move/guard", "internal/move/survey", "internal/pick/failshare"},
 	2: {"forwarder/internal/cause", "internal/net/websocket", "internal/pick"},
 	1: {
 		"forwarder/internal/memberlogin", "internal/amqp/brokername/inframe",
