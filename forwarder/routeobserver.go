@@ -2,7 +2,6 @@ package forwarder
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -73,12 +72,8 @@ func (o *routeObserver) Detours() []admin.Problem { return o.detours.Problems() 
 
 func (o *routeObserver) Outliers() (all []admin.Problem) {
 	for _, v := range o.newView(o.node.table.Snapshot()).lookAtFailures().Outliers() {
-		p := admin.RouteProblem(v.Route.Pattern, v.Route.Address)
-		p.Severity = admin.SeverityWarning
-		p.State = admin.StateOutlier
-		p.Reason = fmt.Sprintf("%.0f%% of its last %d copies failed, against %.0f%% for the rest of its group; last error: %s",
-			100*v.Own.Share(), v.Own.Total(), 100*v.Rivals.Share(), o.node.RouteTraffic(v.Route.ID).LastError)
-		all = append(all, p)
+		sum := failshare.Sum{Copies: v.Own.Total(), Share: v.Own.Share(), RivalsShare: v.Rivals.Share()}
+		all = append(all, admin.OutlierProblem(v.Route, sum, o.node.RouteTraffic(v.Route.ID).LastError))
 	}
 	return all
 }
@@ -140,6 +135,14 @@ func (c *routeCounts) activeTotals() map[uint64]downroute.Counts {
 		totals[r.id] = sum
 	}
 	return totals
+}
+
+// isMatched reports whether messages have come for a route in the last few seconds.
+func (c *routeCounts) isMatched(id uint64) bool {
+	r, _ := c.counts(id)
+	c.active.lock()
+	defer c.active.mu.Unlock()
+	return r != nil && r.place > 0 && uint32(r.matched.Load()) != c.active.all[r.place-1].forRates[0].matched
 }
 
 // Suspects implements failshare.Counters.

@@ -38,6 +38,12 @@ func (v *routeView) Failures(r *routetable.Route) (share float64, isOutlier bool
 	return verdict.Own.Share(), verdict.IsOutlier
 }
 
+func (v *routeView) Sample(r *routetable.Route) failshare.Sample { return v.lookAtFailures().Sample(r) }
+
+func (v *routeView) IsMatched(r *routetable.Route) bool {
+	return v.observer.node.stats.routes.isMatched(r.ID)
+}
+
 func (v *routeView) Caused(r *routetable.Route) admin.Caused {
 	if !routetable.Configured(r.Origin) { // A copy for another member's receiver counts at both members.
 		return admin.Caused{}

@@ -218,7 +218,7 @@ func (f *File) yamlRoute(n *yaml.Node) error {
 var listedKeys = []string{
 	"origin", "matched", "copied", "delivered", "released", "dropped", "lastUsed",
 	"outcomes", "rate", "failureRate", "failing", "lastError", "lastErrorAt",
-	"role", "share", "downReason", "failedShare", "outlier", "outcomeMillis", "caused",
+	"role", "share", "downReason", "failedShare", "outlier", "outcomeMillis", "caused", "cluster",
 }
 
 // listedOrigin returns the origin key of a route. Only a route that routectl list printed has that

@@ -59,6 +59,7 @@ type RouteQuery struct {
 	Text          string // see routetable.Search
 	Order         RouteOrder
 	Offset, Limit int
+	Gathered      *GatheredRoutes // nil for this member's figures alone
 }
 
 // CountedRoute is a route as a caller may see it, with its counters.
@@ -67,6 +68,7 @@ type CountedRoute struct {
 	Counters RowCounters
 	Traffic  Traffic
 	Standing Standing
+	Cluster  *ClusterFigures // nil unless the query has gathered
 }
 
 // Routes returns a page of routes, and how many routes the query selects in all.
@@ -81,11 +83,12 @@ func Routes(c *Core, caller Caller, q RouteQuery) (page []CountedRoute, total in
 		}
 	}
 	if q.Order != "" && c.traffic != nil {
-		search.First = q.Order.Rank(c.traffic.ActiveRoutes())
+		search.First = q.Order.Rank(q.Gathered.rankedRoutes(c.traffic.ActiveRoutes()))
 	}
 	table := c.table.Snapshot()
 	routes, total := table.Search(search, q.Offset, q.Limit)
 	standings := c.standingsIn(table)
+	standings.gathered = q.Gathered
 	page = make([]CountedRoute, len(routes))
 	for i, r := range routes {
 		page[i].Route = *r
@@ -99,6 +102,10 @@ func Routes(c *Core, caller Caller, q RouteQuery) (page []CountedRoute, total in
 		}
 		if c.traffic != nil {
 			page[i].Traffic = c.traffic.RouteTraffic(r.ID)
+		}
+		if figures := c.clusterFiguresOf(standings, r); figures != nil {
+			figures.LastError = caller.ShownText(figures.LastError)
+			page[i].Cluster = figures
 		}
 	}
 	return page, total, nil

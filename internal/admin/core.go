@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/base/recent"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -44,6 +45,10 @@ type Core struct {
 	diskError  atomic.Pointer[func(error)] // see OnDiskError
 
 	privateTopics atomic.Pointer[func() []string]
+
+	problems   ProblemFinder // nil if the router lists no problems
+	ownFigures recent.Value[[]routeFigures]
+	gathered   recent.Value[*GatheredRoutes]
 
 	mu        sync.Mutex // guards the fields below; a leaf lock
 	providers []Provider
@@ -88,6 +93,7 @@ func New(t *routetable.Table, o Options) *Core {
 	c := &Core{table: t, shared: t, options: o, survey: survey.New(o.Now())}
 	c.batches.New = func() any { return new(batch) }
 	c.answerers = map[string]func([]byte) []byte{}
+	AnswerMembers(c, subjectRoutes, c.answerRoutes)
 	c.born.base = t.Revision()
 	c.unwatch = t.OnPackedChange(c.noteChange)
 	c.providers = []Provider{&tableEntity{c}, &routerEntity{core: c, started: o.Now()}}

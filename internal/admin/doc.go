@@ -29,7 +29,8 @@
 // and their dry runs get warnings from it (moves.go).
 //
 // In a cluster, step 3 passes edits of the shared table to the cluster's Log (shared.go), and their
-// changes come back through Mirror.
+// changes come back through Mirror. AskMembers (askmembers.go) puts questions to the other members,
+// from whose answers clusterroutes.go sums the figures of routes.
 //
 // The package opens no socket, leaves no goroutine running, and takes its clock from Options.
 // Core.mu is a leaf lock.

@@ -22,13 +22,17 @@ func (c *Core) handleExplain(caller Caller, a args) (answer, error) {
 	if _, err := a.properties("properties"); err != nil {
 		return answer{}, err
 	}
+	coversCluster, err := a.flag("cluster")
+	if err != nil {
+		return answer{}, err
+	}
 	properties, _ := a["properties"].(map[string]any)
 	x := c.table.Snapshot().Explain(address, target, routetable.PropertiesOf(properties))
 	if c.options.Choose != nil {
 		c.options.Choose(x)
 	}
 	body := explanationMap(x, caller.masksLogins())
-	c.addStandings(body["matches"].([]any), x)
+	c.addStandings(body["matches"].([]any), x, GatherRoutes(c, Gathering{IsLocal: !coversCluster, MaxAge: ConsolePause}))
 	return answer{status: StatusOK, body: body}, nil
 }
 

@@ -135,18 +135,22 @@ func listFirst(names []string, most int) string {
 func ProblemList(list func() []Problem) Provider {
 	return Listing("problem", func() (all []Entity) {
 		for _, p := range list() {
-			e := Entity{
-				"name": p.Name, "identity": "problem/" + p.Type + "/" + p.Name,
-				"severity": p.Severity, "subject": p.Type, "state": p.State, "reason": p.Reason,
-			}
-			if p.Address != "" {
-				e["pattern"] = p.Pattern
-				e["address"] = p.Address
-			}
-			all = append(all, e)
+			all = append(all, p.entity())
 		}
 		return all
 	}, "severity", "subject", "state", "reason", "pattern", "address")
+}
+
+func (p Problem) entity() Entity {
+	e := Entity{
+		"name": p.Name, "identity": "problem/" + p.Type + "/" + p.Name,
+		"severity": p.Severity, "subject": p.Type, "state": p.State, "reason": p.Reason,
+	}
+	if p.Address != "" {
+		e["pattern"] = p.Pattern
+		e["address"] = p.Address
+	}
+	return e
 }
 
 // ProblemOf returns the problem that an entity of ProblemList describes.

@@ -103,12 +103,17 @@ func (l listed) list(caller Caller) []Entity {
 		if l.provider.Type() == "problem" {
 			caller.hideQuotations(e)
 		}
-		if caller.masksLogins() {
-			maskEntity(e)
-			caller.hideReplies(map[string]any(e))
-		}
+		caller.mask(e)
 	}
 	return list
+}
+
+// mask hides the logins and reply addresses in an entity, unless the caller may see them.
+func (c Caller) mask(e Entity) {
+	if c.masksLogins() {
+		maskEntity(e)
+		c.hideReplies(map[string]any(e))
+	}
 }
 
 func (l listed) read(caller Caller, name, identity string) (Entity, error) {

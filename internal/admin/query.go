@@ -74,9 +74,18 @@ func (c *Core) handleQuery(caller Caller, q request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	gathering := Gathering{IsLocal: !slices.Contains(names, ClusterAttribute)}
+	if offset > 0 { // A silent member is to delay only the first page.
+		gathering.MaxAge = maxHeldIdle
+	}
+	routes.gathered = GatherRoutes(c, gathering)
 	results, total := c.page(caller, kinds, routes, names, clampInt(offset), int(count))
 	collectAfterPage(len(results))
-	a := answer{status: StatusOK, body: map[string]any{"attributeNames": listOf(names), "results": results}}
+	page := map[string]any{"attributeNames": listOf(names), "results": results}
+	if routes.gathered != nil {
+		page["missingMembers"] = listOf(routes.gathered.Missing)
+	}
+	a := answer{status: StatusOK, body: page}
 	return a.with("snapshot", h.token()).with("total", uint64(total)), nil
 }
 
@@ -85,6 +94,7 @@ type asked struct {
 	snapshot *routetable.Snapshot
 	count    int
 	from     func(i int) iter.Seq[*routetable.Route]
+	gathered *GatheredRoutes // nil unless the QUERY covers a cluster
 }
 
 // routesAsked returns the routes that match the request's pattern, origin and space, or all routes
@@ -99,14 +109,15 @@ func routesAsked(s *routetable.Snapshot, properties args) (asked, error) {
 		*field = text
 	}
 	if f == (RouteFilter{}) {
-		return asked{s, s.Len(), s.RoutesFrom}, nil
+		return asked{snapshot: s, count: s.Len(), from: s.RoutesFrom}, nil
 	}
 	if rows, ok := s.RowsOf(f.Pattern, maxPageRows); ok && f.OfPattern {
 		rows = slices.DeleteFunc(slices.Clone(rows), func(r *routetable.Route) bool { return !f.Takes(r.Pattern, originOf(r)) })
-		return asked{s, len(rows), func(i int) iter.Seq[*routetable.Route] { return slices.Values(rows[i:]) }}, nil
+		from := func(i int) iter.Seq[*routetable.Route] { return slices.Values(rows[i:]) }
+		return asked{snapshot: s, count: len(rows), from: from}, nil
 	}
 	n, from := s.Where(f.Takes)
-	return asked{s, n, from}, nil
+	return asked{snapshot: s, count: n, from: from}, nil
 }
 
 // RouteFilter selects the routes of a QUERY.
@@ -194,11 +205,18 @@ func (c *Core) page(caller Caller, kinds []kind, routes asked, names []string, o
 			i := max(offset-total, 0)
 			total += i
 			standings := c.standingsIn(routes.snapshot)
+			standings.gathered = routes.gathered
 			for r := range routes.from(i) {
 				if len(results) >= count || room < 0 {
 					break
 				}
-				put(standings.reader(r, k.reader(caller, r, func() int { return routes.snapshot.Position(r) + 1 })))
+				read := standings.reader(r, k.reader(caller, r, func() int { return routes.snapshot.Position(r) + 1 }))
+				put(func(name string) any {
+					if name == ClusterAttribute {
+						return c.clusterAttributeOf(standings, r)
+					}
+					return read(name)
+				})
 			}
 			total = all
 		case listed:

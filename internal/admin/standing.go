@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/pick/failshare"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -33,6 +34,8 @@ type Caused struct {
 
 // Ended returns the number of copies that are no longer in flight.
 func (c Caused) Ended() uint64 { return c.Accepted + c.Failed + c.Released + c.PreSettled }
+
+func (c Caused) isUnanswered() bool { return c.Made > 0 && c.Ended() == 0 }
 
 func (c Caused) attribute() any {
 	if c == (Caused{}) {
@@ -103,6 +106,8 @@ type Stray struct {
 type RouteView interface {
 	Roles() *pick.Roles
 	Failures(*routetable.Route) (share float64, isOutlier bool)
+	Sample(*routetable.Route) failshare.Sample
+	IsMatched(*routetable.Route) bool // whether messages have come for it in the last few seconds
 	Caused(*routetable.Route) Caused
 	OutcomeTime(*routetable.Hop) time.Duration // 0 if it is not known
 }
@@ -117,6 +122,8 @@ func RouteObserverOf(c *Core) RouteObserver { return c.observer }
 type standings struct {
 	roles *pick.Roles
 	view  RouteView // nil without a node
+
+	gathered *GatheredRoutes // nil unless the listing covers a cluster
 }
 
 func (c *Core) standingsIn(table *routetable.Snapshot) standings {
@@ -124,7 +131,7 @@ func (c *Core) standingsIn(table *routetable.Snapshot) standings {
 		return standings{roles: pick.NewRoles(table, nil)}
 	}
 	view := c.observer.Observe(table)
-	return standings{view.Roles(), view}
+	return standings{roles: view.Roles(), view: view}
 }
 
 // StandingsIn returns a function that finds the standings of a table's routes. Use it for one
@@ -177,9 +184,11 @@ func (x standings) complete(role pick.Role, m routetable.Match) Standing {
 }
 
 // addStandings adds to the matches of an explanation's map their standing, rate and last failure.
-func (c *Core) addStandings(matches []any, x *routetable.Explanation) {
+// gathered may be nil.
+func (c *Core) addStandings(matches []any, x *routetable.Explanation, gathered *GatheredRoutes) {
 	table, _, _ := x.Lookup()
 	all := c.standingsIn(table)
+	all.gathered = gathered
 	for i, role := range all.roles.OfExplanation(x) {
 		m := x.Matches[i]
 		one := matches[i].(map[string]any)
@@ -192,6 +201,9 @@ func (c *Core) addStandings(matches []any, x *routetable.Explanation) {
 		}
 		if c.traffic == nil {
 			continue
+		}
+		if figures := c.clusterFiguresOf(all, m.Route); figures != nil {
+			one[ClusterAttribute] = figures.attribute()
 		}
 		t := c.traffic.RouteTraffic(m.Route.ID)
 		if t.Rate > 0 {

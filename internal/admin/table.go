@@ -51,6 +51,7 @@ var tableOperations = map[string]tableOperation{
 	"HISTORY":       {RoleViewer, false, false, (*Core).handleHistory},
 	"SURVEY":        {RoleViewer, false, false, (*Core).handleSurvey},
 	"FORGET-SURVEY": {RoleOperator, true, false, (*Core).handleForgetSurvey},
+	"PROBLEMS":      {RoleViewer, false, false, (*Core).handleProblems},
 	"CALLER":        {RoleViewer, false, false, (*Core).handleCaller},
 	"CANARY":        {RoleOperator, false, false, (*Core).handleCanary},
 	"CLIENTS":       {RoleOperator, false, false, (*Core).handleClients},

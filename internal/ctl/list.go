@@ -22,6 +22,8 @@ type filter struct {
 	isBrief  bool // only the pattern, the address and the origin are needed
 	hasRoles bool // also fetch the routes' roles
 	counted  bool // also fetch their counters, and the rest of their standing
+
+	coversCluster bool // also fetch their figures at the other members
 }
 
 func (f filter) takes(x *routetable.Route) bool { return f.Takes(x.Pattern, originOf(x)) }
@@ -31,6 +33,7 @@ type row struct {
 	*routetable.Route
 	count    *rowCount // nil for a table file, which has no counters
 	standing admin.Standing
+	cluster  *admin.ClusterFigures // nil outside a cluster, and with --local
 }
 
 // rowCount holds a route's counters since it was added or the router started. The names are the
@@ -56,7 +59,8 @@ func (x row) MarshalJSON() ([]byte, error) {
 	count, err := json.Marshal(struct {
 		*rowCount
 		admin.Standing
-	}{x.count, x.standing})
+		Cluster *admin.ClusterFigures `json:"cluster,omitempty"`
+	}{x.count, x.standing, x.cluster})
 	if err != nil {
 		return nil, err
 	}
@@ -86,6 +90,7 @@ func originOf(x *routetable.Route) string {
 
 func listCommand(r *run) *cobra.Command {
 	var f filter
+	var isLocal bool
 	c := &cobra.Command{
 		Use:   "list [PATTERN]",
 		Short: "list the routes in table order, with their roles",
@@ -108,6 +113,7 @@ func listCommand(r *run) *cobra.Command {
 			}
 			defer ed.close()
 			f.hasRoles = true
+			f.coversCluster = !isLocal
 			f.counted = r.output != "table" || len(argv) > 0
 			rows, err := ed.rows(c.Context(), f)
 			if err != nil {
@@ -129,10 +135,12 @@ func listCommand(r *run) *cobra.Command {
 				rows = []row{}
 			}
 			r.warnOfFiles(c.Context(), ed)
+			r.warnOfMissingMembers(rows)
 			defer r.nameMatchingPatterns(c.Context(), ed, f, rows)
 			return r.print(rows, func(p *printer) { drawRows(p, rows) })
 		},
 	}
+	c.Flags().BoolVar(&isLocal, "local", false, "in a cluster, show only this member's roles and figures, and ask no other")
 	c.Flags().StringVar(&f.Pattern, "pattern", "", "list only the routes whose pattern is exactly `PATTERN`")
 	c.Flags().StringVar(&f.Origin, "origin", "", "list only the routes of this `ORIGIN` and those below it: file includes file:NAME")
 	c.Flags().StringVar(&f.Space, "space", "", "list only the patterns of this name `SPACE`: a scheme such as topic, or plain for none")
@@ -181,12 +189,13 @@ func drawRows(p *printer, rows []row) {
 		if x.Mode != routetable.ModeMessage {
 			pick += "," + x.Mode.String()
 		}
-		standing := []string{x.standing.Role, x.rateCell(), x.failedShareCell(), timeCell(x.standing.OutcomeMillis)}
+		standing := []string{x.figures().Role, x.rateCell(), x.failedShareCell(), timeCell(x.standing.OutcomeMillis)}
 		line(patternCell(x.Pattern), x.Address, pick, originOf(x.Route), x.Selector, x.TargetColumns(), x.DeadLetter, standing, x.Note)
 	}
 	for _, x := range rows {
 		if x.hasTraffic() {
-			drawTrouble(p, x.Pattern, x.Address, x.standing, x.count.LastError, x.count.LastErrorAt)
+			f := x.figures()
+			drawTrouble(p, x.Pattern, x.Address, admin.Standing{DownReason: f.DownReason}, f.LastError, f.LastErrorAt)
 		}
 	}
 }
@@ -200,23 +209,25 @@ func (x row) rateCell() string {
 	if x.isMissingMessages() {
 		return "-"
 	}
-	return perSecond(x.count.Rate) + "/s"
+	return perSecond(x.figures().Rate) + "/s"
 }
 
 // isMissingMessages reports whether messages come for a route that is down. Its rate counts them,
 // although it delivers none.
-func (x row) isMissingMessages() bool { return x.standing.DownReason != "" && x.count.Rate > 0 }
+func (x row) isMissingMessages() bool {
+	f := x.figures()
+	return f.DownReason != "" && f.Rate > 0
+}
 
 func (x row) failedShareCell() string {
 	if !x.hasTraffic() || x.standing.Role == "" { // A router of an earlier release does not know it.
 		return ""
 	}
-	caused := x.standing.Caused
-	hasNoAnswer := caused.Made > 0 && caused.Ended() == 0
-	if x.standing.FailedShare == 0 && (hasNoAnswer || x.isMissingMessages()) { // 0% would say that all is well.
+	f := x.figures()
+	if f.FailedShare == 0 && (f.Unanswered || x.isMissingMessages()) { // 0% would say that all is well.
 		return "-"
 	}
-	return shareCell(x.standing.FailedShare)
+	return shareCell(f.FailedShare)
 }
 
 // patternCell returns a pattern for a table cell. The empty pattern is shown as "".
@@ -243,7 +254,7 @@ func drawWideRows(p *printer, rows []row) {
 		[]string{"MATCHED", "COPIED", "DELIVERED", "RELEASED", "DROPPED", "LAST-USED", "RATE", "FAILED", "FAILED%", "TIME"}, "ROLE", "COLUMNS", "NOTE")
 	for _, x := range rows {
 		line([]string{patternCell(x.Pattern), x.Address, x.Pick.String(), strconv.Itoa(x.Order), originOf(x.Route)},
-			append(x.count.cells(x.rateCell()), x.failedShareCell(), timeCell(x.standing.OutcomeMillis)), x.standing.Role, otherColumns(x.Route), x.Note)
+			append(x.count.cells(x.rateCell()), x.failedShareCell(), timeCell(x.standing.OutcomeMillis)), x.figures().Role, otherColumns(x.Route), x.Note)
 	}
 }
 
@@ -307,9 +318,13 @@ func readRows(body any) ([]row, error) {
 				name := fmt.Sprint(names[i])
 				x.readCount(name, values[i])
 				x.standing.SetAttribute(name, plain(values[i]))
+				x.readCluster(name, values[i])
 			} else if err := readColumn(&op, column, values[i]); err != nil {
 				return nil, err
 			}
+		}
+		if missing, isCluster := m["missingMembers"]; isCluster {
+			x.completeCluster(plainList(missing))
 		}
 		rows = append(rows, x)
 	}

@@ -404,6 +404,9 @@ func (t *remote) rows(ctx context.Context, f filter) ([]row, error) {
 	} else if f.hasRoles {
 		names = append(names, "role")
 	}
+	if f.coversCluster {
+		names = append(names, admin.ClusterAttribute)
+	}
 	q.body = map[string]any{"attributeNames": names}
 	for offset := 0; ; {
 		q.properties["offset"] = int32(offset)

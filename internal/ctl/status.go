@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"sort"
 	"strings"
@@ -15,15 +16,18 @@ import (
 var statusFirst = [...]string{"name", "nodeId", "version", "uptime", "revision", "generation", "rows", "health", "messagesIn", "messagesOut"}
 
 func statusCommand(r *run) *cobra.Command {
-	return &cobra.Command{
+	var isLocal bool
+	c := &cobra.Command{
 		Use:   "status",
-		Short: "show the router's problems, then its name, table revision and counters",
+		Short: "show the problems of the router or its cluster, then its name, table revision and counters",
 		Args:  arguments(cobra.NoArgs),
-		RunE:  func(c *cobra.Command, _ []string) error { return r.status(c.Context()) },
+		RunE:  func(c *cobra.Command, _ []string) error { return r.status(c.Context(), isLocal) },
 	}
+	c.Flags().BoolVar(&isLocal, "local", false, "in a cluster, show only this member's problems, and ask no other")
+	return c
 }
 
-func (r *run) status(ctx context.Context) error {
+func (r *run) status(ctx context.Context, isLocal bool) error {
 	m, err := r.caller(ctx)
 	if err != nil {
 		return err
@@ -42,16 +46,20 @@ func (r *run) status(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	problems, hasProblems := queryProblems(ctx, m)
+	problems, hasProblems := gatherProblems(ctx, m, isLocal)
 	if hasProblems { // The name "problems" is taken by a counter.
-		entity["health"] = admin.HealthOf(problems)
-		entity["currentProblems"] = problems
+		entity["health"] = admin.HealthOf(problems.Own)
+		entity["currentProblems"] = problems.Own
+	}
+	if problems.Cluster != nil {
+		entity["clusterProblems"] = problems.Cluster
 	}
 	return r.print(entity, func(p *printer) {
 		if hasProblems {
-			drawProblems(p, problems)
+			drawProblems(p, problems.Widest())
+			entity["health"] = problems.Health()
 		}
-		shown := map[string]bool{"identity": true, "type": true, "started": true, "currentProblems": true}
+		shown := map[string]bool{"identity": true, "type": true, "started": true, "currentProblems": true, "clusterProblems": true}
 		var names []string
 		for _, name := range statusFirst {
 			if entity[name] != nil {
@@ -80,7 +88,7 @@ func (r *run) status(ctx context.Context) error {
 	})
 }
 
-func drawProblems(p *printer, problems []admin.Problem) {
+func drawProblems(p *printer, problems []admin.ClusterProblem) {
 	if len(problems) == 0 {
 		p.line("no problems")
 	}
@@ -89,7 +97,11 @@ func drawProblems(p *printer, problems []admin.Problem) {
 		if x.Type == admin.TypeFile { // Its refusal may have routes and commands to paste.
 			lines = strings.Split(x.Reason, "\n")
 		}
-		p.line(cell(fmt.Sprintf("%s: %s %s (%s): %s", x.Severity, x.Type, x.Name, x.State, lines[0])))
+		where := ""
+		if x.Members != nil && x.Type != admin.TypeMember {
+			where = " at " + strings.Join(x.Members, ", ")
+		}
+		p.line(cell(fmt.Sprintf("%s: %s %s (%s)%s: %s", x.Severity, x.Type, x.Name, x.State, where, lines[0])))
 		for _, line := range lines[1:] {
 			p.line("  " + cell(line))
 		}
@@ -97,7 +109,19 @@ func drawProblems(p *printer, problems []admin.Problem) {
 	p.line("")
 }
 
-// queryProblems returns what is wrong now. An older or an embedded router lists no problems.
+// gatherProblems returns what is wrong now. A router that lacks PROBLEMS lists only its own.
+func gatherProblems(ctx context.Context, m caller, isLocal bool) (problems admin.ProblemReport, ok bool) {
+	a, err := m.call(ctx, call{operation: "PROBLEMS", kind: "table", body: map[string]any{"local": isLocal}})
+	body, _ := plain(a.body).(map[string]any)
+	report, _ := body["report"].(string)
+	if err == nil && json.Unmarshal([]byte(report), &problems) == nil {
+		return problems, true
+	}
+	problems.Own, ok = queryProblems(ctx, m)
+	return problems, ok
+}
+
+// queryProblems returns the router's own problems. An older or an embedded router lists none.
 func queryProblems(ctx context.Context, m caller) (all []admin.Problem, ok bool) {
 	entities, err := queryEntities(ctx, m, "problem")
 	all = []admin.Problem{}

@@ -74,7 +74,7 @@ var packagesByLayer = [][]string{
 	0: {
 		"forwarder/internal/health", "internal/amqp/brokername", "internal/amqp/loopmark",
 		"internal/amqp/routeby", "internal/amqp/wire", "internal/base/dedup",
-		"internal/base/duration", "internal/base/jwks", "internal/base/memory", "internal/base/owner", "internal/base/prefetch",
+		"internal/base/duration", "internal/base/jwks", "internal/base/memory", "internal/base/owner", "internal/base/prefetch", "internal/base/recent",
 		"internal/base/keyfile", "internal/base/logqueue", "internal/base/seriesset", "internal/base/shellword", "internal/base/shownurl",
 		"internal/base/smallfile", "internal/base/smallmap", "internal/base/stack", "internal/base/store/journal",
 		"internal/base/store/atomicfile", "internal/base/store/spool", "internal/base/trust",

@@ -27,6 +27,9 @@ const (
 	longestPeriod  = 30 * time.Minute
 )
 
+// earlierAge is the mean age of the earlier totals of Counters.Read.
+const earlierAge = 7500 * time.Millisecond
+
 // suspectFor is longer than Counters.Suspects lists a route after its last failure.
 const suspectFor = 11 * time.Second
 
@@ -57,9 +60,20 @@ type Watch struct {
 // window holds two readings of a route and its rivals. Both sides are judged over the same time,
 // so that a fault which they have had in common does not outlast itself on the slower side.
 type window struct {
-	address      string // a route that is replaced in place keeps its counters
-	older, newer *reading
-	newerAt      time.Time
+	address          string // a route that is replaced in place keeps its counters
+	older, newer     *reading
+	olderAt, newerAt time.Time
+}
+
+// advanced returns the window with a new period.
+func (w window) advanced(present *reading, at time.Time) window {
+	if w.older != w.newer { // Otherwise this is its second period, and it still begins where it did.
+		w.older = w.newer
+		w.olderAt = w.newerAt
+	}
+	w.newer = present
+	w.newerAt = at
+	return w
 }
 
 // Look is a view of a Watch at one time. Use it from one goroutine.
@@ -83,7 +97,7 @@ func (w *Watch) Look(at time.Time, table *routetable.Snapshot, roles *pick.Roles
 		}
 		if r := table.Row(id); r != nil {
 			if g := l.groupOf(r); g.since(g.earlier, id).Failed > 0 {
-				w.windows[id] = window{r.Address, g.earlier, g.earlier, at}
+				w.windows[id] = window{r.Address, g.earlier, g.earlier, at.Add(-earlierAge), at}
 			}
 		}
 	}
@@ -108,10 +122,14 @@ func (l *Look) Judge(r *routetable.Route) Verdict {
 	g := l.groupOf(r)
 	v := Verdict{Route: r, Own: g.since(w.older, r.ID)}
 	v.Rivals, _ = g.rivalsSince(w.older, r.ID)
-	hasEnough := min(v.Own.Total(), v.Rivals.Total()) >= leastCopies
-	isFarWorse := v.Own.Failed*v.Rivals.Total() >= factor*v.Rivals.Failed*v.Own.Total()
-	v.IsOutlier = hasEnough && v.Own.Share() >= leastShare && isFarWorse
+	v.IsOutlier = hasEnough(v.Own, v.Rivals) && isFarWorse(v.Own, v.Rivals)
 	return v
+}
+
+func hasEnough(own, rivals Counts) bool { return min(own.Total(), rivals.Total()) >= leastCopies }
+
+func isFarWorse(own, rivals Counts) bool {
+	return own.Share() >= leastShare && own.Failed*rivals.Total() >= factor*rivals.Failed*own.Total()
 }
 
 // Outliers returns the verdicts on the outliers, the oldest route first.
@@ -149,13 +167,13 @@ func (l *Look) Advance() {
 		isFull := g.since(w.newer, id).Total() >= fullPeriod && (!hasRivals || rivals.Total() >= fullPeriod)
 		switch {
 		case w.address != r.Address:
-			l.watch.windows[id] = window{r.Address, g.present, g.present, l.at}
+			l.watch.windows[id] = window{r.Address, g.present, g.present, l.at, l.at}
 		case g.since(w.older, id).Failed == 0:
 			if age > suspectFor { // Otherwise the failures of an earlier address would open it again.
 				delete(l.watch.windows, id)
 			}
 		case isFull || age >= longestPeriod:
-			l.watch.windows[id] = window{r.Address, w.newer, g.present, l.at}
+			l.watch.windows[id] = w.advanced(g.present, l.at)
 		}
 	}
 }

@@ -39,14 +39,14 @@ func endpoints() []endpoint {
 
 		{get, "status", viewer, "", (*call).showStatus},
 		{get, "samples", viewer, "since", (*call).listSamples},
-		{get, "problems", viewer, "", (*call).listProblems},
+		{get, "problems", viewer, "local", (*call).listProblems},
 
-		{get, "routes", viewer, paging + " pattern origin space sort receiveRate", (*call).listRoutes},
+		{get, "routes", viewer, paging + " pattern origin space sort receiveRate local", (*call).listRoutes},
 		{post, "routes", operator, "dryRun", editRoutes("ADD")},
 		{patch, "routes", operator, "dryRun", editRoutes("SET")},
 		{remove, "routes", operator, "pattern address origin mode dryRun", (*call).deleteRoutes},
 		{post, "apply", operator, "dryRun", editTable("APPLY")},
-		{get, "explain", viewer, "address target properties", (*call).explain},
+		{get, "explain", viewer, "address target properties cluster", (*call).explain},
 		{get, "table", viewer, "format", (*call).exportTable},
 		{put, "table", operator, "mode source strict force dryRun", (*call).loadTable},
 		{get, "history", viewer, "before pattern limit", (*call).listHistory},

@@ -10,13 +10,26 @@ import (
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
-// entities returns the entities of a type. Time spent waiting for the cluster's members does not
-// count toward Server-Timing.
-func (c *call) entities(kind string) ([]admin.Entity, error) {
-	if asked := time.Now(); kind == "member" {
-		defer func() { c.began = c.began.Add(time.Since(asked)) }()
+// waitForMembers calls ask, whose time does not count toward Server-Timing.
+func (c *call) waitForMembers(ask func()) {
+	askedAt := time.Now()
+	ask()
+	c.began = c.began.Add(time.Since(askedAt))
+}
+
+// gathering reads the parameter local.
+func (c *call) gathering() (admin.Gathering, error) {
+	isLocal, err := c.arguments.Flag("local")
+	return admin.Gathering{IsLocal: isLocal, MaxAge: admin.ConsolePause}, err
+}
+
+// entities returns the entities of a type.
+func (c *call) entities(kind string) (all []admin.Entity, err error) {
+	if kind != "member" {
+		return admin.Entities(c.core, c.caller, kind)
 	}
-	return admin.Entities(c.core, c.caller, kind)
+	c.waitForMembers(func() { all, err = admin.Entities(c.core, c.caller, kind) })
+	return all, err
 }
 
 // list returns the endpoint that lists the entities of a type.
@@ -71,14 +84,18 @@ func operate(kind, operation string) func(*call) error {
 }
 
 func (c *call) listProblems() error {
-	all, err := admin.Problems(c.core, c.caller)
+	gathering, err := c.gathering()
+	if err != nil {
+		return err
+	}
+	report, err := admin.GatherProblems(c.core, c.caller, gathering)
 	if err != nil {
 		return err
 	}
 	if c.core.Provider("member") != nil { // Most of the time was spent waiting for the members.
 		c.began = time.Now()
 	}
-	return c.reply(http.StatusOK, all)
+	return c.reply(http.StatusOK, report.Widest())
 }
 
 func (c *call) showSurvey() error {

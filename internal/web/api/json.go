@@ -57,7 +57,7 @@ type listedRoute admin.CountedRoute
 
 // counterNames returns the members of a listedRoute that are not columns.
 func counterNames() []string {
-	counters := []string{"matched", "copied", "delivered", "released", "dropped", "lastUsed", "receiveRate"}
+	counters := []string{"matched", "copied", "delivered", "released", "dropped", "lastUsed", "receiveRate", admin.ClusterAttribute}
 	return slices.Concat(counters, admin.TrafficAttributes(), admin.StandingAttributes())
 }
 
@@ -76,7 +76,8 @@ func (r listedRoute) MarshalJSON() ([]byte, error) {
 		LastUsed  time.Time `json:"lastUsed,omitzero"`
 		admin.Traffic
 		admin.Standing
-	}{n.Matched, n.Copied, n.Delivered, n.Released, n.Dropped, n.LastUsed.UTC(), r.Traffic, r.Standing})
+		Cluster *admin.ClusterFigures `json:"cluster,omitempty"`
+	}{n.Matched, n.Copied, n.Delivered, n.Released, n.Dropped, n.LastUsed.UTC(), r.Traffic, r.Standing, r.Cluster})
 	if err != nil {
 		return nil, err
 	}

@@ -53,8 +53,10 @@ paths:
         default: *error
   /api/v1/problems:
     get:
-      summary: List what is wrong now
+      summary: List what is wrong now, in a cluster at any member
       x-role: viewer
+      parameters:
+        - &local {name: local, in: query, schema: {type: boolean}, description: "In a cluster, answer for this member alone, and ask no other."}
       responses:
         "200":
           description: Errors, then warnings; at most 20 of each type.
@@ -73,6 +75,7 @@ paths:
         - {name: space, in: query, schema: *text, description: "Only this name space: a scheme such as topic, or plain."}
         - {name: sort, in: query, schema: {type: string, enum: [rate, failures]}, description: "Begin with the busiest routes, or with those that have failed within the hour. The others follow in table order, which is the default."}
         - {name: receiveRate, in: query, schema: &flag {type: boolean}, description: "Give each link route its receiveRate. Such a listing cannot be loaded as a table file."}
+        - *local
       responses:
         "200":
           description: One page of routes, with their counters.
@@ -130,6 +133,7 @@ paths:
         - {name: address, in: query, required: true, schema: *text}
         - {name: target, in: query, schema: *text, description: The target of the message's link.}
         - {name: properties, in: query, schema: *text, description: The message's properties as a JSON object.}
+        - {name: cluster, in: query, schema: *flag, description: "In a cluster, give each match its figures at all members."}
       responses:
         "200": {description: As routectl explain -o json., content: {application/json: {schema: {$ref: "#/components/schemas/Explanation"}}}}
         default: *error
@@ -453,6 +457,23 @@ components:
           type: object
           description: "The copies that a configured route has caused at this router, also behind a name that it leads to."
           properties: {made: *count, accepted: *count, failed: *count, released: *count, preSettled: *count}
+        cluster: &clusterFigures
+          type: object
+          description: "In a cluster, the route's figures at all members. The other members' part may be 4 s old."
+          required: [rate, failedShare, outlier]
+          properties:
+            rate: {type: number}
+            failedShare: *failedShare
+            outlier: *outlier
+            receiveRate: {type: number}
+            failureRate: {type: number}
+            failing: {type: boolean, description: It is failing at some member.}
+            lastError: *text
+            lastErrorAt: *time
+            role: {type: string, description: "With downReason, its role at a member that has messages for it, if this one has none."}
+            downReason: *text
+            unanswered: {type: boolean, description: "It has made copies, and none has had an outcome."}
+            missing: {type: array, items: *text, description: 'The members that are not covered, as in "c is silent" or "c is older".'}
     Command:
       description: A command of $management, with the columns of a route as further members.
       type: object
@@ -547,6 +568,7 @@ components:
               outlier: *outlier
               outcomeMillis: *outcomeMillis
               caused: *caused
+              cluster: *clusterFigures
               rate: {type: number}
               lastError: *text
               lastErrorAt: *time
@@ -729,6 +751,7 @@ components:
         reason: *text
         pattern: {type: string, description: "With address, the route that the problem concerns, if there is one."}
         address: *text
+        members: {type: array, items: *text, description: "In a cluster, the members that have the problem."}
     Entity:
       type: object
       required: [name, identity, type]

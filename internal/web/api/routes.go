@@ -30,6 +30,11 @@ func (c *call) listRoutes() (err error) {
 	if err != nil {
 		return err
 	}
+	gathering, err := c.gathering()
+	if err != nil {
+		return err
+	}
+	c.waitForMembers(func() { q.Gathered = admin.GatherRoutes(c.core, gathering) })
 	// The revision is read first. If a change comes between, If-Match with this ETag fails.
 	c.setETag(c.revision())
 	page, total, err := admin.Routes(c.core, c.caller, q)
@@ -183,9 +188,19 @@ func (c *call) explain() error {
 		delete(c.arguments, "properties")
 	}
 	c.setETag(c.revision())
+	if coversCluster, _ := c.arguments.Flag("cluster"); coversCluster { // EXPLAIN refuses a bad value, and shares this result.
+		c.waitForMembers(func() { admin.GatherRoutes(c.core, admin.Gathering{MaxAge: admin.ConsolePause}) })
+	}
 	explanation, err := c.manage("EXPLAIN", c.arguments)
 	if err != nil {
 		return err
+	}
+	matches, _ := explanation["matches"].([]any)
+	for _, m := range matches {
+		match, _ := m.(map[string]any)
+		if text, ok := match[admin.ClusterAttribute].(string); ok {
+			match[admin.ClusterAttribute] = json.RawMessage(text)
+		}
 	}
 	warnOfPasted(explanation, c.text("address"))
 	return c.reply(http.StatusOK, explanation)

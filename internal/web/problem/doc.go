@@ -4,7 +4,7 @@
 // consequences of an outage from the list. hop.go judges a hop's health, and judge.go decides when
 // another entity is a problem. split.go watches the survey for split addresses, and waiting.go
 // watches for moves that no routectl is running. recent.go judges the counters of the last minute.
-// typo.go finds the name that an unrouted sender may have meant.
+// typo.go finds the name that an unrouted sender may have meant. cluster.go joins the lists of all members.
 //
 // # Adding a problem
 //

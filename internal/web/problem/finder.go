@@ -12,6 +12,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/recent"
 )
 
 const maxOfType = 20
@@ -33,9 +34,10 @@ type Finder struct {
 
 	nearNames nearNames
 
-	mu      sync.Mutex // held while a list is made
-	latest  []admin.Problem
-	foundAt time.Time
+	own      recent.Value[[]admin.Problem] // see list
+	asked    recent.Value[[]admin.Entity]  // see askMembers
+	answered recent.Value[[]admin.Problem] // see answerMember
+	others   recent.Value[[]admin.MemberAnswer[[]admin.Problem]]
 }
 
 // Register exposes a node's problems as entities of its core. Problems that only show over time are
@@ -46,6 +48,8 @@ func Register(core *admin.Core, node *forwarder.Node, more ...func() []admin.Pro
 	f.split.Store(new([]admin.Problem))
 	f.waiting.Store(new(waitingMoves))
 	core.Register(admin.ProblemList(f.list))
+	admin.SetProblemFinder(core, f)
+	admin.AnswerMembers(core, subjectProblems, f.answerMember)
 	return f
 }
 
@@ -77,17 +81,19 @@ func (f *Finder) watchMembers(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-time.After(membersEvery):
-			f.askMembers()
+			f.askMembers(0)
 		}
 	}
 }
 
-// askMembers asks the members for their status and stores the answers. An unresponsive member
-// delays it.
-func (f *Finder) askMembers() []admin.Entity {
-	members := f.entities("member")
-	f.members.Store(&members)
-	return members
+// askMembers asks the members for their status, unless their answers are newer than maxAge, and stores
+// the answers. An unresponsive member delays it.
+func (f *Finder) askMembers(maxAge time.Duration) []admin.Entity {
+	return f.asked.Get(maxAge, func() []admin.Entity {
+		members := f.entities("member")
+		f.members.Store(&members)
+		return members
+	})
 }
 
 func (f *Finder) lastMembers() []admin.Entity { return *f.members.Load() }
@@ -108,7 +114,7 @@ func (f *Finder) Counts() (counts map[Kind]int, silent map[Peer]time.Duration) {
 		counts[Kind{name, admin.SeverityError}] = 0
 		counts[Kind{name, admin.SeverityWarning}] = 0
 	}
-	for _, p := range f.find(f.lastMembers) {
+	for _, p := range f.find(f.lastMembers()) {
 		counts[Kind{p.Type, p.Severity}]++
 		if p.Silent > 0 {
 			silent[Peer{p.Type, strings.ToValidUTF8(p.Name, "?")}] = p.Silent
@@ -126,18 +132,11 @@ func (f *Finder) WaitingAddresses() int { return f.waiting.Load().addresses }
 // list returns the errors, then the warnings. Concurrent callers share one list, because anybody
 // may request /health, and in a cluster each new list queries every member.
 func (f *Finder) list() []admin.Problem {
-	askedAt := time.Now()
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if !f.foundAt.After(askedAt) {
-		f.latest = f.find(f.askMembers)
-		f.foundAt = time.Now()
-	}
-	return f.latest
+	return f.own.Get(0, func() []admin.Problem { return f.find(f.askMembers(0)) })
 }
 
-// find returns the problems of this router and the problems that the members have reported.
-func (f *Finder) find(listMembers func() []admin.Entity) []admin.Problem {
+// find returns the problems of this router, and those that show in the members' status.
+func (f *Finder) find(memberEntities []admin.Entity) []admin.Problem {
 	var notInForce []admin.Problem
 	for _, list := range f.more {
 		notInForce = append(notInForce, list()...)
@@ -149,19 +148,25 @@ func (f *Finder) find(listMembers func() []admin.Entity) []admin.Problem {
 		judgeAll(admin.TypeSource, sources, judgeSource), f.judge(admin.TypeUnrouted, f.unroutedJudge()), f.unwellRoutes(), f.stalled(),
 		f.routes.Detours())
 	others = f.explainStrays(others)
-	memberEntities := listMembers()
 	members := foldMembers(judgeAll(admin.TypeMember, memberEntities, judgeMember))
 	members = withoutRepeats(members, others)
 	others = foldWithCarriers(withoutHopsOf(members, others), sources)
 	all := slices.Concat(notInForce, admin.HomeProblems(f.core, f.core.Table().Snapshot()),
 		f.tightMemory(), members, orphanedCarriers(sources, memberEntities), others)
-	slices.SortStableFunc(all, func(a, b admin.Problem) int {
+	return worstOf(all, func(p admin.Problem) admin.Problem { return p })
+}
+
+// worstOf sorts some problems by harm, and keeps at most maxOfType of each type.
+func worstOf[P any](all []P, problemOf func(P) admin.Problem) []P {
+	slices.SortStableFunc(all, func(x, y P) int {
+		a, b := problemOf(x), problemOf(y)
 		return cmp.Or(cmp.Compare(a.Severity, b.Severity), cmp.Compare(rankOf(a), rankOf(b)))
 	})
 	ofType := map[string]int{}
-	return slices.DeleteFunc(all, func(p admin.Problem) bool {
-		ofType[p.Type]++
-		return ofType[p.Type] > maxOfType
+	return slices.DeleteFunc(all, func(x P) bool {
+		kind := problemOf(x).Type
+		ofType[kind]++
+		return ofType[kind] > maxOfType
 	})
 }
 

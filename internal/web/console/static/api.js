@@ -76,6 +76,16 @@ const SLOWEST_POLL_MS = 120_000;
 // costs the router no more than a search of ten.
 const PAUSE_FACTOR = 300;
 
+/**
+ * Returns a route with the figures of the whole cluster in place of this member's.
+ * @template {{ cluster?: ClusterFigures }} T @param {T} route @returns {T}
+ */
+export function withClusterFigures(route) {
+  if (!route.cluster) return route;
+  const { unanswered, missing, ...figures } = route.cluster; // These two would be taken for columns.
+  return { ...route, ...(figures.role && { downReason: undefined }), ...figures };
+}
+
 /** @template T @typedef {{ data?: T, total: number, at: number, error?: string }} Polled */
 
 /**
@@ -105,7 +115,8 @@ export function usePoll(target, pauseFactor = PAUSE_FACTOR, leastPause = POLL_MS
         cost = Number(headers.get("Server-Timing")?.split("dur=")[1] ?? 0);
         // A single slow response may be an outlier, so the faster of the last two responses sets the pause.
         pause = Math.min(Math.max(leastPause, Math.min(cost, previous) * pauseFactor), SLOWEST_POLL_MS);
-        setState({ data, total: Number(headers.get("X-Total-Count")), at: Date.now() / 1000 });
+        const shown = target.startsWith(url("routes")) ? data.map(withClusterFigures) : data;
+        setState({ data: shown, total: Number(headers.get("X-Total-Count")), at: Date.now() / 1000 });
       } catch (error) {
         if (signal.aborted) return;
         setState((old) => ({ ...old, error: messageOf(error) }));

@@ -62,7 +62,7 @@ export const visible = (text) =>
 const NOT_COLUMNS = [
   ...["pattern", "address", "origin", "matched", "copied", "delivered", "released", "dropped", "lastUsed"],
   ...["outcomes", "rate", "receiveRate", "failureRate", "failing", "lastError", "lastErrorAt"],
-  ...["role", "share", "downReason", "failedShare", "outlier", "outcomeMillis", "caused"],
+  ...["role", "share", "downReason", "failedShare", "outlier", "outcomeMillis", "caused", "cluster"],
 ];
 
 /** Returns the columns of a route that are not at their default. @param {Route} route */

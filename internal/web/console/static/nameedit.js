@@ -13,7 +13,7 @@ export const sameRoute = (a) => (b) => a.address === b.address && (a.mode === "l
 
 /** @param {string} pattern @returns {Promise<Route[]>} the configured routes of a name, as the table has them now */
 export async function readRoutes(pattern) {
-  const { data, headers } = await request("GET", url("routes", { pattern, limit: MAX_ROUTES }));
+  const { data, headers } = await request("GET", url("routes", { pattern, limit: MAX_ROUTES, local: true }));
   if (Number(headers.get("X-Total-Count")) > data.length) throw new Error("This name has too many routes. Edit them in Routes.");
   return data.filter(isConfigured);
 }

@@ -34,6 +34,7 @@ export function Problems({ problems: latest, error }) {
           (p) => html`
             <li class="is-${p.severity}">
               <div><a href=${placeOf(p)}>${code(p.name)}</a>${chip(p.type === p.state ? p.state : `${p.type} ${p.state}`, p.severity)}</div>
+              ${p.members && p.type !== "member" && html`<p class="soft">At ${visible(p.members.join(", "))}</p>`}
               ${linesOf(p).map((line) => html`<p class="soft">${visible(reasonText(line))}</p>`)}
             </li>`,
         )}

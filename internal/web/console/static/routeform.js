@@ -59,7 +59,7 @@ const isStandby = (route) => route.mode === "link-standby";
 async function readAgain(old) {
   const { pattern, address, origin } = old;
   /** @type {{ data: Route[] }} */
-  const { data } = await request("GET", url("routes", { pattern, origin, search: address }));
+  const { data } = await request("GET", url("routes", { pattern, origin, search: address, local: true }));
   const current = data.find((route) => route.pattern === pattern && route.address === address && isStandby(route) === isStandby(old));
   if (!current) throw new Error("Somebody has deleted this route meanwhile, or changed its pattern or address.");
   return current;

@@ -13,7 +13,8 @@ export const routeRate = (route) =>
     : rateCell(sendRateOf(route), route.receiveRate);
 
 /** @param {Route} route @returns {boolean} whether the route has made copies, and none of them has an outcome */
-const isUnanswered = ({ caused: c }) => c !== undefined && c.accepted + c.failed + c.released + c.preSettled === 0;
+const isUnanswered = ({ caused: c, cluster }) =>
+  cluster ? Boolean(cluster.unanswered) : c !== undefined && c.accepted + c.failed + c.released + c.preSettled === 0;
 
 /** Returns a function that draws the rate cell of a hop. @param {{ data?: Hop[], at: number }} hops */
 export function useHopRate({ data = [], at }) {

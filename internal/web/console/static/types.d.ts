@@ -24,18 +24,21 @@ interface Sample extends Outcomes {
 /** The rates, outcomes and errors of the copies sent on a route or to a hop. */
 interface Traffic { outcomes: Outcomes; rate: number; failureRate: number; failing: boolean; lastError?: string; lastErrorAt?: string }
 
-interface Problem { severity: "error" | "warning"; type: string; name: string; state: string; reason: string; pattern?: string; address?: string }
+interface Problem { severity: "error" | "warning"; type: string; name: string; state: string; reason: string; pattern?: string; address?: string; members?: string[] }
 
 /** The copies that a configured route has caused, also behind a name. */
 interface Caused { made: number; accepted: number; failed: number; released: number; preSettled: number }
 
 /** What the router says of a route's part in its name. */
-interface Standing { role?: string; share?: number; downReason?: string; failedShare?: number; outlier?: boolean; outcomeMillis?: number; caused?: Caused }
+interface Standing { role?: string; share?: number; downReason?: string; failedShare?: number; outlier?: boolean; outcomeMillis?: number; caused?: Caused; cluster?: ClusterFigures }
+
+/** A route's figures at all members of a cluster. */
+interface ClusterFigures { rate: number; failedShare: number; outlier: boolean; role?: string; unanswered?: boolean; missing?: string[] }
 
 interface Route extends Traffic, Standing {
   pattern: string; address: string; pick: string; origin: string; note?: string; mode?: string;
   matched: number; delivered: number; released: number; dropped: number; lastUsed?: string; receiveRate?: number;
-  [column: string]: Scalar | Outcomes | Caused | undefined;
+  [column: string]: Scalar | Outcomes | Caused | ClusterFigures | undefined;
 }
 
 interface Difference { change: string; before?: Route; after?: Route }

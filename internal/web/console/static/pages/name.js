@@ -1,7 +1,7 @@
 // The page of a name, or of a queue whose links are passed to a broker.
 import { useState } from "preact/hooks";
 import { useAddressMap, useProblems } from "../addresslist.js";
-import { url, usePoll } from "../api.js";
+import { url, usePoll, withClusterFigures } from "../api.js";
 import { Review } from "../change.js";
 import { isDestination } from "../destinations.js";
 import { sendRateOf, visible } from "../format.js";
@@ -32,8 +32,9 @@ function useRoutesOf(name) {
   /** @type {import("../api.js").Polled<Route[]>} */
   const own = usePoll(url("routes", { pattern: name, receiveRate: true, limit: MAX_ROUTES }));
   /** @type {import("../api.js").Polled<Explanation>} */
-  const { data: explanation } = usePoll(url("explain", { address: name }));
-  const others = explanation?.matches.filter((m) => m.pattern !== name && m.role).map((m) => ({ rate: 0, origin: "", ...m })) ?? [];
+  const { data: explanation } = usePoll(url("explain", { address: name, cluster: true }));
+  const matches = explanation?.matches.filter((m) => m.pattern !== name && m.role) ?? [];
+  const others = matches.map((m) => withClusterFigures({ rate: 0, origin: "", ...m }));
   const routes = own.data && /** @type {Route[]} */ ([...own.data, ...others]);
   return { routes, at: own.at, error: own.error };
 }

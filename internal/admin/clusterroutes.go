@@ -1,0 +1,249 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"hash/fnv"
+	"maps"
+	"math"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/pick/failshare"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Each member counts the messages that arrive there. To show a route as one router would, a member asks
+// the others for the figures of their routes that have had traffic, and adds its own.
+
+const subjectRoutes = "routes"
+
+// ConsolePause is how long the console waits between two requests. With that MaxAge, several consoles
+// cost the members no more than one does.
+const ConsolePause = 2 * time.Second
+
+// Gathering says how an answer covers the other members of a cluster. It is also the question to them.
+type Gathering struct {
+	IsLocal bool          // ask no member
+	MaxAge  time.Duration // an earlier caller's answers serve for this long
+}
+
+// routeFigures is what one member knows of a route's recent traffic.
+type routeFigures struct {
+	Pattern string
+	Key     uint64 // see routeKey
+	Traffic Traffic
+	Role    Standing // has only Role, DownReason and Caused
+	Sample  failshare.Sample
+
+	IsMatched bool // messages have come for it lately, even if its group has picked another route
+
+	member string // set by the asker
+}
+
+// routeKey identifies a route at all members, whose ids for it differ. The others know the receivers of
+// a member by one route for each kind. A route that only this member has gets the key 0.
+func routeKey(r *routetable.Route, self string) uint64 {
+	parts := []any{r.Pattern, r.Pick, r.Optional, r.Selector}
+	switch {
+	case routetable.Configured(r.Origin):
+		parts = []any{r.Pattern, addressKey(maskUserinfo(r.Address)), r.Mode, r.When, r.Selector}
+	case strings.HasPrefix(r.Pattern, "$"): // a reply address
+		return 0
+	case strings.HasPrefix(r.Origin, routetable.OriginMember):
+		parts = append(parts, holderOf(r.Address))
+	case strings.HasPrefix(r.Origin, "link:"):
+		parts = append(parts, self)
+	default:
+		return 0
+	}
+	h := fnv.New64a()
+	fmt.Fprintf(h, "%q", parts)
+	return h.Sum64()
+}
+
+// holderOf returns the member whose receivers an address such as link:b/7 leads to, or "".
+func holderOf(address string) string {
+	rest, isLink := strings.CutPrefix(address, "link:")
+	escaped, _, isRemote := strings.Cut(rest, "/")
+	if !isLink || !isRemote {
+		return ""
+	}
+	name, _ := url.QueryUnescape(escaped) // The node has escaped it.
+	return name
+}
+
+// Holder returns the member that has the receivers of a problem's route, if that is another member
+// than the one that reports it.
+func (p Problem) Holder() string { return holderOf(p.Address) }
+
+func (c *Core) figuresOf(x standings, r *routetable.Route) routeFigures {
+	role := x.roles.Of(r)
+	return routeFigures{
+		Traffic: c.traffic.RouteTraffic(r.ID),
+		Role:    Standing{Role: role.String(), DownReason: role.DownReason, Caused: x.view.Caused(r)},
+		Sample:  x.view.Sample(r),
+
+		IsMatched: x.view.IsMatched(r),
+	}
+}
+
+// answerRoutes returns the figures of this member's active routes.
+func (c *Core) answerRoutes(g Gathering) []routeFigures {
+	return c.ownFigures.Get(g.MaxAge, func() (all []routeFigures) {
+		if c.traffic == nil || c.observer == nil {
+			return nil
+		}
+		self := MemberName(c)
+		table := c.table.Snapshot()
+		standings := c.standingsIn(table)
+		for _, active := range c.traffic.ActiveRoutes() {
+			r := table.Row(active.ID)
+			if r == nil || strings.HasPrefix(r.Origin, routetable.OriginMember) { // The receivers' member counts those.
+				continue
+			}
+			if key := routeKey(r, self); key != 0 {
+				f := c.figuresOf(standings, r)
+				f.Pattern = r.Pattern
+				f.Key = key
+				all = append(all, f)
+			}
+		}
+		return all
+	})
+}
+
+// GatheredRoutes holds the other members' figures. It is never changed.
+type GatheredRoutes struct {
+	byID map[uint64][]routeFigures // by this member's Route.ID
+
+	// Missing lists the members whose figures are not among them, as in "c is silent".
+	Missing []string
+}
+
+// GatherRoutes asks the other members for their figures. It returns nil outside a cluster, and if the
+// gathering is local.
+func GatherRoutes(c *Core, g Gathering) *GatheredRoutes {
+	self := MemberName(c)
+	if g.IsLocal || self == "" || c.traffic == nil || c.observer == nil {
+		return nil
+	}
+	return c.gathered.Get(g.MaxAge, func() *GatheredRoutes {
+		gathered := &GatheredRoutes{byID: map[uint64][]routeFigures{}}
+		byKey := map[uint64][]routeFigures{}
+		patterns := map[string]bool{}
+		for _, x := range AskMembers[Gathering, []routeFigures](c, subjectRoutes, g) {
+			if x.Absence != "" {
+				gathered.Missing = append(gathered.Missing, x.Member+" is "+string(x.Absence))
+			}
+			for _, f := range x.Answer {
+				f.member = x.Member
+				byKey[f.Key] = append(byKey[f.Key], f)
+				patterns[f.Pattern] = true
+			}
+		}
+		table := c.table.Snapshot()
+		for pattern := range patterns {
+			routes, _ := table.RowsOf(pattern, math.MaxInt)
+			for _, r := range routes {
+				if figures := byKey[routeKey(r, self)]; figures != nil {
+					gathered.byID[r.ID] = figures
+				}
+			}
+		}
+		return gathered
+	})
+}
+
+// allFigures returns the figures of a route at this member, if it counts them, and then at the others.
+func (c *Core) allFigures(x standings, r *routetable.Route) []routeFigures {
+	others := x.gathered.byID[r.ID]
+	if others != nil && strings.HasPrefix(r.Origin, routetable.OriginMember) {
+		return others
+	}
+	own := c.figuresOf(x, r)
+	own.member = MemberName(c)
+	return append([]routeFigures{own}, others...)
+}
+
+// clusterFiguresOf returns a route's figures at all members, or nil if nothing was gathered.
+func (c *Core) clusterFiguresOf(x standings, r *routetable.Route) *ClusterFigures {
+	if x.gathered == nil {
+		return nil
+	}
+	sum := sumFigures(r, c.allFigures(x, r))
+	sum.Missing = x.gathered.Missing
+	return &sum
+}
+
+// clusterAttributeOf returns the ClusterAttribute of a route.
+func (c *Core) clusterAttributeOf(x standings, r *routetable.Route) any {
+	if x.gathered == nil || x.gathered.byID[r.ID] == nil {
+		return nil
+	}
+	return c.clusterFiguresOf(x, r).attribute()
+}
+
+// rankedRoutes returns the routes that are active at any member, with their summed rates.
+func (x *GatheredRoutes) rankedRoutes(own []ActiveRoute) []ActiveRoute {
+	if x == nil {
+		return own
+	}
+	byID := map[uint64]ActiveRoute{}
+	for _, r := range own {
+		byID[r.ID] = r
+	}
+	for id, figures := range x.byID {
+		sum := byID[id]
+		sum.ID = id
+		for _, f := range figures {
+			sum.Rate += f.Traffic.Rate
+			sum.FailureRate += f.Traffic.FailureRate
+			sum.Failed += f.Traffic.Outcomes.Failed()
+		}
+		byID[id] = sum
+	}
+	return slices.Collect(maps.Values(byID))
+}
+
+// ClusterOutliers returns a warning for each route that is an outlier by the sums of all members. Its
+// members are those at which the route has failed.
+func ClusterOutliers(c *Core, gathered *GatheredRoutes) (all []ClusterProblem) {
+	table := c.table.Snapshot()
+	x := c.standingsIn(table)
+	x.gathered = gathered
+	active := gathered.rankedRoutes(c.traffic.ActiveRoutes())
+	slices.SortFunc(active, func(a, b ActiveRoute) int { return cmp.Compare(a.ID, b.ID) })
+	for _, a := range active {
+		r := table.Row(a.ID)
+		if r == nil || r.Pick != routetable.PickAny {
+			continue
+		}
+		figures := c.allFigures(x, r)
+		sum := failshare.SumOf(r, samplesOf(figures))
+		if !sum.IsOutlier {
+			continue
+		}
+		p := ClusterProblem{Problem: OutlierProblem(r, sum, sumFigures(r, figures).LastError)}
+		for _, f := range figures {
+			if f.Sample.Own.Failed > 0 {
+				p.Members = append(p.Members, f.member)
+			}
+		}
+		slices.Sort(p.Members)
+		all = append(all, p)
+	}
+	return all
+}
+
+// OutlierProblem returns the warning of a route that fails far more than its group.
+func OutlierProblem(r *routetable.Route, sum failshare.Sum, lastError string) Problem {
+	p := RouteProblem(r.Pattern, r.Address)
+	p.Severity = SeverityWarning
+	p.State = StateOutlier
+	p.Reason = fmt.Sprintf("%.0f%% of its last %d copies failed, against %.0f%% for the rest of its group; last error: %s",
+		100*sum.Share, sum.Copies, 100*sum.RivalsShare, lastError)
+	return p
+}

@@ -1,0 +1,132 @@
+package problem
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+// Only the members that a failing message has passed know of it. So a member joins the problems of all
+// members into one list, which is the same wherever it is made.
+
+const subjectProblems = "problems"
+
+// answerMember returns this member's problems for another member. That one asks for the members' status
+// itself, so the problems of members are left out.
+func (f *Finder) answerMember(g admin.Gathering) []admin.Problem {
+	return f.answered.Get(g.MaxAge, func() []admin.Problem {
+		return slices.DeleteFunc(f.find(f.lastMembers()), func(p admin.Problem) bool { return p.Type == admin.TypeMember })
+	})
+}
+
+// Gather implements admin.ProblemFinder. It asks its three questions at once, so that a silent member
+// delays it only once.
+func (f *Finder) Gather(g admin.Gathering) admin.ProblemReport {
+	self := admin.MemberName(f.core)
+	switch {
+	case self == "":
+		return admin.ProblemReport{Own: append([]admin.Problem{}, f.list()...)}
+	case g.IsLocal:
+		return admin.ProblemReport{Own: append([]admin.Problem{}, f.find(f.lastMembers())...)}
+	}
+	var members []admin.Entity
+	var routes *admin.GatheredRoutes
+	var asking sync.WaitGroup
+	asking.Go(func() { members = f.askMembers(g.MaxAge) })
+	asking.Go(func() { routes = admin.GatherRoutes(f.core, g) })
+	others := f.others.Get(g.MaxAge, func() []admin.MemberAnswer[[]admin.Problem] {
+		return admin.AskMembers[admin.Gathering, []admin.Problem](f.core, subjectProblems, g)
+	})
+	asking.Wait()
+	own := append([]admin.Problem{}, f.find(members)...)
+	answers := slices.Concat(others, []admin.MemberAnswer[[]admin.Problem]{{Member: self, Answer: own}})
+	return admin.ProblemReport{Own: own, Cluster: joinMembers(answers, admin.ClusterOutliers(f.core, routes))}
+}
+
+// joinMembers returns the problems of all members, each once. It replaces the members' outliers by those
+// of the sums. The result is not nil.
+func joinMembers(answers []admin.MemberAnswer[[]admin.Problem], outliers []admin.ClusterProblem) []admin.ClusterProblem {
+	slices.SortFunc(answers, func(a, b admin.MemberAnswer[[]admin.Problem]) int { return cmp.Compare(a.Member, b.Member) })
+	all := []admin.ClusterProblem{}
+	for _, x := range answers {
+		for _, p := range x.Answer {
+			switch {
+			case p.Type == admin.TypeMember:
+				all = append(all, admin.ClusterProblem{Problem: p, Members: []string{p.Name}})
+			case p.State != admin.StateOutlier:
+				all = join(all, admin.ClusterProblem{Problem: p, Members: []string{x.Member}})
+			}
+		}
+	}
+	for _, p := range outliers {
+		all = join(all, p)
+	}
+	for _, x := range answers {
+		if x.Absence != "" && !hasMemberError(all, x.Member) {
+			all = append(all, absenceOf(x.Member, x.Absence))
+		}
+	}
+	causes := slices.Clone(all)
+	all = slices.DeleteFunc(all, func(p admin.ClusterProblem) bool { return isConsequence(p.Problem, causes) })
+	return worstOf(all, func(p admin.ClusterProblem) admin.Problem { return p.Problem })
+}
+
+// join adds a problem to a list, or its members to the same problem of other members. The worse
+// description stays, or else the first.
+func join(all []admin.ClusterProblem, p admin.ClusterProblem) []admin.ClusterProblem {
+	i := slices.IndexFunc(all, func(other admin.ClusterProblem) bool { return isSame(other, p) })
+	if i < 0 {
+		return append(all, p)
+	}
+	if p.Severity < all[i].Severity {
+		all[i].Problem = p.Problem
+	}
+	all[i].Members = slices.Compact(slices.Sorted(slices.Values(slices.Concat(all[i].Members, p.Members))))
+	return all
+}
+
+// isSame reports whether two members describe one problem. Their states for a route, a hop or an address
+// can differ, since each sees other messages.
+func isSame(a, b admin.ClusterProblem) bool {
+	switch {
+	case a.Type != b.Type || a.Name != b.Name:
+		return false
+	case a.Type == admin.TypeRoute, a.Type == admin.TypeUnrouted:
+		return true
+	case slices.Contains(a.Members, b.Members[0]): // One member lists them as two.
+		return false
+	case a.Type == admin.TypeHop:
+		return (a.State == admin.CertificateWithheld) == (b.State == admin.CertificateWithheld)
+	}
+	return a.State == b.State
+}
+
+// isConsequence reports whether a problem only repeats another member's. A member finds fault with its
+// way to another member's receivers, while that member names the receiver, or is unreachable.
+func isConsequence(p admin.Problem, all []admin.ClusterProblem) bool {
+	return slices.ContainsFunc(all, func(cause admin.ClusterProblem) bool {
+		if p.Type == admin.TypeHop {
+			return isOutage(p) && cause.Type == admin.TypeMember && cause.Severity == admin.SeverityError && p.Name == "member:"+cause.Name
+		}
+		holder := p.Holder()
+		return holder != "" && cause.Holder() == "" && cause.Pattern == p.Pattern && slices.Contains(cause.Members, holder)
+	})
+}
+
+func hasMemberError(all []admin.ClusterProblem, member string) bool {
+	return slices.ContainsFunc(all, func(p admin.ClusterProblem) bool {
+		return p.Type == admin.TypeMember && p.Name == member && p.Severity == admin.SeverityError
+	})
+}
+
+// absenceOf returns the warning that a member's problems and figures are missing.
+func absenceOf(member string, absence admin.Absence) admin.ClusterProblem {
+	reason := "it has not answered in time, so its problems and figures are missing here: ask it directly"
+	if absence == admin.AbsenceOlder {
+		reason = "it runs an older release, so its problems and figures are missing here: ask it directly, or upgrade it"
+	}
+	p := admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeMember, Name: member, State: string(absence), Reason: reason}
+	return admin.ClusterProblem{Problem: p, Members: []string{member}}
+}
