@@ -1,0 +1,226 @@
+package app
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/Azure/go-amqp"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/ctl"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
+)
+
+// openMembers starts a cluster whose first member has the only NATS server.
+func openMembers(t *testing.T, names ...string) (members []*site) {
+	server := ports.Reserve(t)
+	for i, name := range names {
+		nats := "url: 'nats://" + server + "'"
+		if i == 0 {
+			nats = "listen: '" + server + "'"
+		}
+		members = append(members, newDesk(t).open(fmt.Sprintf("name: %s\nstate: state\ncluster: {name: east}\nnats: {%s}\n", name, nats)+oneListener))
+	}
+	for _, s := range members {
+		s.await("it is connected to the others", func() (string, bool) {
+			hops := s.ctl("hops")
+			return hops, s.app.isReady() && strings.Count(hops, " connected ") == len(names)-1
+		})
+	}
+	return members
+}
+
+// await is eventually for a condition that is costly, and that says what it has seen.
+func (s *site) await(what string, look func() (seen string, holds bool)) {
+	s.Helper()
+	var seen string
+	if !poll.Until(3*poll.Patience, 100*time.Millisecond, func() (holds bool) { seen, holds = look(); return holds }) {
+		s.Fatalf("never: %s\n%s", what, seen)
+	}
+}
+
+// ctl runs routectl, which must succeed, and returns all that it prints.
+func (s *site) ctl(arguments ...string) string {
+	s.Helper()
+	var out bytes.Buffer
+	env := ctl.Env{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }}
+	if status := ctl.Run(s.Context(), append([]string{"--url", "amqp://" + s.at["amqp"]}, arguments...), env); status != 0 {
+		s.Fatalf("routectl %q: status %d: %s", arguments, status, &out)
+	}
+	return out.String()
+}
+
+func (s *site) awaitOutput(want string, arguments ...string) {
+	s.Helper()
+	s.await(fmt.Sprintf("routectl %q prints %q", arguments, want), func() (string, bool) {
+		out := strings.Join(strings.Fields(s.ctl(arguments...)), " ")
+		return out, strings.Contains(out, want)
+	})
+}
+
+func (s *site) session() *amqp.Session {
+	s.Helper()
+	c, err := s.dial("amqp", "")
+	s.must(err)
+	session, err := c.NewSession(s.Context(), nil)
+	s.must(err)
+	return session
+}
+
+// inBackground runs f until the test ends.
+func (s *site) inBackground(f func(context.Context)) {
+	var running sync.WaitGroup
+	running.Go(func() { f(s.Context()) })
+	s.Cleanup(running.Wait)
+}
+
+// work attaches a competing consumer that accepts every message, or rejects every one.
+func (s *site) work(name string, rejects bool) {
+	r, err := s.session().NewReceiver(s.Context(), name, &amqp.ReceiverOptions{Credit: 10, SourceCapabilities: []string{"queue"}})
+	s.must(err)
+	s.inBackground(func(ctx context.Context) {
+		for m, err := r.Receive(ctx, nil); err == nil; m, err = r.Receive(ctx, nil) {
+			if rejects {
+				r.RejectMessage(ctx, m, &amqp.Error{Condition: "app:bad"})
+			} else {
+				r.AcceptMessage(ctx, m)
+			}
+		}
+	})
+}
+
+// sender returns a function that sends a message and waits for its outcome.
+func (s *site) sender(address string) func() error {
+	sender, err := s.session().NewSender(s.Context(), address, nil)
+	s.must(err)
+	return func() error { return sender.Send(s.Context(), amqp.NewMessage([]byte("job")), nil) }
+}
+
+type routeOfCluster struct {
+	Rate, FailedShare float64
+	Outlier           bool
+	Cluster           *admin.ClusterFigures
+}
+
+func decoded[T any](t *testing.T, text string) (value T) {
+	t.Helper()
+	if err := json.Unmarshal([]byte(text), &value); err != nil {
+		t.Fatalf("%v: %s", err, text)
+	}
+	return value
+}
+
+func TestEachMemberAnswersForAll(t *testing.T) {
+	t.Parallel()
+	members := openMembers(t, "a", "b", "c")
+	a, b, c := members[0], members[1], members[2]
+	a.ctl("split", "pay", "route:old=50", "route:new=50")
+	a.work("old", false)
+	b.work("new", true)
+	for _, s := range members {
+		s.awaitOutput("route:new any operator 50%", "list", "pay")
+		s.awaitOutput("route:old any operator 50%", "list", "pay")
+	}
+	for _, s := range []*site{b, c} { // Neither has enough copies to judge by itself.
+		send := s.sender("pay")
+		for range 80 {
+			send()
+		}
+	}
+
+	const outlier = "route pay --> route:new (outlier) at b, c: 100% of its last 80 copies failed, against 0% for the rest of its group"
+	for _, s := range members {
+		s.awaitOutput(outlier, "status")
+		s.awaitOutput("100% last failure: pay --> route:new: rejected app:bad", "list", "pay")
+		if status := s.ctl("status"); strings.Count(status, "pay --> route:new") != 1 {
+			t.Errorf("the problem does not stand once:\n%s", status)
+		}
+		if status := s.ctl("status", "--local"); strings.Contains(status, "outlier") {
+			t.Errorf("--local shows the sums:\n%s", status)
+		}
+	}
+
+	t.Log("The released keys stay the member's own.")
+	status := decoded[struct{ CurrentProblems, ClusterProblems []admin.ClusterProblem }](t, a.ctl("status", "-o", "json"))
+	isOfPay := func(p admin.ClusterProblem) bool { return p.Pattern == "pay" }
+	if slices.ContainsFunc(status.CurrentProblems, isOfPay) || !slices.ContainsFunc(status.ClusterProblems, isOfPay) {
+		t.Errorf("got %+v", status)
+	}
+	for _, listing := range []string{a.ctl("list", "pay", "-o", "json"), a.want(200, "/api/v1/routes?pattern=pay")} {
+		routes := decoded[[]routeOfCluster](t, listing)
+		if bad := routes[1]; bad.FailedShare != 0 || bad.Outlier || bad.Cluster.FailedShare != 1 || !bad.Cluster.Outlier || routes[0].Cluster.Outlier {
+			t.Errorf("got %s", listing)
+		}
+	}
+	for _, answer := range []string{
+		a.ctl("list", "pay", "--local", "-o", "json"), a.want(200, "/api/v1/routes?pattern=pay&local=true"),
+		a.want(200, "/api/v1/problems?local=true"), a.want(200, "/health"),
+	} {
+		if strings.Contains(answer, `"cluster"`) || strings.Contains(answer, "outlier") {
+			t.Errorf("it has gathered: %s", answer)
+		}
+	}
+	if problems := a.want(200, "/api/v1/problems"); !strings.Contains(problems, `"members":["b","c"]`) {
+		t.Errorf("the API lists %s", problems)
+	}
+
+	t.Log("A listing with the cluster's figures can be loaded.")
+	a.ctl("load", "--dry-run", a.write("listed.json", a.ctl("list", "pay", "-o", "json")))
+
+	t.Log("Rates are summed, and order the routes.")
+	a.ctl("add", "busy", "null")
+	c.awaitOutput("busy null", "list", "busy")
+	send := c.sender("busy")
+	a.await("the busiest route is one that only c uses", func() (string, bool) {
+		for range 100 {
+			send()
+		}
+		listing := a.want(200, "/api/v1/routes?sort=rate&limit=1")
+		first := decoded[[]routeOfCluster](t, listing)[0]
+		return listing, strings.Contains(listing, "busy") && first.Rate == 0 && first.Cluster.Rate > 0
+	})
+
+	t.Log("A silent member is named.")
+	c.app.Stop()
+	a.awaitOutput("the member c is silent", "list", "pay")
+	a.awaitOutput("member c (unreachable)", "status")
+}
+
+func TestGatheredProblemsAreMaskedForTheCaller(t *testing.T) {
+	t.Parallel()
+	members := openMembers(t, "a", "b")
+	a, b := members[0], members[1]
+	b.write("router.yaml", "name: b\nlimits: {memory: hunter2}\n")
+	b.app.Reload()
+	reasonsFor := func(role admin.Role) string {
+		report, err := admin.GatherProblems(a.app.core, admin.Caller{Role: role}, admin.Gathering{})
+		a.must(err)
+		return fmt.Sprint(report.Cluster)
+	}
+	a.await("an admin sees what b has refused", func() (string, bool) {
+		reasons := reasonsFor(admin.RoleAdmin)
+		return reasons, strings.Contains(reasons, "hunter2")
+	})
+	a.await("a viewer sees it masked", func() (string, bool) {
+		reasons := reasonsFor(admin.RoleViewer)
+		if strings.Contains(reasons, "hunter2") {
+			t.Fatalf("a viewer sees %s", reasons)
+		}
+		return reasons, strings.Contains(reasons, "***")
+	})
+}
+
+func (s *site) must(err error) {
+	s.Helper()
+	if err != nil {
+		s.Fatal(err)
+	}
+}

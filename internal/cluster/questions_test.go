@@ -1,0 +1,25 @@
+package cluster
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+func TestAQuestionTellsAnAnswerFromAnOlderAndASilentMember(t *testing.T) {
+	t.Parallel()
+	all := startMembers(t, newNATS(t), "a", "b", "c", "d")
+	all[0].expectPeers("a", "b", "c", "d")
+	const size = 3 * pieceBytes
+	admin.AnswerMembers(all[1].core, "echo", func(text string) string { return strings.Repeat(text, size) })
+	all[3].stop()
+	eventually(t, "b answers in pieces, c does not know the question, and d is silent", func() bool {
+		var got []string
+		for _, x := range admin.AskMembers[string, string](all[0].core, "echo", "\xff") {
+			got = append(got, fmt.Sprint(x.Member, " ", x.Absence, strings.Count(x.Answer, "\xff")))
+		}
+		return strings.Join(got, ", ") == fmt.Sprintf("b %d, c older0, d silent0", size)
+	})
+}
