@@ -3,9 +3,11 @@ package problem
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // Only the members that a failing message has passed know of it. So a member joins the problems of all
@@ -107,12 +109,21 @@ func isSame(a, b admin.ClusterProblem) bool {
 // way to another member's receivers, while that member names the receiver, or is unreachable.
 func isConsequence(p admin.Problem, all []admin.ClusterProblem) bool {
 	return slices.ContainsFunc(all, func(cause admin.ClusterProblem) bool {
-		if p.Type == admin.TypeHop {
-			return isOutage(p) && cause.Type == admin.TypeMember && cause.Severity == admin.SeverityError && p.Name == "member:"+cause.Name
+		member, isWayToMember := strings.CutPrefix(p.Name, routetable.OriginMember)
+		switch {
+		case p.Type != admin.TypeHop || !isWayToMember:
+			return p.Holder() != "" && cause.Pattern == p.Pattern && isOfReceiverAt(cause, p.Holder())
+		case isOutage(p):
+			return cause.Type == admin.TypeMember && cause.Name == member && cause.Severity == admin.SeverityError
 		}
-		holder := p.Holder()
-		return holder != "" && cause.Holder() == "" && cause.Pattern == p.Pattern && slices.Contains(cause.Members, holder)
+		return isOfReceiverAt(cause, member)
 	})
+}
+
+// isOfReceiverAt reports whether a member has a problem with one of its own receivers.
+func isOfReceiverAt(p admin.ClusterProblem, member string) bool {
+	isOfReceiver := p.Type == admin.TypeReceiver || (strings.HasPrefix(p.Address, "link:") && p.Holder() == "")
+	return isOfReceiver && slices.Contains(p.Members, member)
 }
 
 func hasMemberError(all []admin.ClusterProblem, member string) bool {

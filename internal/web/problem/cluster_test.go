@@ -35,7 +35,7 @@ func TestTheMembersProblemsAreJoined(t *testing.T) {
 		},
 		"a member's own outlier does not count": {[]answer{of("a", route(soft, "route:x", admin.StateOutlier))}, ""},
 		"a failing receiver is named by its own member": {
-			[]answer{of("a", route(bad, "link:b/7", "failing")), of("b", route(bad, "link:12", "failing"))},
+			[]answer{of("a", route(bad, "link:b/7", "failing")), of("c", problem(bad, admin.TypeHop, "member:b", "failing")), of("b", route(bad, "link:12", "failing"))},
 			"q --> link:12 failing [b]",
 		},
 		"unless that member says nothing": {
