@@ -70,7 +70,8 @@ func (x canaryNode) PausedSources(to string) (names []string) {
 	return names
 }
 
-// canaryProbeLimit bounds the probe of all addresses of a hop, for which routectl waits.
+// canaryProbeLimit bounds the probe of all addresses of a hop, for which routectl waits. One silent address
+// may use half of it.
 const canaryProbeLimit = 20 * time.Second
 
 // Probe is needed because a hop that was never dialled counts as up.
@@ -79,7 +80,7 @@ func (x canaryNode) Probe(hop *routetable.Hop) error {
 	defer cancel()
 	addresses, err := x.node.hops.dialOptions(hop)
 	for _, address := range addresses {
-		if err = amqp.Probe(ctx, address); err == nil {
+		if err = amqp.ProbeWithin(ctx, address, canaryProbeLimit/2); err == nil {
 			break
 		}
 	}

@@ -137,7 +137,7 @@ func (c *Core) readCanaryHere(q canaryQuestion) CanaryMember {
 	if name.old != nil {
 		m.Old = c.readCanaryRoute(view, name.old)
 	}
-	if name.share() > 0 {
+	if name.new != nil { // An optional route has counts before the first step.
 		m.New = c.readCanaryRoute(view, name.new)
 	}
 	return m

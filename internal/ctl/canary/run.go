@@ -136,11 +136,16 @@ func (r *Run) Finish(ctx context.Context) error {
 		switch {
 		case err == nil:
 			awaySince = time.Time{}
-		case !r.Router.IsTransient(err), !awaySince.IsZero() && time.Since(awaySince) >= RetryFor:
+		case !r.Router.IsTransient(err):
 			return err
 		case awaySince.IsZero():
 			awaySince = time.Now()
 			r.Output.Away(err)
+		case time.Since(awaySince) < RetryFor:
+		case r.failure != "":
+			return fmt.Errorf("%s, but taking it back has failed for %v: %w", r.failure, RetryFor, err)
+		default:
+			return fmt.Errorf("giving up after %v: %w", RetryFor, err)
 		}
 		interrupt := ctx.Done()
 		if r.failure != "" {

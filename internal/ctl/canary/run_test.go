@@ -222,7 +222,7 @@ func TestRuns(t *testing.T) {
 				ctx, interrupt = context.WithCancel(t.Context())
 				defer interrupt()
 				_, err := w.run(ctx, c.check)
-				if out := strings.Join(w.lines, "\n"); err != c.want || w.table() != c.table || !strings.Contains(out, c.line) {
+				if out := strings.Join(w.lines, "\n"); !errors.Is(err, c.want) || w.table() != c.table || !strings.Contains(out, c.line) {
 					t.Errorf("got %v, want %v and %q\n%s\n%s", err, c.want, c.line, out, w.table())
 				}
 			})
@@ -247,7 +247,7 @@ func TestASecondRunGoesOnAndRestoresEveryColumn(t *testing.T) {
 			before := w.table()
 			w.at = map[int]func(){30: func() { w.isAway = true }}
 			r, err := w.run(t.Context(), nil)
-			if want := []string{"split", "pay", "route:old=100"}; err != errAway || !slices.Equal(r.WayBack(), want) {
+			if want := []string{"split", "pay", "route:old=100"}; !errors.Is(err, errAway) || !slices.Equal(r.WayBack(), want) {
 				t.Fatalf("%s: got %v, and the way back %q", routes, err, r.WayBack())
 			}
 			if strings.Contains(before, "hash") && strings.Count(w.table(), "hash-key=customer") != 2 {
@@ -262,6 +262,17 @@ func TestASecondRunGoesOnAndRestoresEveryColumn(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAMirrorsEarlierCopiesAreNoEvidence(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, "pay --> route:old", "pay --> route:new ; optional")
+		mirror := w.core.Table().Snapshot().Find("pay", "route:new", routetable.OriginOperator)
+		w.counts[mirror.ID] = admin.Caused{Made: 1000, Failed: 1000}
+		if _, err := w.run(t.Context(), nil); err != nil || w.table() != "pay --> route:new" {
+			t.Errorf("got %v after %q, and\n%s", err, w.lines, w.table())
+		}
+	})
 }
 
 func TestASplitWithoutAHistoryIsTakenBackToTheOldRoute(t *testing.T) {
