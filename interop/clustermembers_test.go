@@ -27,7 +27,10 @@ type addressSpace struct {
 	routers [3]*router
 }
 
-func startAddressSpace(t *testing.T) *addressSpace {
+func startAddressSpace(t *testing.T) *addressSpace { return startAddressSpaceWith(t, "") }
+
+// startAddressSpaceWith adds some lines to each member's configuration.
+func startAddressSpaceWith(t *testing.T, more string) *addressSpace {
 	x, dir := &addressSpace{t: t}, t.TempDir()
 	write := func(name, text string) string {
 		path := filepath.Join(dir, name)
@@ -41,7 +44,7 @@ func startAddressSpace(t *testing.T) *addressSpace {
 		x.urls[i] = "amqp://" + ports.Reserve(t)
 		x.configs[i] = write(name+".yaml", fmt.Sprintf(
 			"name: %s\nstate: %q\nlisteners: [{url: %q}]\ncluster: {name: east, forgetAfter: 2s}\nnats: {cluster: %q, routes: ['nats://%s'], tokenFile: %q}\n",
-			name, filepath.Join(dir, name), x.urls[i], nats[i], strings.Join(nats, "', 'nats://"), token))
+			name, filepath.Join(dir, name), x.urls[i], nats[i], strings.Join(nats, "', 'nats://"), token)+more)
 		x.start(i)
 	}
 	x.awaitConnections()
