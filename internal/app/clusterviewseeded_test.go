@@ -27,8 +27,9 @@ func (s *site) story() string {
 		status.ClusterProblems = status.CurrentProblems
 	}
 	for _, p := range status.ClusterProblems {
-		// A crashing worker is away at times, and then its routes have other problems too.
-		if !strings.Contains(p.Name, "crashing") || p.State == admin.StateOutlier {
+		// The counters' warning comes within a minute, and a crashing worker has others while it is away.
+		dependsOnTime := p.Type == admin.TypeMessages || (strings.Contains(p.Name, "crashing") && p.State != admin.StateOutlier)
+		if !dependsOnTime {
 			name, _, _ := strings.Cut(p.Name, "link:") // Receivers have other numbers at one router.
 			lines = append(lines, fmt.Sprint(p.Type, " ", name, " ", p.State))
 		}
