@@ -118,3 +118,28 @@ nats: {%s, tls: {ca: ca.pem, cert: nats.pem, key: nats.key}}
 		return strings.Contains(fmt.Sprint(a.app.node.Sources()), distrusted)
 	})
 }
+
+func TestGatheredProblemsAreMaskedForTheCaller(t *testing.T) {
+	t.Parallel()
+	server := ports.Reserve(t)
+	const member = "state: state\ncluster: {name: east}\n" + oneListener
+	a := newDesk(t).open(member + "name: a\nnats: {listen: '" + server + "'}\n")
+	b := newDesk(t).open(member + "name: b\nnats: {url: 'nats://" + server + "'}\n")
+	b.write("router.yaml", "name: b\nlimits: {memory: hunter2}\n")
+	b.app.Reload()
+	reasonsFor := func(role admin.Role) string {
+		report, err := admin.GatherProblems(a.app.core, admin.Caller{Role: role}, admin.Gathering{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return fmt.Sprint(report.Cluster)
+	}
+	a.eventually("an admin sees what b has refused", func() bool { return strings.Contains(reasonsFor(admin.RoleAdmin), "hunter2") })
+	a.eventually("a viewer sees it masked", func() bool {
+		reasons := reasonsFor(admin.RoleViewer)
+		if strings.Contains(reasons, "hunter2") {
+			t.Fatalf("a viewer sees %s", reasons)
+		}
+		return strings.Contains(reasons, "***")
+	})
+}

@@ -1,6 +1,6 @@
 //go:build heavy
 
-package app
+package app_test
 
 import (
 	"context"
@@ -20,7 +20,7 @@ import (
 // The package forwarder compares the workers' shares and the outcomes, with a simulated clock.
 
 // story is what status and list say, without the figures that depend on time.
-func (s *site) story() string {
+func (s *router) story() string {
 	var lines []string
 	status := decoded[struct{ CurrentProblems, ClusterProblems []admin.ClusterProblem }](s.T, s.ctl("status", "-o", "json"))
 	if status.ClusterProblems == nil {
@@ -52,7 +52,7 @@ func (s *site) story() string {
 }
 
 // workUnevenly is a competing consumer that is slow, or that disconnects at every third message.
-func (s *site) workUnevenly(name string, crashes bool) {
+func (s *router) workUnevenly(name string, crashes bool) {
 	s.inBackground(func(ctx context.Context) {
 		for ctx.Err() == nil {
 			c, err := amqp.Dial(ctx, "amqp://"+s.at["amqp"], &amqp.ConnOptions{SASLType: amqp.SASLTypeAnonymous()})
@@ -92,9 +92,9 @@ COLOSSUS route:quick flows 0%
 COLOSSUS route:gone - -`
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			for _, routers := range [][]*site{{newDesk(t).open(oneListener)}, openMembers(t, "a", "b", "c")} {
+			for _, routers := range [][]*router{{openRouter(t, "")}, openMembers(t, "a", "b", "c")} {
 				random := rand.New(rand.NewPCG(seed, 0))
-				somewhere := func() *site { return routers[random.IntN(3)%len(routers)] }
+				somewhere := func() *router { return routers[random.IntN(3)%len(routers)] }
 				somewhere().ctl("split", "pay", "route:quick=75", "route:rejecting=25")
 				somewhere().ctl("split", "jobs", "route:slow=50", "route:crashing=50")
 				somewhere().ctl("add", "COLOSSUS", "route:quick")
