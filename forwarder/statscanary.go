@@ -61,6 +61,16 @@ func (q *sendQueue) eachCopy(f func(*Copy)) {
 	}
 }
 
+func (x canaryNode) Rejected(route uint64) (sum uint64) {
+	own, caused := x.node.stats.routes.counts(route)
+	for _, r := range [...]*routeCount{own, caused} {
+		if r != nil {
+			sum += r.failures.read().rejected
+		}
+	}
+	return sum
+}
+
 func (x canaryNode) PausedSources(to string) (names []string) {
 	for _, s := range x.node.Sources() {
 		if s.To == to && s.State == string(admin.SourcePaused) {

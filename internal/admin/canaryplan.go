@@ -3,6 +3,7 @@ package admin
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -54,6 +55,9 @@ func (c *Core) planCanary(caller Caller, table *routetable.Snapshot, name canary
 		if reason == "" && !route.HasCaptures() && !hop.IsName() {
 			if err := c.canary.Probe(hop); err != nil {
 				reason = err.Error()
+				if !strings.Contains(name.address, ":") {
+					reason += "; it is read as a host, and a name is written route:NAME"
+				}
 			}
 		}
 		if reason != "" {
@@ -126,6 +130,10 @@ func (x canaryRoutes) refusals(table *routetable.Snapshot) (all []string) {
 		all = append(all, fmt.Sprintf("the name has %d required routes, and a canary replaces one: "+
 			"put the pool or the failover behind a name of its own, and route to it with route:NAME", len(x.required)))
 	}
+	if lacking := x.lackingColumns(); len(lacking) > 0 {
+		all = append(all, "the new address has a route already, which differs from the old one in "+strings.Join(lacking, ", ")+
+			": delete that route, and the canary adds one with the old route's columns")
+	}
 	addresses := []string{x.address}
 	if x.old != nil {
 		addresses = append(addresses, x.old.Address)
@@ -138,6 +146,25 @@ func (x canaryRoutes) refusals(table *routetable.Snapshot) (all []string) {
 		}
 	}
 	return all
+}
+
+// lackingColumns returns what a promotion would lose if the new address has an optional or a fallback route,
+// since a split keeps that route's own columns. A filter that only the new route has counts too.
+func (x canaryRoutes) lackingColumns() []string {
+	if x.old == nil || x.new == nil || isRequired(x.new) {
+		return nil
+	}
+	nameOf := func(column string) string { name, _, _ := strings.Cut(column, "="); return name }
+	isFilter := func(column string) bool { return nameOf(column) == "when" || nameOf(column) == "selector" }
+	lacking := slices.DeleteFunc(lostColumns(x.old, []*routetable.Route{x.new}), func(column string) bool {
+		return slices.Contains(CanaryColumns(), nameOf(column))
+	})
+	for _, column := range lostColumns(x.new, []*routetable.Route{x.old}) {
+		if isFilter(column) {
+			lacking = append(lacking, column)
+		}
+	}
+	return lacking
 }
 
 // localRefusals is refusals for the routes that other members may lack.

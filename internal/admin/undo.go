@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/move/guard"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -19,6 +20,8 @@ type undo struct {
 	seen       []*routetable.Route  // the pattern's routes when that change was its last
 	touched    []*routetable.Route  // the routes that the change has edited, moved or removed
 	ifRevision *uint64
+
+	isCanaryStep bool // routectl canary has made that change
 }
 
 func (undo) operation() string { return "UNDO" }
@@ -55,8 +58,27 @@ func (c *Core) handleUndo(caller Caller, a args) (answer, error) {
 	} else if err != nil {
 		return answer{}, err
 	}
-	done.body.(map[string]any)["undone"] = cmd.revision
+	body := done.body.(map[string]any)
+	body["undone"] = cmd.revision
+	if warning := cmd.warnOfCanary(); warning != "" {
+		warnings, _ := body["warnings"].([]any)
+		body["warnings"] = append(warnings, warning)
+	}
 	return done, nil
+}
+
+// warnOfCanary returns a warning if the undo goes back only to an earlier step of a canary, or else "".
+func (c undo) warnOfCanary() string {
+	shares, isSplit := routeShares(configuredRoutesOf(c.past, c.pattern, maxComparedRoutes), func(string) bool { return false })
+	if !c.isCanaryStep || !isSplit || len(shares) < 2 {
+		return ""
+	}
+	var parts []string
+	for _, x := range shares {
+		parts = append(parts, maskUserinfo(x.address)+" gets "+pick.PercentText(x.share))
+	}
+	return "this takes back only one step of a canary, so " + strings.Join(parts, " and ") +
+		", and nothing watches them: to end the split, use routectl split PATTERN ADDRESS=100"
 }
 
 // findUndo returns the command that takes back the last change of a pattern.
@@ -67,13 +89,15 @@ func (c *Core) findUndo(pattern string) (undo, error) {
 	cmd := undo{pattern: pattern, seen: configuredRoutesOf(c.shared.Snapshot(), pattern, math.MaxInt)}
 	for last, diff := range c.changesOf(pattern) {
 		// The guard knows a move by its notes, and a move back to the home leaves none.
-		if verb, _, _ := strings.Cut(last.Command, " "); verb == "move" || verb == "retire" {
+		verb, _, _ := strings.Cut(last.Command, " ")
+		if verb == "move" || verb == "retire" {
 			return undo{}, refuse(StatusConflict, "revision %d is a step of routectl %s, and only a move undoes a move, "+
 				"since the messages must follow: to go back, use routectl %[2]s again", last.Revision, verb)
 		}
 		past, err := c.shared.Rehearse(Rollback{To: last.Revision - 1}.plan)
 		cmd.revision = last.Revision
 		cmd.past = past.After
+		cmd.isCanaryStep = verb == "canary"
 		for i := range diff.Len() {
 			if d := diff.At(i); d.Before != nil {
 				cmd.touched = append(cmd.touched, d.Before)

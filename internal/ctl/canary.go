@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
+	"os/signal"
 	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -117,6 +120,15 @@ func (r *run) canary(ctx context.Context, o canaryFlags, accessFlags []string) e
 	}
 	if o.isDryRun {
 		return r.rehearseCanary(ctx, x, router)
+	}
+	// A pipe whose reader leaves must not end the process, and a terminal that closes counts as Ctrl-C.
+	brokenPipes := make(chan os.Signal, 1)
+	signal.Notify(brokenPipes, syscall.SIGPIPE)
+	defer signal.Stop(brokenPipes)
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it.
+		var stop func()
+		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
+		defer stop()
 	}
 	return output.conclude(x.Finish(ctx))
 }

@@ -95,7 +95,8 @@ func (s canaryStage) feed() {
 func TestCanaryRefusesWhatItCannotJudge(t *testing.T) {
 	t.Parallel()
 	s := newCanaryStage(t, "pay --> route:old", "passed --> amqp://127.0.0.1:1 ; mode=link", "void --> null", "heard --> route:old",
-		"both --> route:old ; pick=first", "both --> route:new ; pick=first", "mirrored --> route:old ; optional")
+		"both --> route:old ; pick=first", "both --> route:new ; pick=first", "mirrored --> route:old ; optional",
+		"shadowed --> route:old ; dead-letter=dlq", "shadowed --> route:new ; optional")
 	filed := routetable.NewRoute("filed", "route:old")
 	filed.Origin = "file:a.routes"
 	if _, err := s.core.Table().Apply(routetable.Op{Verb: routetable.VerbAdd, Route: filed}); err != nil {
@@ -112,6 +113,7 @@ func TestCanaryRefusesWhatItCannotJudge(t *testing.T) {
 		{"passed route:new", 1, "use routectl move"},
 		{"unknown route:new", 1, "no required route"},
 		{"mirrored route:new", 1, "no required route"},
+		{"shadowed route:new", 1, "differs from the old one in dead-letter=dlq"},
 		{"both route:new", 1, "2 required routes"},
 		{"heard route:new", 1, "a receiver is attached to the name itself"},
 		{"filed route:new", 1, "watched file a.routes"},
@@ -179,5 +181,19 @@ func TestCanaryFindsOneHungCopyAmongAnswers(t *testing.T) {
 	out, errs, status := s.run("canary", "pay", "route:new", "--steps", "99.999", "--hold", "10m", "--answer-within", "1s")
 	if status != 1 || !strings.Contains(out, "taken back (revision 3): a copy has been unanswered for") {
 		t.Errorf("got %d:\n%s%s", status, out, errs)
+	}
+}
+
+func TestUndoWarnsThatItTakesBackOneStepOfACanary(t *testing.T) {
+	t.Parallel()
+	s := newCanaryStage(t, "pay --> route:old")
+	s.work("old", 0)
+	s.work("new", 0)
+	s.feed()
+	if out, errs, status := s.run("canary", "pay", "route:new", "--steps", "50", "--hold", "0s", "--copies", "3"); status != 0 {
+		t.Fatalf("got %d:\n%s%s", status, out, errs)
+	}
+	if out, errs, _ := s.run("undo", "pay"); !strings.Contains(out+errs, "route:old gets 50% and route:new gets 50%") {
+		t.Errorf("got\n%s%s", out, errs)
 	}
 }

@@ -227,6 +227,10 @@ func (r *Run) judge() (isOver bool) {
 	case v.Kind == verdict.Again:
 		r.report(Again, v.Reason)
 		r.beginStep(r.last)
+	case v.Kind == verdict.Excuse:
+		r.report(Again, v.Reason)
+		r.beginStep(r.last)
+		s.first.IsSecondTry = true
 	case v.Kind == verdict.TakeBack:
 		r.failure = v.Reason
 	case v.Kind == verdict.Pass && (r.share == 0 || r.hasEnded()):

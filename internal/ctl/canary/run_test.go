@@ -82,6 +82,7 @@ func (w *world) table() string {
 func (w *world) Observe(*routetable.Snapshot) admin.RouteView { return w }
 func (w *world) Roles() *pick.Roles                           { return pick.NewRoles(w.core.Table().Snapshot(), nil) }
 func (w *world) RouteTraffic(uint64) admin.Traffic            { return admin.Traffic{LastError: "rejected"} }
+func (w *world) Rejected(uint64) uint64                       { return 0 }
 func (w *world) Process() string                              { return w.process }
 func (w *world) PausedSources(string) []string                { return nil }
 func (w *world) Probe(*routetable.Hop) error                  { return nil }
@@ -186,6 +187,8 @@ func TestRuns(t *testing.T) {
 		{name: "a good version is promoted", table: promoted, line: "25%  revision 3   210 copies, 0 failed (route:old: 0 of 210)"},
 		{name: "a bad one is taken back", at: map[int]func(*world){30: func(w *world) { w.isBad = true }},
 			want: ErrTakenBack, table: before, line: "taken back (revision 4): "},
+		{name: "one restart of its worker is excused", table: promoted, line: "25%  the step begins again: a worker may have restarted",
+			at: map[int]func(*world){30: func(w *world) { w.isBad = true }, 31: func(w *world) { w.isBad = false }}},
 		{name: "a copy that hangs late in the last step is waited for", at: map[int]func(*world){59: func(w *world) { w.hangsSince = time.Now() }},
 			want: ErrTakenBack, table: before, line: "unanswered for 30s"},
 		{name: "an interrupt takes back", at: map[int]func(*world){30: func(*world) { interrupt() }},

@@ -14,6 +14,9 @@ type Reading struct {
 	At      time.Time
 	Members []admin.CanaryMember
 	DownFor time.Duration // how long the new route has been down in every reading
+
+	// IsSecondTry is set in the first reading of a step that has begun again after the verdict Excuse.
+	IsSecondTry bool
 }
 
 // Next returns the reading that follows r. The zero Reading precedes the first.
@@ -92,9 +95,13 @@ func (r Reading) pausedSource() string {
 
 // Counts counts the copies of a route. A released copy is neither a failure nor an answer, since a worker
 // that stops in order releases what it has prefetched.
-type Counts struct{ Accepted, Failed, PreSettled uint64 }
+type Counts struct {
+	Accepted, Failed, Released, PreSettled uint64
 
-func countsOf(x admin.Caused) Counts { return Counts{x.Accepted, x.Failed, x.PreSettled} }
+	Rejected uint64 // the part of Failed that was not modified
+}
+
+func countsOf(x admin.Caused) Counts { return Counts{Accepted: x.Accepted, Failed: x.Failed} }
 
 // Answered returns the number of copies that are evidence.
 func (c Counts) Answered() uint64 { return c.Accepted + c.Failed }
@@ -102,13 +109,19 @@ func (c Counts) Answered() uint64 { return c.Accepted + c.Failed }
 // FailedShare returns the part of the answered copies that has failed, from 0 to 1.
 func (c Counts) FailedShare() float64 { return float64(c.Failed) / float64(max(c.Answered(), 1)) }
 
+func (c Counts) releasedShare() float64 {
+	return float64(c.Released) / float64(max(c.Released+c.Answered(), 1))
+}
+
 // add adds the copies between two totals. It returns false if the totals have fallen.
-func (c *Counts) add(from, to admin.Caused) bool {
+func (c *Counts) add(from, to admin.CanaryRoute) bool {
 	if to.Made < from.Made || to.Failed < from.Failed {
 		return false
 	}
 	c.Accepted += to.Accepted - min(from.Accepted, to.Accepted) // For a moment, it may include pre-settled copies.
 	c.Failed += to.Failed - from.Failed
+	c.Rejected += to.Rejected - from.Rejected
+	c.Released += to.Released - from.Released
 	c.PreSettled += to.PreSettled - min(from.PreSettled, to.PreSettled)
 	return true
 }

@@ -25,6 +25,7 @@ const (
 	Wait     Kind = "wait"      // Something else keeps the step from ending.
 	Pass     Kind = "pass"      // The step may end, once HasAnswered holds.
 	Again    Kind = "again"     // The readings cannot be compared, so the step begins again.
+	Excuse   Kind = "excuse"    // A worker may have restarted, so the step begins again, but only once.
 	TakeBack Kind = "take back" // The new version does worse.
 )
 
@@ -47,6 +48,10 @@ const (
 
 	// Fewer answers of the old route excuse no excess, since they could not show one.
 	leastToCompare = 20
+
+	// A version that releases what it cannot do looks well only while the old one takes those copies. A
+	// step does not pass if the new route's released share exceeds the old one's by more than this.
+	mostReleased = 0.1
 )
 
 // Judge returns the verdict on the step that lies between two readings.
@@ -58,7 +63,7 @@ func Judge(rules Rules, first, last Reading) Verdict {
 		case m.Absence != "": // The others may still show that the canary has to go.
 		case from == nil:
 			return Verdict{Kind: Again, Reason: describeRouter(m.Name) + " has begun to answer"}
-		case from.Process != m.Process || !v.Old.add(from.Old.Caused, m.Old.Caused) || !v.New.add(from.New.Caused, m.New.Caused):
+		case from.Process != m.Process || !v.Old.add(from.Old, m.Old) || !v.New.add(from.New, m.New):
 			return Verdict{Kind: Again, Reason: describeRouter(m.Name) + " has restarted, or lost its counts"}
 		}
 	}
@@ -70,7 +75,8 @@ func Judge(rules Rules, first, last Reading) Verdict {
 
 	oldRoute, newRoute := last.Routes()
 	rival := v.Old
-	if rival.Answered() == 0 && oldRoute.DownReason != "" { // Nothing shows that the fault is shared.
+	isOldAway := oldRoute.DownReason != "" || oldRoute.Unanswered >= rules.AnswerWithin
+	if rival.Answered() == 0 && isOldAway { // Nothing shows that the fault is shared.
 		rival.Accepted = v.New.Answered()
 	}
 	isAboveLimit := v.New.FailedShare()-rival.FailedShare() > rules.MaxFailed+1e-9 // The margin is for rounding.
@@ -78,8 +84,15 @@ func Judge(rules Rules, first, last Reading) Verdict {
 	isHung := newRoute.Unanswered >= rules.AnswerWithin
 	isOldPrompt := oldRoute.DownReason == "" && oldRoute.Unanswered < newRoute.Unanswered/2
 	paused := last.pausedSource()
+	releasesMore := v.New.releasedShare()-v.Old.releasedShare() > mostReleased
+
+	// Few clients release their prefetched copies when they stop, so those end as modified, as in a crash.
+	// But a worker that crashes does so again in the second try.
+	mayHaveRestarted := !first.IsSecondTry && v.New.Rejected == 0
 
 	switch {
+	case isAboveLimit && v.New.Failed > 0 && mayHaveRestarted:
+		return decide(Excuse, "a worker may have restarted (copies modified: %d); further failures count", v.New.Failed)
 	case isAboveLimit && v.New.Failed >= leastFailed && chance < convincing:
 		return decide(TakeBack, "%s failed; last error: %s", percent(v.New.FailedShare()), newRoute.LastError)
 	case isHung && isOldPrompt:
@@ -102,6 +115,12 @@ func Judge(rules Rules, first, last Reading) Verdict {
 		return decide(Wait, "pre-settled copies are no evidence: judge them with --copies 0 and --check")
 	case v.New.Answered() < rules.Copies:
 		return decide(Collect, "")
+	case releasesMore && mayHaveRestarted:
+		return decide(Excuse, "a worker may have restarted (copies released: %d)", v.New.Released)
+	case releasesMore:
+		return decide(Wait, "the new route releases more of its copies than the old one")
+	case v.New.Accepted == 0 && v.New.Failed > 0:
+		return decide(Wait, "the new route accepts nothing, but the old one does no better")
 	case isAboveLimit && (chance < suspicious || rival.Answered() < leastToCompare):
 		return decide(Wait, "the new route fails more often, and only more copies can tell whether that is chance")
 	}

@@ -20,7 +20,7 @@ type (
 
 // answered returns a route that has failed some of its copies, and accepted the others.
 func answered(failed, of uint64) route {
-	return route{Caused: admin.Caused{Made: of, Accepted: of - failed, Failed: failed}, LastError: "rejected"}
+	return route{Caused: admin.Caused{Made: of, Accepted: of - failed, Failed: failed}, Rejected: failed, LastError: "rejected"}
 }
 
 func hung(seconds time.Duration) route {
@@ -40,6 +40,8 @@ func at(seconds int64, members []member) Reading {
 func TestJudge(t *testing.T) {
 	good := answered(0, 2000)
 	down := route{DownReason: "no receiver"}
+	modifying := route{Caused: admin.Caused{Accepted: 70, Failed: 10}, LastError: "modified"}
+	releasing := route{Caused: admin.Caused{Accepted: 100, Released: 100}}
 	three := []member{{Name: "a"}, {Name: "b"}, {Name: "c"}}
 	beside := func(b, c member) []member {
 		b.Name = "b"
@@ -50,6 +52,7 @@ func TestJudge(t *testing.T) {
 		name             string
 		first, last      []member
 		seconds, downFor int64
+		isSecondTry      bool
 		want             Kind
 		reason           string
 	}{
@@ -71,6 +74,14 @@ func TestJudge(t *testing.T) {
 		{name: "a suspicious excess prolongs the step", seconds: 60, last: one(answered(0, 100), answered(8, 100)), want: Wait, reason: "chance"},
 		{name: "a silent old route excuses nothing", seconds: 60, last: one(route{}, answered(100, 100)), want: Wait},
 		{name: "nor does one that is down", last: one(down, answered(50, 100)), want: TakeBack},
+		{name: "nor one that hangs", last: one(route{Unanswered: time.Minute}, answered(50, 100)), want: TakeBack},
+		{name: "an outage of both is no evidence", seconds: 60, last: one(answered(900, 900), answered(100, 100)), want: Wait, reason: "accepts nothing"},
+
+		{name: "a restart's lost copies are excused", last: one(good, modifying), want: Excuse},
+		{name: "but only once", isSecondTry: true, last: one(good, modifying), want: TakeBack, reason: "last error: modified"},
+		{name: "so are its released copies", seconds: 60, last: one(good, releasing), want: Excuse},
+		{name: "a version that keeps releasing does not pass", seconds: 60, isSecondTry: true, last: one(good, releasing), want: Wait, reason: "releases"},
+		{name: "unless the old one does so too", seconds: 60, last: one(releasing, releasing), want: Pass},
 
 		{name: "a slow copy has its time", last: one(good, hung(29)), want: Collect},
 		{name: "a hung copy takes back, although later ones are answered", last: one(hung(1), hung(30)), want: TakeBack, reason: "unanswered for 30s"},
@@ -107,7 +118,9 @@ func TestJudge(t *testing.T) {
 		}
 		last := at(c.seconds, c.last)
 		last.DownFor = time.Duration(c.downFor) * time.Second
-		if v := Judge(rules, at(0, c.first), last); v.Kind != c.want || !strings.Contains(v.Reason, c.reason) {
+		first := at(0, c.first)
+		first.IsSecondTry = c.isSecondTry
+		if v := Judge(rules, first, last); v.Kind != c.want || !strings.Contains(v.Reason, c.reason) {
 			t.Errorf("%s: got %s (%s), want %s (%s)", c.name, v.Kind, v.Reason, c.want, c.reason)
 		}
 	}
@@ -166,6 +179,7 @@ func TestASharedFaultIsHardlyEverTakenBack(t *testing.T) {
 		for range copies {
 			if random.IntN(5) == 0 {
 				r.Failed++
+				r.Rejected++
 			} else {
 				r.Accepted++
 			}
