@@ -59,6 +59,7 @@ func (o *routeObserver) loop() {
 func (o *routeObserver) newView(table *routetable.Snapshot) *routeView {
 	v := &routeView{observer: o, table: table, peers: map[routetable.Hop]*peerView{}}
 	v.roles = pick.NewRoles(table, v.downReason)
+	v.roles.Consumers = v.consumers
 	return v
 }
 

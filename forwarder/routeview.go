@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -32,6 +33,16 @@ type peerView struct {
 }
 
 func (v *routeView) Roles() *pick.Roles { return v.roles }
+
+// consumers is pick.Roles.Consumers. An older member does not say how many it has.
+func (v *routeView) consumers(r *routetable.Route) int {
+	if name, isRemote := strings.CutPrefix(r.Origin, routetable.OriginMember); isRemote {
+		if in := v.observer.node.cluster.remoteInterest(name); in != nil {
+			return max(int(in.consumers.Load()), 1)
+		}
+	}
+	return 1
+}
 
 func (v *routeView) Failures(r *routetable.Route) (share float64, isOutlier bool) {
 	verdict := v.lookAtFailures().Judge(r)

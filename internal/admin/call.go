@@ -102,6 +102,7 @@ func Routes(c *Core, caller Caller, q RouteQuery) (page []CountedRoute, total in
 		}
 		if c.traffic != nil {
 			page[i].Traffic = c.traffic.RouteTraffic(r.ID)
+			page[i].Traffic.LastError = caller.ShownText(page[i].Traffic.LastError)
 		}
 		if figures := c.clusterFiguresOf(standings, r); figures != nil {
 			figures.LastError = caller.ShownText(figures.LastError)

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 	"time"
@@ -26,8 +27,8 @@ type ClusterFigures struct {
 	LastError   string    `json:"lastError,omitempty"`
 	LastErrorAt time.Time `json:"lastErrorAt,omitzero"`
 
-	// Role and DownReason are set if only other members have recent traffic for the route. A member
-	// without traffic has not dialled the hop, so it does not know whether that is down.
+	// Role and DownReason are those of another member, if this one has no recent traffic for the route.
+	// It then has not dialled the hop, so it does not know whether that is down.
 	Role       string `json:"role,omitempty"`
 	DownReason string `json:"downReason,omitempty"`
 
@@ -64,8 +65,15 @@ func sumFigures(r *routetable.Route, all []routeFigures) (sum ClusterFigures) {
 		hasAnswer = hasAnswer || f.Role.Caused.Ended() > 0
 	}
 	sum.Unanswered = sum.Unanswered && !hasAnswer
+	if r.Pick == routetable.PickAll && isOfHolder(all, r) { // Each of those receivers gets the same messages.
+		sum.Rate = slices.MaxFunc(all, func(a, b routeFigures) int { return cmp.Compare(a.Traffic.Rate, b.Traffic.Rate) }).Traffic.Rate
+	}
 	if own, others := all[0], all[1:]; routetable.Configured(r.Origin) && !own.IsMatched {
-		if i := slices.IndexFunc(others, func(f routeFigures) bool { return f.IsMatched }); i >= 0 {
+		i := slices.IndexFunc(others, func(f routeFigures) bool { return f.IsMatched })
+		if i < 0 {
+			i = slices.IndexFunc(others, func(f routeFigures) bool { return f.Role.DownReason != "" })
+		}
+		if i >= 0 {
 			sum.Role = others[i].Role.Role
 			sum.DownReason = others[i].Role.DownReason
 		}

@@ -43,24 +43,32 @@ type routeFigures struct {
 	member string // set by the asker
 }
 
-// routeKey identifies a route at all members, whose ids for it differ. The others know the receivers of
-// a member by one route for each kind. A route that only this member has gets the key 0.
+// routeKey identifies a route at all members, whose ids for it differ. It is 0 for a route that only this
+// member has.
 func routeKey(r *routetable.Route, self string) uint64 {
-	parts := []any{r.Pattern, r.Pick, r.Optional, r.Selector}
 	switch {
 	case routetable.Configured(r.Origin):
-		parts = []any{r.Pattern, addressKey(maskUserinfo(r.Address)), r.Mode, r.When, r.Selector}
+		return hashOf(r.Pattern, addressKey(maskUserinfo(r.Address)), r.Mode, r.When, r.Selector)
 	case strings.HasPrefix(r.Pattern, "$"): // a reply address
 		return 0
 	case strings.HasPrefix(r.Origin, routetable.OriginMember):
-		parts = append(parts, holderOf(r.Address))
+		return hashOf(r.Pattern, r.Address)
 	case strings.HasPrefix(r.Origin, "link:"):
-		parts = append(parts, self)
-	default:
-		return 0
+		return poolKey(r, self)
 	}
+	return 0
+}
+
+// poolKey is the key of a member's receivers of one kind, for which each other member has a single route.
+func poolKey(r *routetable.Route, member string) uint64 {
+	return hashOf(r.Pattern, r.Pick, r.Optional, r.Selector, member)
+}
+
+func hashOf(parts ...any) uint64 {
 	h := fnv.New64a()
-	fmt.Fprintf(h, "%q", parts)
+	for _, part := range parts {
+		fmt.Fprint(h, part, "\x00")
+	}
 	return h.Sum64()
 }
 
@@ -101,7 +109,7 @@ func (c *Core) answerRoutes(g Gathering) []routeFigures {
 		standings := c.standingsIn(table)
 		for _, active := range c.traffic.ActiveRoutes() {
 			r := table.Row(active.ID)
-			if r == nil || strings.HasPrefix(r.Origin, routetable.OriginMember) { // The receivers' member counts those.
+			if r == nil {
 				continue
 			}
 			if key := routeKey(r, self); key != 0 {
@@ -148,7 +156,7 @@ func GatherRoutes(c *Core, g Gathering) *GatheredRoutes {
 		for pattern := range patterns {
 			routes, _ := table.RowsOf(pattern, math.MaxInt)
 			for _, r := range routes {
-				if figures := byKey[routeKey(r, self)]; figures != nil {
+				if figures := findFigures(byKey, r, self); figures != nil {
 					gathered.byID[r.ID] = figures
 				}
 			}
@@ -157,10 +165,25 @@ func GatherRoutes(c *Core, g Gathering) *GatheredRoutes {
 	})
 }
 
-// allFigures returns the figures of a route at this member, if it counts them, and then at the others.
+// findFigures returns the other members' figures for a route. Only the member that has some receivers knows
+// all their messages. If it gives no figures, those of the senders' members serve.
+func findFigures(byKey map[uint64][]routeFigures, r *routetable.Route, self string) []routeFigures {
+	if holder := holderOf(r.Address); holder != "" && byKey[poolKey(r, holder)] != nil {
+		return byKey[poolKey(r, holder)]
+	}
+	return byKey[routeKey(r, self)]
+}
+
+// isOfHolder reports whether some figures are those of the receivers behind a route to another member.
+func isOfHolder(figures []routeFigures, r *routetable.Route) bool {
+	return len(figures) > 0 && figures[0].member == holderOf(r.Address)
+}
+
+// allFigures returns the figures of a route at this member, unless the others include them, and then at
+// the others.
 func (c *Core) allFigures(x standings, r *routetable.Route) []routeFigures {
 	others := x.gathered.byID[r.ID]
-	if others != nil && strings.HasPrefix(r.Origin, routetable.OriginMember) {
+	if isOfHolder(others, r) {
 		return others
 	}
 	own := c.figuresOf(x, r)

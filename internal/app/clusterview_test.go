@@ -247,6 +247,15 @@ func TestEachMemberAnswersForAll(t *testing.T) {
 		return listing, strings.Contains(listing, "busy") && first.Rate == 0 && first.Cluster.Rate > 0
 	})
 
+	t.Log("A route to another member has the share of its workers.")
+	a.work("pool", false)
+	for range 3 {
+		b.work("pool", false)
+	}
+	for _, s := range []*router{a, c} {
+		s.awaitOutput(" 75% ", "list", "pool")
+	}
+
 	t.Log("A silent member is named.")
 	c.app.Stop()
 	a.awaitOutput("the member c is silent", "list", "pay")

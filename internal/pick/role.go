@@ -91,6 +91,10 @@ func Shares(g *routetable.Group, up func(member int) bool) []float64 {
 // Roles finds the roles of a table's routes; no other code does. It remembers its answers, so use
 // it for one listing, and from one goroutine.
 type Roles struct {
+	// Consumers returns how many competing consumers a route stands for, as a route to another member of a
+	// cluster can. If it is nil, each route counts as one.
+	Consumers func(*routetable.Route) int
+
 	table  *routetable.Snapshot
 	drains Drains
 	down   func(*routetable.Match) string
@@ -211,10 +215,28 @@ func (x *Roles) ofGroup(g *routetable.Group) []Role {
 	for i := range roles {
 		roles[i].DownReason = x.downReason(g, &g.Matches[i])
 	}
-	for i, share := range Shares(g, func(i int) bool { return roles[i].DownReason == "" }) {
+	shares := Shares(g, func(i int) bool { return roles[i].DownReason == "" })
+	if x.Consumers != nil && g.Pick == routetable.PickAny {
+		x.weighByConsumers(g, shares)
+	}
+	for i, share := range shares {
 		roles[i] = roleOf(g, g.Matches[i].Route, roles[i].DownReason, share)
 	}
 	return roles
+}
+
+func (x *Roles) weighByConsumers(g *routetable.Group, shares []float64) {
+	total := 0.0
+	hasPool := false
+	for i := range shares {
+		consumers := x.Consumers(g.Matches[i].Route)
+		hasPool = hasPool || (consumers > 1 && shares[i] > 0)
+		shares[i] *= float64(consumers)
+		total += shares[i]
+	}
+	for i := 0; hasPool && i < len(shares); i++ { // Otherwise this would only add rounding errors.
+		shares[i] /= total
+	}
 }
 
 // roleOf returns the role of a route of g, given why it is down or else its share.

@@ -51,19 +51,23 @@ func (f *Finder) Gather(g admin.Gathering) admin.ProblemReport {
 // of the sums. The result is not nil.
 func joinMembers(answers []admin.MemberAnswer[[]admin.Problem], outliers []admin.ClusterProblem) []admin.ClusterProblem {
 	slices.SortFunc(answers, func(a, b admin.MemberAnswer[[]admin.Problem]) int { return cmp.Compare(a.Member, b.Member) })
-	all := []admin.ClusterProblem{}
+	var groups []sameProblems
 	for _, x := range answers {
 		for _, p := range x.Answer {
 			switch {
 			case p.Type == admin.TypeMember:
-				all = append(all, admin.ClusterProblem{Problem: p, Members: []string{p.Name}})
+				groups = append(groups, sameProblems{{Problem: p, Members: []string{p.Name}}})
 			case p.State != admin.StateOutlier:
-				all = join(all, admin.ClusterProblem{Problem: p, Members: []string{x.Member}})
+				groups = addTo(groups, admin.ClusterProblem{Problem: p, Members: []string{x.Member}})
 			}
 		}
 	}
 	for _, p := range outliers {
-		all = join(all, p)
+		groups = addTo(groups, p)
+	}
+	all := []admin.ClusterProblem{}
+	for _, g := range groups {
+		all = append(all, g.joined())
 	}
 	for _, x := range answers {
 		if x.Absence != "" && !hasMemberError(all, x.Member) {
@@ -75,18 +79,36 @@ func joinMembers(answers []admin.MemberAnswer[[]admin.Problem], outliers []admin
 	return worstOf(all, func(p admin.ClusterProblem) admin.Problem { return p.Problem })
 }
 
-// join adds a problem to a list, or its members to the same problem of other members. The worse
-// description stays, or else the first.
-func join(all []admin.ClusterProblem, p admin.ClusterProblem) []admin.ClusterProblem {
-	i := slices.IndexFunc(all, func(other admin.ClusterProblem) bool { return isSame(other, p) })
-	if i < 0 {
-		return append(all, p)
+// sameProblems holds the members' descriptions of one problem. It is not empty.
+type sameProblems []admin.ClusterProblem
+
+func addTo(groups []sameProblems, p admin.ClusterProblem) []sameProblems {
+	for i, g := range groups {
+		if !slices.ContainsFunc(g, func(other admin.ClusterProblem) bool { return !isSame(other, p) }) {
+			groups[i] = append(g, p)
+			return groups
+		}
 	}
-	if p.Severity < all[i].Severity {
-		all[i].Problem = p.Problem
+	return append(groups, sameProblems{p})
+}
+
+// joined returns the worst description, with all members. Among equals it takes the longest reason, which
+// has the most detail or the largest count. Counts are not added, since two members may count one message.
+func (g sameProblems) joined() admin.ClusterProblem {
+	worst := slices.MinFunc(g, func(a, b admin.ClusterProblem) int {
+		return cmp.Or(cmp.Compare(a.Severity, b.Severity), cmp.Compare(len(b.Reason), len(a.Reason)), cmp.Compare(b.Reason, a.Reason))
+	})
+	p := admin.ClusterProblem{Problem: worst.Problem}
+	for _, x := range g {
+		p.Members = append(p.Members, x.Members...)
 	}
-	all[i].Members = slices.Compact(slices.Sorted(slices.Values(slices.Concat(all[i].Members, p.Members))))
-	return all
+	slices.Sort(p.Members)
+	p.Members = slices.Compact(p.Members)
+	differs := slices.ContainsFunc(g, func(x admin.ClusterProblem) bool { return x.Reason != worst.Reason })
+	if differs && len(p.Members) > len(worst.Members) {
+		p.Reason = "as " + strings.Join(worst.Members, ", ") + " reports it, " + p.Reason
+	}
+	return p
 }
 
 // isSame reports whether two members describe one problem. Their states for a route, a hop or an address

@@ -59,3 +59,14 @@ func TestTheMembersProblemsAreJoined(t *testing.T) {
 		}
 	}
 }
+
+func TestAJoinedProblemSaysWhoseCountItHas(t *testing.T) {
+	var answers []admin.MemberAnswer[[]admin.Problem]
+	for member, count := range map[string]string{"a": "45", "b": "451", "c": "450"} {
+		p := admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeMessages, Name: "outcomes", Reason: "not accepted: " + count}
+		answers = append(answers, admin.MemberAnswer[[]admin.Problem]{Member: member, Answer: []admin.Problem{p}})
+	}
+	if all := joinMembers(answers, nil); len(all) != 1 || all[0].Reason != "as b reports it, not accepted: 451" {
+		t.Errorf("got %+v", all)
+	}
+}

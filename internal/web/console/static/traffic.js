@@ -62,3 +62,9 @@ export const routeColumns = [
   ["Time to outcome", (r) => r.outcomeMillis && millis(r.outcomeMillis), "number"],
   ["Used", (r) => r.lastUsed && soft(ago(r.lastUsed)), "number"],
 ];
+
+/** Names the members of a cluster whose figures some routes lack. @param {Route[] | undefined} routes */
+export const missingMembers = (routes) =>
+  routes?.[0]?.cluster?.missing?.map(
+    (member) => html`<p class="notice warning" role="status">The member ${visible(member)}, so its figures are missing.</p>`,
+  );

@@ -19,7 +19,7 @@ import { Network } from "../picture.js";
 import { addressesOf, Problems } from "../problems.js";
 import { TestMessage } from "../testmessage.js";
 import { TraceCard } from "../tracecard.js";
-import { isTroubled, lastError, routeColumns } from "../traffic.js";
+import { isTroubled, lastError, missingMembers, routeColumns } from "../traffic.js";
 import { actions, addressLink, Card, destinationLink, failure, Heading, html, rowButton, table, tags } from "../ui.js";
 
 const CHARTED_ROUTES = 4;
@@ -116,7 +116,7 @@ export function Name({ can, status, query }) {
   if (name === "") return html`<${Heading} title="Name" about="This link has no name. Choose one in Overview or Routes." />`;
   const about = queue && [`Kind: ${queue.kind}`, queue.uses.length && `uses ${queue.uses.join(", ")}`].filter(Boolean).join("; ");
   const isOnlyPassed = queue && !routes?.length; // A home has it, which no route names and no test message reaches.
-  const failed = routes?.reduce((sum, r) => sum + (r.failureRate ?? r.rate * (r.failedShare ?? 0)), 0);
+  const failed = routes?.reduce((sum, r) => sum + (r.failureRate || r.rate * (r.failedShare ?? 0)), 0);
   return html`
     <${Heading} title=${visible(name)} about=${about ?? "Where its messages go, and how they fare."}>
       <a class="button" href="#/explain?${new URLSearchParams({ address: name })}">Explain</a>
@@ -124,6 +124,7 @@ export function Name({ can, status, query }) {
       ${review && routes && html`<button type="button" class="primary" onClick=${edit}>Edit</button>`}
     <//>
     ${failure(error || survey.error || opening.error)}
+    ${missingMembers(routes)}
     ${ours.length > 0 && html`<${Problems} problems=${ours} />`}
     ${routes && html`<${NamePicture} name=${name} routes=${routes} />`}
     ${!isOnlyPassed && html`<${RoutesCard} name=${name} routes=${routes} review=${review} />`}

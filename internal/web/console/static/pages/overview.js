@@ -4,7 +4,9 @@ import { url, usePoll } from "../api.js";
 import { Chart } from "../chart.js";
 import { bytes, compact, count, duration, sendRateOf } from "../format.js";
 import { buildGraph, useTopology } from "../graph.js";
+import { peerOf } from "../hopfaults.js";
 import { moveCards } from "../moves.js";
+import { isConfigured } from "../nameedit.js";
 import { Network } from "../picture.js";
 import { namePlace } from "../places.js";
 import { Problems } from "../problems.js";
@@ -57,8 +59,28 @@ function Moves() {
   return data ? moveCards(data, { step: "", setStep: open("step"), setSearch: open("search") }) : null;
 }
 
+const DRAWN_ROUTES = 300; // as many as /topology has
+
+/**
+ * Returns a topology whose routes have the figures of the whole cluster, where /topology has this member's.
+ * @param {Topology} topology @param {Route[]} listed
+ */
+function withRoutesOfCluster(topology, listed) {
+  const keyOf = (/** @type {{ pattern: string, address: string, mode?: string }} */ r) => `${r.pattern} ${r.address} ${r.mode}`;
+  const drawn = new Map(topology.routes.map((r) => [keyOf(r), r]));
+  for (const r of listed.filter(({ cluster, pattern }) => cluster && !pattern.startsWith("$"))) {
+    const old = drawn.get(keyOf(r));
+    if (old || (r.rate > 0 && isConfigured(r))) drawn.set(keyOf(r), { ...r, hop: old?.hop ?? peerOf(r.address) });
+  }
+  return { ...topology, routes: [...drawn.values()] };
+}
+
 function LivePicture() {
-  const { topology, rates, error } = useTopology();
+  const { topology: own, rates, error } = useTopology();
+  const isCluster = usePoll(url("cluster", { limit: 1 }), undefined, 60_000).total > 0;
+  /** @type {import("../api.js").Polled<Route[]>} */
+  const { data: listed = [] } = usePoll(isCluster ? url("routes", { sort: "rate", limit: DRAWN_ROUTES, receiveRate: true }) : null);
+  const topology = own && withRoutesOfCluster(own, listed);
   return html`
     <${Card} title="Where messages go" aside="Click a name to open it.">
       ${failure(error)}

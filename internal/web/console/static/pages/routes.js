@@ -7,7 +7,7 @@ import { useHopFaults } from "../hopfaults.js";
 import { NAME } from "../lookup.js";
 import { isConfigured } from "../nameedit.js";
 import { RouteForm } from "../routeform.js";
-import { failedShareOf, failures, lastError, roleChip, routeRate } from "../traffic.js";
+import { failedShareOf, failures, lastError, missingMembers, roleChip, routeRate } from "../traffic.js";
 import { actions, addressLink, chip, code, failure, Heading, html, Listing, rowButton, soft, table, tags } from "../ui.js";
 
 /** @param {Route} route */
@@ -98,6 +98,7 @@ export function Routes({ can, status, query }) {
       }
     <//>
     ${failure(storing.error)}
+    ${missingMembers(list.data)}
     ${omitted.map((sentence) => html`<p class="notice warning" role="status">Stored, but ${visible(sentence)}.</p>`)}
     <${Listing} list=${list} what="routes" tools=${orders(sort, setSort)}>
       ${table(list.data, routeKey, list.search ? "No route contains this text." : "The table is empty.", [
