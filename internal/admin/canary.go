@@ -28,12 +28,12 @@ type CanaryReading struct {
 type CanaryMember struct {
 	Name    string  `json:"name"`
 	Absence Absence `json:"absence,omitempty"`
-	Process string  `json:"process"` // differs after a restart
+	Process string  `json:"process"` // an id that differs after a restart
 
 	Old      CanaryRoute `json:"old"`
 	New      CanaryRoute `json:"new"`
 	Paused   []string    `json:"paused,omitempty"`   // the paused sources that send to the name
-	Refusals []string    `json:"refusals,omitempty"` // for the routes that only this router has
+	Refusals []string    `json:"refusals,omitempty"` // the refusals that concern routes which only this router has
 }
 
 // CanaryRoute says how the copies of one route fare at one router.

@@ -61,24 +61,30 @@ func sumFigures(r *routetable.Route, all []routeFigures) (sum ClusterFigures) {
 			sum.LastError = t.LastError
 			sum.LastErrorAt = t.LastErrorAt.UTC()
 		}
-		sum.Unanswered = sum.Unanswered || f.Role.Caused.isUnanswered()
-		hasAnswer = hasAnswer || f.Role.Caused.Ended() > 0
+		sum.Unanswered = sum.Unanswered || f.Caused.isUnanswered()
+		hasAnswer = hasAnswer || f.Caused.Ended() > 0
 	}
 	sum.Unanswered = sum.Unanswered && !hasAnswer
 	if r.Pick == routetable.PickAll && isOfHolder(all, r) { // Each of those receivers gets the same messages.
 		sum.Rate = slices.MaxFunc(all, func(a, b routeFigures) int { return cmp.Compare(a.Traffic.Rate, b.Traffic.Rate) }).Traffic.Rate
 	}
 	if own, others := all[0], all[1:]; routetable.Configured(r.Origin) && !own.IsMatched {
-		i := slices.IndexFunc(others, func(f routeFigures) bool { return f.IsMatched })
-		if i < 0 {
-			i = slices.IndexFunc(others, func(f routeFigures) bool { return f.Role.DownReason != "" })
-		}
-		if i >= 0 {
-			sum.Role = others[i].Role.Role
-			sum.DownReason = others[i].Role.DownReason
-		}
+		sum.Role, sum.DownReason = knownRole(others)
 	}
 	return sum
+}
+
+// knownRole returns a route's role at a member that has messages for it, or else at one that has found it
+// down. The results are empty if there is no such member.
+func knownRole(all []routeFigures) (role, downReason string) {
+	i := slices.IndexFunc(all, func(f routeFigures) bool { return f.IsMatched })
+	if i < 0 {
+		i = slices.IndexFunc(all, func(f routeFigures) bool { return f.DownReason != "" })
+	}
+	if i < 0 {
+		return "", ""
+	}
+	return all[i].Role, all[i].DownReason
 }
 
 func samplesOf(all []routeFigures) []failshare.Sample {

@@ -8,7 +8,7 @@ import (
 
 func TestTheMembersFiguresAreSummed(t *testing.T) {
 	at := func(member string, rate float64, downReason string) routeFigures {
-		return routeFigures{member: member, Traffic: Traffic{Rate: rate}, IsMatched: rate > 0, Role: Standing{DownReason: downReason}}
+		return routeFigures{member: member, Traffic: Traffic{Rate: rate}, IsMatched: rate > 0, DownReason: downReason}
 	}
 	configured := routetable.NewRoute("q", "amqp://h")
 	subscribers := routetable.Route{Pattern: "q", Address: "link:c/7", Origin: "member:c/7"}

@@ -26,21 +26,26 @@ const ConsolePause = 2 * time.Second
 
 // Gathering says how an answer covers the other members of a cluster. It is also the question to them.
 type Gathering struct {
-	IsLocal bool          // ask no member
-	MaxAge  time.Duration // an earlier caller's answers serve for this long
+	// IsLocal is set if no other member is to be asked.
+	IsLocal bool
+	// MaxAge is how long the answers that an earlier caller has got may serve again.
+	MaxAge time.Duration
 }
 
 // routeFigures is what one member knows of a route's recent traffic.
 type routeFigures struct {
 	Pattern string
 	Key     uint64 // see routeKey
-	Traffic Traffic
-	Role    Standing // has only Role, DownReason and Caused
-	Sample  failshare.Sample
 
-	IsMatched bool // messages have come for it lately, even if its group has picked another route
+	Traffic          Traffic
+	Role, DownReason string
+	Caused           Caused
+	Sample           failshare.Sample
 
-	member string // set by the asker
+	// IsMatched is set if messages have come for the route lately, even if its group has picked another.
+	IsMatched bool
+
+	member string // the name of the member that has answered; the asker sets it
 }
 
 // routeKey identifies a route at all members, whose ids for it differ. It is 0 for a route that only this
@@ -90,11 +95,12 @@ func (p Problem) Holder() string { return holderOf(p.Address) }
 func (c *Core) figuresOf(x standings, r *routetable.Route) routeFigures {
 	role := x.roles.Of(r)
 	return routeFigures{
-		Traffic: c.traffic.RouteTraffic(r.ID),
-		Role:    Standing{Role: role.String(), DownReason: role.DownReason, Caused: x.view.Caused(r)},
-		Sample:  x.view.Sample(r),
-
-		IsMatched: x.view.IsMatched(r),
+		Traffic:    c.traffic.RouteTraffic(r.ID),
+		Role:       role.String(),
+		DownReason: role.DownReason,
+		Caused:     x.view.Caused(r),
+		Sample:     x.view.Sample(r),
+		IsMatched:  x.view.IsMatched(r),
 	}
 }
 

@@ -224,7 +224,7 @@ func drawExplanation(p *printer, x explanation, q question) {
 	}
 	drawTaken(p, x)
 	for _, m := range x.Matches {
-		drawTrouble(p, m.Pattern, m.Address, m.Standing, m.LastError, m.LastErrorAt)
+		drawTrouble(p, m.Pattern, m.Address, m.DownReason, m.LastError, m.LastErrorAt)
 		if m.Warning != "" {
 			p.line("warning: " + cell(m.Pattern) + " --> " + cell(m.Address) + ": " + cell(m.Warning))
 		}

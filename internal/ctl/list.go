@@ -195,7 +195,7 @@ func drawRows(p *printer, rows []row) {
 	for _, x := range rows {
 		if x.hasTraffic() {
 			f := x.figures()
-			drawTrouble(p, x.Pattern, x.Address, admin.Standing{DownReason: f.DownReason}, f.LastError, f.LastErrorAt)
+			drawTrouble(p, x.Pattern, x.Address, f.DownReason, f.LastError, f.LastErrorAt)
 		}
 	}
 }

@@ -28,10 +28,10 @@ func timeCell(millis float64) string {
 }
 
 // drawTrouble prints why a route is down, and its last failure.
-func drawTrouble(p *printer, pattern, address string, s admin.Standing, lastError string, at time.Time) {
+func drawTrouble(p *printer, pattern, address, downReason, lastError string, at time.Time) {
 	route := cell(patternCell(pattern)) + " --> " + cell(address)
-	if s.DownReason != "" {
-		p.line("down: " + route + ": " + cell(s.DownReason))
+	if downReason != "" {
+		p.line("down: " + route + ": " + cell(downReason))
 	}
 	if lastError != "" {
 		p.line(fmt.Sprintf("last failure: %s: %s (%s)", route, cell(lastError), at.UTC().Format("2006-01-02 15:04:05Z")))
