@@ -50,7 +50,7 @@ func sumFigures(r *routetable.Route, all []routeFigures) (sum ClusterFigures) {
 	verdict := failshare.SumOf(r, samplesOf(all))
 	sum.FailedShare = verdict.Share
 	sum.Outlier = verdict.IsOutlier
-	hasAnswer := false
+	var made, ended uint64
 	for _, f := range all {
 		t := f.Traffic
 		sum.Rate += t.Rate
@@ -61,10 +61,10 @@ func sumFigures(r *routetable.Route, all []routeFigures) (sum ClusterFigures) {
 			sum.LastError = t.LastError
 			sum.LastErrorAt = t.LastErrorAt.UTC()
 		}
-		sum.Unanswered = sum.Unanswered || f.Caused.isUnanswered()
-		hasAnswer = hasAnswer || f.Caused.Ended() > 0
+		made += f.Caused.Made
+		ended += f.Caused.Ended()
 	}
-	sum.Unanswered = sum.Unanswered && !hasAnswer
+	sum.Unanswered = made > 0 && ended == 0
 	if r.Pick == routetable.PickAll && isOfHolder(all, r) { // Each of those receivers gets the same messages.
 		sum.Rate = slices.MaxFunc(all, func(a, b routeFigures) int { return cmp.Compare(a.Traffic.Rate, b.Traffic.Rate) }).Traffic.Rate
 	}

@@ -75,7 +75,7 @@ func (c *Core) handleQuery(caller Caller, q request) (answer, error) {
 		return answer{}, err
 	}
 	gathering := Gathering{IsLocal: !slices.Contains(names, ClusterAttribute)}
-	if offset > 0 { // A silent member is to delay only the first page.
+	if offset > 0 { // Later pages reuse the latest answers, so that a silent member delays only the first.
 		gathering.MaxAge = maxHeldIdle
 	}
 	routes.gathered = GatherRoutes(c, gathering)

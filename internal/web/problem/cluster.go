@@ -127,8 +127,9 @@ func isSame(a, b admin.ClusterProblem) bool {
 	return a.State == b.State
 }
 
-// isConsequence reports whether a problem only repeats another member's. A member finds fault with its
-// way to another member's receivers, while that member names the receiver, or is unreachable.
+// isConsequence reports whether a problem only repeats another member's. If a receiver at b fails, the
+// member a reports its route or its hop to b, and b reports the receiver. Only b's problem is kept.
+// Likewise, a hop to an unreachable member is left out, since that member's own problem explains it.
 func isConsequence(p admin.Problem, all []admin.ClusterProblem) bool {
 	return slices.ContainsFunc(all, func(cause admin.ClusterProblem) bool {
 		member, isWayToMember := strings.CutPrefix(p.Name, routetable.OriginMember)
