@@ -21,7 +21,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 )
 
-// These tests follow the procedures of docs/reference/cluster-recovery.md.
+// These tests follow the procedures of docs/reference/cluster.md.
 
 // clusterMember is a router process that keeps its ports and its directory over restarts.
 type clusterMember struct {

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	productionGuide = "production-setup.md"
+	productionGuide = "production.md"
 
 	// These are logins at the brokers.
 	appPassword, routerPassword = "of-the-app", "of-the-router"
