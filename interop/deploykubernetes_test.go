@@ -126,14 +126,16 @@ func (k *apiServer) mountSecrets(statefulSet, root string) {
 // The manual's commands apply every kustomization, and the secured pods then front a broker.
 func TestDeployedToKubernetes(t *testing.T) {
 	t.Parallel()
-	const page, secured = "kustomize.md", "## TLS, users and a home"
+	const page, secured = "kubernetes.md", "### The secured overlay"
 	k, s := startAPIServer(t), newStage(t)
 	symlink(t, filepath.Join(clients, "..", "..", "deploy"), filepath.Join(s.dir, "deploy"))
 
 	// Without a kubelet, no rollout ends.
 	script := `kubectl() { case $1 in rollout) ;; *) '` + strings.Join(k.kubectl, "' '") + `' "$@" ;; esac; }` + "\n"
-	script += strings.Join(shellBlocks(t, page, secured), "") + block(t, "kubernetes.md", secured, "sh") +
-		block(t, page, secured, "sh") + block(t, page, "## The Prometheus Operator", "sh")
+	earlier := shellBlocks(t, page, secured)
+	threeRouters := earlier[len(earlier)-2:]
+	script += strings.Join(threeRouters, "") + block(t, page, "## TLS, users and a home", "sh") +
+		block(t, page, secured, "sh") + block(t, page, "### The Prometheus Operator", "sh")
 	s.follow(script)
 	if t.Failed() {
 		return
@@ -162,7 +164,7 @@ func TestDeployedToKubernetes(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		blocks := shellBlocks(t, "kubernetes.md", "## Change the configuration")
+		blocks := shellBlocks(t, page, "## Change the configuration")
 		_, nameHome, _ := strings.Cut(strings.Join(blocks[len(blocks)-2:], ""), "&\n") // There is no pod for port-forward.
 		securedPodsFrontABroker(t, s.dir, pods, strings.ReplaceAll(nameHome, "broker.example", "broker"))
 	})

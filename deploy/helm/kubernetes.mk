@@ -37,7 +37,7 @@ lint-deploy: deploy-tools ## the Helm chart, the kustomize folders, their script
 
 # The node has no network, so the programs and the tests are built before it starts.
 test-kubernetes: export GOFLAGS := $(shell go env GOFLAGS) -pgo=off
-test-kubernetes: node-tools deploy-tools ## as root: the manual's pages on Kubernetes, in a node of its own: all, or KUBERUN=regexp
+test-kubernetes: node-tools deploy-tools ## as root: the manual's page on Kubernetes, in a node of its own: all, or KUBERUN=regexp
 	@export BUILT=$$(mktemp -d) CGO_ENABLED=0; trap 'rm -rf "$$BUILT"' EXIT; \
 	mkdir "$$BUILT"/{tree,release}; \
 	cp -R deploy docs "$$BUILT/tree"; \

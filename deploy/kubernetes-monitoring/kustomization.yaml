@@ -1,4 +1,4 @@
-# Scraping and alerts by the Prometheus Operator; see docs/reference/kustomize.md. Apply it in the routers' namespace.
+# Scraping and alerts by the Prometheus Operator; see docs/reference/kubernetes.md. Apply it in the routers' namespace.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

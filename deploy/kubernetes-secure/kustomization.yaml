@@ -1,4 +1,4 @@
-# The cluster of ../kubernetes with TLS, users and a home; see docs/reference/kustomize.md.
+# The cluster of ../kubernetes with TLS, users and a home; see docs/reference/kubernetes.md.
 # Create the secrets fingerpost-nats, fingerpost-events, fingerpost-tls and fingerpost-users first.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization

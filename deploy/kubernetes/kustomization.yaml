@@ -1,4 +1,4 @@
-# A cluster of three routers; see docs/reference/kustomize.md.
+# A cluster of three routers; see docs/reference/kubernetes.md.
 # Create the secrets fingerpost-nats and fingerpost-events first.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization

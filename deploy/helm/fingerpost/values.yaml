@@ -1,4 +1,4 @@
-# docs/reference/helm-values.md explains these values. NAME is the StatefulSet's name.
+# docs/reference/kubernetes.md explains these values. NAME is the StatefulSet's name.
 
 image:
   repository: fingerpost # where you have pushed the image of deploy/Dockerfile

@@ -20,7 +20,7 @@ const (
 func newChartSite(t *testing.T, namespace string) *site {
 	s := newSite(t, namespace)
 	s.run("cp -R " + built("tree/deploy") + " .")
-	s.addValues(s.block(chartPage, "Install", "yaml", 0))
+	s.addValues(s.block("Install", "yaml", 0))
 	s.addValues("resources: {requests: {cpu: 20m, memory: 100Mi}}") // All tests' pods must fit on one small node.
 	return s
 }
@@ -28,7 +28,7 @@ func newChartSite(t *testing.T, namespace string) *site {
 func TestTheChart(t *testing.T) {
 	t.Parallel()
 	s := newChartSite(t, "plain")
-	s.follow(chartPage, "Install", 0)
+	s.follow("Install", 0)
 	s.awaitMembers(3)
 	s.addRoute()
 	const printSecrets = "kubectl get secret fingerpost-nats fingerpost-events -o jsonpath='{.items[*].data}'"
@@ -37,7 +37,7 @@ func TestTheChart(t *testing.T) {
 	s.count("a rollout", 3, func() {
 		s.run(`kubectl create secret generic relay --from-literal=keys.json='{"keys": {"app": {"token": "test", "domain": "acme", "relay": true, "P": ["*"], "S": ["*"]}}}'`)
 		s.addValues("relay: {secretName: relay}\nconfig: {log: {level: info}}")
-		s.follow(chartPage, changeHeading, 0)
+		s.follow(changeHeading, 0)
 	})
 	s.wantRelay()
 
@@ -45,7 +45,7 @@ func TestTheChart(t *testing.T) {
 		s.wantUndisturbed("fingerpost-0", func() {
 			s.run("helm upgrade fingerpost deploy/helm/fingerpost -f values.yaml --set config.deadLeter=dead")
 			s.awaitRefusedKey("deadLeter")
-			s.follow(chartPage, changeHeading, 1)
+			s.follow(changeHeading, 1)
 		})
 	})
 	if s.run(printSecrets) != secrets {
@@ -54,7 +54,7 @@ func TestTheChart(t *testing.T) {
 
 	s.count("a new password of NATS", 3, func() {
 		s.wantUndisturbed("fingerpost-{0,1,2}", func() {
-			s.follow(chartPage, "Change the password of NATS", 0)
+			s.follow("Change the password of NATS", 0)
 			for i := range 3 {
 				s.await(fmt.Sprintf("kubectl logs fingerpost-%d | grep 'files reloaded.*NATS'", i))
 			}
@@ -64,7 +64,7 @@ func TestTheChart(t *testing.T) {
 	s.count("a lost volume", 3, func() {
 		const printVolume = "kubectl get pvc state-fingerpost-1 -o jsonpath={.spec.volumeName}"
 		lost := s.run(printVolume)
-		s.follow(chartPage, "A lost volume", 0)
+		s.follow("A lost volume", 0)
 		s.awaitPod("fingerpost-1")
 		s.run("kubectl exec fingerpost-1 -- routectl list | grep marker")
 		if s.run(printVolume) == lost {
@@ -72,9 +72,9 @@ func TestTheChart(t *testing.T) {
 		}
 	})
 
-	s.run(s.connected(s.block(chartPage, backupHeading, "sh", 0) + "routectl add later null"))
-	s.follow(chartPage, backupHeading, 1)
-	s.follow(chartPage, backupHeading, 2)
+	s.run(s.connected(s.block(backupHeading, "sh", 0) + "routectl add later null"))
+	s.follow(backupHeading, 1)
+	s.follow(backupHeading, 2)
 	s.awaitMembers(3)
 	s.wantRoute()
 	s.run(s.connected("routectl list >routes; ! grep later routes"))
@@ -95,23 +95,23 @@ func TestTheSecuredChart(t *testing.T) {
 	t.Parallel()
 	s := newChartSite(t, "secured")
 	s.isSecured = true
-	s.follow(chartPage, tlsHeading, 0)
+	s.follow(tlsHeading, 0)
 	broker := s.installBroker()
-	s.addValues(broker.Replace(s.block(chartPage, tlsHeading, "yaml", 0)))
-	s.follow(chartPage, tlsHeading, 1)
+	s.addValues(broker.Replace(s.block(tlsHeading, "yaml", 0)))
+	s.follow(tlsHeading, 1)
 	s.awaitMembers(3)
-	s.run(s.connected(broker.Replace(s.block(chartPage, tlsHeading, "sh", 3))))
+	s.run(s.connected(broker.Replace(s.block(tlsHeading, "sh", 3))))
 	s.wantHome()
 
 	s.wantUndisturbed("fingerpost-{0,1,2}", func() {
 		s.count("3 to 5 members", 5, func() {
 			s.addValues("members: 5")
-			s.follow(chartPage, changeHeading, 0)
+			s.follow(changeHeading, 0)
 		})
 		s.count("5 to 3 members", 3, func() {
 			s.run("sed -i 's/members: 5/members: 3/' values.yaml")
-			s.follow(chartPage, changeHeading, 0)
-			s.run(s.connected(s.block(chartPage, "Scale", "sh", 0)))
+			s.follow(changeHeading, 0)
+			s.run(s.connected(s.block("Scale", "sh", 0)))
 		})
 	})
 	s.count("a deleted pod", 3, func() { s.deletePod("fingerpost-2") })
@@ -124,7 +124,7 @@ func TestTheSecuredChart(t *testing.T) {
 func (s *site) installBroker() *strings.Replacer {
 	s.t.Helper()
 	names := strings.NewReplacer("fingerpost", "broker-fingerpost", "alice", "app", "openssl rand -hex 24", "cat ../password")
-	s.run("mkdir broker; cd broker\n" + names.Replace(s.block(chartPage, tlsHeading, "sh", 0)) + `
+	s.run("mkdir broker; cd broker\n" + names.Replace(s.block(tlsHeading, "sh", 0)) + `
 		cp tls.crt ../broker-ca.pem
 		helm install broker ../deploy/helm/fingerpost -f ../values.yaml --set tls.secretName=broker-fingerpost-tls,users.secretName=broker-fingerpost-users
 		kubectl rollout status statefulset broker-fingerpost`)

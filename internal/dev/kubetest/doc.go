@@ -1,4 +1,4 @@
-// Package kubetest follows the manual's pages on Kubernetes with real pods, and counts accepted
+// Package kubetest follows the manual's page on Kubernetes with real pods, and counts accepted
 // against received messages meanwhile. It holds tests only. They have the build tag kubernetes, and
 // "make test-kubernetes" runs them inside the node that node.sh starts. Read first: TestTheChart in
 // chart_test.go.

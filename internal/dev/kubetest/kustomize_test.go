@@ -7,6 +7,8 @@ import (
 	"testing"
 )
 
+const overlayHeading = "The secured overlay"
+
 // useManifests replaces the site's folder deploy with that of "tree" or "release", and names its image there.
 // It also lowers the pods' request for CPU, so that those of all tests fit on one small node.
 func (s *site) useManifests(source string) {
@@ -23,9 +25,9 @@ func (s *site) useManifests(source string) {
 // tree by the same block. The pods keep their volumes.
 func (s *site) upgradeFromRelease(heading string, n int) {
 	s.t.Helper()
-	s.follow(kustomizePage, "Three routers", 0)
+	s.follow("Three routers", 0)
 	s.useManifests("release")
-	s.follow(kustomizePage, heading, n)
+	s.follow(heading, n)
 	s.awaitMembers(3)
 	s.addRoute()
 	const printClaims = "kubectl get pvc -o jsonpath='{.items[*].metadata.uid}'"
@@ -33,7 +35,7 @@ func (s *site) upgradeFromRelease(heading string, n int) {
 
 	s.count("an upgrade from the last release", 3, func() {
 		s.useManifests("tree")
-		s.follow(kustomizePage, heading, n)
+		s.follow(heading, n)
 	})
 	s.wantRoute()
 	s.run(`kubectl get pod fingerpost-{0,1,2} -o jsonpath='{.items[*].spec.containers[0].image}' | grep -v release`)
@@ -52,7 +54,7 @@ func TestKustomize(t *testing.T) {
 		s.wantUndisturbed("fingerpost-0", func() {
 			s.run("echo 'deadLeter: dead' >>deploy/kubernetes/router.yaml; kubectl apply -k deploy/kubernetes")
 			s.awaitRefusedKey("deadLeter")
-			s.follow(kustomizePage, changeHeading, 0)
+			s.follow("Change a folder's configuration", 0)
 		})
 	})
 }
@@ -61,11 +63,11 @@ func TestSecuredKustomize(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "secured-kustomize")
 	s.isSecured = true
-	s.follow(chartPage, tlsHeading, 0)
-	s.upgradeFromRelease(tlsHeading, 0)
+	s.follow(tlsHeading, 0)
+	s.upgradeFromRelease(overlayHeading, 0)
 
 	s.count("3 to 5 members", 5, func() {
 		s.run("echo 'replicas: [{name: fingerpost, count: 5}]' >>deploy/kubernetes-secure/kustomization.yaml")
-		s.follow(kustomizePage, tlsHeading, 0)
+		s.follow(overlayHeading, 0)
 	})
 }

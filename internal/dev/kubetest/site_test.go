@@ -21,9 +21,8 @@ import (
 )
 
 const (
-	chartPage     = "kubernetes.md"
-	kustomizePage = "kustomize.md"
-	tlsHeading    = "TLS, users and a home"
+	page       = "docs/reference/kubernetes.md"
+	tlsHeading = "TLS, users and a home"
 
 	patience    = 5 * time.Minute  // for a condition; the node may share two cores with other work
 	scriptLimit = 15 * time.Minute // for a script, which may wait for a whole rollout
@@ -57,16 +56,16 @@ func newSite(t *testing.T, namespace string) *site {
 	return s
 }
 
-// block returns the nth code block of a language under a heading of a reference page, from 0. The
+// block returns the nth code block of a language under a heading of the page, from 0. The
 // image that the manual names is replaced by the tree's.
-func (s *site) block(page, heading, language string, n int) string {
+func (s *site) block(heading, language string, n int) string {
 	s.t.Helper()
-	text, err := os.ReadFile(built("tree/docs/reference/" + page))
+	text, err := os.ReadFile(built("tree/" + page))
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(text), "\n## "+heading+"\n")
-	section, _, _ = strings.Cut(section, "\n## ")
+	_, section, _ := strings.Cut(string(text), "## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n##")
 	blocks := regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(section, -1)
 	if n >= len(blocks) {
 		s.t.Fatalf("%s has %d %s blocks under %q, want %d", page, len(blocks), language, heading, n+1)
@@ -75,9 +74,9 @@ func (s *site) block(page, heading, language string, n int) string {
 }
 
 // follow runs the nth sh block under a heading.
-func (s *site) follow(page, heading string, n int) {
+func (s *site) follow(heading string, n int) {
 	s.t.Helper()
-	s.run(s.block(page, heading, "sh", n))
+	s.run(s.block(heading, "sh", n))
 }
 
 // command returns a script's process. Cancelling ctx ends the script's children too.
@@ -136,9 +135,9 @@ func (s *site) addValues(lines string) {
 // same time, so it forwards free ports.
 func (s *site) connected(script string) string {
 	s.t.Helper()
-	connect, port := s.block(chartPage, "Install", "sh", 1), "5672"
+	connect, port := s.block("Install", "sh", 1), "5672"
 	if s.isSecured {
-		connect, port = s.block(chartPage, tlsHeading, "sh", 2), "5673"
+		connect, port = s.block(tlsHeading, "sh", 2), "5673"
 	}
 	_, free, _ := strings.Cut(ports.Reserve(s.t), ":")
 	connect = strings.NewReplacer(port+" 8080 &", free+":"+port+" :8080 >/dev/null &", ":"+port, ":"+free).Replace(connect)
