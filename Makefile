@@ -351,3 +351,4 @@ include testdata/interop/azure/tools.mk
 include testdata/interop/pika/tools.mk
 include testdata/interop/celery/tools.mk
 include testdata/interop/rabbitmq/tools.mk
+include internal/dev/site/site.mk

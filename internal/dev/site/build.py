@@ -1,0 +1,57 @@
+"""Builds the manual into site/. Usage: build.py [SOURCE_URL], at the root of the repository.
+
+The site has only docs/, so Zensical gets a copy in which each link that leaves docs/ leads below
+SOURCE_URL. Without that address, such a link becomes its text and the file's path.
+"""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+DOCS = Path("docs")
+CONFIG = Path("mkdocs.yml")
+SITE = Path("site")
+UPWARD_LINK = re.compile(r"\[(?P<text>[^\]]*)\]\((?P<file>\.\./[^)#]*)(?P<anchor>#[^)]*)?\)")
+
+
+def check_sidebar() -> None:
+    listed = {DOCS / name for name in re.findall(r"(\S+\.md)$", CONFIG.read_text(), re.MULTILINE)}
+    if differing := sorted(map(str, listed ^ set(DOCS.rglob("*.md")))):
+        sys.exit(f"nav in {CONFIG} must list exactly the pages of {DOCS}/, but differs in: {', '.join(differing)}")
+
+
+def with_source_links(page: Path, source_url: str) -> str:
+    def rewrite(link: re.Match[str]) -> str:
+        target = Path(os.path.normpath(page.parent / link["file"]))
+        if not target.exists():
+            sys.exit(f"{page} links to {link['file']}, which does not exist")
+        if target.is_relative_to(DOCS):
+            return link[0]
+        if not source_url:
+            return f"{link['text']} (`{target}` in the source)"
+        return f"[{link['text']}]({source_url}/{target}{link['anchor'] or ''})"
+
+    return UPWARD_LINK.sub(rewrite, page.read_text())
+
+
+def main(source_url: str = "") -> None:
+    if source_url and not re.fullmatch(r"https?://[^\s()]+", source_url):
+        sys.exit(f"SOURCE_URL is {source_url!r}: write it like https://HOST/OWNER/REPOSITORY/blob/TAG")
+    check_sidebar()
+    with tempfile.TemporaryDirectory() as stage:
+        shutil.copy(CONFIG, stage)
+        shutil.copytree(DOCS, stage / DOCS)
+        for page in DOCS.rglob("*.md"):
+            (stage / page).write_text(with_source_links(page, source_url.rstrip("/")))
+        if subprocess.run([sys.executable, "-m", "zensical", "build", "--strict"], cwd=stage).returncode:
+            sys.exit(1)
+        shutil.rmtree(SITE, ignore_errors=True)
+        shutil.copytree(stage / SITE, SITE)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
