@@ -24,6 +24,12 @@ the commands below it.
 |---|---|
 `
 
+const columnsIntro = `
+## Column flags
+
+The commands that write a route take a flag for each of its [columns](route-syntax.md#columns).
+`
+
 // TestCommandsReferencePage generates docs/reference/commands.md from the command trees of both programs.
 func TestCommandsReferencePage(t *testing.T) {
 	t.Parallel()
@@ -31,6 +37,7 @@ func TestCommandsReferencePage(t *testing.T) {
 	router.InitDefaultVersionFlag()
 	routectl := ctl.Command()
 	routectl.InitDefaultHelpCmd()
+	columns := columnRows(t, routectl)
 	var index, sections strings.Builder
 	for _, c := range slices.Concat(withSubcommands(router), withSubcommands(routectl)) {
 		path := c.CommandPath()
@@ -42,9 +49,25 @@ func TestCommandsReferencePage(t *testing.T) {
 		} else {
 			fmt.Fprintf(&index, "| [`%s`](#%s) | %s |\n", path, strings.ReplaceAll(path, " ", "-"), c.Short)
 		}
-		writeCommand(t, &sections, c)
+		writeCommand(t, &sections, c, columns)
 	}
-	refpage.Check(t, "../../docs/reference/commands.md", commandsIntro+index.String()+sections.String())
+	refpage.Check(t, "../../docs/reference/commands.md", commandsIntro+index.String()+sections.String()+columnsIntro+flagTable(columns))
+}
+
+// columnRows returns the rows of the column flags. They are what add has and clear lacks.
+func columnRows(t *testing.T, routectl *cobra.Command) []string {
+	rowsOf := func(name string) []string {
+		c, _, err := routectl.Find([]string{name})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return flagRows(t, c)
+	}
+	return without(rowsOf("add"), rowsOf("clear"))
+}
+
+func without(rows, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(rows), func(row string) bool { return slices.Contains(others, row) })
 }
 
 // withSubcommands returns c and all commands below it that are not hidden.
@@ -58,12 +81,12 @@ func withSubcommands(c *cobra.Command) []*cobra.Command {
 	return all
 }
 
-func writeCommand(t *testing.T, w *strings.Builder, c *cobra.Command) {
+func writeCommand(t *testing.T, w *strings.Builder, c *cobra.Command, columns []string) {
 	level := "##"
 	if c.HasParent() {
 		level = "###"
 	}
-	flags := c.LocalFlags() // before UseLine, which then knows of the persistent ones
+	rows := flagRows(t, c) // before UseLine, which then knows of the persistent ones
 	fmt.Fprintf(w, "\n%s %s\n\n```text\n%s\n```\n", level, c.CommandPath(), c.UseLine())
 	text := strings.TrimSpace(c.Long)
 	if text == "" && c.Short != "" {
@@ -79,17 +102,31 @@ func writeCommand(t *testing.T, w *strings.Builder, c *cobra.Command) {
 	if c.Example != "" {
 		fmt.Fprintf(w, "\n```sh\n%s\n```\n", unindent(c.Example))
 	}
-	head := "\n| flag | default | meaning |\n|---|---|---|\n"
-	flags.VisitAll(func(f *pflag.Flag) {
+	if len(without(columns, rows)) == 0 {
+		w.WriteString("\nIt takes the [column flags](#column-flags), and these:\n")
+		rows = without(rows, columns)
+	}
+	w.WriteString(flagTable(rows))
+}
+
+func flagTable(rows []string) string {
+	if len(rows) == 0 {
+		return ""
+	}
+	return "\n| flag | default | meaning |\n|---|---|---|\n" + strings.Join(rows, "")
+}
+
+func flagRows(t *testing.T, c *cobra.Command) (rows []string) {
+	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
 		if f.Hidden {
 			return
 		}
 		if f.Usage == "" {
 			t.Errorf("%s --%s has no help", c.CommandPath(), f.Name)
 		}
-		w.WriteString(head + flagRow(f))
-		head = ""
+		rows = append(rows, flagRow(f))
 	})
+	return rows
 }
 
 var statedDefault = regexp.MustCompile(` \(default: (.*)\)$`)
