@@ -16,12 +16,13 @@ DOCS = Path("docs")
 CONFIG = Path("mkdocs.yml")
 SITE = Path("site")
 UPWARD_LINK = re.compile(r"\[(?P<text>[^\]]*)\]\((?P<file>\.\./[^)#]*)(?P<anchor>#[^)]*)?\)")
+CODE_SPAN = re.compile(r"`[^`\n]+`")
 
 
 def check_sidebar() -> None:
     listed = {DOCS / name for name in re.findall(r"(\S+\.md)$", CONFIG.read_text(), re.MULTILINE)}
     if differing := sorted(map(str, listed ^ set(DOCS.rglob("*.md")))):
-        sys.exit(f"nav in {CONFIG} must list exactly the pages of {DOCS}/, but differs in: {', '.join(differing)}")
+        sys.exit(f"nav in {CONFIG} must list exactly the pages of {DOCS}/. Check: {', '.join(differing)}")
 
 
 def with_source_links(page: Path, source_url: str) -> str:
@@ -38,6 +39,14 @@ def with_source_links(page: Path, source_url: str) -> str:
     return UPWARD_LINK.sub(rewrite, page.read_text())
 
 
+def with_plain_pipes(text: str) -> str:
+    """In a table, GitHub needs a backslash before a pipe in code. Zensical would show it."""
+    return "".join(
+        CODE_SPAN.sub(lambda code: code[0].replace("\\|", "|"), line) if line.startswith("|") else line
+        for line in text.splitlines(keepends=True)
+    )
+
+
 def main(source_url: str = "") -> None:
     if source_url and not re.fullmatch(r"https?://[^\s()]+", source_url):
         sys.exit(f"SOURCE_URL is {source_url!r}: write it like https://HOST/OWNER/REPOSITORY/blob/TAG")
@@ -46,7 +55,8 @@ def main(source_url: str = "") -> None:
         shutil.copy(CONFIG, stage)
         shutil.copytree(DOCS, stage / DOCS)
         for page in DOCS.rglob("*.md"):
-            (stage / page).write_text(with_source_links(page, source_url.rstrip("/")))
+            text = with_source_links(page, source_url.rstrip("/"))
+            (stage / page).write_text(with_plain_pipes(text))
         if subprocess.run([sys.executable, "-m", "zensical", "build", "--strict"], cwd=stage).returncode:
             sys.exit(1)
         shutil.rmtree(SITE, ignore_errors=True)
