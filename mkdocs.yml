@@ -27,7 +27,7 @@ validation: {links: {not_found: warn, anchors: warn}}
 # These make the pages read as they do on GitHub, and give the headings the same anchors.
 markdown_extensions:
   - sane_lists
-  - pymdownx.highlight
+  - pymdownx.highlight: {pygments_lang_class: true}
   - pymdownx.magiclink
   - pymdownx.superfences
   - pymdownx.tasklist
@@ -45,12 +45,13 @@ nav:
       - start/rabbitmq.md
       - start/qpid-dispatch.md
   - Concepts:
+      - concepts/amqp-terms.md
       - concepts/routes.md
       - concepts/link-routes.md
       - concepts/outcomes.md
       - concepts/receivers.md
       - concepts/cluster.md
-  - Traffic and brokers:
+  - "Guides: brokers and traffic":
       - guides/recipes.md
       - guides/rolling-out.md
       - guides/queues.md
@@ -59,7 +60,7 @@ nav:
       - guides/failing-back.md
       - guides/jms.md
       - guides/edits-by-message.md
-  - Operations:
+  - "Guides: operations":
       - guides/production.md
       - guides/table-in-git.md
       - guides/security.md
@@ -69,10 +70,12 @@ nav:
       - guides/monitoring.md
       - guides/troubleshooting.md
   - Other systems:
+      - reference/designs.md
       - protocols/mesh.md
       - protocols/components.md
       - protocols/relay.md
       - protocols/edri.md
+      - reference/publishes.md
   - "Reference: routing":
       - reference/verbs.md
       - reference/route-syntax.md
@@ -84,6 +87,7 @@ nav:
       - reference/amqp.md
       - reference/passed-links.md
       - reference/survey.md
+      - reference/move-cases.md
       - reference/brokers.md
       - reference/sources.md
   - "Reference: operations":
@@ -91,8 +95,6 @@ nav:
       - reference/access.md
       - reference/cluster.md
       - reference/kubernetes.md
-      - reference/helm-values.md
-      - reference/kustomize.md
       - reference/limits.md
       - reference/speed.md
       - reference/compatibility.md

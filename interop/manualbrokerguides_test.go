@@ -18,10 +18,11 @@ func TestManualQueueBehindAName(t *testing.T) {
 	eventually(t, "the queue is empty", func() bool { return queue.length(t) == 0 })
 }
 
-// The guide to a load balancer sends a message through HAProxy.
+// The guide to a load balancer sends a message through HAProxy, and its router takes EDRI's tokens.
 func TestManualLoadBalancer(t *testing.T) {
 	t.Parallel()
-	script := "PATH=$PATH:/usr/sbin\n" + strings.Join(shellBlocks(t, "load-balancer.md", ""), "")
+	script := "PATH=$PATH:/usr/sbin\n" + strings.Join(shellBlocks(t, "load-balancer.md", ""), "") +
+		block(t, "edri.md", "### Behind a load balancer", "sh")
 	if out := newStage(t).follow(script); !strings.Contains(out, "accepted") {
 		t.Error("no message was accepted")
 	}

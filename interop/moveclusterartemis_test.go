@@ -75,7 +75,7 @@ func TestManualArtemisClusterIsLeft(t *testing.T) {
 	t.Parallel()
 	old, other := clientsOf(ports.Reserve(t), ""), clientsOf(ports.Reserve(t), "")
 	first := startArtemisAt(t, old.addr, artemisNode(old.addr, other.addr))
-	second := startArtemisAt(t, other.addr, artemisNode(other.addr, old.addr)+block(t, movingGuide, "### An Artemis cluster", "xml"))
+	second := startArtemisAt(t, other.addr, artemisNode(other.addr, old.addr)+block(t, "move-cases.md", "## An Artemis cluster", "xml"))
 	outside := startArtemis(t)
 	next := clientsOf(outside.addr, "")
 	outgoing := first.awaitOutgoing(t)
