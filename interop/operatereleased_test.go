@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// releaseCommits maps the version of each release to its commit, which also names its folders in testdata.
+// releaseCommits maps the version of each release to its commit.
 var releaseCommits = map[string]string{
 	"0.1.0": "59a7cde",
 	"0.1.1": "bf1e2c25",
@@ -38,8 +38,8 @@ func TestReleasedFlagsOfTheRouterAreStillThere(t *testing.T) {
 			got = append(got, strings.TrimSuffix(word, ","))
 		}
 	}
-	for release, commit := range releaseCommits {
-		released, err := os.ReadFile("../testdata/surface-" + commit + "/router.txt")
+	for release := range releaseCommits {
+		released, err := os.ReadFile("../testdata/surface-" + release + "/router.txt")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -163,7 +163,7 @@ func TestLongYAMLListsAreRefusedBeforeParsing(t *testing.T) {
 
 func TestOddFieldsOfTheReleaseOpen(t *testing.T) {
 	t.Parallel()
-	const dir = "release-59a7cde/odd-fields/"
+	const dir = "release-0.1.0/odd-fields/"
 	state := t.TempDir()
 	if err := os.CopyFS(state, os.DirFS("../testdata/"+dir+"state")); err != nil {
 		t.Fatal(err)

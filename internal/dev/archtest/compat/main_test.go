@@ -16,7 +16,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/leaks"
 )
 
-// release is the version of a release.
+// release is the version of a release, which names its folders in testdata.
 type release string
 
 const (
@@ -33,27 +33,14 @@ const (
 
 var releases = []release{first, second, third, fourth, fifth, sixth, seventh, eighth, ninth}
 
-// commits has the commit of each release, which names its folders in testdata.
-var commits = map[release]string{
-	first:   "59a7cde",
-	second:  "bf1e2c25",
-	third:   "0ed0c8d6",
-	fourth:  "c6260695",
-	fifth:   "40a9f9e8",
-	sixth:   "8c6f0b75",
-	seventh: "039e2a5d",
-	eighth:  "34e0306e",
-	ninth:   "4c935acc",
-}
-
 // stored returns the path of something that the release stored.
 func (r release) stored(name string) string {
-	return filepath.Join("../../../../testdata", "release-"+commits[r], name)
+	return filepath.Join("../../../../testdata", "release-"+string(r), name)
 }
 
 // surface returns the path of a list of names that the release offered.
 func (r release) surface(name string) string {
-	return filepath.Join("../../../../testdata", "surface-"+commits[r], name)
+	return filepath.Join("../../../../testdata", "surface-"+string(r), name)
 }
 
 func TestMain(m *testing.M) { leaks.Main(m) }
