@@ -24,14 +24,14 @@ func (hs *hopSet) isDrained(address string) bool {
 	hs.node.mu.Lock()
 	drains := hs.drains
 	hs.node.mu.Unlock()
-	h, ok := pick.ParseDrained(address)
+	h, ok := pick.ParseEndpoint(address)
 	return ok && drains.Covers(h)
 }
 
 // drainedHop returns the hop and target of a peer's queue, in the form that drains use. It returns
 // the zero value for a neighbour's queue.
 func (q *sendQueue) drainedHop() pick.Drained {
-	h, _ := pick.DrainedOf(&q.peer.endpoint)
+	h, _ := pick.EndpointOf(&q.peer.endpoint)
 	h.Target = q.target
 	return h
 }
@@ -168,7 +168,7 @@ func (hs *hopSet) withDrains(hops []HopState) []HopState {
 	for _, d := range hs.drainStates() {
 		listed := false
 		for i := range hops {
-			if h, _ := pick.ParseDrained(hops[i].Hop); h == d.hop {
+			if h, _ := pick.ParseEndpoint(hops[i].Hop); h == d.hop {
 				hops[i].State = d.state()
 				listed = true
 			}

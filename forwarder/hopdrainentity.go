@@ -127,7 +127,7 @@ func previewDrains(s *routetable.Snapshot) func(address string) bool {
 		if len(drains) == 0 {
 			return false
 		}
-		h, ok := pick.ParseDrained(address)
+		h, ok := pick.ParseEndpoint(address)
 		return ok && drains.Covers(h)
 	}
 }
@@ -140,7 +140,7 @@ func readDrainedHop(address string) (pick.Drained, error) {
 	if err != nil {
 		return pick.Drained{}, admin.Refuse(admin.StatusBadRequest, "hop %.200q is not an address: %s", shown, hint)
 	}
-	hop, ok := pick.DrainedOf(h)
+	hop, ok := pick.EndpointOf(h)
 	if !ok {
 		return hop, admin.Refuse(admin.StatusBadRequest, "hop %.200q is not dialled, so it cannot be drained: %s", shown, hint)
 	}
@@ -187,7 +187,7 @@ func mayLeadTo(s *routetable.Snapshot, hop pick.Drained) bool {
 			fixed = fixed[:i]
 			captures = true
 		}
-		to, ok := pick.ParseDrained(fixed)
+		to, ok := pick.ParseEndpoint(fixed)
 		mayExpandToHop := captures && hop.Endpoint == to.Endpoint && strings.HasPrefix(hop.Target, to.Target)
 		namesHop := ok && (hop.Covers(to) || mayExpandToHop)
 		if r.DynamicHost || namesHop {

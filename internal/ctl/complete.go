@@ -40,7 +40,7 @@ func offerOwnAddress(route *routetable.Route, argv []string) string {
 }
 
 func offerHop(route *routetable.Route, _ []string) string {
-	if hop, isDialled := pick.ParseDrained(route.Address); isDialled && !strings.Contains(hop.Endpoint, "$") {
+	if hop, isDialled := pick.ParseEndpoint(route.Address); isDialled && !strings.Contains(hop.Endpoint, "$") {
 		return hop.Endpoint
 	}
 	return ""

@@ -305,7 +305,7 @@ func describeOtherRoutes(ctx context.Context, ed editor, e edit) string {
 		return ""
 	}
 	rows, _ := ed.rows(ctx, filter{RouteFilter: admin.RouteFilter{Pattern: pattern, OfPattern: true}})
-	meant, isDialled := pick.ParseDrained(address)
+	meant, isDialled := pick.ParseEndpoint(address)
 	var all, atHop []string
 	for _, x := range rows {
 		if !routetable.Configured(x.Origin) {
@@ -313,7 +313,7 @@ func describeOtherRoutes(ctx context.Context, ed editor, e edit) string {
 		}
 		shown := routetable.MaskUserinfo(x.Address)
 		all = append(all, shown)
-		if hop, _ := pick.ParseDrained(x.Address); isDialled && hop.Endpoint == meant.Endpoint {
+		if hop, _ := pick.ParseEndpoint(x.Address); isDialled && hop.Endpoint == meant.Endpoint {
 			atHop = append(atHop, shown)
 		}
 	}

@@ -17,13 +17,13 @@ func (r *Router) ClientsAt(hop string, closing survey.Closing, others *passthrou
 	if r.isAHome(hop) {
 		closing = survey.CloseNone
 	}
-	drain, _ := pick.ParseDrained(hop)
+	drain, _ := pick.ParseEndpoint(hop)
 	isDrained := r.view().Drains[drain]
 	isHop := func(name string) bool {
 		if name == hop || !isDrained {
 			return name == hop
 		}
-		at, _ := pick.ParseDrained(name)
+		at, _ := pick.ParseEndpoint(name)
 		return at.Endpoint == drain.Endpoint
 	}
 	farewell := "the broker is being retired: connect again"

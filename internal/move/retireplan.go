@@ -93,8 +93,8 @@ func homePattern(home string) string {
 
 // leadsToOld reports whether a route of any mode names the old broker, with whatever login.
 func (x *Retirement) leadsToOld(r *routetable.Route) bool {
-	at, isDialled := pick.ParseDrained(survey.WithoutPath(r.Address))
-	old, _ := pick.ParseDrained(x.Old)
+	at, isDialled := pick.ParseEndpoint(survey.WithoutPath(r.Address))
+	old, _ := pick.ParseEndpoint(x.Old)
 	return isDialled && at.Endpoint == old.Endpoint
 }
 

@@ -16,8 +16,8 @@ type Drained struct {
 	Target   string // empty for all targets
 }
 
-// DrainedOf returns the endpoint and the target of a hop. ok is false if the hop is not dialled.
-func DrainedOf(h *routetable.Hop) (_ Drained, ok bool) {
+// EndpointOf returns the endpoint and the target of a hop. ok is false if the hop is not dialled.
+func EndpointOf(h *routetable.Hop) (_ Drained, ok bool) {
 	if h.Scheme != "amqp" && h.Scheme != "amqps" {
 		return Drained{}, false
 	}
@@ -26,13 +26,13 @@ func DrainedOf(h *routetable.Hop) (_ Drained, ok bool) {
 	return Drained{h.Scheme + "://" + authority[strings.LastIndexByte(authority, '@')+1:], h.Name}, true
 }
 
-// ParseDrained is DrainedOf for an address as a route has it.
-func ParseDrained(address string) (_ Drained, ok bool) {
+// ParseEndpoint is EndpointOf for an address as a route has it.
+func ParseEndpoint(address string) (_ Drained, ok bool) {
 	h, err := routetable.ParseHop(address)
 	if err != nil {
 		return Drained{}, false
 	}
-	return DrainedOf(h)
+	return EndpointOf(h)
 }
 
 func (h Drained) String() string {
@@ -67,7 +67,7 @@ func ListDrains(s *routetable.Snapshot) (addresses []string) {
 func ParseDrains(addresses []string) Drains {
 	drains := Drains{}
 	for _, address := range addresses {
-		if h, ok := ParseDrained(address); ok {
+		if h, ok := ParseEndpoint(address); ok {
 			drains[h] = true
 		}
 	}
@@ -82,7 +82,7 @@ func (s Drains) CoversTarget(hop *routetable.Hop, target string) bool {
 	if len(s) == 0 {
 		return false
 	}
-	h, _ := DrainedOf(hop)
+	h, _ := EndpointOf(hop)
 	h.Target = target
 	return s.Covers(h)
 }

@@ -82,7 +82,7 @@ func WrittenMatch(r *routetable.Route) routetable.Match {
 		return routetable.Match{Route: r}
 	}
 	if r.HasCaptures() {
-		if endpoint, isDialled := DrainedOf(hop); !isDialled || strings.Contains(endpoint.Endpoint, "$") {
+		if endpoint, isDialled := EndpointOf(hop); !isDialled || strings.Contains(endpoint.Endpoint, "$") {
 			return routetable.Match{Route: r}
 		}
 	}

@@ -83,7 +83,7 @@ func nextStandby(g *pick.PatternGroup, roles *pick.Roles) (_ routetable.Match, o
 		case m.Hop == nil:
 			return m, false
 		default:
-			_, isDialled := pick.DrainedOf(m.Hop)
+			_, isDialled := pick.EndpointOf(m.Hop)
 			return m, isDialled
 		}
 	}

@@ -151,7 +151,7 @@ func placeOf(hop *routetable.Hop, node string, m mark) place {
 
 // endpointOf returns the broker of a URL, whatever its login and its path.
 func endpointOf(url string) string {
-	at, _ := pick.ParseDrained(url)
+	at, _ := pick.ParseEndpoint(url)
 	return cmp.Or(at.Endpoint, url)
 }
 
@@ -198,7 +198,7 @@ func leadOfMessages(table *routetable.Snapshot, m mark) (l lead) {
 				continue
 			}
 			l.pattern = group.Pattern
-			if _, isBroker := pick.DrainedOf(x.Hop); isBroker {
+			if _, isBroker := pick.EndpointOf(x.Hop); isBroker {
 				l.places = append(l.places, placeOf(x.Hop, x.Hop.Name, m))
 			}
 		}
