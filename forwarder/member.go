@@ -46,9 +46,9 @@ type member struct {
 	awaitedUntil int64  // until when the node delays joining for this member: see memberjoin.go
 	isStale      bool   // the node was paused since the connection began
 
-	// ourStanding is what the member's answers to the latest logins imply about this router: listed,
-	// unlisted or removed. See memberstanding.go.
-	ourStanding   standing
+	// ourEnrolment is what the member's answers to the latest logins imply about this router: listed,
+	// unlisted or removed. See memberlisting.go.
+	ourEnrolment  enrolment
 	unlistedSince int64 // when the member first answered that this router is not listed
 
 	// The goroutine of run owns these.

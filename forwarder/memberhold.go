@@ -5,7 +5,7 @@ import "github.com/fingerpost/fingerpost/forwarder/internal/cause"
 // A member must not accept a message that receivers at other members would miss unknowingly. Three
 // things can make it unfit to route, and each message asks about them in this order:
 //
-//	the cluster does not list this router    memberstanding.go
+//	the cluster does not list this router    memberlisting.go
 //	it has not joined                        memberjoin.go
 //	the message would cause a gap, and that  membergap.go
 //	  is not on disk yet
@@ -63,20 +63,20 @@ type memberCase struct {
 	isUnread    bool // the message may be accepted although nobody reads it, as at an empty topic
 	isLetter    bool // the message has no receiver, and would become a dead letter
 
-	standing  standing
+	enrolment enrolment
 	hasJoined bool
 	holdsAll  bool // see cluster.holdsAll
 }
 
 func (c *memberCase) mayHold() bool { return !c.lacksCredit && !c.cannotBeHeld }
 
-// verdict decides by the router's standing, and by whether it has joined.
+// verdict decides by the router's enrolment, and by whether it has joined.
 func (c *memberCase) verdict() memberVerdict {
 	needsListing := !c.isReply && !c.lacksCredit
 	switch {
-	case needsListing && c.standing == removed:
+	case needsListing && c.enrolment == removed:
 		return memberReturns
-	case needsListing && c.standing == unlisted: // The cluster may still add this router.
+	case needsListing && c.enrolment == unlisted: // The cluster may still add this router.
 		return memberHoldsLink
 	case c.hasJoined, !c.isShared, !c.mayHold():
 		return memberRoutes
@@ -147,7 +147,7 @@ func (l *inboundLink) judgeForMembers(d *delivery, p *plan) memberVerdict {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.noteRunning(at)
-	c.standing = x.standingAt(at)
+	c.enrolment = x.enrolmentAt(at)
 	c.hasJoined = x.hasJoined(at)
 	c.holdsAll = x.holdsAll(at, p.hops.receiver)
 	verdict := c.verdict()

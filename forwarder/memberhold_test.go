@@ -9,11 +9,11 @@ func TestMemberVerdict(t *testing.T) {
 		want  memberVerdict
 	}{
 		{"a member that has joined routes", memberCase{isShared: true, hasJoined: true, isUnread: true, holdsAll: true}, memberRoutes},
-		{"a removed router returns a message", memberCase{standing: removed, hasReceiver: true}, memberReturns},
-		{"a removed router routes a reply", memberCase{standing: removed, isReply: true}, memberRoutes},
-		{"a removed router routes what no credit slows", memberCase{standing: removed, isShared: true, lacksCredit: true}, memberRoutes},
-		{"an unlisted router holds the link", memberCase{standing: unlisted, isShared: true, holdsAll: true}, memberHoldsLink},
-		{"an unlisted router routes a reply", memberCase{standing: unlisted, isReply: true}, memberRoutes},
+		{"a removed router returns a message", memberCase{enrolment: removed, hasReceiver: true}, memberReturns},
+		{"a removed router routes a reply", memberCase{enrolment: removed, isReply: true}, memberRoutes},
+		{"a removed router routes what no credit slows", memberCase{enrolment: removed, isShared: true, lacksCredit: true}, memberRoutes},
+		{"an unlisted router holds the link", memberCase{enrolment: unlisted, isShared: true, holdsAll: true}, memberHoldsLink},
+		{"an unlisted router routes a reply", memberCase{enrolment: unlisted, isReply: true}, memberRoutes},
 		{"at first even a message with a receiver waits", memberCase{isShared: true, holdsAll: true, hasReceiver: true}, memberHoldsBriefly},
 		{"an address outside the cluster does not wait", memberCase{holdsAll: true, isUnread: true}, memberRoutes},
 		{"a source's stream does not wait", memberCase{isShared: true, holdsAll: true, cannotBeHeld: true}, memberRoutes},

@@ -29,13 +29,13 @@ import (
 //	   | unlisted for 3 s, then removed    v removed                       |
 //	   +-------------------------------> offList --------------------------+
 
-// standing says whether the cluster lists this router. A greater value is worse.
-type standing uint8
+// enrolment says whether the cluster lists this router. A greater value is worse.
+type enrolment uint8
 
 const (
-	listed   standing = iota // messages are routed
-	unlisted                 // messages wait
-	removed                  // messages are released, and clients are disconnected
+	listed   enrolment = iota // messages are routed
+	unlisted                  // messages wait
+	removed                   // messages are released, and clients are disconnected
 )
 
 // removedAfter is how long a newcomer may be unlisted before it counts as removed.
@@ -90,8 +90,8 @@ func (l *listing) noteEmpty(at int64) {
 // isWaiting reports whether the node still waits for its first list.
 func (l *listing) isWaiting(at int64) bool { return l.state == noList && at < l.giveUpAt }
 
-// standingAt computes the router's standing. The caller holds x.mu.
-func (x *cluster) standingAt(at int64) standing {
+// enrolmentAt computes the router's enrolment. The caller holds x.mu.
+func (x *cluster) enrolmentAt(at int64) enrolment {
 	switch {
 	case x.list.awaitedAt == 0:
 		return listed
@@ -105,7 +105,7 @@ func (x *cluster) standingAt(at int64) standing {
 		if m.connected {
 			return listed
 		}
-		worst = max(worst, m.ourStanding)
+		worst = max(worst, m.ourEnrolment)
 	}
 	return worst
 }
@@ -115,19 +115,19 @@ func (x *cluster) standingAt(at int64) standing {
 func (m *member) noteLogin(isUnlisted bool) {
 	switch {
 	case !isUnlisted:
-		m.ourStanding = listed
-	case m.ourStanding == listed:
-		m.ourStanding = unlisted
+		m.ourEnrolment = listed
+	case m.ourEnrolment == listed:
+		m.ourEnrolment = unlisted
 		m.unlistedSince = now()
 	case now()-m.unlistedSince >= int64(removedAfter):
-		m.ourStanding = removed
+		m.ourEnrolment = removed
 	}
 }
 
 // dismissIfRemoved makes a removed router disconnect its clients. Each heartbeat repeats this, for
 // clients that were busy or have connected since. The caller holds x.mu.
 func (x *cluster) dismissIfRemoved() {
-	isRemoved := x.standingAt(now()) == removed
+	isRemoved := x.enrolmentAt(now()) == removed
 	if x.isRemoved.Swap(isRemoved) != isRemoved {
 		x.node.clock.schedule(x.node.sources.sync)
 		if isRemoved {
