@@ -51,23 +51,22 @@ type runningExample struct {
 	senders *example.Senders
 }
 
-// start gives a router the example's table and traffic. ready holds the router's lines that say
-// "ready", and start adds what the user can try.
-func (e *runningExample) start(a *app.App, ready *bytes.Buffer) (err error) {
+// start gives a router the example's table and traffic. It writes to out what the user can try.
+func (e *runningExample) start(a *app.App, out *bytes.Buffer) (err error) {
 	if e.hops, err = example.StartHops(); err != nil {
 		return err
 	}
 	if err := a.LoadTable("example", e.hops.Table()); err != nil {
 		return err
 	}
-	urls := strings.Fields(strings.ReplaceAll(ready.String(), "ready ", ""))
+	urls := a.URLs()
 	if err := e.hops.StartWorkers(urls[0]); err != nil {
 		return err
 	}
 	if e.senders, err = example.StartSenders(urls[0]); err != nil {
 		return err
 	}
-	ready.WriteString(invitation(urls[0], urls[len(urls)-1]))
+	out.WriteString(invitation(urls[0], urls[len(urls)-1]))
 	return nil
 }
 

@@ -118,11 +118,9 @@ func (c *Config) listenerURLs() (urls []string) {
 	return urls
 }
 
-// firstAMQP returns the first URL of AMQP over TCP, or "". It ignores the prefix "ready " of a
-// ready line.
+// firstAMQP returns the first URL of AMQP over TCP, or "".
 func firstAMQP(urls []string) string {
 	for _, u := range urls {
-		u = strings.TrimPrefix(u, "ready ")
 		if strings.HasPrefix(u, "amqp://") || strings.HasPrefix(u, "amqps://") {
 			return u
 		}
@@ -150,12 +148,12 @@ func (a *App) openCluster(name, id string) (err error) {
 	return err
 }
 
-// startCluster begins to follow the cluster's log. ready holds the listeners' ready lines.
-func (a *App) startCluster(name string, ready []string) error {
+// startCluster begins to follow the cluster's log. The listeners are open.
+func (a *App) startCluster(name string) error {
 	if a.member == nil {
 		return nil
 	}
-	advertise := cmp.Or(a.config.Cluster.Advertise, firstAMQP(ready))
+	advertise := cmp.Or(a.config.Cluster.Advertise, firstAMQP(a.urls))
 	return a.member.Start(a.nats, advertise, func(key ed25519.PrivateKey, peers []cluster.Peer) {
 		members := make([]forwarder.Member, len(peers))
 		for i, p := range peers {

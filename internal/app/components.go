@@ -256,7 +256,7 @@ func (a *App) warnOfIgnoredKeys(verifiers []auth.Verifier) {
 }
 
 // listenComponents opens the broker's listeners.
-func (a *App) listenComponents() (lines []string, err error) {
+func (a *App) listenComponents() (urls []string, err error) {
 	c := &a.config.Components
 	b := a.components
 	if b == nil {
@@ -273,7 +273,7 @@ func (a *App) listenComponents() (lines []string, err error) {
 		if b.grpc, err = b.Listen(c.GRPC, t); err != nil {
 			return nil, a.notBound("components.grpc", scheme+"://"+c.GRPC, err)
 		}
-		lines = append(lines, "ready "+scheme+"://"+b.grpc.Addr().String())
+		urls = append(urls, scheme+"://"+b.grpc.Addr().String())
 		a.serve(scheme, b.grpc.Serve)
 	}
 	if isOn(c.Genesis) {
@@ -285,10 +285,10 @@ func (a *App) listenComponents() (lines []string, err error) {
 		if b.genesis, err = b.ListenHTTP(c.Genesis, t); err != nil {
 			return nil, a.notBound("components.genesis", scheme+"://"+c.Genesis, err)
 		}
-		lines = append(lines, "ready genesis+"+scheme+"://"+b.genesis.Addr().String())
+		urls = append(urls, "genesis+"+scheme+"://"+b.genesis.Addr().String())
 		a.serve("genesis", b.genesis.Serve)
 	}
-	return lines, nil
+	return urls, nil
 }
 
 // serve runs a listener until it is closed.

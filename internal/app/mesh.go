@@ -397,8 +397,8 @@ func (a *App) startMesh(core *admin.Core, name string) (err error) {
 // stop, and mesh.allowShutdown permits that.
 func (a *App) ShutdownAsked() <-chan struct{} { return a.shutdown }
 
-// listenMesh opens a Rembus listener. path is the configuration path of its certificate.
-func (a *App) listenMesh(l *Listener, address, path string) (line string, err error) {
+// listenMesh opens a Rembus listener and returns its URL. path locates its certificate in the configuration.
+func (a *App) listenMesh(l *Listener, address, path string) (string, error) {
 	scheme, _, _ := strings.Cut(l.URL, "://")
 	bound, err := a.mesh.Listen(mesh.ListenOptions{
 		Address: address, TLS: a.secret.listenerTLS(path), WebSocket: strings.HasPrefix(scheme, "rembus+ws"),
@@ -407,7 +407,7 @@ func (a *App) listenMesh(l *Listener, address, path string) (line string, err er
 	if err != nil {
 		return "", err
 	}
-	return "ready " + scheme + "://" + bound.String(), nil
+	return scheme + "://" + bound.String(), nil
 }
 
 // gateway returns the handler for Rembus over HTTP, or nil if there is no Rembus listener.
