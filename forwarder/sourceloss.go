@@ -3,11 +3,9 @@ package forwarder
 import (
 	"cmp"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // When a source's link ends, the broker counts a redelivery for each unsettled message. A RabbitMQ
@@ -52,7 +50,7 @@ func (s *source) pauseForStream(d *delivery, o Outcome) {
 // noteLoss pauses the source if a new link would probably end as this link did, with some messages
 // unsettled. The caller holds the lock.
 func (s *source) noteLoss(why quarantine.Refusal, unsettled int) {
-	if strings.Contains(why.Reason, string(wire.CondMessageSizeExceeded)) {
+	if why.IsTooLarge {
 		s.pauseUntilResumed("a message is too large (" + why.Reason + "): raise limits.maxMessage, or remove the message and run routectl source resume")
 		return
 	}

@@ -15,6 +15,8 @@ type Refusal struct {
 	Condition wire.Symbol // taken from the hop's error frame; empty if it sent none
 	Text      string      // the description in that frame
 	ByFrame   bool        // the hop sent a detach, end or close with an error
+
+	IsTooLarge bool // one of the two ends gave the condition amqp:link:message-size-exceeded
 }
 
 // RefusalOf reads the error that a link or a connection ended with.
@@ -32,6 +34,10 @@ func RefusalOf(err error) (r Refusal) {
 		r.Text = e.Text
 	}
 	r.ByFrame = r.Condition != ""
+	r.IsTooLarge = r.Condition == wire.CondMessageSizeExceeded
+	if e, ok := errors.AsType[*engine.LinkError](err); ok && !e.Remote {
+		r.IsTooLarge = e.Condition == wire.CondMessageSizeExceeded
+	}
 	if _, ok := errors.AsType[*engine.LoginError](err); ok { // SASL has codes, not conditions
 		r.Condition = wire.CondUnauthorizedAccess
 		r.Reason = string(r.Condition) + ": " + r.Reason
