@@ -139,7 +139,8 @@ func (r *replay) covers(route *routetable.Route, stamp int64, wanted *interests)
 	return ok && isReplayedTo && stamp > wanted.since(node, route.Pattern)
 }
 
-// lookBackOf returns the msg_from of a subscription, in nanoseconds.
+// lookBackOf returns the msg_from of a subscription, in nanoseconds. It parses the note that
+// topicRoute wrote, because nothing but the route survives a restart.
 func lookBackOf(r *routetable.Route) float64 {
 	text, ok := strings.CutPrefix(r.Note, notePrefix)
 	if !ok || !strings.HasPrefix(r.Origin, "peer:") {

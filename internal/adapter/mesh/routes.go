@@ -28,6 +28,9 @@ func originOf(name string) string { return "peer:" + url.PathEscape(name) + "/" 
 // hopOf returns the address of a session in routes.
 func hopOf(name string) string { return "peer:" + strings.ReplaceAll(name, "$", "$$") }
 
+// notePrefix begins the note that holds a subscription's look-back. The route is the only record of
+// a subscription, so the look-back is persisted and replicated with it, and the note is a route's
+// only free field. lookBackOf reads it.
 const notePrefix = "msg_from="
 
 // topicRoute returns the route of a subscription. lookBack is in nanoseconds.
