@@ -293,11 +293,9 @@ broker: rabbitmq artemis jms vertx rabbitmq-java embedded-brokers
 	@command -v chromium >/dev/null
 
 # RabbitMQ 4 comes from conda-forge into $(RABBITMQ), unless that directory exists.
+RABBITMQ_PACKAGE = 'rabbitmq-server>=4.2,<5'
 rabbitmq:
-	@if [ ! -e "$(RABBITMQ)" ]; then \
-		command -v micromamba >/dev/null || { echo "RabbitMQ 4 is installed with micromamba, which is not on the PATH: install micromamba, or set RABBITMQ to a conda environment that has rabbitmq-server" >&2; exit 1; }; \
-		micromamba create -q -y -p "$(RABBITMQ)" --override-channels -c conda-forge 'rabbitmq-server>=4.2,<5'; \
-	fi
+	@$(call conda_install,RABBITMQ,$(RABBITMQ_PACKAGE))
 	@test -x "$(RABBITMQ)/lib/rabbitmq/sbin/rabbitmq-server" || { echo "$(RABBITMQ) has no rabbitmq-server: set RABBITMQ to a conda environment that has it, or to a directory that does not exist yet" >&2; exit 1; }
 
 # ActiveMQ Artemis comes from Maven Central into $(ARTEMIS), unless that directory exists.
