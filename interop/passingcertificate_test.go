@@ -88,7 +88,7 @@ func (l *lender) wantOnlyUser(t *testing.T, address string, userSends bool, reas
 			t.Errorf("a client with %s can send", name)
 		}
 	}
-	if status := l.ctl(t, "status"); !strings.Contains(status, "no password or token") || strings.Contains(status, "unreachable") {
+	if status := l.ctl(t, "status"); !strings.Contains(status, "no password or token") || strings.Contains(status, "(down)") {
 		t.Errorf("status does not name the withheld certificate, or has the hop as down:\n%s", status)
 	}
 }

@@ -87,3 +87,16 @@ const (
 
 // WaitingForReceiver begins what a source waits for if a name has no receiver. The name follows.
 const WaitingForReceiver = "a route or a receiver for "
+
+// StateWord returns the word that people read for the state of a problem or an entity of a type. JSON,
+// metrics and alerts tell apart some states that mean the same to an operator.
+func StateWord(kind, state string) string {
+	hopIsDown := HopState(state).IsDown() || HopState(state) == HopUnreachable || state == StateStandbyDown
+	switch {
+	case state == StateOutlier:
+		return string(HopFailing)
+	case HopState(state) == HopAway, kind == TypeHop && hopIsDown:
+		return StateDown
+	}
+	return state
+}

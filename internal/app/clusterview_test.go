@@ -188,14 +188,14 @@ func TestEachMemberAnswersForAll(t *testing.T) {
 		}
 	}
 
-	const outlier = "route pay --> route:new (outlier) at b, c: 100% of its last 80 copies failed, against 0% for the rest of its group"
+	const outlier = "route pay --> route:new (failing) at b, c: 100% of its last 80 copies failed, against 0% for the rest of its group"
 	for _, s := range members {
 		s.awaitOutput(outlier, "status")
 		s.awaitOutput("100% last failure: pay --> route:new: rejected app:bad", "list", "pay")
 		if status := s.ctl("status"); strings.Count(status, "pay --> route:new") > 1 {
 			t.Errorf("the problem does not stand once:\n%s", status)
 		}
-		if status := s.ctl("status", "--local"); strings.Contains(status, "outlier") {
+		if status := s.ctl("status", "--local"); strings.Contains(status, "rest of its group") {
 			t.Errorf("--local shows the sums:\n%s", status)
 		}
 	}

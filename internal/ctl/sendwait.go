@@ -66,7 +66,7 @@ func whyWaiting(x explanation, problems []admin.Problem) (lines []string) {
 		if p.Type != admin.TypeHop || !slices.ContainsFunc(slices.Concat(x.Hops, x.Next), isThisHop) {
 			continue
 		}
-		lines = append(lines, fmt.Sprintf("hop %s (%s): %s", p.Name, p.State, p.Reason))
+		lines = append(lines, fmt.Sprintf("hop %s (%s): %s", p.Name, admin.StateWord(p.Type, p.State), p.Reason))
 		for _, m := range x.Matches {
 			if m.Hop != nil && isThisHop(*m.Hop) && !strings.ContainsAny(m.Address, ":./") {
 				lines = append(lines, fmt.Sprintf("the address %[1]s means a host: route:%[1]s leads to the receivers of that name", m.Address))

@@ -40,7 +40,7 @@ func TestWhyAMessageWaits(t *testing.T) {
 		{Type: "hop", Name: "amqp://blue", State: "away", Reason: "no such host"},
 		{Type: "hop", Name: "amqp://other", State: "away", Reason: "refused"},
 	}
-	const blue = "hop amqp://blue (away): no such host"
+	const blue = "hop amqp://blue (down): no such host"
 	for name, c := range map[string]struct {
 		x    explanation
 		want []string

@@ -80,12 +80,20 @@ func (r *run) status(ctx context.Context, isLocal bool) error {
 				zero++
 				continue
 			}
-			p.columns(name, fmt.Sprint(entity[name]))
+			p.columns(statusLabel(name), fmt.Sprint(entity[name]))
 		}
 		if zero > 0 {
 			p.line(fmt.Sprintf("and %s at 0, which -o wide shows", plural(zero, "counter")))
 		}
 	})
+}
+
+// statusLabel returns the word for an attribute in the text of a status.
+func statusLabel(attribute string) string {
+	if attribute == "rows" {
+		return "routes"
+	}
+	return attribute
 }
 
 func drawProblems(p *printer, problems []admin.ClusterProblem) {
@@ -101,7 +109,7 @@ func drawProblems(p *printer, problems []admin.ClusterProblem) {
 		if x.Members != nil && x.Type != admin.TypeMember {
 			where = " at " + strings.Join(x.Members, ", ")
 		}
-		p.line(cell(fmt.Sprintf("%s: %s %s (%s)%s: %s", x.Severity, x.Type, x.Name, x.State, where, lines[0])))
+		p.line(cell(fmt.Sprintf("%s: %s %s (%s)%s: %s", x.Severity, x.Type, x.Name, admin.StateWord(x.Type, x.State), where, lines[0])))
 		for _, line := range lines[1:] {
 			p.line("  " + cell(line))
 		}

@@ -39,7 +39,7 @@ func TestStatusShowsTheProblemsAndTheirWorst(t *testing.T) {
 func TestStatusBeginsWithTheProblems(t *testing.T) {
 	for want, problems := range map[string][]admin.Problem{
 		"no problems\n\n":               nil,
-		"error: hop a (away): down\n\n": {{Severity: admin.SeverityError, Type: "hop", Name: "a", State: "away", Reason: "down"}},
+		"error: hop a (down): down\n\n": {{Severity: admin.SeverityError, Type: "hop", Name: "a", State: "away", Reason: "down"}},
 	} {
 		core := admin.New(routetable.New(), admin.Options{})
 		core.Register(admin.ProblemList(func() []admin.Problem { return problems }))

@@ -41,6 +41,7 @@ type topConnection struct {
 type topHop struct {
 	Hop     string  `json:"hop"`
 	State   string  `json:"state"`
+	word    string  // the state as the text has it
 	Waiting uint64  `json:"waiting"`
 	Copies  float64 `json:"copies"`
 	Failed  float64 `json:"failed"`
@@ -184,7 +185,7 @@ func between(a, b look) *topView {
 	for _, e := range b.hops {
 		name := e.text("name")
 		v.Hops = append(v.Hops, topHop{
-			Hop: name, State: e.text("state"), Waiting: uint64(e.number("waiting")),
+			Hop: name, State: e.text("state"), word: hopWord(e), Waiting: uint64(e.number("waiting")),
 			Copies: rate(b.hopped[name], a.hopped[name]), Failed: rate(b.failed[name], a.failed[name]),
 		})
 	}
@@ -229,7 +230,7 @@ func (r *run) drawTop(v *topView) string {
 		p.columns("HOP", "STATE", "WAITING", "COPIES/S", "FAILED/S")
 	}
 	for _, h := range v.Hops {
-		p.columns(h.Hop, h.State, fmt.Sprint(h.Waiting), perSecond(h.Copies), perSecond(h.Failed))
+		p.columns(h.Hop, h.word, fmt.Sprint(h.Waiting), perSecond(h.Copies), perSecond(h.Failed))
 	}
 	if len(v.NewUnrouted) > 0 {
 		p.line("")

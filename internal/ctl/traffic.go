@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/pick"
 )
 
 // shareCell returns a failed share in percent. Only a share of 0 is shown as 0%.
@@ -31,7 +32,7 @@ func timeCell(millis float64) string {
 func drawTrouble(p *printer, pattern, address, downReason, lastError string, at time.Time) {
 	route := cell(patternCell(pattern)) + " --> " + cell(address)
 	if downReason != "" {
-		p.line("down: " + route + ": " + cell(downReason))
+		p.line("down: " + route + ": " + cell(pick.DownText(downReason)))
 	}
 	if lastError != "" {
 		p.line(fmt.Sprintf("last failure: %s: %s (%s)", route, cell(lastError), at.UTC().Format("2006-01-02 15:04:05Z")))

@@ -34,6 +34,8 @@ type view struct {
 	below             func(*printer, []entity) // draws what follows the table; may be nil
 	keeps             func(e entity) bool
 	limit             int // 0 means no limit
+
+	reword func(context.Context, caller, []entity) // prepares the entities for the text form; may be nil
 }
 
 // viewColumn is a column of the table form; wide ones are left out of the narrow form.
@@ -91,21 +93,6 @@ func linksCommand(r *run) *cobra.Command {
 	return c
 }
 
-func hopsCommand(r *run) *cobra.Command {
-	return r.viewCommand(&view{
-		verb: "hops", kind: "hop", short: "list the brokers and routers that this router connects to",
-		columns: []viewColumn{
-			{"HOP", "name", false}, {"STATE", "state", false}, {"LINKS", "links", false},
-			{"PASSED-LINKS", "passedLinks", false}, {"PASSED-CONNECTIONS", "passedConnections", false},
-			{"WAITING", "waiting", false}, {"COPIES", "copies.sent", false}, {"ACCEPTED", "outcomes.accepted", false}, {"FAILED", "outcomes", false},
-			{"RECEIVED", "received", false}, {"BLOCKED", "blocked", false}, {"FAILING", "failing", false}, {"REASON", "reason", false},
-			{"NODE-ID", "nodeId", true}, {"LAST-ERROR", "lastError", true},
-		},
-		sparse: []string{"passedLinks", "passedConnections", "outcomes.accepted", "outcomes", "received", "failing"},
-		below:  drawHopAddresses,
-	})
-}
-
 func unroutedCommand(r *run) *cobra.Command {
 	v := &view{
 		verb: "unrouted", kind: "unrouted", short: "list the addresses of unrouted messages, with the reason",
@@ -133,7 +120,12 @@ func (r *run) viewCommand(v *view) *cobra.Command {
 				return err
 			}
 			list = v.keep(list)
-			return r.print(list, func(p *printer) { v.draw(p, list) })
+			return r.print(list, func(p *printer) {
+				if v.reword != nil {
+					v.reword(c.Context(), m, list)
+				}
+				v.draw(p, list)
+			})
 		},
 	}
 }
@@ -177,31 +169,6 @@ func (v *view) draw(p *printer, list []entity) {
 	}
 }
 
-// isDegraded reports whether one of a hop's several addresses is down, although it should serve.
-func isDegraded(hop entity) bool {
-	addresses := plainList(hop["addresses"])
-	return len(addresses) > 1 && slices.ContainsFunc(addresses, func(item any) bool {
-		address, _ := item.(map[string]any)
-		return address["state"] == "failing" || (address["expected"] == true && address["state"] == "down")
-	})
-}
-
-// drawHopAddresses lists the addresses of the hops that have several.
-func drawHopAddresses(p *printer, hops []entity) {
-	hops = slices.DeleteFunc(slices.Clone(hops), func(hop entity) bool { return len(plainList(hop["addresses"])) < 2 })
-	if len(hops) > 0 {
-		p.line("")
-		p.columns("ADDRESS", "STATE", "CONNECTIONS", "HOP", "REASON")
-	}
-	for _, hop := range hops {
-		for _, item := range plainList(hop["addresses"]) {
-			var a entity
-			a, _ = item.(map[string]any)
-			p.columns(a.text("address"), a.text("state"), a.text("connections"), hop.text("name"), a.text("reason"))
-		}
-	}
-}
-
 // attributeCell formats an attribute for a table cell. Times lose their T, and false is shown as
 // nothing.
 func attributeCell(e entity, attribute string) string {
@@ -218,12 +185,7 @@ func attributeCell(e entity, attribute string) string {
 	case "outcomes":
 		return failuresCell(admin.ReadOutcomes(e[attribute]))
 	case "state":
-		if e.text("health") == string(admin.HopSilent) {
-			return string(admin.HopSilent)
-		}
-		if text == string(admin.HopConnected) && isDegraded(e) {
-			return "degraded"
-		}
+		return admin.StateWord("", text)
 	case "reason":
 		return admin.UnroutedReason(text)
 	case "limited", "failing":

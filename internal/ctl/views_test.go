@@ -177,7 +177,7 @@ func TestStatusLeavesOutZeros(t *testing.T) {
 		return slices.ContainsFunc(strings.Split(out, "\n"), func(l string) bool { return strings.HasPrefix(l, name+" ") })
 	}
 	narrow, errs, status := runView(t, d, "status")
-	if status != 0 || !shown(narrow, "accepted") || !shown(narrow, "rows") || shown(narrow, "looped") || !strings.HasSuffix(narrow, "and 2 counters at 0, which -o wide shows\n") {
+	if status != 0 || !shown(narrow, "accepted") || !shown(narrow, "routes") || shown(narrow, "looped") || !strings.HasSuffix(narrow, "and 2 counters at 0, which -o wide shows\n") {
 		t.Errorf("got exit %d, %s%s", status, narrow, errs)
 	}
 	wide, _, _ := runView(t, d, "status", "-o", "wide")

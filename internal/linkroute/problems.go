@@ -83,9 +83,9 @@ func (r *Router) degradedHops() (all []admin.Problem) {
 
 // describeOutage says what an outage does to clients. The caller holds Router.mu.
 func (h *hopState) describeOutage() string {
-	text := "the broker is unreachable, and clients wait for it"
+	text := "the broker cannot be reached, and clients wait for it"
 	if n := h.turnedAway.Load(); n > 0 {
-		text = fmt.Sprintf("the broker is unreachable, and clients are turned away (%d so far)", n)
+		text = fmt.Sprintf("the broker cannot be reached, and clients are turned away (%d so far)", n)
 	}
 	if h.failure != nil {
 		text += ": " + h.failure.Error()

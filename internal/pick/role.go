@@ -30,6 +30,15 @@ const (
 	DownNoReceiver  = "no receiver"
 )
 
+// DownText returns a reason why a route is down as people read it. "Unreachable" would read as a second
+// state.
+func DownText(reason string) string {
+	if reason == DownUnreachable {
+		return "no connection"
+	}
+	return reason
+}
+
 // Role is what a route does for its name now. The zero Role is that of a route which takes no part.
 type Role struct {
 	Kind       RoleKind
@@ -177,10 +186,7 @@ func (x *Roles) applyLookup(name string, groups []PatternGroup) {
 // OfExplanation returns the role of each match of an explanation, for the message that it explains.
 func (x *Roles) OfExplanation(e *routetable.Explanation) []Role {
 	_, groups, _ := e.Lookup()
-	used := map[uint64]Role{}
-	for i := range groups {
-		x.addGroup(used, &groups[i])
-	}
+	used := x.OfLookup(groups)
 	roles := make([]Role, len(e.Matches))
 	for i, m := range e.Matches {
 		switch {
@@ -190,6 +196,15 @@ func (x *Roles) OfExplanation(e *routetable.Explanation) []Role {
 		case m.Fallback || m.Mode == routetable.ModeLinkStandby:
 			roles[i] = x.Of(m.Route)
 		}
+	}
+	return roles
+}
+
+// OfLookup returns the roles of the matches of a lookup, by Route.ID.
+func (x *Roles) OfLookup(groups []routetable.Group) map[uint64]Role {
+	roles := map[uint64]Role{}
+	for i := range groups {
+		x.addGroup(roles, &groups[i])
 	}
 	return roles
 }

@@ -92,6 +92,6 @@ func (v verdict) problem(r *routetable.Route) admin.Problem {
 	p.Severity = admin.SeverityWarning
 	p.State = admin.StateDown
 	p.Reason = fmt.Sprintf("messages come for it, but it is down (%s); %s; bring it back, delete it, or set --optional if it may miss messages",
-		v.reason, v.consequence)
+		pick.DownText(v.reason), v.consequence)
 	return p
 }

@@ -98,7 +98,7 @@ func Judge(rules Rules, first, last Reading) Verdict {
 	case isHung && isOldPrompt:
 		return decide(TakeBack, "a copy has been unanswered for %v", newRoute.Unanswered.Round(100*time.Millisecond))
 	case last.DownFor >= downLimit:
-		return decide(TakeBack, "the new route has been down for %v: %s", downLimit, newRoute.DownReason)
+		return decide(TakeBack, "the new route has been down for %v: %s", downLimit, pick.DownText(newRoute.DownReason))
 	case paused != "" && isToBlameForPause(v, first, last):
 		return decide(TakeBack, "the source %s has paused; last error: %s", paused, newRoute.LastError)
 	case last.describeAbsent() != "":
@@ -106,7 +106,7 @@ func Judge(rules Rules, first, last Reading) Verdict {
 	case isHung:
 		return decide(Wait, "the new route leaves copies unanswered, but the old one does no better")
 	case newRoute.DownReason != "":
-		return decide(Wait, "the new route is down: %s", newRoute.DownReason)
+		return decide(Wait, "the new route is down: %s", pick.DownText(newRoute.DownReason))
 	case paused != "":
 		return decide(Wait, "the source %s is paused, but the old route does no better: see routectl source list", paused)
 	case last.At.Sub(first.At) < rules.Hold:
