@@ -20,6 +20,7 @@ const (
 // MemberAnswer is one member's answer to a question, or its absence.
 type MemberAnswer[A any] struct {
 	Member  string
+	NodeID  string
 	Answer  A
 	Absence Absence
 }
@@ -73,9 +74,9 @@ func AskMembers[Q, A any](c *Core, subject string, question Q) (all []MemberAnsw
 		return nil
 	}
 	for _, encoded := range log.AskOthers(subject, encodeGob(question)) {
-		x := MemberAnswer[A]{Member: encoded.Member, Absence: encoded.Absence}
+		x := MemberAnswer[A]{Member: encoded.Member, NodeID: encoded.NodeID, Absence: encoded.Absence}
 		if x.Absence == "" && gob.NewDecoder(bytes.NewReader(encoded.Answer)).Decode(&x.Answer) != nil {
-			x = MemberAnswer[A]{Member: encoded.Member, Absence: AbsenceSilent} // A piece was lost.
+			x = MemberAnswer[A]{Member: encoded.Member, NodeID: encoded.NodeID, Absence: AbsenceSilent} // A piece was lost.
 		}
 		all = append(all, x)
 	}

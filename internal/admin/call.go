@@ -83,17 +83,22 @@ func Routes(c *Core, caller Caller, q RouteQuery) (page []CountedRoute, total in
 		}
 	}
 	if q.Order != "" && c.traffic != nil {
-		search.First = q.Order.Rank(q.Gathered.rankedRoutes(c.traffic.ActiveRoutes()))
+		search.First = q.Order.Rank(ActiveRoutes(c, q.Gathered))
 	}
 	table := c.table.Snapshot()
 	routes, total := table.Search(search, q.Offset, q.Limit)
 	standings := c.standingsIn(table)
 	standings.gathered = q.Gathered
-	page = make([]CountedRoute, len(routes))
+	return c.countRoutes(caller, standings, routes), total, nil
+}
+
+// countRoutes returns some routes as a caller may see them, with their counters.
+func (c *Core) countRoutes(caller Caller, standings standings, routes []*routetable.Route) []CountedRoute {
+	page := make([]CountedRoute, len(routes))
 	for i, r := range routes {
 		page[i].Route = *r
 		page[i].Standing = standings.of(r)
-		if search.Masked {
+		if caller.masksLogins() {
 			page[i].Pattern = caller.ShownText(r.Pattern)
 			page[i].Address = caller.ShownAddress(r.Address)
 		}
@@ -109,7 +114,7 @@ func Routes(c *Core, caller Caller, q RouteQuery) (page []CountedRoute, total in
 			page[i].Cluster = figures
 		}
 	}
-	return page, total, nil
+	return page
 }
 
 // RouteOf returns the route that a map in a diff or a watch describes, or nil for any other map.

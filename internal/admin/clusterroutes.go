@@ -215,8 +215,21 @@ func (c *Core) clusterAttributeOf(x standings, r *routetable.Route) any {
 	return c.clusterFiguresOf(x, r).attribute()
 }
 
-// rankedRoutes returns the routes that are active at any member, with their summed rates.
-func (x *GatheredRoutes) rankedRoutes(own []ActiveRoute) []ActiveRoute {
+// ClusterFiguresIn returns a function that finds a route's figures at all members, or nil if gathered is
+// nil. Use it for one listing, and from one goroutine.
+func ClusterFiguresIn(c *Core, table *routetable.Snapshot, gathered *GatheredRoutes) func(*routetable.Route) *ClusterFigures {
+	x := c.standingsIn(table)
+	x.gathered = gathered
+	return func(r *routetable.Route) *ClusterFigures { return c.clusterFiguresOf(x, r) }
+}
+
+// ActiveRoutes returns the routes that are active at any member, with their summed rates. If x is nil,
+// they are this router's.
+func ActiveRoutes(c *Core, x *GatheredRoutes) []ActiveRoute {
+	if c.traffic == nil {
+		return nil
+	}
+	own := c.traffic.ActiveRoutes()
 	if x == nil {
 		return own
 	}
@@ -224,12 +237,23 @@ func (x *GatheredRoutes) rankedRoutes(own []ActiveRoute) []ActiveRoute {
 	for _, r := range own {
 		byID[r.ID] = r
 	}
+	table := c.table.Snapshot()
 	for id, figures := range x.byID {
+		r := table.Row(id)
+		if r == nil {
+			continue
+		}
 		sum := byID[id]
+		if isOfHolder(figures, r) { // They include this member's.
+			sum = ActiveRoute{}
+		}
+		others := sumFigures(r, figures)
 		sum.ID = id
+		sum.Rate += others.Rate
+		sum.ReceiveRate += others.ReceiveRate
+		sum.FailureRate += others.FailureRate
+		sum.Failing = sum.Failing || others.Failing
 		for _, f := range figures {
-			sum.Rate += f.Traffic.Rate
-			sum.FailureRate += f.Traffic.FailureRate
 			sum.Failed += f.Traffic.Outcomes.Failed()
 		}
 		byID[id] = sum
@@ -243,7 +267,7 @@ func ClusterOutliers(c *Core, gathered *GatheredRoutes) (all []ClusterProblem) {
 	table := c.table.Snapshot()
 	x := c.standingsIn(table)
 	x.gathered = gathered
-	active := gathered.rankedRoutes(c.traffic.ActiveRoutes())
+	active := ActiveRoutes(c, gathered)
 	slices.SortFunc(active, func(a, b ActiveRoute) int { return cmp.Compare(a.ID, b.ID) })
 	for _, a := range active {
 		r := table.Row(a.ID)

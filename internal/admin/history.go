@@ -21,6 +21,7 @@ const (
 // timestamp), user, from, command, added, removed and updated. The key gone is true if the revision
 // can no longer be rolled back to. If the list was cut to fit a page, the property next is the
 // value of before that gets the rest. With the argument pattern, patternHistory makes the list.
+// With the argument summaries, the first small changes have that key; see summariesOf.
 func (c *Core) handleHistory(caller Caller, a args) (answer, error) {
 	before, _, err := a.count("before")
 	if err != nil {
@@ -49,6 +50,12 @@ func (c *Core) handleHistory(caller Caller, a args) (answer, error) {
 		answered.body = c.patternHistory(caller, pattern, int(limit))
 		return answered, nil
 	}
+	var summaries map[uint64][]any
+	if isWanted, err := a.flag("summaries"); err != nil {
+		return answer{}, err
+	} else if isWanted {
+		summaries = c.recentSummaries(before)
+	}
 	list := []any{}
 	room := maxPageBytes
 	for _, r := range c.shared.History(before, int(limit)) {
@@ -57,7 +64,11 @@ func (c *Core) handleHistory(caller Caller, a args) (answer, error) {
 			answered = answered.with("next", list[len(list)-1].(map[string]any)["revision"])
 			break
 		}
-		list = append(list, revisionMap(r))
+		entry := revisionMap(r)
+		if len(summaries[r.Revision]) > 0 {
+			entry["summaries"] = summaries[r.Revision]
+		}
+		list = append(list, entry)
 	}
 	answered.body = list
 	return answered, nil

@@ -17,8 +17,8 @@ const (
 )
 
 // patternHistory returns the recent changes of a pattern's routes, newest first. Each entry also has
-// rows, the pattern's differences, and their total. The first has before, the pattern's configured
-// routes before that change.
+// rows, the pattern's differences, their total, and summaries. The first has before, the pattern's
+// configured routes before that change.
 func (c *Core) patternHistory(caller Caller, pattern string, limit int) []any {
 	list := []any{}
 	for r, diff := range c.changesOf(pattern) {
@@ -29,6 +29,7 @@ func (c *Core) patternHistory(caller Caller, pattern string, limit int) []any {
 		entry := revisionMap(r)
 		entry["rows"] = rows
 		entry["total"] = uint64(diff.Len())
+		entry["summaries"] = c.summariesAt(r.Revision, []string{pattern})
 		if len(list) == 0 {
 			if before, ok := c.routesAt(caller, pattern, r.Revision-1); ok {
 				entry["before"] = before
@@ -42,16 +43,24 @@ func (c *Core) patternHistory(caller Caller, pattern string, limit int) []any {
 	return list
 }
 
-// changesOf yields the recent changes of a pattern's routes, newest first, each with the pattern's differences.
-func (c *Core) changesOf(pattern string) iter.Seq2[routetable.Revision, *routetable.PackedDiff] {
-	return func(yield func(routetable.Revision, *routetable.PackedDiff) bool) {
+// recentRevisions yields the revisions that can all be compared within patternHistoryWork, newest first.
+func (c *Core) recentRevisions() iter.Seq[routetable.Revision] {
+	return func(yield func(routetable.Revision) bool) {
 		var later, work int
 		for _, r := range c.shared.History(0, maxHistory) {
 			later += 1 + r.Added + r.Removed + r.Updated
 			work += later
-			if work > patternHistoryWork {
+			if work > patternHistoryWork || !yield(r) {
 				return
 			}
+		}
+	}
+}
+
+// changesOf yields the recent changes of a pattern's routes, newest first, each with the pattern's differences.
+func (c *Core) changesOf(pattern string) iter.Seq2[routetable.Revision, *routetable.PackedDiff] {
+	return func(yield func(routetable.Revision, *routetable.PackedDiff) bool) {
+		for r := range c.recentRevisions() {
 			diff, err := c.shared.PackedDiff(r.Revision-1, r.Revision)
 			if err != nil {
 				return // The history cannot restore this revision, or any older one.

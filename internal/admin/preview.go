@@ -23,6 +23,14 @@ type SeenAddress struct {
 // SetRecent sets the function from which dry runs get the recent addresses.
 func SetRecent(c *Core, list func() []SeenAddress) { c.recent.Store(&list) }
 
+// Recent returns the addresses of this router's recent messages, in no particular order.
+func Recent(c *Core) []SeenAddress {
+	if list := c.recent.Load(); list != nil {
+		return (*list)()
+	}
+	return nil
+}
+
 // These bound the lists in the answer to a dry run.
 const (
 	maxRerouted     = 1000
@@ -33,6 +41,7 @@ const (
 // these extra keys:
 //
 //	diff           the first routes that would change, as DIFF lists them
+//	summaries      the change of the first patterns in roles: pattern and text
 //	match          the match mode before and after, if it would change
 //	shares         for weighted patterns whose shares would change: pattern, address, before and after, in percent
 //	seenBy         in a cluster, the name of this member: it knows only its own recent addresses
@@ -70,6 +79,7 @@ func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer
 	a := warnings.answer(caller.asViewer(), change)
 	body := a.body.(map[string]any)
 	body["diff"] = c.differences(caller, r.Change.Lists())
+	body["summaries"] = summariesOf(r.Before, r.After, changedPatterns(r.Change.Lists()))
 	if before, after := r.Before.Match(), r.After.Match(); before != after {
 		body["match"] = []any{before.String(), after.String()}
 	}
@@ -153,10 +163,7 @@ func sameColumns(a, b *routetable.Route) bool {
 // addRerouted adds to an answer the recent addresses that the tables before and after route
 // differently.
 func (c *Core) addRerouted(body map[string]any, before, after tableView) {
-	var seen []SeenAddress
-	if list := c.recent.Load(); list != nil {
-		seen = (*list)()
-	}
+	seen := Recent(c)
 	slices.SortFunc(seen, func(a, b SeenAddress) int { return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.Address, b.Address)) })
 	rerouted := []any{}
 	total := uint64(0)

@@ -90,7 +90,7 @@ func (c *Core) findUndo(pattern string) (undo, error) {
 	for last, diff := range c.changesOf(pattern) {
 		// The guard knows a move by its notes, and a move back to the home leaves none.
 		verb, _, _ := strings.Cut(last.Command, " ")
-		if verb == "move" || verb == "retire" {
+		if isStepOfMove(last) {
 			return undo{}, refuse(StatusConflict, "revision %d is a step of routectl %s, and only a move undoes a move, "+
 				"since the messages must follow: to go back, use routectl %[2]s again", last.Revision, verb)
 		}

@@ -52,7 +52,7 @@ func (m *Member) AskOthers(subject string, data []byte) []admin.MemberAnswer[[]b
 	slices.SortFunc(others, func(a, b Peer) int { return strings.Compare(a.Name, b.Name) })
 	answers := make([]admin.MemberAnswer[[]byte], len(others))
 	for i, p := range others {
-		answers[i] = admin.MemberAnswer[[]byte]{Member: p.Name, Absence: admin.AbsenceSilent}
+		answers[i] = admin.MemberAnswer[[]byte]{Member: p.Name, NodeID: p.NodeID, Absence: admin.AbsenceSilent}
 	}
 	ctx, cancel := context.WithTimeout(m.ctx, surveyTimeout)
 	defer cancel()

@@ -26,6 +26,8 @@ type revision struct {
 	// In the history of one pattern, these are its first differences and the number of all.
 	Rows  []differenceRow `json:"rows,omitempty"`
 	Total int             `json:"total,omitempty"`
+
+	summary string // the change of that pattern in roles; an earlier release does not give it
 }
 
 // who returns the user and the source of a change. A change by the router itself has neither.
@@ -104,6 +106,10 @@ func (r *run) patternHistory(ctx context.Context, pattern string, limit int) err
 		}
 		x := readRevision(m)
 		x.Total = int(wholeOr(m["total"], 0))
+		for _, v := range plainList(m["summaries"]) {
+			summary, _ := v.(map[string]any)
+			x.summary = stringOf(summary, "text")
+		}
 		if x.Rows, err = readDifferenceRows(nil, m["rows"]); err != nil {
 			return err
 		}
@@ -118,6 +124,9 @@ func drawPatternHistory(p *printer, list []revision) {
 	}
 	for _, x := range list {
 		p.line(fmt.Sprintf("revision %d  %s  %s  %s", x.Revision, x.when(p), x.who(), x.Command))
+		if x.summary != "" {
+			p.line("  " + cell(x.summary))
+		}
 		for line := range strings.Lines(difference{Rows: x.Rows}.text()) {
 			p.line("  " + strings.TrimSuffix(line, "\n"))
 		}

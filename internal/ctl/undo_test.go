@@ -57,7 +57,7 @@ func TestHistoryAndUndoOfOnePattern(t *testing.T) {
 		{"add p amqp://u:secret@a --pick first", "revision 1"},
 		{"delete-pattern p", "revision 2"},
 		{"add * null", "revision 3"},
-		{"history p", "revision 2 2026-11-30 12:00:00Z u at 127.0.0.1:4711 delete-pattern p - p --> amqp://***@a ; pick=first revision 1"},
+		{"history p", "revision 2 2026-11-30 12:00:00Z u at 127.0.0.1:4711 delete-pattern p ***@a removed - p --> amqp://***@a ; pick=first revision 1"},
 		{"history p --limit 1 -o json", `"change": "removed" | "total": 1`},
 		{"undo p --dry-run", "this takes back revision 2 | --if-revision 3 | + p --> amqp://***@a | dry run: 1 added"},
 		{"undo p --if-revision 2", "the table is at revision 3, not 2"},

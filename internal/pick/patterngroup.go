@@ -74,6 +74,21 @@ func GroupsOf(table *routetable.Snapshot, pattern string) []PatternGroup {
 	return groups
 }
 
+// WrittenRoles returns the roles that the configured routes of a pattern have while all hops are up, by
+// Route.ID.
+func WrittenRoles(table *routetable.Snapshot, pattern string) map[uint64]Role {
+	roles := map[uint64]Role{}
+	for _, g := range GroupsOf(table, pattern) {
+		isConfigured := func(i int) bool { return routetable.Configured(g.Matches[i].Route.Origin) }
+		for i, share := range Shares(&g.Group, isConfigured) {
+			if r := g.Matches[i].Route; g.Owns(r) && isConfigured(i) {
+				roles[r.ID] = roleOf(&g.Group, r, "", share)
+			}
+		}
+	}
+	return roles
+}
+
 // WrittenMatch returns a route with its hop, as far as that is known without a message. A capture in
 // the target of a dialled hop stays as it is written. With any other capture there is no Hop.
 func WrittenMatch(r *routetable.Route) routetable.Match {

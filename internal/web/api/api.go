@@ -24,6 +24,7 @@ type API struct {
 	node     *forwarder.Node
 	origins  trust.Origins
 	sessions sessions
+	picture  Picture // nil if the console is turned off
 
 	streams    context.Context // ends when the listener shuts down
 	endStreams context.CancelFunc

@@ -41,6 +41,8 @@ func endpoints() []endpoint {
 		{get, "samples", viewer, "since", (*call).listSamples},
 		{get, "problems", viewer, "local", (*call).listProblems},
 
+		{get, "picture", viewer, "name pattern", (*call).showPicture},
+		{get, "names", viewer, paging + " sort local", (*call).listNames},
 		{get, "routes", viewer, paging + " pattern origin space sort receiveRate local", (*call).listRoutes},
 		{post, "routes", operator, "dryRun", editRoutes("ADD")},
 		{patch, "routes", operator, "dryRun", editRoutes("SET")},
@@ -49,7 +51,7 @@ func endpoints() []endpoint {
 		{get, "explain", viewer, "address target properties cluster", (*call).explain},
 		{get, "table", viewer, "format", (*call).exportTable},
 		{put, "table", operator, "mode source strict force dryRun", (*call).loadTable},
-		{get, "history", viewer, "before pattern limit", (*call).listHistory},
+		{get, "history", viewer, "before pattern limit summaries", (*call).listHistory},
 		{get, "diff", viewer, "from to limit", (*call).diff},
 		{post, "rollback", operator, "revision force dryRun", editTable("ROLLBACK")},
 		{post, "undo", operator, "pattern revision dryRun", (*call).undo},

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -62,4 +63,67 @@ func TestUndoTakesBackTheLastChangeOfAPattern(t *testing.T) {
 	r.want(200, "POST undo?dryRun", `{"pattern": "a"}`).wantContains(`"undone":2`, `"revision":3`)
 	r.want(200, "POST undo", `{"pattern": "a", "revision": 2}`, `If-Match: "3"`).wantContains(`"updated":1`)
 	r.want(200, "GET table", "").wantContains("a --> route:x", "b --> null").wantAbsent("later")
+}
+
+func TestAChangeIsToldInRoles(t *testing.T) {
+	const failover = "n --> route:A ; pick=first\nn --> route:B ; pick=first\n"
+	const shares = "n --> route:stable ; pick=any ; balance=weighted ; weight=%d\nn --> route:canary ; pick=any ; balance=weighted ; weight=%d\n"
+	for want, tables := range map[string][2]string{
+		"canary 5% → 25%, stable 95% → 75%":            {fmt.Sprintf(shares, 95, 5), fmt.Sprintf(shares, 75, 25)},
+		"canary added with 5%, stable 100% → 95%":      {"n --> route:stable\n", fmt.Sprintf(shares, 95, 5)},
+		"B is now active, A standby":                   {failover, "n --> route:B ; pick=first\nn --> route:A ; pick=first\n"},
+		"B is now active, A removed":                   {failover, "n --> route:B ; pick=first\n"},
+		"B is now a copy, A a copy":                    {failover, "n --> route:A\nn --> route:B\n"},
+		"the order is now B, A":                        {"n --> route:A\nn --> route:B\n", "n --> route:B\nn --> route:A\n"},
+		"A changes its timeout":                        {"n --> route:A\n", "n --> route:A ; timeout=9s\n"},
+		"***@127.0.0.1:1/q added as a copy, A removed": {"n --> route:A\n", "n --> amqp://ann:hidden@127.0.0.1:1/q\n"},
+	} {
+		t.Run(want, func(t *testing.T) {
+			r := newRouter(t)
+			const arrow = "Content-Type: text/vnd.fingerpost.routes"
+			summaries := `"summaries":[{"pattern":"n","text":"` + want + `"}]`
+			r.want(200, "PUT table", tables[0], arrow)
+			r.want(200, "PUT table?dryRun", tables[1], arrow).wantContains(summaries)
+			r.want(200, "PUT table", tables[1], arrow)
+			r.want(201, "POST routes", `{"pattern": "later", "address": "null"}`)
+			r.want(200, "GET history?pattern=n", "").wantContains(summaries)
+			r.want(200, "GET history?summaries&before=3", "").wantContains(summaries).wantAbsent("later")
+			r.want(200, "GET history", "").wantAbsent("summaries")
+		})
+	}
+}
+
+func TestEachNameIsListedOnce(t *testing.T) {
+	r := newRouter(t)
+	table := "Orders/eu --> route:x\n50\\%off --> null\nOrders/eu --> route:y\norders/* --> amqp://ann:hidden@127.0.0.1:1/q\n"
+	for i := range 25 {
+		table += fmt.Sprintf("wide --> route:w%d\n", i)
+	}
+	r.want(200, "PUT table", table, "Content-Type: text/vnd.fingerpost.routes")
+	list := func(query string) string {
+		var names []struct {
+			Pattern string
+			Routes  []struct{}
+			HasMore bool
+		}
+		r.check(json.Unmarshal([]byte(r.want(200, "GET names?"+query, "").body), &names))
+		var all []string
+		for _, name := range names {
+			all = append(all, fmt.Sprint(name.Pattern, " ", len(name.Routes), " ", name.HasMore))
+		}
+		return strings.Join(all, ", ")
+	}
+	for query, want := range map[string]string{
+		"":                 `Orders/eu 2 false, 50\%off 1 false, orders/* 1 false, wide 20 true`,
+		"offset=1&limit=2": `50\%off 1 false, orders/* 1 false`,
+		"search=DERS":      "Orders/eu 2 false, orders/* 1 false",
+		"search=50%25o":   `50\%off 1 false`,
+		"search=route":     "",
+	} {
+		if got := list(query); got != want {
+			t.Errorf("%q: got %s, want %s", query, got, want)
+		}
+	}
+	r.want(200, "GET names", "", as("viewer")).wantAbsent("hidden")
+	r.want(400, "GET names?sort=size", "")
 }

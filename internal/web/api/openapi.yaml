@@ -114,6 +114,45 @@ paths:
         - *dryRun
         - *ifMatch
       responses: *changed
+  /api/v1/names:
+    get:
+      summary: List the patterns of the table, each with its first routes
+      x-role: viewer
+      parameters:
+        - {name: search, in: query, schema: *text, description: "Text that the pattern must contain, in any letter case. Backslashes do not count."}
+        - *offset
+        - *limit
+        - {name: sort, in: query, schema: {type: string, enum: [rate, failures]}, description: As for routes.}
+        - *local
+      responses:
+        "200":
+          description: One page of patterns, without the router's own, such as reply addresses.
+          headers: *paging
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  type: object
+                  required: [pattern, rate, routes]
+                  properties:
+                    pattern: *text
+                    rate: {type: number, description: Messages per second. A message with several copies counts once.}
+                    routes: *routes
+                    hasMore: {type: boolean, description: It has more than these 20 routes.}
+        default: *error
+  /api/v1/picture:
+    get:
+      summary: What the console draws
+      x-role: viewer
+      parameters:
+        - {name: name, in: query, schema: *text, description: "Include the routes that this name takes, however large the table is."}
+        - {name: pattern, in: query, schema: *text, description: Include the routes of this pattern.}
+      responses:
+        "200":
+          description: The keys of /topology, for all members of a cluster. Further keys serve the console, and may change.
+          content: {application/json: {schema: {type: object}}}
+        default: *error
   /api/v1/apply:
     post:
       summary: Run several commands as one change
@@ -172,6 +211,7 @@ paths:
         - {name: before, in: query, schema: *count, description: Only revisions below this one.}
         - {name: pattern, in: query, schema: *text, description: "Only the recent changes of this pattern's routes, at most 20. Not with before."}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
+        - {name: summaries, in: query, schema: *flag, description: "Give the first 50 small and recent changes their summaries. With pattern, each change has them."}
       responses:
         "200":
           description: As routectl history -o json.
@@ -503,6 +543,10 @@ components:
         undone: *count
         dryRun: {type: boolean, description: Only a dry run has this member and those that follow.}
         diff: *differences
+        summaries: &summaries
+          type: array
+          description: The change of each of the first 10 patterns, in a sentence for people.
+          items: {type: object, required: [pattern, text], properties: {pattern: *text, text: *text}}
         match: {type: array, items: *text, description: "The match mode before and after, if it would change."}
         shares:
           type: array
@@ -534,6 +578,7 @@ components:
         updated: *count
         objects: *count
         gone: *flag
+        summaries: *summaries
         rows: {type: array, items: {$ref: "#/components/schemas/Difference"}, description: "With pattern, how its routes changed."}
         total: *count
         before: {type: array, items: *route, description: "With pattern, in the first entry, its configured routes before the change."}

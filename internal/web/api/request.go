@@ -33,7 +33,7 @@ func (c *call) readQuery(parameters string) error {
 				written, cmp.Or(strings.Join(known, ", "), "none"))
 		case len(values) > 1 || c.arguments[name] != nil:
 			return admin.Refuse(http.StatusBadRequest, "%s is given twice", name)
-		case values[0] == "" && slices.Contains([]string{"dryRun", "strict", "snapshot", "backlog", "receiveRate", "failures", "local", "cluster"}, name):
+		case values[0] == "" && slices.Contains([]string{"dryRun", "strict", "snapshot", "backlog", "receiveRate", "failures", "local", "cluster", "summaries"}, name):
 			c.arguments[name] = true
 		default:
 			c.arguments[name] = values[0]

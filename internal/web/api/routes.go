@@ -19,9 +19,8 @@ func (c *call) listRoutes() (err error) {
 		return admin.Refuse(http.StatusBadRequest, "space is %.100q: give plain, %s",
 			q.Space, strings.Join(routetable.ReservedSchemes(), ", "))
 	}
-	q.Order = admin.RouteOrder(c.text("sort"))
-	if q.Order != "" && q.Order != admin.ByRate && q.Order != admin.ByFailures {
-		return admin.Refuse(http.StatusBadRequest, "sort is %.100q: give rate or failures, or leave it out for table order", q.Order)
+	if q.Order, err = c.order(); err != nil {
+		return err
 	}
 	if q.Offset, q.Limit, err = c.page(); err != nil {
 		return err
@@ -50,6 +49,15 @@ func (c *call) listRoutes() (err error) {
 		}
 	}
 	return c.replyPage(routes, q.Offset+len(page), total)
+}
+
+// order reads the parameter sort.
+func (c *call) order() (admin.RouteOrder, error) {
+	order := admin.RouteOrder(c.text("sort"))
+	if order != "" && order != admin.ByRate && order != admin.ByFailures {
+		return "", admin.Refuse(http.StatusBadRequest, "sort is %.100q: give rate or failures, or leave it out for table order", order)
+	}
+	return order, nil
 }
 
 // replyPage writes a part of a list. next is the offset of the entry after it.

@@ -1,0 +1,130 @@
+package admin
+
+import (
+	"cmp"
+	"hash/maphash"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// maxNameRoutes is how many routes a listed name has at most.
+const maxNameRoutes = 20
+
+// NameQuery selects one page of names.
+type NameQuery struct {
+	Text          string // a part of the pattern, in any letter case; backslashes do not count
+	Order         RouteOrder
+	Offset, Limit int
+	Gathered      *GatheredRoutes // nil for this member's figures alone
+}
+
+// ListedName is a pattern with its first routes.
+type ListedName struct {
+	Pattern string
+	Rate    float64 // messages per second that are sent to it; a message with several copies counts once
+	Routes  []CountedRoute
+	HasMore bool // it has further routes
+}
+
+// Names returns a page of the table's patterns, and how many the query selects in all. It leaves out the
+// router's own, such as reply addresses. It reads every route's pattern once.
+func Names(c *Core, caller Caller, q NameQuery) (page []ListedName, total int, err error) {
+	if err := caller.may(RoleViewer, "QUERY"); err != nil {
+		return nil, 0, err
+	}
+	table := c.table.Snapshot()
+	standings := c.standingsIn(table)
+	standings.gathered = q.Gathered
+	traffic := trafficByPattern(table, ActiveRoutes(c, q.Gathered))
+	found := nameFinder{query: q, text: searchForm(q.Text), seed: maphash.MakeSeed(), seen: map[uint64]struct{}{}}
+	for _, name := range rankNames(traffic, q.Order) {
+		found.add(name.pattern, name.origin)
+	}
+	table.Where(found.add)
+	for _, pattern := range found.page {
+		routes, isWhole := table.RowsOf(pattern, maxNameRoutes)
+		if !isWhole {
+			routes, _ = table.Search(routetable.Search{Takes: func(p, _ string) bool { return p == pattern }}, 0, maxNameRoutes)
+		}
+		counted := c.countRoutes(caller, standings, routes)
+		page = append(page, ListedName{Pattern: pattern, Rate: traffic[pattern].rate(), Routes: counted, HasMore: !isWhole})
+	}
+	return page, len(found.seen), nil
+}
+
+// nameFinder collects the distinct patterns that a query selects.
+type nameFinder struct {
+	query NameQuery
+	text  string
+	seed  maphash.Seed
+	seen  map[uint64]struct{} // the hashes of the patterns, which take less memory than these
+	page  []string
+}
+
+// add reports whether the pattern is selected, and new.
+func (f *nameFinder) add(pattern, origin string) bool {
+	isOwn := strings.HasPrefix(pattern, "$") && !routetable.Configured(origin)
+	if isOwn || (f.text != "" && !strings.Contains(searchForm(pattern), f.text)) {
+		return false
+	}
+	index := len(f.seen)
+	f.seen[maphash.String(f.seed, pattern)] = struct{}{}
+	isNew := len(f.seen) > index
+	if isNew && index >= f.query.Offset && len(f.page) < f.query.Limit {
+		f.page = append(f.page, strings.Clone(pattern))
+	}
+	return isNew
+}
+
+func searchForm(text string) string { return strings.ToLower(strings.ReplaceAll(text, `\`, "")) }
+
+// nameTraffic sums up the active routes of one pattern.
+type nameTraffic struct {
+	pattern, origin string
+	copyRate        float64 // the highest rate of a route that gets every message
+	sharedRate      float64 // the sum of the other routes' rates
+	failureRate     float64
+	failed          uint64
+}
+
+func (t nameTraffic) rate() float64 { return max(t.copyRate, t.sharedRate) }
+
+func trafficByPattern(table *routetable.Snapshot, active []ActiveRoute) map[string]nameTraffic {
+	all := map[string]nameTraffic{}
+	for _, a := range active {
+		r := table.Row(a.ID)
+		if r == nil {
+			continue
+		}
+		t := all[r.Pattern]
+		t.pattern = r.Pattern
+		t.origin = r.Origin
+		if sent := a.Rate - a.ReceiveRate; r.Pick == routetable.PickAll || r.Optional {
+			t.copyRate = max(t.copyRate, sent)
+		} else {
+			t.sharedRate += sent
+		}
+		t.failureRate += a.FailureRate
+		t.failed += a.Failed
+		all[r.Pattern] = t
+	}
+	return all
+}
+
+// rankNames returns the names that an order puts first.
+func rankNames(traffic map[string]nameTraffic, order RouteOrder) (first []nameTraffic) {
+	for _, t := range traffic {
+		if (order == ByRate && t.rate() > 0) || (order == ByFailures && t.failed > 0) {
+			first = append(first, t)
+		}
+	}
+	slices.SortFunc(first, func(a, b nameTraffic) int {
+		if order == ByRate {
+			return cmp.Or(cmp.Compare(b.rate(), a.rate()), cmp.Compare(a.pattern, b.pattern))
+		}
+		return cmp.Or(cmp.Compare(b.failureRate, a.failureRate), cmp.Compare(b.failed, a.failed), cmp.Compare(a.pattern, b.pattern))
+	})
+	return first
+}

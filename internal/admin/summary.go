@@ -1,0 +1,217 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// A summary tells a change of one pattern in the roles of its routes:
+//
+//	canary 5% → 25%, stable 95% → 75%
+//	B is now active, A standby
+//	green added as a copy, blue removed
+//
+// The roles are those that the table gives while all hops are up.
+
+// These bound the summaries of one change.
+const (
+	maxSummaries     = 10  // patterns
+	maxSummaryParts  = 6   // routes that one summary names
+	maxSummaryRoutes = 100 // routes of one pattern; a larger one gets no summary
+)
+
+// summariesOf returns pattern and text for the first of the patterns that a change concerns. It may be
+// given a pattern several times.
+func summariesOf(before, after *routetable.Snapshot, patterns []string) []any {
+	list := []any{}
+	for i, pattern := range patterns {
+		if len(list) == maxSummaries {
+			break
+		}
+		if slices.Index(patterns, pattern) < i {
+			continue
+		}
+		if text := summaryOf(before, after, pattern); text != "" {
+			list = append(list, map[string]any{"pattern": clip(pattern), "text": text})
+		}
+	}
+	return list
+}
+
+// routeChange is a route before and after a change. The route is nil on a side that lacks it.
+type routeChange struct {
+	old, new         *routetable.Route
+	oldRole, newRole pick.Role
+}
+
+// summaryOf returns "" if the pattern's routes are the same, or too many.
+func summaryOf(before, after *routetable.Snapshot, pattern string) string {
+	_, wasSmall := before.RowsOf(pattern, maxSummaryRoutes)
+	_, isSmall := after.RowsOf(pattern, maxSummaryRoutes)
+	if !wasSmall || !isSmall {
+		return ""
+	}
+	changes, isReordered := pairRoutes(before, after, pattern)
+	var order []string
+	for _, c := range changes {
+		if c.new != nil {
+			order = append(order, shortAddress(c.new))
+		}
+	}
+	// The routes that gain most come first.
+	slices.SortStableFunc(changes, func(a, b routeChange) int {
+		return cmp.Compare(b.newRole.Share-b.oldRole.Share, a.newRole.Share-a.oldRole.Share)
+	})
+	var parts []string
+	hasVerb := false
+	for _, c := range changes {
+		text := c.describe()
+		if hasVerb {
+			text = strings.TrimPrefix(text, "is now ")
+		}
+		hasVerb = hasVerb || strings.HasPrefix(text, "is now ")
+		if text != "" {
+			parts = append(parts, shortAddress(cmp.Or(c.new, c.old))+" "+text)
+		}
+	}
+	if len(parts) == 0 && isReordered {
+		return "the order is now " + joinSome(order)
+	}
+	return joinSome(parts)
+}
+
+// pairRoutes returns the configured routes of a pattern in their new order, and then the removed ones.
+func pairRoutes(before, after *routetable.Snapshot, pattern string) (changes []routeChange, isReordered bool) {
+	oldRoles := pick.WrittenRoles(before, pattern)
+	newRoles := pick.WrittenRoles(after, pattern)
+	unpaired := configuredRoutesOf(before, pattern, maxSummaryRoutes)
+	for _, r := range configuredRoutesOf(after, pattern, maxSummaryRoutes) {
+		c := routeChange{new: r, newRole: newRoles[r.ID]}
+		if i := slices.IndexFunc(unpaired, sameRouteAs(r)); i >= 0 {
+			c.old = unpaired[i]
+			c.oldRole = oldRoles[c.old.ID]
+			unpaired = slices.Delete(unpaired, i, i+1)
+			isReordered = isReordered || i > 0
+		}
+		changes = append(changes, c)
+	}
+	for _, r := range unpaired {
+		changes = append(changes, routeChange{old: r, oldRole: oldRoles[r.ID]})
+	}
+	return changes, isReordered
+}
+
+// describe returns what has become of the route, or "" if nothing has.
+func (c routeChange) describe() string {
+	switch role := c.newRole; {
+	case c.new == nil:
+		return "removed"
+	case c.old == nil && role.Kind == pick.RoleShare:
+		return "added with " + role.String()
+	case c.old == nil:
+		return "added as " + rolePhrase(role)
+	case role.String() == c.oldRole.String():
+		return describeColumns(c.old, c.new)
+	case role.Kind == pick.RoleShare && c.oldRole.Kind != pick.RoleOptional && c.oldRole.Kind != pick.RoleFallback:
+		return pick.PercentText(c.oldRole.Share) + " → " + role.String()
+	case role.Kind == pick.RoleShare:
+		return c.oldRole.String() + " → " + role.String()
+	default:
+		return "is now " + rolePhrase(role)
+	}
+}
+
+func rolePhrase(role pick.Role) string {
+	if role.Kind == pick.RoleCopy {
+		return "a copy"
+	}
+	return role.String()
+}
+
+// describeColumns names the columns that differ. Those that only serve to give a role are left out.
+func describeColumns(old, new *routetable.Route) string {
+	was := routetable.FormatColumns(old)
+	is := routetable.FormatColumns(new)
+	var names []string
+	for _, column := range slices.Concat(was, is) {
+		isSame := slices.Contains(was, column) && slices.Contains(is, column)
+		if !isSame && !slices.Contains([]string{"pick", "weight", "order"}, column.Key) && !slices.Contains(names, column.Key) {
+			names = append(names, column.Key)
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "changes its " + strings.Join(names, " and ")
+}
+
+// shortAddress returns a route's address without its login, and without the scheme if that is a usual one.
+func shortAddress(r *routetable.Route) string {
+	return clip(strings.TrimPrefix(strings.TrimPrefix(maskUserinfo(r.Address), "amqp://"), "route:"))
+}
+
+func joinSome(parts []string) string {
+	if more := len(parts) - maxSummaryParts; more > 0 {
+		return fmt.Sprintf("%s, and %d more", strings.Join(parts[:maxSummaryParts], ", "), more)
+	}
+	return strings.Join(parts, ", ")
+}
+
+// changedPatterns returns the patterns of the first routes of a change.
+func changedPatterns(l routetable.ChangeLists) (patterns []string) {
+	for _, routes := range []routetable.RouteList{l.Added, l.Updated, l.Removed} {
+		for r := range routes.All() {
+			if len(patterns) == maxChangeRows {
+				return patterns
+			}
+			patterns = append(patterns, r.Pattern)
+		}
+	}
+	return patterns
+}
+
+// summariesAt is summariesOf for a revision. The list is empty if the history cannot restore that.
+func (c *Core) summariesAt(revision uint64, patterns []string) []any {
+	before, beforeErr := c.shared.Rehearse(Rollback{To: revision - 1}.plan)
+	after, afterErr := c.shared.Rehearse(Rollback{To: revision}.plan)
+	if beforeErr != nil || afterErr != nil {
+		return []any{}
+	}
+	return summariesOf(before.After, after.After, patterns)
+}
+
+// maxSummarisedRevisions is how many entries of a HISTORY get summaries. The console shows as many.
+const maxSummarisedRevisions = 50
+
+// recentSummaries returns the summaries of the small changes below a revision, by revision. 0 stands for
+// no bound. The steps of a move get none, since they only move links.
+func (c *Core) recentSummaries(below uint64) map[uint64][]any {
+	all := map[uint64][]any{}
+	for r := range c.recentRevisions() {
+		size := r.Added + r.Removed + r.Updated
+		if (below > 0 && r.Revision >= below) || size == 0 || size > maxChangeRows || isStepOfMove(r) {
+			continue
+		}
+		diff, err := c.shared.PackedDiff(r.Revision-1, r.Revision)
+		if err != nil || len(all) == maxSummarisedRevisions {
+			break
+		}
+		var patterns []string
+		for i := range diff.Len() {
+			d := diff.At(i)
+			patterns = append(patterns, cmp.Or(d.After, d.Before).Pattern)
+		}
+		all[r.Revision] = c.summariesAt(r.Revision, patterns)
+	}
+	return all
+}
+
+func isStepOfMove(r routetable.Revision) bool {
+	verb, _, _ := strings.Cut(r.Command, " ")
+	return verb == "move" || verb == "retire"
+}
