@@ -382,7 +382,7 @@ func (a *App) topology() *web.Topology {
 	t := &web.Topology{
 		Name: a.node.Name(), ID: a.node.ID(), Version: Version, Table: a.table, Core: a.core, Node: a.node, Events: a.events, Relay: a.relay, Mesh: a.mesh, Hidden: shown != nil && !*shown,
 	}
-	if t.Hidden {
+	if t.Hidden && a.config.HTTP.on() {
 		a.log.Info("the console and /topology are turned off",
 			"do", "set events.topology to true; its default is false if ENVIRONMENT is production")
 	}

@@ -206,6 +206,9 @@ func handler(o Options) http.Handler {
 			mux.Handle(pattern, o.forRole(admin.RoleViewer, allowsAnonymous, name, page))
 		})
 		mux.HandleFunc(console.FilesPattern, console.ServeFile)
+		if o.API != nil && !o.Topology.Hidden {
+			o.API.SetPicture(o.Topology.gatherPicture)
+		}
 	}
 	if o.Node == nil {
 		return mux

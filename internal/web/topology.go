@@ -16,6 +16,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh"
 	"github.com/fingerpost/fingerpost/internal/adapter/relay"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/recent"
 	"github.com/fingerpost/fingerpost/internal/cluster"
 	"github.com/fingerpost/fingerpost/internal/web/api"
 	"github.com/fingerpost/fingerpost/internal/web/console"
@@ -35,6 +36,8 @@ type Topology struct {
 	Broker *components.Broker
 	Core   *admin.Core // the source of problems; if nil, /health lists none
 	Hidden bool        // /topology is not served
+
+	gathered recent.Value[*picture] // see gatherPicture
 }
 
 // view is the response body of /topology.
@@ -105,8 +108,16 @@ type linkView struct {
 	// Failing is true for a receiver that refuses most copies.
 	Failing bool   `json:"failing,omitempty"`
 	origin  string // the origin of a receiver's route
+	route   string // its address
+
+	connection uint64
 
 	admin.Standing // the standing of a receiver's route
+
+	// Only the console's picture has these.
+	Member string `json:"member,omitempty"`
+	Route  string `json:"route,omitempty"`
+	NodeID string `json:"nodeId,omitempty"` // set if the client is a router
 }
 
 type peerView struct {
@@ -118,6 +129,8 @@ type peerView struct {
 	// Waiting counts the messages queued for the peer and the requests that it has not answered.
 	Waiting int  `json:"waiting"`
 	Slow    bool `json:"slow"`
+
+	Member string `json:"member,omitempty"` // only the console's picture has it
 }
 
 type hopView struct {
@@ -133,6 +146,8 @@ type hopView struct {
 	Copies  uint64 `json:"copies"`
 
 	Outbound events.Outbound `json:"outbound"`
+
+	PeerName string `json:"peerName,omitempty"` // the name that the hop gives; only the console's picture has it
 }
 
 type missedView struct {
@@ -220,8 +235,9 @@ func (v *view) readNode(t *Topology) {
 			continue
 		}
 		x := linkView{
-			linkName(&l), l.Container, l.Class, routetable.MaskUserinfo(l.Address), l.Credit, l.InFlight, l.Messages, nil,
-			l.State, l.Hop, l.Remote, l.MovingTo, l.Reason, false, l.Origin, admin.Standing{},
+			Link: linkName(&l), Container: l.Container, Class: l.Class, Address: routetable.MaskUserinfo(l.Address),
+			Credit: l.Credit, InFlight: l.InFlight, Messages: l.Messages,
+			State: l.State, Hop: l.Hop, Remote: l.Remote, MovingTo: l.MovingTo, Reason: l.Reason, origin: l.Origin, connection: l.Connection,
 		}
 		if l.Class == admin.LinkReceiver {
 			o := t.outbound(l.Backlog, l.Messages)
@@ -234,7 +250,10 @@ func (v *view) readNode(t *Topology) {
 		health := admin.HopState(h.State).Health(h.Silent > 0, h.Blocked, h.Failing)
 		// A failed hop is not reported, because no route needs it any more.
 		o.Failed = health.IsDown() && health != admin.HopFailed
-		v.Hops = append(v.Hops, hopView{h.Hop, h.State, string(health), h.Reason, h.Blocked, h.Failing, h.Waiting, h.Copies, o})
+		v.Hops = append(v.Hops, hopView{
+			Hop: h.Hop, State: h.State, Health: string(health), Reason: h.Reason, Blocked: h.Blocked, Failing: h.Failing,
+			Waiting: h.Waiting, Copies: h.Copies, Outbound: o,
+		})
 	}
 	for _, x := range n.Unrouted() {
 		v.Lost = append(v.Lost, lostView{routetable.MaskUserinfo(x.Address), strings.ToUpper(x.Reason), x.Count, stampOf(x.Last)})
@@ -243,7 +262,9 @@ func (v *view) readNode(t *Topology) {
 
 func (v *view) readPeers(t *Topology) {
 	add := func(hop, class, name, remote string, connected bool, waiting int) {
-		v.Peers = append(v.Peers, peerView{hop, class, name, remote, connected, waiting, waiting >= forwarder.DefaultSoftQueue})
+		v.Peers = append(v.Peers, peerView{
+			Hop: hop, Class: class, Name: name, Remote: remote, Connected: connected, Waiting: waiting, Slow: waiting >= forwarder.DefaultSoftQueue,
+		})
 	}
 	if t.Relay != nil {
 		all := t.Relay.Connections()

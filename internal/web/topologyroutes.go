@@ -33,6 +33,12 @@ type routeView struct {
 	ReceiveRate float64 `json:"receiveRate,omitempty"` // the part of Rate that passed receivers got
 
 	admin.Standing
+
+	// Only the console's picture has these. The last three are those of a namepath.Step.
+	Member   string `json:"member,omitempty"` // the member that has learned the route
+	Name     string `json:"name,omitempty"`
+	Result   string `json:"result,omitempty"`
+	IsShared bool   `json:"isShared,omitempty"`
 }
 
 // maxKeptTogether is how many routes a pattern may have, and still be listed whole for one of them.
@@ -50,34 +56,39 @@ func (v *view) readRoutes(t *Topology) {
 	for i := range v.AMQP {
 		receivers[v.AMQP[i].origin] = &v.AMQP[i]
 	}
-	for _, r := range routesToShow(table, t.Node, standingOf) {
+	for _, r := range routesToShow(table, t.Node.ActiveRoutes(), standingOf) {
 		if len(v.Routes) == maxShownRoutes {
 			return
 		}
-		traffic := t.Node.RouteTraffic(r.ID)
 		if link := receivers[r.Origin]; link != nil && r.Origin != "" {
-			link.Failing = link.Failing || traffic.Failing
+			link.Failing = link.Failing || t.Node.RouteTraffic(r.ID).Failing
 			link.Standing = standingOf(r)
+			link.route = r.Address
 		}
 		if strings.HasPrefix(r.Origin, "event:") || strings.HasPrefix(r.Origin, "link:") || strings.HasPrefix(r.Pattern, "$") {
 			continue
 		}
-		count := t.Node.RowCounters(r)
-		v.Routes = append(v.Routes, routeView{
-			r.Pattern, routetable.MaskUserinfo(r.Address), r.Pick.String(), r.Origin, forwarder.HopName(r.Address),
-			r.Selector, r.Mode, r.Capabilities, r.Durability, count.Matched, count.Copied, traffic.Rate, traffic.Failing, traffic.ReceiveRate,
-			standingOf(r),
-		})
+		v.Routes = append(v.Routes, t.routeView(r, standingOf(r)))
+	}
+}
+
+func (t *Topology) routeView(r *routetable.Route, standing admin.Standing) routeView {
+	count := t.Node.RowCounters(r)
+	traffic := t.Node.RouteTraffic(r.ID)
+	return routeView{
+		Pattern: r.Pattern, Address: routetable.MaskUserinfo(r.Address), Pick: r.Pick.String(), Origin: r.Origin, Hop: forwarder.HopName(r.Address),
+		Selector: r.Selector, Mode: r.Mode, Capabilities: r.Capabilities, Durability: r.Durability,
+		Matched: count.Matched, Copied: count.Copied, Rate: traffic.Rate, Failing: traffic.Failing, ReceiveRate: traffic.ReceiveRate,
+		Standing: standing,
 	}
 }
 
 // routesToShow returns a small table in its order. Of a large one, failing routes come first, and
 // then the busiest. Each brings the other routes of its pattern along, since a standby is idle.
-func routesToShow(table *routetable.Snapshot, n *forwarder.Node, standingOf func(*routetable.Route) admin.Standing) []*routetable.Route {
+func routesToShow(table *routetable.Snapshot, active []admin.ActiveRoute, standingOf func(*routetable.Route) admin.Standing) []*routetable.Route {
 	if table.Len() <= maxShownRoutes {
 		return slices.Collect(table.Routes())
 	}
-	active := n.ActiveRoutes()
 	for i, a := range active {
 		if r := table.Row(a.ID); a.Failing || (a.Failed > 0 && r != nil && standingOf(r).Outlier) {
 			active[i].Rate = math.Inf(1)

@@ -45,7 +45,7 @@ var packagesByLayer = [][]string{
 	},
 	8: {
 		"internal/adapter/components", "internal/adapter/events", "internal/adapter/mesh", "internal/adapter/relay",
-		"internal/ctl/canary", "internal/web/problem",
+		"internal/ctl/canary", "internal/web/namepath", "internal/web/problem",
 	},
 	7: {
 		"internal/adapter/handover", "internal/adapter/memberlinks",

@@ -1,0 +1,105 @@
+package web
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/web/namepath"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// withRoutes returns a picture with the routes that its messages take, as the table has them now. They
+// include those of a name and of a pattern, which may be empty.
+func (t *Topology) withRoutes(p picture, gathered *admin.GatheredRoutes, name, pattern string) picture {
+	table := t.Table.Snapshot()
+	standingOf := admin.StandingsIn(t.Core, table)
+	figuresOf := admin.ClusterFiguresIn(t.Core, table, gathered)
+	asked, _ := table.RowsOf(pattern, maxShownRoutes)
+	busiest := slices.DeleteFunc(routesToShow(table, admin.ActiveRoutes(t.Core, gathered), standingOf), p.omits)
+	query := namepath.Query{Routes: slices.Concat(asked, busiest[:min(len(busiest), maxShownRoutes)]), Names: p.usedNames(), Focus: name}
+	steps, drawnAs := namepath.Follow(table, admin.RouteObserverOf(t.Core).Observe(table).Roles(), query)
+
+	self := admin.MemberName(t.Core)
+	routes := []routeView{}
+	for _, step := range steps {
+		if step.Name == "" && p.omits(step.Route) {
+			continue
+		}
+		r := t.routeView(step.Route, standingOf(step.Route))
+		if routetable.Learned(r.Origin) {
+			r.Member = self
+		}
+		r.setFigures(figuresOf(step.Route))
+		r.fillIn(step)
+		routes = append(routes, r)
+	}
+	for _, r := range p.Routes {
+		isSame := func(x routeView) bool {
+			return x.Pattern == r.Pattern && x.Address == r.Address && x.Mode == r.Mode && x.Member == r.Member
+		}
+		if !slices.Contains(p.memberHops, r.Address) && !slices.ContainsFunc(routes, isSame) {
+			routes = append(routes, r)
+		}
+	}
+	p.Routes = routes
+	p.DrawnAs = drawnAs
+	p.Router.Rows = table.Len()
+	return p
+}
+
+// omits reports whether a route is the router's own, or leads to a client that the picture has anyway.
+func (p *picture) omits(r *routetable.Route) bool {
+	if rest, isOfMember := strings.CutPrefix(r.Origin, routetable.OriginMember); isOfMember {
+		escaped, _, _ := strings.Cut(rest, "/")
+		member, _ := url.QueryUnescape(escaped) // The node has escaped it.
+		return p.hasAnswered(member) || strings.HasPrefix(r.Pattern, "$")
+	}
+	return namepath.IsOfClient(r) || strings.HasPrefix(r.Pattern, "$") || slices.Contains(p.memberHops, r.Address)
+}
+
+// usedNames returns the names that senders are attached to, or have sent to lately.
+func (p *picture) usedNames() (names []string) {
+	for _, l := range p.AMQP {
+		if l.Address != "" && l.Outbound == nil {
+			names = append(names, l.Address)
+		}
+	}
+	for _, sent := range p.Sent {
+		names = append(names, sent.Name)
+	}
+	return sorted(names)
+}
+
+// setFigures replaces this member's figures by the cluster's, unless those are nil.
+func (r *routeView) setFigures(f *admin.ClusterFigures) {
+	if f == nil {
+		return
+	}
+	r.Rate = f.Rate
+	r.ReceiveRate = f.ReceiveRate
+	r.Failing = f.Failing
+	r.FailedShare = f.FailedShare
+	r.Outlier = f.Outlier
+	if f.Role != "" {
+		r.Role = f.Role
+		r.DownReason = f.DownReason
+	}
+}
+
+// fillIn makes the route that of a step's name, if the step has one.
+func (r *routeView) fillIn(step namepath.Step) {
+	if step.Name == "" {
+		return
+	}
+	r.Name = step.Name
+	r.Result = step.Result
+	r.IsShared = step.IsShared
+	r.Hop = forwarder.HopName(step.Result)
+	if r.DownReason == "" { // Another member may know better that a hop is down.
+		r.Role = step.Role.String()
+		r.DownReason = step.Role.DownReason
+	}
+}
