@@ -167,7 +167,7 @@ func BenchmarkOpenConsole(b *testing.B) {
 	_, control := startLoaded()
 	page := browser{start(b, "chromium", nodeProgram, "console/watch.mjs", url)}
 	page.reach("open")
-	for _, fragment := range []string{"overview", "routes", "topology", "routes?search=4711"} {
+	for _, fragment := range []string{"overview", "routes", "routes?view=all", "routes?view=all&search=4711"} {
 		page.resume(fragment)
 		page.reach("open")
 		with, without, began := cpuOf(watched), cpuOf(control), time.Now()

@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
 func get(target, etag string) *httptest.ResponseRecorder {
@@ -46,5 +48,19 @@ func TestEverythingThatThePageLoadsIsEmbedded(t *testing.T) {
 	}
 	if w := get("/api/v1/console/lib", ""); w.Code != http.StatusNotFound {
 		t.Errorf("a directory: %d", w.Code)
+	}
+}
+
+func TestTheConsoleAndRoutectlHaveTheSameWordsForAHopThatIsDown(t *testing.T) {
+	script, _ := files.ReadFile("static/states.js")
+	listed := regexp.MustCompile(`DOWN_STATES = \[(.*)\]`).FindSubmatch(script)[1]
+	for _, state := range []admin.HopState{
+		admin.HopIdle, admin.HopConnected, admin.HopRefused, admin.HopAway, admin.HopFailed, admin.HopDraining, admin.HopDrained,
+		admin.HopUnreachable, admin.HopSilent, admin.HopBlocked, admin.HopFailing, admin.StateStandbyDown,
+	} {
+		word := admin.StateWord(admin.TypeHop, string(state))
+		if isDown := strings.Contains(string(listed), `"`+string(state)+`"`); isDown != (word == "down") {
+			t.Errorf("%s: routectl says %s, and the console's list is %s", state, word, listed)
+		}
 	}
 }

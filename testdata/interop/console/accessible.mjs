@@ -8,11 +8,10 @@ const [, canary] = await (await fetch(`${url}/api/v1/routes?pattern=pay`)).json(
 const PAGES = {
   overview: ".problems li",
   "address?name=pay": "button:text('Take out')",
-  topology: ".graph, .outline",
-  health: ".problems li",
+  "overview?address=pa": ".suggestions a",
   routes: "tbody tr",
-  "explain?address=orders": ".step.hop",
-  trace: ".empty",
+  "routes?view=all": "button:text('Delete')",
+  "address?pattern=*": ".empty",
   hops: "tbody tr",
   [`hop?name=${canary.address.replace("/canary", "")}`]: "tbody tr",
   addresses: ".empty a",
@@ -26,15 +25,14 @@ await withConsole(url, async (page) => {
   const button = (name) => page.getByRole("button", { name, exact: true });
 
   async function inspect(name) {
-    for (const [width, colorScheme] of [
-      [390, "dark"],
-      [1360, "light"],
-    ]) {
+    for (const width of [390, 1360]) {
       await page.setViewportSize({ width, height: 860 });
       await page.waitForFunction((want) => document.documentElement.scrollWidth === want, width);
       await assertAccessible(page, `${name} at ${width} px`);
-      await page.emulateMedia({ colorScheme });
-      if (screenshots) await page.screenshot({ path: `${screenshots}/${name}-${width}.png`, fullPage: true });
+      for (const colorScheme of screenshots ? ["dark", "light"] : []) {
+        await page.emulateMedia({ colorScheme });
+        await page.screenshot({ path: `${screenshots}/${name}-${width}-${colorScheme}.png`, fullPage: true });
+      }
     }
     await turn(name);
   }
@@ -42,7 +40,7 @@ await withConsole(url, async (page) => {
   for (const [fragment, content] of Object.entries(PAGES)) {
     await page.goto(`${url}/#/${fragment}`);
     await page.locator(content).first().waitFor();
-    await inspect(fragment.split("?")[0]);
+    await inspect(fragment.replace(/=.*/, "").replace("?", "-"));
   }
   await page.goto(`${url}/#/address?name=pay`);
   await button("Edit").click();

@@ -64,10 +64,10 @@ await withConsole(url, async (page) => {
   await turn("drawn");
   await visit(page, "History");
   await page.getByRole("row").filter({ hasText: "move 'shop.*'" }).waitFor(); // This fails if carriers have rows of their own.
-  await visit(page, "Topology");
+  await visit(page, "Overview");
   await page.getByRole("button", { name: "Show more" }).click();
   await page.locator(".node").filter({ hasText: "carry-shop-carts-created" }).waitFor();
-  const brokers = page.locator(".node").filter({ hasText: /^amqp:/ });
+  const brokers = page.locator(".node").filter({ hasText: "amqp://" });
   assert.equal(await brokers.count(), 2, "each broker is drawn once");
   await visit(page, "Overview");
   await page.getByText("27 of 40 addresses done").waitFor();

@@ -42,10 +42,6 @@ export async function withConsole(url, scenario) {
 
 /** The entry of the menu for each page that is a tab. */
 const SECTIONS = {
-  Topology: "Overview",
-  Health: "Overview",
-  Explain: "Routes",
-  Trace: "Routes",
   Addresses: "Hops",
   Connections: "Hops",
   Sources: "Hops",
@@ -58,6 +54,20 @@ export async function visit(page, name) {
     .getByRole("link", { name: SECTIONS[name] ?? name })
     .click();
   if (SECTIONS[name]) await page.locator(".tabs").getByRole("link", { name }).click();
+  await page.getByRole("heading", { name, level: 1 }).waitFor();
+}
+
+/** Goes to the table of all routes. */
+export async function visitTable(page) {
+  await visit(page, "Routes");
+  await page.getByRole("button", { name: "All routes" }).click();
+}
+
+/** Opens the page of a name by the overview's field. */
+export async function visitName(page, name) {
+  await visit(page, "Overview");
+  await page.getByLabel("Name", { exact: true }).fill(name);
+  await page.getByRole("button", { name: "Open", exact: true }).click();
   await page.getByRole("heading", { name, level: 1 }).waitFor();
 }
 

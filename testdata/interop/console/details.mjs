@@ -1,6 +1,6 @@
 // Checks the console's less common paths on a router with a large table file: node details.mjs URL
 import assert from "node:assert/strict";
-import { turn, visit, withConsole } from "./browser.mjs";
+import { turn, visit, visitName, visitTable, withConsole } from "./browser.mjs";
 
 const url = process.argv[2];
 
@@ -32,7 +32,7 @@ await withConsole(url, async (page) => {
   // A login begins in the first field, and returns to the page with its search.
   const note = "one\ntwo\u202e";
   await write("POST", "routes", { pattern: "moving", address: "route:old", note });
-  await visit(page, "Routes");
+  await visitTable(page);
   await search("moving");
   await page.getByRole("link", { name: "Log in" }).click();
   await page.locator("input[name=user]:focus").fill("ada");
@@ -51,6 +51,7 @@ await withConsole(url, async (page) => {
   await button("Back").click();
   await field("Address").fill("route:new ");
   await button("Preview").click();
+  await sees("new added as a copy, old removed");
   await sees("1 route added, 1 route removed");
   await write("PATCH", "routes", { pattern: "moving", address: "route:old", timeout: "9s" });
   await button("Apply").click();
@@ -70,21 +71,23 @@ await withConsole(url, async (page) => {
 
   // A hop that is down is marked wherever its address is shown, and so is one that takes nothing.
   await search("broker");
-  await row("broker/down").locator(".address .chip.error").waitFor();
+  await row("broker/down").locator(".chip.error").getByText("down").waitFor();
   await row("broker/stuck").getByText("blocked").waitFor();
-  assert.equal(await row("broker/login").locator(".address .chip").count(), 0);
+  assert.equal(await row("broker/login").locator(".chip:is(.error, .warning)").count(), 0);
   await visit(page, "Hops");
   await row("blocked").getByText("has taken nothing").waitFor();
-  await visit(page, "Explain");
-  await field("Address").fill("broker/down");
+  await visitName(page, "broker/down");
   await field("Properties").fill("a=1, junk");
   await page.locator(".step.hop.error").waitFor();
   await sees('"junk" is ignored');
   await turn("faults shown");
 
   // In a long picture, the names and the path of an address are in sight.
-  const isInSight = async (text) => (await page.locator(".node").filter({ hasText: text }).boundingBox()).y < 800;
-  await visit(page, "Topology");
+  const isInSight = async (text) => {
+    const node = await page.locator(".node").filter({ hasText: text }).boundingBox();
+    return node.y - (await page.locator(".graph").boundingBox()).y < 700;
+  };
+  await visit(page, "Overview");
   assert.ok(await isInSight("shard"));
   await search("tenant/99");
   await page.locator(".graph.focused").waitFor();
@@ -100,7 +103,7 @@ await withConsole(url, async (page) => {
   // A member of a cluster cannot edit the routes of its files.
   await page.route("**/api/v1/cluster?*", (route) => route.fulfill({ json: [{ name: "a" }], headers: { "X-Total-Count": "1" } }));
   await page.reload(); // The menu asks at once whether there is a cluster.
-  await visit(page, "Routes");
+  await visitTable(page);
   await row("broker/down").getByText("edit its file").waitFor();
 
   // A member shows whom it reaches, and one of an older release claims nothing.

@@ -1,7 +1,7 @@
 // Runs a canary, a failover and a fan-out on the names of router --example: node jobs.mjs URL AMQP-PORT
 import assert from "node:assert/strict";
 import rhea from "rhea";
-import { turn, visit, withConsole } from "./browser.mjs";
+import { turn, visitName, withConsole } from "./browser.mjs";
 
 const [url, port] = process.argv.slice(2);
 const read = async (path) => (await fetch(`${url}/api/v1/${path}`)).json();
@@ -35,7 +35,7 @@ await withConsole(url, async (page) => {
   }
 
   async function edit(steps) {
-    await button("Edit").click();
+    await page.getByRole("button", { name: /^(Edit|Add a route)$/ }).click();
     await steps();
     await button("Preview").click();
     await apply();
@@ -46,12 +46,7 @@ await withConsole(url, async (page) => {
     await apply();
   }
 
-  async function open(text) {
-    await visit(page, "Overview");
-    await field("Name").fill(text);
-    await button("Open").click();
-    await page.getByRole("heading", { name: text, level: 1 }).waitFor();
-  }
+  const open = (text) => visitName(page, text);
 
   // The first page tells the three jobs apart, and stands still for those who ask for that.
   for (const role of ["copy", "90%", "active", "standby"]) await label(role).waitFor();
@@ -74,7 +69,7 @@ await withConsole(url, async (page) => {
   await turn("a canary");
 
   await page
-    .locator(".graph .role.failing")
+    .locator(".graph .role.error")
     .filter({ hasText: /^5% · \d+% fail$/ })
     .waitFor();
   await row(hop("canary")).getByText("the new version cannot read this message").waitFor();
@@ -165,7 +160,7 @@ await withConsole(url, async (page) => {
   await row(hop("stable")).getByRole("link").click();
   await row("90%").getByRole("link", { name: "pay" }).waitFor();
   await page.locator(".chart canvas").waitFor();
-  await visit(page, "Trace");
+  await open("orders");
   await field("Message id").fill("the-one");
   await button("Start").click();
   await page.getByText("Waiting for a message").waitFor();

@@ -1,6 +1,6 @@
 // Operates a router in the console, as an admin and then as a viewer: node operate.mjs URL
 import assert from "node:assert/strict";
-import { turn, visit, withConsole } from "./browser.mjs";
+import { turn, visit, visitName, visitTable, withConsole } from "./browser.mjs";
 
 const MARKUP = "<script>alert(1)</script><img src=x onerror=alert(2)>";
 
@@ -43,14 +43,13 @@ await withConsole(process.argv[2], async (page) => {
   await row("orders/*").waitFor();
   await turn("added");
 
-  await visit(page, "Explain");
-  await field("Address").fill("orders/us");
-  await page.locator(".step.hop.lit").getByText("receiver").waitFor();
+  await visitName(page, "orders/us");
+  await page.locator(".step.hop.lit").getByText("receiver", { exact: true }).waitFor();
   await field("Body").fill("from the page");
   await button("Send").click();
   await page.getByText("accepted").waitFor();
 
-  await visit(page, "Trace");
+  await field("Pattern").fill("*");
   await button("Start").click();
   await page.getByText("Waiting for a message").waitFor();
   await turn("tracing");
@@ -64,7 +63,7 @@ await withConsole(process.argv[2], async (page) => {
   await apply("orders/traced");
   await turn("rolled back");
 
-  await visit(page, "Routes");
+  await visitTable(page);
   await button("Edit old/*").click();
   await field("Pattern").fill(MARKUP);
   await field("Note").fill(MARKUP);
@@ -75,7 +74,7 @@ await withConsole(process.argv[2], async (page) => {
   await dialog.getByText("More columns").click();
   await field("Optional").check();
   await button("Preview").click();
-  await apply("optional");
+  await apply("is now optional");
   await button("Delete meanwhile").click();
   await apply("meanwhile");
   await page
@@ -106,8 +105,8 @@ await withConsole(process.argv[2], async (page) => {
   await logIn("vic");
   await page.setViewportSize({ width: 390, height: 800 });
   const editControls = page.getByRole("button", { name: /^(Add|Edit|Delete|Load|Roll back|Undo|Drain|Undrain|Close|Send|Resume)/ });
-  const pages = { Routes: MARKUP, Overview: MARKUP, History: "alert(1)", Topology: "alert(1)", Hops: "drained", Sources: "No source" };
-  for (const [name, text] of Object.entries({ ...pages, Connections: "No link", Cluster: "not a member", Health: "No hop is down" })) {
+  const pages = { Routes: MARKUP, Overview: MARKUP, History: "alert(1)", Hops: "drained", Sources: "No source" };
+  for (const [name, text] of Object.entries({ ...pages, Connections: "No link", Cluster: "not a member" })) {
     if (name === "Cluster")
       await page.goto(`${process.argv[2]}/#/cluster`); // The menu lacks it without a cluster.
     else await visit(page, name);
@@ -119,11 +118,11 @@ await withConsole(process.argv[2], async (page) => {
   await visit(page, "Routes");
   await page.getByRole("link", { name: MARKUP }).click();
   await page.getByRole("heading", { name: MARKUP, level: 1 }).waitFor();
+  await page.locator(".changes summary").first().click();
   await page.locator(".changes").getByText(MARKUP).first().waitFor();
   assert.equal(await editControls.count(), 0, "the page of a name has edit controls");
   assert.equal(await page.locator("main script, main img").count(), 0, "the page of a name has made elements of a pattern");
-  await visit(page, "Routes");
-  assert.equal(await page.getByRole("link", { name: "Trace" }).count(), 0);
+  assert.equal(await page.getByRole("heading", { name: "Trace" }).count(), 0);
   const write = { method: "POST", headers: { "Content-Type": "application/json" }, body: '{"pattern": "a", "address": "null"}' };
   assert.equal(await page.evaluate(async (init) => (await fetch("/api/v1/routes", init)).status, write), 403);
 });

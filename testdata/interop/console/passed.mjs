@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import rhea from "rhea";
-import { turn, visit, withConsole } from "./browser.mjs";
+import { turn, visit, visitName, visitTable, withConsole } from "./browser.mjs";
 
 const [url, port, old, fresh, screenshots] = process.argv.slice(2);
 
@@ -35,11 +35,11 @@ await withConsole(url, async (page) => {
   await turn("addresses shown");
 
   for (const name of ["Routes", "Overview", "Hops"]) {
-    await visit(page, name);
+    await (name === "Routes" ? visitTable(page) : visit(page, name));
     await hasRates(old);
     await shoot(name.toLowerCase());
   }
-  await visit(page, "Topology");
+  await visit(page, "Overview");
   await page.locator(".node").filter({ hasText: old }).locator(".rate").getByText(RATE).waitFor();
   await shoot("topology");
   await visit(page, "Connections");
@@ -49,14 +49,13 @@ await withConsole(url, async (page) => {
     .getByText(/^[123]\d msg\/s/)
     .waitFor();
   await shoot("connections");
-  await visit(page, "Explain");
-  await field("Address").fill("shop.a");
+  await visitName(page, "shop.a");
   await page.locator(".step.hop.lit").getByText(old).waitFor();
   assert.equal(await page.getByText("unrouted").count(), 0);
   await shoot("explain");
   await turn("traffic shown");
 
-  await visit(page, "Routes");
+  await visitTable(page);
   await button("Add route").click();
   await field("Pattern").fill("other");
   await field("Address").fill(fresh);

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import rhea from "rhea";
-import { turn, visit, withConsole } from "./browser.mjs";
+import { turn, visit, visitTable, withConsole } from "./browser.mjs";
 
 const [url, port, screenshots] = process.argv.slice(2);
 const REJECTION = { condition: "app:schema", description: "the field <currency> is missing" };
@@ -48,7 +48,7 @@ await withConsole(url, async (page) => {
   const firstRow = (/** @type {string} */ text) => page.locator("tbody tr:first-child").filter({ hasText: text }).waitFor();
   const shoot = (/** @type {string} */ name) => screenshots && page.screenshot({ path: `${screenshots}/${name}.png`, fullPage: true });
 
-  for (const name of [canary, passed, "audit --> link:"])
+  for (const name of [canary, passed, "audit → link:"])
     await page.locator(".problems li").filter({ hasText: name }).getByText(REJECTION.description).waitFor();
   await firstRow(stable);
   assert.equal(await row("tenant/").count(), 0, "an idle route is among the busiest");
@@ -67,25 +67,28 @@ await withConsole(url, async (page) => {
 
   await visit(page, "Routes");
   await page.getByRole("button", { name: "Rate" }).click();
+  await page.locator("tbody tr:first-child").filter({ hasText: canary }).getByText("failing").waitFor();
+  await visitTable(page);
+  await page.getByRole("button", { name: "Rate" }).click();
   await firstRow(stable);
   await page.getByRole("button", { name: "Failures" }).click();
   await firstRow(REJECTION.description);
   await shoot("routes");
-  for (const name of ["Hops", "Health"]) {
-    await visit(page, name);
-    await row(canary).getByText("failing").waitFor();
-    await shoot(name.toLowerCase());
-  }
+  await visit(page, "Hops");
+  await row(canary).getByText("failing", { exact: true }).waitFor();
+  await shoot("hops");
   await turn("lists shown");
 
-  await visit(page, "Topology");
-  assert.ok((await page.locator(".node").filter({ hasText: canary }).boundingBox()).y < 800, "the canary is out of sight");
+  await visit(page, "Overview");
+  const canaryBox = await page.locator(".node").filter({ hasText: canary }).boundingBox();
+  assert.ok(canaryBox.y - (await page.locator(".graph").boundingBox()).y < 700, "the canary is out of sight");
   await shoot("topology");
   await page.getByRole("searchbox").fill("tenant/99999/orders");
   await page.locator(".node.lit").filter({ hasText: "tenant/99999/orders" }).waitFor();
   await shoot("topology-address");
 
   // The first answer already has a history.
+  await visit(page, "History");
   const samples = page.waitForResponse("**/api/v1/samples");
   await visit(page, "Overview");
   assert.ok((await (await samples).json()).length > 1);
@@ -94,11 +97,11 @@ await withConsole(url, async (page) => {
   await turn("topology shown");
 
   await page.setViewportSize({ width: 390, height: 800 });
-  await visit(page, "Topology");
+  await visit(page, "Overview");
   await page.locator(".outline").getByText(canary).first().waitFor();
-  assert.ok((await page.evaluate(() => document.documentElement.scrollHeight)) < 3000, "the topology is too long for a phone");
+  assert.ok((await page.locator(".outline").boundingBox()).height < 2800, "the topology is too long for a phone");
   await shoot("phone-topology");
-  await page.goto(`${url}/#/routes?sort=failures`);
+  await page.goto(`${url}/#/routes?view=all&sort=failures`);
   await firstRow(REJECTION.description);
   assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 390);
   await shoot("phone-routes");

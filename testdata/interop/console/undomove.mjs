@@ -12,5 +12,6 @@ await withConsole(process.argv[2], async (page) => {
   assert.equal(await button("Apply").count(), 0);
   await button("Undo the move anyway").click();
   await button("Apply").click();
-  await page.getByText("rollback 1 --if-revision 2 --force").waitFor();
+  await button("Diff revision 3").click();
+  await dialog.getByText("rollback 1 --if-revision 2 --force").waitFor();
 });

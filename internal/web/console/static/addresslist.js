@@ -34,9 +34,6 @@ export function useAddressList(initialSearch, filter) {
   return { ...polled, counted: counted.data?.addresses ?? [], countedAt: counted.at, search, setSearch, offset, setOffset };
 }
 
-/** @returns {Problem[]} */
-export const useProblems = () => /** @type {import("./api.js").Polled<Problem[]>} */ (usePoll(url("problems"))).data ?? [];
-
 /** @param {{ list: ReturnType<typeof useAddressList>, problems: Problem[], title?: string, empty: Markup }} props */
 export const AddressList = ({ list, problems, title, empty }) => html`
   <${Listing} list=${list} what="addresses and clients" title=${title} tools=${boardLegend}>

@@ -5,6 +5,7 @@ import { bus, messageOf, request, url, usePoll } from "./api.js";
 import { clock } from "./format.js";
 import { Menu, Tabs, usePages } from "./menu.js";
 import { Login } from "./pages/login.js";
+import { currentPlace } from "./places.js";
 import { announce, failure, html } from "./ui.js";
 
 /** @type {Role[]} */
@@ -21,7 +22,9 @@ function usePlace() {
     addEventListener("hashchange", follow);
     return () => removeEventListener("hashchange", follow);
   }, []);
-  const [, name, query] = fragment.match(/^#\/(\w+)\??(.*)$/) ?? [];
+  const place = currentPlace(fragment);
+  useLayoutEffect(() => void (place !== fragment && history.replaceState(null, "", place)), [visit]);
+  const [, name, query] = place.match(/^#\/(\w+)\??(.*)$/) ?? [];
   return { previous, visit, name: name ?? document.body.dataset.page, query: new URLSearchParams(query) };
 }
 
@@ -80,7 +83,7 @@ function Console({ session, refused, refresh }) {
   const listed = pages.filter((page) => can(page.role) && !page.isUnlisted);
   const page = pages.find(({ title }) => title.toLowerCase() === name) ?? pages[0];
   const { View, role } = page;
-  const title = query.get("name") ?? page.title;
+  const title = query.get("name") || query.get("pattern") || page.title;
   const needsLogin = name === "login" || !can(role) || (refused && !can("viewer"));
   const router = status?.name;
   const main = useRef(/** @type {HTMLElement | null} */ (null));
@@ -113,7 +116,7 @@ function Console({ session, refused, refresh }) {
       ${failure(error && `${error}${status ? ` What you see is from ${clock(at * 1000)}.` : ""}`)}
       ${
         needsLogin
-          ? html`<${Login} session=${session} role=${name === "login" ? "none" : role} onDone=${loggedIn} />`
+          ? html`<${Login} session=${session} role=${name === "login" ? "none" : "viewer"} onDone=${loggedIn} />`
           : html`<${View} key=${visit} can=${can} status=${status} query=${query} />`
       }
     </main>

@@ -4,6 +4,7 @@ import { useClientOrigins } from "./clientorigins.js";
 import { compact, count, duration, plural, rate, visible } from "./format.js";
 import { useGrowth, useRates } from "./hooks.js";
 import { newBacklogOf, stepTrack } from "./moves.js";
+import { problemTone } from "./states.js";
 import { addressLink, chip, hopLink, html } from "./ui.js";
 
 // These sizes are in pixels, and must match the rules for .board in style.css.
@@ -193,7 +194,8 @@ export function Board({ map, counted = map.addresses, at, countedAt = at, proble
   const pointedClient = layout.clients.find((c) => c.name === pointed.client);
   const litRows = pointedClient ? [...pointedClient.sends, ...pointedClient.receives] : [];
   const laneHead = (/** @type {string[]} */ hops) => {
-    const tone = problems.find((p) => p.type === "hop" && hops.includes(p.name))?.severity ?? "";
+    const problem = problems.find((p) => p.type === "hop" && hops.includes(p.name));
+    const tone = problem ? problemTone(problem) : "";
     const [, host, port] = hops[0].match(/^(?:\w+:\/\/)?(?:.*@)?(.*?)(:\d+)?$/s) ?? [];
     const [isOld, isNew] = [map.moves.some((m) => m.from === hops[0]), map.moves.some((m) => m.to === hops[0])];
     const side = isOld === isNew ? "" : isOld ? "old" : "new";

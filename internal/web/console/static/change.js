@@ -1,8 +1,9 @@
 // Every change of the table is shown as a dry run first, and then applied to the revision that was shown.
 import { useEffect, useState } from "preact/hooks";
 import { Refusal, request, url, usePoll } from "./api.js";
-import { ago, count, noteOf, plural, settings } from "./format.js";
+import { ago, count, noteOf, plural, settings, visible } from "./format.js";
 import { useAction } from "./hooks.js";
+import { literalOf } from "./places.js";
 import { announce, code, Dialog, failure, html, soft, table } from "./ui.js";
 
 /** @param {string} sign @param {string} kind @param {Markup} content */
@@ -15,13 +16,26 @@ function routeText(route) {
   return html`${code(route.pattern)} → ${code(route.address)} ${soft(columns.join("  "))}`;
 }
 
+/** Joins the removal and the addition of one route, which is how an undo changes its place. @param {Difference[]} rows @returns {Difference[]} */
+function withMoves(rows) {
+  const isSame = (/** @type {Route | undefined} */ a, /** @type {Route | undefined} */ b) =>
+    a && b && a.pattern === b.pattern && a.address === b.address;
+  const [removed, added] = ["removed", "added"].map((change) => rows.filter((row) => row.change === change));
+  return rows.flatMap((row) => {
+    if (removed.includes(row) && added.some(({ after }) => isSame(after, row.before))) return [];
+    const { before } = (added.includes(row) && removed.find((other) => isSame(other.before, row.after))) || {};
+    if (!before || !row.after) return row;
+    return { change: String(settings(before)) === String(settings(row.after)) ? "moved" : "changed", before, after: row.after };
+  });
+}
+
 /** @param {Diff} diff */
 export function diffView({ rows, total, match, objects = [] }) {
   if (total + objects.length === 0 && !match) return html`<p class="soft">No route differs.</p>`;
   return html`
     <ul class="diff">
       ${match && line("~", "changed", `match: ${match[0]} → ${match[1]}`)}
-      ${rows.map(({ change, before, after }) =>
+      ${withMoves(rows).map(({ change, before, after }) =>
         change === "moved" && after
           ? line("↕", "moved", routeText(after))
           : [before && line("−", "removed", routeText(before)), after && line("+", "added", routeText(after))],
@@ -31,12 +45,34 @@ export function diffView({ rows, total, match, objects = [] }) {
     </ul>`;
 }
 
+/** Tells a change in the roles of its routes. @param {Summary[]} summaries */
+export const summariesView = (summaries) =>
+  summaries.map(({ pattern, text }) => html`<div class="summary">${code(literalOf(pattern) ?? pattern)} ${visible(text)}</div>`);
+
 /** @param {Change} change @returns {string} how much it changes, or "" if nothing */
-function totalsOf({ added, removed, updated, objects = [], match }) {
-  const routes = Object.entries({ added, removed, changed: updated }).map(([verb, n]) => n && `${plural(n, "route")} ${verb}`);
+function totalsOf({ added, removed, updated, diff, objects = [], match }) {
+  const moved = diff.length - withMoves(diff).length;
+  const counts = { added: added - moved, removed: removed - moved, changed: updated + moved };
+  const routes = Object.entries(counts).map(([verb, n]) => n && `${plural(n, "route")} ${verb}`);
   return [...routes, objects.length && `${plural(objects.length, "object")} changed`, match && "match mode changed"]
     .filter(Boolean)
     .join(", ");
+}
+
+/** Shows a change in roles. The table's lines are folded if that tells all. @param {Change} change */
+function changeView(change) {
+  const { summaries, diff, added, removed, updated, objects, match } = change;
+  const total = added + removed + updated;
+  const isTold = (/** @type {Difference} */ row) => summaries.some(({ pattern }) => pattern === (row.after ?? row.before)?.pattern);
+  const isAllTold = total > 0 && total === diff.length && diff.every(isTold) && !objects?.length && !match;
+  const wildcards = summaries.filter(({ pattern }) => literalOf(pattern) === undefined);
+  return html`
+    ${summariesView(summaries)}
+    ${wildcards.map(({ pattern }) => html`<p class="note">${code(pattern)} is a wildcard, so this applies to every name that it matches.</p>`)}
+    <details open=${!isAllTold}>
+      <summary>The table's lines${total ? `: ${totalsOf(change)}` : ""}</summary>
+      ${diffView({ ...change, rows: diff, total })}
+    </details>`;
 }
 
 /** @param {Change} change @returns {string[]} a warning for each table file whose routes it changes */
@@ -45,19 +81,6 @@ function fileWarnings({ diff }) {
   return [...origins].map(
     (origin) => `This does not edit ${origin.slice("file:".length)}. When that file next changes, its routes return as it has them.`,
   );
-}
-
-/** @param {Change} change */
-function sharesView({ shares }) {
-  if (!shares) return null;
-  return html`
-    <p>These shares of the messages would change.</p>
-    <div class="framed">${table(shares, (x) => `${x.pattern} ${x.address}`, "", [
-      ["Pattern", (x) => code(x.pattern), "wide"],
-      ["Address", (x) => code(x.address), "wide"],
-      ["Now", (x) => `${x.before}%`, "number"],
-      ["Afterwards", (x) => `${x.after}%`, "number"],
-    ])}</div>`;
 }
 
 /** Says how many passed links would move. The recently seen addresses do not cover them. @param {{ change: Change }} props */
@@ -72,13 +95,13 @@ function PassedLinks({ change: { movingLinks, seen } }) {
 /** @param {Change} change */
 function reroutedView({ seen, rerouted, reroutedTotal }) {
   if (!seen) return null;
-  if (!reroutedTotal) return html`<p class="soft">No recently routed address would go elsewhere.</p>`;
+  if (!reroutedTotal) return html`<p class="soft">No recently routed name would go elsewhere.</p>`;
   const hops = (/** @type {string[]} */ list) =>
     list.length ? list.map((hop) => html`<div>${code(hop)}</div>`) : html`<span class="chip warning">unrouted</span>`;
   return html`
-    <p>${count(reroutedTotal)} of ${plural(seen, "recently routed address", "recently routed addresses")} would go elsewhere.</p>
+    <p>${count(reroutedTotal)} of ${plural(seen, "recently routed name")} would go elsewhere.</p>
     <div class="framed">${table(rerouted, (x) => x.address, "", [
-      ["Address", (x) => code(x.address), "wide"],
+      ["Name", (x) => code(x.address), "wide"],
       ["Now", (x) => hops(x.before), "wide"],
       ["Afterwards", (x) => hops(x.after), "wide"],
       ["Seen", (x) => ago(x.lastSeen), "number"],
@@ -127,13 +150,10 @@ export function Review({ proposal, onCancel, onDone }) {
         preview
           ? html`
             ${[...warnings, ...preview.warnings, ...fileWarnings(preview)].map((warning) => html`<p class="notice warning">${warning}</p>`)}
-            <h3>Table</h3>
-            ${totals && html`<p>${totals}</p>`}
-            ${diffView({ ...preview, rows: preview.diff, total: preview.added + preview.removed + preview.updated })}
+            ${changeView(preview)}
             ${preview.note && html`<p class="soft">${preview.note}</p>`}
             <h3>Traffic</h3>
             <${PassedLinks} change=${preview} />
-            ${sharesView(preview)}
             ${reroutedView(preview)}
             ${preview.seenBy && html`<p class="soft">This covers only the member ${preview.seenBy}, and not the rest of the cluster.</p>`}`
           : !error && !undoneMove && html`<p class="soft">Working out what would change…</p>`

@@ -94,22 +94,3 @@ export function backlog(queue) {
     queue.stalledSeconds ? `stalled ${duration(queue.stalledSeconds)}` : "",
   ].filter(Boolean);
 }
-
-/** @type {[Tone, string[]][]} */
-const TONES = [
-  ["ok", ["ok", "up", "connected", "running", "accepted", "attached"]],
-  ["warning", ["warning", "draining", "drained", "waiting", "released", "modified", "unknown", "held", "not wired", "nobody reads"]],
-  ["warning", ["joining", "removed", "attaching", "moving"]],
-  ["error", ["unreachable", "no-quorum", "diverged", "stalled", "silent", "blocked", "failing"]],
-  ["error", ["error", "away", "refused", "failed", "paused", "reconnecting", "unused", "rejected", "dropped", "handler gone"]],
-];
-
-/** Spells out the values that the API gives as the reason of an unrouted address. @param {string} reason */
-export const reasonText = (reason) =>
-  reason
-    .replace(/^not wired/i, "no route")
-    .replace(/^handler gone/i, "route removed")
-    .replace(/^nobody reads/i, "no receiver");
-
-/** @param {string} state of a hop, a source, a member or a message @returns {Tone} */
-export const toneOf = (state) => TONES.find(([, states]) => states.includes(state.toLowerCase()))?.[0] ?? "neutral";

@@ -1,9 +1,11 @@
-// Turns the answer of /topology into a graph with three columns: senders, names and receivers.
-import { usePoll } from "./api.js";
-import { backlog, count, reasonText, sendRateOf, toneOf } from "./format.js";
+// Turns a topology into a graph of senders, names and hops. A route to a name is an edge between two names.
+import { isWorker, membersNote, receiversLabel } from "./directory.js";
+import { backlog, count, plural, sendRateOf } from "./format.js";
 import { useRates } from "./hooks.js";
+import { peerOf, readable } from "./hopnames.js";
 import { NAME } from "./lookup.js";
-import { destinationPlace, namePlace } from "./places.js";
+import { destinationPlace, literalOf, namePlace, patternPlace } from "./places.js";
+import { problemTone, problemWord, reasonText, stateWord } from "./states.js";
 
 /**
  * @typedef {object} GraphNode
@@ -13,14 +15,14 @@ import { destinationPlace, namePlace } from "./places.js";
  * @property {string} note
  * @property {Tone} tone
  * @property {number} rate messages per second
- * @property {string} address the node's address in routes
+ * @property {string} address the node's address in routes; a wildcard's is its pattern
  * @property {string} [href] the node's page
  *
- * @typedef {{ from: GraphNode, to: GraphNode, rate: number, isResponse: boolean, isFailing: boolean, role?: string, failedShare?: number }} Edge
+ * @typedef {{ from: GraphNode, to: GraphNode, rate: number, role?: string, failedShare?: number, pattern?: string, problem?: Problem }} Edge
  * @typedef {{ columns: GraphNode[][], edges: Edge[] }} Graph
  */
 
-export const [SENDERS, NAMES, RECEIVERS] = [0, 1, 2];
+export const [SENDERS, NAMES, HOPS] = [0, 1, 2];
 const MAX_UNROUTED = 10;
 
 /** Matches the name that the router gives to the link of a source. */
@@ -30,38 +32,42 @@ const SOURCE_LINK = /\/source\/([^/]+)\/\d+$/;
 function countersOf(t) {
   /** @type {[string, number][]} */
   const counters = [];
-  for (const l of t.amqp) counters.push([`link ${l.link}`, l.messages]);
+  for (const l of t.amqp) counters.push([`link ${l.member} ${l.link}`, l.messages]);
   for (const c of t.components) counters.push([`component ${c.name}`, c.outbound.sent]);
   for (const l of t.links) counters.push([`router ${l.router}`, l.outbound.sent]);
   return counters;
 }
 
-/** Polls the topology, and measures the rates of its links. */
-export function useTopology() {
-  /** @type {import("./api.js").Polled<Topology>} */
-  const { data, error } = usePoll("/topology");
-  const at = data ? Date.parse(data.router.time) / 1000 : 0; // A busy browser reads an answer late.
-  return { topology: data, rates: useRates(at, () => (data ? countersOf(data) : [])), error };
+/** @param {DrawnLink[]} links @param {(link: DrawnLink) => string} keyOf @returns {[string, DrawnLink[]][]} */
+function grouped(links, keyOf) {
+  const groups = new Map();
+  for (const link of links) groups.set(keyOf(link), [...(groups.get(keyOf(link)) ?? []), link]);
+  return [...groups];
 }
 
-/** @param {Outbound} queue @returns {Tone} */
-const toneOfQueue = (queue) => (queue.stalledSeconds ? "error" : queue.slow ? "warning" : "ok");
+/** @param {DrawnLink} link */
+const passageNotes = ({ state, movingTo, reason = "" }) => [
+  state === "attached" ? "" : (state ?? ""),
+  movingTo ? `to ${movingTo}` : "",
+  reason,
+];
 
 class Builder {
   /** @type {Map<string, GraphNode>} */
   nodes = new Map();
-  /** @type {Edge[]} */
-  edges = [];
+  /** @type {Map<string, Edge>} */
+  edges = new Map();
 
-  /** @param {Topology} topology @param {Map<string, number>} rates */
-  constructor(topology, rates) {
+  /** @param {import("./directory.js").Directory} directory @param {Topology} topology @param {Map<string, number>} rates */
+  constructor(directory, topology, rates) {
+    this.directory = directory;
     this.t = topology;
     this.rates = rates;
   }
 
-  /** @param {string} key */
-  rate(key) {
-    return this.rates.get(key) ?? 0;
+  /** @param {DrawnLink[]} links */
+  rateOf(links) {
+    return links.reduce((sum, l) => sum + (this.rates.get(`link ${l.member} ${l.link}`) ?? 0), 0);
   }
 
   /** @param {number} column @param {string} id @param {string} label @param {string[]} notes @param {Tone} tone */
@@ -73,173 +79,254 @@ class Builder {
     return node;
   }
 
-  /** @param {string} address */
+  /** Nothing else makes a node red or amber. @param {GraphNode} node @param {Problem | undefined} problem */
+  mark(node, problem) {
+    if (!problem || ["error", "warning"].includes(node.tone)) return;
+    const word = problemWord(problem);
+    node.tone = problemTone(problem);
+    node.note = [word, ...node.note.split(" · ").filter((note) => ![word, "", "connected", "idle"].includes(note))].join(" · ");
+  }
+
+  /** @param {string} address @returns {GraphNode} */
   name(address) {
+    if (Object.hasOwn(this.t.drawnAs ?? {}, address)) return this.wildcard(this.t.drawnAs?.[address] ?? "");
     const [, direction, type] = address.match(/^event:(req|res)\/(.*)$/s) ?? [];
-    const kind = { req: "request", res: "response" }[direction] ?? "name";
+    const kind = { req: "request", res: "response" }[direction] ?? "";
     const isShared = this.t.shared.some((s) => s.type === type && s.direction === kind);
     const node = this.node(NAMES, address, type ?? address, [kind, isShared ? "more than one handler" : ""]);
     node.href = namePlace(address);
     return node;
   }
 
-  /** @param {GraphNode} from @param {GraphNode} to */
+  /** @param {string} pattern */
+  wildcard(pattern) {
+    return Object.assign(this.node(NAMES, `pattern ${pattern}`, pattern, ["wildcard"]), { href: patternPlace(pattern), address: pattern });
+  }
+
+  /** @param {string} pattern */
+  pattern(pattern) {
+    const name = literalOf(pattern);
+    return name === undefined ? this.wildcard(pattern) : this.name(name);
+  }
+
+  /** Returns the one edge between two nodes. @param {GraphNode} from @param {GraphNode} to */
   connect(from, to, rate = 0) {
-    /** @type {Edge} */
-    const edge = { from, to, rate, isResponse: from.address.startsWith("event:res/"), isFailing: false };
-    this.edges.push(edge);
+    const key = `${from.key}\n${to.key}`;
+    const edge = this.edges.get(key) ?? { from, to, rate: 0 };
+    edge.rate += rate;
+    this.edges.set(key, edge);
     return edge;
   }
 
-  /** Gives an edge what the router says of its route. @param {Edge} edge @param {Standing & { failing?: boolean }} route */
-  mark(edge, { role, failedShare, failing, outlier }) {
-    Object.assign(edge, { role, failedShare, isFailing: Boolean(failing || outlier) });
-    if (edge.isFailing) edge.to.tone = "error";
-    if (edge.isFailing || role === "down") edge.from.tone = "warning";
-    else if (edge.rate > 0 && edge.from.tone === "neutral") edge.from.tone = "ok";
-  }
-
-  /** @param {Subscriber} subscriber @param {GraphNode} node */
-  subscribe(subscriber, node) {
-    for (const type of subscriber.requests) this.connect(this.name(`event:req/${type}`), node);
-    for (const type of subscriber.responses) this.connect(this.name(`event:res/${type}`), node);
+  /** @param {Subscriber} subscriber @param {GraphNode} node @param {Problem} [problem] */
+  subscribe({ requests, responses }, node, problem) {
+    const names = [...requests.map((type) => `event:req/${type}`), ...responses.map((type) => `event:res/${type}`)];
+    for (const name of names) this.connect(this.name(name), node).problem = problem;
+    this.mark(node, problem);
   }
 
   addEventClients() {
     for (const c of this.t.components) {
-      const notes = ["component", ...backlog(c.outbound), c.connected ? "" : "away"];
-      const node = this.node(RECEIVERS, `event-conn:${c.name}`, c.name, notes, toneOf(c.health));
-      node.rate = this.rate(`component ${c.name}`);
-      this.subscribe(c, node);
+      const node = this.node(HOPS, `event-conn:${c.name}`, c.name, ["component", ...backlog(c.outbound)], c.connected ? "ok" : "neutral");
+      node.rate = this.rates.get(`component ${c.name}`) ?? 0;
+      const problem = this.directory.problems.find((p) => p.type === "component" && p.name === c.name);
+      this.subscribe(c, node, problem);
     }
     for (const l of this.t.links) {
       const node = this.node(
-        RECEIVERS,
+        HOPS,
         `router ${l.router}`,
-        `router ${l.router}`,
-        ["linked", ...backlog(l.outbound)],
-        toneOfQueue(l.outbound),
+        readable(l.router) ?? "router",
+        ["linked", l.remote, ...backlog(l.outbound)],
+        "ok",
       );
-      node.rate = this.rate(`router ${l.router}`);
+      node.rate = this.rates.get(`router ${l.router}`) ?? 0;
       this.subscribe(l, node);
     }
   }
 
-  addLinks() {
-    for (const l of this.t.amqp) {
-      const [rate, label] = [this.rate(`link ${l.link}`), l.container || l.link];
-      if (l.state) {
-        this.addPassedLink(l, label, rate);
-      } else if (l.outbound) {
-        const notes = ["receiver", l.failing ? "failing" : "", ...backlog(l.outbound)];
-        const node = this.node(RECEIVERS, `receiver ${l.link}`, label, notes, l.failing ? "error" : toneOfQueue(l.outbound));
-        const name = this.name(l.address);
-        node.rate = rate;
-        name.rate += rate;
-        this.mark(this.connect(name, node, rate), l);
-      } else if (l.address || l.messages) {
-        const source = l.link.match(SOURCE_LINK)?.[1]; // A source's container id would name the broker.
-        const note = source ? "source" : l.address ? "sender" : "anonymous sender";
-        const node = this.node(SENDERS, `sender ${source ?? label}`, source ?? label, [note], "ok");
-        node.rate += rate;
-        if (l.address) this.connect(node, this.name(l.address), rate);
-      }
+  addSenders() {
+    const links = this.t.amqp.filter((l) => !l.outbound && l.class !== "passed-receiver" && (l.address || l.messages || l.state));
+    const sourceOf = (/** @type {DrawnLink} */ l) => l.link.match(SOURCE_LINK)?.[1]; // A source's container id would name the broker.
+    const isAnonymous = (/** @type {DrawnLink} */ l) => !l.address && !l.state && !sourceOf(l);
+    // The router knows which names the anonymous senders use, but not which sender uses which.
+    const keyOf = (/** @type {DrawnLink} */ l) => `${l.member} ${isAnonymous(l) || [sourceOf(l) ?? l.container, passageNotes(l)]}`;
+    for (const [key, group] of grouped(links, keyOf)) {
+      const [l] = group;
+      const clients = new Set(group.map(({ container }) => container)).size;
+      const label = sourceOf(l) ?? (clients > 1 ? undefined : readable(l.container)) ?? plural(clients, "sender");
+      const kind = sourceOf(l) ? "source" : l.state ? "passed" : isAnonymous(l) && !l.member ? "anonymous" : "";
+      const node = this.node(SENDERS, key, label, [membersNote(group), kind, ...passageNotes(l)], "ok");
+      const problem = this.directory.problems.find((p) => p.type === "source" && p.name === sourceOf(l));
+      this.mark(node, problem);
+      node.rate = this.rateOf(group);
+      if (isAnonymous(l)) this.connectAnonymous(node, l.member);
+      for (const link of group.filter(({ address, state }) => address || state)) this.connectSender(node, link);
     }
   }
 
-  /**
-   * Draws a passed link between its client and its address, and an edge from the address to its broker.
-   * @param {Topology["amqp"][number]} l @param {string} label @param {number} rate
-   */
-  addPassedLink(l, label, rate) {
-    const isSender = l.class === "passed-sender";
-    const [role, state, hop] = [isSender ? "passed sender" : "passed receiver", l.state ?? "", l.hop ?? ""];
-    const notes = [role, state === "attached" ? "" : state, l.movingTo ? `to ${l.movingTo}` : "", l.reason ?? ""];
-    const client = this.node(isSender ? SENDERS : RECEIVERS, `${role} ${label} ${notes.join()}`, label, notes, toneOf(state));
-    const name = this.name(l.address || "(no address)");
-    client.rate += rate;
-    this.connect(isSender ? client : name, isSender ? name : client, rate);
-    if (isSender) name.rate += rate;
-    if (hop) this.brokerEdge(name, hop).rate += isSender ? rate : 0;
+  /** @param {GraphNode} node @param {string | undefined} member */
+  connectAnonymous(node, member) {
+    const targets = new Set(this.t.amqp.filter((l) => l.member === member && !l.outbound).map((l) => l.address));
+    const sent = this.t.sent?.filter((s) => s.member === member && !s.target && !targets.has(s.name)) ?? [];
+    for (const { name } of sent) this.connect(node, this.name(name), node.rate / sent.length);
   }
 
-  /**
-   * Returns the one edge from a name to a broker, which its passed links and its link routes share.
-   * @param {GraphNode} name @param {string} hop
-   */
-  brokerEdge(name, hop) {
-    const broker = this.destination({ address: hop, hop });
-    return this.edges.find((e) => e.from === name && e.to === broker) ?? this.connect(name, broker);
+  /** @param {GraphNode} node @param {DrawnLink} link */
+  connectSender(node, link) {
+    const name = this.name(link.address || "(no address)");
+    const rate = this.rateOf([link]);
+    this.connect(node, name, rate);
+    name.rate += rate;
+    if (link.hop) this.connectBroker(name, link.hop).rate += rate;
+  }
+
+  /** Returns the edge that the passed links and the link routes of a name share. @param {GraphNode} name @param {string} hop */
+  connectBroker(name, hop) {
+    const edge = this.connect(name, this.hop(hop));
+    edge.problem ??= this.directory.ownProblemOfHop(hop);
+    this.mark(edge.to, edge.problem);
+    return edge;
+  }
+
+  /** Draws the competing consumers of a name as one box. Its receivers of copies share one if no name tells them apart. */
+  addReceivers() {
+    const links = this.t.amqp.filter((l) => l.outbound || l.class === "passed-receiver");
+    const keyOf = (/** @type {DrawnLink} */ l) =>
+      isWorker(l)
+        ? `pool ${l.address} ${l.role === "standby"} ${passageNotes(l)}`
+        : `receiver ${l.address} ${l.role} ${readable(l.container)}`;
+    for (const [key, group] of grouped(links, keyOf)) {
+      const [l] = group;
+      const problems = group.flatMap((link) => this.directory.problemOfReceiver(link) ?? []);
+      const share = problems.length > 0 && group.length > 1 ? `${problems.length} of ${group.length}` : "";
+      const depth = group.reduce((sum, { outbound }) => sum + (outbound?.depth ?? 0), 0);
+      const names = [...new Set(group.map(({ container }) => readable(container)))];
+      const detail = group.length === 1 ? names[0] && "receiver" : names.length === 1 && names[0];
+      const kind = l.state ? "passed receiver" : detail || "";
+      const notes = [share, kind, membersNote(group), ...passageNotes(l), ...backlog({ slow: false, sent: 0, ...l.outbound, depth })];
+      const node = this.node(HOPS, key, receiversLabel(group), notes, "ok");
+      const name = this.name(l.address || "(no address)");
+      node.rate = this.rateOf(group) / (isWorker(l) ? 1 : group.length); // Each receiver of copies gets the same messages.
+      const role = l.role?.endsWith("%") ? undefined : l.role; // The pool has all the shares.
+      Object.assign(this.connect(name, node, node.rate), { role, problem: problems[0] });
+      this.mark(node, problems[0]);
+      if (!l.state) name.rate = Math.max(name.rate, node.rate);
+      for (const { hop } of group) if (hop) this.connectBroker(name, hop);
+    }
   }
 
   /** @param {number} column @param {Topology["peers"][number]} p */
   peer(column, p) {
-    const notes = [`${p.class} ${p.remote ?? ""}`.trim(), p.connected ? "" : "away", p.waiting ? `${count(p.waiting)} waiting` : ""];
-    return this.node(column, p.hop, p.name, notes, !p.connected ? "error" : p.slow ? "warning" : "ok");
+    const notes = [
+      p.connected ? "" : "down",
+      `${p.class} ${p.remote ?? ""}`.trim(),
+      membersNote([p]),
+      p.waiting ? `${count(p.waiting)} waiting` : "",
+    ];
+    const node = this.node(column, `${p.member} ${p.hop}`, readable(p.name) ?? p.class, notes, p.connected ? "ok" : "neutral");
+    const problem = this.directory.problems.find(({ type, name }) => ["peer", "relay-server"].includes(type) && name === p.name);
+    this.mark(node, problem);
+    return node;
   }
 
-  /** @param {{ address: string, hop?: string }} route */
-  destination({ address, hop: hopName }) {
-    const peer = this.t.peers.find((p) => p.hop === address);
-    const hop = this.t.hops.find((h) => h.hop === hopName);
-    if (peer) return this.peer(RECEIVERS, peer);
-    if (hop) {
-      const state = hop.health;
-      const tone = state === "connected" ? toneOfQueue(hop.outbound) : toneOf(state);
-      return this.node(RECEIVERS, address, address, [state, ...backlog(hop.outbound), hop.reason ?? ""], tone);
-    }
-    if (this.t.unread.includes(address)) return this.node(RECEIVERS, address, address, ["no receiver"], "error");
-    return this.node(RECEIVERS, address, address, [address === "null" ? "discards" : NAME.test(address) ? "name" : "hop"]);
+  /** @param {string} address @param {string} [label] */
+  hop(address, label = this.directory.peerName(address)) {
+    const hop = this.t.hops.find((h) => h.hop === peerOf(address));
+    const unknownState = this.t.unread.includes(address) ? "no receiver" : address === "null" ? "discards" : "";
+    const state = hop ? stateWord("hop", hop.health) : unknownState;
+    const target = address.slice(peerOf(address).length);
+    const notes = [
+      state === "connected" ? "" : state,
+      label && hop ? hop.hop : "",
+      ...(hop ? [...backlog(hop.outbound), hop.reason ?? ""] : []),
+    ];
+    const title = label ? `${label}${hop && target ? ` ${target}` : ""}` : address;
+    const node = this.node(HOPS, address, title, notes, state === "connected" ? "ok" : "neutral");
+    node.href = destinationPlace(address);
+    return node;
+  }
+
+  /** @param {DrawnRoute} route */
+  destination(route) {
+    const address = route.result ?? route.address;
+    const peer = this.t.peers.find((p) => p.hop === address && (!route.member || p.member === route.member));
+    if (peer) return this.peer(HOPS, peer);
+    if (!NAME.test(address)) return this.hop(address, this.directory.labelOf(route));
+    const name = address.replace(/^route:/, "");
+    if (route.result) return name === route.pattern ? this.pattern(name) : this.name(name);
+    return /\$\d/.test(name) ? this.node(NAMES, `from ${route.pattern} ${name}`, name, ["depends on the name"]) : this.name(name);
+  }
+
+  /** @param {DrawnRoute} route @param {Set<string>} counted the routes whose rate a hop has already */
+  addRoute(route, counted) {
+    const from = route.name === undefined ? this.pattern(route.pattern) : this.name(route.name);
+    const edge = route.mode && route.hop ? this.connectBroker(from, route.hop) : this.connect(from, this.destination(route));
+    const rate = sendRateOf(route);
+    if (route.name !== undefined && literalOf(route.pattern) === undefined) from.note ||= `by ${route.pattern}`;
+    // The router counts by route. Of a route that several names take, only the senders tell a name's part.
+    const inflow = () => [...this.edges.values()].reduce((sum, e) => sum + (e.to === from ? e.rate : 0), 0);
+    edge.rate = Math.max(edge.rate, route.isShared ? Math.min(rate, inflow()) : rate);
+    edge.problem ??= this.directory.problemOfRoute(route);
+    if (edge.role !== "active") Object.assign(edge, { role: route.role, failedShare: route.failedShare, pattern: route.pattern }); // A standby link route may lead to the same broker.
+    const key = `${route.pattern}\n${route.address}\n${route.mode}`;
+    const isKnown = !route.isShared || !/\$\d/.test(route.address);
+    if (edge.to.column === HOPS && isKnown && !counted.has(key) && route.role !== "down") edge.to.rate += rate;
+    if (edge.to.column === HOPS) this.mark(edge.to, edge.problem);
+    counted.add(key);
   }
 
   addRoutes() {
+    const counted = new Set();
     /** @type {Map<GraphNode, number>} the total rate of the routes that share a name's messages */
     const shares = new Map();
     for (const r of this.t.routes.filter(({ address }) => address !== "replay:ring")) {
-      if (r.mode && r.hop) {
-        const edge = this.brokerEdge(this.name(r.pattern), r.hop);
-        edge.rate = Math.max(edge.rate, sendRateOf(r));
-        edge.to.rate += sendRateOf(r);
-        if (edge.role !== "active") this.mark(edge, r); // A standby link route may lead to the same broker.
-        continue;
-      }
-      const from = this.name(r.pattern);
-      const to = this.destination(r);
+      this.addRoute(r, counted);
+      if (r.isShared || r.mode) continue;
+      const from = r.name === undefined ? this.pattern(r.pattern) : this.name(r.name);
       if (r.pick !== "all") shares.set(from, (shares.get(from) ?? 0) + r.rate);
       from.rate = Math.max(from.rate, r.rate, shares.get(from) ?? 0);
-      to.rate += r.rate;
-      this.mark(this.connect(from, to, r.rate), r);
     }
-    for (const p of this.t.peers) if (!this.nodes.has(`${RECEIVERS} ${p.hop}`)) this.peer(SENDERS, p); // It only sends.
+    for (const p of this.t.peers) if (!this.nodes.has(`${HOPS} ${p.member} ${p.hop}`)) this.peer(SENDERS, p); // It only sends.
   }
 
-  addUnrouted() {
+  /** Says why a name leads nowhere, and gives the names their colours. */
+  finishNames() {
+    const routed = new Set([...this.edges.values()].map((e) => e.from));
     const events = this.t.unrouted.map((u) => ({ ...u, address: `event:${u.direction.slice(0, 3)}/${u.type}` }));
     for (const u of [...events, ...this.t.unroutedAddresses.slice(0, MAX_UNROUTED)]) {
-      Object.assign(this.name(u.address), { note: `${reasonText(u.state)} · ${count(u.drops)}`, tone: "error" });
+      const node = this.name(u.address);
+      if (!routed.has(node)) node.note = `${reasonText(u.state)} · ${count(u.drops)}`;
+    }
+    for (const node of this.nodes.values()) {
+      if (node.column !== NAMES) continue;
+      if (!routed.has(node)) node.note ||= "no receiver";
+      else if (node.rate > 0) node.tone = "ok";
+      this.mark(node, this.directory.problemOfName(node.address));
     }
   }
 }
 
-/** @param {Topology} topology @param {Map<string, number>} rates @param {boolean} hasLinks whether nodes lead to their pages @returns {Graph} */
-export function buildGraph(topology, rates, hasLinks) {
-  const b = new Builder(topology, rates);
+/**
+ * Returns the graph of a directory's topology, once that has arrived.
+ * @param {import("./directory.js").Directory} directory @param {boolean} hasLinks whether nodes lead to their pages @returns {Graph | undefined}
+ */
+export function useGraph(directory, hasLinks) {
+  const { topology } = directory;
+  const at = topology ? Date.parse(topology.router.time) / 1000 : 0; // A busy browser reads an answer late.
+  const rates = useRates(at, () => (topology ? countersOf(topology) : []));
+  if (!topology) return undefined;
+  const b = new Builder(directory, topology, rates);
   b.addEventClients();
-  b.addLinks();
+  b.addSenders();
   b.addRoutes();
-  b.addUnrouted();
-  const columns = [SENDERS, NAMES, RECEIVERS].map((column) => [...b.nodes.values()].filter((n) => n.column === column));
-  for (const node of columns[RECEIVERS]) node.href = destinationPlace(node.address);
-  if (!hasLinks) for (const node of b.nodes.values()) node.href = undefined;
-  // Each node is placed near its targets, so that fewer edges cross.
-  for (const column of [NAMES, SENDERS]) {
-    const places = new Map(columns[column + 1].map((node, i) => [node, i]));
-    const meanPlace = (/** @type {GraphNode} */ node) => {
-      const targets = b.edges.filter((e) => e.from === node).map((e) => places.get(e.to) ?? 0);
-      return targets.length ? targets.reduce((sum, place) => sum + place) / targets.length : places.size;
-    };
-    const means = new Map(columns[column].map((node) => [node, meanPlace(node)]));
-    columns[column].sort((x, y) => (means.get(x) ?? 0) - (means.get(y) ?? 0) || x.label.localeCompare(y.label));
-  }
-  return { columns, edges: b.edges };
+  b.addReceivers();
+  b.finishNames();
+  const nodes = [...b.nodes.values()];
+  if (!hasLinks) for (const node of nodes) node.href = undefined;
+  const columns = [SENDERS, NAMES, HOPS].map((column) => nodes.filter((n) => n.column === column));
+  const edges = [...b.edges.values()];
+  const sentTo = new Set(edges.filter((e) => e.from.column === SENDERS).map((e) => e.to));
+  columns[NAMES].sort((x, y) => Number(sentTo.has(y)) - Number(sentTo.has(x)) || x.label.localeCompare(y.label));
+  return { columns, edges };
 }

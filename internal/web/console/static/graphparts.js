@@ -1,5 +1,5 @@
 // Chooses the parts of a graph that are drawn or highlighted.
-import { NAMES, RECEIVERS } from "./graph.js";
+import { NAMES, SENDERS } from "./graph.js";
 
 /** @typedef {import("./graph.js").Graph} Graph @typedef {import("./graph.js").GraphNode} GraphNode @typedef {import("./graph.js").Edge} Edge */
 
@@ -15,12 +15,17 @@ export const partOf = ({ columns, edges }, nodes) => ({
 function starsOf({ columns, edges }, most) {
   const connected = new Set(edges.flatMap((e) => [e.from, e.to]));
   const centres = columns.flat().filter((node) => node.column === NAMES || !connected.has(node));
+  const hasProblem = (/** @type {Edge} */ edge) => Number(Boolean(edge.problem));
   const busiest = (/** @type {Edge[]} */ list) =>
-    list.length > most ? list.toSorted((a, b) => Number(b.isFailing) - Number(a.isFailing) || b.rate - a.rate).slice(0, most) : list;
+    list.length > most ? list.toSorted((a, b) => hasProblem(b) - hasProblem(a) || b.rate - a.rate).slice(0, most) : list;
+  const onward = new Map(columns[NAMES].map((node) => [node, busiest(edges.filter((e) => e.from === node))]));
   return centres.map((node) => {
-    const own = [...busiest(edges.filter((e) => e.to === node)), ...busiest(edges.filter((e) => e.from === node))];
+    const own = [...busiest(edges.filter((e) => e.to === node && e.from.column === SENDERS)), ...(onward.get(node) ?? [])];
     const rate = Math.max(node.rate, ...own.map((e) => e.rate));
-    return { node, edges: own, rate, isTroubled: own.some((e) => e.isFailing || (e.role === "down" && rate > 0)) };
+    const toTheEnd = new Set(own);
+    for (const edge of toTheEnd) for (const further of onward.get(edge.to) ?? []) toTheEnd.add(further);
+    const isTroubled = own.some((e) => e.problem && (e.problem.type === "route" || rate > 0));
+    return { node, edges: [...toTheEnd], rate, isTroubled };
   });
 }
 
@@ -38,38 +43,37 @@ export function busiestPart(graph, least, most) {
   const byTrouble = (/** @type {Star} */ a, /** @type {Star} */ b) => Number(b.isTroubled) - Number(a.isTroubled);
   /** @type {Star[]} */
   const chosen = [];
+  /** @type {Set<Edge>} */
+  const edges = new Set();
   let size = 0;
   for (const star of stars.toSorted((a, b) => byTrouble(a, b) || weight(b) - weight(a))) {
     if (size >= (star.isTroubled || star.rate > 0 ? most : least)) break;
     chosen.push(star);
-    size += Math.max(1, star.edges.length);
+    size += star.edges.filter((edge) => !edges.has(edge)).length || Number(star.edges.length === 0);
+    for (const edge of star.edges) edges.add(edge);
   }
   // Names must not trade places whenever a rate changes.
   chosen.sort((a, b) => byTrouble(a, b) || Number(b.rate > 0) - Number(a.rate > 0) || a.node.label.localeCompare(b.node.label));
   const nodes = [...new Set(chosen.flatMap(nodesOf))];
   return {
     columns: graph.columns.map((_, column) => nodes.filter((n) => n.column === column)),
-    edges: chosen.flatMap((star) => star.edges),
+    edges: graph.edges.filter((edge) => edges.has(edge)),
   };
 }
 
 /**
- * Returns a node together with everything upstream and downstream of it.
- * @param {Graph} graph @param {GraphNode} node
+ * Returns some nodes together with everything upstream and downstream of them.
+ * @param {Graph} graph @param {GraphNode[]} nodes
  */
-export function reachOf({ columns, edges }, node) {
-  const [before, after] = [new Set([node]), new Set([node])];
+export function reachOf({ edges }, nodes) {
+  const [before, after] = [new Set(nodes), new Set(nodes)];
   for (const n of before) for (const e of edges) if (e.to === n) before.add(e.from);
-  for (const n of after) {
-    for (const e of edges) if (e.from === n) after.add(e.to);
-    const next = n.column === RECEIVERS && columns[NAMES].find((name) => name.address === n.address.replace(/^route:/, ""));
-    if (next) after.add(next);
-  }
+  for (const n of after) for (const e of edges) if (e.from === n) after.add(e.to);
   return new Set([...before, ...after]);
 }
 
-/** @param {Graph} graph @param {string} name @returns {Graph} the name with its senders and its destinations */
-export function neighboursOf(graph, name) {
-  const isName = (/** @type {GraphNode} */ node) => node.column === NAMES && node.address === name;
-  return partOf(graph, new Set(graph.edges.map((e) => [e.from, e.to]).flatMap((ends) => (ends.some(isName) ? ends : []))));
+/** Returns all nodes on the ways of a name, or of the names that take a pattern's routes. @param {Graph} graph @param {string} text */
+export function waysOf(graph, text) {
+  const named = graph.columns[NAMES].filter((node) => node.address === text);
+  return reachOf(graph, [...named, ...graph.edges.filter((e) => e.pattern === text).map((e) => e.from)]);
 }

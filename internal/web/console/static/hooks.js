@@ -86,9 +86,9 @@ export const PAGE_SIZE = 50;
 export function useListing(path, initialSearch = "", sort = "", query = {}) {
   const [search, setSearch] = useState(initialSearch);
   const settled = useSettled(search.trim());
-  const [place, setPlace] = useState({ search: settled, sort, offset: 0 });
-  const offset = place.search === settled && place.sort === sort ? place.offset : 0;
-  const setOffset = (/** @type {number} */ to) => setPlace({ search: settled, sort, offset: to });
+  const [place, setPlace] = useState({ path, search: settled, sort, offset: 0 });
+  const offset = place.path === path && place.search === settled && place.sort === sort ? place.offset : 0;
+  const setOffset = (/** @type {number} */ to) => setPlace({ path, search: settled, sort, offset: to });
   /** @type {import("./api.js").Polled<T[]>} */
   const polled = usePoll(url(path, { ...query, search: settled, sort, offset, limit: PAGE_SIZE }));
   useEffect(() => {

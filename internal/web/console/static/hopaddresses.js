@@ -1,14 +1,16 @@
 // Shows the addresses of a hop, and its state and connections over all of them.
 import { plural, visible } from "./format.js";
-import { chip, code, html, soft } from "./ui.js";
+import { stateWord } from "./states.js";
+import { chip, code, html, problemChip, soft } from "./ui.js";
 
 /** @param {HopAddress} a @returns {boolean} false also for the passive backup of a pair */
 const isMissed = (a) => a.state === "failing" || (a.expected && (a.state === "down" || a.state === "silent"));
 
-/** @param {Hop} hop */
-export function healthChip({ health, addresses = [] }) {
+/** Shows a hop's problem, or else its state. @param {Hop} hop @param {Problem | undefined} problem */
+export function healthChip({ health, addresses = [] }, problem) {
   const works = health === "connected" || health === "idle";
-  return works && addresses.length > 1 && addresses.some(isMissed) ? chip("degraded", "warning") : chip(health);
+  const word = works && addresses.length > 1 && addresses.some(isMissed) ? "degraded" : stateWord("hop", health);
+  return problemChip(problem) ?? chip(word, word === "connected" ? "ok" : "neutral");
 }
 
 /** @param {Hop} hop */
@@ -21,7 +23,7 @@ export const connectionsOf = ({ addresses = [] }) =>
 /** @param {HopAddress} a */
 const addressView = (a) => html`
   <div class="note" title=${visible(a.reason)}>
-    ${code(a.address)} ${isMissed(a) ? chip(a.state, "error") : chip(a.state)} ${soft(plural(a.connections, "connection"))}
+    ${code(a.address)} ${isMissed(a) ? chip(a.state, "error") : chip(a.state, a.state === "up" ? "ok" : "neutral")} ${soft(plural(a.connections, "connection"))}
   </div>`;
 
 /** @param {Hop} hop */

@@ -6,9 +6,6 @@ import { useSettled } from "./hooks.js";
 /** The schemes of hops that are looked up again. */
 export const NAME = /^(route|event|topic|rpc|relay|web|comp|node):/;
 
-/** The schemes of the routes to attached receivers. */
-export const ATTACHED = /^(link|event-conn):/;
-
 const MAX_LOOKUPS = 30;
 
 /**
@@ -45,6 +42,3 @@ export function useExplanation(typedAddress, typedProperties, status) {
   }, [address, properties, status?.revision, status?.rows]);
   return state;
 }
-
-/** @param {Explanation | undefined} explanation @returns {Match[]} the routes that are used, at every depth */
-export const usedMatches = (explanation) => explanation?.matches.filter((m) => m.used).flatMap((m) => [m, ...usedMatches(m.inner)]) ?? [];

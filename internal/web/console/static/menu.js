@@ -3,8 +3,6 @@ import { url, usePoll } from "./api.js";
 import { Addresses } from "./pages/addresses.js";
 import { Cluster } from "./pages/cluster.js";
 import { Connections } from "./pages/connections.js";
-import { Explain } from "./pages/explain.js";
-import { Health } from "./pages/health.js";
 import { History } from "./pages/history.js";
 import { HopDetails } from "./pages/hop.js";
 import { Hops } from "./pages/hops.js";
@@ -12,8 +10,6 @@ import { Name } from "./pages/name.js";
 import { Overview } from "./pages/overview.js";
 import { Routes } from "./pages/routes.js";
 import { Sources } from "./pages/sources.js";
-import { Topology } from "./pages/topology.js";
-import { Trace } from "./pages/trace.js";
 import { html } from "./ui.js";
 
 /**
@@ -35,12 +31,8 @@ export function usePages(can) {
   const hasCluster = useHas("cluster");
   const hasPeers = useHas("peers"); // The page of the cluster also lists linked routers and mesh peers.
   return [
-    { title: "Overview", View: Overview, role: "viewer", section: "Overview" },
-    { title: "Topology", View: Topology, role: "none", section: "Overview" },
-    { title: "Health", View: Health, role: "none", section: "Overview" },
+    { title: "Overview", View: Overview, role: "none", section: "Overview" },
     { title: "Routes", View: Routes, role: "viewer", section: "Routes" },
-    { title: "Explain", View: Explain, role: "viewer", section: "Routes" },
-    { title: "Trace", View: Trace, role: "operator", section: "Routes" },
     { title: "Address", View: Name, role: "viewer", section: "Routes", isUnlisted: true },
     { title: "Hops", View: Hops, role: "viewer", section: "Hops" },
     { title: "Addresses", View: Addresses, role: "viewer", section: "Hops" },

@@ -3,9 +3,10 @@ import { useEffect, useState } from "preact/hooks";
 import { messageOf, request, url } from "./api.js";
 import { diffView } from "./change.js";
 import { ago, visible } from "./format.js";
-import { Card, failure, html, rowButton, soft } from "./ui.js";
+import { literalOf } from "./places.js";
+import { Card, chip, failure, html, rowButton } from "./ui.js";
 
-const SHOWN_CHANGES = 4;
+const SHOWN_CHANGES = 20; // A canary alone has several steps.
 const SHOWN_ROWS = 6;
 
 /** @param {string} pattern @param {number} limit @returns {Promise<NameRevision[]>} */
@@ -16,7 +17,7 @@ const readChanges = async (pattern, limit) => (await request("GET", url("history
  * @param {string} pattern @param {number} revision @returns {Proposal}
  */
 const proposeUndo = (pattern, revision) => ({
-  title: `Undo revision ${revision} for ${visible(pattern)}?`,
+  title: `Undo revision ${revision} for ${visible(literalOf(pattern) ?? pattern)}?`,
   method: "POST",
   path: "undo",
   body: { pattern, revision },
@@ -25,13 +26,19 @@ const proposeUndo = (pattern, revision) => ({
 /** Only routectl move can undo a move, since the messages have to follow. @param {NameRevision} change */
 const canUndo = ({ before, command }) => before && !/^(move|retire) /.test(command);
 
-/** @param {{ name: string, revision?: number, review?: (proposal: Proposal) => void }} props review is absent for a user who cannot edit */
-export function NameChanges({ name, revision, review }) {
+/** Names the larger command that a change is a part of, if there is one. @param {Revision} change */
+export function causeOf({ command }) {
+  const verb = command.match(/^(canary|undo|rollback|load|move|retire)\b/)?.[1];
+  return verb && html`<span title=${command}>${chip(verb, "neutral")}</span>`;
+}
+
+/** @param {{ pattern: string, revision?: number, review?: (proposal: Proposal) => void }} props review is absent for a user who cannot edit */
+export function NameChanges({ pattern, revision, review }) {
   const [{ changes, error }, setState] = useState(/** @type {{ changes?: NameRevision[], error?: string }} */ ({}));
   useEffect(() => {
     if (revision === undefined) return;
     let isLatest = true;
-    readChanges(name, SHOWN_CHANGES).then(
+    readChanges(pattern, SHOWN_CHANGES).then(
       (read) => isLatest && setState({ changes: read }),
       (refusal) => isLatest && setState({ error: messageOf(refusal) }),
     );
@@ -42,10 +49,13 @@ export function NameChanges({ name, revision, review }) {
   const entry = (/** @type {NameRevision} */ change) => html`
     <li key=${change.revision}>
       <div>
-        <span><b>Revision ${change.revision}</b> ${soft(`${ago(change.at)}, by ${visible(change.user || change.from)}`)}</span>
-        ${review && canUndo(change) && rowButton("Undo", `revision ${change.revision}`, () => review(proposeUndo(name, change.revision)))}
+        <span><b>${visible(change.summaries[0]?.text ?? change.command)}</b> ${causeOf(change)}</span>
+        ${review && canUndo(change) && rowButton("Undo", `revision ${change.revision}`, () => review(proposeUndo(pattern, change.revision)))}
       </div>
-      ${diffView({ rows: change.rows.slice(0, SHOWN_ROWS), total: change.total })}
+      <details>
+        <summary>Revision ${change.revision}, ${ago(change.at)}, by ${visible(change.user || change.from)}</summary>
+        ${diffView({ rows: change.rows.slice(0, SHOWN_ROWS), total: change.total })}
+      </details>
     </li>`;
   return html`
     <${Card} title="Last changes" aside=${html`<a href="#/history">All changes</a>`}>

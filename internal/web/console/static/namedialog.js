@@ -5,12 +5,13 @@ import { Review } from "./change.js";
 import { balanced, destinationsOf, filled, isDestination, obstacleOf, routesFor, totalOf, withEmptyRow } from "./destinations.js";
 import { visible } from "./format.js";
 import { proposeRoutes } from "./nameedit.js";
+import { literalOf } from "./places.js";
 import { RouteForm } from "./routeform.js";
-import { actions, addressLink, code, Dialog, failure, html, rowButton, submitted, table, tags, typed } from "./ui.js";
+import { actions, code, Dialog, failure, html, patternLink, rowButton, submitted, table, tags, typed } from "./ui.js";
 
 /** @typedef {import("./destinations.js").Choice} Choice @typedef {import("./destinations.js").Destination} Destination */
 /**
- * @typedef {{ name: string, routes: Route[], patterns: string[], onClose: () => void }} Props
+ * @typedef {{ pattern: string, routes: Route[], patterns: string[], onClose: () => void }} Props
  *   routes are the name's configured routes, and patterns the other patterns that route its messages
  */
 
@@ -73,11 +74,11 @@ const outlineOf = (routes) =>
 /** @param {string} pattern */
 const otherPatternNotice = (pattern) => html`
   <p class="notice warning">
-    The pattern ${addressLink(pattern)} also routes this name. The choice and the shares here do not cover its routes, which stay as they are.
+    The pattern ${patternLink(pattern)} also routes this name. The choice and the shares here do not cover its routes, which stay as they are.
   </p>`;
 
 /** @param {Props} props */
-function ChoiceDialog({ name, routes, patterns, onClose }) {
+function ChoiceDialog({ pattern, routes, patterns, onClose }) {
   const first = routes.find(isDestination);
   const [choice, setChoice] = useState(/** @type {Choice} */ (first?.pick ?? "all"));
   const [list, setList] = useState(() => withEmptyRow(destinationsOf(routes)));
@@ -85,12 +86,12 @@ function ChoiceDialog({ name, routes, patterns, onClose }) {
   const [proposal, setProposal] = useState(/** @type {Proposal | undefined} */ (undefined));
   const wanted = (/** @type {Route[]} */ current) => {
     if (outlineOf(current) !== outlineOf(routes)) throw new Error("Somebody has changed this name meanwhile. Open the dialog again.");
-    return routesFor(name, choice, list, current);
+    return routesFor(pattern, choice, list, current);
   };
   const review = () => {
     const found = mistakeOf(choice, list, routes);
     setMistake(found);
-    if (!found) setProposal(proposeRoutes("Review the change", name, wanted));
+    if (!found) setProposal(proposeRoutes("Review the change", pattern, wanted));
   };
   const option = (/** @type {typeof CHOICES[number]} */ [value, label, use]) => html`
     <label>
@@ -99,7 +100,7 @@ function ChoiceDialog({ name, routes, patterns, onClose }) {
     </label>`;
   const isLeastBusy = choice === "any" && first?.pick === "any" && (first.balance ?? "least-busy") === "least-busy";
   return html`
-    <${Dialog} title="Where does ${visible(name)} go?" onClose=${onClose}>
+    <${Dialog} title="Where does ${visible(literalOf(pattern) ?? pattern)} go?" onClose=${onClose}>
       <form onSubmit=${submitted(review)}>
         ${patterns.map(otherPatternNotice)}
         <div class="choices" role="radiogroup" aria-label="Who gets a message">${CHOICES.map(option)}</div>
@@ -119,11 +120,11 @@ function ChoiceDialog({ name, routes, patterns, onClose }) {
 }
 
 /** Offers the form of a single route. @param {Props & { obstacle: string }} props */
-function RouteChooser({ name, routes, obstacle, onClose }) {
+function RouteChooser({ pattern, routes, obstacle, onClose }) {
   const [form, setForm] = useState(/** @type {{ route?: Route } | undefined} */ (undefined));
-  if (form) return html`<${RouteForm} route=${form.route} pattern=${name} onClose=${onClose} />`;
+  if (form) return html`<${RouteForm} route=${form.route} pattern=${pattern} onClose=${onClose} />`;
   return html`
-    <${Dialog} title="Where does ${visible(name)} go?" onClose=${onClose}>
+    <${Dialog} title="Where does ${visible(literalOf(pattern) ?? pattern)} go?" onClose=${onClose}>
       <p>This name is more than a fan-out, shares or a failover. ${obstacle} Edit its routes one by one.</p>
       <div class="framed">${table(routes, (r) => `${r.address} ${r.mode}`, "", [
         ["Destination", (r) => [code(r.address), tags(r)], "wide"],

@@ -29,21 +29,25 @@ function setCommands(old, route) {
   return changed.length ? [{ operation: "set", ...identityOf(old), ...columns }] : [];
 }
 
-/** Returns the routes that stay in their places. The others are deleted, and inserted again. @param {Route[]} current @param {Route[]} wanted */
-function stayingRoutes(current, wanted) {
-  /** @type {Route[]} */
-  const staying = [];
-  for (const route of wanted) {
-    const later = current.slice(current.indexOf(staying[staying.length - 1]) + 1);
-    const old = later.find(sameRoute(route));
-    if (old) staying.push(old);
-  }
-  return staying;
+/**
+ * Returns the commands for routes that change their order. Unlike a delete and an insert, replace-all moves a route, which keeps
+ * its counters. It resets most columns, so those are set again.
+ * @param {Route[]} current @param {Route[]} wanted @returns {object[]}
+ */
+function reorderCommands(current, wanted) {
+  const reset = (/** @type {Route} */ route) => {
+    const { note, name } = current.find(sameRoute(route)) ?? { note: undefined, name: undefined };
+    const withoutColumns = { ...route, ...Object.fromEntries(Object.keys(columnsOf(route)).map((column) => [column, undefined])) };
+    return { ...withoutColumns, pick: "all", order: current[0].order, note, name };
+  };
+  const replace = { operation: "replace-all", pattern: wanted[0].pattern, addresses: wanted.map((route) => route.address), pick: "all" };
+  return [replace, ...wanted.flatMap((route) => setCommands(reset(route), route))];
 }
 
 /** @param {Route[]} current @param {Route[]} wanted both in table order @returns {object[]} */
 function commandsFor(current, wanted) {
-  const staying = stayingRoutes(current, wanted);
+  const staying = wanted.flatMap((route) => current.find(sameRoute(route)) ?? []);
+  if (staying.some((old, i) => current.indexOf(old) < current.indexOf(staying[i - 1]))) return reorderCommands(current, wanted);
   // New routes take the name's place in the table, so one old route has to last until they are inserted.
   const anchor = staying[0] ?? current[0];
   const remove = (/** @type {Route} */ { pattern, address, mode }) => ({ operation: "delete", pattern, address, mode });

@@ -1,6 +1,6 @@
 // The topology as lists, for a screen that is too narrow for the picture.
 import { percent, rate } from "./format.js";
-import { roleChip } from "./traffic.js";
+import { roleChips } from "./traffic.js";
 import { code, html, soft } from "./ui.js";
 
 /** @typedef {import("./graph.js").GraphNode} GraphNode */
@@ -9,14 +9,14 @@ import { code, html, soft } from "./ui.js";
  * @param {Pick<GraphNode, "label" | "note" | "tone" | "rate" | "href">} node
  * @param {string} [relation] @param {import("./graph.js").Edge} [edge] the route that leads to the node
  */
-export const outlineItem = ({ label, note, tone, rate: perSecond, href }, relation, edge) => html`
+const outlineItem = ({ label, note, tone, rate: perSecond, href }, relation, edge) => html`
   <div class="item ${relation ? "related" : ""}">
     <i class=${tone} />
     <span>
       ${soft(relation)} ${href ? html`<a href=${href}>${code(label)}</a>` : code(label)}
-      <small class="soft"><b>${rate(perSecond)}</b> ${note} ${edge?.failedShare ? html`<b class="error">${percent(edge.failedShare)} fail</b>` : null}</small>
+      <small class="soft"><b>${rate(perSecond)}</b> ${note} ${edge?.failedShare ? html`<b>${percent(edge.failedShare)} fail</b>` : null}</small>
     </span>
-    ${edge && roleChip({ role: edge.role, failing: edge.isFailing })}
+    ${edge && html`<span class="chips">${roleChips({ role: edge.role }, edge.problem)}</span>`}
   </div>`;
 
 /**
@@ -26,11 +26,18 @@ export const outlineItem = ({ label, note, tone, rate: perSecond, href }, relati
 export function Outline({ graph: { columns, edges } }) {
   const [senders, names, receivers] = columns;
   const connected = new Set(edges.flatMap((e) => [e.from, e.to]));
+  const withLaterNames = (/** @type {GraphNode} */ first) => {
+    const all = new Set([first]);
+    for (const name of all) for (const e of edges) if (e.from === name && names.includes(e.to)) all.add(e.to);
+    return [...all];
+  };
   const entry = (/** @type {GraphNode} */ node) => html`
     <li key=${node.key}>
       ${outlineItem(node)}
-      ${edges.filter((e) => e.to === node).map((e) => outlineItem({ ...e.from, rate: e.rate }, "from"))}
+      ${edges.filter((e) => e.to === node && senders.includes(e.from)).map((e) => outlineItem({ ...e.from, rate: e.rate }, "from"))}
       ${edges.filter((e) => e.from === node).map((e) => outlineItem({ ...e.to, rate: e.rate }, "to", e))}
     </li>`;
-  return html`<ul class="outline">${[...names, ...[...senders, ...receivers].filter((node) => !connected.has(node))].map(entry)}</ul>`;
+  const firstNames = names.filter((name) => !edges.some((e) => e.to === name && names.includes(e.from)));
+  const inOrderOfFlow = new Set([...firstNames.flatMap(withLaterNames), ...names]);
+  return html`<ul class="outline">${[...inOrderOfFlow, ...[...senders, ...receivers].filter((node) => !connected.has(node))].map(entry)}</ul>`;
 }

@@ -1,43 +1,55 @@
 // The list of what is wrong now.
-import { count, reasonText, visible } from "./format.js";
-import { hopPlace, namePlace } from "./places.js";
-import { Card, chip, code, html } from "./ui.js";
+import { count, visible } from "./format.js";
+import { hopPlace, literalOf, namePlace, patternPlace } from "./places.js";
+import { problemTone, problemWord, reasonText } from "./states.js";
+import { Card, chip, code, html, soft } from "./ui.js";
 
 /** Returns the addresses that the problem of a move, a transaction or an exchange names. @param {{ name: string }} problem */
 export const addressesOf = ({ name }) => name.split(/, | and \d+ more$/);
 
-/** @param {Problem} problem @returns {string} the page with the details */
-function placeOf({ type, name, pattern }) {
-  if (pattern) return namePlace(pattern);
-  if (["configuration", "credentials", "certificate", "disk", "log"].includes(type)) return "#/health";
+/** @param {Problem} problem @returns {string | undefined} the name whose receiver has the problem */
+export const receiverNameOf = ({ type, name }) => (type === "receiver" ? name.replace(/, on connection \d+$/, "") : undefined);
+
+/** @param {Problem} problem @returns {string | undefined} the page with the details, if there are more than the reason */
+function placeOf(problem) {
+  const { type, name, pattern } = problem;
+  if (pattern) return patternPlace(pattern);
+  if (["configuration", "credentials", "certificate", "disk", "log", "memory", "component"].includes(type)) return undefined;
   if (type === "messages") return "#/routes?sort=failures";
   if (type === "home") return `#/routes?${new URLSearchParams({ search: name })}`;
-  if (type === "unrouted") return `#/explain?${new URLSearchParams({ address: name })}`;
-  if (type === "hop") return hopPlace(name);
-  if (type === "address") return namePlace(name);
+  if (type === "hop") return name.startsWith("member:") ? "#/cluster" : hopPlace(name);
+  if (["unrouted", "address", "receiver"].includes(type)) return namePlace(receiverNameOf(problem) ?? name);
   if (["move", "transaction", "exchange"].includes(type)) return `#/addresses?${new URLSearchParams({ search: addressesOf({ name })[0] })}`;
-  return { source: "#/sources", member: "#/cluster", file: "#/routes", route: "#/routes?sort=failures" }[type] ?? "#/connections";
+  return { source: "#/sources", member: "#/cluster", peer: "#/cluster", file: "#/routes?view=all" }[type] ?? "#/connections";
 }
 
 /** The refusal of a table file may have routes and commands to paste. @param {Problem} problem */
 const linesOf = ({ type, reason }) => (type === "file" ? reason.split("\n") : [reason]);
 
-/** @param {{ problems?: Problem[], error?: string }} props */
-export function Problems({ problems: latest, error }) {
+/** @param {Problem} p @param {boolean} hasLinks @param {boolean} canEdit */
+function problemView(p, hasLinks, canEdit) {
+  const href = hasLinks ? placeOf(p) : undefined;
+  // The whole entry leads there, unless the user is selecting its text, or has clicked a link.
+  const open = (/** @type {{ target: Element }} */ { target }) =>
+    href && getSelection()?.isCollapsed && !target.closest("a") && location.assign(href);
+  const name = code(p.pattern ? `${literalOf(p.pattern) ?? p.pattern} → ${p.address}` : p.name);
+  const word = problemWord(p);
+  const where = p.members && p.type !== "member" && `at ${visible(p.members.join(", "))}`;
+  return html`
+    <li class="is-${problemTone(p)} ${href ? "leads" : ""}" onClick=${open}>
+      <div><span>${href ? html`<a href=${href}>${name}</a>` : name} ${soft(where)}</span>${chip(p.type === word ? word : `${p.type} ${word}`, problemTone(p))}</div>
+      ${linesOf(p).map((line) => html`<p class="soft">${visible(reasonText(line))}</p>`)}
+      ${canEdit && p.type === "unrouted" && html`<p><a class="button small" href="${href}&add">Add a route</a></p>`}
+    </li>`;
+}
+
+/** @param {{ problems?: Problem[], error?: string, hasLinks?: boolean, canEdit?: boolean }} props */
+export function Problems({ problems: latest, error, hasLinks = true, canEdit = false }) {
   const problems = error ? undefined : latest;
   return html`
     <${Card} title="What is wrong now" aside=${problems?.length ? count(problems.length) : ""}>
       ${error && html`<p class="all-clear soft">Unknown. ${error}</p>`}
-      ${problems?.length === 0 && html`<p class="all-clear soft">Nothing. No route, hop, source, member or receiver reports a problem.</p>`}
-      <ul class="problems">
-        ${problems?.map(
-          (p) => html`
-            <li class="is-${p.severity}">
-              <div><a href=${placeOf(p)}>${code(p.name)}</a>${chip(p.type === p.state ? p.state : `${p.type} ${p.state}`, p.severity)}</div>
-              ${p.members && p.type !== "member" && html`<p class="soft">At ${visible(p.members.join(", "))}</p>`}
-              ${linesOf(p).map((line) => html`<p class="soft">${visible(reasonText(line))}</p>`)}
-            </li>`,
-        )}
-      </ul>
+      ${problems?.length === 0 && html`<p class="all-clear soft">Nothing. No route, hop, source or member has a problem.</p>`}
+      <ul class="problems" tabindex=${hasLinks || !problems?.length ? undefined : 0}>${problems?.map((p) => problemView(p, hasLinks, canEdit))}</ul>
     <//>`;
 }

@@ -8,7 +8,12 @@ import { Dialog, Field, html, submitted } from "./ui.js";
 
 /** @type {Input[]} */
 const MAIN = [
-  { name: "pattern", label: "Pattern", hint: "* matches any text, and % any without a slash", required: true },
+  {
+    name: "pattern",
+    label: "Pattern",
+    hint: "* matches any text, and % any without a slash. Write \\* or \\% for the character.",
+    required: true,
+  },
   { name: "address", label: "Address", hint: "amqp://host:5672/queue, route:NAME or null", required: true },
   { name: "pick", label: "Pick", hint: "Which routes of the pattern get a copy", options: ["all", "any", "first"] },
   {

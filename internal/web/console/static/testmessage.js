@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 import { request, url } from "./api.js";
 import { millis } from "./format.js";
 import { useAction } from "./hooks.js";
-import { Card, chip, Field, failure, html, soft, submitted } from "./ui.js";
+import { chip, Field, failure, html, soft, submitted } from "./ui.js";
 
 /** @param {{ address: string, properties: object }} props */
 export function TestMessage({ address, properties }) {
@@ -12,18 +12,18 @@ export function TestMessage({ address, properties }) {
   const send = (/** @type {Record<string, string>} */ { body }) =>
     run(async () => {
       setResult(undefined);
+      if (address === "") throw new Error("A message needs an address. Type one above.");
       setResult((await request("POST", url("messages"), { body: { address, properties, body } })).data);
     });
   return html`
-    <${Card} title="Send a test message" aside="Real receivers get it.">
-      <form class="padded inline" onSubmit=${submitted(send)}>
-        <${Field} label="Body" name="body" defaultValue="test" />
-        <button type="submit" class="primary" aria-disabled=${busy}>Send</button>
-      </form>
-      ${failure(error)}
-      <div role="status">
-        ${busy && html`<p class="result soft">Waiting for the outcome…</p>`}
-        ${result && html`<p class="result">${chip(result.outcome)} ${soft(`after ${millis(result.ms)}`)} ${result.condition} ${result.description}</p>`}
-      </div>
-    <//>`;
+    <form class="padded inline flush" onSubmit=${submitted(send)}>
+      <${Field} label="Body" name="body" defaultValue="test" />
+      <button type="submit" class="primary" aria-disabled=${busy}>Send</button>
+      <span class="soft">Real receivers get it.</span>
+    </form>
+    ${failure(error)}
+    <div role="status">
+      ${busy && html`<p class="result soft">Waiting for the outcome…</p>`}
+      ${result && html`<p class="result">${chip(result.outcome)} ${soft(`after ${millis(result.ms)}`)} ${result.condition} ${result.description}</p>`}
+    </div>`;
 }

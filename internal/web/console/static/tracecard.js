@@ -6,12 +6,14 @@ import { Card, chip, code, Field, failure, html, soft, submitted, table } from "
 
 /** @typedef {{ messages: (Traced & { number: number })[], seen: number, skipped: number, begun?: boolean, error?: string }} TraceState */
 
+const SHOWN_MESSAGES = 100;
+
 /** @param {Traced} message */
 const copiesOf = (message) =>
   message.copies.map((copy) => html`<div>${code(copy.hop)} ${chip(copy.outcome)} ${soft(copy.error ?? millis(copy.ms))}</div>`);
 
-/** Follows a trace, and keeps its latest messages. @param {string | null} target @param {number} most @param {() => void} onEnd */
-function useTrace(target, most, onEnd) {
+/** Follows a trace, and keeps its latest messages. @param {string | null} target @param {() => void} onEnd */
+function useTrace(target, onEnd) {
   const [state, setState] = useState(/** @type {TraceState} */ ({ messages: [], seen: 0, skipped: 0 }));
   useEffect(() => {
     if (target === null) return;
@@ -24,7 +26,7 @@ function useTrace(target, most, onEnd) {
     const add = (/** @type {string} */ _, /** @type {{ messages?: Traced[], skipped?: number }} */ { messages = [], skipped = 0 }) =>
       setState((old) => ({
         begun: true,
-        messages: [...messages.map((m, i) => ({ ...m, number: old.seen + i })).reverse(), ...old.messages].slice(0, most),
+        messages: [...messages.map((m, i) => ({ ...m, number: old.seen + i })).reverse(), ...old.messages].slice(0, SHOWN_MESSAGES),
         seen: old.seen + messages.length,
         skipped: old.skipped + skipped,
       }));
@@ -38,27 +40,26 @@ function useTrace(target, most, onEnd) {
   return state;
 }
 
-/** @param {{ pattern: string, ofName?: boolean }} props on the page of a name, the pattern is fixed and the list is short */
-export function TraceCard({ pattern, ofName = false }) {
+/** @param {{ pattern: string }} props the pattern that the field begins with */
+export function TraceCard({ pattern }) {
   const [query, setQuery] = useState(/** @type {Record<string, string> | null} */ (null));
   const [failures, setFailures] = useState(false);
-  const state = useTrace(query && url("trace", { ...query, failures: failures || "" }), ofName ? 10 : 100, () => setQuery(null));
+  const state = useTrace(query && url("trace", { ...query, failures: failures || "" }), () => setQuery(null));
   const isRunning = query !== null;
   const summary = `${count(state.seen)} traced${state.skipped ? `, ${count(state.skipped)} skipped by sampling` : ""}`;
-  const toggle = (/** @type {Record<string, string>} */ values) =>
-    setQuery(isRunning ? null : { pattern, ...values, id: values.id.trim() });
+  const toggle = (/** @type {Record<string, string>} */ values) => setQuery(isRunning ? null : { ...values, id: values.id.trim() });
   return html`
-    <${Card} title=${ofName && "Trace"} aside="Bodies are never shown.">
+    <${Card} title="Trace" aside="Messages that pass this router, without their bodies">
       <form class="padded inline" onSubmit=${submitted(toggle)}>
-        ${!ofName && html`<${Field} label="Pattern" name="pattern" defaultValue=${pattern} readonly=${isRunning} required />`}
+        <${Field} label="Pattern" name="pattern" defaultValue=${pattern} readonly=${isRunning} required />
         <${Field} label="Message id" name="id" placeholder="any" readonly=${isRunning} />
         <${Field} label="Only failures" type="checkbox" checked=${failures} onChange=${() => setFailures(!failures)} />
-        <button type="submit" class=${isRunning || ofName ? "" : "primary"}>${isRunning ? "Stop" : "Start"}</button>
+        <button type="submit">${isRunning ? "Stop" : "Start"}</button>
         <span class="soft">${state.begun && summary}</span>
       </form>
       ${failure(state.error)}
       ${table(state.messages, (m) => m.number, isRunning && state.begun ? "Waiting for a message…" : "No trace is running.", [
-        ["Address", (m) => code(m.address), "wide"],
+        ["Name", (m) => code(m.address), "wide"],
         ["Time", (m) => soft(clock(m.time))],
         ["Sender", (m) => [m.sender, m.id && html`<div class="note">id ${m.id}</div>`]],
         ["Copies", copiesOf, "wide"],

@@ -1,7 +1,8 @@
 // Table cells for the rates, outcomes and errors of a route or a hop.
 import { ago, count, millis, percent, rate, sendRateOf, visible } from "./format.js";
 import { useRates } from "./hooks.js";
-import { chip, html, soft } from "./ui.js";
+import { problemWord, reasonText } from "./states.js";
+import { chip, html, problemChip, soft } from "./ui.js";
 
 /** @param {number} sent @param {number | undefined} received the rate to passed receivers; both are per second */
 const rateCell = (sent, received) => [rate(sent), received ? html`<div class="note">${rate(received)} to receivers</div>` : null];
@@ -9,7 +10,7 @@ const rateCell = (sent, received) => [rate(sent), received ? html`<div class="no
 /** A route that is down has a rate while messages come for it, but delivers none. @param {Route} route */
 export const routeRate = (route) =>
   route.role === "down" && route.rate > 0
-    ? html`<span class="error">${rate(route.rate)}</span><div class="note">not delivered</div>`
+    ? html`${rate(route.rate)}<div class="note">not delivered</div>`
     : rateCell(sendRateOf(route), route.receiveRate);
 
 /** @param {Route} route @returns {boolean} whether the route has made copies, and none of them has an outcome */
@@ -28,35 +29,32 @@ export function useHopRate({ data = [], at }) {
 export function failures({ outcomes: { rejected, released, modified }, failureRate }) {
   const lines = Object.entries({ rejected, released, modified }).filter(([, n]) => n > 0);
   if (lines.length === 0) return null;
-  return html`<span class="failures ${failureRate ? "error" : ""}">
+  return html`<span class="failures">
     ${lines.map(([outcome, n]) => html`<span>${count(n)} ${outcome} </span>`)}${failureRate > 0 && html`<b>${rate(failureRate)}</b>`}
   </span>`;
 }
 
-/** @param {Traffic & Standing} traffic */
-export const lastError = ({ lastError: text, lastErrorAt, failing, outlier }) =>
-  text &&
-  lastErrorAt &&
-  html`<div class="note ${failing || outlier ? "error" : ""}">Last error (${ago(lastErrorAt)}): ${visible(text)}</div>`;
+/** @param {Traffic} traffic */
+export const lastError = ({ lastError: text, lastErrorAt }) =>
+  text && lastErrorAt && html`<div class="note">Last error (${ago(lastErrorAt)}): ${visible(text)}</div>`;
 
-/** @param {Standing & { failing?: boolean }} route @returns {boolean} whether the router reports it as failing, or as down */
-export const isTroubled = ({ failing, outlier, role }) => Boolean(failing || outlier || role === "down");
-
-/** @param {Standing & { failing?: boolean }} route */
-export function roleChip(route) {
-  const { role, downReason } = route;
-  if (!role) return null;
-  const isAside = ["standby", "fallback", "optional", "0%"].includes(role);
-  return [chip(role, isTroubled(route) ? "error" : isAside ? "neutral" : "ok"), downReason && html`<div class="note">${downReason}</div>`];
+/**
+ * Shows a route's role, and its problem if it has one. A route that is down without a problem is grey.
+ * @param {Standing} route @param {Problem | undefined} problem
+ */
+export function roleChips({ role, downReason }, problem) {
+  const isAside = problem || ["standby", "fallback", "optional", "0%", "down"].includes(role ?? "");
+  const isRepeat = (/** @type {string} */ word) => problem && (word === "down" || word === problemWord(problem));
+  const reason = downReason && !isRepeat(downReason) && html`<div class="note">${reasonText(downReason)}</div>`;
+  return [role && !isRepeat(role) && [chip(role, isAside ? "neutral" : "ok"), " "], problemChip(problem), reason];
 }
 
 /** @param {Route} route */
-export const failedShareOf = ({ failedShare = 0, failing, outlier }) =>
-  failedShare > 0 && html`<b class=${failing || outlier ? "error" : ""}>${percent(failedShare)}</b>`;
+export const failedShareOf = ({ failedShare = 0 }) => failedShare > 0 && html`<b>${percent(failedShare)}</b>`;
 
-/** The columns that say how a route fares. @type {import("./ui.js").Column<Route>[]} */
-export const routeColumns = [
-  ["Role", roleChip],
+/** Returns the columns that say how a route fares. @param {import("./directory.js").Directory} directory @returns {import("./ui.js").Column<Route>[]} */
+export const routeColumns = (directory) => [
+  ["Role", (r) => roleChips(r, directory.problemOfRoute(r))],
   ["Rate", routeRate, "number"],
   ["Failed", (r) => failedShareOf(r) || (r.rate > 0 && r.role !== "down" && !isUnanswered(r) && soft("0%")), "number"],
   ["Time to outcome", (r) => r.outcomeMillis && millis(r.outcomeMillis), "number"],

@@ -36,11 +36,15 @@ interface Standing { role?: string; share?: number; downReason?: string; failedS
 interface ClusterFigures { rate: number; failedShare: number; outlier: boolean; role?: string; unanswered?: boolean; missing?: string[] }
 
 interface Route extends Traffic, Standing {
-  pattern: string; address: string; pick: string; origin: string; note?: string; mode?: string;
+  pattern: string; address: string; pick: string; origin: string; note?: string; mode?: string; result?: string;
   matched: number; delivered: number; released: number; dropped: number; lastUsed?: string; receiveRate?: number;
   [column: string]: Scalar | Outcomes | Caused | ClusterFigures | undefined;
 }
 
+interface ListedName { pattern: string; rate: number; routes: Route[]; hasMore: boolean }
+
+/** The change of one pattern, in the roles of its routes. */
+interface Summary { pattern: string; text: string }
 interface Difference { change: string; before?: Route; after?: Route }
 interface ObjectChange { name: string; change: string }
 interface Diff { rows: Difference[]; total: number; match?: string[]; objects?: ObjectChange[] }
@@ -48,7 +52,7 @@ interface Diff { rows: Difference[]; total: number; match?: string[]; objects?: 
 interface Change {
   revision: number; added: number; removed: number; updated: number; note: string; warnings: string[]; objects?: ObjectChange[];
   diff: Difference[]; match?: string[]; seen: number; seenBy?: string; reroutedTotal: number; movingLinks?: number;
-  shares?: { pattern: string; address: string; before: number; after: number }[];
+  summaries: Summary[];
   rerouted: { address: string; lastSeen: string; before: string[]; after: string[] }[];
 }
 
@@ -63,11 +67,11 @@ interface Proposal {
 
 interface Revision {
   revision: number; at: string; user: string; from: string; command: string;
-  added: number; removed: number; updated: number; objects?: number; gone?: boolean;
+  added: number; removed: number; updated: number; objects?: number; gone?: boolean; summaries?: Summary[];
 }
 
 /** A change as far as it concerns one name. The latest has the name's routes before it, if they can be restored. */
-interface NameRevision extends Revision { rows: Difference[]; total: number; before?: Route[] }
+interface NameRevision extends Revision { rows: Difference[]; total: number; summaries: Summary[]; before?: Route[] }
 
 interface Match extends Standing {
   pattern: string; address: string; result: string; hop?: string; pick: string; used: boolean; chosen?: boolean;
@@ -134,16 +138,28 @@ interface Outbound { depth: number; slow: boolean; sent: number; stalledSeconds?
 interface Missed { hop: string; count: number; last: string }
 interface Subscriber { requests: string[]; responses: string[]; outbound: Outbound }
 
-interface DrawnRoute extends Standing { pattern: string; address: string; pick: string; mode?: string; hop?: string; rate: number; receiveRate?: number; failing: boolean }
+/** A route as it is written or, with name, as that name takes it. isShared is set if other names take it too. */
+interface DrawnRoute extends Standing {
+  pattern: string; address: string; pick: string; mode?: string; hop?: string; rate: number; receiveRate?: number;
+  member?: string; name?: string; result?: string; isShared?: boolean;
+}
+interface DrawnLink extends Passage, Standing {
+  link: string; container: string; class: string; address: string; messages: number; failing?: boolean; outbound?: Outbound; member?: string; route?: string;
+}
+interface DrawnMember { name: string; isSelf?: boolean; absence?: string }
 
+/** The answer of /topology, or the API's picture, which has the optional members too. */
 interface Topology {
   router: { name: string; time: string; rows: number };
-  components: (Subscriber & { name: string; health: string; connected: boolean })[];
-  links: (Subscriber & { router: string })[];
+  members?: DrawnMember[];
+  sent?: { name: string; member?: string; target?: string }[];
+  drawnAs?: Record<string, string>;
+  components: (Subscriber & Omit<HealthStatus, "class" | "status"> & { health: string })[];
+  links: (Subscriber & { router: string; remote: string })[];
   connector: { requests: string[]; responses: string[]; shareable: string[] };
-  amqp: (Passage & Standing & { link: string; container: string; class: string; address: string; credit: number; inFlight: number; messages: number; failing?: boolean; outbound?: Outbound })[];
-  peers: { hop: string; class: string; name: string; remote?: string; connected: boolean; waiting: number; slow: boolean }[];
-  hops: { hop: string; state: string; health: string; blocked: boolean; failing: boolean; reason?: string; waiting: number; copies: number; outbound: Outbound }[];
+  amqp: DrawnLink[];
+  peers: { hop: string; class: string; name: string; remote?: string; connected: boolean; waiting: number; member?: string }[];
+  hops: { hop: string; state: string; health: string; blocked: boolean; failing: boolean; reason?: string; waiting: number; copies: number; outbound: Outbound; peerName?: string }[];
   routes: DrawnRoute[];
   shared: { type: string; direction: string }[];
   unrouted: { type: string; direction: string; state: string; drops: number; lastDrop: string }[];

@@ -2,9 +2,10 @@
 import htm from "htm";
 import { h } from "preact";
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { count, settings, toneOf, visible } from "./format.js";
+import { count, settings, visible } from "./format.js";
 import { PAGE_SIZE, useAction } from "./hooks.js";
-import { destinationPlace, hopPlace, namePlace } from "./places.js";
+import { destinationPlace, hopPlace, literalOf, namePlace, patternPlace } from "./places.js";
+import { problemTone, problemWord, toneOf } from "./states.js";
 
 export const html = htm.bind(h);
 
@@ -25,6 +26,9 @@ export const Card = ({ title, aside, children }) => html`
 /** @param {string} state @param {Tone} [tone] */
 export const chip = (state, tone = toneOf(state)) => html`<span class="chip ${tone}">${state}</span>`;
 
+/** @param {Problem | undefined} problem */
+export const problemChip = (problem) => problem && chip(problemWord(problem), problemTone(problem));
+
 /**
  * Shows a pattern or an address, which may wrap after a slash.
  * @param {string} text
@@ -41,13 +45,20 @@ export const code = (text) =>
 /** Links to the page of a name or a queue. @param {string} name */
 export const addressLink = (name) => html`<a href=${namePlace(name)}>${code(name)}</a>`;
 
+/** Links to the page of a pattern, and shows the name if it matches only one. @param {string} pattern */
+export const patternLink = (pattern) => html`<a href=${patternPlace(pattern)}>${code(literalOf(pattern) ?? pattern)}</a>`;
+
 /** Links to the page of a hop. @param {string} name @param {string} [text] */
 export const hopLink = (name, text = name) => html`<a href=${hopPlace(name)}>${code(text)}</a>`;
 
-/** Shows the address of a route, as a link if it has a page. @param {string} address */
-export function destinationLink(address) {
+/**
+ * Shows the address of a route, as a link if it has a page.
+ * @param {string} address @param {string} [label] what people call it; the address of receivers says nothing beside that
+ */
+export function destinationLink(address, label) {
+  if (label && address.startsWith("link:")) return html`<span title=${address}>${visible(label)}</span>`;
   const href = destinationPlace(address);
-  return href ? html`<a href=${href}>${code(address)}</a>` : code(address);
+  return [label && html`<b>${visible(label)}</b> `, href ? html`<a href=${href}>${code(address)}</a>` : code(address)];
 }
 
 /** Shows the columns of a route that are not at their default. @param {Route} route @param {string[]} [omitted] */

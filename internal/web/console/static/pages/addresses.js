@@ -1,5 +1,6 @@
 import { useState } from "preact/hooks";
-import { AddressList, useAddressList, useProblems } from "../addresslist.js";
+import { AddressList, useAddressList } from "../addresslist.js";
+import { useDirectory } from "../directory.js";
 import { ago, plural, visible } from "../format.js";
 import { useInputsInURL } from "../hooks.js";
 import { moveCards } from "../moves.js";
@@ -32,7 +33,7 @@ export function Addresses({ query }) {
   const [step, setStep] = useState(query.get("step") ?? "");
   const list = useAddressList(query.get("search") ?? "", { step });
   useInputsInURL("addresses", { search: list.search, step });
-  const problems = useProblems();
+  const { directory, problems = [] } = useDirectory();
   const map = list.data;
   const isAtHop = (/** @type {Problem} */ p) => p.type === "hop" && map?.hops.some((h) => h.hop === p.name);
   const ours = problems.filter((p) => ["move", "transaction", "address", "exchange"].includes(p.type) || isAtHop(p));
@@ -44,5 +45,5 @@ export function Addresses({ query }) {
     ${ours.length > 0 && html`<${Problems} problems=${ours} />`}
     ${map && moveCards(map, { step, setStep, setSearch: list.setSearch })}
     <${AddressList} list=${list} problems=${problems} empty=${map?.surveyed ? "No address matches." : NONE_YET} />
-    ${map?.surveyed === 0 && html`<${BusiestRoutes} />`}`;
+    ${map?.surveyed === 0 && html`<${BusiestRoutes} directory=${directory} />`}`;
 }

@@ -1,6 +1,7 @@
 import { url, usePoll } from "../api.js";
 import { count } from "../format.js";
 import { useListing } from "../hooks.js";
+import { stateWord } from "../states.js";
 import { Card, chip, code, failure, Heading, html, Listing, soft, table } from "../ui.js";
 
 /** @param {Member} m */
@@ -46,7 +47,7 @@ export function Cluster() {
       ${table(peers.data, (p) => p.identity, "No peer is listed.", [
         ["Peer", (p) => p.name, "wide"],
         ["Class", (p) => p.class],
-        ["State", (p) => chip(p.state)],
+        ["State", (p) => chip(stateWord("peer", p.state), p.state === "away" ? "neutral" : undefined)],
         ["Remote", (p) => p.remote && code(p.remote)],
         ["Waiting", (p) => count(p.waiting), "number"],
       ])}

@@ -1,9 +1,10 @@
 import { useEffect, useState } from "preact/hooks";
 import { request, url, usePoll } from "../api.js";
-import { diffView, Review } from "../change.js";
+import { diffView, Review, summariesView } from "../change.js";
 import { ago, count, plural } from "../format.js";
 import { useAction } from "../hooks.js";
 import { groupMoves, moveCommandOf, StepSummary } from "../movehistory.js";
+import { causeOf } from "../namechanges.js";
 import { Card, chip, code, Dialog, failure, Heading, html, rowButton, soft, table } from "../ui.js";
 
 /** A page asks for more revisions than it has rows, since a move may have hundreds. */
@@ -32,11 +33,19 @@ function sizeOf({ added, removed, updated, objects = 0 }) {
   return [part("+", added, "ok"), part("−", removed, "error"), part("~", updated + objects, "warning")];
 }
 
+/** Tells a change in roles. One that is too large or too old for that shows its command and its size. @param {Row} row */
+function changeView(row) {
+  if (row.isStep) return html`<${StepSummary} step=${row} />`;
+  return row.summaries
+    ? html`<div class="told">${summariesView(row.summaries)} ${causeOf(row)}</div>`
+    : [code(row.command), " ", !row.steps && sizeOf(row)];
+}
+
 /** @param {PageProps} props */
 export function History({ can, status }) {
   const [pages, setPages] = useState(/** @type {number[]} */ ([])); // where each older page begins
   /** @type {import("../api.js").Polled<Revision[]>} */
-  const { data, error } = usePoll(url("history", { limit: ASKED_REVISIONS, before: pages.at(-1) ?? "" }));
+  const { data, error } = usePoll(url("history", { limit: ASKED_REVISIONS, before: pages.at(-1) ?? "", summaries: true }));
   const [dialog, setDialog] = useState(/** @type {Markup} */ (null));
   const close = () => setDialog(null);
   const current = Math.max(status?.revision ?? 0, data?.[0]?.revision ?? 0);
@@ -86,8 +95,7 @@ export function History({ can, status }) {
       ${failure(error)}
       ${table(data && rows, (x) => (x.steps ? `move ${firstOf(x.steps)}` : x.revision), "The table has not changed yet.", [
         ["Revision", revisionCell],
-        ["Command", (x) => (x.isStep ? html`<${StepSummary} step=${x} />` : code(x.command)), "wide"],
-        ["Change", (x) => !x.steps && sizeOf(x), "number"],
+        ["Change", changeView, "wide"],
         ["By", (x) => html`${x.user} ${soft(x.from)}`],
         ["When", (x) => html`<time datetime=${x.at} title=${new Date(x.at).toLocaleString()}>${ago(x.at)}</time>`, "number"],
         ["", buttons, "actions"],

@@ -1,24 +1,26 @@
-import { AddressList, useAddressList, useProblems } from "../addresslist.js";
+import { AddressList, useAddressList } from "../addresslist.js";
 import { url, usePoll } from "../api.js";
+import { useDirectory } from "../directory.js";
 import { count, plural, visible } from "../format.js";
 import { PAGE_SIZE } from "../hooks.js";
 import { addressesView, healthChip } from "../hopaddresses.js";
-import { peerOf } from "../hopfaults.js";
+import { peerOf } from "../hopnames.js";
 import { latestRate, RatesChart, ratesCard, useReadings } from "../livechart.js";
 import { MAX_ROUTES } from "../nameedit.js";
 import { Problems } from "../problems.js";
 import { failures, lastError, routeColumns, useHopRate } from "../traffic.js";
-import { addressLink, Card, code, figure, Heading, html, table } from "../ui.js";
+import { Card, code, figure, Heading, html, patternLink, table } from "../ui.js";
 import { gapsOf } from "./addresses.js";
 import { routeKey } from "./routes.js";
 
-/** @param {Hop[] | undefined} entries one for each login with which the hop is dialled @param {(hop: Hop) => Markup} hopRate */
-const ownCard = (entries, hopRate) => html`
+/** @param {Hop[] | undefined} entries one for each login with which the hop is dialled @param {(hop: Hop) => Markup} hopRate @param {Problem} [problem] */
+const ownCard = (entries, hopRate, problem) => html`
   <${Card} title="At this router" aside="message routes and passed links">
     ${table(entries, (h) => h.identity, "This router has not dialled the hop.", [
       [
         "State",
-        (h) => html`${healthChip(h)}${h.reason ? html`<div class="note">${visible(h.reason)}</div>` : lastError(h)}${addressesView(h)}`,
+        (h) =>
+          html`${healthChip(h, problem)}${h.reason ? html`<div class="note">${visible(h.reason)}</div>` : lastError(h)}${addressesView(h)}`,
         "wide",
       ],
       ["Passed connections", (h) => count(h.passedConnections ?? 0), "number"],
@@ -30,18 +32,18 @@ const ownCard = (entries, hopRate) => html`
     ])}
   <//>`;
 
-/** Lists the routes that lead to a hop, busiest first. @param {{ hop: string }} props */
-function HopRoutes({ hop }) {
+/** Lists the routes that lead to a hop, busiest first. @param {{ hop: string, directory: import("../directory.js").Directory }} props */
+function HopRoutes({ hop, directory }) {
   const search = hop.replace(/^\w+:\/\/(.*@)?/, "").replace(/:567[12]$/, ""); // A route may leave out the scheme and the default port.
   /** @type {import("../api.js").Polled<Route[]>} */
   const { data } = usePoll(url("routes", { search, sort: "rate", receiveRate: true, limit: MAX_ROUTES }));
   const routes = data?.filter((route) => peerOf(route.address) === peerOf(hop));
   return html`
-    <${Card} title="Routes" aside=${html`<a href="#/routes?${new URLSearchParams({ search, sort: "rate" })}">All routes to this host</a>`}>
+    <${Card} title="Routes" aside=${html`<a href="#/routes?${new URLSearchParams({ view: "all", search, sort: "rate" })}">All routes to this host</a>`}>
       ${table(routes?.slice(0, PAGE_SIZE), routeKey, "No route names this hop.", [
-        ["Name", (r) => addressLink(r.pattern), "wide"],
+        ["Name", (r) => patternLink(r.pattern), "wide"],
         ["Destination", (r) => code(r.address), "wide"],
-        ...routeColumns,
+        ...routeColumns(directory),
       ])}
     <//>`;
 }
@@ -53,7 +55,9 @@ export function HopDetails({ query }) {
   /** @type {import("../api.js").Polled<Hop[]>} */
   const hops = usePoll(url("hops", { search: name }));
   const hopRate = useHopRate(hops);
-  const problems = useProblems();
+  const { directory, problems = [] } = useDirectory();
+  const label = directory.peerName(name);
+  const problem = directory.problemOfHop(name);
   const ours = problems.filter((p) => p.name === name || (p.address && peerOf(p.address) === name));
   const use = list.data?.hops.find((h) => h.hop === name);
   const readings = useReadings(use && { at: list.at, sent: use.sent, received: use.received });
@@ -64,8 +68,8 @@ export function HopDetails({ query }) {
       .filter((m) => m[side] === name)
       .reduce((sum, { steps }) => sum + Object.values(steps).reduce((a, b) => a + b) - (steps.done ?? 0), 0) ?? 0;
   return html`
-    <${Heading} title=${visible(name)} about="A broker or a router that is dialled.">
-      ${entries?.length ? healthChip(entries[0]) : null}<a class="button" href="#/hops">All hops</a>
+    <${Heading} title=${visible(label ?? name)} about="A hop that the router dials${label ? `, at ${name}` : ""}.">
+      ${entries?.length ? healthChip(entries[0], problem) : null}<a class="button" href="#/hops">All hops</a>
     <//>
     ${list.data && gapsOf(list.data)}
     ${ours.length > 0 && html`<${Problems} problems=${ours} />`}
@@ -81,7 +85,7 @@ export function HopDetails({ query }) {
         ${ratesCard(readings)}`
     }
     ${!use && entries && html`<${RatesChart} at=${hops.at} rates=${[["copies", sumOf("rate")]]} failed=${sumOf("failureRate")} />`}
-    <${HopRoutes} hop=${name} />
-    ${ownCard(entries, hopRate)}
+    <${HopRoutes} hop=${name} directory=${directory} />
+    ${ownCard(entries, hopRate, problem)}
     ${(use || list.search || list.data?.addresses.length !== 0) && html`<${AddressList} list=${list} problems=${problems} title="Addresses" empty="No address matches." />`}`;
 }

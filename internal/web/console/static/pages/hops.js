@@ -1,14 +1,40 @@
 import { request, url } from "../api.js";
-import { ago, count, reasonText } from "../format.js";
+import { useDirectory } from "../directory.js";
+import { ago, count, visible } from "../format.js";
 import { useListing } from "../hooks.js";
 import { addressesView, connectionsOf, healthChip } from "../hopaddresses.js";
+import { reasonText } from "../states.js";
 import { failures, lastError, useHopRate } from "../traffic.js";
-import { actions, announce, code, Field, Heading, hopLink, html, Listing, rowButton, soft, table, useQuestion } from "../ui.js";
+import {
+  actions,
+  addressLink,
+  announce,
+  code,
+  Field,
+  Heading,
+  hopLink,
+  html,
+  Listing,
+  rowButton,
+  soft,
+  table,
+  useQuestion,
+} from "../ui.js";
 
 /** @param {"drain" | "undrain"} verb @param {string} hop */
 async function operate(verb, hop) {
   const { data } = await request("POST", url(`hops/${verb}`), { body: { hop } });
   announce([`${data.hop} is ${verb === "drain" ? "being drained" : "no longer drained"}.`, ...data.warnings].join(" "));
+}
+
+/** @param {Hop} hop @param {import("../directory.js").Directory} directory */
+function hopView(hop, directory) {
+  const label = directory.peerName(hop.name);
+  const problem = directory.problemOfHop(hop.name);
+  return html`
+    <div class="address">${label && html`<b>${visible(label)}</b> `}${hopLink(hop.name)}</div>
+    ${problem?.pattern && html`<div class="note">The route ${code(problem.name)} is failing.</div>`}
+    ${hop.reason ? html`<div class="note">${hop.reason}</div>` : lastError(hop)}${addressesView(hop)}`;
 }
 
 const ABOUT_DRAIN = "The hop gets no new copies. They go to another route of their group, or wait. Copies in flight are still settled.";
@@ -19,6 +45,7 @@ export function Hops({ can }) {
   const hops = useListing("hops");
   /** @type {ReturnType<typeof useListing<Unrouted>>} */
   const unrouted = useListing("unrouted");
+  const { directory } = useDirectory();
   const hopRate = useHopRate(hops);
   const { ask, dialog } = useQuestion();
   const drain = (/** @type {string} */ name) =>
@@ -44,13 +71,8 @@ export function Hops({ can }) {
     <//>
     <${Listing} list=${hops} what="hops">
       ${table(hops.data, (h) => h.identity, "No hop is listed.", [
-        [
-          "Hop",
-          (h) =>
-            html`<div class="address">${hopLink(h.name)}</div>${h.reason ? html`<div class="note">${h.reason}</div>` : lastError(h)}${addressesView(h)}`,
-          "wide",
-        ],
-        ["State", (h) => html`${healthChip(h)}<div class="note">${connectionsOf(h)}</div>`],
+        ["Hop", (h) => hopView(h, directory), "wide"],
+        ["State", (h) => html`${healthChip(h, directory.problemOfHop(h.name))}<div class="note">${connectionsOf(h)}</div>`],
         ["Rate", hopRate, "number"],
         ["Copies", (h) => count(h.copies - (h.received ?? 0)), "number"],
         ["Accepted", (h) => count(h.outcomes.accepted), "number"],
@@ -61,9 +83,9 @@ export function Hops({ can }) {
         ...actions(can("operator"), button),
       ])}
     <//>
-    <${Listing} list=${unrouted} what="addresses" title="Unrouted addresses">
-      ${table(unrouted.data, (u) => u.identity, "No address is listed.", [
-        ["Address", (u) => html`<a href="#/explain?${new URLSearchParams({ address: u.address })}">${code(u.address)}</a>`, "wide"],
+    <${Listing} list=${unrouted} what="names" title="Unrouted">
+      ${table(unrouted.data, (u) => u.identity, "No name is listed.", [
+        ["Name", (u) => addressLink(u.address), "wide"],
         ["Reason", (u) => reasonText(u.reason), "wide"],
         ["Messages", (u) => count(u.count), "number"],
         ["Last", (u) => ago(u.last), "number"],

@@ -1,19 +1,22 @@
-import { useMemo } from "preact/hooks";
+import { useMemo, useState } from "preact/hooks";
 import { useAddressMap } from "../addresslist.js";
 import { url, usePoll } from "../api.js";
 import { Chart } from "../chart.js";
+import { useDirectory } from "../directory.js";
 import { bytes, compact, count, duration, sendRateOf } from "../format.js";
-import { buildGraph, useTopology } from "../graph.js";
-import { peerOf } from "../hopfaults.js";
+import { useGraph } from "../graph.js";
+import { waysOf } from "../graphparts.js";
+import { useInputsInURL, useSettled } from "../hooks.js";
 import { moveCards } from "../moves.js";
-import { isConfigured } from "../nameedit.js";
+import { Suggestions } from "../namelist.js";
+import { Components, leftoverCards, membersView } from "../overviewcards.js";
 import { Network } from "../picture.js";
 import { namePlace } from "../places.js";
 import { Problems } from "../problems.js";
 import { secondsOf, useSamples } from "../samples.js";
-import { failedShareOf, roleChip, routeRate } from "../traffic.js";
-import { addressLink, Card, destinationLink, failure, figure, Heading, html, submitted, table } from "../ui.js";
-import { faultChip, routeKey } from "./routes.js";
+import { routeColumns } from "../traffic.js";
+import { Card, destinationLink, failure, figure, Heading, html, patternLink, submitted, table, typed } from "../ui.js";
+import { routeKey } from "./routes.js";
 
 /** @typedef {"received" | "copies" | "accepted" | "rejected" | "released" | "modified" | "unrouted"} Counter */
 
@@ -30,7 +33,8 @@ const ratesOf = (samples, counter) =>
 const ASKED_ROUTES = 50; // More than are shown, since some may be the router's own routes.
 const SHOWN_ROUTES = 6;
 
-export function BusiestRoutes() {
+/** @param {{ directory: import("../directory.js").Directory }} props */
+export function BusiestRoutes({ directory }) {
   /** @type {import("../api.js").Polled<Route[]>} */
   const { data, total, error } = usePoll(url("routes", { sort: "rate", limit: ASKED_ROUTES, receiveRate: true }));
   const isOwn = (/** @type {Route} */ route) => route.origin === "system" || route.pattern.startsWith("$");
@@ -39,14 +43,12 @@ export function BusiestRoutes() {
     ?.filter((r) => !isOwn(r) && (r.rate > 0 || isWhole))
     .sort((a, b) => sendRateOf(b) - sendRateOf(a) || b.rate - a.rate || b.matched - a.matched);
   return html`
-    <${Card} title="Busiest routes" aside=${html`<a href="#/routes?sort=rate">All routes</a>`}>
+    <${Card} title="Busiest routes" aside=${html`<a href="#/routes?view=all&sort=rate">All routes</a>`}>
       ${failure(error)}
       ${table(busiest?.slice(0, SHOWN_ROUTES), routeKey, isWhole ? "The table is empty." : "No route carries messages now.", [
-        ["Pattern", (r) => addressLink(r.pattern), "wide"],
-        ["Address", (r) => html`${destinationLink(r.address)} ${faultChip(r, undefined)}`, "wide"],
-        ["Role", roleChip],
-        ["Rate", routeRate, "number"],
-        ["Failed", failedShareOf, "number"],
+        ["Name", (r) => patternLink(r.pattern), "wide"],
+        ["Destination", (r) => destinationLink(r.address, directory.labelOf(r)), "wide"],
+        ...routeColumns(directory).slice(0, 3),
       ])}
     <//>`;
 }
@@ -59,57 +61,16 @@ function Moves() {
   return data ? moveCards(data, { step: "", setStep: open("step"), setSearch: open("search") }) : null;
 }
 
-const DRAWN_ROUTES = 300; // as many as /topology has
-
-/**
- * Returns a topology whose routes have the figures of the whole cluster, where /topology has this member's.
- * @param {Topology} topology @param {Route[]} listed
- */
-function withRoutesOfCluster(topology, listed) {
-  const keyOf = (/** @type {{ pattern: string, address: string, mode?: string }} */ r) => `${r.pattern} ${r.address} ${r.mode}`;
-  const drawn = new Map(topology.routes.map((r) => [keyOf(r), r]));
-  for (const r of listed.filter(({ cluster, pattern }) => cluster && !pattern.startsWith("$"))) {
-    const old = drawn.get(keyOf(r));
-    if (old || (r.rate > 0 && isConfigured(r))) drawn.set(keyOf(r), { ...r, hop: old?.hop ?? peerOf(r.address) });
-  }
-  return { ...topology, routes: [...drawn.values()] };
-}
-
-function LivePicture() {
-  const { topology: own, rates, error } = useTopology();
-  const isCluster = usePoll(url("cluster", { limit: 1 }), undefined, 60_000).total > 0;
-  /** @type {import("../api.js").Polled<Route[]>} */
-  const { data: listed = [] } = usePoll(isCluster ? url("routes", { sort: "rate", limit: DRAWN_ROUTES, receiveRate: true }) : null);
-  const topology = own && withRoutesOfCluster(own, listed);
-  return html`
-    <${Card} title="Where messages go" aside="Click a name to open it.">
-      ${failure(error)}
-      <div class="scroll">${topology && html`<${Network} graph=${buildGraph(topology, rates, true)} routes=${topology.router.rows} isBrief />`}</div>
-    <//>`;
-}
-
 const BINARY_STEPS = Array.from({ length: 44 }, (_, power) => 2 ** power);
 
-/** @param {PageProps} props */
-export function Overview({ status }) {
+/** @param {{ status: Status }} props */
+function Totals({ status }) {
   const samples = useSamples(status);
-  /** @type {import("../api.js").Polled<Problem[]>} */
-  const problems = usePoll(url("problems"));
   const times = useMemo(() => samples.slice(1).map(secondsOf), [samples]);
-  if (!status) return html`<${Heading} title="Overview" />`;
   const series = (/** @type {Counter} */ label, /** @type {string} */ colour) => ({ label, colour, values: ratesOf(samples, label) });
   const latest = (/** @type {Counter} */ counter) => (samples.length > 1 ? `${compact(ratesOf(samples.slice(-2), counter)[0])}/s` : "–");
   const { used, limit } = status.memory;
   return html`
-    <${Heading} title="Overview" about="Version ${status.version}, up for ${duration(status.uptime)}">
-      <form class="actions" onSubmit=${submitted(({ name }) => location.assign(namePlace(name.trim())))}>
-        <input name="name" aria-label="Name" placeholder="A name, old or new" autocomplete="off" autocapitalize="off" required />
-        <button type="submit">Open</button>
-      </form>
-    <//>
-    <${Problems} problems=${problems.data} error=${problems.error} />
-    <${Moves} />
-    <${LivePicture} />
     <dl class="figures">
       ${figure("Messages in", latest("received"), `${count(status.messagesIn)} in all`)}
       ${figure("Copies out", latest("copies"), `${count(status.messagesOut)} in all`)}
@@ -131,6 +92,42 @@ export function Overview({ status }) {
             { label: "messages", colour: "blue", values: samples.slice(1).map((s) => s.messageMemory) },
           ]} />
       <//>
-    </div>
-    <${BusiestRoutes} />`;
+    </div>`;
+}
+
+/** @param {Problem[]} problems @returns {string} the worst severity, as routectl status and /health give it */
+const healthOf = (problems) => ["error", "warning"].find((severity) => problems.some((p) => p.severity === severity)) ?? "ok";
+
+/** A user without the role viewer gets only what /topology and /health say. @param {PageProps} props */
+export function Overview({ can, status, query }) {
+  const isViewer = can("viewer");
+  const [text, setText] = useState((isViewer && query.get("address")) || "");
+  useInputsInURL("overview", { address: text });
+  const name = useSettled(text.trim());
+  const { directory, problems, problemsError, error } = useDirectory({ name }, isViewer);
+  const { topology } = directory;
+  const graph = useGraph(directory, isViewer);
+  const found = graph && name ? waysOf(graph, name) : undefined;
+  const about = [status && `Version ${status.version}, up for ${duration(status.uptime)}`, problems && `Health: ${healthOf(problems)}`];
+  return html`
+    <${Heading} title="Overview" about=${about.filter(Boolean).join(". ")}>
+      ${
+        isViewer &&
+        html`<form class="actions" onSubmit=${submitted(() => location.assign(namePlace(text.trim())))}>
+          <input type="search" aria-label="Name" placeholder="Find a name, or type a new one" autocomplete="off" autocapitalize="off" required
+            value=${text} onInput=${typed(setText)} />
+          <button type="submit">Open</button>
+        </form>`
+      }
+    <//>
+    ${name && html`<${Suggestions} text=${name} isRouted=${Boolean(found?.size)} />`}
+    <${Problems} problems=${problems} error=${problemsError} hasLinks=${isViewer} canEdit=${can("operator")} />
+    ${isViewer && html`<${Moves} />`}
+    <${Card} title="Where messages go" aside=${isViewer && "Click a name to open it."}>
+      ${failure(error)}${membersView(directory)}
+      <div class="scroll">${graph && html`<${Network} graph=${graph} found=${found?.size ? found : undefined} routes=${topology?.router.rows} />`}</div>
+    <//>
+    ${Boolean(topology?.members?.length) && html`<h2 class="soft">Totals of this member</h2>`}
+    ${status && html`<${Totals} status=${status} /><${BusiestRoutes} directory=${directory} />`}
+    ${topology && html`<${Components} topology=${topology} /><div class="grid two">${leftoverCards(topology, isViewer)}</div>`}`;
 }

@@ -1,14 +1,16 @@
 import { useRef, useState } from "preact/hooks";
 import { storeTable, url, usePoll } from "../api.js";
 import { Review } from "../change.js";
+import { useDirectory } from "../directory.js";
 import { ago, count, noteOf, visible } from "../format.js";
 import { useAction, useInputsInURL, useListing } from "../hooks.js";
-import { useHopFaults } from "../hopfaults.js";
 import { NAME } from "../lookup.js";
 import { isConfigured } from "../nameedit.js";
+import { nameTable } from "../namelist.js";
+import { patternPlace } from "../places.js";
 import { RouteForm } from "../routeform.js";
-import { failedShareOf, failures, lastError, missingMembers, roleChip, routeRate } from "../traffic.js";
-import { actions, addressLink, chip, code, failure, Heading, html, Listing, rowButton, soft, table, tags } from "../ui.js";
+import { failedShareOf, failures, lastError, missingMembers, roleChips, routeRate } from "../traffic.js";
+import { actions, chip, code, failure, Heading, html, Listing, rowButton, soft, table, tags } from "../ui.js";
 
 /** @param {Route} route */
 export const routeKey = (route) => `${route.pattern}\n${route.address}\n${route.origin}`;
@@ -19,15 +21,9 @@ const isFromFile = (route) => route.origin.startsWith("file:");
 /** Each client that expects replies has such a route, routectl too. Only a search lists them. @param {Route} route */
 const isReply = (route) => route.pattern.startsWith("$reply/") && !isConfigured(route);
 
-/** @param {Route} route @param {Problem | undefined} fault the problem of the route's hop */
-export function faultChip(route, fault) {
-  if (fault) return html`<a href="#/hops" title=${fault.reason}>${chip(fault.state, fault.severity)}</a>`;
-  return (route.failing || route.outlier) && chip("failing");
-}
-
-/** @param {Route} route @param {Problem | undefined} fault the problem of the route's hop */
-const details = (route, fault) => html`
-  <div class="address">${code(route.address)} ${faultChip(route, fault)}</div>
+/** @param {Route} route @param {string | undefined} label */
+const details = (route, label) => html`
+  <div class="address">${code(route.address)} ${soft(label && visible(label))}</div>
   ${tags(route)}
   ${route.note && html`<div class="note">${noteOf(route)}</div>`}
   ${lastError(route)}`;
@@ -38,29 +34,31 @@ function homeChip(route, status) {
   return isHome && html` <span title="A listener passes every link that no route claims to this broker.">${chip("home")}</span>`;
 }
 
-const ORDERS = new Map([
-  ["", "Table order"],
-  ["rate", "Rate"],
-  ["failures", "Failures"],
-]);
+const NO_NAME = "No name contains this text. All routes also searches addresses, origins and notes.";
+const VIEWS = { "": "Names", all: "All routes" };
+const ORDERS = { "": "Table order", rate: "Rate", failures: "Failures" };
 
-/** @param {string} sort @param {(sort: string) => void} setSort */
-const orders = (sort, setSort) => html`
-  <span class="actions" role="group" aria-label="Sort by">
-    ${soft("Sort by")}
-    ${[...ORDERS].map(([key, name]) => html`<button type="button" class="small" aria-pressed=${key === sort} onClick=${() => setSort(key)}>${name}</button>`)}
+/** @param {string} label @param {Record<string, string>} options @param {string} chosen @param {(key: string) => void} choose */
+const choice = (label, options, chosen, choose) => html`
+  <span class="actions" role="group" aria-label=${label}>
+    ${soft(label)}
+    ${Object.entries(options).map(([key, name]) => html`<button type="button" class="small" aria-pressed=${key === chosen} onClick=${() => choose(key)}>${name}</button>`)}
   </span>`;
 
 /** @param {PageProps} props */
 export function Routes({ can, status, query }) {
-  const [sort, setSort] = useState([...ORDERS.keys()].find((key) => key === query.get("sort")) ?? "");
-  /** @type {ReturnType<typeof useListing<Route>>} */
-  const listed = useListing("routes", query.get("search") ?? "", sort, { receiveRate: true });
-  const shown = listed.data?.filter((route) => listed.search || !isReply(route));
+  const [view, setView] = useState(Object.keys(VIEWS).find((key) => key === query.get("view")) ?? "");
+  const [sort, setSort] = useState(Object.keys(ORDERS).find((key) => key === query.get("sort")) ?? "");
+  /** @type {ReturnType<typeof useListing<Route | ListedName>>} */
+  const listed = useListing(view ? "routes" : "names", query.get("search") ?? "", sort, view ? { receiveRate: true } : {});
+  // The entries of the other view stay until those of this one have arrived.
+  const entries = listed.data?.every((entry) => "address" in entry === Boolean(view)) ? listed.data : undefined;
+  const names = /** @type {ListedName[] | undefined} */ (view ? undefined : entries);
+  const shown = /** @type {Route[] | undefined} */ (view ? entries : undefined)?.filter((route) => listed.search || !isReply(route));
   const isOnePage = listed.total === listed.data?.length;
   const list = { ...listed, data: shown, total: shown && isOnePage ? shown.length : listed.total };
-  useInputsInURL("routes", { search: list.search, sort });
-  const faultOf = useHopFaults();
+  useInputsInURL("routes", { view, search: list.search, sort });
+  const { directory } = useDirectory();
   const [dialog, setDialog] = useState(/** @type {Markup} */ (null));
   const picker = useRef(/** @type {HTMLInputElement | null} */ (null));
   const close = () => setDialog(null);
@@ -86,8 +84,28 @@ export function Routes({ can, status, query }) {
     if (members.total > 0 && isFromFile(r)) return soft("edit its file");
     return isConfigured(r) && [rowButton("Edit", r.pattern, () => edit(r)), rowButton("Delete", r.pattern, () => remove(r))];
   };
+  /** @type {import("../ui.js").Column<Route>[]} */
+  const columns = [
+    [
+      "Pattern",
+      (r) => [
+        html`<a href=${patternPlace(r.pattern)}>${code(r.pattern)}</a>`,
+        homeChip(r, status),
+        html`<div class="note">${r.origin}</div>`,
+      ],
+      "wide",
+    ],
+    ["Address", (r) => details(r, directory.labelOf(r)), "wide"],
+    ["Role", (r) => roleChips(r, directory.problemOfRoute(r))],
+    ["Rate", routeRate, "number"],
+    ["Matched", (r) => count(r.matched), "number"],
+    ["Accepted", (r) => !NAME.test(r.address) && count(r.outcomes.accepted), "number"],
+    ["Failed", (r) => (failedShareOf(r) || failures(r)) && [failedShareOf(r), failures(r)], "number"],
+    ["Used", (r) => r.lastUsed && soft(ago(r.lastUsed)), "number"],
+    ...actions(can("operator"), buttons),
+  ];
   return html`
-    <${Heading} title="Routes" about="Counters run since a route was added, or the router started.">
+    <${Heading} title="Routes" about=${view ? "Counters run since a route was added, or the router started." : "Open a name to change where it goes."}>
       <button type="button" aria-disabled=${storing.busy} onClick=${store}>Store</button>
       ${
         can("operator") &&
@@ -98,21 +116,14 @@ export function Routes({ can, status, query }) {
       }
     <//>
     ${failure(storing.error)}
-    ${missingMembers(list.data)}
+    ${missingMembers(list.data ?? names?.[0]?.routes)}
     ${omitted.map((sentence) => html`<p class="notice warning" role="status">Stored, but ${visible(sentence)}.</p>`)}
-    <${Listing} list=${list} what="routes" tools=${orders(sort, setSort)}>
-      ${table(list.data, routeKey, list.search ? "No route contains this text." : "The table is empty.", [
-        ["Pattern", (r) => [addressLink(r.pattern), homeChip(r, status)], "wide"],
-        ["Address", (r) => details(r, faultOf(r.address)), "wide"],
-        ["Role", roleChip],
-        ["Origin", (r) => soft(r.origin)],
-        ["Rate", routeRate, "number"],
-        ["Matched", (r) => count(r.matched), "number"],
-        ["Accepted", (r) => !NAME.test(r.address) && count(r.outcomes.accepted), "number"],
-        ["Failed", (r) => (failedShareOf(r) || failures(r)) && [failedShareOf(r), failures(r)], "number"],
-        ["Used", (r) => r.lastUsed && soft(ago(r.lastUsed)), "number"],
-        ...actions(can("operator"), buttons),
-      ])}
+    <${Listing} list=${list} what=${view ? "routes" : "names"} tools=${[choice("Show", VIEWS, view, setView), choice("Sort by", ORDERS, sort, setSort)]}>
+      ${
+        view
+          ? table(list.data, routeKey, list.search ? "No route contains this text." : "The table is empty.", columns)
+          : nameTable(names, directory, list.search ? NO_NAME : "The table is empty.", (route) => homeChip(route, status))
+      }
     <//>
     ${dialog}`;
 }

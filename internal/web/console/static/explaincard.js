@@ -1,11 +1,13 @@
+// The card that says which routes a message would take and why, and that sends a test message.
 import { useState } from "preact/hooks";
-import { url, usePoll } from "../api.js";
-import { toneOf } from "../format.js";
-import { useInputsInURL } from "../hooks.js";
-import { NAME, useExplanation } from "../lookup.js";
-import { TestMessage } from "../testmessage.js";
-import { roleChip } from "../traffic.js";
-import { addressLink, Card, chip, code, Field, failure, Heading, html, soft, typed } from "../ui.js";
+import { peerOf } from "./hopnames.js";
+import { NAME, useExplanation } from "./lookup.js";
+import { problemTone, stateWord } from "./states.js";
+import { TestMessage } from "./testmessage.js";
+import { roleChips } from "./traffic.js";
+import { addressLink, Card, chip, code, destinationLink, Field, failure, html, problemChip, soft, typed } from "./ui.js";
+
+/** @typedef {import("./directory.js").Directory} Directory */
 
 /**
  * Reads `region=eu, amount=1200, zip="01234"`. A value that is valid JSON has that type, and any other is a string.
@@ -26,14 +28,16 @@ function readProperties(text) {
   return { properties, unread: text.replace(pair, "").replaceAll(",", " ").trim() };
 }
 
-/** @param {{ hop?: string, optional?: boolean }} match @param {Explanation} explanation @param {Hop[]} hops */
-function hopView({ hop = "", optional }, explanation, hops) {
-  const dialled = hops.find((h) => hop === h.name || hop.startsWith(`${h.name}/`));
+/** @param {{ pattern: string, address: string, hop?: string, optional?: boolean }} match @param {Directory} directory @param {Markup} [role] */
+function hopView({ pattern, address, hop = "", optional }, directory, role) {
+  const route = { pattern, address, result: hop };
+  const dialled = directory.topology?.hops.find((h) => h.hop === peerOf(hop));
   const kind = hop === "null" ? "discards" : hop.startsWith("link:") ? "receiver" : "hop";
-  const state = explanation.drained?.includes(hop) ? "drained" : dialled?.state;
+  const problem = directory.problemOfRoute(route);
+  const state = dialled && chip(stateWord("hop", dialled.health), dialled.health === "connected" ? "ok" : "neutral");
   return html`
-    <div class="step hop lit ${state ? toneOf(state) : ""}">
-      <div>${soft(optional ? `${kind}, optional` : kind)}${code(hop)}${state && chip(state)}</div>
+    <div class="step hop lit ${problem ? problemTone(problem) : ""}">
+      <div>${soft(optional ? `${kind}, optional` : kind)}${destinationLink(hop, directory.labelOf(route))}${role}${problemChip(problem) ?? state}</div>
       ${dialled?.reason && html`<p class="soft">${dialled.reason}</p>`}
     </div>`;
 }
@@ -44,19 +48,21 @@ function hintsOf({ emptied, near = [] }) {
   return hints.map((hint) => html`<p class="soft">${hint}</p>`);
 }
 
-/** @param {Explanation} explanation @param {Hop[]} hops @returns {Markup} */
-function branches(explanation, hops) {
+/** @param {Explanation} explanation @param {Directory} directory @returns {Markup} */
+function branches(explanation, directory) {
   const branch = (/** @type {Match} */ m) => {
     const isLit = m.used && !m.problem;
     const remark = m.warning ?? m.problem ?? m.why ?? m.nowhere ?? m.selector ?? m.when;
     const pick = m.pick === "all" ? "" : `pick ${m.pick}, ${m.chosen ? "chosen" : "not chosen"} now`;
+    if (isLit && !remark && m.address.startsWith("link:"))
+      return html`<li class="lit">${hopView(m, directory, roleChips(m, undefined))}</li>`;
     return html`
       <li class=${isLit ? "lit" : ""}>
         <div class="step ${isLit ? "lit" : ""}">
-          <div>${soft(isLit ? "route" : "not used")}${code(m.pattern)} → ${code(m.address)}${roleChip(m)}${pick && chip(pick)}${m.mode && chip(m.mode)}</div>
+          <div>${soft(isLit ? "route" : "not used")}${code(m.pattern)} → ${code(m.address)}${roleChips(m, directory.problemOfRoute(m))}${pick && chip(pick)}${m.mode && chip(m.mode)}</div>
           ${remark && html`<p class="soft">${remark}</p>`}
         </div>
-        ${m.inner ? branches(m.inner, hops) : isLit && !NAME.test(m.hop ?? "") && html`<ul class="tree"><li class="lit">${hopView(m, explanation, hops)}</li></ul>`}
+        ${m.inner ? branches(m.inner, directory) : isLit && !NAME.test(m.hop ?? "") && html`<ul class="tree"><li class="lit">${hopView(m, directory)}</li></ul>`}
       </li>`;
   };
   const { matches, address } = explanation;
@@ -66,15 +72,15 @@ function branches(explanation, hops) {
       ${
         matches.length === 0 &&
         html`<li><div class="step">
-          <div>${chip("unrouted", "warning")} No route matches ${code(address)}</div>
+          <div>${chip("unrouted")} No route matches ${code(address)}</div>
           ${hintsOf(explanation)}
         </div></li>`
       }
     </ul>`;
 }
 
-/** Draws branches to the listeners' homes if no route matches. @param {Explanation} explanation @param {Hop[]} hops */
-function homeBranches(explanation, hops) {
+/** Draws branches to the listeners' homes if no route matches. @param {Explanation} explanation @param {Directory} directory */
+function homeBranches(explanation, directory) {
   const homes = explanation.links?.homes?.filter((home) => home.hops.length > 0) ?? [];
   if (explanation.matches.length > 0 || homes.length === 0) return null;
   const branch = (/** @type {(typeof homes)[number]} */ home) => html`
@@ -83,7 +89,7 @@ function homeBranches(explanation, hops) {
         <div>${soft("home")}${code(home.name)}</div>
         <p class="soft">for the clients of ${code(home.listener)}</p>
       </div>
-      <ul class="tree">${home.hops.map((hop) => html`<li class="lit">${hopView({ hop }, explanation, hops)}</li>`)}</ul>
+      <ul class="tree">${home.hops.map((hop) => html`<li class="lit">${hopView({ pattern: home.name, address: hop, hop }, directory)}</li>`)}</ul>
     </li>`;
   return html`
     <ul class="tree">
@@ -115,41 +121,35 @@ function linksView({ senders, receivers, standby, homes = [] }) {
       ? html`<p>At ${code(listener)}, clients are refused, because no route with mode link matches the home ${code(name)}.</p>`
       : !isClaimed && html`<p>At ${code(listener)}, unclaimed links go home (${code(name)}), to ${alternatives(hops)}</p>`;
   return html`
-    <${Card} title="Links to this address">
-      <div class="padded">
-        ${fate("Senders", senders)}${fate("Receivers", receivers)}
-        ${standby && html`<p>Standby: passed links are also attached at ${alternatives(standby)}</p>`}${homes.map(home)}
-      </div>
-    <//>`;
+    <div class="padded path">
+      ${fate("Senders", senders)}${fate("Receivers", receivers)}
+      ${standby && html`<p>Standby: passed links are also attached at ${alternatives(standby)}</p>`}${homes.map(home)}
+    </div>`;
 }
 
-/** @param {PageProps} props */
-export function Explain({ can, status, query }) {
-  const [address, setAddress] = useState(query.get("address") ?? "");
+/** @param {{ name?: string, directory: Directory, canSend: boolean, status?: Status, query: URLSearchParams }} props a wildcard has no name */
+export function ExplainCard({ name, directory, canSend, status, query }) {
+  const [address, setAddress] = useState(name ?? "");
   const [propertyText, setPropertyText] = useState(query.get("properties") ?? "");
-  useInputsInURL("explain", { address, properties: propertyText });
   const { properties, unread } = readProperties(propertyText);
   const { explanation, error } = useExplanation(address, JSON.stringify(properties), status);
-  /** @type {import("../api.js").Polled<Hop[]>} */
-  const hops = usePoll(url("hops"));
   return html`
-    <${Heading} title="Explain" about="Type an address, and see where a message for it would go." />
-    <${Card}>
+    <${Card} title=${canSend ? "Explain, or send a test message" : "Explain"} aside="Which routes a message takes, and why">
       <div class="padded fields">
-        <${Field} label="Address" placeholder="orders/eu" value=${address} onInput=${typed(setAddress)} />
+        <${Field} label="Address" value=${address} onInput=${typed(setAddress)} hint=${name === undefined && "A name that the pattern matches"} />
         <${Field} label="Properties" placeholder="region=eu, amount=1200" value=${propertyText} onInput=${typed(setPropertyText)}
           hint=${unread && `"${unread}" is ignored: write NAME=VALUE`} />
       </div>
+      ${canSend && html`<${TestMessage} address=${address} properties=${properties} />`}
       ${failure(error)}
       ${explanation?.warnings?.map((warning) => html`<p class="notice warning">${warning}</p>`)}
       ${
         explanation &&
         html`<div class="padded path">
           <div class="step lit"><div>${soft("message for")}${addressLink(explanation.address)}</div></div>
-          ${homeBranches(explanation, hops.data ?? []) ?? branches(explanation, hops.data ?? [])}
+          ${homeBranches(explanation, directory) ?? branches(explanation, directory)}
         </div>`
       }
-    <//>
-    ${explanation?.links && linksView(explanation.links)}
-    ${can("operator") && address && html`<${TestMessage} key=${address} address=${address} properties=${properties} />`}`;
+      ${explanation?.links && linksView(explanation.links)}
+    <//>`;
 }

@@ -1,0 +1,39 @@
+// The one word and the one colour of each state. StateWord in internal/admin gives routectl the same words.
+
+/** JSON tells these states of a hop apart. To an operator, they all mean that it is down. */
+const DOWN_STATES = ["away", "failed", "refused", "unreachable", "standby-down"];
+
+/** @param {string} kind the type of a problem or an entity @param {string} state as JSON has it */
+export function stateWord(kind, state) {
+  if (state === "outlier") return "failing";
+  return state === "away" || (kind === "hop" && DOWN_STATES.includes(state)) ? "down" : state;
+}
+
+/** @type {[Tone, string[]][]} */
+const TONES = [
+  ["ok", ["ok", "up", "connected", "running", "accepted", "attached"]],
+  ["warning", ["warning", "draining", "drained", "degraded", "waiting", "unrouted", "released", "modified", "unknown", "held"]],
+  ["warning", ["joining", "removed", "attaching", "moving"]],
+  ["error", ["down", "failing", "unreachable", "no-quorum", "diverged", "stalled", "silent", "blocked"]],
+  ["error", ["error", "refused", "failed", "paused", "reconnecting", "unused", "rejected", "dropped"]],
+];
+
+/** @param {string} word the state of a hop, a source, a member or a message @returns {Tone} */
+export const toneOf = (word) => TONES.find(([, words]) => words.includes(word.toLowerCase()))?.[0] ?? "neutral";
+
+/** @param {Problem} problem */
+export const problemWord = ({ type, state }) => stateWord(type, state);
+
+/**
+ * A state has its colour whatever the severity, so a route that is down is red even if other routes take its messages.
+ * @param {Problem} problem @returns {Tone}
+ */
+export const problemTone = (problem) => (toneOf(problemWord(problem)) === "error" ? "error" : problem.severity);
+
+/** Spells out the values that the API gives as the reason of an unrouted address, or of a route that is down. @param {string} reason */
+export const reasonText = (reason) =>
+  reason
+    .replace(/^not wired/i, "no route")
+    .replace(/^handler gone/i, "route removed")
+    .replace(/^nobody reads/i, "no receiver")
+    .replace(/^unreachable$/, "no connection");
