@@ -25,6 +25,13 @@ refuses resources.limits.memory=1G memory
 refuses home.url=broker:5671 url
 refuses home.ca=/ca.pem home.url
 refuses relay.secretName=keys,tls.secretName=tls 'speaks no TLS'
+refuses enabled=yes enabled
+refuses tolerations=all tolerations
+refuses podAnnotations.scrape=true podAnnotations
+refuses 'podAnnotations.router\.yaml=x' 'use config'
+for repository in f:1 r.example/f:0.8.0 r.example:5000/f:latest r.example/f@sha256:0123 r.example/f:1@sha256:0123; do
+	refuses "image.repository=$repository" image.tag
+done
 
 # The notes have a command to paste, from which a shell must read home.url unchanged.
 url="amqp://a\$(false)'b;c"

@@ -4,13 +4,14 @@
 set -euo pipefail
 out=$1
 
-# render TEMPLATE FLAG... prints a template without Helm's comments. It also drops the label of the
-# release: these folders' selectors never had it, and a selector cannot be changed.
+# render TEMPLATE FLAG... prints a template without Helm's comments. It also drops Helm's own labels,
+# and that of the release: these folders' selectors never had it, and a selector cannot be changed.
 render() {
 	local template=$1
 	shift
 	helm template fingerpost deploy/helm/fingerpost --show-only "templates/$template" "$@" |
-		sed -e '1d' -e '/^# Source: /d' -e '/^$/d' -e 's|, app.kubernetes.io/instance: "fingerpost"||'
+		sed -e '1d' -e '/^# Source: /d' -e '/^$/d' -e 's|, app.kubernetes.io/instance: "fingerpost"||' \
+			-e 's|, app.kubernetes.io/managed-by: Helm, helm.sh/chart: "[^"]*"||'
 }
 
 # write FILE saves its input.

@@ -17,8 +17,8 @@ spec:
     metadata:
       labels: {app.kubernetes.io/name: fingerpost}
       annotations:
-        prometheus.io/scrape: "true"
         prometheus.io/port: "8080"
+        prometheus.io/scrape: "true"
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false # their variables would begin with FINGERPOST_, like the router's own

@@ -15,6 +15,14 @@ storage:
   size: 5Gi
   className: "" # by default the cluster's
 
+# For the routers' pods and the relay's balancer, as in Kubernetes.
+nodeSelector: {}
+tolerations: []
+podAnnotations: {}
+
+# For the routers' pods. A constraint without a labelSelector counts this release's routers.
+topologySpreadConstraints: []
+
 # Other namespaces whose pods may connect.
 clientNamespaces: []
 

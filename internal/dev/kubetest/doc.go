@@ -4,4 +4,6 @@
 // chart_test.go.
 //
 // Each test has a Kubernetes namespace of its own, which enforces the pod security level restricted.
+//
+// The tests with the build tag heavy need no node. They render the chart, and "make interop" runs them.
 package kubetest

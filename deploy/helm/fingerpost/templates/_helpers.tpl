@@ -12,13 +12,41 @@ for that ends with a hash, so that two releases still differ.
 {{- end }}
 {{- end }}
 
-{{/* The labels of the routers' resources. They are also selectors, and so must never change. */}}
+{{/* The labels of the routers' pods. They are selectors, and so must never change. */}}
 {{- define "fingerpost.labels" -}}
 {app.kubernetes.io/name: fingerpost, app.kubernetes.io/instance: {{ quote .Release.Name }}}
 {{- end }}
 
 {{- define "fingerpost.relayLabels" -}}
 {app.kubernetes.io/name: fingerpost-relay, app.kubernetes.io/instance: {{ quote .Release.Name }}}
+{{- end }}
+
+{{/*
+The labels of a resource itself: (list $ SELECTOR). The chart's version is not among a pod's labels,
+so that it alone restarts no pod.
+*/}}
+{{- define "fingerpost.resourceLabels" -}}
+{{- $root := first . }}
+{{- $chart := print $root.Chart.Name "-" $root.Chart.Version | replace "+" "_" | trunc 63 | trimAll "-_." }}
+{{- last . | trimSuffix "}" }}, app.kubernetes.io/managed-by: {{ $root.Release.Service }}, helm.sh/chart: {{ quote $chart }}}
+{{- end }}
+
+{{/* The keys of a pod's spec that choose its node. */}}
+{{- define "fingerpost.placement" -}}
+{{- range $key := list "nodeSelector" "tolerations" }}
+{{- with get $.Values $key }}
+{{- dict $key . | toYaml | nindent 6 }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "fingerpost.image" -}}
+{{- $repository := .Values.image.repository }}
+{{- /* A repository that ends with @sha256 takes a digest as its tag. */}}
+{{- if regexMatch ":[^/@]*$" $repository }}
+{{- fail (printf "image.repository is %s, which ends with a tag or a digest: put that into image.tag" $repository) }}
+{{- end }}
+{{- $repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}
 
 {{/* The peers of a network policy that may connect as clients. */}}
@@ -54,6 +82,20 @@ it can get a home later without a change of its members' addresses.
 {{- mul (regexFind "[0-9]+" $limit) (ternary 1024 1 (hasSuffix "Gi" $limit)) }}
 {{- end }}
 
+{{/*
+The alerts, with the release's job and namespace in each selector. A selector in the file either names
+the job, or has a metric that begins with fingerpost_.
+*/}}
+{{- define "fingerpost.alerts" -}}
+{{- $name := include "fingerpost.name" . }}
+{{- $scope := printf "job=%q, namespace=%q" $name .Release.Namespace }}
+{{- $rules := .Files.Get "files/alerts.yaml" | replace `job="fingerpost"` $scope }}
+{{- $rules = regexReplaceAll `\b(fingerpost_\w+)\{` $rules (print "${1}{" $scope ", ") }}
+{{- $rules = regexReplaceAll `\b(fingerpost_\w+)([^\w{])` $rules (print "${1}{" $scope "}${2}") }}
+{{- $rules | replace "the job fingerpost" (print "the job " $name) | trim }}
+{{- end }}
+
 {{- define "fingerpost.monitoringLabels" -}}
-{{ merge (include "fingerpost.labels" . | fromYaml) (default dict .Values.monitoring.labels) | toYaml }}
+{{- $labels := include "fingerpost.resourceLabels" (list . (include "fingerpost.labels" .)) }}
+{{- merge (fromYaml $labels) (default dict .Values.monitoring.labels) | toYaml }}
 {{- end }}

@@ -32,14 +32,14 @@ metadata:
   labels:
     {{- include "fingerpost.monitoringLabels" . | nindent 4 }}
 spec:
-  {{- .Files.Get "files/alerts.yaml" | replace `job="fingerpost"` (printf "job=%q" $name) | replace "the job fingerpost" (print "the job " $name) | trim | nindent 2 }}
+  {{- include "fingerpost.alerts" . | nindent 2 }}
 ---
 # Lets Prometheus reach the routers' HTTP port.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ $name }}-monitoring
-  labels: {{ $labels }}
+  labels: {{ include "fingerpost.resourceLabels" (list . $labels) }}
 spec:
   podSelector:
     matchLabels: {{ $labels }}

@@ -5,7 +5,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
-  labels: {{ $labels }}
+  labels: {{ include "fingerpost.resourceLabels" (list . $labels) }}
 spec:
   maxUnavailable: 1
   selector:
@@ -16,7 +16,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ $name }}
-  labels: {{ $labels }}
+  labels: {{ include "fingerpost.resourceLabels" (list . $labels) }}
 spec:
   podSelector:
     matchLabels: {{ $labels }}

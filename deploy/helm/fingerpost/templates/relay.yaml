@@ -11,7 +11,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}-relay
-  labels: {{ $labels }}
+  labels: {{ include "fingerpost.resourceLabels" (list . $labels) }}
 data:
   haproxy.cfg: |
     {{- $config | nindent 4 }}
@@ -20,7 +20,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ $name }}-relay
-  labels: {{ $labels }}
+  labels: {{ include "fingerpost.resourceLabels" (list . $labels) }}
 spec:
   replicas: 1 # Two would not share their choices.
   strategy: {type: Recreate}
@@ -29,8 +29,9 @@ spec:
   template:
     metadata:
       labels: {{ $labels }}
-      annotations: {checksum/config: "{{ sha256sum $config }}"}
+      annotations: {{ merge (dict "checksum/config" (sha256sum $config)) (default dict .Values.podAnnotations) | toJson }}
     spec:
+      {{- include "fingerpost.placement" . }}
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets:
         {{- range . }}
@@ -73,7 +74,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-relay
-  labels: {{ $labels }}
+  labels: {{ include "fingerpost.resourceLabels" (list . $labels) }}
 spec:
   selector: {{ $labels }}
   ports:
@@ -84,7 +85,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ $name }}-relay
-  labels: {{ $labels }}
+  labels: {{ include "fingerpost.resourceLabels" (list . $labels) }}
 spec:
   podSelector:
     matchLabels: {{ $labels }}

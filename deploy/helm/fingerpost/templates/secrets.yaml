@@ -13,7 +13,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: {{ $name }}
-  labels: {{ include "fingerpost.labels" $ }}
+  labels: {{ include "fingerpost.resourceLabels" (list $ (include "fingerpost.labels" $)) }}
   annotations:
     helm.sh/hook: pre-install,pre-upgrade
 data:

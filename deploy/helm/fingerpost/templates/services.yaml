@@ -6,7 +6,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
-  labels: {{ $labels }}
+  labels: {{ include "fingerpost.resourceLabels" (list . $labels) }}
 spec:
   selector: {{ $labels }}
   ports:
@@ -23,7 +23,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-members
-  labels: {{ $labels }}
+  labels: {{ include "fingerpost.resourceLabels" (list . $labels) }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true

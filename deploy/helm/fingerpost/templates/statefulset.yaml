@@ -5,6 +5,16 @@
 {{- $managePort := include "fingerpost.managePort" . }}
 {{- $tls := .Values.tls.secretName }}
 {{- $probe := ternary "port: http" "port: http, scheme: HTTPS" (empty $tls) }}
+{{- $annotations := dict "prometheus.io/scrape" "true" "prometheus.io/port" "8080" }}
+{{- if $tls }}
+{{- $_ := set $annotations "prometheus.io/scheme" "https" }}
+{{- end }}
+{{- range $key, $value := .Values.podAnnotations }}
+{{- if eq $key "router.yaml" }}
+{{- fail "podAnnotations cannot set router.yaml, which holds the routers' configuration: use config" }}
+{{- end }}
+{{- $_ := set $annotations $key $value }}
+{{- end }}
 {{- /* Each of these secrets is mounted at /etc/fingerpost-KEY. */}}
 {{- $secrets := dict
   "nats" (.Values.nats.secretName | default (print $name "-nats"))
@@ -18,7 +28,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
-  labels: {{ $labels }}
+  labels: {{ include "fingerpost.resourceLabels" (list . $labels) }}
 spec:
   serviceName: {{ $name }}-members
   replicas: {{ .Values.members }}
@@ -32,11 +42,7 @@ spec:
     metadata:
       labels: {{ $labels }}
       annotations:
-        prometheus.io/scrape: "true"
-        prometheus.io/port: "8080"
-        {{- if $tls }}
-        prometheus.io/scheme: https
-        {{- end }}
+        {{- toYaml $annotations | nindent 8 }}
         {{- /*
         The configuration is part of the pod, so a pod that a rollout has not reached keeps its own,
         even if its container restarts. Helm would overwrite or delete a ConfigMap at once.
@@ -46,7 +52,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false # their variables would begin with FINGERPOST_, like the router's own
-      terminationGracePeriodSeconds: 45 # more than preStop, shutdownSpread and shutdownGrace together
+      terminationGracePeriodSeconds: {{ include "fingerpost.gracePeriod" . }} # more than preStop, shutdownSpread and shutdownGrace together
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets:
         {{- range . }}
@@ -60,6 +66,15 @@ spec:
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
+      {{- include "fingerpost.placement" . }}
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints:
+        {{- /* Without a labelSelector, a constraint would count no pod. */}}
+        {{- $selector := dict "labelSelector" (dict "matchLabels" (fromYaml $labels)) }}
+        {{- range . }}
+        - {{ if hasKey . "labelSelector" }}{{ toJson . }}{{ else }}{{ merge (deepCopy .) $selector | toJson }}{{ end }}
+        {{- end }}
+      {{- end }}
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -70,7 +85,7 @@ spec:
                   matchLabels: {{ $labels }}
       containers:
         - name: router
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          image: "{{ include "fingerpost.image" . }}"
           imagePullPolicy: IfNotPresent
           args: [--config, /etc/fingerpost/router.yaml]
           env:
@@ -79,7 +94,7 @@ spec:
             - name: FINGERPOST_ADVERTISE
               value: {{ $scheme }}://$(FINGERPOST_NAME).{{ $name }}-members:{{ $managePort | default $port }}
             - name: GOMEMLIMIT # leaves space for the table and NATS, which limits.memory does not count
-              value: {{ div (mul (include "fingerpost.memory" .) 900) 1024 }}MiB
+              value: {{ include "fingerpost.goMemory" . }}MiB
             {{- with $managePort }}
             - name: ROUTECTL_URL # for kubectl exec
               value: {{ $scheme }}://localhost:{{ . }}
@@ -110,6 +125,10 @@ spec:
           lifecycle:
             preStop: # the Service stops sending new clients before the listeners close
               sleep: {seconds: 5}
+          {{- /* Helm prints no notes for a dependency, or with helm template. */}}
+          {{- with include "fingerpost.memoryWarning" . }}
+          # {{ . }}
+          {{- end }}
           resources:
             {{- $resources := deepCopy .Values.resources }}
             {{- merge $resources (dict "requests" (pick $resources.limits "memory")) | toYaml | nindent 12 }}
@@ -146,7 +165,7 @@ spec:
           secret: {secretName: {{ quote $secret }}, defaultMode: 0440}
         {{- end }}
         - name: spool
-          emptyDir: {sizeLimit: 5Gi} # more than limits.spool
+          emptyDir: {sizeLimit: {{ include "fingerpost.spoolSize" . }}} # more than limits.spool
   volumeClaimTemplates:
     - metadata: {name: state}
       spec:
