@@ -28,7 +28,7 @@ jobs:
           node-version: 22
       - name: Install the tool that unpacks micromamba
         run: apt-get update -qq && apt-get install -y -qq --no-install-recommends bzip2
-      - uses: mamba-org/setup-micromamba@v2 # RabbitMQ and Python 3.12 come from conda-forge.
+      - uses: mamba-org/setup-micromamba@v3 # RabbitMQ and Python 3.12 come from conda-forge.
         with:
           init-shell: none
       - run: .ci/run

@@ -30,7 +30,7 @@ jobs:
           go-version: "1.26"
           check-latest: true
           cache: false # Nothing that another run has built goes into a release.
-      - uses: mamba-org/setup-micromamba@v2 # Helm and Syft come from conda-forge.
+      - uses: mamba-org/setup-micromamba@v3 # Helm and Syft come from conda-forge.
         with:
           init-shell: none
 
@@ -55,15 +55,15 @@ jobs:
           cd dist
           sha256sum --check SHA256SUMS
 
-      - uses: docker/setup-buildx-action@v3
-      - uses: docker/login-action@v3 # Helm uses this login too.
+      - uses: docker/setup-buildx-action@v4
+      - uses: docker/login-action@v4 # Helm uses this login too.
         with:
           registry: ghcr.io
           username: ${{ github.actor }}
           password: ${{ github.token }}
       - name: Build and push the image
         id: image
-        uses: docker/build-push-action@v6
+        uses: docker/build-push-action@v7
         with:
           context: .
           file: deploy/Dockerfile
@@ -76,7 +76,9 @@ jobs:
       - name: Push the chart
         run: .tools/deploy-tools/bin/helm push "dist/fingerpost-$VERSION.tgz" "oci://$IMAGE/charts"
 
+      # Most of GitHub's plans have attestations only for public repositories.
       - name: Attest the image's provenance
+        if: ${{ !github.event.repository.private }}
         uses: actions/attest-build-provenance@v3
         with:
           subject-name: ${{ env.IMAGE }}
@@ -84,6 +86,7 @@ jobs:
           push-to-registry: true
       - name: Attest the files' provenance
         id: provenance
+        if: ${{ !github.event.repository.private }}
         uses: actions/attest-build-provenance@v3
         with:
           subject-checksums: dist/SHA256SUMS
@@ -93,5 +96,7 @@ jobs:
           GH_TOKEN: ${{ github.token }}
           PROVENANCE: ${{ steps.provenance.outputs.bundle-path }}
         run: |
-          cp "$PROVENANCE" dist/provenance.sigstore.json
+          if [ -n "$PROVENANCE" ]; then
+            cp "$PROVENANCE" dist/provenance.sigstore.json
+          fi
           gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --title "Fingerpost $VERSION" --notes-file "$RUNNER_TEMP/notes.md"
