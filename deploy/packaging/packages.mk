@@ -36,7 +36,7 @@ build_programs = \
 
 write_checksums = cd "$(DIST)"; sha256sum fingerpost[_-]* >SHA256SUMS
 
-.PHONY: dist deb sbom test-packages package-tools monitoring
+.PHONY: dist deb sbom test-packages package-tools monitoring release-check
 
 ##@ Packages
 
@@ -74,6 +74,13 @@ sbom: ## a software bill of materials for each archive in dist/, as SPDX
 			--source-name fingerpost --source-version $(package_version) --output "spdx-json=$${archive%.tar.gz}.spdx.json"; \
 	done; \
 	$(write_checksums)
+
+# A result holds only for the same values of these variables, so that a shortened run does not stand for a whole one.
+release_settings = RELEASE SIM COMPARE FUZZTIME KUBERUN SEED SCENARIO TREE COMPAREFLAGS
+
+release-check: export SETTINGS = $(foreach name,$(release_settings),$(name)=$($(name)))
+release-check: ## all checks of a release in turn, or PARTS='lint test'; skips those that have passed, and ends with a table
+	@deploy/packaging/release-check.sh $(PARTS)
 
 DEBIAN_ROOT   ?= $(CURDIR)/.tools/debian
 DEBIAN_MIRROR ?=
