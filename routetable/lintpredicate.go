@@ -9,7 +9,7 @@ import (
 // warnPredicate appends the warnings about a route's when and selector.
 func warnPredicate(dst []Warning, r *Route) []Warning {
 	if r.When != "" {
-		if err := checkRepeats(r.compiled.when); err != nil {
+		if err := checkSymbols(r.compiled.when); err != nil {
 			dst = append(dst, warning(r, err.What+", so each message may take seconds: "+err.Hint))
 		}
 	}
@@ -19,15 +19,15 @@ func warnPredicate(dst []Warning, r *Route) []Warning {
 	return dst
 }
 
-func checkRepeats(w *When) *RefusedError {
-	n := predicate.Repeated(w)
-	if n <= predicate.MaxRepeated {
+func checkSymbols(w *When) *RefusedError {
+	n := predicate.Symbols(w)
+	if n <= predicate.MaxSymbols {
 		return nil
 	}
 	return &RefusedError{
-		What:  fmt.Sprintf("the counted repeats of the when stand for %d symbols, and the limit is %d", n, predicate.MaxRepeated),
+		What:  fmt.Sprintf("the regular expressions of the when stand for %d symbols, and the limit is %d", n, predicate.MaxSymbols),
 		Where: "when",
-		Hint:  "write + or * in place of a repeat such as {1,1000}",
+		Hint:  "shorten them, and write + or * in place of a repeat such as {1,1000}",
 	}
 }
 
@@ -42,7 +42,7 @@ func (s *Snapshot) CheckWhen(r *Route) error {
 	if err != nil {
 		return nil // The edit itself reports the mistake, with its place.
 	}
-	refused := checkRepeats(w)
+	refused := checkSymbols(w)
 	if refused == nil {
 		return nil
 	}

@@ -25,8 +25,9 @@ func failureOf(t *testing.T, core *admin.Core, operation string, body any) (text
 	return text
 }
 
-func TestOnlyANewWhenIsRefusedForItsRepeats(t *testing.T) {
-	when := func(times int) string { return `Property("k", "{` + strings.Repeat("(a{1,1000})", times) + `}")` }
+func TestOnlyANewWhenIsRefusedForItsSymbols(t *testing.T) {
+	when := func(times int) string { return `Property("k", "{` + strings.Repeat("a{1,1000}b", times) + `}")` }
+	stars := func(times int) string { return `Property("k", "{` + strings.Repeat(".*", times) + `}")` }
 	route := func(pattern, when string) wire.Map {
 		return wire.Map{{Key: "pattern", Value: pattern}, {Key: "address", Value: "null"}, {Key: "when", Value: when}}
 	}
@@ -34,7 +35,7 @@ func TestOnlyANewWhenIsRefusedForItsRepeats(t *testing.T) {
 	stored := routetable.NewRoute("old", "null")
 	stored.When = when(1000)
 	change, err := core.Do(anAdmin, admin.Add{Route: stored, Columns: routetable.ColWhen})
-	if err != nil || len(change.Warnings) != 1 || !strings.Contains(change.Warnings[0].What, "1000000 symbols") {
+	if err != nil || len(change.Warnings) != 1 || !strings.Contains(change.Warnings[0].What, "1001000 symbols") {
 		t.Fatalf("the table has answered %v, with the warnings %v", err, change.Warnings)
 	}
 	for _, c := range []struct {
@@ -42,8 +43,11 @@ func TestOnlyANewWhenIsRefusedForItsRepeats(t *testing.T) {
 		body      wire.Map
 		isRefused bool
 	}{
-		{"ADD", route("a", when(10)), false},
-		{"ADD", route("b", when(11)), true},
+		{"ADD", route("a", when(1)), false},
+		{"ADD", route("b", when(2)), true},
+		{"ADD", route("c", stars(1000)), false},
+		{"ADD", route("b", stars(1001)), true},
+		{"ADD", route("b", stars(600)+" || "+stars(600)), true},
 		{"ADD", route("b", `Path("/{x:`+strings.Repeat("a{1000}", 11)+`}")`), true},
 		{"SET", route("a", when(1000)), true},
 		{"REPLACE", route("old", when(999)), true},
@@ -51,7 +55,7 @@ func TestOnlyANewWhenIsRefusedForItsRepeats(t *testing.T) {
 		{"APPLY", wire.Map{{Key: "ops", Value: wire.List{append(route("b", when(11)), wire.KV{Key: "operation", Value: "ADD"})}}}, true},
 	} {
 		got := failureOf(t, core, c.operation, c.body)
-		if strings.Contains(got, "the limit is 10000") != c.isRefused || (got != "") != c.isRefused {
+		if strings.Contains(got, "the limit is 2000") != c.isRefused || (got != "") != c.isRefused {
 			t.Errorf("%s %.60v: got %q", c.operation, c.body, got)
 		}
 	}

@@ -109,7 +109,7 @@ func TestBadRequestsSayWhatIsWrongAndChangeNothing(t *testing.T) {
 		{405, "PUT routes", "{}", "GET, POST"},
 		{413, "POST routes", "[" + strings.Repeat("{},", 200_000) + "{}]", "more than 200000 maps"},
 		{400, "POST routes", `{"pattern": "\"` + strings.Repeat("{", 200_001) + `"}`, "address: missing"},
-		{400, "PUT table", "a --> null ; when=\"Property(`k`, `{" + strings.Repeat("a{1000}", 11) + "}`)\"", "the limit is 10000"},
+		{400, "PUT table", "a --> null ; when=\"Property(`k`, `{" + strings.Repeat("a{1000}", 11) + "}`)\"", "the limit is 2000"},
 		{413, "POST session", `{"user": "` + strings.Repeat("x", maxLoginBytes) + `"}`, "more than"},
 	} {
 		r.want(c.status, c.target, c.body).wantContains(c.says)
