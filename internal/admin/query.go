@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"iter"
 	"math"
 	"slices"
@@ -18,8 +19,8 @@ const (
 
 // handleQuery answers with a list of attribute values for each entity of a type, or of all types.
 // The answer's property snapshot is the token for the next page, and total is the number of
-// entities. A page may be shorter than requested. The arguments pattern, origin and space filter
-// the routes.
+// entities. A page may be shorter than requested. The arguments pattern, prefix, origin, space
+// and search filter the routes.
 func (c *Core) handleQuery(caller Caller, q request) (answer, error) {
 	if err := caller.may(RoleViewer, "QUERY"); err != nil {
 		return answer{}, err
@@ -42,7 +43,7 @@ func (c *Core) handleQuery(caller Caller, q request) (answer, error) {
 	default:
 		return answer{}, refuse(StatusBadRequest, "QUERY: the body must be a map with attributeNames, got %s", kindOf(b))
 	}
-	for _, name := range []string{"entityType", "offset", "count", "snapshot", "pattern", "origin", "space"} {
+	for _, name := range []string{"entityType", "offset", "count", "snapshot", "pattern", "prefix", "origin", "space", "search"} {
 		if _, there := q.properties[name]; !there && body[name] != nil {
 			q.properties[name] = body[name]
 		}
@@ -70,7 +71,12 @@ func (c *Core) handleQuery(caller Caller, q request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	routes, err := routesAsked(h.snapshot, q.properties)
+	var routes asked
+	if q.properties.has("prefix") || q.properties.has("search") {
+		routes, err = routesSearched(caller, h.snapshot, q.properties)
+	} else {
+		routes, err = routesAsked(h.snapshot, q.properties)
+	}
 	if err != nil {
 		return answer{}, err
 	}
@@ -100,13 +106,9 @@ type asked struct {
 // routesAsked returns the routes that match the request's pattern, origin and space, or all routes
 // if it names none.
 func routesAsked(s *routetable.Snapshot, properties args) (asked, error) {
-	f := RouteFilter{OfPattern: properties.has("pattern")}
-	for name, field := range map[string]*string{"pattern": &f.Pattern, "origin": &f.Origin, "space": &f.Space} {
-		text, err := properties.text(name)
-		if err != nil {
-			return asked{}, err
-		}
-		*field = text
+	f, err := filterAsked(properties)
+	if err != nil {
+		return asked{}, err
 	}
 	if f == (RouteFilter{}) {
 		return asked{snapshot: s, count: s.Len(), from: s.RoutesFrom}, nil
@@ -118,6 +120,40 @@ func routesAsked(s *routetable.Snapshot, properties args) (asked, error) {
 	}
 	n, from := s.Where(f.Takes)
 	return asked{snapshot: s, count: n, from: from}, nil
+}
+
+// routesSearched is routesAsked for a request that also has the prefix of a pattern, or a search. Both
+// are compared with what the caller may see, so that they reveal no reply address and no password.
+func routesSearched(caller Caller, s *routetable.Snapshot, properties args) (asked, error) {
+	f, filterErr := filterAsked(properties)
+	prefix, prefixErr := properties.text("prefix")
+	text, textErr := properties.text("search")
+	if err := cmp.Or(filterErr, prefixErr, textErr); err != nil {
+		return asked{}, err
+	}
+	search := routetable.Search{Text: text, Masked: caller.masksLogins()}
+	search.Takes = func(pattern, origin string) bool {
+		return f.Takes(pattern, origin) && strings.HasPrefix(caller.ShownText(pattern), prefix)
+	}
+	_, n := s.Search(search, 0, 0)
+	from := func(i int) iter.Seq[*routetable.Route] {
+		page, _ := s.Search(search, i, maxPageRows)
+		return slices.Values(page)
+	}
+	return asked{snapshot: s, count: n, from: from}, nil
+}
+
+// filterAsked reads a request's pattern, origin and space.
+func filterAsked(properties args) (RouteFilter, error) {
+	f := RouteFilter{OfPattern: properties.has("pattern")}
+	for name, field := range map[string]*string{"pattern": &f.Pattern, "origin": &f.Origin, "space": &f.Space} {
+		text, err := properties.text(name)
+		if err != nil {
+			return RouteFilter{}, err
+		}
+		*field = text
+	}
+	return f, nil
 }
 
 // RouteFilter selects the routes of a QUERY.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -17,10 +18,30 @@ import (
 // completeWithin is how long a press of Tab may wait for the router.
 const completeWithin = time.Second
 
-// completer returns what a route offers for an argument, or "". argv holds the arguments before it.
-type completer func(route *routetable.Route, argv []string) string
+// completer completes one argument. The zero value offers nothing. argv holds the earlier arguments.
+type completer struct {
+	// narrow returns a filter that passes at least the routes whose offer begins with typed.
+	narrow func(argv []string, typed string) filter
+	// offer returns what a route offers, or "".
+	offer func(route *routetable.Route, argv []string) string
+}
 
-func offerNothing(*routetable.Route, []string) string { return "" }
+// narrowByPrefix stops at a %, because the pattern of such a name has a backslash before it.
+func narrowByPrefix(_ []string, typed string) filter {
+	prefix, _, _ := strings.Cut(typed, "%")
+	return filter{prefix: prefix}
+}
+
+func narrowByPattern(argv []string, _ string) filter {
+	return filter{RouteFilter: admin.RouteFilter{OfPattern: true, Pattern: argv[0]}}
+}
+
+// narrowByHost searches for the host alone, because an address may have a login, and the default port.
+func narrowByHost(_ []string, typed string) filter {
+	_, host, _ := strings.Cut(typed, "://")
+	host, _, _ = strings.Cut(host, ":")
+	return filter{search: host}
+}
 
 func offerPattern(route *routetable.Route, _ []string) string { return route.Pattern }
 
@@ -49,21 +70,28 @@ func offerHop(route *routetable.Route, _ []string) string {
 // completersOf returns a completer for each argument of a command. The last one serves all further
 // arguments. The result is nil if the arguments are not from the table.
 func completersOf(command string) []completer {
+	var (
+		nothing    = completer{}
+		name       = completer{narrowByPrefix, offerName}
+		pattern    = completer{narrowByPrefix, offerPattern}
+		ownAddress = completer{narrowByPattern, offerOwnAddress}
+		hop        = completer{narrowByHost, offerHop}
+	)
 	switch command {
 	case "explain", "recv", "send":
-		return []completer{offerName, offerNothing}
+		return []completer{name, nothing}
 	case "delete-pattern", "history", "list", "survey", "trace", "undo":
-		return []completer{offerPattern, offerNothing}
+		return []completer{pattern, nothing}
 	case "delete", "set":
-		return []completer{offerPattern, offerOwnAddress, offerNothing}
+		return []completer{pattern, ownAddress, nothing}
 	case "add", "canary", "insert", "replace":
-		return []completer{offerPattern, offerHop, offerNothing}
+		return []completer{pattern, hop, nothing}
 	case "move", "replace-all", "split":
-		return []completer{offerPattern, offerHop}
+		return []completer{pattern, hop}
 	case "drain", "undrain":
-		return []completer{offerHop, offerNothing}
+		return []completer{hop, nothing}
 	case "retire":
-		return []completer{offerHop, offerHop, offerNothing}
+		return []completer{hop, hop, nothing}
 	}
 	return nil
 }
@@ -75,9 +103,12 @@ func (r *run) completeFromTable(c *cobra.Command) {
 		return
 	}
 	c.ValidArgsFunction = func(c *cobra.Command, argv []string, typed string) (words []cobra.Completion, _ cobra.ShellCompDirective) {
-		offer := completers[min(len(argv), len(completers)-1)]
-		for _, x := range r.rowsToComplete(c) {
-			word := offer(x.Route, argv)
+		argument := completers[min(len(argv), len(completers)-1)]
+		if argument.offer == nil {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		for _, x := range r.rowsToComplete(c, argument.narrow(argv, typed)) {
+			word := argument.offer(x.Route, argv)
 			if isSafeToOffer(word) && strings.HasPrefix(word, typed) && !strings.HasPrefix(x.Pattern, "$") {
 				words = append(words, word)
 			}
@@ -122,19 +153,20 @@ func repairFishCompletion(root *cobra.Command) {
 	}
 }
 
-// rowsToComplete returns the routes, or none if that fails or takes too long. A message would garble
-// the line that the user is typing.
-func (r *run) rowsToComplete(c *cobra.Command) []row {
+// rowsToComplete returns the routes that pass f, or none if that fails or takes too long. A message
+// would garble the line that the user is typing.
+func (r *run) rowsToComplete(c *cobra.Command, f filter) []row {
 	if r.checkFlags(c) != nil || r.passwordFile == "-" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(c.Context(), completeWithin)
 	defer cancel()
+	f.isBrief = true
 	found := make(chan []row, 1)
 	go func() { // Nobody waits for it, since closing a connection to a silent router takes seconds.
 		var rows []row
 		if ed, err := r.editor(ctx, true); err == nil {
-			rows, _ = ed.rows(ctx, filter{isBrief: true})
+			rows, _ = ed.rows(ctx, f)
 			ed.close()
 		}
 		found <- rows

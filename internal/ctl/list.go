@@ -24,6 +24,10 @@ type filter struct {
 	counted  bool // also fetch their counters, and the rest of their standing
 
 	coversCluster bool // also fetch their figures at the other members
+
+	// prefix and search only shorten a router's answer, so the caller must still check each route.
+	prefix string // of the pattern
+	search string // see routetable.Search
 }
 
 func (f filter) takes(x *routetable.Route) bool { return f.Takes(x.Pattern, originOf(x)) }

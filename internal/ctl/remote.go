@@ -389,7 +389,7 @@ func (t *remote) rows(ctx context.Context, f filter) ([]row, error) {
 		properties: map[string]any{"entityType": "route", "count": int32(pageRows)},
 	}
 	// An older router ignores these filters, so they are applied again below.
-	for name, value := range map[string]string{"pattern": f.Pattern, "origin": f.Origin, "space": f.Space} {
+	for name, value := range map[string]string{"pattern": f.Pattern, "origin": f.Origin, "space": f.Space, "prefix": f.prefix, "search": f.search} {
 		if value != "" || (name == "pattern" && f.OfPattern) {
 			q.properties[name] = text(value)
 		}
