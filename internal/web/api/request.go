@@ -137,12 +137,39 @@ func (c *call) decode(v any, limit int64) error {
 	return admin.Refuse(http.StatusBadRequest, "read the body as JSON: %v", err)
 }
 
+// An item of a list takes as little as two bytes of JSON, and over a hundred while it is decoded. The
+// largest APPLY, with a few addresses in each command, stays within these limits.
+const (
+	maxEntries = 200_000   // of one list or object
+	maxItems   = 1_000_000 // of all lists together
+)
+
+// maxDepth is the nesting beyond which encoding/json refuses a text, before it decodes any of it.
+const maxDepth = 10_000
+
+// container is a list or an object whose end checkValues has not reached.
+type container struct {
+	isList  bool
+	entries int
+}
+
 // checkValues refuses a JSON text with more values than a request may have. It counts the marks that
 // precede a value, so the text need not be valid.
 func checkValues(text []byte) error {
 	budget := admin.BodyBudget()
 	isInString := false
-	for i := 0; i < len(text); i++ {
+	var open []container
+	var items, longest int
+	countEntry := func() {
+		inner := &open[len(open)-1]
+		inner.entries++
+		longest = max(longest, inner.entries)
+		if inner.isList {
+			items++
+		}
+		budget.Values--
+	}
+	for i := 0; i < len(text) && len(open) <= maxDepth; i++ {
 		switch c := text[i]; {
 		case c == '"':
 			isInString = !isInString
@@ -151,15 +178,29 @@ func checkValues(text []byte) error {
 		case isInString:
 		case c == '{':
 			budget.Maps--
-			budget.Values--
-		case c == '[', c == ',', c == ':':
+			open = append(open, container{})
+			countEntry()
+		case c == '[':
+			open = append(open, container{isList: true})
+			countEntry()
+		case len(open) == 0: // The decoder reports a stray mark.
+		case c == '}', c == ']':
+			open = open[:len(open)-1]
+		case c == ',':
+			countEntry()
+		case c == ':':
 			budget.Values--
 		}
+	}
+	if !budget.IsExceeded() && (longest > maxEntries || items > maxItems) {
+		return admin.Refuse(http.StatusRequestEntityTooLarge,
+			"the body has more than %d entries in one list or object, or %d in all lists: make a large change by PUT %stable",
+			maxEntries, maxItems, Prefix)
 	}
 	return admin.CheckBudget(budget)
 }
 
-// readArguments adds// readArguments adds the members of the JSON body, if there is one, to the call's arguments.
+// readArguments adds the members of the JSON body, if there is one, to the call's arguments.
 func (c *call) readArguments() error {
 	var members map[string]any
 	if err := c.decode(&members, maxJSONBytes); err != nil {
