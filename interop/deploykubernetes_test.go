@@ -193,6 +193,7 @@ func TestDeployedByHelm(t *testing.T) {
 		want            []string // in router.yaml
 	}{
 		{"2024", "relay.yaml", []string{"keys: /etc/fingerpost-relay/keys.json"}},
+		{"placed", "placed.yaml", []string{"shutdownSpread: 1m", "spool: 20GiB"}},
 		{"east.example", "home.yaml", []string{"home: MAIN", "routes: []"}},
 		{strings.Repeat("a", 53), "secure.yaml", []string{"trustLoopback: true", "memory: 1024MiB", "connections: 1000000", "login: client\n  passwordFile", "new.example"}},
 	} {
