@@ -60,7 +60,7 @@ func TestThePagesInChromium(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	p := start(t, "chromium", nodeProgram, "pages/look.mjs", "--url", "http://"+page+"/topology", "--until", "route removed")
+	p := start(t, "chromium", nodeProgram, "pages/look.mjs", "--url", "http://"+page+"/topology", "--until", "route removed · 1")
 	first := p.look()
 	first.wantBoxes(t, "Mail <b>", "SendMail | request · more than one handler", "link:backup | no receiver", "relay:acme/sum", "acme | relay 127.0.0.1", "receiver", "Lost | no route · 1")
 	if first.Edges < 4 {

@@ -49,7 +49,7 @@ await withConsole(url, async (page) => {
   const shoot = (/** @type {string} */ name) => screenshots && page.screenshot({ path: `${screenshots}/${name}.png`, fullPage: true });
 
   for (const name of [canary, passed, "audit → link:"])
-    await page.locator(".problems li").filter({ hasText: name }).getByText(REJECTION.description).waitFor();
+    await page.locator(".problems li").filter({ hasText: name }).getByText(REJECTION.description).first().waitFor();
   await firstRow(stable);
   assert.equal(await row("tenant/").count(), 0, "an idle route is among the busiest");
 

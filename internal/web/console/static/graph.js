@@ -2,7 +2,7 @@
 import { isWorker, membersNote, receiversLabel } from "./directory.js";
 import { backlog, count, plural, sendRateOf } from "./format.js";
 import { useRates } from "./hooks.js";
-import { peerOf, readable } from "./hopnames.js";
+import { normalise, peerOf, readable } from "./hopnames.js";
 import { NAME } from "./lookup.js";
 import { destinationPlace, literalOf, namePlace, patternPlace } from "./places.js";
 import { problemTone, problemWord, reasonText, stateWord } from "./states.js";
@@ -235,13 +235,13 @@ class Builder {
     const hop = this.t.hops.find((h) => h.hop === peerOf(address));
     const unknownState = this.t.unread.includes(address) ? "no receiver" : address === "null" ? "discards" : "";
     const state = hop ? stateWord("hop", hop.health) : unknownState;
-    const target = address.slice(peerOf(address).length);
+    const target = normalise(address).slice(peerOf(address).length + 1);
     const notes = [
       state === "connected" ? "" : state,
       label && hop ? hop.hop : "",
       ...(hop ? [...backlog(hop.outbound), hop.reason ?? ""] : []),
     ];
-    const title = label ? `${label}${hop && target ? ` ${target}` : ""}` : address;
+    const title = label ? [label, hop && target !== label && target].filter(Boolean).join(" · ") : address;
     const node = this.node(HOPS, address, title, notes, state === "connected" ? "ok" : "neutral");
     node.href = destinationPlace(address);
     return node;
@@ -302,7 +302,9 @@ class Builder {
       if (node.column !== NAMES) continue;
       if (!routed.has(node)) node.note ||= "no receiver";
       else if (node.rate > 0) node.tone = "ok";
-      this.mark(node, this.directory.problemOfName(node.address));
+      const problem = this.directory.problemOfName(node.address);
+      if (problem?.state === "unrouted") node.tone = problemTone(problem); // Its note has the reason, and no room for more.
+      this.mark(node, problem);
     }
   }
 }

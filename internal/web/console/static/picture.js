@@ -28,8 +28,11 @@ const LABEL_HEIGHT = 18;
 /** The places along an edge at which its label is tried, best first. */
 const LABEL_PLACES = [0.55, 0.7, 0.4, 0.84, 0.25];
 
-/** @param {string} text @param {number} most the maximum length */
-const cut = (text, most) => (text.length > most ? `${text.slice(0, most - 1)}…` : text);
+/** Shortens a text, first by the usual scheme. @param {string} text @param {number} most the maximum length */
+function cut(text, most) {
+  const short = text.length > most ? text.replace("amqp://", "") : text;
+  return short.length > most ? `${short.slice(0, most - 1)}…` : short;
+}
 
 /**
  * @param {Pick<GraphNode, "label" | "note" | "tone" | "rate">} node
