@@ -3,9 +3,13 @@
 package interop
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 )
+
+// scaleToZero is the recipe that needs a broker.
+const scaleToZero = "## Workers that scale to zero"
 
 // guides are the pages whose sh blocks run as they are written, in order and in one shell.
 var guides = []struct {
@@ -22,8 +26,8 @@ var guides = []struct {
 		1: "routectl --url amqp://127.0.0.1:5672 recv orders --count 0 &\nsleep 1\n" +
 			"routectl --url amqp://127.0.0.1:5682 send orders 'through the home'\n",
 	}},
-	{page: "recipes.md", want: []string{"hello", "to the second hop", "saved"},
-		times: map[string]int{"sharded": 1, "sticky": 1, "sampled": 22, "audited": 2}},
+	{page: "recipes.md", until: scaleToZero, want: []string{"renamed", "hello", "to the second hop", "saved"},
+		times: map[string]int{"sharded": 1, "sticky": 1, "sampled": 22, "audited": 2, "for Acme": 1, "for Globex": 1}},
 	{page: "security.md", until: "## Tokens"},
 	{page: "three-routers.md", until: "## A secured member", want: []string{"hello"}},
 	{page: "operating.md", until: "## Traces"},
@@ -60,4 +64,25 @@ func TestManualGuides(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTheRembusLinesOfTheReadme(t *testing.T) {
+	t.Parallel()
+	s, blocks := newStage(t), scripts(t, "../README.md", "## Other systems, the same table")
+	s.addExample("rembus", ".venv", filepath.Dir(filepath.Dir(rembusPython(t))))
+	router, component, _ := strings.Cut(strings.TrimSpace(blocks[0]), "\n")
+	s.follow("export PATH=$PWD/examples/rembus/.venv/bin:$PATH REMBUS_DIR=$PWD/rembus PYTHONUNBUFFERED=1\n" +
+		router + " &\nsleep 1\n" + component + " >printed &\n" +
+		"until routectl list | grep rpc:add; do sleep 0.2; done\n" + blocks[1] +
+		"until grep -x \"b'hello'\" printed; do sleep 0.2; done\n")
+	if pinned := strings.TrimSpace(readManual(t, "../examples/rembus/requirements.txt")); !strings.Contains(readManual(t, "../README.md"), pinned) {
+		t.Errorf("the README does not install %s", pinned)
+	}
+}
+
+func TestTheCanaryOfTheReadme(t *testing.T) {
+	t.Parallel()
+	s := newStage(t)
+	s.free["5672"] = portOf(startExample(t, s.dir).addr)
+	s.follow(block(t, "../README.md", "## Canary releases", "sh"))
 }

@@ -29,12 +29,33 @@ func readManual(t *testing.T, page string) string {
 	return string(text)
 }
 
+// textUnder returns the text under a heading of a page.
+func textUnder(t *testing.T, page, heading string) string {
+	t.Helper()
+	_, after, _ := strings.Cut("\n"+readManual(t, page), "\n"+heading+"\n")
+	text, _, _ := strings.Cut(after, "\n## ")
+	return text
+}
+
+// scripts returns the scripts under a heading of a page.
+func scripts(t *testing.T, page, heading string) (all []string) {
+	t.Helper()
+	for _, m := range shellBlock.FindAllStringSubmatch(textUnder(t, page, heading), -1) {
+		all = append(all, scriptOf(m))
+	}
+	if len(all) == 0 {
+		t.Fatalf("%s has no sh block under %q", page, heading)
+	}
+	return all
+}
+
 // block returns the first code block of one kind under a heading of a page.
 func block(t *testing.T, page, heading, fence string) string {
 	t.Helper()
-	_, after, _ := strings.Cut("\n"+readManual(t, page), "\n"+heading+"\n")
-	after, _, _ = strings.Cut(after, "\n## ")
-	_, after, _ = strings.Cut(after, "```"+fence+"\n")
+	if fence == "sh" {
+		return scripts(t, page, heading)[0]
+	}
+	_, after, _ := strings.Cut(textUnder(t, page, heading), "```"+fence+"\n")
 	inside, _, found := strings.Cut(after, "```")
 	if !found {
 		t.Fatalf("%s has no %s block under %q", page, fence, heading)
@@ -199,13 +220,13 @@ func TestManualRequestAndReply(t *testing.T) {
 func TestManualRelay(t *testing.T) {
 	s := newStage(t)
 	s.addExample("thuum", "node_modules", filepath.Join(clients, "..", "relay", "node_modules"))
-	s.follow(block(t, "relay.md", "## Serve a topic and call it", "sh"))
+	s.follow(strings.Join(scripts(t, "relay.md", "## Serve a topic and call it"), ""))
 }
 
 // The README's commands run as they are written.
 func TestTheCommandsOfTheReadme(t *testing.T) {
 	t.Parallel()
-	blocks := shellBlocks(t, "../README.md", "")[1:] // The example has a test of its own.
+	blocks := scripts(t, "../README.md", "## Six verbs")
 	script := "export FINGERPOST_LISTEN=$ROUTECTL_URL FINGERPOST_HTTP=off\n"
 	for line := range strings.Lines(blocks[0]) { // Each has a terminal of its own.
 		command, _, _ := strings.Cut(line, "#")

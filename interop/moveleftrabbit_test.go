@@ -122,10 +122,10 @@ func TestManualCeleryIsRetired(t *testing.T) {
 	r.wantRefusal(t, retireOf("amqp://"+old.addr, "amqp://"+next.addr, "--queues", list), "/queues/jobs: carrying would alter it", "table and list headers", " delay")
 	prelude := fmt.Sprintf("rabbitmqctl() { '%s' \"$@\"; }\nroutectl() { command routectl \"$@\" --observed 0s --accept no-carrier; }\nMONITOR_PASSWORD=%s\n",
 		strings.Join(old.setup.Ctl(), "' '"), brokers.Password)
-	steps := strings.ReplaceAll(block(t, "move-cases.md", "## Applications that speak AMQP 0-9-1", "sh"), "monitor:", brokers.User+":")
-	function, steps, _ := strings.Cut(steps, "\n")
-	for step := range strings.Lines(steps) { // Each has its own time limit.
-		r.follow(prelude + function + "\n" + step)
+	steps := scripts(t, "move-cases.md", "## Applications that speak AMQP 0-9-1")
+	function := steps[0]
+	for _, step := range steps[1:] { // Each has its own time limit.
+		r.follow(prelude + function + strings.ReplaceAll(step, "monitor:", brokers.User+":"))
 	}
 	old.shutDown(t)
 	sent := publisher.tell(t, "stop").Sent

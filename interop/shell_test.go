@@ -106,7 +106,10 @@ func TestTheHistorysCommandsCanBePasted(t *testing.T) {
 // An interactive zsh takes a comment for arguments, and refuses a wildcard that matches no file.
 func TestZshReadsTheReadmesCommandsAsBashDoes(t *testing.T) {
 	t.Parallel()
-	commands := strings.Join(shellBlocks(t, "../README.md", ""), "")
+	commands := ""
+	for _, m := range shellBlock.FindAllStringSubmatch(readManual(t, "../README.md"), -1) {
+		commands += m[1]
+	}
 	keys := ""
 	for line := range strings.Lines(commands) { // Each program only prints its arguments.
 		keys += "printf '[%s]' " + line + "echo\n"

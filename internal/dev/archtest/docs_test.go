@@ -86,6 +86,16 @@ func TestTheSystemsPagesQuoteTheExamples(t *testing.T) {
 	}
 }
 
+// The tests of the manual check the block after a command, and would pass such a comment over.
+func TestNoCommentStatesAnOutput(t *testing.T) {
+	comment := regexp.MustCompile(`.* # (prints|accepted|rejected|released|modified)\b.*`)
+	for name, text := range pagesAt(t, "README.md", "docs/*/*.md") {
+		for _, line := range comment.FindAllString(text, -1) {
+			t.Errorf("%s should show this output in a block of its own: %s", name, line)
+		}
+	}
+}
+
 func TestTheIndexListsEveryPage(t *testing.T) {
 	index := pagesAt(t, "docs/README.md")["docs/README.md"]
 	for name := range pagesAt(t, "docs/*/*.md") {

@@ -11,18 +11,24 @@ import (
 )
 
 var (
-	shellBlock    = regexp.MustCompile("(?s)```sh\n(.*?)```")
+	shellBlock    = regexp.MustCompile("(?s)```sh\n(.*?)```(?:\n\n```text\n(.*?)```)?")
 	shellWord     = regexp.MustCompile(`"([^"]*)"|(\S+)`)
-	statedOutcome = regexp.MustCompile(`^(accepted|rejected [a-z:-]+)`)
+	statedOutcome = regexp.MustCompile(`(?m)^(accepted|rejected [a-z:-]+)`)
 )
 
+// script is a block of commands, and the outcomes that the manual shows for those that send.
+type script struct {
+	commands string
+	outcomes []string
+}
+
 // shellBlocks returns the sh blocks under a heading of a page. There must be at least count.
-func shellBlocks(t *testing.T, page, heading string, count int) (blocks []string) {
+func shellBlocks(t *testing.T, page, heading string, count int) (blocks []script) {
 	t.Helper()
 	_, section, _ := strings.Cut(readFile(t, page), "\n"+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	for _, m := range shellBlock.FindAllStringSubmatch(section, -1) {
-		blocks = append(blocks, m[1])
+		blocks = append(blocks, script{m[1], statedOutcome.FindAllString(m[2], -1)})
 	}
 	if len(blocks) < count {
 		t.Fatalf("%s has %d sh blocks under %q, want %d", page, len(blocks), heading, count)
@@ -30,13 +36,13 @@ func shellBlocks(t *testing.T, page, heading string, count int) (blocks []string
 	return blocks
 }
 
-// splitLine returns the words of a line of a script, and its comment.
-func splitLine(line string) (words []string, comment string) {
-	command, comment, _ := strings.Cut(line, " # ")
+// splitLine returns the words of a line of a script, without its comment.
+func splitLine(line string) (words []string) {
+	command, _, _ := strings.Cut(line, " # ")
 	for _, m := range shellWord.FindAllStringSubmatch(command, -1) {
 		words = append(words, m[1]+m[2])
 	}
-	return words, comment
+	return words
 }
 
 // startProgram starts a router or a receiver, and waits until it is ready.
@@ -54,14 +60,20 @@ func (s system) startProgram(args ...string) *job {
 	return j
 }
 
-// follow runs a script of the manual without a shell, since the image has none. A command whose
-// comment states an outcome must print it. Each command must succeed, unless it is to be rejected.
+// follow runs a script of the manual without a shell, since the image has none. A send must print
+// the outcome that the manual shows. Each command must succeed, unless it is to be rejected.
 // follow returns the programs that the script has started in the background.
-func (s system) follow(script string) (jobs []*job) {
+func (s system) follow(block script) (jobs []*job) {
 	s.t.Helper()
-	for line := range strings.Lines(script) {
-		words, comment := splitLine(line)
-		outcome := statedOutcome.FindString(comment)
+	for line := range strings.Lines(block.commands) {
+		words, outcome := splitLine(line), ""
+		if slices.Contains(words, "send") {
+			if len(block.outcomes) == 0 {
+				s.t.Fatalf("the manual shows no outcome of %s", line)
+			}
+			outcome = block.outcomes[0]
+			block.outcomes = block.outcomes[1:]
+		}
 		switch {
 		case len(words) == 0 || words[0] == "sleep": // startProgram has waited already.
 		case words[0] == "export":
@@ -82,8 +94,8 @@ func (s system) followReadme() {
 	s.t.Helper()
 	blocks := shellBlocks(s.t, filepath.Join(checkout, "README.md"), "## Six verbs", 2)
 	var receivers []*job
-	for line := range strings.Lines(blocks[0]) { // Each has a terminal of its own.
-		if words, _ := splitLine(line); slices.Contains(words, "recv") {
+	for line := range strings.Lines(blocks[0].commands) { // Each has a terminal of its own.
+		if words := splitLine(line); slices.Contains(words, "recv") {
 			receivers = append(receivers, s.startProgram(words...))
 		}
 	}
