@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"net/http"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/brokers"
 )
+
+var moveCommand = regexp.MustCompile(`(?m)^routectl move .*`)
 
 // migration follows the guides to fronting, moving and retiring in a row, as they are written.
 type migration struct {
@@ -50,8 +53,8 @@ func (m migration) run(t *testing.T) {
 	r.prepareMove("")
 	r.wantNoProblem(t)
 	awaitSurvey()
-	r.wantRefusal(t, append([]string{"move"}, wordsOfMove(s.elsewhere(m.move))...), "otherProtocols", "--accept outsiders")
-	r.follow(strings.TrimSpace(m.move) + " --accept outsiders\n")
+	r.wantRefusal(t, append([]string{"move"}, wordsOfMove(s.elsewhere(moveCommand.FindString(m.move)))...), "otherProtocols", "--accept outsiders")
+	r.follow(moveCommand.ReplaceAllString(m.move, "$0 --accept outsiders"))
 	wantService()
 	if n := m.oldLength(t); n != 0 {
 		t.Errorf("the old queue has %d messages", n)

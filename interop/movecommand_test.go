@@ -170,7 +170,7 @@ func TestManualMoveBetweenArtemisBrokers(t *testing.T) {
 
 	app.tell(t, "slow")
 	eventually(t, "there is a backlog", func() bool { return first.queue(t, "app.orders").length(t) > 500 })
-	command := append(wordsOfMove(s.elsewhere(block(t, movingGuide, "## 3. Move", "sh"))), "--observed", "0s")
+	command := append(wordsOfMove(s.elsewhere(moveCommand.FindString(block(t, movingGuide, "## 3. Move", "sh")))), "--observed", "0s")
 	out, _, status = r.tryCtl(t, slices.Concat([]string{"move"}, command, []string{"--timeout", "5s"})...)
 	_, back, _ := strings.Cut(out, "To go back: ")
 	if status != 1 || back == "" {

@@ -5,6 +5,7 @@ package interop
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -122,9 +123,10 @@ func TestManualCeleryIsRetired(t *testing.T) {
 	r.wantRefusal(t, retireOf("amqp://"+old.addr, "amqp://"+next.addr, "--queues", list), "/queues/jobs: carrying would alter it", "table and list headers", " delay")
 	prelude := fmt.Sprintf("rabbitmqctl() { '%s' \"$@\"; }\nroutectl() { command routectl \"$@\" --observed 0s --accept no-carrier; }\nMONITOR_PASSWORD=%s\n",
 		strings.Join(old.setup.Ctl(), "' '"), brokers.Password)
-	steps := scripts(t, "move-cases.md", "## Applications that speak AMQP 0-9-1")
-	function := steps[0]
-	for _, step := range steps[1:] { // Each has its own time limit.
+	blocks := scripts(t, "move-cases.md", "## Applications that speak AMQP 0-9-1")
+	function := blocks[0]
+	steps := slices.Concat(blocks[1:2], slices.Collect(strings.Lines(blocks[2])), blocks[3:])
+	for _, step := range steps { // Each has its own time limit.
 		r.follow(prelude + function + strings.ReplaceAll(step, "monitor:", brokers.User+":"))
 	}
 	old.shutDown(t)
