@@ -57,10 +57,11 @@ func summaryOf(before, after *routetable.Snapshot, pattern string) string {
 		return ""
 	}
 	changes, isReordered := pairRoutes(before, after, pattern)
+	labelOf := labelsFor(changes)
 	var order []string
 	for _, c := range changes {
 		if c.new != nil {
-			order = append(order, shortAddress(c.new))
+			order = append(order, labelOf(c))
 		}
 	}
 	// The routes that gain most come first.
@@ -76,7 +77,7 @@ func summaryOf(before, after *routetable.Snapshot, pattern string) string {
 		}
 		hasVerb = hasVerb || strings.HasPrefix(text, "is now ")
 		if text != "" {
-			parts = append(parts, shortAddress(cmp.Or(c.new, c.old))+" "+text)
+			parts = append(parts, labelOf(c)+" "+text)
 		}
 	}
 	if len(parts) == 0 && isReordered {
@@ -150,9 +151,29 @@ func describeColumns(old, new *routetable.Route) string {
 	return "changes its " + strings.Join(names, " and ")
 }
 
-// shortAddress returns a route's address without its login, and without the scheme if that is a usual one.
-func shortAddress(r *routetable.Route) string {
-	return clip(strings.TrimPrefix(strings.TrimPrefix(maskUserinfo(r.Address), "amqp://"), "route:"))
+// address returns the route's address without its login.
+func (c routeChange) address() string { return maskUserinfo(cmp.Or(c.new, c.old).Address) }
+
+// target returns the part of a URL that follows its host, or "".
+func (c routeChange) target() string {
+	_, rest, _ := strings.Cut(c.address(), "://")
+	_, target, _ := strings.Cut(rest, "/")
+	return target
+}
+
+// labelsFor returns how a summary calls its routes: by their targets, if those alone tell them apart, and
+// otherwise by their addresses without the usual schemes.
+func labelsFor(changes []routeChange) func(routeChange) string {
+	targets := map[string]bool{}
+	for _, c := range changes {
+		targets[c.target()] = true
+	}
+	if len(changes) > 1 && len(targets) == len(changes) && !targets[""] {
+		return func(c routeChange) string { return clip(c.target()) }
+	}
+	return func(c routeChange) string {
+		return clip(strings.TrimPrefix(strings.TrimPrefix(c.address(), "amqp://"), "route:"))
+	}
 }
 
 func joinSome(parts []string) string {
@@ -189,12 +210,13 @@ func (c *Core) summariesAt(revision uint64, patterns []string) []any {
 const maxSummarisedRevisions = 50
 
 // recentSummaries returns the summaries of the small changes below a revision, by revision. 0 stands for
-// no bound. The steps of a move get none, since they only move links.
+// no bound. A change gets none unless they tell all of it. The steps of a move get none either, since they
+// only move links.
 func (c *Core) recentSummaries(below uint64) map[uint64][]any {
 	all := map[uint64][]any{}
 	for r := range c.recentRevisions() {
 		size := r.Added + r.Removed + r.Updated
-		if (below > 0 && r.Revision >= below) || size == 0 || size > maxChangeRows || isStepOfMove(r) {
+		if (below > 0 && r.Revision >= below) || size == 0 || size > maxChangeRows || r.Objects > 0 || isStepOfMove(r) {
 			continue
 		}
 		diff, err := c.shared.PackedDiff(r.Revision-1, r.Revision)
@@ -206,7 +228,10 @@ func (c *Core) recentSummaries(below uint64) map[uint64][]any {
 			d := diff.At(i)
 			patterns = append(patterns, cmp.Or(d.After, d.Before).Pattern)
 		}
-		all[r.Revision] = c.summariesAt(r.Revision, patterns)
+		all[r.Revision] = nil
+		if summaries := c.summariesAt(r.Revision, patterns); len(summaries) == len(slices.Compact(slices.Sorted(slices.Values(patterns)))) {
+			all[r.Revision] = summaries
+		}
 	}
 	return all
 }

@@ -75,6 +75,8 @@ func TestAChangeIsToldInRoles(t *testing.T) {
 		"B is now active, A removed":                   {failover, "n --> route:B ; pick=first\n"},
 		"B is now a copy, A a copy":                    {failover, "n --> route:A\nn --> route:B\n"},
 		"the order is now B, A":                        {"n --> route:A\nn --> route:B\n", "n --> route:B\nn --> route:A\n"},
+		"v2 added as a copy, v1 removed":               {"n --> amqp://h:1/v1\n", "n --> amqp://h:1/v2\n"},
+		"h:2/q added as a copy, h:1/q removed":         {"n --> amqp://h:1/q\n", "n --> amqp://h:2/q\n"},
 		"A changes its timeout":                        {"n --> route:A\n", "n --> route:A ; timeout=9s\n"},
 		"***@127.0.0.1:1/q added as a copy, A removed": {"n --> route:A\n", "n --> amqp://ann:hidden@127.0.0.1:1/q\n"},
 	} {
@@ -117,7 +119,7 @@ func TestEachNameIsListedOnce(t *testing.T) {
 		"":                 `Orders/eu 2 false, 50\%off 1 false, orders/* 1 false, wide 20 true`,
 		"offset=1&limit=2": `50\%off 1 false, orders/* 1 false`,
 		"search=DERS":      "Orders/eu 2 false, orders/* 1 false",
-		"search=50%25o":   `50\%off 1 false`,
+		"search=50%25o":    `50\%off 1 false`,
 		"search=route":     "",
 	} {
 		if got := list(query); got != want {
@@ -126,4 +128,15 @@ func TestEachNameIsListedOnce(t *testing.T) {
 	}
 	r.want(200, "GET names", "", as("viewer")).wantAbsent("hidden")
 	r.want(400, "GET names?sort=size", "")
+}
+
+func TestTheHistoryTellsAChangeWholeOrNotAtAll(t *testing.T) {
+	r := newRouter(t)
+	table := ""
+	for i := range 11 {
+		table += fmt.Sprintf("n%d --> null\n", i)
+	}
+	r.want(200, "PUT table", table, "Content-Type: text/vnd.fingerpost.routes")
+	r.want(200, "GET history?summaries", "").wantContains(`"added":11`).wantAbsent("summaries")
+	r.want(200, "GET history?pattern=n10", "").wantContains("null added as a copy")
 }

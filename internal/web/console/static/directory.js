@@ -59,7 +59,8 @@ export class Directory {
   /** Returns what people call all receivers of a name. @param {string} name */
   labelOfReceivers(name) {
     const links = this.topology?.amqp.filter((l) => l.outbound && l.address === name) ?? [];
-    return `${links.length ? receiversLabel(links) : "receivers"} ${membersNote(links)}`.trim();
+    const kind = links.length === 1 && readable(links[0].container) ? "receiver" : "";
+    return `${kind} ${links.length ? receiversLabel(links) : "receivers"} ${membersNote(links)}`.trim();
   }
 
   /** Returns the problem that names the hop of an address. @param {string} address */

@@ -134,7 +134,7 @@ export function ExplainCard({ name, directory, canSend, status, query }) {
   const { properties, unread } = readProperties(propertyText);
   const { explanation, error } = useExplanation(address, JSON.stringify(properties), status);
   return html`
-    <${Card} title=${canSend ? "Explain, or send a test message" : "Explain"} aside="Which routes a message takes, and why">
+    <${Card} title=${canSend ? "Explain, or send a test message" : "Explain"}>
       <div class="padded fields">
         <${Field} label="Address" value=${address} onInput=${typed(setAddress)} hint=${name === undefined && "A name that the pattern matches"} />
         <${Field} label="Properties" placeholder="region=eu, amount=1200" value=${propertyText} onInput=${typed(setPropertyText)}

@@ -62,6 +62,6 @@ export function Suggestions({ text, isRouted }) {
   const none = !isRouted && html`<span class="soft">No name contains this text, and no route matches it.</span>`;
   return html`
     <${Card}><div class="toolbar suggestions" role="status">
-      ${data?.length ? data.map((name) => patternLink(name.pattern)) : data && [none, html`<a href=${namePlace(text)}>Open ${visible(text)}</a>`]}${all}
+      ${data?.length ? [soft("Names"), data.map((name) => patternLink(name.pattern))] : data && [none, html`<a href=${namePlace(text)}>Open ${visible(text)}</a>`]}${all}
     </div><//>`;
 }

@@ -10,7 +10,7 @@ import { code, html, soft } from "./ui.js";
  * @param {string} [relation] @param {import("./graph.js").Edge} [edge] the route that leads to the node
  */
 const outlineItem = ({ label, note, tone, rate: perSecond, href }, relation, edge) => html`
-  <div class="item ${relation ? "related" : ""}">
+  <div class="item ${relation ? `related ${relation}` : ""}">
     <i class=${tone} />
     <span>
       ${soft(relation)} ${href ? html`<a href=${href}>${code(label)}</a>` : code(label)}

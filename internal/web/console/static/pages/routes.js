@@ -100,7 +100,7 @@ export function Routes({ can, status, query }) {
     ["Rate", routeRate, "number"],
     ["Matched", (r) => count(r.matched), "number"],
     ["Accepted", (r) => !NAME.test(r.address) && count(r.outcomes.accepted), "number"],
-    ["Failed", (r) => (failedShareOf(r) || failures(r)) && [failedShareOf(r), failures(r)], "number"],
+    ["Failed", (r) => (failedShareOf(r) || failures(r)) && [failedShareOf(r), " ", failures(r)], "number"],
     ["Used", (r) => r.lastUsed && soft(ago(r.lastUsed)), "number"],
     ...actions(can("operator"), buttons),
   ];
