@@ -10,6 +10,7 @@ import (
 
 func TestARouteThatMissesMessagesGetsAWarning(t *testing.T) {
 	for name, c := range map[string]struct{ routes, want string }{
+		"beside a fallback":    {"n --> route:up ; fallback\nn --> route:gone", "no other route of its pattern gets them"},
 		"half a fan-out":       {"n --> route:up\nn --> route:gone", "the other routes still get them"},
 		"an active route":      {"n --> route:gone ; pick=first\nn --> route:up ; pick=first", "a standby gets them"},
 		"an active hop":        {"n --> $dead ; pick=first\nn --> route:up ; pick=first", "a standby gets them"},
@@ -21,7 +22,7 @@ func TestARouteThatMissesMessagesGetsAWarning(t *testing.T) {
 		"an idle route":        {"n --> route:up\nother --> route:up\nother --> route:gone", ""},
 	} {
 		runSimulated(t, name, func(t *testing.T) {
-			r := start(t, forwarder.Options{})
+			r := start(t, forwarder.Options{RouteWait: time.Millisecond})
 			r.accepting("up")
 			dead := startBroker(t, brokerScript{}).url
 			powerLoss.hit(t, dead)

@@ -2,6 +2,7 @@ package downroute
 
 import (
 	"math"
+	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -72,9 +73,11 @@ func (j *judge) siblingsOf(pattern string) *siblings {
 	s := &siblings{isUp: map[routetable.Pick]bool{}, isBehindUp: map[uint64]bool{}}
 	j.patterns[pattern] = s
 	routes, _ := j.table.RowsOf(pattern, math.MaxInt)
+	hasRegular := slices.ContainsFunc(routes, func(r *routetable.Route) bool { return !r.Optional && !r.Fallback })
 	for _, r := range routes {
 		switch role := j.roles.Of(r); {
 		case r.Optional:
+		case r.Fallback && hasRegular: // It takes nothing that another route matches, even if that is down.
 		case role.Share > 0:
 			s.isUp[r.Pick] = true
 		case r.Pick == routetable.PickFirst && s.isUp[r.Pick]:
