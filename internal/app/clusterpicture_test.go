@@ -130,3 +130,18 @@ func TestRoutectlHasOneWordForAHopThatIsDownOrFailing(t *testing.T) {
 		t.Errorf("a state has a second word:\n%s", text)
 	}
 }
+
+func TestANameWhoseReceiverHasLeftIsOneProblem(t *testing.T) {
+	t.Parallel()
+	s := openRouter(t, "limits: {deliveryTimeout: 100ms, routeWait: 100ms}\n")
+	s.ctl("add", "orders/eu", "route:worker")
+	send := s.sender("orders/eu")
+	send()
+	s.awaitOutput("orders/eu (unrouted): its routes lead to no receiver", "status")
+	s.await("only the route is a problem", func() (string, bool) {
+		send()
+		status := s.ctl("status")
+		return status, strings.Contains(status, "route orders/eu --> route:worker (down)") && !strings.Contains(status, "(unrouted)")
+	})
+	s.awaitOutput("these begin with orders/: orders/eu", "list", "orders/*")
+}

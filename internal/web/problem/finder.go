@@ -147,7 +147,7 @@ func (f *Finder) find(memberEntities []admin.Entity) []admin.Problem {
 		judgeAll(admin.TypeFile, files, judgeFile), judgeAll(admin.TypeFile, files, judgeDrift), f.unwellHops(), f.passed.Problems(), f.waiting.Load().problems, *f.split.Load(),
 		judgeAll(admin.TypeSource, sources, judgeSource), f.judge(admin.TypeUnrouted, f.unroutedJudge()), f.unwellRoutes(), f.stalled(),
 		f.routes.Detours())
-	others = f.explainStrays(others)
+	others = withoutUnroutedOfDown(f.explainStrays(others))
 	members := foldMembers(judgeAll(admin.TypeMember, memberEntities, judgeMember))
 	members = withoutRepeats(members, others)
 	others = foldWithCarriers(withoutHopsOf(members, others), sources)

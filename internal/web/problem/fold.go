@@ -7,6 +7,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // maxConsequences bounds the problems that the reason of an outage names.
@@ -74,6 +75,17 @@ func withoutHopsOf(members, others []admin.Problem) []admin.Problem {
 			return cluster.State(m.State) == cluster.StateUnreachable && p.Name == "member:"+m.Name
 		})
 	})
+}
+
+// withoutUnroutedOfDown removes the problems of names that are unrouted because their routes are down.
+func withoutUnroutedOfDown(all []admin.Problem) []admin.Problem {
+	isDown := map[string]bool{}
+	for _, p := range all {
+		if name, isLiteral := routetable.LiteralOf(p.Pattern); isLiteral && p.Type == admin.TypeRoute && p.State == admin.StateDown {
+			isDown[name] = true
+		}
+	}
+	return slices.DeleteFunc(all, func(p admin.Problem) bool { return p.Type == admin.TypeUnrouted && isDown[p.Name] })
 }
 
 // withoutRepeats removes from members the warnings that this router lists as problems of its own.

@@ -169,7 +169,11 @@ func (f *Finder) unroutedJudge() func(admin.Entity) admin.Problem {
 		if isHarmless[attribute(e, "address")] {
 			return admin.Problem{}
 		}
-		return judgeUnrouted(e)
+		p := judgeUnrouted(e)
+		if rest, lacksRoute := strings.CutPrefix(p.Reason, "no route "); lacksRoute && hasRoute(table, attribute(e, "address")) {
+			p.Reason = "its routes lead to no receiver " + rest
+		}
+		return p
 	}
 }
 
