@@ -14,7 +14,7 @@ const maxNameRoutes = 20
 
 // NameQuery selects one page of names.
 type NameQuery struct {
-	Text          string // a part of the pattern, in any letter case; backslashes do not count
+	Text          string // a part of the pattern, in any letter case; * stands for any text, and backslashes do not count
 	Order         RouteOrder
 	Offset, Limit int
 	Gathered      *GatheredRoutes // nil for this member's figures alone
@@ -38,7 +38,7 @@ func Names(c *Core, caller Caller, q NameQuery) (page []ListedName, total int, e
 	standings := c.standingsIn(table)
 	standings.gathered = q.Gathered
 	traffic := trafficByPattern(table, ActiveRoutes(c, q.Gathered))
-	found := nameFinder{query: q, text: searchForm(q.Text), seed: maphash.MakeSeed(), seen: map[uint64]struct{}{}}
+	found := nameFinder{query: q, parts: strings.Split(searchForm(q.Text), "*"), seed: maphash.MakeSeed(), seen: map[uint64]struct{}{}}
 	for _, name := range rankNames(traffic, q.Order) {
 		found.add(name.pattern, name.origin)
 	}
@@ -57,7 +57,7 @@ func Names(c *Core, caller Caller, q NameQuery) (page []ListedName, total int, e
 // nameFinder collects the distinct patterns that a query selects.
 type nameFinder struct {
 	query NameQuery
-	text  string
+	parts []string // the query's text, split at its stars
 	seed  maphash.Seed
 	seen  map[uint64]struct{} // the hashes of the patterns, which take less memory than these
 	page  []string
@@ -66,7 +66,7 @@ type nameFinder struct {
 // add reports whether the pattern is selected, and new.
 func (f *nameFinder) add(pattern, origin string) bool {
 	isOwn := strings.HasPrefix(pattern, "$") && !routetable.Configured(origin)
-	if isOwn || (f.text != "" && !strings.Contains(searchForm(pattern), f.text)) {
+	if isOwn || (f.query.Text != "" && !containsInOrder(searchForm(pattern), f.parts)) {
 		return false
 	}
 	index := len(f.seen)
@@ -76,6 +76,16 @@ func (f *nameFinder) add(pattern, origin string) bool {
 		f.page = append(f.page, strings.Clone(pattern))
 	}
 	return isNew
+}
+
+func containsInOrder(text string, parts []string) bool {
+	for _, part := range parts {
+		var isFound bool
+		if _, text, isFound = strings.Cut(text, part); !isFound {
+			return false
+		}
+	}
+	return true
 }
 
 func searchForm(text string) string { return strings.ToLower(strings.ReplaceAll(text, `\`, "")) }

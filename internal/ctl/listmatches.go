@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 )
@@ -27,5 +28,21 @@ func (r *run) nameMatchingPatterns(ctx context.Context, ed editor, f filter, row
 	if len(patterns) > 0 {
 		fmt.Fprintf(r.env.Stderr, "%s is no pattern of the table, but is matched by %s: routectl explain shows where it goes\n",
 			patternCell(cell(f.Pattern)), admin.ListSome(patterns))
+	} else if prefix, hasStar := strings.CutSuffix(f.Pattern, "*"); hasStar && prefix != "" {
+		r.namePatternsBeginningWith(ctx, ed, prefix)
+	}
+}
+
+// namePatternsBeginningWith helps with a list whose argument was meant as a search.
+func (r *run) namePatternsBeginningWith(ctx context.Context, ed editor, prefix string) {
+	rows, _ := ed.rows(ctx, filter{isBrief: true, prefix: prefix})
+	var patterns []string
+	for _, x := range rows {
+		if strings.HasPrefix(x.Pattern, prefix) {
+			patterns = append(patterns, cell(x.Pattern))
+		}
+	}
+	if len(patterns) > 0 {
+		fmt.Fprintf(r.env.Stderr, "%s* is no pattern of the table, but these begin with %[1]s: %s\n", cell(prefix), admin.ListSome(patterns))
 	}
 }

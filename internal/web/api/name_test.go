@@ -120,6 +120,8 @@ func TestEachNameIsListedOnce(t *testing.T) {
 		"offset=1&limit=2": `50\%off 1 false, orders/* 1 false`,
 		"search=DERS":      "Orders/eu 2 false, orders/* 1 false",
 		"search=50%25o":    `50\%off 1 false`,
+		"search=orders/*":  "Orders/eu 2 false, orders/* 1 false",
+		"search=o*eu":      "Orders/eu 2 false",
 		"search=route":     "",
 	} {
 		if got := list(query); got != want {

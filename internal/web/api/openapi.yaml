@@ -119,7 +119,7 @@ paths:
       summary: List the patterns of the table, each with its first routes
       x-role: viewer
       parameters:
-        - {name: search, in: query, schema: *text, description: "Text that the pattern must contain, in any letter case. Backslashes do not count."}
+        - {name: search, in: query, schema: *text, description: "Text that the pattern must contain, in any letter case. * stands for any text. Backslashes do not count."}
         - *offset
         - *limit
         - {name: sort, in: query, schema: {type: string, enum: [rate, failures]}, description: As for routes.}
