@@ -276,7 +276,7 @@ func roleOf(g *routetable.Group, r *routetable.Route, downReason string, share f
 // downReason is findDownReason for a route that may be in several groups.
 func (x *Roles) downReason(g *routetable.Group, m *routetable.Match) string {
 	reason, isKnown := x.reasons[m.Route.ID]
-	if !isKnown && m.Hop != nil {
+	if m.Hop != nil && (!isKnown || m.Route.HasCaptures()) { // With captures, each name has a hop of its own.
 		reason = x.findDownReason(g, m)
 		x.reasons[m.Route.ID] = reason
 	}

@@ -19,7 +19,8 @@ func (t *Topology) withRoutes(p picture, gathered *admin.GatheredRoutes, name, p
 	figuresOf := admin.ClusterFiguresIn(t.Core, table, gathered)
 	asked, _ := table.RowsOf(pattern, maxShownRoutes)
 	busiest := slices.DeleteFunc(routesToShow(table, admin.ActiveRoutes(t.Core, gathered), standingOf), p.omits)
-	query := namepath.Query{Routes: slices.Concat(asked, busiest[:min(len(busiest), maxShownRoutes)]), Names: p.usedNames(), Focus: name}
+	query := namepath.Query{Routes: slices.Concat(asked, busiest[:min(len(busiest), maxShownRoutes)]), Focus: name}
+	query.Names, query.Sample = p.usedNames()
 	steps, drawnAs := namepath.Follow(table, admin.RouteObserverOf(t.Core).Observe(table).Roles(), query)
 
 	self := admin.MemberName(t.Core)
@@ -60,17 +61,21 @@ func (p *picture) omits(r *routetable.Route) bool {
 	return namepath.IsOfClient(r) || strings.HasPrefix(r.Pattern, "$") || slices.Contains(p.memberHops, r.Address)
 }
 
-// usedNames returns the names that senders are attached to, or have sent to lately.
-func (p *picture) usedNames() (names []string) {
+// usedNames returns the names that senders are attached to, or have sent to lately. sample has the latter,
+// unless they are also among the former.
+func (p *picture) usedNames() (names []string, sample map[string]bool) {
+	sample = map[string]bool{}
+	for _, sent := range p.Sent {
+		names = append(names, sent.Name)
+		sample[sent.Name] = true
+	}
 	for _, l := range p.AMQP {
 		if l.Address != "" && l.Outbound == nil {
 			names = append(names, l.Address)
+			delete(sample, l.Address)
 		}
 	}
-	for _, sent := range p.Sent {
-		names = append(names, sent.Name)
-	}
-	return sorted(names)
+	return sorted(names), sample
 }
 
 // setFigures replaces this member's figures by the cluster's, unless those are nil.

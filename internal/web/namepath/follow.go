@@ -30,13 +30,14 @@ type Step struct {
 type Query struct {
 	Routes []*routetable.Route // the routes that are to be drawn in any case
 	Names  []string            // the names that senders use, without duplicates
+	Sample map[string]bool     // those among them that only a sample of the messages has shown
 	Focus  string              // a name whose steps are all wanted; may be empty
 }
 
-// Follow returns the steps that lead from the routes and the names of a query to the hops. A name that is
-// one of too many gets no steps. drawnAs has the pattern that stands for it.
+// Follow returns the steps that lead from the routes and the names of a query to the hops. A name that
+// would add nothing, or is one of too many, gets no steps. drawnAs has the pattern that stands for it.
 func Follow(table *routetable.Snapshot, roles *pick.Roles, q Query) (steps []Step, drawnAs map[string]string) {
-	w := walk{roles: roles, takers: map[uint64][]string{}, isVisited: map[string]bool{}, isWritten: map[uint64]bool{}}
+	w := walk{roles: roles, takers: map[uint64][]string{}, isVisited: map[string]bool{}, isWritten: map[uint64]bool{}, standsForNames: map[uint64]bool{}}
 	matches := make([][]routetable.Match, len(q.Names))
 	for i, name := range q.Names {
 		matches[i] = matchesOf(table.LookupUncached(nil, name, nil))
@@ -52,16 +53,14 @@ func Follow(table *routetable.Snapshot, roles *pick.Roles, q Query) (steps []Ste
 	}
 	drawnAs = map[string]string{}
 	for i, name := range q.Names {
-		first := matches[i]
-		isOneOfMany := len(first) > 0 && !slices.ContainsFunc(first, func(m routetable.Match) bool {
-			return !w.isCrowded(m.Route) && !m.Route.Optional
-		})
-		if !isOneOfMany || w.isVisited[name] {
+		needsName := func(m routetable.Match) bool { return w.needsName(m.Route, name, q.Sample[name]) }
+		if len(matches[i]) == 0 || w.isVisited[name] || slices.ContainsFunc(matches[i], needsName) {
 			w.visit(table, name)
 			continue
 		}
-		drawnAs[name] = first[0].Route.Pattern
-		for _, m := range first {
+		drawnAs[name] = matches[i][0].Route.Pattern
+		for _, m := range matches[i] {
+			w.standsForNames[m.Route.ID] = true
 			w.addWritten(table, m.Route)
 		}
 	}
@@ -91,9 +90,21 @@ type walk struct {
 	takers    map[uint64][]string // the names that take a route, by Route.ID
 	isVisited map[string]bool
 	isWritten map[uint64]bool // by Route.ID
+
+	standsForNames map[uint64]bool // the routes whose pattern is drawn in place of some names
 }
 
-func (w *walk) isCrowded(r *routetable.Route) bool { return len(w.takers[r.ID]) > maxNames }
+// needsName reports whether a route is better drawn for a name that takes it than as it is written. A
+// sample changes from one look to the next, so it serves only to fill captures in.
+func (w *walk) needsName(r *routetable.Route, name string, isSample bool) bool {
+	switch own, _ := routetable.LiteralOf(r.Pattern); {
+	case own == name:
+		return true
+	case r.Optional || len(w.takers[r.ID]) > maxNames:
+		return false
+	}
+	return r.HasCaptures() || !isSample
+}
 
 func (w *walk) addWritten(table *routetable.Snapshot, r *routetable.Route) {
 	if w.isWritten[r.ID] || len(w.steps) >= maxSteps {
@@ -162,7 +173,7 @@ func (w *walk) finish() []Step {
 			isFilled[step.Route.ID] = true
 		}
 	}
-	return slices.DeleteFunc(w.steps, func(s Step) bool { return s.Name == "" && isFilled[s.Route.ID] && !w.isCrowded(s.Route) })
+	return slices.DeleteFunc(w.steps, func(s Step) bool { return s.Name == "" && isFilled[s.Route.ID] && !w.standsForNames[s.Route.ID] })
 }
 
 // IsOfClient reports whether a route leads to an AMQP receiver or to a component of events. The picture

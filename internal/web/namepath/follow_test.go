@@ -35,6 +35,10 @@ func TestNamesAreFollowedToTheirHops(t *testing.T) {
 		"a fallback does not take the name that it leads to": {
 			"* --> route:dlq ; fallback\n", Query{Focus: "x"}, 1, "x = route:dlq", 0,
 		},
+		"a sample's name is drawn as its pattern, unless it fills a capture in": {
+			"eu.* --> null\n" + rename, Query{Names: []string{"eu.a", "old.a"}, Sample: map[string]bool{"eu.a": true, "old.a": true}}, 0,
+			"eu.* > null, old.a = route:a", 1,
+		},
 		"a login stays hidden": {"q.* --> amqp://ann:hidden@h:1/$1\n", Query{Focus: "q.x"}, 1, "q.x = amqp://***@h:1/x", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -60,5 +64,24 @@ func TestNamesAreFollowedToTheirHops(t *testing.T) {
 				t.Errorf("got %q and %v, want %s and %d names drawn as a pattern", got, drawnAs, c.want, c.drawnAs)
 			}
 		})
+	}
+}
+
+func TestEachNameOfAWildcardHasItsOwnRole(t *testing.T) {
+	loaded, err := routetable.Load(strings.NewReader("old.* --> route:$1\nblue --> null\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	table := loaded.Snapshot()
+	roles := pick.NewRoles(table, func(*routetable.Match) string { return "" })
+	steps, _ := Follow(table, roles, Query{Names: []string{"old.aaa", "old.blue", "old.gone"}})
+	var got []string
+	for _, s := range steps {
+		if s.Name != "" {
+			got = append(got, s.Role.String())
+		}
+	}
+	if want := "down copy down"; strings.Join(got, " ") != want {
+		t.Errorf("got %q, want %s", got, want)
 	}
 }

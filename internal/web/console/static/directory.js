@@ -63,6 +63,13 @@ export class Directory {
     return `${kind} ${links.length ? receiversLabel(links) : "receivers"} ${membersNote(links)}`.trim();
   }
 
+  /** Returns the other members at which messages for a name arrive. @param {string | undefined} name */
+  otherSendersOf(name) {
+    const { amqp = [], sent = [] } = this.topology ?? {};
+    const senders = [...amqp.filter((l) => !l.outbound && l.address === name), ...sent.filter((s) => s.name === name)];
+    return senders.filter(({ member }) => member !== this.self);
+  }
+
   /** Returns the problem that names the hop of an address. @param {string} address */
   ownProblemOfHop(address) {
     const names = [normalise(address), peerOf(address)];
@@ -90,6 +97,12 @@ export class Directory {
     if (links.length > 0) return links.map((link) => this.problemOfReceiver(link)).find(Boolean);
     const own = this.problems.find((p) => p.pattern === route.pattern && p.address === route.address);
     return this.ownProblemOfHop(route.result ?? route.address) ?? own;
+  }
+
+  /** Returns the readable name of the receiver that has a problem. @param {Problem} problem */
+  receiverWith(problem) {
+    const link = this.topology?.amqp.find((l) => l.outbound && this.problemOfReceiver(l) === problem);
+    return link && readable(link.container);
   }
 
   /** @param {string} name */

@@ -49,7 +49,7 @@ function hintsOf({ emptied, near = [] }) {
 }
 
 /** @param {Explanation} explanation @param {Directory} directory @returns {Markup} */
-function branches(explanation, directory) {
+function branches(explanation, directory, isInner = false) {
   const branch = (/** @type {Match} */ m) => {
     const isLit = m.used && !m.problem;
     const remark = m.warning ?? m.problem ?? m.why ?? m.nowhere ?? m.selector ?? m.when;
@@ -62,7 +62,7 @@ function branches(explanation, directory) {
           <div>${soft(isLit ? "route" : "not used")}${code(m.pattern)} → ${code(m.address)}${roleChips(m, directory.problemOfRoute(m))}${pick && chip(pick)}${m.mode && chip(m.mode)}</div>
           ${remark && html`<p class="soft">${remark}</p>`}
         </div>
-        ${m.inner ? branches(m.inner, directory) : isLit && !NAME.test(m.hop ?? "") && html`<ul class="tree"><li class="lit">${hopView(m, directory)}</li></ul>`}
+        ${m.inner ? branches(m.inner, directory, true) : isLit && !NAME.test(m.hop ?? "") && html`<ul class="tree"><li class="lit">${hopView(m, directory)}</li></ul>`}
       </li>`;
   };
   const { matches, address } = explanation;
@@ -72,8 +72,8 @@ function branches(explanation, directory) {
       ${
         matches.length === 0 &&
         html`<li><div class="step">
-          <div>${chip("unrouted")} No route matches ${code(address)}</div>
-          ${hintsOf(explanation)}
+          <div>${chip(isInner ? "no receiver" : "unrouted", "neutral")} No route or receiver matches ${code(address)}</div>
+          ${hintsOf(isInner ? { ...explanation, emptied: undefined } : explanation)}
         </div></li>`
       }
     </ul>`;

@@ -239,7 +239,9 @@ class Builder {
     const notes = [
       state === "connected" ? "" : state,
       label && hop ? hop.hop : "",
-      ...(hop ? [...backlog(hop.outbound), hop.reason ?? ""] : []),
+      ...(hop
+        ? [...backlog({ ...hop.outbound, stalledSeconds: state === "connected" ? hop.outbound.stalledSeconds : 0 }), hop.reason ?? ""]
+        : []),
     ];
     const title = label ? [label, hop && target !== label && target].filter(Boolean).join(" · ") : address;
     const node = this.node(HOPS, address, title, notes, state === "connected" ? "ok" : "neutral");
@@ -300,7 +302,8 @@ class Builder {
     }
     for (const node of this.nodes.values()) {
       if (node.column !== NAMES) continue;
-      if (!routed.has(node)) node.note ||= "no receiver";
+      const isKnownEnd = this.t.drawnAs || this.t.unread.includes(`route:${node.address}`); // /topology does not follow wildcards.
+      if (!routed.has(node)) node.note ||= isKnownEnd ? "no receiver" : "";
       else if (node.rate > 0) node.tone = "ok";
       const problem = this.directory.problemOfName(node.address);
       if (problem?.state === "unrouted") node.tone = problemTone(problem); // Its note has the reason, and no room for more.

@@ -4,6 +4,9 @@ import { HOPS, NAMES, SENDERS } from "./graph.js";
 /** @typedef {import("./graph.js").Graph} Graph @typedef {import("./graph.js").GraphNode} GraphNode @typedef {import("./graph.js").Edge} Edge */
 /** @typedef {{ column: number, row: number }} Slot */
 
+/** More would push the hops out of sight. The later names of a longer chain stand below each other. */
+const MAX_NAME_COLUMNS = 3;
+
 /**
  * A name stands one column behind the names that lead to it, and the hops stand in the last. Each end of a path gets a row, and
  * a name stands in the middle of the ends that it is the first to reach. An edge that skips columns gets a free slot in each.
@@ -24,7 +27,7 @@ export function layOut({ columns, edges }) {
   const reached = new Set(edges.filter((e) => e.from.column === NAMES).map((e) => e.to));
   const firstNames = columns[NAMES].filter((node) => !reached.has(node));
   for (const node of [...firstNames, ...columns[NAMES]]) deepen(node, []); // The names of a loop have no first.
-  const last = Math.max(1, ...depths.values()) + 1;
+  const last = Math.min(Math.max(1, ...depths.values()), MAX_NAME_COLUMNS) + 1;
 
   /** @type {Map<GraphNode, Slot>} */
   const slots = new Map();
@@ -45,7 +48,7 @@ export function layOut({ columns, edges }) {
     if (seen.has(node)) return [];
     seen.add(node);
     const rows = (next.get(node) ?? []).flatMap(place);
-    const slot = take(node.column === HOPS ? last : (depths.get(node) ?? 1), rows.length ? middleOf(rows) : ends++);
+    const slot = take(node.column === HOPS ? last : Math.min(depths.get(node) ?? 1, last - 1), rows.length ? middleOf(rows) : ends++);
     slots.set(node, slot);
     return [slot.row];
   };

@@ -1,6 +1,6 @@
 // Explains an address, and the names that its routes lead to.
 import { useEffect, useState } from "preact/hooks";
-import { messageOf, request, url } from "./api.js";
+import { messageOf, request, url, withClusterFigures } from "./api.js";
 import { useSettled } from "./hooks.js";
 
 /** The schemes of hops that are looked up again. */
@@ -16,7 +16,8 @@ const MAX_LOOKUPS = 30;
 async function explain(address, properties, signal, asked) {
   asked.add(address);
   /** @type {Explanation} */
-  const explanation = (await request("GET", url("explain", { address, properties }), { signal })).data;
+  const explanation = (await request("GET", url("explain", { address, properties, cluster: true }), { signal })).data;
+  explanation.matches = explanation.matches.map((match) => (match.role ? withClusterFigures(match) : match));
   for (const match of explanation.matches) {
     const name = match.used && match.hop && NAME.test(match.hop) ? match.hop.replace(/^route:/, "") : "";
     if (name && !asked.has(name) && asked.size < MAX_LOOKUPS) match.inner = await explain(name, properties, signal, asked);

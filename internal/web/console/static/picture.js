@@ -75,7 +75,7 @@ function edgeView({ edge: { from, rate: perSecond, role, problem }, points, ligh
 /** Returns an edge's role, and what is wrong with it. @param {Edge} edge @param {boolean} isOnly no other edge leaves its name */
 function labelOf({ role, failedShare = 0, problem }, isOnly) {
   const word = problem && problemWord(problem);
-  if (role === "down") return word ?? role;
+  if (role === "down") return word && word !== role ? `${role} · ${word}` : role;
   return [isOnly && role === "copy" ? "" : role, failedShare >= 0.01 ? `${percent(failedShare)} fail` : word].filter(Boolean).join(" · ");
 }
 

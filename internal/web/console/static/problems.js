@@ -26,8 +26,11 @@ function placeOf(problem) {
 /** The refusal of a table file may have routes and commands to paste. @param {Problem} problem */
 const linesOf = ({ type, reason }) => (type === "file" ? reason.split("\n") : [reason]);
 
-/** @param {Problem} p @param {boolean} hasLinks @param {boolean} canEdit */
-function problemView(p, hasLinks, canEdit) {
+/** A name whose routes lead to no receiver is unrouted too, but needs no further route. @param {Problem} problem */
+const lacksRoute = ({ type, reason }) => type === "unrouted" && !reason.startsWith("its routes");
+
+/** @param {Problem} p @param {string | undefined} receiver the name of the receiver that has it @param {boolean} hasLinks @param {boolean} canEdit */
+function problemView(p, receiver, hasLinks, canEdit) {
   const href = hasLinks ? placeOf(p) : undefined;
   // The whole entry leads there, unless the user is selecting its text, or has clicked a link.
   const open = (/** @type {{ target: Element }} */ { target }) =>
@@ -37,19 +40,19 @@ function problemView(p, hasLinks, canEdit) {
   const where = p.members && p.type !== "member" && `at ${visible(p.members.join(", "))}`;
   return html`
     <li class="is-${problemTone(p)} ${href ? "leads" : ""}" onClick=${open}>
-      <div><span>${href ? html`<a href=${href}>${name}</a>` : name} ${soft(where)}</span>${chip(p.type === word ? word : `${p.type} ${word}`, problemTone(p))}</div>
+      <div><span>${href ? html`<a href=${href}>${name}</a>` : name} ${soft([receiver && visible(receiver), where].filter(Boolean).join(" "))}</span>${chip(p.type === word ? word : `${p.type} ${word}`, problemTone(p))}</div>
       ${linesOf(p).map((line) => html`<p class="soft">${visible(reasonText(line))}</p>`)}
-      ${canEdit && p.type === "unrouted" && html`<p><a class="button small" href="${href}&add">Add a route</a></p>`}
+      ${canEdit && lacksRoute(p) && html`<p><a class="button small" href="${href}&add">Add a route</a></p>`}
     </li>`;
 }
 
-/** @param {{ problems?: Problem[], error?: string, hasLinks?: boolean, canEdit?: boolean }} props */
-export function Problems({ problems: latest, error, hasLinks = true, canEdit = false }) {
+/** @param {{ problems?: Problem[], directory?: import("./directory.js").Directory, error?: string, hasLinks?: boolean, canEdit?: boolean }} props */
+export function Problems({ problems: latest, directory, error, hasLinks = true, canEdit = false }) {
   const problems = error ? undefined : latest;
   return html`
     <${Card} title="What is wrong now" aside=${problems?.length ? count(problems.length) : ""}>
       ${error && html`<p class="all-clear soft">Unknown. ${error}</p>`}
       ${problems?.length === 0 && html`<p class="all-clear soft">Nothing. No route, hop, source or member has a problem.</p>`}
-      <ul class="problems" tabindex=${hasLinks || !problems?.length ? undefined : 0}>${problems?.map((p) => problemView(p, hasLinks, canEdit))}</ul>
+      <ul class="problems" tabindex=${hasLinks || !problems?.length ? undefined : 0}>${problems?.map((p) => problemView(p, directory?.receiverWith(p), hasLinks, canEdit))}</ul>
     <//>`;
 }

@@ -1,7 +1,8 @@
 // A trace of messages, with its filters.
 import { useEffect, useState } from "preact/hooks";
 import { follow, messageOf, url } from "./api.js";
-import { clock, count, millis } from "./format.js";
+import { membersNote } from "./directory.js";
+import { clock, count, millis, visible } from "./format.js";
 import { Card, chip, code, Field, failure, html, soft, submitted, table } from "./ui.js";
 
 /** @typedef {{ messages: (Traced & { number: number })[], seen: number, skipped: number, begun?: boolean, error?: string }} TraceState */
@@ -40,8 +41,8 @@ function useTrace(target, onEnd) {
   return state;
 }
 
-/** @param {{ pattern: string }} props the pattern that the field begins with */
-export function TraceCard({ pattern }) {
+/** @param {{ pattern: string, elsewhere: { member?: string }[] }} props the field's first pattern, and its senders at other members */
+export function TraceCard({ pattern, elsewhere }) {
   const [query, setQuery] = useState(/** @type {Record<string, string> | null} */ (null));
   const [failures, setFailures] = useState(false);
   const state = useTrace(query && url("trace", { ...query, failures: failures || "" }), () => setQuery(null));
@@ -57,6 +58,7 @@ export function TraceCard({ pattern }) {
         <button type="submit">${isRunning ? "Stop" : "Start"}</button>
         <span class="soft">${state.begun && summary}</span>
       </form>
+      ${elsewhere.length > 0 && html`<p class="notice soft">It has senders ${visible(membersNote(elsewhere))}. To see all their messages, trace there.</p>`}
       ${failure(state.error)}
       ${table(state.messages, (m) => m.number, isRunning && state.begun ? "Waiting for a message…" : "No trace is running.", [
         ["Name", (m) => code(m.address), "wide"],

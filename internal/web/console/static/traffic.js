@@ -44,7 +44,7 @@ export const lastError = ({ lastError: text, lastErrorAt }) =>
  */
 export function roleChips({ role, downReason }, problem) {
   const isAside = problem || ["standby", "fallback", "optional", "0%", "down"].includes(role ?? "");
-  const isRepeat = (/** @type {string} */ word) => problem && (word === "down" || word === problemWord(problem));
+  const isRepeat = (/** @type {string} */ word) => problem && word === problemWord(problem);
   const reason = downReason && !isRepeat(downReason) && html`<div class="note">${reasonText(downReason)}</div>`;
   return [role && !isRepeat(role) && [chip(role, isAside ? "neutral" : "ok"), " "], problemChip(problem), reason];
 }
@@ -64,5 +64,6 @@ export const routeColumns = (directory) => [
 /** Names the members of a cluster whose figures some routes lack. @param {Route[] | undefined} routes */
 export const missingMembers = (routes) =>
   routes?.[0]?.cluster?.missing?.map(
-    (member) => html`<p class="notice warning" role="status">The member ${visible(member)}, so its figures are missing.</p>`,
+    (member) =>
+      html`<p class="notice warning" role="status">The member ${visible(member).replace(/ is silent$/, " does not answer")}, so its figures are missing.</p>`,
   );

@@ -123,7 +123,7 @@ export function Name({ can, status, query }) {
   const isOnlyPassed = queue && !routes?.length; // A home has it, which no route names and no test message reaches.
   const tools = {
     explain: html`<${ExplainCard} name=${name} directory=${directory} canSend=${review && !isOnlyPassed} status=${status} query=${query} />`,
-    trace: review && html`<${TraceCard} pattern=${pattern || "*"} />`,
+    trace: review && html`<${TraceCard} pattern=${pattern || "*"} elsewhere=${directory.otherSendersOf(name)} />`,
   };
   const toolsAt = (/** @type {boolean} */ isFirst) =>
     Object.entries(tools).map(([key, card]) => (key === query.get("first")) === isFirst && card);
@@ -141,7 +141,7 @@ export function Name({ can, status, query }) {
     ${mayBeWildcard && html`<p class="note">This is one name, whose * or % is a character like any other. For many names, open <a href=${patternPlace(name ?? "")}>the wildcard</a>.</p>`}
     ${missingMembers(routes)}
     ${toolsAt(true)}
-    ${ours.length > 0 && html`<${Problems} problems=${ours} />`}
+    ${ours.length > 0 && html`<${Problems} problems=${ours} directory=${directory} />`}
     ${Boolean(graph?.edges.length) && html`<${Card}><div class="scroll"><${Network} graph=${graph} routes=${graph?.edges.length} /></div><//>`}
     ${!isOnlyPassed && html`<${RoutesCard} pattern=${pattern} routes=${routes} directory=${directory} review=${review} />`}
     ${queue && html`<${PassedQueue} queue=${queue} map=${survey.data} at=${survey.at} problems=${problems} />`}

@@ -121,7 +121,7 @@ export function Overview({ can, status, query }) {
       }
     <//>
     ${name && html`<${Suggestions} text=${name} isRouted=${Boolean(found?.size)} />`}
-    <${Problems} problems=${problems} error=${problemsError} hasLinks=${isViewer} canEdit=${can("operator")} />
+    <${Problems} problems=${problems} directory=${directory} error=${problemsError} hasLinks=${isViewer} canEdit=${can("operator")} />
     ${isViewer && html`<${Moves} />`}
     <${Card} title="Where messages go" aside=${isViewer && "Click a name to open it."}>
       ${failure(error)}${membersView(directory)}
