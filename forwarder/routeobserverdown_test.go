@@ -10,7 +10,6 @@ import (
 
 func TestARouteThatMissesMessagesGetsAWarning(t *testing.T) {
 	for name, c := range map[string]struct{ routes, want string }{
-		"beside a fallback":    {"n --> route:up ; fallback\nn --> route:gone", "no other route of its pattern gets them"},
 		"half a fan-out":       {"n --> route:up\nn --> route:gone", "the other routes still get them"},
 		"an active route":      {"n --> route:gone ; pick=first\nn --> route:up ; pick=first", "a standby gets them"},
 		"an active hop":        {"n --> $dead ; pick=first\nn --> route:up ; pick=first", "a standby gets them"},
@@ -22,7 +21,7 @@ func TestARouteThatMissesMessagesGetsAWarning(t *testing.T) {
 		"an idle route":        {"n --> route:up\nother --> route:up\nother --> route:gone", ""},
 	} {
 		runSimulated(t, name, func(t *testing.T) {
-			r := start(t, forwarder.Options{RouteWait: time.Millisecond})
+			r := start(t, forwarder.Options{})
 			r.accepting("up")
 			dead := startBroker(t, brokerScript{}).url
 			powerLoss.hit(t, dead)
@@ -44,6 +43,18 @@ func TestARouteThatMissesMessagesGetsAWarning(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAFallbackIsNotSaidToGetTheMessagesOfARouteThatIsDown(t *testing.T) {
+	runSimulated(t, "a name without a receiver", func(t *testing.T) {
+		r := start(t, forwarder.Options{RouteWait: time.Millisecond})
+		r.accepting("up")
+		r.mergeLines("n --> route:up ; fallback\nn --> route:gone")
+		r.sendFor("n", 13*time.Second)
+		if all := r.observer().DownRoutes(); len(all) != 1 || !strings.Contains(all[0].Reason, "no other route of its pattern gets them") {
+			t.Errorf("got %+v", all)
+		}
+	})
 }
 
 func TestTheWarningOfADownRouteEndsWhenItIsBack(t *testing.T) {
