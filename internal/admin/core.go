@@ -50,6 +50,8 @@ type Core struct {
 	ownFigures recent.Value[[]routeFigures]
 	gathered   recent.Value[*GatheredRoutes]
 
+	summaries summaryCache
+
 	mu        sync.Mutex // guards the fields below; a leaf lock
 	providers []Provider
 	answerers map[string]func(question []byte) []byte // by subject; see AnswerMembers

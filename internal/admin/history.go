@@ -50,7 +50,7 @@ func (c *Core) handleHistory(caller Caller, a args) (answer, error) {
 		answered.body = c.patternHistory(caller, pattern, int(limit))
 		return answered, nil
 	}
-	var summaries map[uint64][]any
+	var summaries map[uint64][]summary
 	if isWanted, err := a.flag("summaries"); err != nil {
 		return answer{}, err
 	} else if isWanted {
@@ -66,7 +66,7 @@ func (c *Core) handleHistory(caller Caller, a args) (answer, error) {
 		}
 		entry := revisionMap(r)
 		if len(summaries[r.Revision]) > 0 {
-			entry["summaries"] = summaries[r.Revision]
+			entry["summaries"] = summaryMaps(summaries[r.Revision])
 		}
 		list = append(list, entry)
 	}

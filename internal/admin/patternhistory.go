@@ -21,6 +21,7 @@ const (
 // configured routes before that change.
 func (c *Core) patternHistory(caller Caller, pattern string, limit int) []any {
 	list := []any{}
+	summaries := summariser{core: c}
 	for r, diff := range c.changesOf(pattern) {
 		rows := make([]any, min(diff.Len(), maxPatternRows))
 		for i := range rows {
@@ -29,7 +30,7 @@ func (c *Core) patternHistory(caller Caller, pattern string, limit int) []any {
 		entry := revisionMap(r)
 		entry["rows"] = rows
 		entry["total"] = uint64(diff.Len())
-		entry["summaries"] = c.summariesAt(r.Revision, []string{pattern})
+		entry["summaries"] = summaryMaps(summaries.ofPattern(r, pattern))
 		if len(list) == 0 {
 			if before, ok := c.routesAt(caller, pattern, r.Revision-1); ok {
 				entry["before"] = before

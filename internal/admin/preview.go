@@ -79,7 +79,7 @@ func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer
 	a := warnings.answer(caller.asViewer(), change)
 	body := a.body.(map[string]any)
 	body["diff"] = c.differences(caller, r.Change.Lists())
-	body["summaries"] = summariesOf(r.Before, r.After, changedPatterns(r.Change.Lists()))
+	body["summaries"] = summaryMaps(summariesOf(r.Before, r.After, changedPatterns(r.Change.Lists())))
 	if before, after := r.Before.Match(), r.After.Match(); before != after {
 		body["match"] = []any{before.String(), after.String()}
 	}

@@ -25,10 +25,19 @@ const (
 	maxSummaryRoutes = 100 // routes of one pattern; a larger one gets no summary
 )
 
-// summariesOf returns pattern and text for the first of the patterns that a change concerns. It may be
-// given a pattern several times.
-func summariesOf(before, after *routetable.Snapshot, patterns []string) []any {
-	list := []any{}
+type summary struct{ pattern, text string }
+
+func summaryMaps(list []summary) []any {
+	maps := []any{}
+	for _, s := range list {
+		maps = append(maps, map[string]any{"pattern": clip(s.pattern), "text": s.text})
+	}
+	return maps
+}
+
+// summariesOf returns the summaries of the first patterns that a change concerns. It may be given a pattern
+// several times.
+func summariesOf(before, after *routetable.Snapshot, patterns []string) (list []summary) {
 	for i, pattern := range patterns {
 		if len(list) == maxSummaries {
 			break
@@ -37,7 +46,7 @@ func summariesOf(before, after *routetable.Snapshot, patterns []string) []any {
 			continue
 		}
 		if text := summaryOf(before, after, pattern); text != "" {
-			list = append(list, map[string]any{"pattern": clip(pattern), "text": text})
+			list = append(list, summary{strings.Clone(pattern), text})
 		}
 	}
 	return list
@@ -194,49 +203,4 @@ func changedPatterns(l routetable.ChangeLists) (patterns []string) {
 		}
 	}
 	return patterns
-}
-
-// summariesAt is summariesOf for a revision. The list is empty if the history cannot restore that.
-func (c *Core) summariesAt(revision uint64, patterns []string) []any {
-	before, beforeErr := c.shared.Rehearse(Rollback{To: revision - 1}.plan)
-	after, afterErr := c.shared.Rehearse(Rollback{To: revision}.plan)
-	if beforeErr != nil || afterErr != nil {
-		return []any{}
-	}
-	return summariesOf(before.After, after.After, patterns)
-}
-
-// maxSummarisedRevisions is how many entries of a HISTORY get summaries. The console shows as many.
-const maxSummarisedRevisions = 50
-
-// recentSummaries returns the summaries of the small changes below a revision, by revision. 0 stands for
-// no bound. A change gets none unless they tell all of it. The steps of a move get none either, since they
-// only move links.
-func (c *Core) recentSummaries(below uint64) map[uint64][]any {
-	all := map[uint64][]any{}
-	for r := range c.recentRevisions() {
-		size := r.Added + r.Removed + r.Updated
-		if (below > 0 && r.Revision >= below) || size == 0 || size > maxChangeRows || r.Objects > 0 || isStepOfMove(r) {
-			continue
-		}
-		diff, err := c.shared.PackedDiff(r.Revision-1, r.Revision)
-		if err != nil || len(all) == maxSummarisedRevisions {
-			break
-		}
-		var patterns []string
-		for i := range diff.Len() {
-			d := diff.At(i)
-			patterns = append(patterns, cmp.Or(d.After, d.Before).Pattern)
-		}
-		all[r.Revision] = nil
-		if summaries := c.summariesAt(r.Revision, patterns); len(summaries) == len(slices.Compact(slices.Sorted(slices.Values(patterns)))) {
-			all[r.Revision] = summaries
-		}
-	}
-	return all
-}
-
-func isStepOfMove(r routetable.Revision) bool {
-	verb, _, _ := strings.Cut(r.Command, " ")
-	return verb == "move" || verb == "retire"
 }
