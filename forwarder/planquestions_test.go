@@ -81,6 +81,8 @@ func TestACachedPlanIsWhatThePlannerWouldMake(t *testing.T) {
 	for seed := range uint64(plannerSeeds) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		oneOf := func(list []string) string { return list[rng.IntN(len(list))] }
+		hasLinkRoutes := seed%2 == 1 // Half of the tables also have link routes,
+		hasLargeGroup := seed%8 == 2 // and a quarter of the others have a large group.
 		n, table := planningNode(t)
 		edit := func() {
 			pattern := oneOf(patterns)
@@ -93,7 +95,7 @@ func TestACachedPlanIsWhatThePlannerWouldMake(t *testing.T) {
 				columns = append(columns, routetable.WithWhen(fmt.Sprintf("Property(`%s`, `%d`)", oneOf([]string{"k", "l"}), rng.IntN(2))))
 			}
 			address := oneOf(addresses)
-			if seed%2 == 1 && rng.IntN(3) == 0 {
+			if hasLinkRoutes && rng.IntN(3) == 0 {
 				// A slash cannot be captured into the authority, so such a route wins for some names only.
 				address, columns = oneOf([]string{broker, broker + "/$1", "amqp://u$1@" + hop.Addr().String()}), columns[:3]
 				columns = append(columns, routetable.WithMode(routetable.ModeLink))
@@ -104,7 +106,7 @@ func TestACachedPlanIsWhatThePlannerWouldMake(t *testing.T) {
 			edit()
 		}
 		links := []*inboundLink{{conn: n.self}, {conn: n.self}, {conn: n.self, hasTarget: true, target: "t"}, {conn: n.self, hasTarget: true, target: "a/2"}}
-		if seed%8 == 2 { // Links with the same target share the plan of a large group.
+		if hasLargeGroup { // Links with the same target share the plan of a large group.
 			pattern := oneOf(patterns)
 			for i := range pick.MaxSmall + 1 {
 				table.Add(pattern, fmt.Sprint(broker, "/q", i), routetable.WithPick(routetable.PickAny))

@@ -125,18 +125,16 @@ func TestRequestsAreReadByKind(t *testing.T) {
 func TestEveryAnswerToAChangeCarriesTheRevision(t *testing.T) {
 	core := newEndpoint().core
 	for _, operation := range []string{"ADD", "INSERT", "SET", "REPLACE", "REPLACE-ALL", "DELETE-ROUTE", "DELETE-PATTERN", "CLEAR", "WITHDRAW", "APPLY", "LOAD-BEGIN", "LOAD-COMMIT", "LOAD-ABORT", "ROLLBACK"} {
-		for _, caller := range []admin.Caller{anAdmin} {
-			reply, _ := ask(core, caller, encode(t, wire.Message{
-				Properties:            &wire.Properties{ReplyTo: "back", HasReplyTo: true},
-				ApplicationProperties: wire.Map{{Key: "operation", Value: operation}, {Key: "type", Value: "table"}, {Key: "name", Value: "main"}},
-			}))
-			var m wire.Message
-			if err := m.Parse(reply); err != nil {
-				t.Fatal(err)
-			}
-			if _, ok := m.ApplicationProperties.Get("revision"); !ok && operation != "ROLLBACK" {
-				t.Errorf("%s: no revision in %v", operation, m.ApplicationProperties)
-			}
+		reply, _ := ask(core, anAdmin, encode(t, wire.Message{
+			Properties:            &wire.Properties{ReplyTo: "back", HasReplyTo: true},
+			ApplicationProperties: wire.Map{{Key: "operation", Value: operation}, {Key: "type", Value: "table"}, {Key: "name", Value: "main"}},
+		}))
+		var m wire.Message
+		if err := m.Parse(reply); err != nil {
+			t.Fatal(err)
+		}
+		if _, ok := m.ApplicationProperties.Get("revision"); !ok {
+			t.Errorf("%s: no revision in %v", operation, m.ApplicationProperties)
 		}
 	}
 }

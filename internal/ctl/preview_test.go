@@ -20,24 +20,48 @@ func TestADryRunPrintsTheDiffAndTheReroutedAddresses(t *testing.T) {
 	})
 	const table = "eu/% --> route:out/$1\nout/* --> amqp://a/$1\nsame --> null\npair --> amqp://a ; pick=first\npair --> amqp://b ; pick=first\n"
 	runOn(router, table, "load", "-")
-	for _, c := range []struct{ name, verb, input, want string }{
-		{"a change behind a name moves one address of a wildcard", "apply", "add out/2 amqp://u:pw@b",
-			"+ out/2 --> amqp://***@b | 1 of 6 | eu/2 amqp://a/2 amqp://***@b, amqp://a/2 dry run: 1 added"},
-		{"an unrouted address gets a route", "load", table + "new --> null", "1 of 6 | new unrouted null dry"},
-		{"a message leaves its link's target", "apply", "add own amqp://c", "1 of 6 | own null amqp://c dry"},
-		{"a target carries its messages along", "apply", "delete-pattern same", "2 of 6 | own null unrouted same null unrouted dry"},
-		{"the standby becomes the primary", "apply", "delete pair amqp://a\nadd pair amqp://a --pick first",
-			"pair amqp://a, amqp://b (standby) amqp://a (standby), amqp://b dry"},
-		{"a selector is shown, since properties are not known", "apply", "add new null --selector 'n > 1'", "new unrouted null (if n > 1)"},
-		{"a new match mode is a difference", "load", "match: first\n" + table, "match: all -> first"},
-		{"a route that only changes its place is shown once", "load", "same --> null\n" + strings.Replace(table, "same --> null\n", "", 1), "> same --> null"},
-		{"a note moves nothing", "apply", "set same null --note n", "no recently seen address would go elsewhere"},
+	for _, c := range []struct {
+		name, verb, input string
+		want              []string // consecutive lines of the output
+	}{
+		{"a change behind a name moves one address of a wildcard", "apply", "add out/2 amqp://u:pw@b", []string{
+			"+ out/2 --> amqp://***@b",
+			"recently seen addresses that would go elsewhere: 1 of 6",
+			"ADDRESS  NOW         AFTERWARDS",
+			"eu/2     amqp://a/2  amqp://***@b, amqp://a/2",
+			"dry run: 1 added",
+		}},
+		{"an unrouted address gets a route", "load", table + "new --> null", []string{
+			"recently seen addresses that would go elsewhere: 1 of 6",
+			"ADDRESS  NOW       AFTERWARDS",
+			"new      unrouted  null",
+			"dry run: 1 added",
+		}},
+		{"a message leaves its link's target", "apply", "add own amqp://c", []string{
+			"recently seen addresses that would go elsewhere: 1 of 6",
+			"ADDRESS  NOW   AFTERWARDS",
+			"own      null  amqp://c",
+			"dry run: 1 added",
+		}},
+		{"a target carries its messages along", "apply", "delete-pattern same", []string{
+			"recently seen addresses that would go elsewhere: 2 of 6",
+			"ADDRESS  NOW   AFTERWARDS",
+			"own      null  unrouted",
+			"same     null  unrouted",
+			"dry run: 1 removed",
+		}},
+		{"the standby becomes the primary", "apply", "delete pair amqp://a\nadd pair amqp://a --pick first", []string{
+			"pair     amqp://a, amqp://b (standby)  amqp://a (standby), amqp://b",
+			"dry run: 1 added, 1 removed",
+		}},
+		{"a selector is shown, since properties are not known", "apply", "add new null --selector 'n > 1'", []string{"new      unrouted  null (if n > 1)"}},
+		{"a new match mode is a difference", "load", "match: first\n" + table, []string{"match: all -> first"}},
+		{"a route that only changes its place is shown once", "load", "same --> null\n" + strings.Replace(table, "same --> null\n", "", 1), []string{"> same --> null"}},
+		{"a note moves nothing", "apply", "set same null --note n", []string{"no recently seen address would go elsewhere"}},
 	} {
-		got := strings.Join(strings.Fields(runOn(router, c.input, c.verb, "-", "--dry-run")), " ")
-		for part := range strings.SplitSeq(c.want, " | ") {
-			if !strings.Contains(got, part) {
-				t.Errorf("%s: %q is not in %q", c.name, part, got)
-			}
+		got := runOn(router, c.input, c.verb, "-", "--dry-run")
+		if want := "\n" + strings.Join(c.want, "\n") + "\n"; !strings.Contains(got, want) {
+			t.Errorf("%s: the lines%sare not in\n%s", c.name, want, got)
 		}
 	}
 	got := strings.Join(strings.Fields(runOn(router, "add new null", "apply", "-", "--dry-run", "-o", "json")), "")

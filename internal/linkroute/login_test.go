@@ -94,38 +94,59 @@ func TestTheHomeAnswersTheOpen(t *testing.T) {
 }
 
 func TestTheBrokersVerdictIsTheLogin(t *testing.T) {
-	scene(t, func(w *world) {
-		w.add("MAIN", w.old.url, asLink)
-		client, offered := w.logIn(w.home, "root", "s3cret") // The router's own users count for nothing.
-		w.wantEqual("the mechanisms", offered, []wire.Symbol{"PLAIN", "ANONYMOUS"})
-		w.old.judge(wire.SASLAuth)
-		w.wantEqual("the SASL outcome", expect[*wire.SASLOutcome](client).Code, uint8(wire.SASLAuth))
-
-		token := strings.Repeat("t", 10_000)
+	token := strings.Repeat("t", 10_000)
+	admitted := func(w *world) (client, old *peer) {
 		client, _ = w.logIn(w.home, "root", token)
 		old, init := w.old.judge(wire.SASLOK)
 		w.wantEqual("the login", string(init.InitialResponse), "\x00root\x00"+token)
 		client.loggedIn(&wire.Open{ContainerID: "app", Hostname: "vhost:red", ChannelMax: 9})
 		old.answerOpen(&wire.Open{ContainerID: "b", ChannelMax: 9})
-		w.wantEqual("the open", []string{old.theirs.ContainerID, old.theirs.Hostname}, []string{"app", "vhost:red"})
-		passed(client.begin(), old, 0, sender("m", "$management"))
-		w.wantEqual("the role", w.node.Connections()[0].Role, "none")
-
-		w.add("orders", w.new.url, asLink)
-		w.wantEqual("a hop with its own login", client.attach(1, sender("a", "orders")).awaitRefusal().Condition, unauthorized)
-		w.new.isNotDialled()
-		w.add("secret", routetable.NullAddress)
-		w.wantEqual("a message route", client.attach(1, sender("b", "secret")).awaitRefusal().Condition, unauthorized)
-		w.add("audit", routetable.NullAddress)
-		audit := client.attach(1, sender("c", "audit")).attached()
-		expect[*wire.Flow](client)
-		w.wantEqual("a listed message route", client.outcome(audit.say("x")).Kind, wire.Accepted)
-		w.wantEqual("another address on that link", client.outcome(audit.transfer(wire.Transfer{}, message("orders", "x"))).Error.Condition, unauthorized)
-
-		w.old.port.Close()
-		client, _ = w.logIn(w.home, "root", token)
-		w.wantEqual("the answer without a broker", expect[error](client), io.EOF) // Any SASL outcome would stop its reconnecting.
-	}, clientLoginAtOld, withUsers)
+		return client.begin(), old
+	}
+	for name, play := range map[string]func(w *world){
+		"the router's own users count for nothing": func(w *world) {
+			client, offered := w.logIn(w.home, "root", "s3cret")
+			w.wantEqual("the mechanisms", offered, []wire.Symbol{"PLAIN", "ANONYMOUS"})
+			w.old.judge(wire.SASLAuth)
+			w.wantEqual("the SASL outcome", expect[*wire.SASLOutcome](client).Code, uint8(wire.SASLAuth))
+		},
+		"the broker's user is at the broker, and has no role at the router": func(w *world) {
+			client, old := admitted(w)
+			w.wantEqual("the open", []string{old.theirs.ContainerID, old.theirs.Hostname}, []string{"app", "vhost:red"})
+			passed(client, old, 0, sender("m", "$management"))
+			w.wantEqual("the role", w.node.Connections()[0].Role, "none")
+		},
+		"it cannot use a hop with its own login": func(w *world) {
+			client, _ := admitted(w)
+			w.add("orders", w.new.url, asLink)
+			w.wantEqual("the condition", client.attach(1, sender("a", "orders")).awaitRefusal().Condition, unauthorized)
+			w.new.isNotDialled()
+		},
+		"it can use only the listed message routes": func(w *world) {
+			client, _ := admitted(w)
+			w.add("orders", w.new.url, asLink)
+			w.add("secret", routetable.NullAddress)
+			w.wantEqual("a message route", client.attach(1, sender("b", "secret")).awaitRefusal().Condition, unauthorized)
+			w.add("audit", routetable.NullAddress)
+			audit := client.attach(1, sender("c", "audit")).attached()
+			expect[*wire.Flow](client)
+			w.wantEqual("a listed message route", client.outcome(audit.say("x")).Kind, wire.Accepted)
+			w.wantEqual("another address on that link", client.outcome(audit.transfer(wire.Transfer{}, message("orders", "x"))).Error.Condition, unauthorized)
+		},
+		"there is no verdict without a broker": func(w *world) {
+			admitted(w)
+			w.old.port.Close()
+			client, _ := w.logIn(w.home, "root", token)
+			w.wantEqual("the answer", expect[error](client), io.EOF) // Any SASL outcome would stop its reconnecting.
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scene(t, func(w *world) {
+				w.add("MAIN", w.old.url, asLink)
+				play(w)
+			}, clientLoginAtOld, withUsers)
+		})
+	}
 }
 
 func TestALoginReachesBrokersAsTheClientSentIt(t *testing.T) {
@@ -217,38 +238,50 @@ func TestAPasswordDoesNotGoToARemoteBrokerWithoutTLS(t *testing.T) {
 }
 
 func TestAUserNeedsAnEntryToUseTheHopsLogin(t *testing.T) {
-	scene(t, func(w *world) {
-		w.add("MAIN", w.new.url, asLink)
-		w.add("delegated", w.old.url, asLink)
-		client, _ := w.logIn(w.home, "alice", "s3cret")
-		client.loggedIn(&wire.Open{ContainerID: "app", Hostname: "vhost:red", ChannelMax: 9})
-		fresh := w.new.accept()
-		w.wantEqual("the open", []string{fresh.theirs.ContainerID, fresh.theirs.Hostname}, []string{"alice/app", "127.0.0.1"})
-		orders, _ := passed(client.begin(), fresh, 0, sender("s", "orders"))
-		for _, a := range []*wire.Attach{sender("a", "other"), receiver("b", "orders"), sender("c", "$management"), sender("d", "$reply/x"), sender("e", "delegated")} {
-			w.wantEqual(a.Name, client.attach(1, a).awaitRefusal().Condition, unauthorized)
-		}
-		w.old.isNotDialled()
-
-		a := receiver("temporary", "")
-		a.Source.Dynamic = true
-		near := client.attach(1, a)
-		fresh.accept(1, func(a *wire.Attach) { a.Source = &wire.Source{Address: "tmp-1", Dynamic: true} })
-		w.wantEqual("the address", near.attached().asked.Source.Address, "tmp-1")
-		passed(client, fresh, 2, receiver("consumer", "tmp-1"))
-
-		near, far := passed(client, fresh, 3, sender("anonymous", ""))
-		passCredit(far, near, 5)
-		for _, to := range []string{"other", ""} {
-			w.wantEqual("a message to "+to, client.outcome(near.transfer(wire.Transfer{}, message(to, "x"))).Error.Condition, unauthorized)
-		}
-		near.transfer(wire.Transfer{}, message("orders", "allowed"))
-		far.awaitMessage("allowed")
-
-		w.node.SetAccess(forwarder.Access{Users: directory(users.User{Name: "alice"})})
-		expect[*wire.Flow](client)
-		w.wantEqual("the link after its entry has gone", orders.detached().Error.Condition, unauthorized)
-	}, clientLoginAtOld, withUsers)
+	for name, play := range map[string]func(w *world, client, fresh *peer){
+		"an address without an entry is refused": func(w *world, client, fresh *peer) {
+			passed(client, fresh, 0, sender("s", "orders"))
+			for _, a := range []*wire.Attach{sender("a", "other"), receiver("b", "orders"), sender("c", "$management"), sender("d", "$reply/x"), sender("e", "delegated")} {
+				w.wantEqual(a.Name, client.attach(1, a).awaitRefusal().Condition, unauthorized)
+			}
+			w.old.isNotDialled()
+		},
+		"its own temporary queue needs none": func(w *world, client, fresh *peer) {
+			a := receiver("temporary", "")
+			a.Source.Dynamic = true
+			near := client.attach(0, a)
+			fresh.accept(0, func(a *wire.Attach) { a.Source = &wire.Source{Address: "tmp-1", Dynamic: true} })
+			w.wantEqual("the address", near.attached().asked.Source.Address, "tmp-1")
+			passed(client, fresh, 1, receiver("consumer", "tmp-1"))
+		},
+		"each message of an anonymous sender needs one": func(w *world, client, fresh *peer) {
+			near, far := passed(client, fresh, 0, sender("anonymous", ""))
+			passCredit(far, near, 5)
+			for _, to := range []string{"other", ""} {
+				w.wantEqual("a message to "+to, client.outcome(near.transfer(wire.Transfer{}, message(to, "x"))).Error.Condition, unauthorized)
+			}
+			near.transfer(wire.Transfer{}, message("orders", "allowed"))
+			far.awaitMessage("allowed")
+			expect[*wire.Flow](client)
+		},
+		"a link ends with its entry": func(w *world, client, fresh *peer) {
+			orders, _ := passed(client, fresh, 0, sender("s", "orders"))
+			w.node.SetAccess(forwarder.Access{Users: directory(users.User{Name: "alice"})})
+			w.wantEqual("the condition", orders.detached().Error.Condition, unauthorized)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scene(t, func(w *world) {
+				w.add("MAIN", w.new.url, asLink)
+				w.add("delegated", w.old.url, asLink)
+				client, _ := w.logIn(w.home, "alice", "s3cret")
+				client.loggedIn(&wire.Open{ContainerID: "app", Hostname: "vhost:red", ChannelMax: 9})
+				fresh := w.new.accept()
+				w.wantEqual("the open", []string{fresh.theirs.ContainerID, fresh.theirs.Hostname}, []string{"alice/app", "127.0.0.1"})
+				play(w, client.begin(), fresh)
+			}, clientLoginAtOld, withUsers)
+		})
+	}
 }
 
 // Another router would route the message by its own address, with the rights of the hop's login.
