@@ -123,7 +123,13 @@ func (r *boundedRouter) floodAMQP(load amqpLoad) {
 		defer gate.Unlock()
 		<-resume
 	})
-	time.Sleep(100 * time.Millisecond)
+	eventually(t, "the receivers can begin no further read", func() bool {
+		isOpen := gate.TryRLock()
+		if isOpen {
+			gate.RUnlock()
+		}
+		return !isOpen
+	})
 	payload := make([]byte, 900<<10*load.scale)
 	for i, snd := range senders {
 		sending.Go(func() {
