@@ -46,6 +46,7 @@ func FuzzEditKeeps(f *testing.F) {
 		"{\"routes\": [\n  {\"pattern\": \"a\", \"address\": \"h\"},\n  {\"pattern\": \"b\", \"address\": \"h\"}\n]}",
 		"---\nroutes:\n- &x {pattern: !!str a, address: h}\n-\n  pattern: b\n  address: >-\n    h\n    \n  note: |\n    # x\n\n...\n",
 		"routes:\n - pattern: 'a''b'\n   address: h\n   order: 3\n - {address: h,\n    pattern: b, # c\n    pick: all}\n - {pattern: b, address: \"amqp://h\"}\n",
+		"# a lone CR\rA --> h\r", "A --> h\n\ufeffB --> h\n", "\xff\xfeA\x00 \x00-\x00-\x00>\x00 \x00h\x00\n\x00",
 		"match: all\n", "# x\n", "routes: []\n", "routes:\n  # none\nexpect: []\n",
 	} {
 		f.Add(s, uint8(0), uint8(1))
@@ -55,6 +56,7 @@ func FuzzEditKeeps(f *testing.F) {
 		if err != nil {
 			return
 		}
+		text, _, _ = decode(text) // It mends a lone CR, and the byte order marks of joined files.
 		if same, kept := keptText(t, old, old.Routes, old.yaml); kept && same != text {
 			t.Fatalf("nothing changed, and the text is\n%q\nnot\n%q", same, text)
 		}
