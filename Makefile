@@ -36,8 +36,10 @@ RACEFLAGS = atexit_sleep_ms=0 clear_shadow_mmap_threshold=268435456
 # go test, with the summary line "N passed, M failed" at the end.
 SUMMED = go build -o bin/testsum ./internal/dev/testutil/testsum && GORACE="$(RACEFLAGS) $${GORACE:-}" bin/testsum -- go test -json -race -vet=off -count=1
 
+GREP_TESTS = grep -r --include='*_test.go' --exclude-dir={.tools,.venv,.python,node_modules}
+
 # The packages that have a test file with the build tag heavy.
-HEAVY_PACKAGES = $(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir={.tools,.venv,.python,node_modules} '^//go:build heavy' .)))
+HEAVY_PACKAGES = $(sort $(dir $(shell $(GREP_TESTS) -l '^//go:build heavy' .)))
 
 # Installs the Debian packages that the shell array "need" names, and starts none of their services.
 APT_INSTALL = if [ $${\#need[@]} -gt 0 ]; then \
@@ -148,14 +150,18 @@ sim-mutants: ## whether the simulator finds each fault of internal/dev/sim/testd
 compare: ## whether this tree, or commit TREE, is worse than commit RELEASE: new seeds for COMPARE=5m, or one by SEED=n
 	@go run ./internal/dev/compare -release '$(RELEASE)' -tree '$(TREE)' $(if $(SEED),-seed $(SEED),-for $(COMPARE)) $(COMPAREFLAGS)
 
-fuzz: ## every fuzz target in turn, FUZZTIME=60s each
-	@for p in $$(go list ./...); do \
-		targets=$$(go test -list '^Fuzz' $$p); \
-		for f in $$(grep '^Fuzz' <<<"$$targets" || true); do \
-			echo "fuzz $$p $$f"; \
-			go test -run '^$$' -fuzz "^$$f\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 100x $$p; \
-		done; \
-	done
+# go test fuzzes one target of one package at a time, and saves a failing input in the package's testdata/fuzz.
+fuzz: ## every fuzz target in turn, FUZZTIME=60s each; the failures are listed at the end
+	@passed=0; failed=(); \
+	for found in $$($(GREP_TESTS) -o '^func Fuzz[[:alnum:]_]*' . | sed 's/:func /:/' | sort); do \
+		package=$${found%/*}; target=$${found##*:}; \
+		echo "fuzz $$package $$target"; \
+		if go test -vet=off -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 100x "$$package"; \
+			then passed=$$((passed + 1)); else failed+=("$$package $$target"); fi; \
+	done; \
+	[ $${#failed[@]} = 0 ] || printf 'FAIL %s\n' "$${failed[@]}"; \
+	echo "$$passed passed, $${#failed[@]} failed"; \
+	[ $${#failed[@]} = 0 ]
 
 ##@ Benchmarks
 
