@@ -47,6 +47,7 @@ func (c *linkCredit) isWorthFlow(have, want int) bool {
 // window and, on a link with a target, no more than that target's send queues can accept.
 // BeforeFlush calls it for the links that scheduleCredit has listed.
 func (l *inboundLink) grantCredit() {
+	l.conn.assertLocked()
 	if l.link == nil || l.link.Gone() {
 		return
 	}

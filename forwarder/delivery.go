@@ -65,6 +65,7 @@ const maxChain = 64
 
 // newDelivery returns an empty delivery. The caller holds the lock.
 func newDelivery(c *conn, l *inboundLink, in *engine.InDelivery) *delivery {
+	c.assertLocked()
 	d := c.free
 	if d == nil {
 		d = deliveries.Get().(*delivery)
@@ -124,6 +125,7 @@ func allocDelivery() *delivery {
 // recycle frees the delivery for reuse. Nothing may point to it or its copies any more. The caller
 // holds the lock of d.conn.
 func (d *delivery) recycle() {
+	d.conn.assertLocked()
 	c := d.conn
 	if d.traced {
 		d.endTrace()

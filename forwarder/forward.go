@@ -47,6 +47,7 @@ func (c *conn) forward(l *inboundLink, d *delivery) {
 // route decides what becomes of a message that is new or was held: it gets copies, is held, or
 // fails. It reports whether it added copies to b. The caller holds the lock.
 func (l *inboundLink) route(d *delivery, b *batch) bool {
+	l.conn.assertLocked()
 	c := l.conn
 	if l.owner != nil && !l.owner.admit(d) {
 		return false

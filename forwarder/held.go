@@ -116,6 +116,7 @@ func (x *heldList) endWatch() {
 
 // hold adds a message to the held list.
 func (l *inboundLink) hold(h heldMessage) {
+	l.conn.assertLocked()
 	h.delivery.copyPayload()
 	if mayBeReady := l.held.insert(h); mayBeReady {
 		l.conn.node.clock.scheduleRecheck()

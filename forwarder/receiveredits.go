@@ -36,6 +36,7 @@ type tableEdit struct {
 
 // editTable queues a command to be committed. The caller holds the lock.
 func (c *conn) editTable(command admin.Command, done func(err error)) {
+	c.assertLocked()
 	c.editsBegun++
 	if c.hasTooManyEdits() {
 		c.memory.mayWait.Store(true)

@@ -234,6 +234,7 @@ func (q *sendQueue) unlock() {
 // enqueue queues a copy. If the queue does not admit the copy, enqueue ends it and appends it to
 // the list ended.
 func (q *sendQueue) enqueue(cp *Copy, ended []*Copy) []*Copy {
+	q.assertLocked()
 	if !q.admits(cp) {
 		if q.isClientReceiver() && cp.mayNotMiss() && !cp.hasAlternative() {
 			q.fallBehind()

@@ -167,6 +167,7 @@ func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 
 // endCopy ends a copy, and finishes the delivery after the last copy that counts.
 func (d *delivery) endCopy(c *Copy) {
+	d.conn.assertLocked()
 	c.ended = true
 	if d.traced {
 		c.ensureExtras().endedAt = now()

@@ -20,6 +20,7 @@ import (
 // settle gives the sender its outcome and frees the message's credit. Only copies that do not count
 // may still be in flight. A message that was not delivered comes here through fail.
 func (d *delivery) settle(o Outcome) {
+	d.conn.assertLocked()
 	if d.stream != nil && d.stream.delayOutcome(o) {
 		return // The stream calls settle again.
 	}

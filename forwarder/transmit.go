@@ -26,6 +26,7 @@ import (
 
 // sendWaiting sends queued copies while the link accepts them. The caller holds the lock.
 func (q *sendQueue) sendWaiting() {
+	q.assertLocked()
 	if q.backlog == nil || (q.replay != nil && !q.sendReplay()) {
 		return
 	}
@@ -217,6 +218,7 @@ const maxKeptHead = 4 << 10
 
 // finish gives a copy its outcome and takes it off the queue's counts. The caller holds the lock.
 func (q *sendQueue) finish(cp *Copy, why cause.Cause, state *wire.State) {
+	q.assertLocked()
 	q.decBusy()
 	if cp.state == copyQueued {
 		cp.delivery.copyPayload() // The message may become a dead letter after the reader's buffer is reused.
