@@ -182,13 +182,15 @@ func fallBehind(t *testing.T, pause time.Duration) {
 	if err := receiver.IssueCredit(2000); err != nil {
 		t.Fatal(err)
 	}
+	// The event "missed" can time out too, while the snapshot behind it arrives. It is then sent again.
 	missed := 0
-	for last := uint64(0); last < core.Table().Generation(); {
+	for last := uint64(0); missed == 0 || last < core.Table().Generation(); {
 		m := receive()
 		g := m["generation"].(uint64)
 		switch m["event"] {
 		case "missed":
 			missed++
+			last = 0
 			rows = map[string]bool{}
 		case "snapshot":
 			for _, r := range m["rows"].([]any) {
