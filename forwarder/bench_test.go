@@ -182,7 +182,7 @@ func prepareBetween(b testing.TB, from, r *router, await func(), settled bool, s
 // The data path allocates nothing per message, settled or not, to one receiver or to several. Dead-letter
 // settings do not change that, nor does a trace that has ended or is for other addresses.
 func TestNoAllocationPerMessage(t *testing.T) {
-	const n = 10_000
+	const n = countedMessages
 	for _, c := range []struct {
 		settled bool
 		fan     int

@@ -115,7 +115,7 @@ func TestPreSettledIsNotLost(t *testing.T) {
 		{"one to four", "", "A", 1, 4},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			const each = 1_500
+			const each = floodedMessages
 			r := start(t, forwarder.Options{SoftQueue: 100, HardQueue: 300, LinkCredit: 200})
 			var got []*atomic.Int64
 			for range c.receivers {

@@ -188,7 +188,7 @@ func TestRoutesVanishUnderLoad(t *testing.T) {
 			time.Sleep(2 * time.Millisecond)
 		}
 	}()
-	const n = 2000
+	const n = vanishingMessages
 	receipts := make([]amqp.SendReceipt, 0, n)
 	for i := range uint64(n) {
 		receipt, err := s.SendWithReceipt(within(t), &amqp.Message{Value: i}, nil)

@@ -4,12 +4,14 @@ package forwarder_test
 
 // These are the counts of "make interop".
 const (
-	matrixStep      = 1
-	matrixBytes     = 8 << 20
-	messagesToMany  = 100_000
-	returnRoutes    = 10_000
-	streamScripts   = 8
-	whimConnections = 4
-	shiftSeeds      = 60
-	releasedJobs    = 100
+	matrixStep        = 1
+	matrixBytes       = 8 << 20
+	messagesToMany    = 100_000
+	returnRoutes      = 10_000
+	streamScripts     = 8
+	whimConnections   = 4
+	shiftSeeds        = 60
+	releasedJobs      = 100
+	vanishingMessages = 2000
+	floodedMessages   = 1_500
 )

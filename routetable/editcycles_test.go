@@ -75,7 +75,7 @@ func hasLoop(s *Snapshot) bool {
 func TestEveryTableThatEditsMakeCanBeStoredAndLoaded(t *testing.T) {
 	t.Parallel()
 	refused := 0
-	for seed := range uint64(8) {
+	for seed := range uint64(storedTableSeeds) {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		table := New()
 		for step := range 100 {
@@ -99,7 +99,7 @@ func TestEveryTableThatEditsMakeCanBeStoredAndLoaded(t *testing.T) {
 			}
 		}
 	}
-	if refused < 40 {
+	if refused < 5*storedTableSeeds {
 		t.Errorf("only %d edits would have made a loop", refused)
 	}
 }

@@ -196,7 +196,7 @@ func TestAPieceOfYAMLDoesNotEndInsideAQuotedText(t *testing.T) {
 
 func TestAnEditOfAnExcerptWritesWhatAnEditOfTheWholeDoes(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(24) {
+	for seed := range uint64(excerptSeeds) {
 		rng, yaml := rand.New(rand.NewPCG(seed, 5)), seed%2 == 1
 		routes := generatedRoutes(rng, 0, 150)
 		text := textOfRoutes(append(routes, routes[40]), yaml)

@@ -167,7 +167,7 @@ func checkAppendName(t *testing.T, m Match, name string) {
 
 func TestMatcherAgreesWithAScan(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(4) {
+	for seed := range uint64(matcherSeeds) {
 		g, table := scenario{rand.New(rand.NewPCG(seed, 0))}, New()
 		o := observer{t: t, meaning: map[string]string{}}
 		var snapshots []*Snapshot

@@ -206,7 +206,7 @@ func TestMissedMessagesAreToldAgainAsASnapshot(t *testing.T) {
 // Whatever happens, and whatever is lost, the copy that a watcher keeps becomes the table.
 func TestWatchersCopyFollowsTheTable(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
-	for range 20 {
+	for range watcherRounds {
 		core := admin.New(routetable.New(), admin.Options{})
 		w := watch(t, core, anAdmin, wire.Map{{Key: "snapshot", Value: true}})
 		mark := w.w.Mark()

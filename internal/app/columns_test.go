@@ -53,6 +53,7 @@ func TestEveryColumnReachesEveryPlace(t *testing.T) {
 	s := newStoreSite(t).open("listeners: [{url: 'amqp://127.0.0.1:0'}]\nhttp: {listen: '127.0.0.1:0'}\n")
 	old := "amqp://" + ports.Reserve(t)
 	fresh := "amqp://" + ports.Reserve(t)
+	viewsOf := map[string]map[string]string{} // Most columns share their plain route.
 	for _, name := range routetable.ColumnNames() {
 		decision, isDecided := columnDecisions[name]
 		if !isDecided {
@@ -64,7 +65,10 @@ func TestEveryColumnReachesEveryPlace(t *testing.T) {
 		column := routetable.KV{Key: name, Value: decision.value}
 
 		reaches := map[string]bool{}
-		without := s.views(plain)
+		if viewsOf[plain] == nil {
+			viewsOf[plain] = s.views(plain)
+		}
+		without := viewsOf[plain]
 		for place, with := range s.views(sample) {
 			reaches[place] = mentions(with, column) > mentions(without[place], column)
 		}

@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-var tableSeeds = flag.Int("table-seeds", 3, "how many seeds TestNoSequenceOfEditsDoublesARoute plays")
+var tableSeeds = flag.Int("table-seeds", editedTables, "how many seeds TestNoSequenceOfEditsDoublesARoute plays")
 
 // Every step gives each pattern at most one destination for a message, whoever writes the table.
 func TestNoSequenceOfEditsDoublesARoute(t *testing.T) {

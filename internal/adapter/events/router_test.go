@@ -367,7 +367,7 @@ func TestE08UnsubscribeAllIsAnsweredAndCloses(t *testing.T) {
 func TestE09EverybodySeesTheSameOrder(t *testing.T) {
 	inWorld(t, Options{Hard: 1 << 20}, func(w *world) {
 		all := []*peer{w.join("A", "req/T", "res/T"), w.join("B", "res/T", "req/T"), w.join("C", "req/T", "res/T")}
-		const each = 3334
+		const each = orderedEvents
 		var senders sync.WaitGroup
 		for s := range 3 {
 			p := w.join(fmt.Sprint("S", s))

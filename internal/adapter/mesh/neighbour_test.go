@@ -73,7 +73,7 @@ func amqpAcrossRouters(t *testing.T, scheme string, up bool) {
 		t.Fatal(err)
 	}
 	snd := sender(t, from.session(), "orders")
-	for _, body := range [][]byte{[]byte("small"), bytes.Repeat([]byte("large"), 1<<20)} {
+	for _, body := range [][]byte{[]byte("small"), bytes.Repeat([]byte("large"), largeAcrossRouters/5)} {
 		text := "text"
 		told := sent(t, snd, &amqp.Message{Value: text, ApplicationProperties: map[string]any{"k": "v"}, Properties: &amqp.MessageProperties{MessageID: "7"}})
 		m := next(t, rcv)

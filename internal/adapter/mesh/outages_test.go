@@ -184,7 +184,7 @@ func TestMissedBetweenRouters(t *testing.T) {
 			a.inOrder = true
 			a.publish()
 			a.expect()
-			for round := range 3 {
+			for round := range partitionRounds {
 				a.tubes[1].Shut(true)
 				for _, r := range a.routers {
 					r.until("it knows of the cut", func() bool { return r.ways() == 1 })

@@ -81,7 +81,7 @@ func TestMissedInOrderAndOnce(t *testing.T) {
 	o := retentionOptions(dir)
 	o.HardQueue = 256 << 10
 	r := startRouter(t, o)
-	const publishers, each = 3, 3000
+	const publishers, each = 3, missedPublishes
 	var running sync.WaitGroup
 	var sent atomic.Int64
 	for p := range publishers {

@@ -64,7 +64,7 @@ func TestAMeshOfAnyShape(t *testing.T) {
 		t.Run(fmt.Sprint(seed, "-", shape), func(t *testing.T) {
 			t.Parallel()
 			x := newShapedMesh(t, shape, rand.New(rand.NewPCG(seed, 2)))
-			for range 8 {
+			for range shapeChanges {
 				x.change(x.random.IntN(len(x.routers)))
 				x.awaitQuiet()
 				for i := range x.routers {

@@ -11,8 +11,6 @@ import (
 )
 
 const (
-	defaultSeeds = 36
-
 	// maxUncheckedPercent bounds the arrivals for which an excuse switches the check for duplicates off. It holds
 	// for the default seeds, and for any run of manySeeds. In a shorter run, one scenario can decide the share.
 	maxUncheckedPercent = 10

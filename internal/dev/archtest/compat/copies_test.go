@@ -113,7 +113,7 @@ func (r release) startCluster(t *testing.T) (members []*router) {
 
 func TestReleasedClusterOpens(t *testing.T) {
 	t.Parallel()
-	for _, release := range copiedReleases {
+	for _, release := range clusterReleases {
 		t.Run(string(release), func(t *testing.T) {
 			t.Parallel()
 			members := release.startCluster(t)

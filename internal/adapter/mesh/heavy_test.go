@@ -1,0 +1,11 @@
+//go:build heavy
+
+package mesh
+
+// These are the counts of "make interop".
+const (
+	shapeChanges       = 8
+	partitionRounds    = 3
+	missedPublishes    = 3000
+	largeAcrossRouters = 5 << 20
+)

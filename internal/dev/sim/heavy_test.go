@@ -1,0 +1,6 @@
+//go:build heavy
+
+package sim
+
+// defaultSeeds is the count of "make interop".
+const defaultSeeds = 36
