@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"bytes"
 	"encoding/json"
 	"strings"
 	"testing"
@@ -53,7 +54,8 @@ func checkOp(t *testing.T, o op, e json.RawMessage) {
 		}
 		var text string
 		if len(got) > 0 && got[0] == '"' && json.Unmarshal(got, &text) == nil {
-			if plain, _ := jsonscan.Unescape(nil, got[1:len(got)-1]); strings.ToValidUTF8(string(plain), "\ufffd") != strings.ToValidUTF8(text, "\ufffd") {
+			// encoding/json puts U+FFFD for each byte that is not UTF-8, as a conversion to runes does.
+			if plain, _ := jsonscan.Unescape(nil, got[1:len(got)-1]); string(bytes.Runes(plain)) != text {
 				t.Fatalf("%s stands for %q, read as %q", got, text, plain)
 			}
 		}
@@ -81,7 +83,7 @@ var scanSeeds = []string{
 	`[{"op":"head","op":"body","topic":1,"topic":"z"}]`, `[{"\u006fp":"h\u0065ad","t\u006fpic":"\ud800x"}]`,
 	`[{"op":"head","data":01}]`, `[{"op":"head","data":1.}]`, `[{"op":"head","data":.5}]`, `[{"op":"head","data":1e}]`, `[{"op":"head","data":-}]`,
 	`[{"op":"head","data":tru}]`, `[{"op":"head","data":"\x"}]`, `[{"op":"head","data":"\u12g4"}]`, "[\"\x01\"]", "[\"abcdefghijk\x1f\"]", `["abcdefghi\"jklmnop"]`,
-	`[{"a"}]`, `[{"a":}]`, `[{"a":1,}]`, `[{a:1}]`, `[[[[[{"a":[{}]}]]]]]`, `[[}]`, `[{]]`, `[{"data":{"a":1,"b":[}}]`, "[\"\xff\xfe\"]", `[{"op":7}]`, `[{"op":""}]`,
+	`[{"a"}]`, `[{"a":}]`, `[{"a":1,}]`, `[{a:1}]`, `[[[[[{"a":[{}]}]]]]]`, `[[}]`, `[{]]`, `[{"data":{"a":1,"b":[}}]`, "[\"\xff\xfe\"]", "[{\"topic\":\"\xad\xba\"}]", `[{"op":7}]`, `[{"op":""}]`,
 	`["\u0000\b\f\n\r\t\/"]`, `[{"data":` + "\x00" + `}]`,
 }
 
