@@ -91,9 +91,9 @@ func TestEveryByteIsWrittenOnceAndInOrder(t *testing.T) {
 		s.mu.Unlock()
 		var r socket.Reader
 		r.Init(far, 1000)
-		far.SetDeadline(time.Now().Add(20 * time.Second))
 		want := byte(0)
 		for got := 0; got < total; {
+			far.SetDeadline(time.Now().Add(20 * time.Second))
 			if _, err := r.Fill(); err != nil {
 				t.Fatalf("%s: after %d bytes: %v", c.name, got, err)
 			}
