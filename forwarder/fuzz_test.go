@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"testing"
@@ -61,6 +62,7 @@ func newInMemory(t testing.TB) *inMemory {
 		}
 	}
 	o := forwarder.Options{ID: "0123456789abcdef", MaxFrame: 4096, MaxMessage: 1 << 20, LinkCredit: 20, SoftQueue: 10, HardQueue: 30}
+	o.Memory = 1 << 30 // For the default, each node would read the files of its cgroup.
 	m.node = forwarder.New(admin.New(m.table, admin.Options{}), o)
 	return m
 }
@@ -107,6 +109,8 @@ var witnessed = &wire.Message{Data: [][]byte{[]byte("I was there.")}}
 // Whatever a client says, the node goes on: another client's message arrives and is accepted, nothing of the client is left when it has gone,
 // and the node's counts agree.
 func FuzzServe(f *testing.F) {
+	// Each input leaves a megabyte of garbage on a small heap, which would start a collection every few inputs.
+	defer debug.SetGCPercent(debug.SetGCPercent(1000))
 	for _, seed := range conversations(f) {
 		f.Add(seed, uint16(0))
 		f.Add(seed, uint16(13))
