@@ -350,7 +350,11 @@ func TestE09OneOrderForAMQPAndComponents(t *testing.T) {
 		return s
 	}
 	for i := range 2 * each {
-		if a, b := id(n.read(c)), id(string(n.receive(link).GetData())); a != b {
+		frame := n.read(c)
+		for strings.Contains(frame, `"op":"health_check"`) { // One comes if the test takes some seconds.
+			frame = n.read(c)
+		}
+		if a, b := id(frame), id(string(n.receive(link).GetData())); a != b {
 			t.Fatalf("number %d: the component got %s, the receiver %s", i, a, b)
 		}
 	}
