@@ -325,6 +325,9 @@ func FuzzReplay(f *testing.F) {
 	f.Add([]byte(b.String()), true)
 	table.Close()
 	f.Fuzz(func(t *testing.T, data []byte, snapshot bool) {
+		if hasRecordOfHugeTable(data) {
+			return
+		}
 		table := New()
 		r := newReplay(table)
 		var err error
@@ -335,7 +338,7 @@ func FuzzReplay(f *testing.F) {
 		}
 		if err == nil {
 			r.finish()
-			if hashesFitAddresses(table.Snapshot()) {
+			if headersFitRoutes(table.Snapshot()) {
 				checkTable(t, table.Snapshot())
 			}
 			table.LookupInto(nil, "a/b", nil)
@@ -343,17 +346,27 @@ func FuzzReplay(f *testing.F) {
 	})
 }
 
-// hashesFitAddresses reports whether each record has the hash of its own address. A replay trusts that
-// hash, so that it need not parse the addresses. On disk the journal's checksum guards both.
-func hashesFitAddresses(s *Snapshot) bool {
-	fits := true
-	for r := range s.Routes() {
-		s.recordsOf(r.Pattern, func(rec record) bool {
-			fits = fits && rec.keyHash() == keyHash32(s.routeOf(rec.slot()).compiled.key)
-			return fits
-		})
+// hasRecordOfHugeTable reports whether data has a valid record with a slot beyond a million. A replay
+// makes room for all earlier slots, up to maxSlots, which takes longer than the fuzzer waits.
+func hasRecordOfHugeTable(data []byte) bool {
+	for i := range data {
+		if rec, _, ok := readRecord(data[i:]); ok && rec.slot() > 1<<20 && validRecord(rec, new(Route)) {
+			return true
+		}
 	}
-	return fits
+	return false
+}
+
+// headersFitRoutes reports whether each record has the hash and the flags that follow from its route. A
+// replay trusts these, so that it need not compile the routes. On disk the journal's checksum guards them.
+func headersFitRoutes(s *Snapshot) bool {
+	for r := range s.Routes() {
+		got, want := s.record(uint32(r.ID)), record(appendRecord(nil, r))
+		if got.keyHash() != want.keyHash() || got.flags() != want.flags() {
+			return false
+		}
+	}
+	return true
 }
 
 func BenchmarkDurableEdit(b *testing.B) {
