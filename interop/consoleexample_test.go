@@ -22,7 +22,7 @@ func TestTheConsoleIsAccessible(t *testing.T) {
 	t.Parallel()
 	e := startExample(t, t.TempDir())
 	b := browser{start(t, "chromium", nodeProgram, "console/accessible.mjs", e.console, os.Getenv("SCREENSHOTS"))}
-	for b.line() != "done" { // The script names each page that has passed.
+	for b.line() != "done" { // The script names each step that has passed.
 		b.resume("")
 	}
 }

@@ -33,10 +33,12 @@ await withConsole(url, async (page) => {
         await page.emulateMedia({ colorScheme });
         await page.screenshot({ path: `${screenshots}/${name}-${width}-${colorScheme}.png`, fullPage: true });
       }
+      await turn(`${name} at ${width} px`);
     }
-    await turn(name);
   }
 
+  await page.emulateMedia({ reducedMotion: "reduce" }); // Without a graphics card, the moving lines would take most of the CPU.
+  await turn("open");
   for (const [fragment, content] of Object.entries(PAGES)) {
     await page.goto(`${url}/#/${fragment}`);
     await page.locator(content).first().waitFor();
