@@ -25,7 +25,7 @@ type ListedName struct {
 	Pattern string
 	Rate    float64 // messages per second that are sent to it; a message with several copies counts once
 	Routes  []CountedRoute
-	HasMore bool // it has further routes
+	HasMore bool // Routes lacks some of the pattern's routes
 }
 
 // Names returns a page of the table's patterns, and how many the query selects in all. It leaves out the

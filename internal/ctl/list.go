@@ -26,7 +26,7 @@ type filter struct {
 	coversCluster bool // also fetch their figures at the other members
 
 	// prefix and search only shorten a router's answer, so the caller must still check each route.
-	prefix string // of the pattern
+	prefix string // the text that a pattern must begin with
 	search string // see routetable.Search
 }
 

@@ -27,7 +27,7 @@ type picture struct {
 	Members []pictureMember `json:"members"` // empty outside a cluster
 	Sent    []sentName      `json:"sent"`
 
-	// DrawnAs has the patterns that stand for the names which are too many to draw.
+	// DrawnAs maps each name that gets no box of its own to the pattern that is drawn for it.
 	DrawnAs map[string]string `json:"drawnAs"`
 
 	memberHops []string // the addresses of the mesh's routes to the members that have answered

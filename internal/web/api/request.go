@@ -140,8 +140,8 @@ func (c *call) decode(v any, limit int64) error {
 // An item of a list takes as little as two bytes of JSON, and over a hundred while it is decoded. The
 // largest APPLY, with a few addresses in each command, stays within these limits.
 const (
-	maxEntries = 200_000   // of one list or object
-	maxItems   = 1_000_000 // of all lists together
+	maxEntries = 200_000   // the entries of one list or object
+	maxItems   = 1_000_000 // the items of all lists together
 )
 
 // maxDepth is the nesting beyond which encoding/json refuses a text, before it decodes any of it.

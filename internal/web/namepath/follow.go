@@ -30,7 +30,7 @@ type Step struct {
 type Query struct {
 	Routes []*routetable.Route // the routes that are to be drawn in any case
 	Names  []string            // the names that senders use, without duplicates
-	Sample map[string]bool     // those among them that only a sample of the messages has shown
+	Sample map[string]bool     // the Names that no link targets, known only from sampled messages
 	Focus  string              // a name whose steps are all wanted; may be empty
 }
 
