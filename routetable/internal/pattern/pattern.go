@@ -372,6 +372,8 @@ func MayMatch(text, addr string) bool {
 			switch c {
 			case '\\':
 				i++
+			case '[':
+				i = classEnd(text, i)
 			case '{':
 				depth++
 			case '}':
@@ -392,11 +394,7 @@ func MayMatch(text, addr string) bool {
 		case '{':
 			depth = 1
 		case '[':
-			for i++; i < len(text) && text[i] != ']'; i++ {
-				if text[i] == '\\' {
-					i++
-				}
-			}
+			i = classEnd(text, i)
 		}
 		start = i + 1
 	}
@@ -405,6 +403,24 @@ func MayMatch(text, addr string) bool {
 		return addr == lit
 	}
 	return len(addr)-at >= len(lit) && strings.HasSuffix(addr, lit)
+}
+
+// classEnd returns the index of the "]" that closes the character class at text[open].
+// gobwas/glob takes any character as the end of a range, also "]" and an unescaped backslash.
+func classEnd(text string, open int) int {
+	rest := strings.TrimPrefix(text[open+1:], "!")
+	_, low := utf8.DecodeRuneInString(rest)
+	if afterDash, isRange := strings.CutPrefix(rest[low:], "-"); isRange {
+		_, high := utf8.DecodeRuneInString(afterDash)
+		return len(text) - len(afterDash) + high
+	}
+	i := open + 1
+	for ; i < len(text) && text[i] != ']'; i++ {
+		if text[i] == '\\' {
+			i++
+		}
+	}
+	return i
 }
 
 // Capture appends two offsets for each group: group n matched addr[dst[2n-2]:dst[2n-1]]. The

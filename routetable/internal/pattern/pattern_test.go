@@ -308,6 +308,22 @@ func TestGlobKnownFaults(t *testing.T) {
 	}
 }
 
+func TestMayMatchSkipsAClassAsTheGlobDoes(t *testing.T) {
+	for _, c := range [][2]string{
+		{"{[}],*}", "a"}, {"{[{],b}c", "bc"}, {"[]-a]b", "_b"}, {"[!]-a]b", "zb"}, {"[A-]]b", "Bb"}, {`[A-\]b]`, "Bb]"},
+		{`[\]]b`, "]b"}, {"[à-ü]b", "éb"}, {"[!-]b", "ab"},
+	} {
+		text := "glob:" + c[0]
+		p, err := Compile(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !p.Match(c[1]) || !MayMatch(text, c[1]) {
+			t.Errorf("%s on %s: Match says %v and MayMatch %v, want true", text, c[1], p.Match(c[1]), MayMatch(text, c[1]))
+		}
+	}
+}
+
 func TestPatternGuard(t *testing.T) {
 	for _, c := range []struct {
 		pattern, address string
