@@ -44,6 +44,48 @@ func TestAnAttachThatWaitsForTheTableStopsNoCopyAndNoOutcome(t *testing.T) {
 	}
 }
 
+func TestAReceiverThatHasLeftFailsNoMessageWhileItsRouteWaitsForTheTable(t *testing.T) {
+	t.Parallel()
+	r := start(t, forwarder.Options{})
+	staying, leaving, s := r.accepting("q"), r.recv("q"), r.send("q")
+	leaving.credit(1)
+	unanswered := s.put(body("", 1), false)
+	leaving.message(0)
+
+	finish := r.occupyTable()
+	defer finish()
+	leaving.cut()
+	if got := s.outcome(unanswered); got != "modified failed" {
+		t.Errorf("the message that the receiver left with is %s", got)
+	}
+	for range 20 {
+		s.mustSend(body("", 1), "accepted")
+	}
+	if got := staying.arrived(); got != 21 {
+		t.Errorf("the other receiver has %d of 21 messages", got)
+	}
+}
+
+func TestNoMessageIsAcceptedWhileTheRoutesOfAllItsReceiversWaitForTheTable(t *testing.T) {
+	t.Parallel()
+	r := start(t, forwarder.Options{})
+	receivers := []*manualClient{r.recv("q"), r.recv("q")}
+	s := r.send("q")
+	unanswered := s.put(body("", 1), false)
+	for _, h := range receivers {
+		h.credit(1)
+		h.message(0)
+	}
+
+	finish := r.occupyTable()
+	defer finish()
+	for _, h := range receivers {
+		h.cut()
+	}
+	s.outcome(unanswered)
+	s.mustSend(body("", 1), "released")
+}
+
 func TestMessagesBehindAnAttachSurviveTheCloseOfTheirConnection(t *testing.T) {
 	t.Parallel()
 	r := start(t, forwarder.Options{})
