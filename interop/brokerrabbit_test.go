@@ -200,7 +200,7 @@ func rabbitOutcomes(t *testing.T, b *rabbit) {
 
 	toSmall := senderTo(t, r, "SMALL")
 	wantOutcome(t, toSmall, messageWithID("fits"), "accepted")
-	wantOutcome(t, toSmall, messageWithID("does not fit"), "rejected")
+	wantOutcome(t, toSmall, messageWithID("does not fit"), "rejected amqp:resource-limit-exceeded")
 
 	lost := sendAll(t, senderTo(t, r, "NO-SUCH"), messageWithID("lost"))
 	others := startSteady(t, r, "JOBS")

@@ -294,9 +294,10 @@ func TestTheStatusOfCarriersThatCannotRun(t *testing.T) {
 		})
 	}
 	awaitOneLine(c, stopped, "carry-q1 and 2 more", "routectl source delete")
-	if status, _, _ := a.tryCtl(t, "status"); strings.Contains(status, "carry-") {
+	if status, _, _ := a.tryCtl(t, "status", "--local"); strings.Contains(status, "carry-") {
 		t.Errorf("while their member is up, another says:\n%s", status)
 	}
+	awaitOneLine(a, stopped, " at c: ", "carry-q1 and 2 more")
 	if list := strings.Fields(a.ctl(t, "source", "list")); !slices.Contains(list, "elsewhere") || !slices.Contains(list, "c") {
 		t.Errorf("another member does not say where they run: %q", list)
 	}

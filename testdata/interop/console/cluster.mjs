@@ -38,6 +38,7 @@ await withConsole(url, async (page) => {
 
   await problems.filter({ hasText: "COLOSSUS → route:green" }).getByText("route down").waitFor();
   await coloured(".edge").waitFor({ state: "attached" });
+  await node("1 receiver").nth(1).waitFor({ state: "detached" }); // The picture and the problems are polled apart.
   assert.equal(await problems.count(), 1);
   assert.deepEqual(await lines(), [...toBlue, "COLOSSUS > green (red)", ...others].sort());
   assert.equal(await coloured(".node rect").count(), 0);
