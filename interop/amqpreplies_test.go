@@ -346,7 +346,10 @@ func TestRepliesAfterTheMiddleIsKilled(t *testing.T) {
 
 // However many requesters there are behind one router, they are one row at the next.
 func TestRepliesToManyRequesters(t *testing.T) {
-	t.Parallel()
+	needsACore(t)
+	if ranWithoutRace(t) {
+		return
+	}
 	const sessions = 10
 	chain := startChain(t, 2, "NAME")
 	answerByGo(t, chain[1].url(), "NAME")

@@ -98,8 +98,11 @@ func (r *rawReceiver) receiveLong(narrow uint32) (digest uint32, size int, err e
 // A message that is much larger than the router's memory crosses it to three receivers, one of which takes it slowly. Its sender writes on
 // while its session's window is narrowed.
 func TestALargeMessageNeedsLittleMemory(t *testing.T) {
-	t.Parallel()
-	p := start(t, "router", buildWithoutRace(t, "../cmd/router"), "--listen", "amqp://127.0.0.1:0", "--table", scratchFile(t, "empty.routes", ""))
+	needsACore(t)
+	if ranWithoutRace(t) {
+		return
+	}
+	p := start(t, "router", routerProgram, "--listen", "amqp://127.0.0.1:0", "--table", scratchFile(t, "empty.routes", ""))
 	r := &router{process: p, addr: strings.TrimPrefix(p.line(), "ready amqp://")}
 	var waits []func() error
 	digests := make([]uint32, 3)

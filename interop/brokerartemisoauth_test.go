@@ -49,7 +49,7 @@ func expirySpan(t *testing.T) time.Duration {
 // Artemis keeps a connection open after its token has expired, and goes on delivering. But within
 // 10 s it begins to reject the connection's messages, and to refuse its new links.
 func TestArtemisOAuth(t *testing.T) {
-	t.Parallel()
+	needsACore(t)
 	java, span := compileJMS(t), expirySpan(t)
 	b, tokenURL := startOIDCArtemis(t)
 	modes := together{t: t}

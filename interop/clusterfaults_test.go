@@ -88,7 +88,7 @@ func TestClusterUnderFaults(t *testing.T) {
 
 // The manual's procedure for an upgrade: restart one member, wait until all are well, and go on.
 func TestClusterIsRestartedOneByOneUnderLoad(t *testing.T) {
-	t.Parallel()
+	needsACore(t)
 	runFaults(t, siteOptions{}, func(r *faultRun) {
 		for _, s := range r.sites {
 			r.suffer(restart, s)

@@ -233,7 +233,7 @@ func (r *faultRun) replaceInIsolation(s *site) {
 // The manual's procedure for an upgrade, from release 0.1.1. Messages and edits pass between mixed
 // versions, and the promise holds once all members are upgraded.
 func TestClusterIsUpgradedFromTheReleaseUnderLoad(t *testing.T) {
-	t.Parallel()
+	needsACore(t)
 	released := siteOptions{program: buildReleasedRouter(t, "0.1.1")}
 	runFaults(t, released, func(r *faultRun) {
 		for _, s := range r.sites {
@@ -264,7 +264,8 @@ func buildReleasedRouter(t *testing.T, version string) string {
 	for _, command := range [][]string{
 		{"git", "-C", "..", "archive", "-o", archive, releaseCommits[version]},
 		{"tar", "-xf", archive, "-C", dir},
-		{"go", "build", "-C", dir, "-buildvcs=false", "-o", "router", "./cmd/router"},
+		// Without -trimpath, the build cache would not know the packages in a new directory.
+		{"go", "build", "-C", dir, "-buildvcs=false", "-trimpath", "-pgo=off", "-o", "router", "./cmd/router"},
 	} {
 		if out, err := exec.CommandContext(t.Context(), command[0], command[1:]...).CombinedOutput(); err != nil {
 			t.Fatalf("build the router of %s: %s: %v\n%s", version, strings.Join(command, " "), err, out)

@@ -277,7 +277,7 @@ func (a *applications) awaitProgress() {
 }
 
 func TestRembusAndEDRIThroughHAProxyAndThreeMembers(t *testing.T) {
-	t.Parallel()
+	needsACore(t)
 	x := startLinkedCluster(t, routerProgram, false)
 	eventually(t, "no link is missing", func() bool { return !strings.Contains(x.status(0), "link to") })
 	a := x.startApplications()
@@ -310,7 +310,10 @@ func TestRembusAndEDRIThroughHAProxyAndThreeMembers(t *testing.T) {
 
 // A subscriber that comes to another member does not get again what it acknowledged long before.
 func TestRembusRepeatsNoOldPublishInARollingRestart(t *testing.T) {
-	t.Parallel()
+	needsACore(t)
+	if ranWithoutRace(t) {
+		return
+	}
 	const (
 		first, count = 1_000_000, 3000 // The light traffic has lower numbers.
 		burst        = 50
@@ -379,7 +382,7 @@ func (x *linkedCluster) checkBrokerCopies() {
 }
 
 func TestAClusterOfRelease020IsUpgradedMemberByMember(t *testing.T) {
-	t.Parallel()
+	needsACore(t)
 	released := buildReleasedRouter(t, "0.2.0")
 	t.Run("without links", func(t *testing.T) {
 		x := startLinkedCluster(t, released, false)

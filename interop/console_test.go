@@ -37,7 +37,7 @@ func startConsole(t testing.TB, f *fortress, program, table, config string) stri
 // A route that is added in the page carries a message, a rollback undoes it, a pattern with markup stays
 // text, and a viewer cannot edit.
 func TestTheConsoleOperatesARouter(t *testing.T) {
-	t.Parallel()
+	needsACore(t)
 	r := &fortress{dir: t.TempDir()}
 	r.userAdd(t, "secret", "ada", "--role", "admin")
 	r.userAdd(t, "secret", "vic", "--role", "viewer")
@@ -98,7 +98,10 @@ func TestTheConsoleOperatesARouter(t *testing.T) {
 }
 
 func TestTheConsoleCopesWithFaultsAndALargeTable(t *testing.T) {
-	t.Parallel()
+	needsACore(t)
+	if ranWithoutRace(t) {
+		return
+	}
 	down, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -130,7 +133,10 @@ func TestTheConsoleCopesWithFaultsAndALargeTable(t *testing.T) {
 }
 
 func TestTheConsoleFindsAFailingCanaryAmongManyRoutes(t *testing.T) {
-	t.Parallel()
+	needsACore(t)
+	if ranWithoutRace(t) {
+		return
+	}
 	var table strings.Builder
 	for i := range 100_000 {
 		fmt.Fprintf(&table, "tenant/%d/orders --> route:shard/%d\n", i, i%64)
@@ -180,7 +186,10 @@ func BenchmarkOpenConsole(b *testing.B) {
 }
 
 func TestTheConsoleAsksTwiceBeforeItUndoesAMove(t *testing.T) {
-	t.Parallel()
+	needsACore(t)
+	if ranWithoutRace(t) {
+		return
+	}
 	r := &fortress{dir: t.TempDir()}
 	url := startConsole(t, r, routerProgram, "old/* --> null\n", "http: {listen: '127.0.0.1:0'}\n")
 	r.ctl(t, "add", "orders", "amqp://127.0.0.1:1/orders", "--mode", "link", "--note", "moved from amqp://127.0.0.1:2")

@@ -8,7 +8,10 @@ import (
 )
 
 func TestTheConsoleRunsACanaryAFailoverAndAFanOut(t *testing.T) {
-	t.Parallel()
+	needsACore(t)
+	if ranWithoutRace(t) {
+		return
+	}
 	e := startExample(t, t.TempDir())
 	b := browser{start(t, "chromium", nodeProgram, "console/jobs.mjs", e.console, portOf(e.addr))}
 	for _, step := range []string{"a canary", "red", "undone", "a fan-out", "a failover"} {
@@ -19,7 +22,10 @@ func TestTheConsoleRunsACanaryAFailoverAndAFanOut(t *testing.T) {
 }
 
 func TestTheConsoleIsAccessible(t *testing.T) {
-	t.Parallel()
+	needsACore(t)
+	if ranWithoutRace(t) {
+		return
+	}
 	e := startExample(t, t.TempDir())
 	b := browser{start(t, "chromium", nodeProgram, "console/accessible.mjs", e.console, os.Getenv("SCREENSHOTS"))}
 	for b.line() != "done" { // The script names each step that has passed.

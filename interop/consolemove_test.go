@@ -27,7 +27,7 @@ func (b browser) pass(steps ...string) {
 // Every page knows of passed traffic, and a move is one entry of the history. Routers stand in for
 // the brokers.
 func TestTheConsoleShowsPassedTraffic(t *testing.T) {
-	t.Parallel()
+	needsACore(t)
 	old, fresh := startRouter(t, "old", ""), startRouter(t, "new", "")
 	front, control, web, dir := ports.Reserve(t), ports.Reserve(t), ports.Reserve(t), t.TempDir()
 	writeTexts(t, dir, map[string]string{"router.yaml": fmt.Sprintf(`
@@ -70,8 +70,11 @@ func growBacklog(t *testing.T, front, queue string) {
 
 // The page of addresses shows a move of 40 queues between two brokers, then one that is refused, and then
 // 10,000 addresses. If $SCREENSHOTS names a directory, the browser leaves pictures there.
-// The test runs alone, because two brokers and a browser keep two cores busy.
 func TestTheConsoleShowsAMove(t *testing.T) {
+	needsACore(t)
+	if ranWithoutRace(t) {
+		return
+	}
 	old, fresh := startArtemis(t), startArtemis(t)
 	front, bulk, control, web, dir := ports.Reserve(t), ports.Reserve(t), ports.Reserve(t), ports.Reserve(t), t.TempDir()
 	hop := func(b *artemis) string {

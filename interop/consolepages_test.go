@@ -43,7 +43,7 @@ func (l pageLook) wantBoxes(t *testing.T, boxes ...string) {
 
 // Components, a relay client, a receiver and rows that lead nowhere are one picture in a browser, and it follows what happens.
 func TestThePagesInChromium(t *testing.T) {
-	t.Parallel()
+	needsACore(t)
 	r := startRelay(t)
 	page := strings.TrimPrefix(r.web, "ws://")
 	r.ctl(t, "add", "event:req/Saved", "link:backup")

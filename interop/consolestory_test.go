@@ -13,7 +13,10 @@ import (
 )
 
 func TestTheConsoleDrawsAClusterAtAMemberWithoutTheSender(t *testing.T) {
-	t.Parallel()
+	needsACore(t)
+	if ranWithoutRace(t) {
+		return
+	}
 	x := startAddressSpace(t)
 	x.routers[0].stop()
 	p := start(t, "router with a console", routerProgram, "--config", x.configs[0], "--http", "127.0.0.1:0")
@@ -81,7 +84,7 @@ func TestTheConsoleDrawsAClusterAtAMemberWithoutTheSender(t *testing.T) {
 }
 
 func TestTheConsoleTellsNamesFromPatterns(t *testing.T) {
-	t.Parallel()
+	needsACore(t)
 	r := &fortress{dir: t.TempDir()}
 	r.userAdd(t, "secret", "ada", "--role", "operator")
 	url := startConsole(t, r, routerProgram, "old.* --> route:$1\n", "users: users.yaml\ntrustLoopback: false\nhttp: {listen: '127.0.0.1:0'}\n")

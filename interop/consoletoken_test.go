@@ -11,7 +11,7 @@ import (
 )
 
 func TestTheConsoleTakesAToken(t *testing.T) {
-	t.Parallel()
+	needsACore(t)
 	i := issuer.New(t)
 	url := startConsole(t, &fortress{dir: t.TempDir()}, routerProgram, "old/* --> null\n",
 		fmt.Sprintf("oauth: {issuer: %q, audience: fingerpost}\nhttp: {listen: '127.0.0.1:0', sasl: [PLAIN]}\n", i.URL))

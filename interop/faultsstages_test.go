@@ -117,7 +117,7 @@ type faultBench struct {
 
 // An accepted message is at the receivers that the table named, whatever happens at any stage of its delivery.
 func TestFaultsAtEveryStage(t *testing.T) {
-	t.Parallel()
+	needsACore(t)
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	cases := faultCases(rand.New(rand.NewPCG(seed, 0)))

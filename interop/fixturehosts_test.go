@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"strings"
 	"sync"
@@ -51,9 +50,7 @@ func onLANs(t *testing.T, cases lanCases) {
 
 // rerunInNamespaces runs the test in a copy of the test program, and takes over its result.
 func rerunInNamespaces(t *testing.T) {
-	pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(t.Name()), "/", "$/^") + "$"
-	cmd := exec.Command(os.Args[0], "-test.run", pattern, "-test.v", "-test.timeout", "10m")
-	cmd.Env = append(os.Environ(), parentSuiteVariable+"="+suiteDir, "PATH="+os.Getenv("PATH")+":/usr/sbin")
+	cmd := rerunCommand(t, os.Args[0], suiteDir)
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags:   syscall.CLONE_NEWNET | syscall.CLONE_NEWPID,
 		Unshareflags: syscall.CLONE_NEWNS, // Go then makes all mounts private.
@@ -62,11 +59,7 @@ func rerunInNamespaces(t *testing.T) {
 	if errors.Is(err, os.ErrPermission) {
 		t.Skipf("this user may not make network namespaces (%v): run the test as root", err)
 	}
-	// The bars keep go test from reading the copy's results as its own.
-	t.Log(strings.ReplaceAll("\n"+strings.TrimSpace(string(out)), "\n", "\n| "))
-	if err != nil || !strings.Contains(string(out), "--- PASS: "+t.Name()+" ") {
-		t.Errorf("the case did not pass in its namespaces: %v", cmd.ProcessState)
-	}
+	adoptResult(t, out, err)
 }
 
 // lan is a bridge with no route out. The test itself is on it at lanTestIP, and so is what it runs by

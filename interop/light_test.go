@@ -4,6 +4,7 @@ package interop
 
 import (
 	"math/rand/v2"
+	"testing"
 )
 
 // How much is done where the tests are part of the whole suite.
@@ -17,6 +18,9 @@ const (
 )
 
 var perMillisecond = 2 // messages; 0: as many as go
+
+// ranWithoutRace reports false, because the smaller counts leave time for the race detector.
+func ranWithoutRace(*testing.T) bool { return false }
 
 // faultCases: of each side and stage two cases, and a few deaths.
 func faultCases(random *rand.Rand) []fault {

@@ -22,8 +22,8 @@ var (
 	suiteDir                       string // a temporary directory that lasts until all tests have ended
 )
 
-// parentSuiteVariable is set for a copy of the test program that runs one case in namespaces. It
-// names the suiteDir of the original, which has built the programs.
+// parentSuiteVariable is set for a copy of the test program that runs one case: see rerunCommand. It
+// names the directory in which the original has built the programs.
 const parentSuiteVariable = "INTEROP_PARENT_SUITE"
 
 // afterAll holds the clean-up of what several tests share.

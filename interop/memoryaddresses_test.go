@@ -15,7 +15,7 @@ import (
 
 // One link sends to ten million different addresses, after a smaller run has filled every cache.
 func TestMemoryStaysFlatOverTenMillionAddresses(t *testing.T) {
-	t.Parallel()
+	needsACore(t)
 	const (
 		warmUp       = 500_000
 		maxGrowthMiB = 32 // A cache entry for each address would take more than 100 MiB for a million.

@@ -24,7 +24,10 @@ type amqpLoad struct {
 }
 
 func TestAMQPStaysWithinTheMemoryBound(t *testing.T) {
-	program := buildWithoutRace(t, "../cmd/router")
+	t.Parallel()
+	if ranWithoutRace(t) {
+		return
+	}
 	for name, load := range map[string]amqpLoad{
 		"a connection each":          {scale: 1, ping: 300 << 10},
 		"one session":                {scale: 1, oneSession: true},
@@ -34,7 +37,7 @@ func TestAMQPStaysWithinTheMemoryBound(t *testing.T) {
 		"messages that stream":       {scale: 8},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := startBoundedRouter(t, program)
+			r := startBoundedRouter(t)
 			r.floodAMQP(load)
 			r.checkMemory("amqp")
 		})

@@ -38,7 +38,10 @@ type boundedRouter struct {
 
 // Each protocol is flooded while one client makes small round trips.
 func TestOtherProtocolsStayWithinTheMemoryBound(t *testing.T) {
-	program := buildWithoutRace(t, "../cmd/router")
+	t.Parallel()
+	if ranWithoutRace(t) {
+		return
+	}
 	for _, c := range []struct {
 		name, account string
 		prepare       func(*boundedRouter) flooder
@@ -53,7 +56,7 @@ func TestOtherProtocolsStayWithinTheMemoryBound(t *testing.T) {
 		{"all at once in small messages", "mesh", func(r *boundedRouter) flooder { r.shift = 5; return r.everything() }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := startBoundedRouter(t, program)
+			r := startBoundedRouter(t)
 			r.flood(c.prepare(r))
 			r.checkMemory(c.account)
 		})
@@ -80,7 +83,7 @@ func (r *boundedRouter) checkMemory(account string) {
 	}
 }
 
-func startBoundedRouter(t *testing.T, program string) *boundedRouter {
+func startBoundedRouter(t *testing.T) *boundedRouter {
 	dir := t.TempDir()
 	for file, text := range map[string]string{
 		"components.yaml": strings.NewReplacer("'", "`", "FRONTEND", "D4", "BACKEND", "D4").Replace(labObjects),
@@ -92,7 +95,7 @@ func startBoundedRouter(t *testing.T, program string) *boundedRouter {
 		}
 	}
 	r := &boundedRouter{t: t, at: map[string]string{}}
-	r.process = start(t, "router", program, "--config", filepath.Join(dir, "router.yaml"), "--relay-keys", filepath.Join(relayFiles(t), "keys.json"))
+	r.process = start(t, "router", routerProgram, "--config", filepath.Join(dir, "router.yaml"), "--relay-keys", filepath.Join(relayFiles(t), "keys.json"))
 	for r.at["genesis+http"] == "" {
 		scheme, at, _ := strings.Cut(strings.TrimPrefix(r.line(), "ready "), "://")
 		r.at[scheme] = at

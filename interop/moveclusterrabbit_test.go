@@ -158,7 +158,7 @@ func durableMessages(n int) []*amqp.Message {
 
 // The test follows the guide's section for a cluster, and then the guide to a move.
 func TestManualRabbitMQCluster(t *testing.T) {
-	t.Parallel()
+	needsACore(t)
 	nodes, next, s := startRabbitCluster(t, 3), startRabbit(t), newStage(t)
 	for port, b := range map[string]*rabbit{"5682": nodes[0], "5683": nodes[1], "5684": nodes[2], "5692": next} {
 		s.free[port] = portOf(b.addr)

@@ -19,7 +19,7 @@ import (
 
 // testdata/jms/Estate.java runs through three members while its addresses move four times.
 func TestAnEstateMovesByOneCommand(t *testing.T) {
-	t.Parallel()
+	needsACore(t)
 	const addresses = 47
 	java, first, second := compileJMS(t), startArtemis(t), startArtemis(t)
 	members := startHomeCluster(t, first.addr, second.addr)
@@ -188,6 +188,10 @@ func TestManualMoveBetweenArtemisBrokers(t *testing.T) {
 func wordsOfMove(line string) []string { return strings.Fields(strings.ReplaceAll(line, "'", ""))[2:] }
 
 func TestAPlanForTenThousandAddresses(t *testing.T) {
+	needsACore(t)
+	if ranWithoutRace(t) {
+		return
+	}
 	const addresses = 10_000
 	b := startRouter(t, "broker", "* --> null")
 	front, control, dir := ports.Reserve(t), ports.Reserve(t), t.TempDir()

@@ -23,7 +23,7 @@ type hardMoves struct {
 }
 
 func TestHardMovesAtArtemisAndClassic(t *testing.T) {
-	t.Parallel()
+	needsACore(t)
 	h := hardMoves{first: startArtemis(t), second: startArtemis(t), classic: clientsOf(startEmbedded(t, brokers.Classic), "")}
 	h.old = clientsOf(h.first.addr, "")
 	h.next = clientsOf(h.second.addr, "")

@@ -88,8 +88,8 @@ func (l *lender) wantOnlyUser(t *testing.T, address string, userSends bool, reas
 			t.Errorf("a client with %s can send", name)
 		}
 	}
-	if status := l.ctl(t, "status"); !strings.Contains(status, "no password or token") || strings.Contains(status, "(down)") {
-		t.Errorf("status does not name the withheld certificate, or has the hop as down:\n%s", status)
+	if status := l.ctl(t, "status", "-o", "json"); !strings.Contains(status, "no password or token") || strings.Contains(status, "unreachable") {
+		t.Errorf("status does not name the withheld certificate, or has the hop as unreachable:\n%s", status)
 	}
 }
 
@@ -101,6 +101,7 @@ const (
 )
 
 func TestArtemisGetsTheRoutersCertificateOnlyIfItChecksPasswords(t *testing.T) {
+	t.Parallel()
 	const anyPassword = "accepts any password"
 	cases := []struct {
 		name, clientAuth, modules string
@@ -169,6 +170,7 @@ func TestArtemisGetsTheRoutersCertificateOnlyIfItChecksPasswords(t *testing.T) {
 }
 
 func TestRabbitMQGetsTheRoutersCertificateBesideAPassword(t *testing.T) {
+	t.Parallel()
 	dir, _ := writeCertificates(t)
 	secured := ports.Reserve(t)
 	b := startRabbit(t, func(r *brokers.Rabbit) {

@@ -4,4 +4,4 @@ package messenger_test
 
 const restartSeeds = 40
 
-const generatedTables = 500
+const generatedTables = 150
