@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/fingerpost/fingerpost/internal/dev/compare/workload"
 )
@@ -25,49 +24,6 @@ const prefetch = 100
 
 // differences lists all that are intended. Keep each as narrow as its line. None can cover lost.
 var differences = []difference{
-	{
-		// More jobs meet the outage, and each is tried. A queue must still give none up.
-		line:     "`Consume` goes on while failed jobs wait.",
-		measures: []string{attempts},
-		applies:  func(w workload.Workload, _, _ workload.Counts) bool { return hasFailingConsume(w) },
-	},
-	{
-		// A router tries no job again, so each that meets the outage ends there.
-		line:     "`Consume` goes on while failed jobs wait.",
-		measures: []string{dropped, stranded, failed},
-		applies: func(w workload.Workload, _, _ workload.Counts) bool {
-			return hasFailingConsume(w) && w.Path == workload.Router
-		},
-	},
-	{
-		// Without dead-letter, invalid jobs stay until they fill the prefetch of each worker.
-		line:     "a queue's undeliverable messages.",
-		measures: []string{stranded, failed},
-		applies: func(w workload.Workload, tree, release workload.Counts) bool {
-			x := w.Workers
-			return keepsInvalid(w) && w.Jobs()/x.BadEvery >= x.Count*prefetch && tree.Gone() <= release.Gone()
-		},
-	},
-	{
-		// A kept job is unsettled, so it uses an attempt whenever its link ends.
-		line:     "a queue's undeliverable messages.",
-		measures: []string{attempts},
-		applies: func(w workload.Workload, tree, release workload.Counts) bool {
-			keepsFailed := w.Workers.Client == workload.Forward && (w.Workers.FailEvery > 0 || w.Workers.TargetCapacity > 0)
-			return keepsFailed && tree.Attempts <= release.Attempts+linkEnds(w)*w.Jobs()
-		},
-	},
-	{
-		// A kept job is unsettled, so its link cannot follow an edit of the home. Only the jobs at the
-		// new home may wait.
-		line:     "a queue's undeliverable messages.",
-		measures: []string{stranded, failed},
-		applies: func(w workload.Workload, tree, release workload.Counts) bool {
-			isMoved := w.Path == workload.Home && w.Has(workload.Edit)
-			return keepsInvalid(w) && isMoved && tree.Gone() <= release.Gone() && isNoWorseWithout(tree.BehindKept, tree, release)
-		},
-	},
-	{line: "**Senders take turns,**", measures: []string{dropped, stranded}, applies: onlyShiftsLosses},
 	{line: "**Sessions take turns,**", measures: []string{dropped, stranded}, applies: onlyShiftsLosses},
 	{
 		// The first broker may be killed once more, which costs each job that is kept there an attempt.
@@ -78,15 +34,6 @@ var differences = []difference{
 			mayBeKept := w.Jobs()/cmp.Or(x.FailEvery, math.MaxInt) + w.Jobs()/cmp.Or(x.BadEvery, math.MaxInt)
 			mayReturn := x.Client == workload.Forward && w.Group == "first"
 			return mayReturn && tree.Attempts <= release.Attempts+mayBeKept && tree.Gone() <= release.Gone()
-		},
-	},
-	{
-		// No more jobs may be late than have failed before.
-		line:     "jobs outlast a restart of `Consume`",
-		measures: []string{reordered},
-		applies: func(w workload.Workload, tree, release workload.Counts) bool {
-			restartsConsume := w.Path == workload.Router && w.Workers.Client == workload.Consume && w.Workers.Restarts > 0
-			return restartsConsume && tree.FailedOrReordered() <= release.FailedOrReordered()
 		},
 	},
 	{
@@ -119,13 +66,6 @@ var differences = []difference{
 		applies: func(w workload.Workload, tree, release workload.Counts) bool {
 			usesNewName := slices.ContainsFunc(w.Senders, func(s workload.Sender) bool { return s.NewName })
 			return usesNewName && w.Group == "any" && tree.Attempts <= 2*release.Attempts
-		},
-	},
-	{
-		line:     "**A stop** cuts off",
-		measures: []string{failed},
-		applies: func(w workload.Workload, tree, release workload.Counts) bool {
-			return isNoWorseWithout(mayBeCutOff(w), tree, release)
 		},
 	},
 	{
@@ -233,30 +173,6 @@ func keepsInvalid(w workload.Workload) bool {
 func onlyShiftsLosses(w workload.Workload, tree, release workload.Counts) bool {
 	haveTurns := w.Path == workload.Router && len(w.Senders) > 1
 	return haveTurns && hasPresettled(w) && isNoWorseWithout(0, tree, release)
-}
-
-// mayBeCutOff returns how many jobs steady senders send in the second half of a stop, and workers send
-// on in its last tenth.
-func mayBeCutOff(w workload.Workload) (jobs int) {
-	for _, e := range w.Events {
-		if e.Kind != workload.Stop || w.Path == workload.Home {
-			continue
-		}
-		for _, s := range w.Senders {
-			if s.Gap > 0 && !s.Presettled && s.Start < e.At {
-				sentBy := func(t time.Duration) int { return min(int((t-s.Start)/s.Gap), s.Jobs) }
-				jobs += sentBy(e.At+workload.Grace) - sentBy(e.At+workload.Grace/2)
-			}
-		}
-		if w.Workers.SendsOn && w.Path == workload.Router {
-			jobs += w.Workers.Count * int(workload.Grace/10/w.Workers.Pace)
-		}
-	}
-	return jobs
-}
-
-func hasFailingConsume(w workload.Workload) bool {
-	return w.Workers.Client == workload.Consume && w.Workers.FailEvery > 0
 }
 
 func (d difference) covers(measure string, w workload.Workload, tree, release workload.Counts) bool {

@@ -62,12 +62,6 @@ func TestIntendedDifferencesAreNarrow(t *testing.T) {
 		return workload.Workload{Path: workload.Router, Senders: senders, Workers: workers}
 	}
 	restarting := workload.Workers{Client: workload.Consume, Count: 3, Restarts: 1}
-	editedHome := workload.Workload{
-		Path:    workload.Home,
-		Senders: unsettled,
-		Workers: workload.Workers{Client: workload.Forward, Count: 1, BadEvery: 7},
-		Events:  []workload.Event{{Kind: workload.Edit}},
-	}
 	for name, tc := range map[string]struct {
 		workload      workload.Workload
 		tree, release counts
@@ -75,8 +69,6 @@ func TestIntendedDifferencesAreNarrow(t *testing.T) {
 	}{
 		"turns shift losses to pre-settled jobs": {atRouter(mixed, workload.Workers{}), counts{Dropped: 20}, counts{Failed: 20}, nil},
 		"turns lose no accepted job":             {atRouter(mixed, workload.Workers{}), counts{Lost: 20}, counts{Failed: 20}, []string{lost}},
-		"a kept job holds up the new home":       {editedHome, counts{Stranded: 30, BehindKept: 30}, counts{}, nil},
-		"a kept job strands nothing else":        {editedHome, counts{Stranded: 30, BehindKept: 20}, counts{}, []string{stranded, failed}},
 		"stopping workers release their jobs":    {atRouter(mixed, restarting), counts{Failed: 11, Released: 11}, counts{}, nil},
 		"stopping workers fail no other job":     {atRouter(mixed, restarting), counts{Failed: 11}, counts{}, []string{failed}},
 		"only a pre-settled job raises prefetch": {atRouter(unsettled, restarting), counts{Failed: 11, Released: 11}, counts{}, []string{failed}},

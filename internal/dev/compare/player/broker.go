@@ -113,7 +113,7 @@ func (b *broker) store(target string, m *amqp.Message) wire.State {
 	if !b.world.hasOneWorker() {
 		b.world.ledger.noteSeen(n)
 	}
-	b.world.ledger.noteQueued(n, b.address, 1)
+	b.world.ledger.noteQueued(n, 1)
 	m.Header = &amqp.MessageHeader{Durable: true, Priority: 4}
 	b.stored++
 	b.ready = append(b.ready, &entry{position: b.stored, message: m})
@@ -156,7 +156,7 @@ func (b *broker) deliver() {
 	}
 }
 
-func (b *broker) remove(e *entry) { b.world.ledger.noteQueued(numberOf(e.message), b.address, -1) }
+func (b *broker) remove(e *entry) { b.world.ledger.noteQueued(numberOf(e.message), -1) }
 
 // requeue puts a job back in its old place, or gives it up at the delivery limit.
 func (b *broker) requeue(e *entry, hasFailed bool) {

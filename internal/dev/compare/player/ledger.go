@@ -29,9 +29,6 @@ type job struct {
 	audits       int
 	queued       int // the copies in the brokers' queues
 	attempts     int
-
-	// atFirst is how many of the queued copies are at the first broker.
-	atFirst int
 }
 
 func newLedger(w workload.Workload) *ledger {
@@ -65,14 +62,7 @@ func (l *ledger) noteAttempt(n int)   { l.update(n, func(j *job) { j.attempts++ 
 func (l *ledger) noteReleased(n int)  { l.update(n, func(j *job) { j.isReleased = true }) }
 func (l *ledger) noteAudited(n int)   { l.update(n, func(j *job) { j.audits++ }) }
 
-func (l *ledger) noteQueued(n int, broker string, change int) {
-	l.update(n, func(j *job) {
-		j.queued += change
-		if broker == firstBroker {
-			j.atFirst += change
-		}
-	})
-}
+func (l *ledger) noteQueued(n, change int) { l.update(n, func(j *job) { j.queued += change }) }
 
 // noteSeen records a job's arrival at the place where the order is judged. Later arrivals do not count.
 func (l *ledger) noteSeen(n int) {
@@ -94,11 +84,8 @@ func (l *ledger) sinceProgress() time.Duration {
 func (l *ledger) counts() (c workload.Counts) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	var firstHasInvalid bool
-	var strandedAtSecond int
 	for n, j := range l.jobs {
 		if l.isBad(n) {
-			firstHasInvalid = firstHasInvalid || j.atFirst > 0
 			continue
 		}
 		isGone := j.completions+j.queued == 0 || (l.isAudited && j.audits == 0)
@@ -111,9 +98,6 @@ func (l *ledger) counts() (c workload.Counts) {
 			c.Lost++
 		case j.completions == 0:
 			c.Stranded++
-			if j.atFirst == 0 {
-				strandedAtSecond++
-			}
 		}
 		if j.isReleased {
 			c.Released++
@@ -126,13 +110,7 @@ func (l *ledger) counts() (c workload.Counts) {
 		if j.isOvertaken || willBeLate {
 			c.Reordered++
 		}
-		if j.isOvertaken && !j.isTaken {
-			c.FailedLate++
-		}
 		c.Attempts += j.attempts
-	}
-	if firstHasInvalid {
-		c.BehindKept = strandedAtSecond
 	}
 	return c
 }

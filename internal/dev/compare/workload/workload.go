@@ -136,9 +136,7 @@ type Counts struct {
 	Reordered int // overtaken by a later job of the same session, also while it is still in a queue
 	Attempts  int // attempts that brokers have counted as failed
 
-	FailedLate int // both failed and reordered
-	Released   int // failed, and the sender was told released
-	BehindKept int // stranded at the second broker, while the first still has an invalid job
+	Released int // failed, and the sender was told released
 }
 
 // Gone returns the number of jobs that are lost or dropped.
@@ -146,9 +144,6 @@ func (c Counts) Gone() int { return c.Lost + c.Dropped }
 
 // Undelivered returns the number of jobs that are gone, stranded or failed.
 func (c Counts) Undelivered() int { return c.Gone() + c.Stranded + c.Failed }
-
-// FailedOrReordered returns the number of jobs that are failed, reordered or both.
-func (c Counts) FailedOrReordered() int { return c.Failed + c.Reordered - c.FailedLate }
 
 // Jobs returns the number of jobs of all senders.
 func (w Workload) Jobs() (n int) {
