@@ -29,6 +29,11 @@ export PYTHON RABBITMQ ARTEMIS JMS BROKER_JARS OIDC_JARS VERTX RABBIT_JARS
 # With their profile, the programs' dependencies are compiled once more for them alone. Checks do without.
 docs check test smoke interop compare soak fuzz lint vet-platforms: export GOFLAGS := $(shell go env GOFLAGS) -pgo=off
 
+# The race detector's runtime for newer x86 processors takes a fifth less time. All checks use one level, to share the build cache.
+ifeq ($(shell grep -m1 '^flags' /proc/cpuinfo 2>/dev/null | tr ' ' '\n' | grep -cxE 'avx2|bmi2|fma|movbe|abm'),5)
+docs check test smoke interop compare soak fuzz lint: export GOAMD64 ?= v3
+endif
+
 # By default the race detector sleeps for a second at each exit. It also maps fresh memory for each allocation over 64 KiB,
 # whose page faults cost tests with large messages a third of their time.
 RACEFLAGS = atexit_sleep_ms=0 clear_shadow_mmap_threshold=268435456
@@ -119,7 +124,7 @@ check: ## gofmt, go vet, and the tests that need only Go; installs nothing
 # itself, and would compile their packages a second time if they were not in the build cache yet.
 test: parts ## every package, without the heavy cases; installs gcc, Node.js, shells and AMQP clients if they are missing
 	@go build -race ./internal/app ./internal/ctl
-	@$(SUMMED) -timeout 14m -p 4 ./interop ./forwarder ./routetable ./...
+	@$(SUMMED) -timeout 14m -p 4 ./interop ./forwarder ./routetable ./messenger ./internal/dev/sim ./...
 
 smoke: parts artemis jms rabbitmq pika-tools ## the guides to a migration and the package messenger at Artemis and at RabbitMQ, and the examples
 	@$(SUMMED) -timeout 30m -parallel 3 -tags heavy -run '^(TestManualMigration|TestMessengerAtBrokers|TestExampleScripts)' ./interop

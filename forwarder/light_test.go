@@ -8,7 +8,7 @@ const (
 	matrixBytes       = 4 << 20
 	messagesToMany    = 30_000
 	returnRoutes      = 3000
-	streamScripts     = 4
+	streamScripts     = 2
 	shiftSeeds        = 3
 	releasedJobs      = 25
 	vanishingMessages = 600

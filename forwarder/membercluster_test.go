@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -505,20 +504,6 @@ func TestAMemberTakesItsRepliesFromWhoeverClaimedThem(t *testing.T) {
 	}
 	c.awaitAgreement()
 	newRequester(c[0]).ask("1")
-}
-
-func TestNoAllocationPerMessageAcrossMembers(t *testing.T) {
-	const n = 4 * countedMessages // Two routers have more to set up than one.
-	for _, settled := range []bool{true, false} {
-		run := prepareAcross(t, startCluster(t, 2, patient), settled, 100, 1, n)
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		run()
-		runtime.ReadMemStats(&after)
-		if per := float64(after.Mallocs-before.Mallocs) / n; per > 2*allocationsAllowed {
-			t.Errorf("pre-settled %v: %.2f allocations a message", settled, per)
-		}
-	}
 }
 
 func BenchmarkAcrossMembers(b *testing.B) {

@@ -12,7 +12,7 @@ import (
 // Every test that the table of complaints or the page of compatibility names is there.
 func TestTheTableOfComplaintsNamesTests(t *testing.T) {
 	tests := map[string]bool{}
-	declared := regexp.MustCompile(`(?m)^func (Test\w+)\(`)
+	declared := regexp.MustCompile(`\nfunc (Test\w+)\(`) // A literal prefix makes the search quick.
 	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() && (d.Name() == "node_modules" || d.Name() == ".tools") {
 			return fs.SkipDir

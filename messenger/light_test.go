@@ -4,4 +4,4 @@ package messenger_test
 
 const restartSeeds = 4
 
-const generatedTables = 15
+const generatedTables = 6

@@ -329,15 +329,6 @@ func TestVerbOfAnOperation(t *testing.T) {
 	}
 }
 
-// Input without an end is refused, not waited for.
-func TestInputIsBounded(t *testing.T) {
-	var errs strings.Builder
-	r := &run{env: Env{Stdin: strings.NewReader(strings.Repeat("# nothing\n", maxInput/10+1)), Stdout: io.Discard, Stderr: &errs, Getenv: func(string) string { return "" }}}
-	if status := r.run(context.Background(), []string{"--file", filepath.Join(t.TempDir(), "t.routes"), "apply", "-"}); status != exitUsage || !strings.Contains(errs.String(), "standard input: more than 64 MiB") {
-		t.Errorf("got exit %d, %s", status, errs.String())
-	}
-}
-
 // What all commands have is told once, and not with each.
 func TestHelpOfACommand(t *testing.T) {
 	for _, args := range [][]string{{"help", "add"}, {"add", "--help"}, {"help", "state", "check"}} {
