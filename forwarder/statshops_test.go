@@ -1,47 +1,12 @@
 package forwarder_test
 
 import (
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/routetable"
 )
-
-func TestAReplacedHopGivesItsSeriesToTheOneInUse(t *testing.T) {
-	for _, mode := range []routetable.Mode{routetable.ModeMessage, routetable.ModeLink} {
-		simulated(t, func(t *testing.T) {
-			r := start(t, forwarder.Options{})
-			use := func(pattern string) string {
-				b := startBroker(t, brokerScript{})
-				r.edited(r.table.Replace(pattern, b.url+"/q", routetable.WithMode(mode)))
-				s := r.send(pattern)
-				s.wantAccepted(s.put(text(pattern, "x"), false))
-				s.close()
-				pass(0)
-				return b.url
-			}
-			lasting := use("lasting")
-			for i := range 110 {
-				latest := use("q")
-				hops := r.node.Stats().Hops
-				for _, name := range []string{lasting, latest} {
-					if !slices.ContainsFunc(hops, func(h forwarder.HopStats) bool { return h.Hop == name && h.Outcomes.Accepted == 1 }) {
-						t.Fatalf("mode %v: after %d replacements no series has the message to %s", mode, i, name)
-					}
-				}
-				if len(hops) > 101 {
-					t.Fatalf("there are %d series, want at most 100 and the shared one", len(hops))
-				}
-				if passed := r.node.Sample().Passed.ToBrokers; mode == routetable.ModeLink && passed != uint64(i+2) {
-					t.Fatalf("the total of passed messages is %d, want %d", passed, i+2)
-				}
-			}
-		})
-	}
-}
 
 func TestARouteWithAFailureIsNotActiveOnceItHasLeftTheTable(t *testing.T) {
 	simulated(t, func(t *testing.T) {

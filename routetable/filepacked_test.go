@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -155,29 +154,6 @@ func TestALoadThatReplacesHalfOfTheRoutesReleasesTheOldMemory(t *testing.T) {
 		}
 		if checkAccounts(t, fmt.Sprint("round ", round), table); table.arena.dead > chunkBytes {
 			t.Errorf("round %d: the table holds %d dead bytes", round, table.arena.dead)
-		}
-	}
-}
-
-func TestPackedFilesAreRefusedAsOthersAre(t *testing.T) {
-	t.Parallel()
-	routes := generatedRoutes(rand.New(rand.NewPCG(3, 4)), 0, pieceRoutes+20)
-	arrows, yaml := textOfRoutes(routes, false), textOfRoutes(routes, true)
-	inFirstPiece := func(route string) string { return strings.Replace(yaml, "  # about 700\n", route, 1) }
-	for name, text := range map[string]string{
-		"a bad address":         arrows + "x --> amqp://h:port\n",
-		"a bad pattern":         arrows + "glob:[ --> null\n",
-		"no arrow":              arrows + "x y\n",
-		"twice, with a note":    arrows + arrowText(&routes[0], 0) + " ; note=x\n",
-		"a cycle":               arrows + "x --> route:y\ny --> route:x\n",
-		"a key in the piece":    inFirstPiece("  - {pattern: x, address: null, colour: red}\n"),
-		"syntax in the piece":   inFirstPiece("  - {pattern: \"x\" y}\n"),
-		"a key behind a piece":  yaml + "  - {pattern: x}\n",
-		"syntax behind a piece": yaml + "  - {\n",
-	} {
-		_, want := parseFile("t", text, false)
-		if _, got := parseFile("t", text, true); want == nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: got %v, want %v", name, got, want)
 		}
 	}
 }

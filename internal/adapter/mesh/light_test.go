@@ -5,7 +5,6 @@ package mesh
 // These are the counts of "make test". heavy_test.go has those of "make interop".
 const (
 	shapeChanges       = 3
-	partitionRounds    = 2
 	missedPublishes    = 1000
 	largeAcrossRouters = 5 << 18 // above 1 MiB, so that it is streamed
 )

@@ -34,6 +34,18 @@ func pair(t *testing.T) (near, far net.Conn) {
 // layered hides that a connection is a socket.
 type layered struct{ net.Conn }
 
+// numbers has each byte in turn, over and over. A loop over single bytes is slow under the race detector.
+var numbers = func() []byte {
+	var round []byte
+	for i := range 256 {
+		round = append(round, byte(i))
+	}
+	return bytes.Repeat(round, 1<<13)
+}()
+
+// numbered returns n bytes that count up from first.
+func numbered(first byte, n int) []byte { return numbers[first:][:n] }
+
 // source gives numbered bytes, a chunk at a time.
 type source struct {
 	mu          sync.Mutex
@@ -49,10 +61,8 @@ func (s *source) Output(b []byte) []byte {
 	if n == 0 {
 		return nil
 	}
-	for range n {
-		b = append(b, s.next)
-		s.next++
-	}
+	b = append(b, numbered(s.next, n)...)
+	s.next += byte(n)
 	s.left -= n
 	return b
 }
@@ -91,17 +101,13 @@ func TestEveryByteIsWrittenOnceAndInOrder(t *testing.T) {
 		s.mu.Unlock()
 		var r socket.Reader
 		r.Init(far, 1000)
-		want := byte(0)
 		for got := 0; got < total; {
 			far.SetDeadline(time.Now().Add(20 * time.Second))
 			if _, err := r.Fill(); err != nil {
 				t.Fatalf("%s: after %d bytes: %v", c.name, got, err)
 			}
-			for _, b := range r.Bytes() {
-				if b != want {
-					t.Fatalf("%s: byte %d is %d, want %d", c.name, got, b, want)
-				}
-				want++
+			if !bytes.Equal(r.Bytes(), numbered(byte(got), len(r.Bytes()))) {
+				t.Fatalf("%s: the %d bytes after byte %d are not in order", c.name, len(r.Bytes()), got)
 			}
 			got += len(r.Bytes())
 			r.Use(len(r.Bytes()))
