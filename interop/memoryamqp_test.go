@@ -23,8 +23,8 @@ type amqpLoad struct {
 	scale      int  // of the sizes 256 to 900 KiB
 }
 
+// The test runs alone, as TestOtherProtocolsStayWithinTheMemoryBound does.
 func TestAMQPStaysWithinTheMemoryBound(t *testing.T) {
-	t.Parallel()
 	if ranWithoutRace(t) {
 		return
 	}

@@ -36,9 +36,9 @@ type boundedRouter struct {
 	stops []func()          // end the load's connections
 }
 
-// Each protocol is flooded while one client makes small round trips.
+// Each protocol is flooded while one client makes small round trips. The test runs alone, because
+// the peak is higher on a busy machine.
 func TestOtherProtocolsStayWithinTheMemoryBound(t *testing.T) {
-	t.Parallel()
 	if ranWithoutRace(t) {
 		return
 	}
