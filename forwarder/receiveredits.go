@@ -1,7 +1,6 @@
 package forwarder
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -161,12 +160,16 @@ func (d *delivery) dropCopiesOfDeparted() {
 	if kept == len(d.copies) {
 		return
 	}
-	for i := len(d.copies) - 1; i >= 0; i-- {
+	staying := d.copies[:0]
+	for i := range d.copies {
 		c := &d.copies[i]
 		if i != kept && hasLeft(c) && !c.isShared && !c.plannedTarget().inPickOneGroup {
 			c.end(cause.Gone, nil)
 			d.conn.countEnded(c)
-			d.copies = slices.Delete(d.copies, i, i+1)
+		} else {
+			staying = append(staying, *c)
 		}
 	}
+	clear(d.copies[len(staying):])
+	d.copies = staying
 }
