@@ -46,23 +46,38 @@ func TestAnAttachThatWaitsForTheTableStopsNoCopyAndNoOutcome(t *testing.T) {
 
 func TestAReceiverThatHasLeftFailsNoMessageWhileItsRouteWaitsForTheTable(t *testing.T) {
 	t.Parallel()
-	r := start(t, forwarder.Options{})
-	staying, leaving, s := r.accepting("q"), r.recv("q"), r.send("q")
-	leaving.credit(1)
-	unanswered := s.put(body("", 1), false)
-	leaving.message(0)
+	for _, address := range []string{"q", "name"} {
+		t.Run(address, func(t *testing.T) {
+			r := start(t, forwarder.Options{})
+			r.mergeLines("name --> route:q")
+			leaving := []*manualClient{r.recv("q")}
+			staying := []*manualClient{r.accepting("q")}
+			leaving = append(leaving, r.recv("q"))
+			staying = append(staying, r.accepting("q"))
+			s := r.send(address)
+			unanswered := s.put(body("", 1), false)
+			for _, h := range leaving {
+				h.credit(1)
+				h.message(0)
+			}
 
-	finish := r.occupyTable()
-	defer finish()
-	leaving.cut()
-	if got := s.outcome(unanswered); got != "modified failed" {
-		t.Errorf("the message that the receiver left with is %s", got)
-	}
-	for range 20 {
-		s.mustSend(body("", 1), "accepted")
-	}
-	if got := staying.arrived(); got != 21 {
-		t.Errorf("the other receiver has %d of 21 messages", got)
+			finish := r.occupyTable()
+			defer finish()
+			for _, h := range leaving {
+				h.cut()
+			}
+			if got := s.outcome(unanswered); got != "modified failed" {
+				t.Errorf("the message that the receivers left with is %s", got)
+			}
+			for range 20 {
+				s.mustSend(body("", 1), "accepted")
+			}
+			for i, h := range staying {
+				if got := h.arrived(); got != 21 {
+					t.Errorf("receiver %d of those that stay has %d of 21 messages", i, got)
+				}
+			}
+		})
 	}
 }
 
