@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math"
 	"reflect"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -319,14 +320,12 @@ func TestMemoryIsBoundedByTheInput(t *testing.T) {
 		lie = append(lie, 0xd0, 0, 0xff, 0xff, 0xff, 0, 0xff, 0, 0)
 	}
 	lie = append(lie, make([]byte, 0x1000000)...)
-	r := testing.Benchmark(func(b *testing.B) {
-		b.ReportAllocs()
-		for b.Loop() {
-			wire.ParseValue(lie, nil)
-		}
-	})
-	if r.AllocedBytesPerOp() > 1<<20 {
-		t.Errorf("lying counts made it allocate %d bytes", r.AllocedBytesPerOp())
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	wire.ParseValue(lie, nil)
+	runtime.ReadMemStats(&after)
+	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 1<<20 {
+		t.Errorf("lying counts made it allocate %d bytes", allocated)
 	}
 }
 
