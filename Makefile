@@ -39,7 +39,8 @@ endif
 RACEFLAGS = atexit_sleep_ms=0 clear_shadow_mmap_threshold=268435456
 
 # go test, with the summary line "N passed, M failed" at the end.
-SUMMED = go build -o bin/testsum ./internal/dev/testutil/testsum && GORACE="$(RACEFLAGS) $${GORACE:-}" bin/testsum -- go test -json -race -vet=off -count=1
+GO_TEST = go test
+SUMMED  = go build -o bin/testsum ./internal/dev/testutil/testsum && GORACE="$(RACEFLAGS) $${GORACE:-}" bin/testsum -- $(GO_TEST) -json -race -vet=off -count=1
 
 GREP_TESTS = grep -r --include='*_test.go' --exclude-dir={.tools,.venv,.python,node_modules}
 
@@ -120,11 +121,12 @@ check: ## gofmt, go vet, and the tests that need only Go; installs nothing
 	@echo 'Left out: the race detector, and the tests in interop/, which run the programs against outside clients ("make test");'
 	@echo 'the other linters ("make lint"); real brokers and the slow cases ("make interop").'
 
-# Many tests wait for a timer or a process, so four packages run at a time, the longest first. interop builds the programs
+# Many tests wait for a timer or a process, so four packages run at a time. interop builds the programs
 # itself, and would compile their packages a second time if they were not in the build cache yet.
+test: GO_TEST = internal/dev/testutil/suite.sh
 test: parts ## every package, without the heavy cases; installs gcc, Node.js, shells and AMQP clients if they are missing
 	@go build -race ./internal/app ./internal/ctl
-	@$(SUMMED) -timeout 14m -p 4 ./interop ./forwarder ./routetable ./messenger ./internal/dev/sim ./...
+	@$(SUMMED) -timeout 14m -p 4
 
 smoke: parts artemis jms rabbitmq pika-tools ## the guides to a migration and the package messenger at Artemis and at RabbitMQ, and the examples
 	@$(SUMMED) -timeout 30m -parallel 3 -tags heavy -run '^(TestManualMigration|TestMessengerAtBrokers|TestExampleScripts)' ./interop

@@ -30,7 +30,7 @@ chart: deploy-tools ## the Helm chart for the image IMAGE, in dist/
 
 lint-deploy: deploy-tools ## the Helm chart, the kustomize folders, their scripts, and the GitHub workflows
 	deploy/helm/check.sh
-	shellcheck deploy/helm/*.sh deploy/packaging/release-check.sh internal/dev/kubetest/*.sh
+	shellcheck deploy/helm/*.sh deploy/packaging/release-check.sh internal/dev/kubetest/*.sh internal/dev/testutil/*.sh
 	actionlint .github/workflows/*.yml
 
 ##@ Tests

@@ -1,0 +1,18 @@
+#!/bin/bash
+# Usage: suite.sh [FLAG...]. Runs go test on every package. Run it in the root of the repository.
+#
+# Linking takes a tenth of the suite's time, and the build cache holds no test programs. So they are
+# kept in bin/tests, where go test links only those that have changed.
+set -euo pipefail
+
+# The longest come first.
+packages=$(go list ./interop ./forwarder ./routetable ./messenger ./internal/dev/sim ./...)
+
+# A program is named after its package's last element, so a second package of a name cannot be kept.
+kept=$(awk -F/ '!seen[$NF]++' <<<"$packages")
+namesakes=$(awk -F/ 'seen[$NF]++' <<<"$packages")
+
+status=0
+xargs go test "$@" -o bin/tests/ -ldflags='-s -w' <<<"$kept" || status=1
+xargs go test "$@" <<<"$namesakes" || status=1
+exit $status
