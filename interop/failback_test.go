@@ -110,9 +110,9 @@ func TestManualWayBackAtArtemis(t *testing.T) {
 
 			steps := shellBlocks(t, "failing-back.md", "")
 			if name == "links" {
-				steps = []string{steps[0], steps[3], steps[2]}
+				steps = []string{steps[0], steps[1], steps[4], steps[3]}
 			} else {
-				steps = steps[:3]
+				steps = steps[:4]
 			}
 			adapt := strings.NewReplacer("app.", name+".",
 				"routectl move", "routectl move --observed 0s --quiet 1s", "routectl retire", "routectl retire --observed 0s --quiet 1s")

@@ -28,11 +28,11 @@ func TestManualChangeRoutesByMessages(t *testing.T) {
 	const page, own, passing = "edits-by-message.md", "## A worker that adds its own route", "## An edit that passes another router"
 	python := func(source string) string { return fmt.Sprintf("%s - 2>&1 <<'END'\n%sEND\n", pythonProgram, source) }
 	worker := block(t, page, own, "python")
-	out := newStage(t).play("export FINGERPOST_HTTP=off\n" + block(t, page, own, "sh") +
+	out := newStage(t).follow("export FINGERPOST_HTTP=off\n" + block(t, page, own, "sh") +
 		"{ " + python(worker) + "} &\nworker=$!\n" +
 		"until routectl save - | grep -q workers/7; do sleep 0.05; done\n" +
-		"routectl send reports hello\nwait $worker\necho \"left: $(routectl save - | grep -c reports)\"\n" +
-		python(strings.ReplaceAll(worker, `"reports"`, `"invoices"`)) +
+		scripts(t, page, own)[1] + "wait $worker\necho \"left: $(routectl save - | grep -c reports)\"\n" +
+		"! " + python(strings.ReplaceAll(worker, `"reports"`, `"invoices"`)) +
 		"router --listen amqp://127.0.0.1:5673 &\nsleep 1\n" + block(t, page, passing, "sh") + python(passingEdits) +
 		"routectl --url amqp://127.0.0.1:5673 save -\nkill $(jobs -p)\n")
 	for _, want := range []string{

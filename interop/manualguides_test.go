@@ -33,9 +33,13 @@ var guides = []struct {
 	{page: "operating.md", until: "## Traces"},
 	{page: "monitoring.md"},
 	{page: "troubleshooting.md", before: map[int]string{
-		0: "echo 'http: {profiles: true}' >router.yaml\n" +
+		0: "echo '{http: {profiles: true}, limits: {deliveryTimeout: 1s}}' >router.yaml\n" +
 			"router --config router.yaml --listen $ROUTECTL_URL --http 127.0.0.1:8080 &\nsleep 1\n" +
-			"routectl add orders null\nwhile routectl send orders x; do sleep 0.1; done &\n",
+			"routectl add orders amqp://127.0.0.1:7001\n! routectl send order x\n! routectl send orders x\n" +
+			"until routectl status | grep 'connection refused'; do sleep 0.1; done\n",
+		2: "until routectl send orders x; do sleep 0.1; done &\nsender=$!\n",
+		3: "routectl delete-pattern orders\nroutectl add orders null\nwait $sender\n" +
+			"while routectl send orders x; do sleep 0.1; done &\n",
 	}},
 	{page: "http-api.md", before: map[int]string{
 		0: "router --listen $ROUTECTL_URL --http 127.0.0.1:8080 &\nsleep 1\n",

@@ -109,7 +109,8 @@ func TestManualProductionSetup(t *testing.T) {
 
 	time.Sleep(time.Until(x.members[2].started.Add(time.Minute))) // The guide asks for that.
 	login, _, _ := strings.Cut(block(t, productionGuide, "## Start", "sh"), "\n")
-	x.stage.follow(x.local.Replace(login + "\n" + block(t, productionGuide, "## Move", "sh")))
+	steps := block(t, productionGuide, "## Restart", "sh") + block(t, productionGuide, "## Move", "sh")
+	x.stage.follow(x.local.Replace(login + "\n" + steps))
 	accepted, repeated := book.wantService(t)
 	if n := x.next.queue(t, queue).consumers(t); n != clients {
 		t.Errorf("the new queue has %d consumers, want %d", n, clients)
