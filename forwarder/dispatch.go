@@ -49,9 +49,6 @@ func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 		}
 	}
 
-	if len(d.copies) > 1 && n.edits.departing.Load() > 0 {
-		d.dropCopiesOfDeparted()
-	}
 	moved := 0
 	if d.extra != nil {
 		moved = d.reviseCopies(b)

@@ -142,9 +142,7 @@ func (r *receiver) close() {
 		r.conn.containerLinkEnded(r)
 	}
 	// Unregister the receiver only after its route is gone, so that no route lacks its receiver.
-	r.node.edits.departing.Add(1)
 	r.conn.editTable(admin.Withdraw{Origin: r.origin()}, func(error) {
-		r.node.edits.departing.Add(-1)
 		r.node.mu.Lock()
 		delete(r.node.receivers, r.id)
 		r.node.mu.Unlock()

@@ -2,9 +2,7 @@ package forwarder
 
 import (
 	"sync"
-	"sync/atomic"
 
-	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
@@ -22,8 +20,7 @@ func (c *conn) hasTooManyEdits() bool { return c.editsBegun-c.editsDone > maxWai
 
 // editQueue has the edits that are yet to be committed. Its goroutine runs while there are any.
 type editQueue struct {
-	node      *Node
-	departing atomic.Int64 // counts the receivers that have left, and whose routes are not yet withdrawn
+	node *Node
 
 	mu      sync.Mutex // guards the fields below; a leaf lock
 	waiting []tableEdit
@@ -144,32 +141,4 @@ func (x *editQueue) commitRun(edits []tableEdit) {
 	signal(c.memory.wakeReader)
 	c.release()
 	x.node.clock.scheduleRecheck()
-}
-
-// dropCopiesOfDeparted removes the new copies for receivers that have left, as if their routes were
-// withdrawn already. Until then, such a copy would fail every message that the other hops accept.
-//
-// A copy stays if a group needs it, because it will fail over. All stay if no other required copy is
-// left, because the message must then wait or fail.
-func (d *delivery) dropCopiesOfDeparted() {
-	hasLeft := func(c *Copy) bool { return c.queue != nil && c.queue.isClientReceiver() && c.queue.gone.Load() }
-	kept := 0
-	for kept < len(d.copies) && (!d.copies[kept].counts() || hasLeft(&d.copies[kept])) {
-		kept++
-	}
-	if kept == len(d.copies) {
-		return
-	}
-	staying := d.copies[:0]
-	for i := range d.copies {
-		c := &d.copies[i]
-		if i != kept && hasLeft(c) && !c.isShared && !c.plannedTarget().inPickOneGroup {
-			c.end(cause.Gone, nil)
-			d.conn.countEnded(c)
-		} else {
-			staying = append(staying, *c)
-		}
-	}
-	clear(d.copies[len(staying):])
-	d.copies = staying
 }

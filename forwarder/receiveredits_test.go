@@ -44,41 +44,22 @@ func TestAnAttachThatWaitsForTheTableStopsNoCopyAndNoOutcome(t *testing.T) {
 	}
 }
 
-func TestAReceiverThatHasLeftFailsNoMessageWhileItsRouteWaitsForTheTable(t *testing.T) {
+func TestNoMessageSkipsAFallbackWhileTheRouteOfAReceiverThatHasLeftWaitsForTheTable(t *testing.T) {
 	t.Parallel()
-	for _, address := range []string{"q", "name"} {
-		t.Run(address, func(t *testing.T) {
-			r := start(t, forwarder.Options{})
-			r.mergeLines("name --> route:q")
-			leaving := []*manualClient{r.recv("q")}
-			staying := []*manualClient{r.accepting("q")}
-			leaving = append(leaving, r.recv("q"))
-			staying = append(staying, r.accepting("q"))
-			s := r.send(address)
-			unanswered := s.put(body("", 1), false)
-			for _, h := range leaving {
-				h.credit(1)
-				h.message(0)
-			}
+	r := start(t, forwarder.Options{})
+	r.mergeLines("orders --> route:billing\norders --> route:audit\nbilling --> route:parked ; fallback")
+	r.accepting("audit")
+	r.accepting("parked")
+	billing, s := r.recv("billing"), r.send("orders")
+	billing.credit(1)
+	unanswered := s.put(body("", 1), false)
+	billing.message(0)
 
-			finish := r.occupyTable()
-			defer finish()
-			for _, h := range leaving {
-				h.cut()
-			}
-			if got := s.outcome(unanswered); got != "modified failed" {
-				t.Errorf("the message that the receivers left with is %s", got)
-			}
-			for range 20 {
-				s.mustSend(body("", 1), "accepted")
-			}
-			for i, h := range staying {
-				if got := h.arrived(); got != 21 {
-					t.Errorf("receiver %d of those that stay has %d of 21 messages", i, got)
-				}
-			}
-		})
-	}
+	finish := r.occupyTable()
+	defer finish()
+	billing.cut()
+	s.outcome(unanswered)
+	s.mustSend(body("", 1), "modified failed")
 }
 
 func TestNoMessageIsAcceptedWhileTheRoutesOfAllItsReceiversWaitForTheTable(t *testing.T) {

@@ -122,6 +122,8 @@ func TestFaultsAtEveryStage(t *testing.T) {
 	t.Logf("seed %d", seed)
 	cases := faultCases(rand.New(rand.NewPCG(seed, 0)))
 	b := &faultBench{counts: map[string]int{}}
+	// The shared routers store nothing. Otherwise the route of a receiver that was cut would stay, and
+	// fail messages, for as long as the edits of other cases wait for the disk.
 	b.first, b.next = b.routers(t)
 	queue := make(chan fault)
 	var wg sync.WaitGroup
@@ -143,12 +145,12 @@ func TestFaultsAtEveryStage(t *testing.T) {
 	t.Logf("%d cases in %v: %v", len(cases), time.Since(began).Round(time.Millisecond), b.counts)
 }
 
-func (b *faultBench) routers(t testing.TB) (first, next *daemon) {
+func (b *faultBench) routers(t testing.TB, flagsOfFirst ...string) (first, next *daemon) {
 	file := filepath.Join(t.TempDir(), "empty.routes")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return startDaemon(t, routerProgram, "first", file, "--state", t.TempDir()), startDaemon(t, routerProgram, "next", file)
+	return startDaemon(t, routerProgram, "first", file, flagsOfFirst...), startDaemon(t, routerProgram, "next", file)
 }
 
 // scene is a case while it runs.
@@ -176,7 +178,7 @@ const (
 func (b *faultBench) try(t *testing.T, f fault) (problems []string) {
 	x := &scene{f: f, name: fmt.Sprintf("FAULT-%d", b.number.Add(1)), first: b.first, next: b.next, sprung: make(chan struct{})}
 	if f.kills() {
-		x.first, x.next = b.routers(t)
+		x.first, x.next = b.routers(t, "--state", t.TempDir())
 		defer x.first.kill()
 		defer x.next.kill()
 	}
