@@ -84,7 +84,7 @@ func (l *Log) State(ctx context.Context) (LogState, error) {
 func (l *Log) IsReplicatedWithout(ctx context.Context, gone string, servers int) bool {
 	for _, p := range []Part{Entries, Chunks} {
 		c, err := l.Copies(ctx, p)
-		if err != nil || slices.Contains(c.Servers, gone) || len(c.Current) < min(c.Replicas, servers, l.WantedReplicas(servers)) {
+		if err != nil || slices.Contains(c.Servers, gone) || !c.isComplete(l.WantedReplicas(servers), servers) {
 			return false
 		}
 	}

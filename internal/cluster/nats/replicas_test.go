@@ -16,3 +16,25 @@ func TestAMajorityIsOfTheServersThatRemain(t *testing.T) {
 		t.Errorf("%+v", c)
 	}
 }
+
+func TestAStreamIsCompleteOnlyOnceItHasShrunk(t *testing.T) {
+	all := []string{"a", "b", "c", "d", "e"}
+	for name, c := range map[string]struct {
+		replicas, assigned, current int
+		wanted, servers             int
+		want                        bool
+	}{
+		"before five become three":   {5, 4, 4, 3, 4, false},
+		"while five become three":    {3, 4, 3, 3, 4, false},
+		"after five became three":    {3, 3, 3, 3, 4, true},
+		"a replacement lags":         {3, 3, 2, 3, 3, false},
+		"two servers are left":       {3, 2, 2, 3, 2, true},
+		"five are set, and one left": {5, 4, 4, 5, 4, true},
+		"more copies than are set":   {5, 5, 5, 3, 5, true},
+	} {
+		copies := Copies{Replicas: c.replicas, Servers: all[:c.assigned], Current: all[:c.current]}
+		if got := copies.isComplete(c.wanted, c.servers); got != c.want {
+			t.Errorf("%s: complete is %v", name, got)
+		}
+	}
+}
