@@ -60,14 +60,14 @@ func startRabbit(t testing.TB, settings ...func(*brokers.Rabbit)) *rabbit {
 }
 
 // startRabbitCluster starts the nodes of a cluster. A classic queue lives at the node that declares it.
+// The nodes join in turn, because nodes that start together on a busy machine can form separate clusters.
 func startRabbitCluster(t *testing.T, size int) (nodes []*rabbit) {
 	t.Helper()
 	freePort := func() string { return portOf(ports.Reserve(t)) }
 	shared := brokers.Rabbit{MapperPort: freePort(), Cookie: rand.Text()}
-	for range size {
-		shared.Cluster = append(shared.Cluster, freePort())
-	}
-	for i, nodePort := range shared.Cluster {
+	for i := range size {
+		nodePort := freePort()
+		shared.Cluster = append(shared.Cluster, nodePort)
 		setup := shared
 		setup.Dir = t.TempDir()
 		setup.Addr = ports.Reserve(t)
@@ -82,11 +82,8 @@ func startRabbitCluster(t *testing.T, size int) (nodes []*rabbit) {
 		b := &rabbit{owner: t, setup: &setup, addr: setup.Addr}
 		b.queues.Store(int32(1000 * i)) // The nodes share their queues' names.
 		b.logOnFailure(t)
-		b.process = startCommand(t, "rabbitmq", setup.Server())
+		b.run(t)
 		nodes = append(nodes, b)
-	}
-	for _, b := range nodes {
-		b.awaitLogin(t)
 	}
 	nodes[0].ctl(t, "await_online_nodes", fmt.Sprint(size))
 	return nodes

@@ -19,7 +19,7 @@ type Rabbit struct {
 
 	MapperPort, NodePort, CtlPort string // free ports for Erlang's distribution
 
-	// Cluster has the NodePort of each node of the broker's cluster, or is empty. The nodes share
+	// Cluster has the NodePort of this node and of those that it joins, or is empty. The nodes share
 	// one port mapper, and Erlang's secret Cookie.
 	Cluster []string
 	Cookie  string
