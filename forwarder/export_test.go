@@ -87,6 +87,11 @@ func (n *Node) JudgeChangesBy(f func(s *routetable.Snapshot, generation uint64, 
 	n.plans.changedSince = f
 }
 
+var sharedRecentAddresses [recentBuckets]recentBucket
+
+// ShareRecentAddresses saves a short-lived node the half megabyte of its own record. Call it before any message comes.
+func (n *Node) ShareRecentAddresses() { n.stats.recent.buckets.Store(&sharedRecentAddresses) }
+
 // ConsistencyCheck recounts the invariants of a node that has stopped, and says what is wrong.
 func (n *Node) ConsistencyCheck() error {
 	n.mu.Lock()

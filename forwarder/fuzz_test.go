@@ -2,7 +2,9 @@ package forwarder_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"flag"
 	"io"
 	"net"
 	"os"
@@ -30,7 +32,7 @@ func (pipeEnd) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 0, 
 // inMemory is a node that clients reach without a socket.
 type inMemory struct {
 	node  *forwarder.Node
-	table *routetable.Table
+	core  *admin.Core
 	conns sync.WaitGroup
 }
 
@@ -50,20 +52,26 @@ var fuzzedRows = []struct {
 	{"first", "route:witness", routetable.WithPick(routetable.PickFirst)}, {"tap", "null", routetable.WithOptional(true)},
 }
 
-func newInMemory(t testing.TB) *inMemory {
-	m := &inMemory{table: routetable.New()}
+func newFuzzedTable(t testing.TB) *routetable.Table {
+	table := routetable.New()
 	for _, r := range fuzzedRows {
 		var columns []routetable.Column
 		if r.column != nil {
 			columns = append(columns, r.column)
 		}
-		if _, err := m.table.Add(r.pattern, r.address, columns...); err != nil {
+		if _, err := table.Add(r.pattern, r.address, columns...); err != nil {
 			t.Fatal(err)
 		}
 	}
+	return table
+}
+
+func newInMemory(table *routetable.Table) *inMemory {
+	m := &inMemory{core: admin.New(table, admin.Options{})}
 	o := forwarder.Options{ID: "0123456789abcdef", MaxFrame: 4096, MaxMessage: 1 << 20, LinkCredit: 20, SoftQueue: 10, HardQueue: 30}
 	o.Memory = 1 << 30 // For the default, each node would read the files of its cgroup.
-	m.node = forwarder.New(admin.New(m.table, admin.Options{}), o)
+	m.node = forwarder.New(m.core, o)
+	m.node.ShareRecentAddresses()
 	return m
 }
 
@@ -73,8 +81,12 @@ func (m *inMemory) stop(t testing.TB) {
 	cancel() // nobody is there any more for whom anything could wait
 	m.node.Stop(ctx)
 	m.conns.Wait()
+	m.core.Close()
 	if err := m.node.ConsistencyCheck(); err != nil {
 		t.Error(err)
+	}
+	if routes := m.core.Table().Snapshot().Len(); routes != len(fuzzedRows) {
+		t.Errorf("the table is left with %d routes, and had %d", routes, len(fuzzedRows))
 	}
 }
 
@@ -109,18 +121,22 @@ var witnessed = &wire.Message{Data: [][]byte{[]byte("I was there.")}}
 // Whatever a client says, the node goes on: another client's message arrives and is accepted, nothing of the client is left when it has gone,
 // and the node's counts agree.
 func FuzzServe(f *testing.F) {
-	// Each input leaves a megabyte of garbage on a small heap, which would start a collection every few inputs.
-	defer debug.SetGCPercent(debug.SetGCPercent(1000))
+	if flag.Lookup("test.fuzzworker").Value.String() == "true" {
+		runtime.GOMAXPROCS(1) // Each core has a worker already, and idle threads would only spin.
+		// A node's pools keep it alive for two collections. At the default pace the heap would grow without end.
+		debug.SetGCPercent(40)
+	}
 	for _, seed := range conversations(f) {
 		f.Add(seed, uint16(0))
 		f.Add(seed, uint16(13))
 	}
+	table := newFuzzedTable(f) // The inputs share it, because filling it costs a quarter of their time.
 	f.Fuzz(func(t *testing.T, said []byte, step uint16) {
 		if len(said) > 256<<10 {
 			return
 		}
 		before := runtime.NumGoroutine()
-		m := newInMemory(t)
+		m := newInMemory(table)
 		out, in := m.witness(t)
 		in.credit(1000)
 		m.feed(said, int(step))
@@ -145,20 +161,39 @@ func FuzzServe(f *testing.F) {
 
 // feed has a client say something, step bytes at a time, and hang up.
 func (m *inMemory) feed(said []byte, step int) {
-	c := m.dial()
-	var reader sync.WaitGroup
-	reader.Go(func() { io.Copy(io.Discard, c) })
-	if step == 0 {
-		step = max(len(said), 1)
+	_, far := net.Pipe()
+	over := make(chan struct{})
+	c := &monologue{pipeEnd: pipeEnd{far}, said: said, step: cmp.Or(step, len(said)), end: sync.OnceFunc(func() { close(over) })}
+	m.conns.Go(func() { m.node.ServeConn(c) })
+	select {
+	case <-over:
+	case <-time.After(20 * time.Second):
 	}
-	c.SetWriteDeadline(time.Now().Add(20 * time.Second))
-	for ; len(said) > 0; said = said[min(step, len(said)):] {
-		if _, err := c.Write(said[:min(step, len(said))]); err != nil {
-			break
-		}
+}
+
+// monologue is a client that ignores all answers. Unlike a pipe, it needs no goroutine to hand over each piece.
+type monologue struct {
+	pipeEnd
+	said []byte
+	step int
+	end  func() // is called when all is said, or when the node hangs up
+}
+
+func (c *monologue) Read(b []byte) (int, error) {
+	if len(c.said) == 0 {
+		c.end()
+		return 0, io.EOF
 	}
-	c.Close()
-	reader.Wait()
+	n := copy(b, c.said[:min(c.step, len(c.said))])
+	c.said = c.said[n:]
+	return n, nil
+}
+
+func (c *monologue) Write(b []byte) (int, error) { return len(b), nil }
+
+func (c *monologue) Close() error {
+	c.end()
+	return c.pipeEnd.Close()
 }
 
 func (m *inMemory) leave(hands ...*manualClient) {
