@@ -84,6 +84,18 @@ func TestCBORIsWrittenAsJSON(t *testing.T) {
 	}
 }
 
+func TestKeysWithinKeysDoNotGrowWithoutBound(t *testing.T) {
+	nested := func(levels int) []byte {
+		return unhex(t, strings.Repeat("a1", levels)+strings.Repeat("01", levels+1))
+	}
+	if got, err := AppendItemJSON(nil, nested(2)); err != nil || string(got) != `{"{\"1\":1}":1}` {
+		t.Errorf("a map as a key: got %s, %v", got, err)
+	}
+	if got, err := AppendItemJSON(nil, nested(20)); !errors.Is(err, errNotJSON) {
+		t.Errorf("20 levels of keys: got %d bytes, %v", len(got), err)
+	}
+}
+
 func TestMessagesAreWrittenAsJSON(t *testing.T) {
 	for _, c := range []struct{ hex, want string }{
 		{"8301646e657773816178", `{"jsonrpc":"2.0","method":"news","params":["x"],"data":["x"]}`},

@@ -166,6 +166,10 @@ func transcodeItems(b, item []byte, h Head, depth int) ([]byte, int, error) {
 	return append(b, end), at, nil
 }
 
+// maxKeyGrowth bounds the JSON of a map's key, as a multiple of its CBOR. A key that is itself a map
+// is quoted, so each further level of keys within keys would double the number of backslashes.
+const maxKeyGrowth = 32
+
 func transcodeKey(b, item []byte, depth int) ([]byte, int, error) {
 	h, err := ReadHead(item)
 	if err != nil {
@@ -175,7 +179,13 @@ func transcodeKey(b, item []byte, depth int) ([]byte, int, error) {
 		return transcodeString(b, item, h)
 	}
 	key, n, err := transcode(nil, item, depth+1)
-	return AppendJSONText(b, key), n, err
+	if err != nil {
+		return b, 0, err
+	}
+	if len(key) > min(maxKeyGrowth*n, maxJSON) {
+		return b, 0, errNotJSON
+	}
+	return AppendJSONText(b, key), n, nil
 }
 
 // maxBigBytes bounds a big integer, whose conversion takes quadratic time.
