@@ -32,7 +32,6 @@ func (pipeEnd) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 0, 
 // inMemory is a node that clients reach without a socket.
 type inMemory struct {
 	node  *forwarder.Node
-	core  *admin.Core
 	conns sync.WaitGroup
 }
 
@@ -66,11 +65,10 @@ func newFuzzedTable(t testing.TB) *routetable.Table {
 	return table
 }
 
-func newInMemory(table *routetable.Table) *inMemory {
-	m := &inMemory{core: admin.New(table, admin.Options{})}
+func newInMemory(core *admin.Core) *inMemory {
 	o := forwarder.Options{ID: "0123456789abcdef", MaxFrame: 4096, MaxMessage: 1 << 20, LinkCredit: 20, SoftQueue: 10, HardQueue: 30}
 	o.Memory = 1 << 30 // For the default, each node would read the files of its cgroup.
-	m.node = forwarder.New(m.core, o)
+	m := &inMemory{node: forwarder.New(core, o)}
 	m.node.ShareRecentAddresses()
 	return m
 }
@@ -81,12 +79,8 @@ func (m *inMemory) stop(t testing.TB) {
 	cancel() // nobody is there any more for whom anything could wait
 	m.node.Stop(ctx)
 	m.conns.Wait()
-	m.core.Close()
 	if err := m.node.ConsistencyCheck(); err != nil {
 		t.Error(err)
-	}
-	if routes := m.core.Table().Snapshot().Len(); routes != len(fuzzedRows) {
-		t.Errorf("the table is left with %d routes, and had %d", routes, len(fuzzedRows))
 	}
 }
 
@@ -136,7 +130,9 @@ func FuzzServe(f *testing.F) {
 			return
 		}
 		before := runtime.NumGoroutine()
-		m := newInMemory(table)
+		core := admin.New(table, admin.Options{})
+		defer core.Close()
+		m := newInMemory(core)
 		out, in := m.witness(t)
 		in.credit(1000)
 		m.feed(said, int(step))
@@ -150,6 +146,9 @@ func FuzzServe(f *testing.F) {
 		})
 		m.leave(out, in)
 		m.stop(t)
+		if routes := table.Snapshot().Len(); routes != len(fuzzedRows) {
+			t.Errorf("the table is left with %d routes, and had %d", routes, len(fuzzedRows))
+		}
 		for deadline := time.Now().Add(20 * time.Second); runtime.NumGoroutine() > before; runtime.Gosched() {
 			if time.Now().After(deadline) {
 				buf := make([]byte, 64<<10)
