@@ -103,7 +103,7 @@ func (r *replication) forgiveLag(c nats.Copies, now time.Time) nats.Copies {
 // needsResize reports whether a stream should be given the wanted number of replicas. It is reduced only
 // when it has lost servers, so that members whose nats.replicas differ do not undo each other's work.
 func needsResize(c nats.Copies, wanted int) bool {
-	return len(c.Servers) > 0 && (c.Replicas < wanted || c.Replicas > max(wanted, len(c.Servers)))
+	return len(c.Servers) > 0 && (c.Replicas < wanted || c.HasExcessReplicas(wanted))
 }
 
 // describeShortage says which replicas are missing, or returns "". servers lists the members' NATS

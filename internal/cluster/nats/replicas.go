@@ -35,11 +35,14 @@ func (c Copies) majority() int { return len(c.Servers)/2 + 1 }
 // Survives returns how many more servers can fail before the stream has no majority.
 func (c Copies) Survives() int { return max(0, len(c.Current)-c.majority()) }
 
+// HasExcessReplicas reports whether the stream is set to more replicas than are wanted, and than it has servers.
+func (c Copies) HasExcessReplicas(wanted int) bool { return c.Replicas > max(wanted, len(c.Servers)) }
+
 // isComplete reports whether the stream has the wanted number of copies, or one at each of the given
 // number of servers. A stream that is still to shrink is not complete: a server that stops during the
 // change can leave it without a majority.
 func (c Copies) isComplete(wanted, servers int) bool {
-	isShrinking := c.Replicas > max(wanted, len(c.Servers)) || len(c.Servers) > c.Replicas
+	isShrinking := c.HasExcessReplicas(wanted) || len(c.Servers) > c.Replicas
 	return !isShrinking && len(c.Current) >= min(c.Replicas, servers, wanted)
 }
 
