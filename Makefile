@@ -38,9 +38,10 @@ endif
 # whose page faults cost tests with large messages a third of their time.
 RACEFLAGS = atexit_sleep_ms=0 clear_shadow_mmap_threshold=268435456
 
-# go test, with the summary line "N passed, M failed" at the end.
 GO_TEST = go test
-SUMMED  = go build -o bin/testsum ./internal/dev/testutil/testsum && GORACE="$(RACEFLAGS) $${GORACE:-}" bin/testsum -- $(GO_TEST) -json -race -vet=off -count=1
+
+# GO_TEST, with the summary line "N passed, M failed" at the end.
+SUMMED = go build -o bin/testsum ./internal/dev/testutil/testsum && GORACE="$(RACEFLAGS) $${GORACE:-}" bin/testsum -- $(GO_TEST) -json -race -vet=off -count=1
 
 GREP_TESTS = grep -r --include='*_test.go' --exclude-dir={.tools,.venv,.python,node_modules}
 
