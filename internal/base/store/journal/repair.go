@@ -64,10 +64,36 @@ func (m *mender) mend() error {
 		case damage.kind == kindSnapshot, damage.missing && damage.number == 1 && r.snapshot == 0:
 			return cannotMend{damage}
 		}
+		if err := m.checkVersionsBehind(damage.number); err != nil {
+			return err
+		}
 		if err := m.journal(damage, r); err != nil {
 			return err
 		}
 	}
+}
+
+// checkVersionsBehind returns a *VersionError if a journal after a number is in another format.
+// read stops at the first damage, so it may not have reached that journal.
+func (m *mender) checkVersionsBehind(number uint64) error {
+	names, err := m.disk.list(m.dir)
+	if err != nil {
+		return err
+	}
+	for _, later := range holdingsOf(names).journals {
+		if later <= number {
+			continue
+		}
+		name := fileName(kindJournal, later)
+		head, err := readHead(m.disk, join(m.dir, name))
+		if err != nil {
+			return err
+		}
+		if h := parseHeader(head, kindJournal, later); !h.torn && h.problem == "" && !readable(h.version) {
+			return &VersionError{Dir: m.dir, File: name, Kind: kindJournal, Version: h.version}
+		}
+	}
+	return nil
 }
 
 // values moves aside the values that have a problem in the report, and removes them from the
