@@ -18,11 +18,20 @@ import (
 
 // naiveWild matches Messenger's wildcards by plain recursion: each takes the longest run that lets the rest match.
 func naiveWild(p, s string) (captures []string, ok bool) {
+	return naiveRest(p, s, map[[2]int]bool{})
+}
+
+// naiveRest notes in failed the lengths of p and s at which a wildcard has failed. Without that, a row of wildcards takes exponential time.
+func naiveRest(p, s string, failed map[[2]int]bool) (captures []string, ok bool) {
 	if p == "" {
 		return nil, s == ""
 	}
 	switch {
 	case p[0] == '*' || p[0] == '%':
+		at := [2]int{len(p), len(s)}
+		if failed[at] {
+			return nil, false
+		}
 		end := len(s)
 		if p[0] == '%' {
 			if i := strings.IndexByte(s, '/'); i >= 0 {
@@ -30,10 +39,11 @@ func naiveWild(p, s string) (captures []string, ok bool) {
 			}
 		}
 		for n := end; n >= 0; n-- {
-			if rest, ok := naiveWild(p[1:], s[n:]); ok {
+			if rest, ok := naiveRest(p[1:], s[n:], failed); ok {
 				return append([]string{s[:n]}, rest...), true
 			}
 		}
+		failed[at] = true
 		return nil, false
 	case p[0] == '\\' && len(p) > 1 && strings.IndexByte(`*%\`, p[1]) >= 0:
 		p = p[1:]
@@ -41,7 +51,7 @@ func naiveWild(p, s string) (captures []string, ok bool) {
 	if s == "" || s[0] != p[0] {
 		return nil, false
 	}
-	return naiveWild(p[1:], s[1:])
+	return naiveRest(p[1:], s[1:], failed)
 }
 
 // naiveTopic is Rembus's own way: a regular expression, and no captured part with "@".
