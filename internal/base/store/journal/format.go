@@ -107,8 +107,11 @@ type headed struct {
 	problem string // what is wrong with a header that was written completely
 }
 
-// parseHeader parses the header at the start of b. For an unknown version, it returns the version
-// and does not validate the rest.
+// isOtherFormat reports whether the header is undamaged, and of a version that cannot be read.
+func (h headed) isOtherFormat() bool { return !h.torn && h.problem == "" && !readable(h.version) }
+
+// parseHeader parses the header at the start of b. For a newer version, whose header may differ, it
+// returns the version and does not validate the rest.
 func parseHeader(b []byte, kind string, number uint64) headed {
 	b = b[:min(len(b), headerSize)]
 	if begun := b[:min(len(b), 8)]; zero(b) {
@@ -127,7 +130,7 @@ func parseHeader(b []byte, kind string, number uint64) headed {
 			return headed{problem: "the version in the header is damaged"}
 		}
 	}
-	if !readable(h.version) {
+	if h.version > lastVersion {
 		return h
 	}
 	if headerSum(b) != sum {

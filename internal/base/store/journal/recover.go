@@ -156,7 +156,7 @@ func readSnapshot(d disk, dir string, number uint64, give func(io.Reader, int64)
 	switch {
 	case h.problem != "":
 		return headed{}, damage(0, h.problem)
-	case !h.torn && !readable(h.version):
+	case h.isOtherFormat():
 		return headed{}, &VersionError{Dir: dir, File: name, Kind: kindSnapshot, Version: h.version}
 	case h.torn, size < headerSize+trailerSize:
 		return headed{}, damage(size, "the snapshot is truncated")
@@ -295,7 +295,7 @@ func (r *reading) chain(d disk, dir string, h holdings) ([]chained, error) {
 			fallthrough
 		case c.problem != "":
 			return nil, &DamageError{Dir: dir, File: c.name, Problem: c.problem, kind: kindJournal, number: number, header: true}
-		case !readable(c.version):
+		case c.isOtherFormat():
 			return nil, &VersionError{Dir: dir, File: c.name, Kind: kindJournal, Version: c.version}
 		}
 		chain = append(chain, c)

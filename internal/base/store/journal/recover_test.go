@@ -192,6 +192,8 @@ func TestADirectoryIsReadAsFarAsItCanBeTrusted(t *testing.T) {
 		{"a journal of another version", map[string][]byte{journal1: old, journal2: version9(next)},
 			"/state/table.00000002.journal: journal version 9: this program reads versions 1 to 6; use the program that wrote it, or start with an empty directory", "version 9"},
 		{"another version behind a damaged header", map[string][]byte{journal1: flip(old, 17), journal2: version9(next)}, "the checksum of the header is wrong", "version 9"},
+		{"a header zeroed from its version on", map[string][]byte{journal1: lost(old, 8, headerSize)}, "the checksum of the header is wrong", "[]1a,2b,3c"},
+		{"a zeroed version behind a missing journal", map[string][]byte{journal1: old, journal3: lost(journalOf(3, 5), 8, headerSize)}, "the file is missing", "[]1a,2b,3c"},
 		{"another version behind a missing journal", map[string][]byte{journal1: old, journal3: version9(journalOf(3, 5))}, "the file is missing", "version 9"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -76,20 +76,17 @@ func (m *mender) mend() error {
 // checkVersionsBehind returns a *VersionError if a journal after a number is in another format.
 // read stops at the first damage, so it may not have reached that journal.
 func (m *mender) checkVersionsBehind(number uint64) error {
-	names, err := m.disk.list(m.dir)
+	journals, err := m.journalsAfter(number)
 	if err != nil {
 		return err
 	}
-	for _, later := range holdingsOf(names).journals {
-		if later <= number {
-			continue
-		}
+	for _, later := range journals {
 		name := fileName(kindJournal, later)
 		head, err := readHead(m.disk, join(m.dir, name))
 		if err != nil {
 			return err
 		}
-		if h := parseHeader(head, kindJournal, later); !h.torn && h.problem == "" && !readable(h.version) {
+		if h := parseHeader(head, kindJournal, later); h.isOtherFormat() {
 			return &VersionError{Dir: m.dir, File: name, Kind: kindJournal, Version: h.version}
 		}
 	}
@@ -188,14 +185,11 @@ func (m *mender) truncate(damage *DamageError) error {
 // putAsideBehind moves aside the journals after a number. It starts with the last, so that a crash
 // in between leaves no gap.
 func (m *mender) putAsideBehind(number uint64) error {
-	names, err := m.disk.list(m.dir)
+	journals, err := m.journalsAfter(number)
 	if err != nil {
 		return err
 	}
-	for _, later := range slices.Backward(holdingsOf(names).journals) {
-		if later <= number {
-			break
-		}
+	for _, later := range slices.Backward(journals) {
 		name := fileName(kindJournal, later)
 		report, err := surveyJournal(m.disk, m.dir, later, true)
 		if err != nil {
@@ -209,6 +203,15 @@ func (m *mender) putAsideBehind(number uint64) error {
 			name, kept, report.Entries, report.First, report.Last)
 	}
 	return nil
+}
+
+// journalsAfter lists the numbers of the journals that follow a number, in ascending order.
+func (m *mender) journalsAfter(number uint64) ([]uint64, error) {
+	names, err := m.disk.list(m.dir)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(holdingsOf(names).journals, func(n uint64) bool { return n <= number }), nil
 }
 
 // putAside renames a file so that a starting router ignores it.
