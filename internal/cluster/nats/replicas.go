@@ -35,7 +35,7 @@ func (c Copies) majority() int { return len(c.Servers)/2 + 1 }
 // Survives returns how many more servers can fail before the stream has no majority.
 func (c Copies) Survives() int { return max(0, len(c.Current)-c.majority()) }
 
-// HasExcessReplicas reports whether the stream is set to more replicas than are wanted, and than it has servers.
+// HasExcessReplicas reports whether the stream's replica count exceeds both wanted and its number of servers.
 func (c Copies) HasExcessReplicas(wanted int) bool { return c.Replicas > max(wanted, len(c.Servers)) }
 
 // isComplete reports whether the stream has the wanted number of copies, or one at each of the given

@@ -21,7 +21,8 @@ func naiveWild(p, s string) (captures []string, ok bool) {
 	return naiveRest(p, s, map[[2]int]bool{})
 }
 
-// naiveRest notes in failed the lengths of p and s at which a wildcard has failed. Without that, a row of wildcards takes exponential time.
+// naiveRest matches the rest of a pattern. failed records the lengths of p and s at which a wildcard did
+// not match. Without it, consecutive wildcards take exponential time.
 func naiveRest(p, s string, failed map[[2]int]bool) (captures []string, ok bool) {
 	if p == "" {
 		return nil, s == ""
