@@ -159,12 +159,14 @@ compare: ## whether this tree, or commit TREE, is worse than commit RELEASE: new
 	@go run ./internal/dev/compare -release '$(RELEASE)' -tree '$(TREE)' $(if $(SEED),-seed $(SEED),-for $(COMPARE)) $(COMPAREFLAGS)
 
 # go test fuzzes one target of one package at a time, and saves a failing input in the package's testdata/fuzz.
+# Go 1.26 sometimes reports the end of -fuzztime as a failure, "context deadline exceeded". That target runs once more.
 fuzz: ## every fuzz target in turn, FUZZTIME=60s each; the failures are listed at the end
-	@passed=0; failed=(); \
+	@mkdir -p bin; passed=0; failed=(); \
+	run() { go test -vet=off -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 100x "$$package" | tee bin/fuzz-target.log; }; \
 	for found in $$($(GREP_TESTS) -o '^func Fuzz[[:alnum:]_]*' . | sed 's/:func /:/' | sort); do \
 		package=$${found%/*}; target=$${found##*:}; \
 		echo "fuzz $$package $$target"; \
-		if go test -vet=off -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 100x "$$package"; \
+		if run || { grep -qx ' *context deadline exceeded' bin/fuzz-target.log && run; }; \
 			then passed=$$((passed + 1)); else failed+=("$$package $$target"); fi; \
 	done; \
 	[ $${#failed[@]} = 0 ] || printf 'FAIL %s\n' "$${failed[@]}"; \
