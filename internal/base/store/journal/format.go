@@ -107,7 +107,7 @@ type headed struct {
 	problem string // what is wrong with a header that was written completely
 }
 
-// isOtherFormat reports whether the header is undamaged, and of a version that cannot be read.
+// isOtherFormat reports whether the header shows no damage, and has a version that cannot be read.
 func (h headed) isOtherFormat() bool { return !h.torn && h.problem == "" && !readable(h.version) }
 
 // parseHeader parses the header at the start of b. For a newer version, whose header may differ, it

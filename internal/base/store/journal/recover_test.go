@@ -193,6 +193,9 @@ func TestADirectoryIsReadAsFarAsItCanBeTrusted(t *testing.T) {
 			"/state/table.00000002.journal: journal version 9: this program reads versions 1 to 6; use the program that wrote it, or start with an empty directory", "version 9"},
 		{"another version behind a damaged header", map[string][]byte{journal1: flip(old, 17), journal2: version9(next)}, "the checksum of the header is wrong", "version 9"},
 		{"a header zeroed from its version on", map[string][]byte{journal1: lost(old, 8, headerSize)}, "the checksum of the header is wrong", "[]1a,2b,3c"},
+		{"a damaged header of an empty journal with a successor", map[string][]byte{journal1: lost(journalOf(1, 0), 8, 16), journal2: journalOf(2, 0, []entry{{1, "a"}})}, "the checksum of the header is wrong", "[]1a"},
+		{"a damaged header of an empty journal after a snapshot", map[string][]byte{snapshot2: snapshotOf(2, 3, "abc"), journal2: flip(journalOf(2, 3), 17), journal3: journalOf(3, 3, []entry{{4, "d"}})}, "the checksum of the header is wrong", "[abc]4d"},
+		{"a zeroed journal whose entries the successor needs", map[string][]byte{journal1: lost(old, 0, len(old)), journal2: next}, "there is no header", "[]"},
 		{"a zeroed version behind a missing journal", map[string][]byte{journal1: old, journal3: lost(journalOf(3, 5), 8, headerSize)}, "the file is missing", "[]1a,2b,3c"},
 		{"another version behind a missing journal", map[string][]byte{journal1: old, journal3: version9(journalOf(3, 5))}, "the file is missing", "version 9"},
 	} {
@@ -289,6 +292,21 @@ func mended(t *testing.T, files map[string][]byte, want string) {
 		return
 	}
 	again(t, m, j, got)
+}
+
+func TestRepairDoesNotTakeAWipedJournalForAnEmptyOne(t *testing.T) {
+	b := journalOf(1, 0, []entry{{1, "a"}})
+	wiped := slices.Concat(b[:16], make([]byte, len(b)-16))
+	for name, files := range map[string]map[string][]byte{
+		"alone":                       {journal1: wiped},
+		"before a later generation":   {journal1: wiped, journal2: journalOf(2, 1)},
+		"before one without a header": {journal1: {}, journal2: {}},
+	} {
+		report, err := repair(diskOf(files), dir, nil)
+		if err != nil || !slices.Contains(report.Done, journal1+" is recreated, without entries") {
+			t.Errorf("%s: got %v, %v", name, report, err)
+		}
+	}
 }
 
 func TestAJournalCutAnywhereGivesItsWholeEntries(t *testing.T) {

@@ -119,8 +119,14 @@ func (m *mender) journal(damage *DamageError, r *reading) error {
 	if err != nil && !damage.missing {
 		return err
 	}
-	if damage.header && first && behind(b, damage.number, 0, r.last).entries > 0 {
-		return m.newHeader(damage, b, head)
+	if damage.header && first {
+		wasEmpty, err := m.startsAfter(damage.number+1, r.last)
+		if err != nil {
+			return err
+		}
+		if wasEmpty || behind(b, damage.number, 0, r.last).entries > 0 {
+			return m.newHeader(damage, b, head)
+		}
 	}
 	whole := damage.Offset < headerSize // the whole file must go
 	cut := b[min(int64(len(b)), damage.Offset):]
@@ -153,6 +159,16 @@ func (m *mender) journal(damage *DamageError, r *reading) error {
 	m.say("%s is recreated, without entries", damage.File)
 	_, err = place(m.disk, m.dir, damage.File, write(bytes.NewReader(head)))
 	return err
+}
+
+// startsAfter reports whether a journal exists, and has a valid header with a generation as its base.
+func (m *mender) startsAfter(number, generation uint64) (bool, error) {
+	head, err := readHead(m.disk, join(m.dir, fileName(kindJournal, number)))
+	if errors.Is(err, os.ErrNotExist) {
+		return false, nil
+	}
+	h := parseHeader(head, kindJournal, number)
+	return !h.torn && h.problem == "" && h.base == generation, err
 }
 
 // newHeader rewrites the header. The entries after it are validated by their own checksums.
