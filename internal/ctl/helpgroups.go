@@ -46,8 +46,9 @@ func groupCommands(root *cobra.Command) {
 	}
 	for _, g := range groups {
 		root.AddGroup(&cobra.Group{ID: g.id, Title: g.title})
+		names := strings.Fields(g.commands)
 		for _, c := range root.Commands() {
-			if slices.Contains(strings.Fields(g.commands), c.Name()) {
+			if slices.Contains(names, c.Name()) {
 				c.GroupID = g.id
 			}
 		}
