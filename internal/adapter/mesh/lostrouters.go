@@ -3,6 +3,7 @@ package mesh
 import (
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -23,9 +24,12 @@ type loss struct {
 	until   time.Time
 }
 
-// lostRouters lists the recent losses, oldest first. nativePeers.mu guards its writers, and a published
-// list does not change.
-type lostRouters struct{ recent atomic.Pointer[[]loss] }
+// lostRouters lists the recent losses, oldest first. It does not refer to its mesh, so that its timers
+// keep no stopped mesh in memory.
+type lostRouters struct {
+	mu     sync.Mutex             // held by writers
+	recent atomic.Pointer[[]loss] // a published list does not change
+}
 
 func (x *lostRouters) list() []loss {
 	if list := x.recent.Load(); list != nil {
@@ -34,10 +38,20 @@ func (x *lostRouters) list() []loss {
 	return nil
 }
 
-func (x *lostRouters) add(l loss) { x.recent.Store(new(append(slices.Clip(x.list()), l))) }
+// add lists a loss until its wait ends.
+func (x *lostRouters) add(l loss) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.recent.Store(new(append(slices.Clip(x.list()), l)))
+	time.AfterFunc(lostRouterWait, x.dropOldest)
+}
 
 // dropOldest forgets the loss whose wait ends first.
-func (x *lostRouters) dropOldest() { x.recent.Store(new(slices.Clone(x.list()[1:]))) }
+func (x *lostRouters) dropOldest() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.recent.Store(new(slices.Clone(x.list()[1:])))
+}
 
 // noteLost remembers the routes of unreachable routers. It must run before those routes are removed. The
 // caller holds np.mu.
@@ -50,11 +64,6 @@ func (np *nativePeers) noteLost(routers map[uint64]nextHop) {
 		origins[learnedOrigin(via, id)] = true
 	}
 	np.lost.add(loss{np.mesh.table.Snapshot(), origins, time.Now().Add(lostRouterWait)})
-	time.AfterFunc(lostRouterWait, func() {
-		np.mu.Lock()
-		defer np.mu.Unlock()
-		np.lost.dropOldest()
-	})
 }
 
 // HasLostRouters reports whether the subscribers of any lost router are still expected back.

@@ -37,7 +37,7 @@ type nativePeers struct {
 	brokerLinks map[uint64]*conn // keyed by brokerLink.id
 
 	interests interests
-	lost      lostRouters
+	lost      *lostRouters
 	members   atomic.Pointer[[]linkedMember]
 
 	// reached lists the node names of the reachable routers, except linked members. It is nil until
@@ -56,7 +56,7 @@ type nextHop struct {
 
 func newNativePeers(m *Mesh) *nativePeers {
 	return &nativePeers{
-		mesh: m, database: linkstate.New(m.routerID),
+		mesh: m, database: linkstate.New(m.routerID), lost: new(lostRouters),
 		adjacent: map[uint64][]*session{}, nextHops: map[uint64]nextHop{}, wake: make(chan struct{}, 1),
 		awaitsMembers: m.opts.InCluster, brokers: map[uint64]*conn{}, components: map[string]bool{}, changedComponents: map[string]bool{},
 		brokerLinks: map[uint64]*conn{},
