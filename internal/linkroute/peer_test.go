@@ -198,7 +198,7 @@ type frame struct {
 }
 
 func (w *world) peer(nc net.Conn) *peer {
-	p := &peer{world: w, nc: nc, frames: make(chan frame, 1<<16), window: 1 << 20}
+	p := &peer{world: w, nc: nc, frames: make(chan frame, 1<<12), window: 1 << 20}
 	w.peers = append(w.peers, p)
 	w.Cleanup(func() { nc.Close() })
 	go func() {

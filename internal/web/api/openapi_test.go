@@ -4,10 +4,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"regexp"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/fingerpost/fingerpost/routetable"
@@ -15,11 +16,17 @@ import (
 
 type object = map[string]any
 
-func document(t *testing.T) (d object) {
+var decodedDescription = sync.OnceValues(func() (d object, err error) {
 	text, err := descriptionJSON()
 	if err == nil {
 		err = json.Unmarshal(text, &d)
 	}
+	return d, err
+})
+
+// document returns the OpenAPI description. All tests share it, so none may change it.
+func document(t *testing.T) object {
+	d, err := decodedDescription()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,9 +79,9 @@ func TestTheDescriptionHasExactlyTheEndpoints(t *testing.T) {
 func checkDescribed(t *testing.T, r *http.Response, body []byte) {
 	t.Helper()
 	root := document(t)
-	for path, methods := range dig(root, root, "paths") {
+	for template, methods := range dig(root, root, "paths") {
 		responses := dig(root, methods, strings.ToLower(r.Request.Method), "responses")
-		if responses == nil || !regexp.MustCompile("^"+strings.ReplaceAll(path, "{name}", "[^/]+")+"$").MatchString(r.Request.URL.Path) {
+		if fits, _ := path.Match(strings.ReplaceAll(template, "{name}", "?*"), r.Request.URL.Path); responses == nil || !fits {
 			continue
 		}
 		described := dig(root, responses, strconv.Itoa(r.StatusCode))
@@ -85,13 +92,13 @@ func checkDescribed(t *testing.T, r *http.Response, body []byte) {
 		schema := dig(root, described, "content", kind, "schema")
 		var value any
 		if described == nil || schema == nil && len(body) > 0 {
-			t.Errorf("%s %s: the response %d of type %q is not described", r.Request.Method, path, r.StatusCode, kind)
+			t.Errorf("%s %s: the response %d of type %q is not described", r.Request.Method, template, r.StatusCode, kind)
 		} else if kind != jsonType {
 			return
 		} else if err := json.Unmarshal(body, &value); err != nil {
-			t.Errorf("%s: %v", path, err)
+			t.Errorf("%s: %v", template, err)
 		} else if err := validate(root, schema, value); err != nil {
-			t.Errorf("%s %s: %v", r.Request.Method, path, err)
+			t.Errorf("%s %s: %v", r.Request.Method, template, err)
 		}
 	}
 }
