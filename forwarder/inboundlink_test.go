@@ -158,7 +158,7 @@ func TestLinksComeAndGoUnderLoad(t *testing.T) {
 	}
 }
 
-// mostPerLink is what an idle receiver may cost in memory, with its route. It costs 730 bytes on amd64.
+// mostPerLink is what an idle receiver may cost in memory, with its route. It costs 790 bytes on amd64.
 const mostPerLink = 800
 
 func TestAnIdleLinkIsCheap(t *testing.T) {
