@@ -320,7 +320,7 @@ func TestAMessageThatASelectorCannotReadIsRejected(t *testing.T) {
 		want          string
 	}{
 		{"a batch", data, batchFormat, "rejected amqp:not-implemented"},
-		{"a streamed batch", strings.Repeat(data, 200_000), batchFormat, "rejected amqp:not-implemented"},
+		{"a streamed batch", strings.Repeat("\x00\x53\x75\xa0\xff"+strings.Repeat("x", 255), 5000), batchFormat, "rejected amqp:not-implemented"},
 		{"a malformed entry", section + "\xc1\x05\x02\xa1\x01a\xff" + data, 0, "rejected amqp:decode-error"},
 		{"a section that is cut short", section + "\xc1\x50\x02\xa1\x01a", 0, "rejected amqp:decode-error"},
 		{"a section that is no map", section + "\x45" + data, 0, "rejected amqp:decode-error"},

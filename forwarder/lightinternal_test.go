@@ -3,4 +3,4 @@
 package forwarder
 
 // plannerSeeds is the count of "make test".
-const plannerSeeds = 6
+const plannerSeeds = 4

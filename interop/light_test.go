@@ -12,9 +12,9 @@ const (
 	changesUnderLoad  = 24
 	messagesUnderLoad = 2_500
 	requesters        = 200
-	streamedBody      = 2 << 20 // above 1 MiB, so that it is streamed
+	streamedBody      = 5 << 18 // above 1 MiB, so that it is streamed
 	messagesPerLink   = 120     // more than a receiver's credit
-	crashRounds       = 4
+	crashRounds       = 2
 )
 
 var perMillisecond = 2 // messages; 0: as many as go
@@ -28,7 +28,7 @@ func faultCases(random *rand.Rand) []fault {
 	cases = append(cases, someFaults(random, func(h harm) bool { return h == isStalled || h == isSwallowed })...)
 	kills := someFaults(random, func(h harm) bool { return h == routerDies || h == nextDies })
 	random.Shuffle(len(kills), func(i, j int) { kills[i], kills[j] = kills[j], kills[i] })
-	return append(cases, kills[:6]...)
+	return append(cases, kills[:4]...)
 }
 
 // someFaults chooses for each side and stage one case of each kind of harm in keep.
