@@ -50,6 +50,12 @@ func TestWhatOneWriteHolds(t *testing.T) {
 			c.detach(1)
 			c.attach(1, "r1", "Y")
 		}, []string{"attach r1", "detach 1", "attach r1"}, 1},
+		{"credit after a detach, as go-amqp sends it, is ignored", func(c *rawClient) {
+			c.attach(1, "r1", "X")
+			c.detach(1)
+			c.credit(1, 10)
+			c.attach(1, "r2", "Y")
+		}, []string{"attach r1", "detach 1", "attach r2"}, 1},
 		{"one is refused among others", func(c *rawClient) {
 			c.attach(1, "r1", "X")
 			c.attach(2, "r2", "$secret")

@@ -70,6 +70,7 @@ type handles struct {
 	low   []*Link
 	inLow int // the number of links in low
 	high  map[uint32]*Link
+	end   uint64 // one more than the highest handle that has ever had a link
 }
 
 const lowHandles = 256
@@ -83,7 +84,11 @@ func (h *handles) get(n uint32) *Link {
 	return h.high[n]
 }
 
+// mayHaveBeenUsed reports whether a handle is not above all that have had a link.
+func (h *handles) mayHaveBeenUsed(n uint32) bool { return uint64(n) < h.end }
+
 func (h *handles) put(n uint32, l *Link) {
+	h.end = max(h.end, uint64(n)+1)
 	if n >= lowHandles && n >= uint32(len(h.low)) && (n != uint32(len(h.low)) || h.inLow < len(h.low)/2) {
 		if h.high == nil {
 			h.high = map[uint32]*Link{}
@@ -442,8 +447,10 @@ func (c *Conn) handleFlow(ch uint16, body []byte) error {
 
 	var l *Link
 	if f.HasHandle {
+		// go-amqp may renew a receiver's credit after it has detached that link. The standard would
+		// end the session with all its links; here such a flow counts for the session alone.
 		l = s.byHandle.get(f.Handle)
-		if l == nil {
+		if l == nil && !s.byHandle.mayHaveBeenUsed(f.Handle) {
 			return sessionErr(wire.CondUnattachedHandle, "flow on handle %d, which is not attached", f.Handle)
 		}
 	}
