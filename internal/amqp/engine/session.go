@@ -84,7 +84,7 @@ func (h *handles) get(n uint32) *Link {
 	return h.high[n]
 }
 
-// mayHaveBeenUsed reports whether a handle is not above all that have had a link.
+// mayHaveBeenUsed reports whether a handle is at most the highest one that has had a link.
 func (h *handles) mayHaveBeenUsed(n uint32) bool { return uint64(n) < h.end }
 
 func (h *handles) put(n uint32, l *Link) {
@@ -447,8 +447,8 @@ func (c *Conn) handleFlow(ch uint16, body []byte) error {
 
 	var l *Link
 	if f.HasHandle {
-		// go-amqp may renew a receiver's credit after it has detached that link. The standard would
-		// end the session with all its links; here such a flow counts for the session alone.
+		// go-amqp may renew a receiver's credit after it has detached that link. That credit is
+		// ignored, although the standard says to end the session, which would end its other links too.
 		l = s.byHandle.get(f.Handle)
 		if l == nil && !s.byHandle.mayHaveBeenUsed(f.Handle) {
 			return sessionErr(wire.CondUnattachedHandle, "flow on handle %d, which is not attached", f.Handle)
