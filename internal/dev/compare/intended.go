@@ -110,6 +110,18 @@ var differences = []difference{
 		},
 	},
 	{
+		// A job that uses up its attempts at the broker counts as stranded, now that its sender is told
+		// accepted. It must have done so in the release too, where it counted as failed.
+		line:     "**A hop that restarts gets its messages back,**",
+		measures: []string{stranded},
+		applies: func(w workload.Workload, tree, release workload.Counts) bool {
+			saved := release.Failed - tree.Failed
+			mayBeGivenUp := min(saved, release.Attempts/w.Product.Attempts())
+			isNoWorse := tree.Gone() <= release.Gone() && tree.Stranded <= release.Stranded+mayBeGivenUp
+			return hasStandbyDown(w) && usesUpAttempts(w) && isNoWorse
+		},
+	},
+	{
 		// A job that became a dead letter is now kept, so it uses an attempt whenever its link ends.
 		line:     "**A full queue behind a router makes no dead letter.**",
 		measures: []string{attempts},
@@ -167,6 +179,11 @@ func failsOver(w workload.Workload) bool {
 func keepsInvalid(w workload.Workload) bool {
 	x := w.Workers
 	return x.Client == workload.Forward && w.Path != workload.Router && x.BadEvery > 0 && !x.DeadLetter
+}
+
+// usesUpAttempts reports whether a worker fails jobs without a pause, so that a broker may give them up.
+func usesUpAttempts(w workload.Workload) bool {
+	return w.Workers.Client == workload.Plain && w.Workers.FailEvery > 0
 }
 
 // onlyShiftsLosses holds if no more jobs go undelivered, although the pre-settled ones have a larger share of them.

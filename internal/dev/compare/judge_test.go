@@ -62,6 +62,11 @@ func TestIntendedDifferencesAreNarrow(t *testing.T) {
 		return workload.Workload{Path: workload.Router, Senders: senders, Workers: workers}
 	}
 	restarting := workload.Workers{Client: workload.Consume, Count: 3, Restarts: 1}
+	standbyDown := workload.Workload{
+		Path: workload.Hops, Group: "first", Senders: unsettled,
+		Workers: workload.Workers{Client: workload.Plain, FailEvery: 5},
+		Events:  []workload.Event{{Kind: workload.Kill}, {Kind: workload.KillStandby}},
+	}
 	for name, tc := range map[string]struct {
 		workload      workload.Workload
 		tree, release counts
@@ -72,6 +77,10 @@ func TestIntendedDifferencesAreNarrow(t *testing.T) {
 		"stopping workers release their jobs":    {atRouter(mixed, restarting), counts{Failed: 11, Released: 11}, counts{}, nil},
 		"stopping workers fail no other job":     {atRouter(mixed, restarting), counts{Failed: 11}, counts{}, []string{failed}},
 		"only a pre-settled job raises prefetch": {atRouter(unsettled, restarting), counts{Failed: 11, Released: 11}, counts{}, []string{failed}},
+
+		"a broker gives up the same jobs": {standbyDown, counts{Stranded: 8, Attempts: 80}, counts{Failed: 40, Attempts: 80}, nil},
+		"a broker gives up no other job":  {standbyDown, counts{Stranded: 9, Attempts: 80}, counts{Failed: 40, Attempts: 80}, []string{stranded}},
+		"only a failed job is given up":   {standbyDown, counts{Stranded: 8, Attempts: 80}, counts{Attempts: 80}, []string{stranded, failed}},
 	} {
 		v, err := judge(tc.workload, differences, results{tc.tree}.play(), results{tc.release}.play())
 		if err != nil || !slices.Equal(v.worse, tc.worse) {
