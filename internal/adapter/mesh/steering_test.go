@@ -141,6 +141,8 @@ func TestANodeRouteSteersAMethodAtEveryMember(t *testing.T) {
 	a, b := x.component("a"), y.component("b")
 	a.admin("m", "expose")
 	b.admin("m", "expose")
+	x.awaitExposers(0, 1) // A member may learn of a component before it learns of its methods.
+	z.awaitExposers(0, 2)
 	members := []*router{x, y, z}
 	var callers []*client
 	for i, r := range members {
