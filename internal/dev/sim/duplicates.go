@@ -92,7 +92,9 @@ func (w *world) mayBeRepeatedUnseen(x *arrival, f fate) bool {
 	case since.to-since.from >= fanOutTimeout && w.hasSilenceOn(f.paths.to(x.place), since): // It may have given up on the answer.
 		return true
 	}
-	return !f.requires(x.place) && (f.mayFail() || w.mayHaveFailed(x, f.paths)) // It remembers only required hops.
+	// A break fails a copy at once, so the retry may come in the instant in which the message was sent.
+	hasBreak := len(w.breaksOn(f.countingPaths(), since)) > 0
+	return !f.requires(x.place) && (f.mayFail() || hasBreak || w.mayHaveFailed(x, f.paths)) // It remembers only required hops.
 }
 
 // countRetries returns how often a router may have resent a message to the next router, although a
