@@ -16,6 +16,7 @@ type conn struct {
 	socket  *socket
 	in, out []byte // bytes between the engine and the socket
 	ended   bool
+	endedAt time.Time
 	watch   func(frames []byte) // if not nil, it is called with the frames that the engine has read
 }
 
@@ -71,6 +72,7 @@ func (c *conn) pump() bool {
 func (c *conn) end(err error) {
 	if !c.ended {
 		c.ended = true
+		c.endedAt = time.Now()
 		c.socket.Close()
 		c.Terminate(err)
 	}

@@ -47,11 +47,21 @@ func (s *appSession) path() linkPath {
 		places = append(places, l.leadsNow(l.address).places...)
 	}
 	for _, c := range s.visit.conns {
-		if !c.ended {
+		if !c.ended || c.isEndUnseen() {
 			places = append(places, c.place())
 		}
 	}
 	return s.visit.pathTo(places)
+}
+
+// isEndUnseen reports whether the connection has ended during a silence that still hides this from the router.
+func (c *storeConn) isEndUnseen() bool {
+	w := c.store.world
+	path := c.visit.pathTo([]linkPlace{c.place()})
+	endedAt := w.now() - time.Since(c.endedAt)
+	return slices.ContainsFunc(w.silences, func(x *silence) bool {
+		return path.has(x.between) && x.contains(endedAt) && x.contains(w.now())
+	})
 }
 
 // hasHadTimeToMove reports whether the session's path has been free of faults for long enough since
