@@ -42,20 +42,21 @@ func (p *parcel) mayHaveTimedOut() bool {
 // hasOutlastedTimeout reports whether the brokers of an address were unreachable for a whole
 // delivery timeout at some point after since. The client may learn of that late.
 func (l *appLink) hasOutlastedTimeout(address string, since time.Duration) bool {
+	oldestTable := min(l.since(), since) // The session may have followed an edit during the wait.
 	var lasted time.Duration
 	for at := since; at < l.world.now() && lasted < deliveryTimeout; at += time.Second {
 		lasted += time.Second
-		if !l.mayBeUnreachable(address, span{at, at + time.Second}) {
+		if !l.mayBeUnreachable(address, oldestTable, span{at, at + time.Second}) {
 			lasted = 0
 		}
 	}
 	return lasted >= deliveryTimeout && l.world.now()-since >= deliveryTimeout-time.Millisecond
 }
 
-// mayBeUnreachable reports whether one of the tables that may lead an address has only unreachable brokers for it.
-func (l *appLink) mayBeUnreachable(address string, during span) bool {
+// mayBeUnreachable reports whether one of the tables since a time has only unreachable brokers for an address.
+func (l *appLink) mayBeUnreachable(address string, since time.Duration, during span) bool {
 	isReachable := func(to linkPlace) bool { return !l.visit.pathTo([]linkPlace{to}).mayBeDown(during) }
-	return slices.ContainsFunc(append(l.world.editsSince(l.since()), l.since()), func(at time.Duration) bool {
+	return slices.ContainsFunc(append(l.world.editsSince(since), since), func(at time.Duration) bool {
 		places := l.leads(address, span{at, at}).places
 		return at <= during.to && len(places) > 0 && !slices.ContainsFunc(places, isReachable)
 	})
