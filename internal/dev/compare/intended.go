@@ -110,8 +110,8 @@ var differences = []difference{
 		},
 	},
 	{
-		// A job that uses up its attempts at the broker counts as stranded, now that its sender is told
-		// accepted. It must have done so in the release too, where it counted as failed.
+		// In both versions, the broker gives up a job that keeps failing. The job counts as stranded if its
+		// sender was told accepted, and otherwise as failed. The release's attempts limit how many there can be.
 		line:     "**A hop that restarts gets its messages back,**",
 		measures: []string{stranded},
 		applies: func(w workload.Workload, tree, release workload.Counts) bool {

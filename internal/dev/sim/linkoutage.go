@@ -53,7 +53,8 @@ func (l *appLink) hasOutlastedTimeout(address string, since time.Duration) bool 
 	return lasted >= deliveryTimeout && l.world.now()-since >= deliveryTimeout-time.Millisecond
 }
 
-// mayBeUnreachable reports whether one of the tables since a time has only unreachable brokers for an address.
+// mayBeUnreachable reports whether any table that was in force at or after since routes an address
+// only to unreachable brokers.
 func (l *appLink) mayBeUnreachable(address string, since time.Duration, during span) bool {
 	isReachable := func(to linkPlace) bool { return !l.visit.pathTo([]linkPlace{to}).mayBeDown(during) }
 	return slices.ContainsFunc(append(l.world.editsSince(since), since), func(at time.Duration) bool {
