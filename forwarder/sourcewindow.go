@@ -131,7 +131,9 @@ func (s *source) chooseCredit(have, free int) int {
 		s.awaitCredit()
 		want, most = s.wantedCredit() // A receiver may have given credit meanwhile.
 	}
-	want = min(want, free)
+	if want > free {
+		want = min(want, s.freeBesideHeld(free))
+	}
 	if want > have && l.hasTarget {
 		want = l.limitToCapacity(want, have)
 	}
@@ -142,6 +144,20 @@ func (s *source) chooseCredit(have, free int) int {
 		return want
 	}
 	return have
+}
+
+// freeBesideHeld corrects the free part of the link's window, which assumes that each unsettled
+// message has the mean size of the latest ones. After a few large messages, small held ones would
+// seem to fill the window, and no further message could arrive to lower the mean.
+func (s *source) freeBesideHeld(free int) int {
+	credit := &s.link.credit
+	mean := int64(credit.meanSize) + deliveryBytes
+	var overestimate int64
+	for _, h := range s.held() {
+		overestimate += int64(credit.meanSize) - h.delivery.bufferBytes()
+	}
+	byCount := s.node.options.LinkCredit - credit.inFlight
+	return max(free, min(free+int(overestimate/mean), byCount))
 }
 
 // wantedCredit returns the credit that the broker should have, and the most that it may keep. The two
