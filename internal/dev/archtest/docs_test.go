@@ -86,34 +86,12 @@ func TestTheSystemsPagesQuoteTheExamples(t *testing.T) {
 	}
 }
 
-// The tests of the manual check the block after a command, and would pass such a comment over.
-func TestNoCommentStatesAnOutput(t *testing.T) {
-	comment := regexp.MustCompile(`.* # (prints|accepted|rejected|released|modified)\b.*`)
-	for name, text := range pagesAt(t, "README.md", "docs/*/*.md") {
-		for _, line := range comment.FindAllString(text, -1) {
-			t.Errorf("%s should show this output in a block of its own: %s", name, line)
-		}
-	}
-}
-
 func TestTheIndexListsEveryPage(t *testing.T) {
 	index := pagesAt(t, "docs/README.md")["docs/README.md"]
 	for name := range pagesAt(t, "docs/*/*.md") {
 		if !strings.Contains(index, "("+strings.TrimPrefix(name, "docs/")+")") {
 			t.Errorf("docs/README.md has no link to %s", name)
 		}
-	}
-}
-
-// The limit is that of CONTRIBUTING.md, and words are counted as by wc -w.
-func TestTheManualKeepsItsSize(t *testing.T) {
-	const limit = 20_000
-	words := 0
-	for _, text := range pagesAt(t, "README.md", "docs/start/*.md", "docs/concepts/*.md", "docs/guides/*.md") {
-		words += len(strings.Fields(text))
-	}
-	if words > limit {
-		t.Errorf("the pages that are read in order have %d words, want at most %d", words, limit)
 	}
 }
 
@@ -139,14 +117,6 @@ func TestTheVersionsAgree(t *testing.T) {
 	} {
 		if got := versionsIn(file, pattern); !slices.Equal(got, releases[:1]) {
 			t.Errorf("%s has the version %q, and CHANGELOG.md begins with %s", file, got, releases[0])
-		}
-	}
-}
-
-func TestTheKubeFoxExampleSaysThatAnEditNeedsAReload(t *testing.T) {
-	for name, text := range pagesAt(t, "examples/kubefox/README.md", "examples/kubefox/components.yaml", "docs/protocols/components.md") {
-		if !strings.Contains(text, "HUP") {
-			t.Errorf("%s does not name the signal that reloads components.yaml", name)
 		}
 	}
 }

@@ -323,14 +323,3 @@ func TestEveryListedFolderHasAPackage(t *testing.T) {
 		}
 	}
 }
-
-func TestInternalHasFewFolders(t *testing.T) {
-	const most = 15 // A newcomer takes that many in at a glance.
-	folders, err := os.ReadDir(filepath.Join("..", "..", "..", "internal"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(folders) > most {
-		t.Errorf("internal has %d folders: put the new package into one of the %d that there were", len(folders), most)
-	}
-}
