@@ -11,6 +11,7 @@ anonymousRole: none               # management role of anonymous clients that ar
 trustLoopback: true               # loopback clients are admins; set false behind a TCP proxy
 tableCredentials: false           # use logins that are written in the addresses of routes
 deadLetter: ""                    # the name that failed messages are sent to, such as DLQ
+fanOut: lenient                   # strict: no route gets a message while a required one has no receiver
 shutdownGrace: 10s                # time for messages in flight to settle after SIGTERM
 shutdownSpread: 0s                # time over which the clients of brokers are closed
 log: {level: info, format: text}  # debug, info, warn or error; text or json

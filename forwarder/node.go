@@ -69,6 +69,7 @@ type Node struct {
 	access       atomic.Pointer[access]
 	addressRules atomic.Pointer[[]AddressRule]
 	deadLetter   atomic.Pointer[string]
+	strictFanOut atomic.Bool
 
 	nextID        atomic.Uint64
 	stamps        atomic.Uint64             // numbers the messages that enter the mesh here
@@ -105,6 +106,7 @@ func New(core *Core, o Options) *Node {
 	n.spool.Limit = o.Spool
 	n.access.Store(newAccess(o.Access))
 	n.deadLetter.Store(&o.DeadLetter)
+	n.strictFanOut.Store(o.StrictFanOut)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.self = &conn{node: n}
 

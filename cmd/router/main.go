@@ -33,7 +33,7 @@ const (
 type flags struct {
 	config, name, http  string
 	state, relayKeys    string
-	advertise           string
+	advertise, fanOut   string
 	listen, tables      []string
 	logLevel, logFormat string
 	check, example      bool
@@ -117,6 +117,8 @@ func command(name string, status *int) *cobra.Command {
 	fl.StringVar(&f.state, "state", "", "persist the route table, its history and the node id in `DIR` (default: nothing is persisted)")
 	fl.StringVar(&f.advertise, "advertise", "",
 		"the `URL` at which the other members of the cluster reach this router, in place of cluster.advertise")
+	fl.StringVar(&f.fanOut, "fan-out", "",
+		"`MODE` for a fan-out of which one name has no receiver: strict holds the message, lenient skips that name (default: lenient)")
 	fl.StringVar(&f.relayKeys, "relay-keys", "",
 		"serve the relay at /api/DOMAIN/relay/connect of the HTTP listener, with the access keys in `FILE`")
 	fl.StringVar(&f.logLevel, "log-level", "info", "log `LEVEL`: debug, info, warn or error")
@@ -158,7 +160,7 @@ func noneEmpty(flags *pflag.FlagSet) (err error) {
 // environment fills the flags that were not given from FINGERPOST_ variables. An empty variable
 // counts as unset.
 func (f *flags) environment(cmd *cobra.Command) {
-	for _, name := range []string{"config", "name", "http", "state", "advertise", "relay-keys", "log-level", "log-format", "listen", "table"} {
+	for _, name := range []string{"config", "name", "http", "state", "advertise", "fan-out", "relay-keys", "log-level", "log-format", "listen", "table"} {
 		v, ok := os.LookupEnv(variableOf(name))
 		if !ok || v == "" || cmd.Flags().Changed(name) {
 			continue
@@ -218,6 +220,9 @@ func (f *flags) override(c *app.Config) {
 	}
 	if f.advertise != "" {
 		c.Advertise(f.advertise)
+	}
+	if f.fanOut != "" {
+		c.SetFanOut(f.fanOut)
 	}
 	if f.relayKeys != "" {
 		c.Relay.Keys = f.relayKeys

@@ -198,7 +198,11 @@ func (c *Config) commonSettings() map[string][]byte {
 		fmt.Fprintf(addresses, "%d:%s %s\n", len(a.Pattern), a.Pattern, a.Distribution)
 	}
 	deadLetter := sha256.Sum256([]byte(c.DeadLetter))
-	return map[string][]byte{"addresses": addresses.Sum(nil), "deadLetter": deadLetter[:]}
+	settings := map[string][]byte{"addresses": addresses.Sum(nil), "deadLetter": deadLetter[:]}
+	if c.hasStrictFanOut() {
+		settings[cluster.SettingFanOut] = []byte(FanOutStrict)
+	}
+	return settings
 }
 
 // clusterMetrics returns the source of the cluster's metrics, or nil.

@@ -45,6 +45,11 @@ type Config struct {
 	// expires, is rejected by a receiver, or runs out of time or retries. The route column
 	// `dead-letter` overrides it. See [Dead letters](../guides/recipes.md#keep-dead-letters).
 	DeadLetter string `yaml:"deadLetter"`
+	// FanOut says what becomes of a sender's message if a required route of its fan-out leads to a
+	// name without a receiver. With `strict`, the message waits and fails as it would for that
+	// route alone. With `lenient`, the other routes get it, and decide its outcome. A source's
+	// messages always wait. Default: `lenient`.
+	FanOut string `yaml:"fanOut"`
 	// Limits are the bounds on the router's memory, queues, connections and waiting times.
 	Limits Limits `yaml:"limits"`
 	// ShutdownGrace is how long the router waits after SIGTERM for messages in flight to settle.

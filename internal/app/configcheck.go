@@ -42,6 +42,9 @@ func (c *Config) validate() (admin.Role, error) {
 	if err := routetable.CheckDeadLetter(c.DeadLetter); err != nil {
 		all.add(c.at("deadLetter", err))
 	}
+	if err := checkFanOut(c.FanOut); err != nil {
+		all.add(c.at("fanOut", err))
+	}
 	for i := range c.Listeners {
 		if key, err := c.checkListener(&c.Listeners[i]); err != nil {
 			all.add(c.at(fmt.Sprintf("listeners[%d]%s", i, key), err))

@@ -73,6 +73,17 @@ func (m *Member) reportRouting(r *Report) {
 	}
 }
 
+// SettingFanOut is a key of Routing.Settings. A router that does not report it is lenient, as all are
+// up to release 0.9.0.
+const SettingFanOut = "fanOut"
+
+// comparedSettings returns the settings that the router has reported, and those that it implies.
+func (r *Routing) comparedSettings() map[string][]byte {
+	all := map[string][]byte{SettingFanOut: nil}
+	maps.Copy(all, r.Settings)
+	return all
+}
+
 // warnOfSettings warns at each router that has a setting which most of the others do not share. A
 // router that does not report a setting is not compared.
 func warnOfSettings(reports []Report) {
@@ -81,8 +92,9 @@ func warnOfSettings(reports []Report) {
 		if r.Routing == nil {
 			continue
 		}
-		for _, key := range slices.Backward(slices.Sorted(maps.Keys(r.Routing.Settings))) {
-			if same, others := compareSetting(reports, key, r.Routing.Settings[key]); same <= len(others) {
+		settings := r.Routing.comparedSettings()
+		for _, key := range slices.Backward(slices.Sorted(maps.Keys(settings))) {
+			if same, others := compareSetting(reports, key, settings[key]); same <= len(others) {
 				r.warn(fmt.Sprintf("its key %s differs from that of %s: give all members the same, and reload them",
 					key, strings.Join(others, ", ")))
 			}
@@ -118,7 +130,7 @@ func compareSetting(reports []Report, key string, value []byte) (same int, other
 		if r.Routing == nil {
 			continue
 		}
-		switch theirs, reported := r.Routing.Settings[key]; {
+		switch theirs, reported := r.Routing.comparedSettings()[key]; {
 		case !reported:
 		case slices.Equal(theirs, value):
 			same++
