@@ -114,14 +114,6 @@ func fitsRelay(pattern string) bool {
 	return len(pattern) > 6 && strings.EqualFold(pattern[:6], "relay:")
 }
 
-// literalOf returns the only name that a pattern matches. ok is false for wildcards and globs.
-func literalOf(pattern string) (name string, ok bool) {
-	if strings.HasPrefix(pattern, "glob:") {
-		return "", false
-	}
-	return routetable.LiteralOf(pattern)
-}
-
 // run handles queued items until ctx ends.
 func (r *roles) run(ctx context.Context) {
 	ticker := time.NewTicker(time.Second)
@@ -182,7 +174,7 @@ func (r *roles) look(items []item) {
 // changed checks the topics that a changed route affects.
 func (r *roles) changed(b *batch, x *item) {
 	named := r.broker.named(strings.TrimPrefix(x.address, "relay-conn:"))
-	if name, ok := literalOf(x.pattern); ok && !r.broker.aliased.Load() {
+	if name, ok := routetable.LiteralOf(x.pattern); ok && !r.broker.aliased.Load() {
 		r.topic(b, name, named)
 		return
 	}

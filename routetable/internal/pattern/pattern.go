@@ -446,6 +446,9 @@ func (p *Pattern) Capture(dst []int, addr string) []int {
 
 // LiteralOf implements routetable.LiteralOf.
 func LiteralOf(pattern string) (name string, ok bool) {
+	if strings.HasPrefix(pattern, GlobPrefix) {
+		return "", false
+	}
 	if !strings.ContainsAny(pattern, `*%\`) {
 		return pattern, true
 	}
