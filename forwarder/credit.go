@@ -167,7 +167,7 @@ func (l *inboundLink) limitToCapacity(free, have int) int {
 func (l *inboundLink) targetPlan() *plan {
 	var empty Message
 	p := l.conn.node.plans.find(l, &empty)
-	if !l.isRouted(p) {
+	if !l.isRouted(p) || (l.isStrict() && p.mayHold(p.lookup.missing, p.roots)) {
 		// plans.last is left unchanged, so that it still names the hops that last served the link.
 		return nil
 	}

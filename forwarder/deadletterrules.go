@@ -50,6 +50,9 @@ func (d *delivery) letterForMessage(why cause.Cause, o Outcome) *deadLetter {
 		p = c.node.plans.find(l, &d.Message)
 	}
 	name := c.node.deadLetterName(p.deadLetter)
+	if awaited := d.extras().fanOut.awaited(); len(awaited) > 0 { // It has expired while it waited for that route.
+		name = c.node.deadLetterName(awaited[0].deadLetter)
+	}
 	switch {
 	case name == "":
 		return nil

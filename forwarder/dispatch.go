@@ -118,23 +118,31 @@ func (d *delivery) copyToGroup(gi int32, b *batch, at int64) {
 			return
 		}
 	}
-	d.copyToTarget(gi, int32(d.choose(g, b, pick.Tried{})), b, at)
+	ti, isPicked := pickOfGroup(d.extras().fanOut.picks, gi)
+	if !isPicked {
+		ti = d.pickTarget(g, b)
+	}
+	d.copyToTarget(gi, ti, b, at)
+}
+
+// pickTarget returns the target that a group picks for a new message. The batch may be nil.
+func (d *delivery) pickTarget(g *planGroup, b *batch) int32 {
+	ti := d.choose(g, b, pick.Tried{})
+	// A group picks a name with only taps when all its targets are down. The message then waits for
+	// the first target that has a required hop.
+	if t := &g.targets[ti]; t.outlet == nil && t.onlyTaps {
+		if first := slices.IndexFunc(g.targets, func(t planTarget) bool { return !t.onlyTaps }); first >= 0 {
+			return int32(first)
+		}
+	}
+	return int32(ti)
 }
 
 // copyToTarget makes a copy for a hop, or the copies for a name. A hop that already has a copy gets
 // no second one, but its copy becomes required if this target is required.
 func (d *delivery) copyToTarget(gi, ti int32, b *batch, at int64) {
-	g := &d.plan.groups[gi]
-	t := &g.targets[ti]
+	t := &d.plan.groups[gi].targets[ti]
 	if t.outlet == nil {
-		// A group picks a name with only taps when all its targets are down. The message then waits
-		// for the first target that has a required hop.
-		if t.onlyTaps && !g.rule.All() {
-			if first := slices.IndexFunc(g.targets, func(t planTarget) bool { return !t.onlyTaps }); first >= 0 {
-				d.copyToTarget(gi, int32(first), b, at)
-				return
-			}
-		}
 		d.conn.countFollowed(t)
 		for _, inner := range t.inner {
 			d.copyToGroup(inner, b, at)

@@ -68,6 +68,10 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 	}
 	p := l.findPlan(d, b)
 	l.sampleAddress(d, p)
+	whole := p
+	if p.hasMissing || d.extras().fanOut.plan != nil {
+		p = l.applyFanOutRule(d, p)
+	}
 	switch {
 	case isExpired:
 		if !p.isFound() && l.owner == nil {
@@ -76,11 +80,11 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 		d.fail(cause.Expired, nil)
 	case l.held.watched && l.wouldOvertake(b) && l.mayHold(d):
 		l.hold(heldMessage{delivery: d, why: heldInOrder})
-	case l.held.watched && d.extras().unrouted.wasOrphaned() && p.hasLostReceiver():
+	case l.held.watched && d.extras().unrouted.wasOrphaned() && whole.hasLostReceiver():
 		// A receiver of the plan has detached, and its route is about to be removed.
 		l.hold(heldMessage{delivery: d, why: heldForRoute})
-	case !c.mayUse(l, d, p):
-		d.fail(cause.Unauthorized, c.refusalOf(d, p))
+	case !c.mayUse(l, d, whole):
+		d.fail(cause.Unauthorized, c.refusalOf(d, whole))
 	case !c.node.cluster.hasFastPath(c) && l.holdForMembers(d, p):
 		// The table may lack a member's receivers, so holdForMembers has held or ended the message.
 	case l.owner != nil && l.owner.holdUndeliverable(d, p):
@@ -161,12 +165,13 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 // copyToHops adds the message's copies to b, and reports whether there were any. If not, it ends the
 // message.
 func (c *conn) copyToHops(l *inboundLink, d *delivery, p *plan, b *batch) bool {
+	lacksReceiver := p.hasMissing && d.extras().fanOut.hasLetters() // The link's wait for it goes on.
 	if p.hasOnlyTaps() {
 		c.countTapsOnly(l, d, p)
-	} else {
+	} else if !lacksReceiver {
 		l.restoreCredit()
 	}
-	if l.isRouted(p) {
+	if l.isRouted(p) && !lacksReceiver {
 		l.plans.noteRouted(p, &d.Message)
 	}
 	if c.isReaderBatch(b) && !c.reader.delivering.Load() { // Held messages must not overtake this batch.

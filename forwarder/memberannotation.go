@@ -33,6 +33,10 @@ const flagPulled = 2
 // flag, that annotation was written by a client or is left from an earlier trip through the mesh.
 const flagMeshID = 4
 
+// flagNeedsAll is the sender flag of a copy that must come back unsent if one of its required interests
+// has gone: see Copy.needsAllInterests. Releases up to 0.9.0 ignore it.
+const flagNeedsAll = 8
+
 // receiversEntry is one interest in the annotation, with the options of the routes that led to it.
 // It is encoded as four unsigned varints: id, flags, timeout in milliseconds, and retry + 1.
 type receiversEntry struct {
@@ -93,6 +97,9 @@ func (q *sendQueue) appendForMember(dst []byte, cp *Copy, at int64) []byte {
 	m := &cp.delivery.Message
 	entries := cp.plannedTarget().member.encoded
 	flags := cp.delivery.senderFlags(at)
+	if cp.needsAllInterests() {
+		flags |= flagNeedsAll
+	}
 	dst, start := wire.BeginSection(dst, wire.CodeDeliveryAnnotations)
 	dst = wire.AppendKey(dst, receiversKey)
 	if size := 1 + len(entries); size < 256 {

@@ -61,6 +61,7 @@ func (ps *planSet) makeMemberPlan(l *inboundLink, entries []receiversEntry) *mem
 	for _, e := range entries {
 		in, version, receivers := ps.node.cluster.local.find(e.id)
 		if in == nil {
+			p.lacksInterest = p.lacksInterest || !e.optional
 			continue
 		}
 		p.interests = append(p.interests, in)
@@ -74,7 +75,9 @@ func (ps *planSet) makeMemberPlan(l *inboundLink, entries []receiversEntry) *mem
 			}
 		}
 		outer := planTarget{optional: e.optional, timeout: e.timeout, hasNodesTimeout: e.hasNodesTimeout, retry: e.retry}
-		p.roots = append(p.roots, b.groups([]routetable.Group{g}, &p.lookup, outer, 1)...)
+		roots, found := b.groups([]routetable.Group{g}, &p.lookup, outer, 1)
+		p.roots = append(p.roots, roots...)
+		p.lacksInterest = p.lacksInterest || (found.kind == reachesNothing && !e.optional)
 		p.hasRivals = p.hasRivals || e.hasRivals
 	}
 	for i := range p.groups {

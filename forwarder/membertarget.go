@@ -29,6 +29,8 @@ type memberTarget struct {
 	first   *remoteInterest // the only interest, if a group picks the target
 	entries map[*remoteInterest]receiversEntry
 	encoded []byte // the entries, encoded
+
+	servesLeg bool // a leg of a fan-out may have no other receivers than these: see plannerfanout.go
 }
 
 // memberTarget makes t lead to a remote interest, and reports whether its member is still connected.
@@ -78,6 +80,7 @@ func (b *planner) concludeMembers() {
 		if t.member == nil {
 			continue
 		}
+		t.member.servesLeg = b.hasAliasInFanOut || (b.hasFanOut && len(t.names) > 0)
 		if t.inPickOneGroup {
 			b.shareCopy(t)
 		}
@@ -189,16 +192,34 @@ func (d *delivery) handleMemberOutcome(c *Copy) {
 		c.end(cause.Late, nil)
 	}
 	subscribersHaveLeft := c.cause == cause.NoReceiver && t.member.first.Pick == routetable.PickAll && !t.inPickOneGroup
-	if subscribersHaveLeft && c.counts() && d.hasOtherRequiredCopy(c) {
+	if subscribersHaveLeft && c.counts() && d.canDoWithout(c) {
 		d.setRole(c, roleDemoted) // The other required copies decide the outcome.
 	}
 }
 
-func (d *delivery) hasOtherRequiredCopy(c *Copy) bool {
+// needsAllInterests reports whether a copy for a member must fail if one of its interests has gone.
+// Otherwise the other legs of a fan-out would accept a message that one router would have held, given to a
+// fallback, or counted as skipped. Any holder of the copy may call it.
+func (c *Copy) needsAllInterests() bool {
+	d := c.delivery
+	isSentAgain := !d.Settled && d.link != nil && d.link.kind != inletLink && !d.extras().letter.isLetter
+	return c.plannedTarget().member.servesLeg && isSentAgain
+}
+
+// canDoWithout reports whether another required copy stands for one whose subscribers have left. In a
+// fan-out, that must be a copy for other receivers of the same name.
+func (d *delivery) canDoWithout(c *Copy) bool {
 	for i := range d.copies {
-		if other := &d.copies[i]; other != c && other.counts() {
+		other := &d.copies[i]
+		if other != c && other.counts() && (!c.needsAllInterests() || other.plannedTarget().standsFor(c.plannedTarget())) {
 			return true
 		}
 	}
 	return false
+}
+
+// standsFor reports whether t serves every route that has led to a member's only interest.
+func (t *planTarget) standsFor(gone *planTarget) bool {
+	isUnserved := func(r *routeCount) bool { return !slices.Contains(t.names, r) }
+	return len(gone.member.entries) == 1 && len(gone.names) > 0 && !slices.ContainsFunc(gone.names, isUnserved)
 }

@@ -53,6 +53,7 @@ type messageExtras struct {
 	durable   durableRole     // outboxdurable.go: its role in sending a durable message
 	letter    letterState     // deadletter.go: its dead letter, or that it is one
 	unrouted  unroutedState   // unrouted.go: its search for a receiver
+	fanOut    fanOutState     // fanout.go: the routes of its fan-out that have no receiver
 	onOutcome outcomeCallback // settlesender.go: who gets its outcome, if not a link
 	trace     *messageTrace   // trace.go: its record, if a trace has selected it
 

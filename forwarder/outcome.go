@@ -259,4 +259,9 @@ func (d *delivery) giveUp(why cause.Cause, o Outcome) {
 }
 
 // accept ends a message that needs no copy, or whose copies were accepted.
-func (d *delivery) accept() { d.settle(Outcome{Kind: wire.Accepted}) }
+func (d *delivery) accept() {
+	if o := &d.conn.node.observer; d.extras().fanOut.plan != nil || o.pools.HasDeserted() {
+		o.noteAccepted(d)
+	}
+	d.settle(Outcome{Kind: wire.Accepted})
+}

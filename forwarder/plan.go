@@ -62,6 +62,7 @@ type plan struct {
 
 	hasOptional bool // an optional route takes part: see optional.go
 	hasNames    bool // a configured route leads to a name: see statsnames.go
+	hasMissing  bool // a route of a fan-out leads to no receiver: see fanout.go
 
 	declined routetable.Selective // if no required route applies, the kinds of route whose predicates failed
 
@@ -75,10 +76,11 @@ type plan struct {
 	via    *routeCount // if single is set, the route that led to the target's route, or nil
 	target planTarget
 
-	name        string // the message's own address: see nameOf
-	address     string // the name that was looked up and found: see addressOf
-	hasFallback bool   // a fallback route takes part
-	temporary   bool   // the plan hit a limit of peers or of names, so it is not cached
+	name          string // the message's own address: see nameOf
+	address       string // the name that was looked up and found: see addressOf
+	hasFallback   bool   // a fallback route takes part
+	lacksInterest bool   // isMembers is set, and the receivers of a required interest have left
+	temporary     bool   // the plan hit a limit of peers or of names, so it is not cached
 
 	// chosen lists the targets at dialled hops that are $management or have a scheme, where the
 	// sender chose them and not the route. They need the sender's own permission.
@@ -153,6 +155,8 @@ type planGroup struct {
 	outer   targetRef // the target whose name led to this group
 	sharing *sharing  // nil unless least-busy chooses for a cluster: see membercompete.go
 	isOnly  bool      // the outer name leads only to this group, which takes one target
+
+	hidesMissing bool // a route is missing behind one of the targets: see plannerfanout.go
 
 	// reusable lists the targets whose copy by another route serves this group too: see
 	// pick.Group.ReusesCopies.

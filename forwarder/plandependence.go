@@ -84,7 +84,7 @@ func (d *dependence) first(l *inboundLink, to string, hasTo bool, groups []route
 	if isOwn {
 		return own
 	}
-	return askedName{text: p.address}
+	return askedName{text: p.address, selective: last.selective}
 }
 
 // appendLaterNames appends the names that routetable.Snapshot.Route tries after a message's own

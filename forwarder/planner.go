@@ -28,9 +28,10 @@ type planner struct {
 
 	skipsOptional bool // optional routes are left out: see optional.go
 
-	// followName changes these two for the time of each descent.
-	under askedName            // the name whose routes are being added
-	table *routetable.Snapshot // the table or the view in which that name was looked up
+	// followName changes these for the time of each descent.
+	under         askedName            // the name whose routes are being added
+	table         *routetable.Snapshot // the table or the view in which that name was looked up
+	isBehindTopic bool                 // a route on the way leads to a name that needs no subscriber
 
 	// These record what has been added so far.
 	depends    dependence
@@ -38,8 +39,11 @@ type planner struct {
 	lookups    int                    // the names that were followed
 	all        map[Outlet]*planTarget // the targets that always get a copy, one for each hop
 	termini    map[hopTarget]terminus // the terminus of each dialled target
-	choosing   map[choosingName]bool  // the names that must not be followed again
+	choosing   map[choosingName]reach // the names that must not be followed again
 	lastResort string                 // see noteRetained
+
+	hasFanOut        bool // some lookup has several legs: see plannerfanout.go
+	hasAliasInFanOut bool // one of them is an alias
 }
 
 // makePlan makes the plan for the address to or, failing that, for the link's target. It also returns
@@ -118,7 +122,9 @@ func (b *planner) planGroups(groups []routetable.Group) {
 		}
 		return
 	}
-	p.roots = b.groups(groups, &p.lookup, planTarget{retry: noRetryLimit}, 1)
+	roots, found := b.groups(groups, &p.lookup, planTarget{retry: noRetryLimit}, 1)
+	p.roots = roots
+	b.concludeFanOut(found)
 
 	if b.lookups > 0 { // Two names may have led to the same route.
 		p.lookup.dedupe()

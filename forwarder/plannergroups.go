@@ -23,12 +23,13 @@ type lookupContext struct {
 	outer planTarget // the name that led here, whose options apply: see newTarget
 	used  *lookup    // collects the routes that count as matched
 	depth int        // 1 for the first lookup
+	legs  legs       // collects what the routes reach
 }
 
 // groups adds the groups of one lookup to the plan, and returns the positions of those that have a
-// target. The other parameters are the fields of lookupContext.
-func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarget, depth int) []int32 {
-	from := lookupContext{outer, used, depth}
+// target, and what they reach. The other parameters are the fields of lookupContext.
+func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarget, depth int) ([]int32, reach) {
+	from := lookupContext{outer: outer, used: used, depth: depth}
 	var places []int32
 	for i := range groups {
 		// The group takes its place first, since its names append further groups.
@@ -43,7 +44,7 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 			places = append(places, place)
 		}
 	}
-	return places
+	return places, b.sumUp(&from.legs)
 }
 
 // fillGroup gives the plan's group at place the targets of g, which is one of the groups in siblings.
@@ -56,12 +57,18 @@ func (b *planner) fillGroup(place int32, g *routetable.Group, siblings []routeta
 		members = slices.Grow(members, len(g.Matches))
 	}
 	counts := b.node.stats.routes.find(g.Matches)
+	var choices reach
 	for i := range g.Matches {
 		m := &g.Matches[i]
 		if !b.applies(m, siblings) {
 			continue
 		}
-		t, leadsSomewhere := b.addRoute(g, m, counts[i], from)
+		t, found, leadsSomewhere := b.addRoute(g, m, counts[i], from)
+		if picksOne {
+			b.addChoice(&choices, &t, found)
+		} else {
+			b.addLeg(&from.legs, m, found)
+		}
 		if !leadsSomewhere || (isCertain && b.merge(&t)) {
 			continue
 		}
@@ -74,6 +81,9 @@ func (b *planner) fillGroup(place int32, g *routetable.Group, siblings []routeta
 		if isCertain && t.outlet != nil {
 			b.all[t.outlet] = &targets[last]
 		}
+	}
+	if picksOne {
+		b.addGroupAsLeg(&from.legs, g, choices)
 	}
 	if len(targets) == 0 {
 		return
@@ -102,7 +112,7 @@ func (b *planner) follows(m *routetable.Match) bool {
 }
 
 // addRoute notes in the plan that a route of g has matched, and returns the route's target.
-func (b *planner) addRoute(g *routetable.Group, m *routetable.Match, count *routeCount, from *lookupContext) (t planTarget, leadsSomewhere bool) {
+func (b *planner) addRoute(g *routetable.Group, m *routetable.Match, count *routeCount, from *lookupContext) (t planTarget, found reach, leadsSomewhere bool) {
 	p := b.plan
 	p.hasOptional = p.hasOptional || m.Route.Optional
 	b.depends.expand(m.Route, b.under)
@@ -111,7 +121,7 @@ func (b *planner) addRoute(g *routetable.Group, m *routetable.Match, count *rout
 	}
 	if m.Hop == nil { // The route's address is not valid with the text that it has captured.
 		p.unreachable++
-		return t, false
+		return t, found, false
 	}
 	from.used.routes = append(from.used.routes, count)
 	p.hasFallback = p.hasFallback || g.Fallback
@@ -119,12 +129,12 @@ func (b *planner) addRoute(g *routetable.Group, m *routetable.Match, count *rout
 	picksOne := !pick.All(g)
 	t = newTarget(m, &from.outer, picksOne)
 	t.route = count
-	leadsSomewhere = b.resolve(&t, m, from, picksOne)
+	found, leadsSomewhere = b.resolve(&t, m, from, picksOne)
 	count.isPicked.Store(picksOne)
 	if t.isNull && !leadsSomewhere {
 		from.used.nulls = append(from.used.nulls, count)
 	}
-	return t, leadsSomewhere
+	return t, found, leadsSomewhere
 }
 
 // newTarget returns the target of a route, still without its outlet. An option of the outer name
@@ -159,10 +169,13 @@ func (b *planner) fillWithStandIns(place int32, g *routetable.Group, from *looku
 	name := &routetable.Hop{Scheme: "route", Name: g.Pattern, Text: g.Pattern}
 	var targets []planTarget
 	var members []routetable.Match
+	var choices reach
 	for _, part := range g.Parts() {
 		t := planTarget{hop: name, optional: outer.optional, inPickOneGroup: true, lookup: &lookup{}}
 		endingsBefore := b.count.endings()
-		t.inner = b.groups([]routetable.Group{part}, t.lookup, outer, from.depth)
+		inner, found := b.groups([]routetable.Group{part}, t.lookup, outer, from.depth)
+		t.inner = inner
+		b.addChoice(&choices, &t, found)
 		t.onlyTaps = !t.optional && b.count.endings() == endingsBefore
 		if len(t.inner) > 0 {
 			b.nest(&t, targetRef{place, int32(len(targets))})
@@ -170,6 +183,7 @@ func (b *planner) fillWithStandIns(place int32, g *routetable.Group, from *looku
 			members = append(members, part.Matches[0])
 		}
 	}
+	b.addGroupAsLeg(&from.legs, g, choices)
 	if len(targets) > 0 {
 		b.plan.groups[place] = planGroup{targets: targets, rule: pick.New(g, members, nil)}
 	}

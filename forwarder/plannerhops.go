@@ -16,15 +16,16 @@ import "github.com/fingerpost/fingerpost/routetable"
 
 // resolve gives the target of a route its outlet or, for a name, its inner groups. It returns false if
 // the route leads nowhere. picksOne says whether the route's own group picks one route.
-func (b *planner) resolve(t *planTarget, m *routetable.Match, from *lookupContext, picksOne bool) bool {
+func (b *planner) resolve(t *planTarget, m *routetable.Match, from *lookupContext, picksOne bool) (reach, bool) {
+	atHop := reach{kind: reachesHop}
 	switch scheme := m.Hop.Scheme; {
 	case scheme == "null":
-		return b.resolveNull(t, &from.outer, picksOne)
+		return atHop, b.resolveNull(t, &from.outer, picksOne)
 	case scheme == "link":
 		if r := b.node.receiver(m.Hop.Name); r != nil {
 			b.resolveReceiver(t, r, m)
 		} else if in := b.node.cluster.remoteInterest(m.Hop.Name); in != nil && b.memberTarget(t, in, m.Route) {
-			return true
+			return atHop, true
 		}
 	case scheme == "amqp" || scheme == "amqps":
 		b.resolveDialled(t, m, &from.outer)
@@ -43,12 +44,12 @@ func (b *planner) resolve(t *planTarget, m *routetable.Match, from *lookupContex
 		// table.
 		b.plan.deps.volatile = true
 		b.plan.noteAbsentHop(m.Hop.Text)
-		return false
+		return reach{}, false
 	}
 	t.ensureTimeout(b.node.options.DeliveryTimeout)
 	t.setOutlet(t.outlet)
 	b.tally(t)
-	return true
+	return atHop, true
 }
 
 // tally counts a target that has a hop.

@@ -33,21 +33,22 @@ type choosingName struct {
 
 // followName adds the groups of the name that the route r leads to, and makes them the inner groups of
 // r's target. It returns false if the name leads nowhere, or needs no second target.
-func (b *planner) followName(t *planTarget, r *routetable.Route, from *lookupContext) bool {
+func (b *planner) followName(t *planTarget, r *routetable.Route, from *lookupContext) (reach, bool) {
 	key := choosingName{t.hop.Key, t.deadLetter, t.optional, t.timeout, t.retry}
 	isCertain := !t.inPickOneGroup && !r.HasCaptures() && b.seesWholeTable()
-	if isCertain && b.choosing[key] {
-		return false
+	if found, isFollowed := b.choosing[key]; isCertain && isFollowed {
+		return found, false
 	}
 	b.lookups++
 	if from.depth > routetable.MaxDepth {
 		b.count.noteTooDeep()
-		return false
+		return reach{kind: needsNothing}, false // No receiver would mend a loop.
 	}
 
 	b.noteName(t, r)
 	outerName := b.under
 	outerTable := b.table
+	wasBehindTopic := b.isBehindTopic
 	groups := b.descend(t, r)
 	used := from.used
 	if t.inPickOneGroup { // The name's routes count as matched only for the messages that pick it.
@@ -56,23 +57,26 @@ func (b *planner) followName(t *planTarget, r *routetable.Route, from *lookupCon
 	}
 	endingsBefore := b.count.endings()
 	groupsBefore := len(b.plan.groups)
-	t.inner = b.groups(groups, used, *t, from.depth+1)
+	inner, found := b.groups(groups, used, *t, from.depth+1)
+	t.inner = inner
+	found = b.reachOfName(t, groups, found)
 	if isCertain && b.seesWholeTable() && anyPicksOne(b.plan.groups[groupsBefore:]) {
 		if b.choosing == nil {
-			b.choosing = map[choosingName]bool{}
+			b.choosing = map[choosingName]reach{}
 		}
-		b.choosing[key] = true
+		b.choosing[key] = found
 	}
 	t.onlyTaps = !t.optional && b.count.endings() == endingsBefore
 	b.noteRetained(t, b.under.varies)
 	b.under = outerName
 	b.table = outerTable
+	b.isBehindTopic = wasBehindTopic
 
 	if len(t.inner) == 0 {
 		b.noteDeadEnd(t, from)
-		return false
+		return found, false
 	}
-	return true
+	return found, true
 }
 
 // seesWholeTable reports whether no route is hidden from the present lookup. Some routes, such as a
@@ -88,6 +92,7 @@ func (b *planner) descend(t *planTarget, r *routetable.Route) []routetable.Group
 	name := t.hop.LookupName()
 	b.under = b.depends.inner(r, name, b.under)
 	b.table = b.table.Behind(r, name)
+	b.isBehindTopic = b.isBehindTopic || routetable.AllowsNoSubscriber(t.hop.Scheme)
 	groups := b.table.Inner(nil, t.hop, b.depends.inquiry.property)
 	if t.optional { // The predicates behind an optional route never affect the sender.
 		return groups

@@ -175,6 +175,7 @@ func (d *delivery) renewTimeout(c *Copy) {
 // keeps it, and the sender waits for that copy too. If all needed hops have copies, c is merged.
 func (d *delivery) tryName(c *Copy, name *planTarget, more *[]*Copy) retryStep {
 	d.conn.countFollowed(name)
+	d.extras().fanOut.notePicked(name)
 	hasMoved := false
 	var existing *Copy // the latest copy that was found at a needed hop, for c to be merged with
 	var existingAt targetRef
@@ -233,6 +234,7 @@ func (d *delivery) leaves(all []targetRef, groups []int32) []targetRef {
 		}
 		for ti := from; ti < to; ti++ {
 			if t := &g.targets[ti]; t.outlet == nil {
+				d.extras().fanOut.notePicked(t)
 				all = d.leaves(all, t.inner)
 			} else {
 				all = append(all, targetRef{gi, int32(ti)})

@@ -42,8 +42,9 @@ func (g *planGroup) requires(o Outlet) bool {
 // withBarred adds to tried the targets of a group that the copy may not move to.
 func (c *Copy) withBarred(gi int32, tried pick.Tried) pick.Tried {
 	targets := c.delivery.plan.groups[gi].targets
-	for i := 0; c.isShared && i < len(targets); i++ {
-		if !c.mayMoveTo(&targets[i]) {
+	mayBar := c.isShared || c.delivery.plan.hidesMissing(gi)
+	for i := 0; mayBar && i < len(targets); i++ {
+		if !c.mayMoveTo(&targets[i]) || c.wouldSkipRoute(&targets[i]) {
 			tried = tried.With(int32(i))
 		}
 	}

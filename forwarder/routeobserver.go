@@ -7,21 +7,25 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/detour"
 	"github.com/fingerpost/fingerpost/forwarder/internal/downroute"
+	"github.com/fingerpost/fingerpost/forwarder/internal/missedroute"
 	"github.com/fingerpost/fingerpost/forwarder/internal/standby"
+	"github.com/fingerpost/fingerpost/forwarder/internal/unprotected"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/internal/pick/failshare"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// routeObserver joins the node to the packages that watch routes: failshare, standby, downroute and
-// detour. It is the node's admin.RouteObserver. The path of a message comes here only from noteDetour.
+// routeObserver joins the node to the packages that watch routes. It is the node's
+// admin.RouteObserver. The path of a message comes here only from noteDetour and fanoutreport.go.
 type routeObserver struct {
 	node     *Node
 	failures failshare.Watch
 	standbys *standby.Watch
 	down     downroute.Watch
 	detours  detour.Watch
+	missed   missedroute.Watch
+	pools    unprotected.Watch
 }
 
 func (o *routeObserver) init(n *Node) {
@@ -48,6 +52,8 @@ func (o *routeObserver) loop() {
 		v.ignoresChecks = true
 		o.standbys.Follow(v.table, v.roles, n.stats.routes.usedFirsts())
 		o.down.Follow(began, v.table, v.roles, n.stats.routes.activeTotals())
+		o.missed.Follow(v.table, n.log)
+		o.pools.Follow()
 		if began.Sub(failuresReadAt) >= readFailuresEvery {
 			failuresReadAt = began
 			v.lookAtFailures().Advance()

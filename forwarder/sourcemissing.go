@@ -14,10 +14,54 @@ import (
 // it waits for "the hop amqp://broker/orders". Without a To, only the held messages show what is
 // missing.
 
-// lacksReceiver reports whether the source's To leads to no receiver, whatever the message.
+// lacksReceiver reports whether the source's To lacks a receiver that it needs, whatever the message.
 func (s *source) lacksReceiver() bool {
 	p := s.onlyPlan()
-	return p != nil && !p.hasReceiver()
+	return p != nil && s.unreadName(p) != ""
+}
+
+// unreadName returns a name without a receiver that stops every message of the source's only plan, or "".
+func (s *source) unreadName(p *plan) string {
+	if name := p.nameAwaitedByAll(p.lookup.missing, p.roots); name != "" && !s.config.Carry {
+		return name
+	}
+	if !p.hasReceiver() {
+		return s.config.To
+	}
+	return ""
+}
+
+// nameAwaitedByAll returns the name of a missing route for which every message would be held, or "". It
+// looks among some routes, and behind some groups.
+func (p *plan) nameAwaitedByAll(missing []missingRoute, groups []int32) string {
+	if i := slices.IndexFunc(missing, missingRoute.holdsMessages); i >= 0 {
+		return missing[i].hop.LookupName()
+	}
+	for _, gi := range groups {
+		if name := p.nameAwaitedBehind(&p.groups[gi]); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (p *plan) nameAwaitedBehind(g *planGroup) (name string) {
+	if !g.hidesMissing {
+		return ""
+	}
+	firstUp := slices.IndexFunc(g.targets, func(t planTarget) bool { return p.isUp(&t) })
+	for i := range g.targets {
+		t := &g.targets[i]
+		if mayBeTaken := g.rule.All() || (firstUp >= 0 && p.isUp(t) && g.rule.SameTier(firstUp, i)); !mayBeTaken {
+			continue
+		}
+		// One held target decides a group that needs all, and one free target any other group.
+		name = p.nameAwaitedByAll(t.missing(), t.inner)
+		if g.rule.All() == (name != "") {
+			break
+		}
+	}
+	return name
 }
 
 // missingForTarget returns what prevents the delivery of every message of a source that has a To,
@@ -28,8 +72,8 @@ func (s *source) missingForTarget() string {
 	}
 	switch p := s.onlyPlan(); {
 	case p == nil:
-	case !p.hasReceiver():
-		return admin.WaitingForReceiver + strconv.Quote(s.config.To)
+	case s.unreadName(p) != "":
+		return admin.WaitingForReceiver + strconv.Quote(s.unreadName(p))
 	case p.isRefused():
 		return "a usable route: " + p.problem.text
 	default:
@@ -76,10 +120,16 @@ func (s *source) waitingFor() string {
 	}
 	if i := slices.IndexFunc(s.held(), func(h heldMessage) bool { return h.why == heldForReceiver }); i >= 0 {
 		d := s.held()[i].delivery
-		if s.node.plans.find(s.link, &d.Message).declined != 0 {
-			return "a receiver of " + strconv.Quote(s.link.addressOf(d)) + " whose selector takes the held messages"
+		name := s.link.addressOf(d)
+		declined := s.node.plans.find(s.link, &d.Message).declined
+		if awaited := d.extras().fanOut.awaited(); len(awaited) > 0 {
+			name = label(masked(awaited[0].hop.LookupName()))
+			declined = awaited[0].declined
 		}
-		return admin.WaitingForReceiver + strconv.Quote(s.link.addressOf(d))
+		if declined != 0 {
+			return "a receiver of " + strconv.Quote(name) + " whose selector takes the held messages"
+		}
+		return admin.WaitingForReceiver + strconv.Quote(name)
 	}
 	var oldest uint64
 	missing := ""

@@ -162,7 +162,7 @@ func (h *pullHistory) noteCopies(d *delivery) {
 		switch c := &d.copies[i]; {
 		case !c.ended:
 		case c.outcome.Kind == wire.Accepted:
-			h.served = append(h.served, c.Hop().Text)
+			h.served = append(h.served, c.plannedTarget().servedHops()...)
 			h.taken = h.taken || c.isAcceptanceCertain()
 		case c.counts():
 			h.owed = true
@@ -172,6 +172,20 @@ func (h *pullHistory) noteCopies(d *delivery) {
 	if refused {
 		h.refusals++
 	}
+}
+
+// servedHops returns the hops that a copy for the target serves. Several receivers at one member share a
+// copy, and a retry's copy may be for others than the last one.
+func (t *planTarget) servedHops() (hops []string) {
+	if t.member == nil {
+		return []string{t.hop.Text}
+	}
+	for in, e := range t.member.entries {
+		if t.optional || !e.optional {
+			hops = append(hops, "link:"+in.name)
+		}
+	}
+	return hops
 }
 
 // isAcceptanceCertain reports whether the acceptance of a copy shows that a required receiver has
@@ -204,7 +218,8 @@ func (c *Copy) leadsToRouter() bool { return c.isDialled() && c.queue.peer.isRou
 func (d *delivery) dropServedCopies() {
 	history := d.extra.pull.history
 	before := len(d.copies)
-	isServed := func(t planTarget) bool { return t.outlet != nil && slices.Contains(history.served, t.hop.Text) }
+	isOwed := func(hop string) bool { return !slices.Contains(history.served, hop) }
+	isServed := func(t planTarget) bool { return t.outlet != nil && !slices.ContainsFunc(t.servedHops(), isOwed) }
 	hasServedHop := func(g *planGroup) bool { return !g.rule.All() && slices.ContainsFunc(g.targets, isServed) }
 	isNeedless := func(c *Copy) bool {
 		return isServed(*c.plannedTarget()) || (hasServedHop(&d.plan.groups[c.group]) && c.othersAll(hasServedHop))

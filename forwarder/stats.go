@@ -69,6 +69,8 @@ type RouteStats struct {
 	Matched, Copied, Delivered, Released, Dropped uint64
 	// Outcomes counts the route's copies by outcome.
 	Outcomes Outcomes
+	// Skipped counts the messages that a fan-out accepted while the route led to no receiver.
+	Skipped uint64
 }
 
 // HopStats holds the counters of a dialled hop.
@@ -140,6 +142,7 @@ func (c *routeCounts) stats() []RouteStats {
 		x.Delivered += r.delivered.Load()
 		x.Released += r.released.Load()
 		x.Dropped += r.dropped.Load()
+		x.Skipped += r.skipped.Load()
 		f := r.failures.read()
 		x.Outcomes.Add(f.report(r.delivered.Load()).Outcomes)
 	}

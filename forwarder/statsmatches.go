@@ -16,6 +16,8 @@ type lookup struct {
 	routes []*routeCount
 	nulls  []*routeCount // the null routes that make no copy
 
+	missing []missingRoute // see plannerfanout.go
+
 	pending  atomic.Uint32 // the messages that the routes do not count yet
 	lastUsed atomic.Int64  // when the latest of them was counted
 	next     *lookup       // see pendingMatches

@@ -41,6 +41,7 @@ type routeCount struct {
 	id       uint64      // Route.ID
 
 	preSettled atomic.Uint64              // the delivered copies of pre-settled messages
+	skipped    atomic.Uint64              // the messages that were accepted without it: see fanout.go
 	caused     atomic.Pointer[routeCount] // nil unless the route has led to a name: see statsnames.go
 }
 

@@ -204,6 +204,9 @@ func (l *inboundLink) isOrphaned(d *delivery) bool {
 	if d.extras().unrouted.wasOrphaned() {
 		return true
 	}
+	if l.hasTarget && l.hasLostPickedReceiver(d) {
+		return true
+	}
 	p := l.plans.last
 	if !l.hasTarget || p == nil || !p.hasLostReceiver() || l.conn.node.isDead(l.addressOf(d)) {
 		return false

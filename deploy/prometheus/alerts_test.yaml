@@ -554,3 +554,21 @@ tests:
             exp_annotations:
               summary: "bad cannot reach the standby amqp://c."
               runbook: docs/guides/troubleshooting.md#a-standby-is-down
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_route_skipped_total{instance="good", pattern="WORK", address="route:jobs"}', values: 5x30}
+      - {series: 'fingerpost_route_skipped_total{instance="bad", pattern="WORK", address="route:jobs"}', values: 0x20 1x10}
+      - {series: 'fingerpost_route_skipped_total{instance="new", pattern="WORK", address="route:jobs"}', values: _x20 5x10}
+    alert_rule_test:
+      - alertname: FingerpostRouteSkipped
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {instance: bad, pattern: WORK, address: "route:jobs", severity: warning}
+            exp_annotations:
+              summary: "At bad, the route from WORK to route:jobs had no receiver, and has missed accepted messages. Set fanOut: strict, or make it --optional."
+              runbook: docs/guides/troubleshooting.md#a-route-is-skipped
+          - exp_labels: {instance: new, pattern: WORK, address: "route:jobs", severity: warning}
+            exp_annotations:
+              summary: "At new, the route from WORK to route:jobs had no receiver, and has missed accepted messages. Set fanOut: strict, or make it --optional."
+              runbook: docs/guides/troubleshooting.md#a-route-is-skipped

@@ -44,6 +44,26 @@ func EditWarnings(cmd Command, ch routetable.Change, after *routetable.Snapshot)
 	return texts
 }
 
+// editWarnings is EditWarnings, with the warnings that depend on the node's receivers.
+func (c *Core) editWarnings(cmd Command, ch routetable.Change, after *routetable.Snapshot) []string {
+	texts := EditWarnings(cmd, ch, after)
+	l := ch.Lists()
+	if c.observer == nil || l.Added.Len()+l.Updated.Len() > maxComparedChange {
+		return texts
+	}
+	var edited []*routetable.Route
+	for _, list := range []routetable.RouteList{l.Added, l.Updated} {
+		for r := range list.All() {
+			edited = append(edited, new(*r))
+		}
+	}
+	warnings := c.observer.WarnOfUnprotected(edited, after)
+	for _, w := range warnings[:min(len(warnings), maxChangeRows)] {
+		texts = append(texts, w.String())
+	}
+	return texts
+}
+
 // patternEdit is what a change has done to the configured routes of one pattern.
 type patternEdit struct {
 	old    []*routetable.Route  // sorted only by the column order

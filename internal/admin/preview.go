@@ -95,7 +95,7 @@ func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer
 	c.warnOfLinkHops(a, r.Change)
 	if local.Before != local.After {
 		c.newLinkReview(local.Before).rehearse(a, r.Change, local.After)
-		addWarnings(body, EditWarnings(cmd, change, local.After)...)
+		addWarnings(body, c.editWarnings(cmd, change, local.After)...)
 		c.addNewWarnings(a, local.Before, local.After)
 	}
 	return a, nil

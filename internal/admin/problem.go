@@ -30,6 +30,7 @@ const (
 	StateBypassed    = "bypassed"
 	StateDown        = "down"
 	StateOutlier     = "outlier"
+	StateSkipped     = "skipped"
 	StateStandbyDown = "standby-down"
 )
 
@@ -37,6 +38,14 @@ const (
 func RouteProblem(pattern, address string) Problem {
 	address = maskUserinfo(address)
 	return Problem{Type: TypeRoute, Name: pattern + " --> " + address, Pattern: pattern, Address: address}
+}
+
+// CountAccepted returns a number of accepted messages, for the reason of a problem.
+func CountAccepted(n uint64) string {
+	if n == 1 {
+		return "1 accepted message"
+	}
+	return fmt.Sprintf("%d accepted messages", n)
 }
 
 // SilentProblem returns the problem of a peer that was last heard at since, and whose connection is

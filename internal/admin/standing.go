@@ -89,6 +89,12 @@ type RouteObserver interface {
 	DownStandbys() []Problem
 	// DownRoutes returns a warning for each configured route that is down while messages come for it.
 	DownRoutes() []Problem
+	// MissedRoutes returns a warning for each route of a fan-out that messages skip, or wait for.
+	MissedRoutes() []Problem
+	// DesertedNames returns a warning for each name whose messages were accepted without its competing consumers.
+	DesertedNames() []Problem
+	// WarnOfUnprotected returns a warning for each edited route that could cause that.
+	WarnOfUnprotected(edited []*routetable.Route, after *routetable.Snapshot) []routetable.Warning
 	// Strays returns the senders whose address has never had a route.
 	Strays() []Stray
 	// Detours returns a warning for each link target that a client's messages pass by.

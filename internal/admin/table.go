@@ -91,7 +91,7 @@ func (c *Core) change(caller Caller, cmd Command, dryRun bool, warnings fileWarn
 	}
 	a := warnings.answer(caller, ch)
 	after := c.table.Snapshot()
-	addWarnings(a.body.(map[string]any), EditWarnings(cmd, ch, after)...)
+	addWarnings(a.body.(map[string]any), c.editWarnings(cmd, ch, after)...)
 	c.addNewWarnings(a, before, after)
 	c.warnOfLinkHops(a, ch)
 	c.newLinkReview(before).warn(a, ch)

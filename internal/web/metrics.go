@@ -235,6 +235,7 @@ func collectNode(s forwarder.Stats, put func(d metric, v float64, labels ...stri
 	}
 	for _, r := range s.Routes {
 		put(routeMessages, float64(r.Matched), r.Pattern, r.Address)
+		put(routeSkipped, float64(r.Skipped), r.Pattern, r.Address)
 		for outcome, n := range byOutcome(r.Outcomes) {
 			put(routeOutcomes, float64(n), r.Pattern, r.Address, outcome)
 		}
@@ -422,6 +423,7 @@ var (
 	copiesBy       = metric{"link_copies_total", "Copies handed to a link, by class: receiver, hop.", prometheus.CounterValue, []string{"class"}}
 	routeMessages  = metric{"route_messages_total", "Messages that used the route. Up to 100 configured routes of the table get their own series; the rest share the series other.", prometheus.CounterValue, []string{"pattern", "address"}}
 	routeCopies    = metric{"route_copies_total", "Copies made for the route, by fate: copied (all), delivered, released, dropped.", prometheus.CounterValue, []string{"pattern", "address", "fate"}}
+	routeSkipped   = metric{"route_skipped_total", "Messages that a fan-out accepted without this required route, because it led to no receiver.", prometheus.CounterValue, []string{"pattern", "address"}}
 	routeOutlier   = metric{"route_outlier", "1 for a route that fails far more than the other routes of its group. Only such routes have a series, at most 100.", prometheus.GaugeValue, []string{"pattern", "address"}}
 	routeDown      = metric{"route_down", "1 for a configured route that is down while messages come for it. Only such routes have a series, at most 100.", prometheus.GaugeValue, []string{"pattern", "address"}}
 	standbyDown    = metric{"hop_standby_down", "1 for a hop that is the next standby of a failover group in use, and cannot be reached. Only such hops have a series, at most 100.", prometheus.GaugeValue, []string{"hop"}}

@@ -36,6 +36,8 @@ type siblings struct {
 	isUp        map[routetable.Pick]bool
 	isBehindUp  map[uint64]bool // the routes that follow an active one in a failover group
 	hasWaitable bool            // one is down, and its messages wait for it
+
+	hasOwnReceivers bool // receivers are attached to the name itself, or behind one of its aliases
 }
 
 // verdictOn returns false unless a route is down, and the operator should hear of that. r may be nil.
@@ -52,7 +54,7 @@ func (j *judge) verdictOn(r *routetable.Route) (v verdict, isDown bool) {
 	isServed := len(others.isUp) > 0
 	v.isPassedBy = isPickedAround || (v.reason == pick.DownNoReceiver && (isServed || !others.hasWaitable))
 	switch {
-	case others.isBehindUp[r.ID]:
+	case others.isBehindUp[r.ID], others.hasOwnReceivers && isAlias(r):
 		return v, false
 	case isPickedAround && r.Pick == routetable.PickFirst:
 		v.consequence = "a standby gets them"
@@ -80,6 +82,7 @@ func (j *judge) siblingsOf(pattern string) *siblings {
 		case r.Fallback && hasRegular: // It takes nothing that another route matches, even if that is down.
 		case role.Share > 0:
 			s.isUp[r.Pick] = true
+			s.hasOwnReceivers = s.hasOwnReceivers || !routetable.Configured(r.Origin) || isAlias(r)
 		case r.Pick == routetable.PickFirst && s.isUp[r.Pick]:
 			s.isBehindUp[r.ID] = true
 		case role.Kind == pick.RoleDown && role.DownReason != pick.DownNoReceiver:
@@ -87,6 +90,11 @@ func (j *judge) siblingsOf(pattern string) *siblings {
 		}
 	}
 	return s
+}
+
+func isAlias(r *routetable.Route) bool {
+	name, isLiteral := routetable.LiteralOf(r.Pattern)
+	return isLiteral && pick.IsAlias(name, pick.WrittenMatch(r).Hop)
 }
 
 // leadsToTopic reports whether a route leads only to topics or event names, which need no subscriber.

@@ -146,7 +146,7 @@ func (f *Finder) find(memberEntities []admin.Entity) []admin.Problem {
 	others := slices.Concat(
 		judgeAll(admin.TypeFile, files, judgeFile), judgeAll(admin.TypeFile, files, judgeDrift), f.unwellHops(), f.passed.Problems(), f.waiting.Load().problems, *f.split.Load(),
 		judgeAll(admin.TypeSource, sources, judgeSource), f.judge(admin.TypeUnrouted, f.unroutedJudge()), f.unwellRoutes(), f.stalled(),
-		f.routes.Detours())
+		f.routes.Detours(), f.routes.DesertedNames())
 	others = withoutUnroutedOfDown(f.explainStrays(others))
 	members := foldMembers(judgeAll(admin.TypeMember, memberEntities, judgeMember))
 	members = withoutRepeats(members, others)

@@ -77,6 +77,27 @@ func withoutHopsOf(members, others []admin.Problem) []admin.Problem {
 	})
 }
 
+// foldMissed leaves one problem for each route that is down or that a fan-out misses. The fan-out's reason
+// says more exactly what becomes of the messages, and the state down outranks skipped.
+func foldMissed(down, missed []admin.Problem) (all []admin.Problem) {
+	at := map[string]int{}
+	for i, p := range slices.Concat(missed, down) {
+		first, isListed := at[p.Name]
+		if !isListed {
+			at[p.Name] = len(all)
+			all = append(all, p)
+			continue
+		}
+		if p.State == admin.StateDown {
+			all[first].State = p.State
+		}
+		if i < len(missed) {
+			all[first].Reason += "; " + p.Reason
+		}
+	}
+	return all
+}
+
 // withoutUnroutedOfDown removes the problems of names that are unrouted because their routes are down.
 func withoutUnroutedOfDown(all []admin.Problem) []admin.Problem {
 	isDown := map[string]bool{}

@@ -19,7 +19,7 @@ const (
 )
 
 // unwellRoutes returns the routes that fail most of their copies, and then the others that are
-// down or are outliers.
+// down, are skipped or are outliers.
 func (f *Finder) unwellRoutes() (all []admin.Problem) {
 	for _, r := range f.node.FailingRoutes() {
 		pattern, address, _ := strings.Cut(r.Name, " --> ")
@@ -34,7 +34,7 @@ func (f *Finder) unwellRoutes() (all []admin.Problem) {
 		all = append(all, p)
 	}
 	failing := all
-	for _, p := range slices.Concat(f.routes.DownRoutes(), f.routes.Outliers()) {
+	for _, p := range slices.Concat(foldMissed(f.routes.DownRoutes(), f.routes.MissedRoutes()), f.routes.Outliers()) {
 		if !slices.ContainsFunc(failing, func(other admin.Problem) bool { return other.Name == p.Name }) {
 			all = append(all, p)
 		}
