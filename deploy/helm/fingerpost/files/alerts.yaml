@@ -137,6 +137,16 @@ groups:
           summary: "At {{ $labels.instance }}, the route from {{ $labels.pattern }} to {{ $labels.address }} is down, and misses messages."
           runbook: docs/guides/troubleshooting.md#a-route-is-down
 
+      # A route's series begins with its first message, so it may begin above zero.
+      - alert: FingerpostRouteSkipped
+        expr: >-
+          increase(fingerpost_route_skipped_total[10m]) > 0
+          or (fingerpost_route_skipped_total > 0 unless last_over_time(fingerpost_route_skipped_total[1h] offset 10m))
+        labels: {severity: warning}
+        annotations:
+          summary: "At {{ $labels.instance }}, the route from {{ $labels.pattern }} to {{ $labels.address }} had no receiver, and has missed accepted messages. Set fanOut: strict, or make it --optional."
+          runbook: docs/guides/troubleshooting.md#a-route-is-skipped
+
       - alert: FingerpostStandbyDown
         expr: fingerpost_hop_standby_down == 1
         for: 10m
