@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -61,8 +62,9 @@ func (x *addressSpace) start(i int) {
 }
 
 func (x *addressSpace) awaitConnections() {
+	connected := regexp.MustCompile(`member:\S+ +connected `)
 	for _, r := range x.routers {
-		eventually(x.t, "a router is connected to the others", func() bool { return strings.Count(r.ctl(x.t, "hops"), " connected ") == 2 })
+		eventually(x.t, "a router is connected to the others", func() bool { return len(connected.FindAllString(r.ctl(x.t, "hops"), -1)) == 2 })
 	}
 }
 
