@@ -2,6 +2,7 @@ package forwarder_test
 
 import (
 	"cmp"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -78,6 +79,11 @@ func TestAMessageWaitsOnlyForARequiredRouteThatIsMissing(t *testing.T) {
 		runSimulated(t, name+", from a sender", func(t *testing.T) {
 			r := startFanOut(t, true, c.routes)
 			arrived := r.attachAll(c.attached)
+			x := r.table.Snapshot().Explain(to, "", nil)
+			r.node.Choose(x)
+			if isHeld := strings.Contains(fmt.Sprint(x.Matches), `until "`+c.awaited); isHeld != (c.awaited != "") || (isHeld && x.Next != nil) {
+				t.Errorf("explained as %+v", x)
+			}
 			s := r.send(to)
 			sent := s.put(body(to, 1), false)
 			pass(2 * time.Second)

@@ -2,6 +2,7 @@ package forwarder
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -53,6 +54,42 @@ func (n *Node) Choose(x *routetable.Explanation) {
 	for _, m := range first {
 		status := r.Hop(&m).Status
 		*explained[m.Route.ID].Chosen = status == pick.Up || status == pick.Name
+	}
+	if n.strictFanOut.Load() {
+		n.plans.explainWait(x)
+	}
+}
+
+// explainWait takes back the choices of an explanation, if a strict fan-out would hold its message.
+func (ps *planSet) explainWait(x *routetable.Explanation) {
+	table, groups, property := x.Lookup()
+	address := cmp.Or(x.Routed, x.Address)
+	scheme, _ := routetable.ReservedScheme(address)
+	mayLackReceiver := func(c routetable.Candidate) bool { return c.End != routetable.EndHop || (c.Optional && c.Depth > 0) }
+	if routetable.AllowsNoSubscriber(scheme) || !slices.ContainsFunc(table.Resolve(nil, groups, nil, property), mayLackReceiver) {
+		return
+	}
+	if property == nil {
+		property = func(string) (string, bool) { return "", false }
+	}
+	self := ps.node.self
+	self.lock()
+	p, _ := ps.makePlan(&inquiry{snapshot: table, property: property}, &inboundLink{conn: self, target: address, hasTarget: true}, "", false)
+	self.release()
+	awaited, isHeld := p.awaitedByAll(p.lookup.missing, p.roots)
+	if !isHeld {
+		return
+	}
+	x.Next = nil
+	for i := range x.Matches {
+		*x.Matches[i].Chosen = false
+	}
+	at := slices.IndexFunc(x.Matches, func(m routetable.Explained) bool { return m.Route != nil && m.Route.ID == awaited.route.id })
+	if at < 0 { // The route is behind a further name.
+		at = slices.IndexFunc(x.Matches, func(m routetable.Explained) bool { return m.Used && m.Depth > 0 && !m.Optional })
+	}
+	if at >= 0 {
+		x.Matches[at].Warning = fmt.Sprintf("with fanOut: strict, no route gets a message until %q has a receiver", masked(awaited.hop.LookupName()))
 	}
 }
 

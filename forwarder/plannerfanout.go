@@ -192,35 +192,3 @@ func (b *planner) listMissing(in *lookup, missing []missingRoute) {
 		}
 	}
 }
-
-// hidesMissing reports whether a route is missing behind some target of a group.
-func (p *plan) hidesMissing(gi int32) bool { return p.groups[gi].hidesMissing }
-
-// markMissing sets planGroup.hidesMissing. Inner groups follow their outer ones.
-func (p *plan) markMissing() {
-	for gi := len(p.groups) - 1; gi >= 0; gi-- {
-		g := &p.groups[gi]
-		for ti := range g.targets {
-			t := &g.targets[ti]
-			g.hidesMissing = g.hidesMissing || len(t.missing()) > 0 || slices.ContainsFunc(t.inner, p.hidesMissing)
-		}
-	}
-}
-
-// missing returns the routes that a message misses if a group picks the target.
-func (t *planTarget) missing() []missingRoute {
-	if t.lookup == nil {
-		return nil
-	}
-	return t.lookup.missing
-}
-
-// mayHold reports whether the rule may hold a message for some routes, or for one behind some groups.
-func (p *plan) mayHold(missing []missingRoute, groups []int32) bool {
-	isBehind := func(gi int32) bool {
-		return p.hidesMissing(gi) && slices.ContainsFunc(p.groups[gi].targets, func(t planTarget) bool {
-			return p.mayHold(t.missing(), t.inner)
-		})
-	}
-	return slices.ContainsFunc(missing, missingRoute.holdsMessages) || slices.ContainsFunc(groups, isBehind)
-}

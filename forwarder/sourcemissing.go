@@ -22,46 +22,13 @@ func (s *source) lacksReceiver() bool {
 
 // unreadName returns a name without a receiver that stops every message of the source's only plan, or "".
 func (s *source) unreadName(p *plan) string {
-	if name := p.nameAwaitedByAll(p.lookup.missing, p.roots); name != "" && !s.config.Carry {
-		return name
+	if m, isHeld := p.awaitedByAll(p.lookup.missing, p.roots); isHeld && !s.config.Carry {
+		return m.hop.LookupName()
 	}
 	if !p.hasReceiver() {
 		return s.config.To
 	}
 	return ""
-}
-
-// nameAwaitedByAll returns the name of a missing route for which every message would be held, or "". It
-// looks among some routes, and behind some groups.
-func (p *plan) nameAwaitedByAll(missing []missingRoute, groups []int32) string {
-	if i := slices.IndexFunc(missing, missingRoute.holdsMessages); i >= 0 {
-		return missing[i].hop.LookupName()
-	}
-	for _, gi := range groups {
-		if name := p.nameAwaitedBehind(&p.groups[gi]); name != "" {
-			return name
-		}
-	}
-	return ""
-}
-
-func (p *plan) nameAwaitedBehind(g *planGroup) (name string) {
-	if !g.hidesMissing {
-		return ""
-	}
-	firstUp := slices.IndexFunc(g.targets, func(t planTarget) bool { return p.isUp(&t) })
-	for i := range g.targets {
-		t := &g.targets[i]
-		if mayBeTaken := g.rule.All() || (firstUp >= 0 && p.isUp(t) && g.rule.SameTier(firstUp, i)); !mayBeTaken {
-			continue
-		}
-		// One held target decides a group that needs all, and one free target any other group.
-		name = p.nameAwaitedByAll(t.missing(), t.inner)
-		if g.rule.All() == (name != "") {
-			break
-		}
-	}
-	return name
 }
 
 // missingForTarget returns what prevents the delivery of every message of a source that has a To,
