@@ -207,6 +207,7 @@ cluster:
   name: ""                        # the same at every member; empty is no cluster
   advertise: ""                   # amqp://HOST:PORT where the other members reach this router
   forgetAfter: 30s                # how long the routes to a silent member's receivers stay
+  preferLocal: false              # among equally busy consumers, one at the sender's member comes first
 
 # The NATS of a cluster, and between the component brokers of several routers.
 nats:

@@ -51,7 +51,7 @@ type holdReason uint8
 const (
 	heldInOrder     holdReason = iota // the messages before it
 	heldForEdit                       // the routes that its connection has asked for: see receiveredits.go
-	heldForMembers                    // see memberhold.go and memberleave.go
+	heldForMembers                    // see memberhold.go, membercatchup.go and memberleave.go
 	heldForRoute                      // see holdForReceiver
 	heldForReceiver                   // a receiver for a temporary queue or a source's message, or at a lost router
 	heldUntilClose                    // the end of its connection: see Node.Stop

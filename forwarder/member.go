@@ -46,6 +46,9 @@ type member struct {
 	awaitedUntil int64  // until when the node delays joining for this member: see memberjoin.go
 	isStale      bool   // the node was paused since the connection began
 
+	nextID        uint64 // the node knows the member's interests below this id: see membercatchup.go
+	cannotCatchUp bool   // the member runs release 0.9.0 or an earlier one
+
 	// ourEnrolment is what the member's answers to the latest logins imply about this router: listed,
 	// unlisted or removed. See memberlisting.go.
 	ourEnrolment  enrolment
@@ -179,6 +182,7 @@ func (m *member) membership() *membership {
 		delete(x.met, m.name)
 		delete(x.members, m.name)
 		delete(x.absent, m.name)
+		x.reviewReleases()
 		return nil
 	}
 	return all

@@ -17,7 +17,8 @@ import (
 //	b0 ea 01     a timeout of 30,000 ms
 //	00           no limit on retries
 //
-// Members of different releases read each other's annotations, so this format must not change.
+// Members of different releases read each other's annotations, so a member gets only what its release
+// can read or ignores.
 
 // receiversKey is the name of that annotation.
 const receiversKey = "x-opt-fingerpost-receivers"
@@ -36,6 +37,20 @@ const flagMeshID = 4
 // flagNeedsAll is the sender flag of a copy that must come back unsent if one of its required interests
 // has gone: see Copy.needsAllInterests. Releases up to 0.9.0 ignore it.
 const flagNeedsAll = 8
+
+// flagNextID is the sender flag that puts a varint before the entries: the id of the sender's next interest
+// (membercatchup.go). Releases up to 0.9.0 cannot read it.
+const flagNextID = 16
+
+// splitReceivers returns the parts of an annotation's value, which must not be empty.
+func splitReceivers(value []byte) (flags byte, nextID uint64, entries []byte) {
+	flags = value[0]
+	if flags&flagNextID == 0 {
+		return flags, 0, value[1:]
+	}
+	nextID, size := binary.Uvarint(value[1:])
+	return flags, nextID, value[1+max(size, 0):] // After a malformed id, the entries are malformed too.
+}
 
 // receiversEntry is one interest in the annotation, with the options of the routes that led to it.
 // It is encoded as four unsigned varints: id, flags, timeout in milliseconds, and retry + 1.
@@ -100,13 +115,19 @@ func (q *sendQueue) appendForMember(dst []byte, cp *Copy, at int64) []byte {
 	if cp.needsAllInterests() {
 		flags |= flagNeedsAll
 	}
+	nextID := make([]byte, 0, binary.MaxVarintLen64)
+	if q.peer.member.readsNextID.Load() {
+		flags |= flagNextID
+		nextID = binary.AppendUvarint(nextID, q.node.cluster.local.nextID.Load())
+	}
 	dst, start := wire.BeginSection(dst, wire.CodeDeliveryAnnotations)
 	dst = wire.AppendKey(dst, receiversKey)
-	if size := 1 + len(entries); size < 256 {
+	if size := 1 + len(nextID) + len(entries); size < 256 {
 		dst = append(dst, vbin8, byte(size), flags)
 	} else {
 		dst = append(binary.BigEndian.AppendUint32(append(dst, vbin32), uint32(size)), flags)
 	}
+	dst = append(dst, nextID...)
 	dst = append(dst, entries...)
 	n := 1
 	var others wire.Entries

@@ -190,7 +190,9 @@ func TestAClusterDeliversAsOneRouterDoes(t *testing.T) {
 
 func TestLocalConsumersArePreferredWhileTheyHaveCredit(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3, patient)
+	o := patient
+	o.PreferLocal = true
+	c := startCluster(t, 3, o)
 	near, far1, far2 := c[0].recv("jobs", asQueue).accepts(), c[1].recv("jobs", asQueue).accepts(), c[2].recv("jobs", asQueue).accepts()
 	near.credit(5)
 	c.awaitAgreement()

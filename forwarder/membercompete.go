@@ -4,6 +4,7 @@ import (
 	"math"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -18,7 +19,9 @@ import (
 // consumer about as much as they have given those here. Without that term, a member would count
 // all copies of its own consumers but only a part of the others', and send nearly everything away.
 //
-// Among equally busy consumers, one at this router comes first, and the others take turns.
+// Equally busy consumers take turns, since one that accepts a job on receipt always looks idle. With
+// Options.PreferLocal, one at this router comes first, and only the others take turns. That also holds beside
+// a member at which a reply could overtake its receiver (membercatchup.go).
 
 const (
 	// noCreditCopies is added to the copies of a consumer without credit. It is small, because a
@@ -33,6 +36,7 @@ const (
 // sharing is what a least-busy group needs to choose among consumers in a cluster.
 type sharing struct {
 	remote []*remoteInterest
+	places []int       // the index of each of them among the group's targets
 	sample []*receiver // up to pick.MaxSmall of the consumers here, if there are remote ones
 
 	// hasOlderMember is set if a member does not announce its consumers' size. Such a member keeps
@@ -48,6 +52,7 @@ func newSharing(targets []planTarget) *sharing {
 		switch t := &targets[i]; {
 		case t.member != nil:
 			s.remote = append(s.remote, t.member.first)
+			s.places = append(s.places, i)
 			s.hasOlderMember = s.hasOlderMember || t.member.first.consumers.Load() == 0
 		case t.consumer == nil:
 			s.hasOtherHops = true
@@ -71,10 +76,13 @@ type scale struct {
 	// prefersLocal puts the consumers here that have credit before all others. A pre-settled message
 	// needs that too: no outcome shows that it waits at a slow consumer, and it could not move on.
 	prefersLocal bool
+
+	isEven bool // a consumer here does not come before an equally busy one elsewhere
 }
 
 func (s *sharing) scaleFor(d *delivery) scale {
 	x := scale{sharing: s, noCredit: noCreditCopies, prefersLocal: s.hasOlderMember || d.wantsNoOutcome()}
+	x.isEven = !x.prefersLocal && d.conn.node.cluster.sharesEvenly()
 	if len(s.sample) == 0 || x.prefersLocal {
 		return x
 	}
@@ -89,7 +97,7 @@ func (s *sharing) scaleFor(d *delivery) scale {
 	return x
 }
 
-// load returns the load by which a target is chosen. It is 0 only for an idle consumer here. coming
+// load returns the load by which a target is chosen. It is 0 only if no other comes before it. coming
 // is the number of copies that the batch will add to the target's send queue.
 func (x *scale) load(t *planTarget, coming int) int {
 	var copies, rank int
@@ -100,10 +108,7 @@ func (x *scale) load(t *planTarget, coming int) int {
 		hasCredit = int(t.consumer.spareCredit.Load()) > coming
 	case t.member != nil:
 		copies, hasCredit = x.estimate(t.member.first)
-		rank = ranks - 1
-		if x.takesTurns() {
-			rank -= int(t.member.first.passedOver.Load())
-		}
+		rank = x.rankOf(t.member.first)
 	default:
 		copies = t.busy() + coming
 		rank = ranks - 1
@@ -115,6 +120,45 @@ func (x *scale) load(t *planTarget, coming int) int {
 		copies += lastResortCopies
 	}
 	return copies*ranks + rank
+}
+
+// rankOf orders an interest among equally busy consumers. One at this router has the rank 0.
+func (x *scale) rankOf(in *remoteInterest) int {
+	switch {
+	case x.isEven:
+		return 0
+	case x.takesTurns():
+		return ranks - 1 - int(in.passedOver.Load())
+	}
+	return ranks - 1
+}
+
+// sharesEvenly reports whether equally busy consumers take turns, at whichever member.
+func (x *cluster) sharesEvenly() bool {
+	return !x.node.options.PreferLocal && !x.someCannotCatchUp.Load()
+}
+
+// ownerOf is pick.Input.Owner. In one round each target has a turn, and then each interest has one for
+// each of its further consumers.
+func (s *sharing) ownerOf(turn uint32, lo, hi int) int {
+	further := func(i int) int {
+		if s.places[i] < lo || s.places[i] >= hi {
+			return 0
+		}
+		return max(int(s.remote[i].consumers.Load())-1, 0)
+	}
+	round := hi - lo
+	for i := range s.remote {
+		round += further(i)
+	}
+	at := lo + int(uint64(turn)%uint64(round))
+	for i, end := 0, hi; at >= hi && i < len(s.remote); i++ {
+		end += further(i)
+		if at < end {
+			return s.places[i]
+		}
+	}
+	return min(at, hi-1) // An interest may have shrunk since the round was counted.
 }
 
 // estimate returns the copies of the least busy of an interest's consumers, and whether it has credit.
@@ -134,6 +178,9 @@ func (in *remoteInterest) roughLoad() int {
 	if consumers == 0 || !in.hasCredit.Load() {
 		return lastResortCopies + in.Busy()
 	}
+	if in.conn.node.cluster.sharesEvenly() {
+		return in.Busy() / consumers
+	}
 	return in.Busy()/consumers + 1 // An idle consumer here comes first.
 }
 
@@ -144,13 +191,16 @@ func (d *delivery) chooseInCluster(g *planGroup, b *batch, in pick.Input) int {
 		t := &g.targets[i]
 		return x.load(t, b.count(t)), d.plan.isUp(t)
 	}
+	if x.isEven {
+		in.Owner = g.sharing.ownerOf
+	}
 	i := g.rule.Choose(&in)
 	if i >= 0 && g.targets[i].isPaused() { // It must not get what a consumer with credit could take.
 		x.noCredit = lastResortCopies
 		in.DryRun = true
 		i = g.rule.Choose(&in)
 	}
-	if i >= 0 && g.targets[i].member != nil && x.takesTurns() {
+	if i >= 0 && g.targets[i].member != nil && !x.isEven && x.takesTurns() {
 		g.sharing.takeTurn(g.targets[i].member.first)
 	}
 	return i
@@ -213,4 +263,11 @@ func (q *sendQueue) hasRivalElsewhere() bool {
 
 // mayHandBack reports whether the copy came from a member that has other consumers for it, and that
 // awaits its outcome.
-func (c *Copy) mayHandBack() bool { return c.delivery.plan.hasRivals && !c.delivery.wantsNoOutcome() }
+func (c *Copy) mayHandBack(why cause.Cause) bool {
+	d := c.delivery
+	if !d.plan.hasRivals || d.wantsNoOutcome() {
+		return false
+	}
+	receivers, _ := d.receivers()
+	return why != cause.Outpaced || receivers[0]&flagNextID != 0 // An older member would take it for a rejection.
+}

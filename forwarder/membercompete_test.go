@@ -20,6 +20,7 @@ type shift struct {
 	senders []shiftSender
 	target  string // the senders' target, if it is not "jobs"
 	isOlder bool   // the members appear to each other as release 0.8.0 does
+	options forwarder.Options
 }
 
 // shiftWorker does one job at a time, and then gives the credit back.
@@ -42,6 +43,7 @@ type shiftResult struct {
 	shares   []int // the jobs of each worker
 	outcomes map[string]int
 	took     time.Duration
+	failed   uint64 // the copies that any route counts as failures
 }
 
 func workersAt(member, n int, credit uint32, each time.Duration) []shiftWorker {
@@ -80,9 +82,9 @@ func (s shift) play(t *testing.T, routers int) (result shiftResult) {
 		const route = "work --> route:jobs"
 		var c cluster
 		if routers == 1 {
-			c = cluster{start(t, forwarder.Options{}, route)}
+			c = cluster{start(t, s.options, route)}
 		} else {
-			c = startCluster(t, routers, forwarder.Options{}, route)
+			c = startCluster(t, routers, s.options, route)
 		}
 		var workers, senders []*manualClient
 		for _, w := range s.workers {
@@ -113,6 +115,11 @@ func (s shift) play(t *testing.T, routers int) (result shiftResult) {
 			}
 		}
 		result.took = time.Since(began)
+		for _, r := range c {
+			for _, route := range r.node.ActiveRoutes() {
+				result.failed += route.Failed
+			}
+		}
 		for _, h := range workers {
 			result.shares = append(result.shares, h.arrived())
 		}
@@ -126,6 +133,39 @@ func (r shiftResult) mustShare(t *testing.T, slack int, want ...int) {
 	isNear := func(got, want int) bool { return max(got-want, want-got) <= slack }
 	if !slices.EqualFunc(r.shares, want, isNear) || len(r.outcomes) != 1 || r.outcomes["accepted"] == 0 {
 		t.Errorf("the workers got %v with the outcomes %v, want %v ± %d", r.shares, r.outcomes, want, slack)
+	}
+}
+
+func TestIdleWorkersTakeTurnsAtWhicheverMember(t *testing.T) {
+	s := shift{senders: []shiftSender{{0, 60, 10 * time.Millisecond}}}
+	s.workers = slices.Concat(workersAt(0, 1, 1000, 0), workersAt(1, 2, 1000, 0), workersAt(2, 1, 1000, 0))
+	s.play(t, 3).mustShare(t, 0, 15, 15, 15, 15)
+	s.options.PreferLocal = true
+	s.play(t, 3).mustShare(t, 0, 60, 0, 0, 0)
+
+	large := shift{senders: []shiftSender{{0, 240, time.Millisecond}}}
+	large.workers = slices.Concat(workersAt(0, 35, 1000, 0), workersAt(1, 20, 1000, 0), workersAt(2, 5, 1000, 0))
+	large.play(t, 3).mustShare(t, 0, slices.Repeat([]int{4}, 60)...)
+}
+
+func TestNoJobTimesOutBesideAnIdleWorker(t *testing.T) {
+	for _, at := range [][2]int{{0, 0}, {0, 1}, {1, 0}, {1, 1}, {1, 2}} {
+		s := shift{senders: []shiftSender{{0, 120, 0}}}
+		s.workers = slices.Concat(workersAt(at[0], 1, 1, 50*time.Millisecond), workersAt(at[1], 1, 1, 800*time.Millisecond))
+		got := s.play(t, max(at[0], at[1])+1)
+		if got.outcomes["accepted"] != 120 || got.took > 9*time.Second || got.failed != 0 {
+			t.Errorf("with the workers at %v: %+v", at, got)
+		}
+	}
+}
+
+func TestABacklogDoesNotMoveToABusierWorkerWithALargePrefetch(t *testing.T) {
+	for _, at := range [][2]int{{0, 0}, {0, 1}, {1, 0}} {
+		s := shift{senders: []shiftSender{{0, 80, 0}}}
+		s.workers = slices.Concat(workersAt(at[0], 1, 1, 200*time.Millisecond), workersAt(at[1], 1, 1000, time.Second/2))
+		if got := s.play(t, max(at[0], at[1])+1); got.shares[0] < 24 || got.outcomes["accepted"] != 80 {
+			t.Errorf("with the workers at %v: %+v", at, got)
+		}
 	}
 }
 
@@ -157,7 +197,7 @@ func TestPreSettledJobsStayWithALocalWorkerThatHasCredit(t *testing.T) {
 	}
 }
 
-// randomShift has more jobs than its workers can do as they come, since light traffic stays local.
+// randomShift has more jobs than its workers can do as they come.
 func randomShift(random *rand.Rand) shift {
 	oneOf := func(values ...int) int { return values[random.IntN(len(values))] }
 	s := shift{target: []string{"jobs", "work"}[random.IntN(2)]}

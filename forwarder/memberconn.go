@@ -52,6 +52,8 @@ type memberConn struct {
 	*member
 	peer *peer
 
+	readsNextID atomic.Bool // the member understands flagNextID
+
 	// The peer's lock guards these. The member's goroutine may read them once a dial has returned.
 	hasOpened bool
 	process   string
@@ -157,7 +159,13 @@ func (x *memberConn) follow(all *membership) (wasUp bool, err error) {
 			if isComplete {
 				a.Removed = slices.AppendSeq(a.Removed, maps.Keys(unconfirmed))
 			}
+			if a.NextID != 0 {
+				x.readsNextID.Store(true)
+			}
 			x.apply(a)
+			if !a.More {
+				x.noteCaughtUp(a.NextID)
+			}
 			x.conn.Do(func() { x.link.Grant(1) })
 			if isComplete {
 				wasUp = true

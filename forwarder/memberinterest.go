@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/interest"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -33,6 +34,8 @@ type interested struct {
 
 // localInterests tracks the routes of the receivers that are attached to this router.
 type localInterests struct {
+	nextID atomic.Uint64 // the set's NextID, or 0 before its first receiver: see membercatchup.go
+
 	// mu guards the fields below. It nests inside a connection's lock, and outside Node.mu.
 	mu         sync.Mutex
 	set        *interestSet // nil outside a cluster
@@ -87,6 +90,7 @@ func (x *localInterests) add(n *Node, r *routetable.Route) {
 	if in, ok := interest.Of(r); ok && n.cluster.isSharedInterest(in) {
 		if to := n.receiver(strings.TrimPrefix(r.Address, "link:")); to != nil {
 			x.set.Add(in, r.ID, interested{r, to})
+			x.nextID.Store(x.set.NextID())
 			to.share.route = r
 			to.setWindowIn(x.set)
 		}
@@ -159,7 +163,7 @@ func (c *conn) announce(l *engine.Link, wake announcer) {
 			return
 		}
 		if hasCredit && unsent == nil {
-			x.with(func(*interestSet) { unsent = feed.Next() })
+			x.with(func(*interestSet) { unsent = feed.NextNumbered() })
 		}
 		if hasCredit && unsent != nil {
 			payload := unsent.Encode()

@@ -27,6 +27,8 @@ type fromMember struct {
 	name    string
 	plans   map[string]*memberPlan // keyed by the encoded entries of the annotation
 	sweptAt int64
+
+	caughtUpTo uint64 // messages with a next id up to this one need not wait: see membercatchup.go
 }
 
 // routeFromMember replaces the lookup in route, for a message from a member. It reports whether it
@@ -34,14 +36,19 @@ type fromMember struct {
 func (l *inboundLink) routeFromMember(d *delivery, b *batch) bool {
 	c := l.conn
 	receivers, _ := d.receivers()
-	p := c.planFromMember(l, receivers[1:])
+	flags, nextID, entries := splitReceivers(receivers)
+	if (l.held.watched && l.wouldOvertake(b)) || c.mustCatchUp(d, nextID) {
+		l.hold(heldMessage{delivery: d, why: heldForMembers})
+		return false
+	}
+	p := c.planFromMember(l, entries)
 	if p != nil && c.node.traces.Any() && !d.traced {
 		d.traceFromMember(p)
 	}
 	switch {
 	case p == nil:
 		d.reject(cause.Refused, wire.CondDecodeError, "the annotation "+receiversKey+" is malformed")
-	case !p.isFound(), p.lacksInterest && receivers[0]&flagNeedsAll != 0:
+	case !p.isFound(), p.lacksInterest && flags&flagNeedsAll != 0:
 		d.fail(cause.NoReceiver, nil)
 	case !c.node.cluster.awaitsDetach(p):
 		return c.dispatch(l, d, p, b)

@@ -188,7 +188,7 @@ func (d *delivery) handleMemberOutcome(c *Copy) {
 		return
 	}
 	c.state = copyQueued
-	if c.cause == cause.Yielded && c.expires <= now() {
+	if c.cause.IsYield() && c.expires <= now() {
 		c.end(cause.Late, nil)
 	}
 	subscribersHaveLeft := c.cause == cause.NoReceiver && t.member.first.Pick == routetable.PickAll && !t.inPickOneGroup

@@ -63,6 +63,9 @@ type Options struct {
 	// ForgetAfter is how long the routes of a silent member of the cluster are kept. The default is
 	// 30 seconds, and a negative value removes them at once.
 	ForgetAfter time.Duration
+	// PreferLocal gives a message to a competing consumer at this node, if none at another member of
+	// the cluster is less busy. By default, equally busy consumers take turns.
+	PreferLocal bool
 	// MaxFrame is the largest frame in bytes, from 512 to 16 MiB. The default is 64 KiB.
 	MaxFrame uint32
 	// MaxMessage is the largest message in bytes. The default is no limit.

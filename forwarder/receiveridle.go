@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 	"github.com/fingerpost/fingerpost/internal/pick"
 )
@@ -8,19 +9,70 @@ import (
 // A receiver that accepts no copies, or settles none, must not keep work from competing consumers.
 // Nor must it hold the credit that an anonymous link needs for other addresses. Its waiting copies
 // therefore yield: they move to a rival, which is another competing consumer of the same group.
+//
+//	the receiver                      the cause   the rival
+//	has taken nothing for 1 s         Yielded     has nothing waiting
+//	works, but a copy has waited 1 s  Outpaced    also has credit, and is less busy
+//
+// The last condition keeps a hung consumer with a large prefetch from taking a healthy one's backlog.
 
-// canYield reports whether a waiting copy can move to an idle competing consumer. If elsewhere is
-// set, that consumer may be at another member.
-func (c *Copy) canYield(elsewhere bool) bool {
-	if c.delivery.stream != nil || c.isOrdered() {
-		return false
-	}
-	return c.idleRival() != c.target || (elsewhere && c.mayHandBack())
+// yielding says which of a queue's waiting copies move to rivals at one tick.
+type yielding struct {
+	why       cause.Cause
+	left      int  // how many more may move
+	elsewhere bool // a rival at another member may have credit
 }
 
-// idleRival returns an idle target that competes by load with the copy's target, and has not
-// released the copy. If there is none, it returns the copy's own target.
-func (c *Copy) idleRival() int32 {
+// planYielding lets up to half of the waiting copies move. The caller holds the lock.
+func (q *sendQueue) planYielding(at int64) yielding {
+	isStuck := q.is(health.Stuck)
+	if !q.isClientReceiver() || !(isStuck || q.waiting.front().hasWaitedLong(at)) {
+		return yielding{}
+	}
+	y := yielding{why: cause.Yielded, left: (q.waiting.count + 1) / 2, elsewhere: q.hasRivalElsewhere()}
+	if isStuck {
+		return y
+	}
+	y.why = cause.Outpaced
+	if !y.takes(q.waiting.front(), at) { // In a busy pool, this saves a search for each copy.
+		return yielding{}
+	}
+	return y
+}
+
+// takes reports whether a waiting copy can move to a rival.
+func (y *yielding) takes(c *Copy, at int64) bool {
+	switch {
+	case y.left == 0, c.delivery.stream != nil, c.isOrdered():
+		return false
+	case y.why == cause.Outpaced && !c.hasWaitedLong(at):
+		return false
+	}
+	return c.rivalFor(y.why, c.queue.Busy()-1) != c.target || (y.elsewhere && c.mayHandBack(y.why))
+}
+
+func (c *Copy) hasWaitedLong(at int64) bool {
+	return at-max(c.delivery.receivedAt, c.extras().yieldedAt) >= int64(health.StuckAfter)
+}
+
+// copiesPerConsumer returns the load of a receiver, or this router's share of that at another member.
+func (t *planTarget) copiesPerConsumer() int {
+	if t.member != nil {
+		return t.member.first.Busy() / max(int(t.member.first.consumers.Load()), 1)
+	}
+	return t.busy()
+}
+
+// wouldTakeSooner reports whether an idle target has credit for the copy, and at most the given load.
+func (c *Copy) wouldTakeSooner(t *planTarget, load int) bool {
+	hasCredit := t.consumer != nil && t.consumer.spareCredit.Load() > 0
+	mayCross := t.member != nil && !c.delivery.wantsNoOutcome()
+	return (hasCredit || mayCross) && t.copiesPerConsumer() <= load
+}
+
+// rivalFor returns an idle target that competes by load with the copy's target, and has not released the
+// copy. If there is none, it returns the copy's own target. load counts the other copies of that target.
+func (c *Copy) rivalFor(why cause.Cause, load int) int32 {
 	g := &c.delivery.plan.groups[c.group]
 	if !g.rule.ByLoad() {
 		return c.target
@@ -28,7 +80,8 @@ func (c *Copy) idleRival() int32 {
 	own := int(c.target)
 	isRival := func(i int) bool {
 		isCandidate := i != own && g.rule.SameTier(i, own) && !c.extras().tried.Has(i)
-		return isCandidate && g.targets[i].isIdle() && c.mayMoveTo(&g.targets[i])
+		t := &g.targets[i]
+		return isCandidate && t.isIdle() && (why != cause.Outpaced || c.wouldTakeSooner(t, load)) && c.mayMoveTo(t)
 	}
 	if g.rule.IsWatching() {
 		for level := range pick.Unready {
@@ -54,8 +107,9 @@ func (q *sendQueue) isIdle() bool {
 
 // moveToRival moves a yielded copy to an idle rival. The copy returns to its own queue if the rival
 // has become busy or already has a copy of the message. The caller holds the lock of d.conn.
-func (d *delivery) moveToRival(c *Copy) {
-	to := targetRef{c.group, c.idleRival()}
+func (d *delivery) moveToRival(c *Copy, rival int32) {
+	c.ensureExtras().yieldedAt = now()
+	to := targetRef{c.group, rival}
 	if d.copyTo(to.in(d.plan).outlet) != nil {
 		to.target = c.target
 	}

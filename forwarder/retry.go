@@ -41,7 +41,7 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 		return retryEnded // The copy has timed out, or its message is aborted or withdrawn.
 	case c.isWithdrawn():
 		return retryEnded // The broker that it was pulled from has it back.
-	case c.cause == cause.Yielded:
+	case c.cause.IsYield():
 		return d.yield(c)
 	case d.Settled && c.state == copySent:
 		return retryEnded // A pre-settled message is sent at most once.
@@ -71,12 +71,13 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 	return retryEnded
 }
 
-// yield handles a copy that a stuck receiver has given up for a competing consumer: see receiveridle.go.
+// yield handles a copy that a receiver has given up for a competing consumer: see receiveridle.go.
 func (d *delivery) yield(c *Copy) retryStep {
-	if c.mayHandBack() && c.idleRival() == c.target {
+	rival := c.rivalFor(c.cause, c.plannedTarget().copiesPerConsumer())
+	if rival == c.target && c.mayHandBack(c.cause) {
 		return retryEnded // No rival here is idle, so the member that sent the copy looks for one.
 	}
-	d.moveToRival(c)
+	d.moveToRival(c, rival)
 	return retryResend
 }
 

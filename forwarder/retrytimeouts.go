@@ -95,13 +95,17 @@ func (q *sendQueue) inspect(at int64) (found tickFindings) {
 
 // sweepWaiting applies health.Judge to each waiting copy, and appends the copies that end to over.
 func (q *sendQueue) sweepWaiting(at int64, over []*Copy) []*Copy {
+	if q.waiting.count == 0 {
+		return over
+	}
 	state := q.state()
 	drained := q.isDrained()
 	left := q.hardLimit()
 	stuck := state.Is(health.Stuck)
 	overLimit := q.isLagging() && (q.waiting.count > left.Copies || q.bytes > left.Bytes)
-	mayEndEarly := stuck || overLimit || drained
-	if q.waiting.count == 0 || (at < q.earliest && !mayEndEarly) {
+	toRivals := q.planYielding(at)
+	mayEndEarly := stuck || overLimit || drained || toRivals.left > 0
+	if at < q.earliest && !mayEndEarly {
 		return over
 	}
 	// shares is counted once, when the hop becomes stuck. After that, admits enforces it.
@@ -109,13 +113,6 @@ func (q *sendQueue) sweepWaiting(at int64, over []*Copy) []*Copy {
 	if stuck && q.shares == nil {
 		shares = map[*inboundLink]int{}
 		defer func() { q.shares = shares }()
-	}
-	// A stuck receiver gives up to half of its waiting copies to its rivals.
-	toYield := 0
-	elsewhere := false
-	if stuck && q.isClientReceiver() {
-		toYield = (q.waiting.count + 1) / 2
-		elsewhere = q.hasRivalElsewhere()
 	}
 	freeSince := q.streamEndedAt // A copy's timeout begins when the large message before it has left.
 	if q.sending != nil {
@@ -128,7 +125,8 @@ func (q *sendQueue) sweepWaiting(at int64, over []*Copy) []*Copy {
 			OverShare: cp.isOverShare(shares),
 			Uncovered: overLimit && cp.isUncovered(),
 			Entrusted: !cp.droppable && cp.delivery.wantsNoOutcome(),
-			HasRival:  toYield > 0 && cp.canYield(elsewhere),
+			HasRival:  toRivals.takes(cp, at),
+			Outpaced:  toRivals.why == cause.Outpaced,
 			CanLeave:  drained && cp.hasAlternative(),
 			Held:      q.holds(cp),
 			InDoubt:   cp.inDoubt,
@@ -144,8 +142,8 @@ func (q *sendQueue) sweepWaiting(at int64, over []*Copy) []*Copy {
 		case health.Refuse:
 			cp.markRefused(ErrBusy)
 		case health.Yield:
-			toYield--
-			cp.end(cause.Yielded, nil)
+			toRivals.left--
+			cp.end(toRivals.why, nil)
 		case health.Reroute:
 			cp.end(cause.Returned, nil)
 		}

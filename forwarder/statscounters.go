@@ -119,6 +119,7 @@ func (n *Node) Counters() map[string]uint64 {
 		"unauthorized": c.byCause[cause.Unauthorized].Load(), "linksRefused": c.linksRefused.Load(), "tooLarge": c.tooLarge.Load(),
 		"droppedLate": c.dropped[cause.DropLate].Load(), "droppedRefused": c.dropped[cause.DropRefused].Load(),
 		"handlerGone": c.handlerGone.Load(), "notWired": c.notWired.Load(), "unselected": c.unselected.Load(),
+		"handedBack": c.byCause[cause.Yielded].Load() + c.byCause[cause.Outpaced].Load(),
 		"management": c.management.Load(), "managementAnswers": c.managementAnswers.Load(), "managementUnanswered": c.managementUnanswered.Load(),
 		"behind": c.behind.Load(), "eventsMissed": c.eventsMissed.Load(), "replayed": c.replayed.Load(), "expired": c.byCause[cause.Expired].Load(), "overdue": c.byCause[cause.Overdue].Load(),
 		"deadLettersNoRoute": c.deadLetters[cause.LetterNoRoute].Load(), "deadLettersExpired": c.deadLetters[cause.LetterExpired].Load(),

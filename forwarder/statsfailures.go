@@ -17,6 +17,10 @@ type failures struct {
 	// its state instead.
 	refused uint64
 
+	// yielded counts the released copies that only moved to a rival while they waited. They are in the
+	// totals of outcomes, but are no failures.
+	yielded uint64
+
 	why   cause.Cause
 	state *wire.State // never written
 	at    int64
@@ -31,6 +35,10 @@ func (f *failures) note(why cause.Cause, state *wire.State, wasSent bool, n uint
 		f.released += n
 	default:
 		f.modified += n
+	}
+	if why.IsYield() {
+		f.yielded += n
+		return
 	}
 	if wasSent || state.Kind != wire.Released {
 		f.refused += n
@@ -48,7 +56,7 @@ func (f *failures) takeLatest(other failures) {
 	}
 }
 
-func (f *failures) total() uint64 { return f.rejected + f.released + f.modified }
+func (f *failures) total() uint64 { return f.rejected + f.released + f.modified - f.yielded }
 
 // report returns the outcomes, given the accepted copies, and the last error.
 func (f *failures) report(accepted uint64) Traffic {
@@ -83,7 +91,16 @@ func (l *failureLog) add(f *failures) {
 	x := l.log.Load()
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.failures = failures{x.rejected + f.rejected, x.released + f.released, x.modified + f.modified, x.refused + f.refused, f.why, f.state, f.at}
+	x.rejected += f.rejected
+	x.released += f.released
+	x.modified += f.modified
+	x.refused += f.refused
+	x.yielded += f.yielded
+	if f.state != nil {
+		x.why = f.why
+		x.state = f.state
+		x.at = f.at
+	}
 }
 
 func (l *failureLog) read() failures {
@@ -152,7 +169,7 @@ func (c *conn) countHopFailure(cp *Copy) {
 		return
 	}
 	switch cp.cause {
-	case cause.Expired, cause.ExpiredAhead, cause.LoopAhead, cause.Aborted, cause.Withdrawn, cause.Yielded:
+	case cause.Expired, cause.ExpiredAhead, cause.LoopAhead, cause.Aborted, cause.Withdrawn, cause.Yielded, cause.Outpaced:
 		return
 	}
 	x := c.failureRuns()

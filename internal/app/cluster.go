@@ -33,6 +33,10 @@ type Cluster struct {
 	// is closed. It is also how long a starting member waits for a silent member, or for one that
 	// has not reached it yet. `0s` removes the routes at once. Default: `30s`.
 	ForgetAfter *Duration `yaml:"forgetAfter"`
+	// PreferLocal gives a message to a competing consumer at the sender's member, unless one
+	// elsewhere is less busy. Use it if the members are far apart. By default, equally busy
+	// consumers [take turns](cluster.md#competing-consumers).
+	PreferLocal bool `yaml:"preferLocal"`
 }
 
 // forgetAfter converts the setting for forwarder.Options, where 0 is the default and a negative

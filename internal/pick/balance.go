@@ -12,7 +12,7 @@ import (
 func leastBusy(in *Input, lo, hi int, turn uint32) int {
 	best := -1
 	least := 0
-	i := lo + int(turn%uint32(hi-lo))
+	i := in.owner(turn, lo, hi)
 	for range hi - lo {
 		if !in.Tried.Has(i) {
 			if busy, up := in.Busy(i); up && busy <= 0 {

@@ -133,6 +133,10 @@ type Input struct {
 	Property func(name string) (string, bool)
 	Tried    Tried
 	DryRun   bool // leaves the rotation where it is, so that the next real choice is the same
+
+	// Owner returns the member in [lo, hi) at which least-busy begins its search in a turn. If it is
+	// nil, each member has one turn in a round.
+	Owner func(turn uint32, lo, hi int) int
 }
 
 // Choose returns the member that gets a message. It picks from the first tier that has a member
@@ -181,3 +185,10 @@ func (g *Group) Choose(in *Input) int {
 }
 
 func (in *Input) usable(i int) bool { return !in.Tried.Has(i) && in.Up(i) }
+
+func (in *Input) owner(turn uint32, lo, hi int) int {
+	if in.Owner != nil {
+		return in.Owner(turn, lo, hi)
+	}
+	return lo + int(turn%uint32(hi-lo))
+}

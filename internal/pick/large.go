@@ -10,7 +10,7 @@ const MaxSmall = 32
 // Credit decides only between equals. Otherwise one consumer with a large prefetch would take a whole
 // backlog away from others that ask for one message at a time.
 func (g *Group) leastBusyOfMany(in *Input, lo, hi int, turn uint32) int {
-	start := lo + int(turn%uint32(hi-lo))
+	start := in.owner(turn, lo, hi)
 	best := -1
 	least := 0
 	ask := func(i int) (busy int, isUsable bool) {

@@ -20,6 +20,10 @@ type Announcement struct {
 	NoCredit []uint64 `json:"noCredit,omitempty"`
 	More     bool     `json:"more,omitempty"` // further changes did not fit
 
+	// NextID says that each group with a smaller id has now been announced, or has ended. It is 0 while
+	// More is set, and from releases up to 0.9.0.
+	NextID uint64 `json:"nextId,omitempty"`
+
 	// Sizes has the size of each group that is in Added, Credit or NoCredit, if its receivers compete.
 	// Releases up to 0.8.0 neither send nor read it.
 	Sizes map[uint64]Size `json:"sizes,omitempty"`
@@ -62,13 +66,15 @@ type Feed[R any] struct {
 	pending  map[*Group[R]]bool // the value is true if the member has never heard of the group
 	upToDate bool               // the latest announcement had all changes
 	changed  func()
+	set      *Set[R]
+	nextID   uint64 // the latest Announcement.NextID
 
 	temporaries map[string]string // the next Announcement.Temporaries
 }
 
 // Subscribe returns a feed that begins with all groups. The set calls changed when it adds to the feed.
 func (s *Set[R]) Subscribe(changed func()) *Feed[R] {
-	f := &Feed[R]{pending: map[*Group[R]]bool{}, changed: changed}
+	f := &Feed[R]{pending: map[*Group[R]]bool{}, changed: changed, set: s}
 	s.feeds[f] = true
 	f.temporaries = maps.Clone(s.temporaries)
 	for _, g := range s.Groups {
@@ -90,8 +96,8 @@ func (s *Set[R]) announce(g *Group[R], isNew bool) {
 			delete(f.pending, g)
 		} else {
 			f.pending[g] = unheard
-			f.changed()
 		}
+		f.changed()
 	}
 }
 
@@ -134,6 +140,20 @@ func (f *Feed[R]) Next() *Announcement {
 	f.upToDate = !a.More
 	if f.upToDate && len(a.Added)+len(a.Removed) > 64 {
 		f.pending = map[*Group[R]]bool{} // A map does not shrink, and each later call would walk all of it.
+	}
+	return a
+}
+
+// NextNumbered is Next, with Announcement.NextID. A member may wait for a group that has ended unannounced,
+// so a new id is announced even if nothing else has changed.
+func (f *Feed[R]) NextNumbered() *Announcement {
+	a := f.Next()
+	if a == nil && f.nextID != f.set.NextID() {
+		a = &Announcement{}
+	}
+	if a != nil && !a.More {
+		f.nextID = f.set.NextID()
+		a.NextID = f.nextID
 	}
 	return a
 }

@@ -71,6 +71,9 @@ func NewSet[R any]() *Set[R] {
 	}
 }
 
+// NextID returns the id that the next new group will get. It is never 0.
+func (s *Set[R]) NextID() uint64 { return s.lastID + 1 }
+
 // Add adds the receiver of a route.
 func (s *Set[R]) Add(in Interest, route uint64, r R) {
 	g := s.byInterest[in]

@@ -73,7 +73,7 @@ func (r *Recent) Problems(now map[string]uint64) (all []admin.Problem) {
 	}
 	// Single failures and drops are ordinary, so these must show in both halves of the minute.
 	if isFailing(first, middle) && isFailing(middle, now) {
-		warn(admin.TypeMessages, "outcomes", "failing", "messages not accepted", failures(now)-failures(first), "routectl trace shows why")
+		warn(admin.TypeMessages, "outcomes", "failing", "messages not accepted", failures(first, now), "routectl trace shows why")
 	}
 	if drops(first) < drops(middle) && drops(middle) < drops(now) {
 		warn(admin.TypeMessages, "copies", "dropping", "pre-settled or optional copies dropped",
@@ -82,10 +82,16 @@ func (r *Recent) Problems(now map[string]uint64) (all []admin.Problem) {
 	return all
 }
 
-func failures(c counters) uint64 { return c["rejected"] + c["released"] + c["modified"] }
+// failures counts the messages that were not accepted between two samples. A copy that only went back to
+// its member, for another consumer, has not failed.
+func failures(before, after counters) uint64 {
+	rise := func(name string) uint64 { return after[name] - before[name] }
+	released := rise("released") - min(rise("handedBack"), rise("released"))
+	return rise("rejected") + rise("modified") + released
+}
 
 func isFailing(before, after counters) bool {
-	failed := failures(after) - failures(before)
+	failed := failures(before, after)
 	accepted := after["accepted"] - before["accepted"]
 	return float64(failed) > toleratedShare*float64(failed+accepted)
 }
