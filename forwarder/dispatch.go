@@ -127,6 +127,11 @@ func (d *delivery) copyToGroup(gi int32, b *batch, at int64) {
 
 // pickTarget returns the target that a group picks for a new message. The batch may be nil.
 func (d *delivery) pickTarget(g *planGroup, b *batch) int32 {
+	if history := d.extras().pull.history; history != nil {
+		if served := history.servedName(d.plan, g); served >= 0 {
+			return int32(served)
+		}
+	}
 	ti := d.choose(g, b, pick.Tried{})
 	// A group picks a name with only taps when all its targets are down. The message then waits for
 	// the first target that has a required hop.

@@ -188,6 +188,28 @@ func (t *planTarget) servedHops() (hops []string) {
 	return hops
 }
 
+// servedName returns the index of a name in a group whose receivers have accepted the message, or -1. A
+// retry picks that name again. Otherwise each route of a split would in turn do the same job.
+func (h *pullHistory) servedName(p *plan, g *planGroup) int {
+	if !h.taken {
+		return -1
+	}
+	return slices.IndexFunc(g.targets, func(t planTarget) bool { return t.outlet == nil && h.hasServed(p, &t) })
+}
+
+// hasServed reports whether a hop has accepted the message, or all the hops that a name requires.
+func (h *pullHistory) hasServed(p *plan, t *planTarget) bool {
+	if t.outlet != nil {
+		return !slices.ContainsFunc(t.servedHops(), func(hop string) bool { return !slices.Contains(h.served, hop) })
+	}
+	if t.optional || t.onlyTaps || p.mayHold(t.missing(), t.inner) {
+		return false
+	}
+	// Null does not count, since another route may have led there.
+	hasMessage := func(inner *planTarget) bool { return !inner.isNull && h.hasServed(p, inner) }
+	return p.missingTarget(t.inner, hasMessage) == nil
+}
+
 // isAcceptanceCertain reports whether the acceptance of a copy shows that a required receiver has
 // the message.
 func (c *Copy) isAcceptanceCertain() bool {
@@ -218,8 +240,7 @@ func (c *Copy) leadsToRouter() bool { return c.isDialled() && c.queue.peer.isRou
 func (d *delivery) dropServedCopies() {
 	history := d.extra.pull.history
 	before := len(d.copies)
-	isOwed := func(hop string) bool { return !slices.Contains(history.served, hop) }
-	isServed := func(t planTarget) bool { return t.outlet != nil && !slices.ContainsFunc(t.servedHops(), isOwed) }
+	isServed := func(t planTarget) bool { return t.outlet != nil && history.hasServed(d.plan, &t) }
 	hasServedHop := func(g *planGroup) bool { return !g.rule.All() && slices.ContainsFunc(g.targets, isServed) }
 	isNeedless := func(c *Copy) bool {
 		return isServed(*c.plannedTarget()) || (hasServedHop(&d.plan.groups[c.group]) && c.othersAll(hasServedHop))
