@@ -16,6 +16,7 @@ const (
 	tokensAreRenewed   = "tokens are renewed"
 	nothingMadeUp      = "nothing is made up"
 	queuesAreSafe      = "queues are safe"
+	everyMatchCounts   = "every match gets its copy"
 	gapsAreTold        = "gaps are told"
 	tapsOnlyWatch      = "optional routes change nothing"
 	workIsShared       = "work is shared"
@@ -53,6 +54,7 @@ func (w *world) check() {
 		}
 		for i, x := range m.arrivals {
 			w.checkRouted(x)
+			w.checkHeld(x)
 			w.checkRepeated(x, m.arrivals[:i])
 			w.checkWithdrawn(x)
 		}
@@ -205,14 +207,15 @@ func (w *world) mayFailOver(x *arrival, f fate, during span) bool {
 }
 
 // mayBeRoutedAgain reports whether a message may first have gone to another member whose receiver
-// had left. That member sends it back, which is the only way for it to reach a receiver that
-// attached after it was sent.
+// had left. That member sends it back. A receiver that attached after the message was sent can be reached
+// in no other way, so for that one the other may have left at any time.
 func (w *world) mayBeRoutedAgain(x *arrival, f fate, during span) bool {
-	r := w.routeOf(x.place)
-	if r == nil || r.added.from < during.from {
+	if r := w.routeOf(x.place); r != nil && r.added.from >= during.from {
+		during.from = 0
+	} else if !w.settings[x.message.attempts[0].node].isMember {
 		return false
 	}
-	hasLeftMember := func(p path) bool { return p.isRemote() && w.hasLeft(p.place, span{0, during.to}) }
+	hasLeftMember := func(p path) bool { return p.isRemote() && w.hasLeft(p.place, during) }
 	return slices.ContainsFunc(f.countingPaths(), hasLeftMember)
 }
 
@@ -227,6 +230,8 @@ func (w *world) mayBeOvertaken(x *arrival) bool {
 	case x.isLetter(), len(ways) > 1, isRetry, len(x.message.attempts) > 1:
 		return true
 	case len(w.breaksOn(ways, since)) > 0, a.pull != nil && f.mayFail(), w.mayFailOver(x, f, since), w.mayBeRoutedAgain(x, f, since):
+		return true
+	case f.mayBeHeld && (f.dropsLetters || x.message.countAcceptedLetters() > 0): // It has waited for a missing route's letter.
 		return true
 	}
 	// A source or a router resends a copy that has timed out, or that the next router has released.

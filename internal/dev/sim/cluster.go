@@ -144,6 +144,9 @@ func (n *node) replace(s Step) {
 				must(n.table.Add(r.pattern, r.address, r.columns...))
 			}
 		}
+		if slices.ContainsFunc(n.matchFirst, func(s span) bool { return s.to == never }) {
+			must(n.table.SetMatch(routetable.MatchFirst))
+		}
 		n.options.ID = fmt.Sprintf("%08x%s", len(n.stops), n.options.ID[8:])
 		f.to = w.now()
 		if delay := s.duration("unlisted", 0); delay > 0 {

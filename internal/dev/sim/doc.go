@@ -22,6 +22,7 @@
 //	history.go                what they saw
 //	wiretap.go                what nodes have told each other
 //	model.go                  where the tables lead; it shares no code with the router
+//	fanout.go, generatefanout.go    strict and lenient fan-outs, their promise, and their scenarios
 //	gaps.go                   what a member may not know of another's receivers
 //	path.go                   the connections on a copy's way, and their faults
 //	check.go, outcomes.go, duplicates.go, sources.go, recovery.go    the promises
@@ -49,7 +50,11 @@
 //
 // Every fourth seed is a cluster: three members with one table and a state directory each, and no NATS. Its faults
 // are partitions in one or both dialling directions, ports that refuse or hang up, cuts, restarts and replaced
-// members. The model treats the cluster as one router.
+// members. Its table is drawn and edited like a single node's, but has no route to a node. The model treats the cluster
+// as one router.
+//
+// Every eighth seed has a fan-out to names whose receivers restart: at one node, at the second of two, or in a cluster.
+// Splits, failovers and fallbacks lie above and below it. Half of the nodes are strict, so members often differ.
 //
 // Every fourth seed plays link routes: one node or a chain of two, brokers with queues and transactions, and clients
 // with several sessions. Edits, rollbacks, drains and renewals of tokens move their links. Brokers refuse links,
@@ -61,6 +66,10 @@
 //     does not answer.
 //   - Accepted is true: every required receiver accepted the message, or a dead letter was accepted for each that
 //     did not, or it was discarded on purpose. A receiver that has left without an answer has not accepted.
+//   - Every match gets its copy: for a source's messages, and for the senders of a strict node, a configured, required
+//     route fares as it would alone. While it has no receiver, no other required route gets the message, unless
+//     each such route has its dead letter. A source's message waits instead. Otherwise a fan-out skips the route and
+//     keeps flowing, but only if one router's table would have led nowhere.
 //   - Released is true: no required receiver has kept it, or may have.
 //   - Failures have causes: a rejection has the error of a hop, or says what is true of the table or the time to
 //     live. Modified and released need a fault or an answer on the message's own path.

@@ -20,6 +20,9 @@ type generator struct {
 	share    float64         // the fraction of features that are enabled
 	steps    Scenario
 
+	isCluster   bool   // the nodes are members, which share their table
+	strictNodes uint64 // has one bit for each node, which makes it strict
+
 	nodes, brokers, senders, receivers, addresses []string
 	targets                                       map[string]string // the target of each sender
 	routes, sources, attached                     []Step
@@ -31,10 +34,17 @@ type generator struct {
 // routes, and a sixteenth compare runs with and without optional routes. An eighth have publishes.
 // A sixteenth each have a source that reads a topic, a carrier, and failovers. In another eighth,
 // most scenarios end with a queue whose broker cannot send a message. One seed in 32 has a large group.
+// A quarter of the clusters, and a sixteenth of all seeds besides, have a fan-out whose receivers restart.
 func Generate(seed uint64) Scenario {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), features: map[string]bool{}, targets: map[string]string{}}
 	g.share = oneOf(g, 0.15, 0.3, 0.5, 0.7)
-	if seed%4 == 0 {
+	g.strictNodes = rand.NewPCG(seed, 1).Uint64()
+	g.isCluster = seed%4 == 0
+	if seed%16 == 4 || seed%32 == 17 || seed%32 == 27 {
+		g.fanOut()
+		return g.steps
+	}
+	if g.isCluster {
 		g.cluster()
 		return g.steps
 	}
@@ -128,6 +138,29 @@ func (g *generator) add(words ...string) Step {
 	return s
 }
 
+// edit appends a step that changes a node's table. In a cluster, each member gets that step.
+func (g *generator) edit(verb, node string, words ...string) (s Step) {
+	for _, other := range g.nodes {
+		if other == node || g.isCluster {
+			s = g.add(verb, other, strings.Join(words, " "))
+		}
+	}
+	return s
+}
+
+// addRoute adds a route that a later step may delete.
+func (g *generator) addRoute(node string, words ...string) {
+	g.routes = append(g.routes, g.edit("route", node, words...))
+}
+
+// strictness returns the option that makes the latest node strict, or "".
+func (g *generator) strictness() string {
+	if g.strictNodes>>len(g.nodes)&1 == 0 {
+		return ""
+	}
+	return "strict"
+}
+
 // name adds a name such as r3 to a list.
 func name(list *[]string, letter string) string {
 	*list = append(*list, fmt.Sprint(letter, len(*list)+1))
@@ -139,28 +172,15 @@ func (g *generator) setUp() {
 		g.addresses = append(g.addresses, oneOf(g, addresses...))
 	}
 	for range oneOf(g, 1, 1, 1, 2, 2, 3) {
-		g.add("node", name(&g.nodes, "n"), oneOf(g, "", "credit=4", "credit=16", "credit=16"), g.maybe("queue", "4", "20"),
-			g.when("memory", "memory=16", ""), g.maybe("frame", "512", "4096"), g.maybe("timeout", "2s", "10s"),
-			g.maybe("routeWait", "0s", "1s"), g.maybe("deadLetter", "DLQ"))
+		g.addNode()
 	}
 	for range oneOf(g, 1, 1, 2) {
 		g.add("broker", name(&g.brokers, "b"), g.appetite(), g.maybe("relay"), g.maybe("limit", "3"))
 	}
 	g.renewals(g.nodes...)
 	g.linkNodes()
-	for _, letters := range []struct{ feature, name string }{{"deadLetter", "DLQ"}, {"dead-letter", "DLQ2"}} {
-		if g.has(letters.feature) && g.IntN(2) == 0 {
-			g.add("receiver", name(&g.receivers, "r"), g.node(), letters.name, g.appetite())
-		} else if g.has(letters.feature) {
-			g.routes = append(g.routes, g.add("route", g.node(), letters.name, "amqp://"+oneOf(g, slices.Concat(g.brokers, g.nodes)...)+"/dead"))
-		}
-	}
-	for range oneOf(g, 0, 0, 1, 2, 4) {
-		g.route()
-	}
-	if g.has("match") && g.IntN(3) == 0 {
-		g.add("match", g.node(), "first")
-	}
+	g.setUpLetters()
+	g.setUpTable()
 	for range 1 + g.IntN(4) {
 		g.receiver()
 	}
@@ -173,6 +193,48 @@ func (g *generator) setUp() {
 	}
 }
 
+func (g *generator) addNode() {
+	g.add("node", name(&g.nodes, "n"), oneOf(g, "", "credit=4", "credit=16", "credit=16"), g.maybe("queue", "4", "20"),
+		g.when("memory", "memory=16", ""), g.maybe("frame", "512", "4096"), g.maybe("timeout", "2s", "10s"),
+		g.maybe("routeWait", "0s", "1s"), g.maybe("deadLetter", "DLQ"), g.strictness())
+}
+
+// setUpLetters gives the names of dead letters a receiver or a route.
+func (g *generator) setUpLetters() {
+	for _, letters := range []struct{ feature, name string }{{"deadLetter", "DLQ"}, {"dead-letter", "DLQ2"}} {
+		if g.has(letters.feature) && g.IntN(2) == 0 {
+			g.add("receiver", name(&g.receivers, "r"), g.node(), letters.name, g.appetite())
+		} else if g.has(letters.feature) {
+			g.addRoute(g.node(), letters.name, "amqp://"+oneOf(g, slices.Concat(g.brokers, g.dialledNodes())...)+"/dead")
+		}
+	}
+}
+
+func (g *generator) setUpTable() {
+	for range oneOf(g, 0, 0, 1, 2, 4) {
+		g.route()
+	}
+	if g.has("match") && g.IntN(3) == 0 {
+		g.edit("match", g.node(), "first")
+	}
+}
+
+// dialledNodes returns the nodes that a route may lead to. The manual forbids a route to a member's address.
+func (g *generator) dialledNodes() []string {
+	if g.isCluster {
+		return nil
+	}
+	return g.nodes
+}
+
+// onward returns an address at which a message is routed again: another node, or a name in a cluster.
+func (g *generator) onward() string {
+	if g.isCluster {
+		return "route:" + g.address()
+	}
+	return "amqp://" + g.node() + oneOf(g, "", "/"+g.address())
+}
+
 // linkNodes makes a chain of the nodes, or a ring.
 func (g *generator) linkNodes() {
 	for i, from := range g.nodes {
@@ -182,7 +244,7 @@ func (g *generator) linkNodes() {
 		hop := "amqp://" + g.nodes[(i+1)%len(g.nodes)]
 		for _, address := range g.addresses {
 			route := oneOf(g, address+" "+hop, address+" "+hop+"/"+address, "* "+hop, "* "+hop+"/$1")
-			g.routes = append(g.routes, g.add("route", from, route, g.maybe("fallback")))
+			g.addRoute(from, route, g.maybe("fallback"))
 		}
 	}
 }
@@ -222,7 +284,7 @@ func (g *generator) sender() {
 func (g *generator) route() {
 	pattern := oneOf(g, g.address(), g.address(), g.when("wildcards", oneOf(g, "*", "eu/%", "eu/*"), g.address()))
 	hop := "amqp://" + oneOf(g, g.brokers...)
-	address := oneOf(g, hop+"/q1", hop+"/q2", hop+"/$0", hop, "amqp://"+g.node()+oneOf(g, "", "/"+g.address()),
+	address := oneOf(g, hop+"/q1", hop+"/q2", hop+"/$0", hop, g.onward(),
 		g.when("null", "null", hop+"/q1"), g.when("aliases", oneOf(g, "route:"+g.address(), "topic:news"), hop+"/q2"))
 	if g.has("dynamic-host") && slices.Contains(g.addresses, "via/b1") && g.IntN(2) == 0 {
 		pattern = "via/%"
@@ -238,15 +300,16 @@ func (g *generator) route() {
 	if pick == "pick=any" {
 		pick += " " + oneOf(g, "", "balance=round-robin", "balance=weighted weight=3", "balance=hash", "balance=hash hash-key=colour")
 	}
-	g.routes = append(g.routes, g.add("route", g.node(), pattern, address, pick, g.maybe("order", "1", "2"),
+	g.addRoute(g.node(), pattern, address, pick, g.maybe("order", "1", "2"),
 		oneOf(g, g.maybe("selector", colours[:]...), g.maybe("when", colours[:]...)), oneOf(g, g.maybe("fallback"), g.maybe("optional"), ""),
 		g.maybe("timeout", "500ms", "3s"), g.maybe("retry", "0", "1", "3"), g.maybe("dead-letter", "DLQ2"),
-		oneOf(g, g.maybe("capabilities", "queue"), g.maybe("durability", "configuration"), g.maybe("note", "x"))))
+		oneOf(g, g.maybe("capabilities", "queue"), g.maybe("durability", "configuration"), g.maybe("note", "x")))
 }
 
 func (g *generator) unroute() {
 	if len(g.routes) > 0 {
-		g.add("unroute", strings.Join(oneOf(g, g.routes...)[1:4], " "))
+		r := oneOf(g, g.routes...)
+		g.edit("unroute", r[1], r[2], r[3])
 	}
 }
 
@@ -260,7 +323,7 @@ func (g *generator) source() {
 		g.maybe("prefetch", "1", "8"), g.maybe("detachWhenIdle"), oneOf(g, "", "declared"))
 	g.sources = append(g.sources, s)
 	if g.has("returns") && g.IntN(2) == 0 { // Messages enter the queue through a hop.
-		g.routes = append(g.routes, g.add("route", oneOf(g, node, g.node()), g.address(), "amqp://"+s[2]+"/"+s[3]))
+		g.addRoute(oneOf(g, node, g.node()), g.address(), "amqp://"+s[2]+"/"+s[3])
 	}
 	g.add("fill", s[2], s[3], g.messages(true))
 }
@@ -326,7 +389,7 @@ func (g *generator) outage() {
 	node, address := g.entrance()
 	hop := oneOf(g, g.brokers...)
 	sender := name(&g.senders, "s")
-	g.routes = append(g.routes, g.add("route", node, address, "amqp://"+hop+"/q1", g.maybe("pick", "any", "first")))
+	g.addRoute(node, address, "amqp://"+hop+"/q1", g.maybe("pick", "any", "first"))
 	g.add("sender", sender, node)
 	g.add("send", sender, "n=6 to="+address)
 	g.add("wait 1ms")
@@ -342,7 +405,7 @@ func (g *generator) failover() {
 	address := "to-" + sender
 	standby := "standby-" + sender
 	hop := func() string { return "amqp://" + oneOf(g, g.brokers...) + "/" + oneOf(g, "q1", "q2", "q3") }
-	route := func(words ...string) { g.routes = append(g.routes, g.add("route", node, strings.Join(words, " "))) }
+	route := func(words ...string) { g.addRoute(node, words...) }
 	pick := oneOf(g, "pick=first", "pick=any")
 	route(address, oneOf(g, "amqp://absent/q1", hop()), pick)
 	spare := hop()

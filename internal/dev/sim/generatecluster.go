@@ -12,7 +12,7 @@ func (g *generator) cluster() {
 	actions := []func(){g.send, g.send, g.sendEverywhere, g.trickle, g.partition}
 	for _, action := range []func(){
 		g.partition, g.block, g.amnesia, g.cutMembers, g.restartMember, g.restartMembers, g.replace, g.remove, g.jam,
-		g.memberReceiver, g.sender, g.source, g.pause, g.answer, g.detach,
+		g.memberReceiver, g.sender, g.source, g.pause, g.answer, g.detach, g.route, g.unroute, g.failover,
 	} {
 		if g.Float64() < g.share {
 			actions = append(actions, action)
@@ -28,21 +28,12 @@ func (g *generator) cluster() {
 
 func (g *generator) setUpCluster() {
 	for range 1 + g.IntN(2) {
-		g.addresses = append(g.addresses, oneOf(g, "orders", "jobs", "topic:news", "topic:news"))
+		g.addresses = append(g.addresses, oneOf(g, oneOf(g, addresses...), oneOf(g, addresses...), "topic:news"))
 	}
-	options := fmt.Sprint(oneOf(g, "forgetAfter=0s", "forgetAfter=4s", "forgetAfter=4s", ""), " ", oneOf(g, "", "credit=16"), " ",
-		g.maybe("timeout", "2s", "10s"), " ", g.maybe("routeWait", "0s", "1s"), " ", g.maybe("deadLetter", "DLQ"))
-	for range 3 {
-		g.add("member", name(&g.nodes, "n"), options)
-	}
+	g.addMembers()
 	g.add("broker", name(&g.brokers, "b"))
-	route := oneOf(g, "", "", "", "route:"+g.address(), "amqp://b1/q1", "amqp://b1/q1 fallback", "null fallback")
-	for pattern, i := oneOf(g, "orders", "jobs"), 0; route != "" && i < len(g.nodes); i++ {
-		g.add("route", g.nodes[i], pattern, route)
-	}
-	if g.has("deadLetter") {
-		g.add("receiver", name(&g.receivers, "r"), g.node(), "DLQ")
-	}
+	g.setUpLetters()
+	g.setUpTable()
 	for _, node := range g.nodes {
 		g.attach(node)
 		s := g.add("sender", name(&g.senders, "s"), node, oneOf(g, "", "target="+g.address()))
@@ -52,6 +43,14 @@ func (g *generator) setUpCluster() {
 		g.memberReceiver()
 	}
 	g.add("wait", oneOf(g, "1ms", "1100ms", "4s", "4s"))
+}
+
+func (g *generator) addMembers() {
+	options := fmt.Sprint(oneOf(g, "forgetAfter=0s", "forgetAfter=4s", "forgetAfter=4s", ""), " ", oneOf(g, "", "credit=16"), " ",
+		g.maybe("timeout", "2s", "10s"), " ", g.maybe("routeWait", "0s", "1s"), " ", g.maybe("deadLetter", "DLQ"))
+	for range 3 {
+		g.add("member", name(&g.nodes, "n"), options, g.strictness())
+	}
 }
 
 // maxClusterReceivers bounds the cost of the model, which tries each subset of the unreachable

@@ -18,7 +18,8 @@ type fate struct {
 	// done is set if, on some way, the copies that consumers have accepted justify the outcome
 	// accepted.
 	done    bool
-	void    bool // some way leads nowhere, which does not count beside a copy that was accepted
+	void    bool // some way leads nowhere, which a lenient fan-out skips beside an accepted copy
+	waived  bool // like void, and a strict fan-out skips it too: a loop, a topic, or a name whose routes decline
 	remote  bool // some way leads through another node
 	relayed bool // the message or its dead letter may wait at another node
 	inTurn  bool // some way shares a link with messages for its target, which may wait for a route
@@ -31,6 +32,10 @@ type fate struct {
 	mayMiss       bool // because no route accepts it
 	mayMissInPart bool // like mayMiss, while another copy has a route
 	mayDecline    bool // like mayMiss, because all matching routes decline it
+	mayBeHeld     bool // like mayMissInPart, in a fan-out that may be strict
+
+	// missing is the maximum number of routes without a receiver that hold the message at its first node.
+	missing int
 
 	discards     bool // some way leads a required copy to null, which accepts it
 	dropsLetters bool // some way leads a dead letter to null
@@ -51,8 +56,9 @@ const inAll = ""
 
 var (
 	nowhere  = fate{void: true, mayMiss: true, ends: 1}
-	looping  = fate{void: true, mayLoop: true, ends: 1}
+	looping  = fate{void: true, waived: true, mayLoop: true, ends: 1}
 	declined = fate{mayMiss: true, mayDecline: true, ends: 1}
+	filtered = fate{void: true, waived: true, mayMiss: true, mayDecline: true, ends: 1}
 )
 
 // or is the fate of a message that goes one way or the other.
@@ -60,6 +66,7 @@ func (a fate) or(b fate) fate {
 	either := a.join(b, larger)
 	either.done = a.done || b.done
 	either.void = a.void || b.void
+	either.waived = a.waived || b.waived
 	return either
 }
 
@@ -68,6 +75,7 @@ func (a fate) and(b fate) fate {
 	both := a.join(b, add)
 	both.done = (a.done && (b.done || b.void)) || (a.void && b.done)
 	both.void = a.void && b.void
+	both.waived = both.void && (a.waived || b.waived)
 	both.mayMissInPart = both.mayMissInPart || (a.mayMiss && len(b.copies) > 0) || (b.mayMiss && len(a.copies) > 0)
 	return both
 }
@@ -87,6 +95,7 @@ func (a fate) join(b fate, combine func(x, y int) int) fate {
 		mayDecline: a.mayDecline || b.mayDecline, dropsLetters: a.dropsLetters || b.dropsLetters,
 		copies: merge(a.copies, b.copies, combine), optional: merge(a.optional, b.optional, combine), paths: a.paths.with(b.paths),
 		ends: combine(a.ends, b.ends), discards: a.discards || b.discards,
+		mayBeHeld: a.mayBeHeld || b.mayBeHeld, missing: combine(a.missing, b.missing),
 	}
 }
 
@@ -136,6 +145,7 @@ type flight struct {
 	span
 	address, colour string // the message's to and its property
 	pulled          bool
+	isExempt        bool          // no fan-out is strict for the message
 	mayReturn       bool          // the message may have passed any node before it entered its queue
 	mayExpire       bool          // the source may have found the message expired before another try
 	routedBy        time.Duration // later changes at its first node do not affect it
@@ -170,6 +180,7 @@ func (h *history) fateIfRoutedBy(a *attempt, routedBy, until time.Duration) fate
 	f := flight{
 		history: h, span: span{a.message.attempts[0].from, until}, address: a.message.to, colour: a.message.colour,
 		pulled: a.pull != nil, mayReturn: a.message.forebears > 0, routedBy: routedBy, accepted: ",",
+		isExempt: a.isExemptFromStrictness(),
 	}
 	at := position{node: a.node, name: a.message.to, target: a.target}
 	if f.pulled {
@@ -343,6 +354,8 @@ func (f *flight) untaken(at position, name string, routes []*route) fate {
 		return fate{done: true, mayMiss: true}
 	case strings.HasPrefix(at.aliases, "topic:") && slices.ContainsFunc(routes, isRequired): // These are the topic's routes.
 		return fate{done: true, mayMiss: true}
+	case at.aliases != "" && slices.ContainsFunc(routes, isRequired): // The name's own routes do not want it.
+		return filtered
 	}
 	if slices.ContainsFunc(routes, isRequired) {
 		return declined
@@ -465,17 +478,12 @@ func (h *history) lifeOf(r *route) (added, removed span) {
 // follow is the fate of a message that some routes accept. Each group gets the message, on all of
 // its routes or on one.
 func (f *flight) follow(at position, name string, routes []*route) fate {
-	type group struct {
-		pattern, pick string
-		optional      bool
-	}
-	groups := map[group]fate{}
+	var branches []branch
 	fates := make([]fate, len(routes))
 	for i, r := range routes {
 		fates[i] = f.hop(at, name, r)
 	}
 	for i, r := range routes {
-		g := group{r.pattern, r.pick, r.optional}
 		one := fates[i]
 		for j, other := range fates { // A hop gets one copy, so the dead letter of another route to it serves both.
 			one.done = one.done || (!routes[j].optional && f.sharesLetter(one, other))
@@ -483,19 +491,9 @@ func (f *flight) follow(at position, name string, routes []*route) fate {
 		if r.optional {
 			one = one.aside()
 		}
-		if others, ok := groups[g]; !ok {
-			groups[g] = one
-		} else if r.pick == "all" {
-			groups[g] = others.and(one)
-		} else {
-			one.hasChoice = one.hasChoice || !r.optional
-			groups[g] = others.or(one)
-		}
+		branches = addToBranch(branches, r, one)
 	}
-	result := fate{void: true}
-	for _, one := range groups {
-		result = result.and(one)
-	}
+	result := f.fanOut(at, name, branches)
 	for _, r := range routes {
 		result = result.or(f.deadLetter(at, r.deadLetter))
 	}
@@ -556,7 +554,11 @@ func (f *flight) alias(at position, r *route, from, to string) fate {
 	if strings.Count(at.aliases, " ") > 8 || strings.Count(" "+at.aliases, " "+to+" ") > strings.Count(at.ledBack, " ") {
 		return looping
 	}
-	return f.lookUp(at, false, to)
+	result := f.lookUp(at, false, to)
+	if strings.HasPrefix(to, "topic:") {
+		result.waived = result.void
+	}
+	return result
 }
 
 // leadsBack reports whether a route leads to a name that its own pattern matches.
@@ -601,6 +603,8 @@ func (f *flight) dial(at position, name, host, target string) fate {
 	result := f.enter(next)
 	result.remote = true
 	result.relayed = true
+	result.void = result.waived // The next router's "no route" is a failed copy.
+	result.missing = 0
 	if target != "" && target != at.name && len(f.pulls) > 0 {
 		next.name = target
 		result.inTurn = result.inTurn || f.enter(next).mayFail()

@@ -39,6 +39,7 @@ func (w *world) checkAccepted(a *attempt) {
 		w.violate(acceptedIsTrue, "lost", m, "was accepted, but not by every required receiver")
 		return
 	}
+	w.checkMissingRoutes(a, f)
 	if isRoutedOnce {
 		w.checkFailedCopies(a, f)
 	}
@@ -79,16 +80,20 @@ func (w *world) checkFailedCopies(a *attempt, f fate) {
 	if f.remote || w.settings[a.node].isMember {
 		needed = min(needed, 1)
 	}
-	letters := 0
-	for _, x := range a.message.arrivals {
-		if x.isLetter() && x.answer == accept {
-			letters++
-		}
-	}
+	letters := a.message.countAcceptedLetters()
 	if letters < needed && !f.dropsLetters {
 		slices.Sort(failed)
 		w.violate(acceptedIsTrue, "failed copy", a.message, "was accepted with %d dead letters, but has failed at %v", letters, failed)
 	}
+}
+
+func (m *message) countAcceptedLetters() (n int) {
+	for _, x := range m.arrivals {
+		if x.isLetter() && x.answer == accept {
+			n++
+		}
+	}
+	return n
 }
 
 // hasFailedAt reports whether a required place has not accepted the message, and no other place can

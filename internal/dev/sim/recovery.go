@@ -102,7 +102,7 @@ func (w *world) isSafe(m message, a attempt) bool {
 			return false
 		}
 	}
-	return !f.mayFail() && !(f.inTurn && slices.ContainsFunc(w.pulls, (*pull).mayHaveMessages))
+	return (!f.mayFail() || f.onlySkipsRoutes()) && !(f.inTurn && slices.ContainsFunc(w.pulls, (*pull).mayHaveMessages))
 }
 
 // mayHaveMessages reports whether a source may have messages that it tries again and again.

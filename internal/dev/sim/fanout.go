@@ -1,0 +1,143 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+)
+
+// In a strict fan-out a required route fares as it would alone: adding another route never turns its
+// failure or its wait into accepted. A lenient fan-out skips a route to a name without a receiver.
+
+// branch is a part of a fan-out that gets its own copy: a route with pick=all, or a group that picks
+// one of its routes.
+type branch struct {
+	fate
+	routes []*route
+}
+
+// addToBranch adds a route and the fate of its copy to the branch of its group, or as a new branch.
+func addToBranch(branches []branch, r *route, one fate) []branch {
+	for i, b := range branches {
+		first := b.routes[0]
+		if r.pick != "all" && r.pick == first.pick && r.pattern == first.pattern && r.optional == first.optional {
+			one.hasChoice = one.hasChoice || !r.optional
+			branches[i] = branch{b.or(one), append(b.routes, r)}
+			return branches
+		}
+	}
+	return append(branches, branch{one, []*route{r}})
+}
+
+// isBinding reports whether a route is configured and required. Only such routes hold each other up, so a
+// name's own receivers work beside a route to a name that has none yet.
+func isBinding(r *route) bool { return r.receiver == "" && !r.optional }
+
+func (b branch) isBinding() bool {
+	return !slices.ContainsFunc(b.routes, func(r *route) bool { return !isBinding(r) })
+}
+
+// hasHop reports whether some way leads a required copy to a hop.
+func (a fate) hasHop() bool { return len(a.copies) > 0 || a.discards || a.relayed }
+
+// lacksReceiver reports whether every way ends at a name that needs a receiver and has none.
+func (a fate) lacksReceiver() bool { return a.void && !a.waived && !a.done && !a.hasHop() }
+
+// isExemptFromStrictness reports whether a message is pre-settled, a publish or a carrier's.
+func (a *attempt) isExemptFromStrictness() bool {
+	return a.message.settled || a.message.durable || (a.pull != nil && a.pull.source.Carry)
+}
+
+// isStrict reports whether the fan-out of a name is strict for the message. The model routes a
+// message only at the member where it has entered, so that member decides.
+func (f *flight) isStrict(at position, name string) bool {
+	if f.isExempt || at.isLetter {
+		return false
+	}
+	isBehindTopic := strings.Contains(at.aliases+name, "topic:") // Alone, a route without a receiver is accepted there.
+	return f.pulled || (f.settings[at.node].isStrict && !isBehindTopic)
+}
+
+// fanOut is the fate of a message that goes to all the branches of a name.
+func (f *flight) fanOut(at position, name string, branches []branch) fate {
+	isStrict := f.isStrict(at, name)
+	result := fate{void: true}
+	var binding []fate
+	configured := 0
+	for _, b := range branches {
+		if slices.ContainsFunc(b.routes, isBinding) {
+			configured++
+		}
+		if isStrict && b.isBinding() {
+			binding = append(binding, b.fate)
+		} else {
+			result = result.and(b.fate)
+		}
+	}
+	if len(binding) > 0 {
+		result = result.and(allOf(binding))
+	}
+	result.mayBeHeld = result.mayBeHeld || (isStrict && configured > 1 && result.mayMiss)
+	return result
+}
+
+// allOf is the fate of a message that needs each of some branches.
+func allOf(branches []fate) fate {
+	all := fate{void: true}
+	isServed := true
+	missing := 0
+	for _, b := range branches {
+		all = all.and(b)
+		isServed = isServed && (b.done || b.waived)
+		if b.lacksReceiver() {
+			missing++
+		}
+	}
+	all.done = all.done && isServed
+	all.waived = all.waived && isServed
+	if all.hasHop() {
+		all.missing += missing
+	}
+	return all
+}
+
+// onlySkipsRoutes reports whether the routes without a receiver cannot fail the message, because each
+// is skipped beside a route that has one. Such messages must flow, or a queue would stop for nothing.
+func (a fate) onlySkipsRoutes() bool {
+	return !a.void && !a.mayBeHeld && !a.mayLoop && !a.mayDecline && !a.relayed
+}
+
+// isHeld reports whether a strict fan-out has lacked a receiver throughout the flight.
+func (a fate) isHeld() bool { return a.missing > 0 && !a.changed && !a.hasChoice && !a.mayLoop }
+
+// hasLetters reports whether each route without a receiver has its dead letter. A source's message
+// waits instead, unless it has expired or the selectors have declined it.
+func (m *message) hasLetters(f fate) bool {
+	isWhole := m.expires() || f.mayDecline // One letter may then stand for the whole message.
+	switch {
+	case isWhole:
+		return f.dropsLetters || m.countAcceptedLetters() > 0
+	case m.isPulled():
+		return false
+	}
+	return f.dropsLetters || m.countAcceptedLetters() >= f.missing
+}
+
+// checkHeld checks that no required route gets a message while another one lacks its receiver.
+func (w *world) checkHeld(x *arrival) {
+	m := x.message
+	if len(m.attempts) > 1 { // The attempts may have met different tables.
+		return
+	}
+	f := w.fateUntil(m, x.from)
+	if f.isHeld() && f.requires(x.place) && !m.hasLetters(f) {
+		w.violate(everyMatchCounts, "not held", m, "arrived at %s, although %d other routes had no receiver", x.place, f.missing)
+	}
+}
+
+// checkMissingRoutes checks that an accepted message has a dead letter for each route without a receiver.
+func (w *world) checkMissingRoutes(a *attempt, f fate) {
+	if m := a.message; f.isHeld() && !m.hasLetters(f) {
+		w.violate(everyMatchCounts, "dead letters", m, "was accepted with %d dead letters, although %d routes had no receiver",
+			m.countAcceptedLetters(), f.missing)
+	}
+}
