@@ -55,6 +55,7 @@ type loanKey struct {
 // passwordCheck is one login with a random password.
 type passwordCheck struct {
 	began      time.Time
+	knownSince time.Time     // when the check that got this answer began: see keepAnswer
 	isRepeated bool          // a later check will replace this one; Router.mu guards it
 	done       chan struct{} // closed when the following fields are set
 
@@ -130,7 +131,7 @@ func (r *Router) passwordCheckFor(key loanKey, d *dialling, o amqp.DialOptions) 
 	defer r.mu.Unlock()
 	check := r.passwordChecks[key]
 	switch {
-	case check == nil || !check.began.After(lostAt) || (isClosed(check.done) && isPast(check.expires)):
+	case check == nil || !check.knownSince.After(lostAt) || (isClosed(check.done) && isPast(check.expires)):
 		maps.DeleteFunc(r.passwordChecks, func(k loanKey, _ *passwordCheck) bool { return isClosed(k.outdated) })
 		check = newPasswordCheck()
 		r.passwordChecks[key] = check
@@ -140,6 +141,9 @@ func (r *Router) passwordCheckFor(key loanKey, d *dialling, o amqp.DialOptions) 
 		go func() {
 			next := newPasswordCheck()
 			next.run(r.stopped, d.checkOptions(o), d.timeout())
+			if e, ok := errors.AsType[net.Error](next.doubt); ok && e.Timeout() {
+				next.keepAnswer(check)
+			}
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			if r.passwordChecks[key] == check {
@@ -161,7 +165,16 @@ func (d *dialling) checkOptions(o amqp.DialOptions) amqp.DialOptions {
 }
 
 func newPasswordCheck() *passwordCheck {
-	return &passwordCheck{began: time.Now(), done: make(chan struct{})}
+	at := time.Now()
+	return &passwordCheck{began: at, knownSince: at, done: make(chan struct{})}
+}
+
+// keepAnswer renews an earlier answer, for a repeated check that has timed out. A broker may ask a slow
+// LDAP server about the random user, although its real users do not need that server.
+func (c *passwordCheck) keepAnswer(earlier *passwordCheck) {
+	c.doubt = earlier.doubt
+	c.knownSince = earlier.knownSince
+	c.expires = time.Now().Add(2 * recheckAfter)
 }
 
 // run tries the login. Only the SASL outcome "auth" proves that passwords are checked.

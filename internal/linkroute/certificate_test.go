@@ -126,11 +126,12 @@ func (b *certBroker) judge(c amqp.Credentials, hasCertificate bool) error {
 	b.logins = append(b.logins, login)
 	isTaken := c == c.WithLogin(c.User, "s3cret") || (b.trustsCerts && hasCertificate)
 	refusal := b.refusal
+	delay := b.delay
 	b.mu.Unlock()
 	if isTaken {
 		return nil
 	}
-	time.Sleep(b.delay)
+	time.Sleep(delay)
 	if refusal != nil {
 		return refusal
 	}
@@ -324,6 +325,45 @@ func TestAChangedBrokerIsNoticed(t *testing.T) {
 				pass(time.Millisecond)
 				w.gets(wire.SASLAuth, "PLAIN", guessedPlain)
 				w.saw(b, checkWithCert)
+			}, b)
+		})
+	}
+}
+
+func TestSilenceKeepsOnlyAnAnswerThatStillHolds(t *testing.T) {
+	for name, event := range map[string]func(*certWorld, *certBroker){
+		"a start":  nil,
+		"a reload": func(w *certWorld, _ *certBroker) { w.reload() },
+		"changed files": func(w *certWorld, _ *certBroker) {
+			w.hop.TLS = &tls.Config{RootCAs: w.ca.Pool, Certificates: []tls.Certificate{w.ca.Pair(w, "router")}}
+			w.reload()
+		},
+		"a lost broker": func(w *certWorld, b *certBroker) {
+			b.listener.Close(w.Context())
+			w.serve(b, b.address())
+		},
+		"an expired answer": func(*certWorld, *certBroker) { pass(20 * time.Minute) },
+	} {
+		t.Run("not after "+name, func(t *testing.T) {
+			const silence = 8 * time.Second
+			b := &certBroker{}
+			certScene(t, func(w *certWorld) {
+				if event != nil {
+					w.gets(wire.SASLOK, "PLAIN", alicePlain)
+				}
+				b.change(func() { b.delay = silence })
+				if event != nil {
+					for range 2 { // The first answer would have expired by the end.
+						pass(10 * time.Minute)
+						w.gets(wire.SASLOK, "PLAIN", alicePlain)
+						pass(silence)
+						w.gets(wire.SASLOK, "PLAIN", alicePlain)
+					}
+					event(w, b)
+					pass(time.Millisecond)
+				}
+				w.gets(wire.SASLAuth, "PLAIN", alicePlain)
+				pass(silence)
 			}, b)
 		})
 	}
