@@ -19,6 +19,7 @@ var releaseCommits = map[string]string{
 	"0.6.0": "039e2a5d",
 	"0.7.0": "34e0306e",
 	"0.8.0": "4c935acc",
+	"0.9.0": "6093405f",
 }
 
 // This test needs the built program. The other tests of the releases are in internal/dev/archtest/compat.

@@ -29,9 +29,10 @@ const (
 	seventh release = "0.6.0"
 	eighth  release = "0.7.0"
 	ninth   release = "0.8.0"
+	tenth   release = "0.9.0"
 )
 
-var releases = []release{first, second, third, fourth, fifth, sixth, seventh, eighth, ninth}
+var releases = []release{first, second, third, fourth, fifth, sixth, seventh, eighth, ninth, tenth}
 
 // stored returns the path of something that the release stored.
 func (r release) stored(name string) string {
