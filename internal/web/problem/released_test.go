@@ -1,0 +1,11 @@
+package problem
+
+import (
+	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/recorded"
+)
+
+func TestReleasedMembersAreUnderstood(t *testing.T) {
+	recorded.CheckSubject(t, subjectProblems, new(Finder).answerMember)
+}
