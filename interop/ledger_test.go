@@ -34,7 +34,8 @@ func playLedgers(t *testing.T, first uint64, span time.Duration) {
 		return
 	}
 	began := time.Now()
-	for seed := first; time.Since(began) < span; seed++ {
+	// Two seeds are the least, so that a busy machine too plays one router and three.
+	for seed := first; seed < first+2 || time.Since(began) < span; seed++ {
 		play(seed)
 	}
 }
