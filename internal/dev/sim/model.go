@@ -316,7 +316,7 @@ func (f *flight) byMatchMode(node, name string, taking []*route) (sets [][]*rout
 		sets = append(sets, taking)
 	}
 	for _, first := range taking {
-		isBefore := func(r *route) bool { return !r.optional && f.precedes(r, first) }
+		isBefore := func(r *route) bool { return !r.optional && f.precedes(node, r, first) }
 		if mayBeFirst && !first.optional && !slices.ContainsFunc(taking, isBefore) {
 			isHidden := func(r *route) bool { return !r.optional && r.pattern != first.pattern }
 			sets = append(sets, slices.DeleteFunc(slices.Clone(taking), isHidden))
@@ -325,13 +325,19 @@ func (f *flight) byMatchMode(node, name string, taking []*route) (sets [][]*rout
 	return sets
 }
 
-// precedes reports whether a is surely before b in their table: by its order, or else by when it was added.
-func (h *history) precedes(a, b *route) bool {
+// precedes reports whether a is surely before b in a node's table: by its order, or else by when it was added.
+func (h *history) precedes(node string, a, b *route) bool {
 	switch {
 	case a.order != b.order:
 		return a.order < b.order
 	case a.receiver == "" && b.receiver == "":
 		return slices.Index(h.routes, a) < slices.Index(h.routes, b)
+	case a.node != node: // A member adds the route when it learns of the receiver, and again after a separation.
+		return a.added.to+knownAfter < b.added.from && !h.mayLackRoutes(node, span{a.added.from, never})
+	case b.node != node: // One route stands for all such receivers of that member, so it may be older than b.
+		return !slices.ContainsFunc(h.routes, func(r *route) bool {
+			return r.receiver != "" && r.node == b.node && r.pattern == b.pattern && r.added.from <= a.added.to
+		})
 	}
 	return a.added.to < b.added.from
 }
