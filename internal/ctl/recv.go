@@ -22,6 +22,9 @@ const recvCredit = 100
 // tapCapability asks the router for an optional route. Its answer has a link property of that name.
 const tapCapability = "fingerpost:tap"
 
+// queueCapability asks to be a competing consumer.
+const queueCapability = "queue"
+
 // warningProperty is the link property in which the router tells a tap what it will not see.
 const warningProperty = "fingerpost:warning"
 
@@ -29,6 +32,7 @@ type recvOptions struct {
 	address  string
 	pattern  bool // address is a pattern
 	tap      bool
+	share    bool
 	selector string
 	count    int // 0 means until stopped
 	timeout  time.Duration
@@ -54,6 +58,12 @@ func recvCommand(r *run) *cobra.Command {
 			if o.tap && listens(o.address) {
 				return usage("--tap is for names at a router: %s listens here; give its route the column optional instead", o.address)
 			}
+			if o.share && o.tap {
+				return usage("--share takes messages from other consumers, and --tap only watches: leave out one of them")
+			}
+			if o.share && listens(o.address) {
+				return usage("--share is for names at a router: %s listens here; give its route the column pick=any instead", o.address)
+			}
 			if o.selector != "" && listens(o.address) {
 				return usage("--selector is for names at a router: %s listens here; give its route the column selector instead", o.address)
 			}
@@ -68,6 +78,7 @@ func recvCommand(r *run) *cobra.Command {
 	}
 	c.Flags().BoolVar(&o.pattern, "pattern", false, "treat ADDRESS as a pattern")
 	c.Flags().BoolVar(&o.tap, "tap", false, "only watch: do not count as a receiver")
+	c.Flags().BoolVar(&o.share, "share", false, "be a competing consumer: each message goes to only one of them")
 	c.Flags().StringVar(&o.selector, "selector", "", "receive only the messages that match the JMS `SELECTOR`, such as \"amount > 1000\"")
 	c.Flags().IntVar(&o.count, "count", 1, "stop after this many `messages`; 0 is until --timeout or Ctrl-C")
 	c.Flags().DurationVar(&o.timeout, "timeout", 0, "give up after this total `time`; 0 is never")
@@ -94,6 +105,9 @@ func (r *run) recv(ctx context.Context, o recvOptions) error {
 	}
 	if o.tap {
 		options.SourceCapabilities = append(options.SourceCapabilities, tapCapability)
+	}
+	if o.share {
+		options.SourceCapabilities = append(options.SourceCapabilities, queueCapability)
 	}
 	if o.selector != "" {
 		options.Filters = []amqp.LinkFilter{amqp.NewSelectorFilter(o.selector)}
