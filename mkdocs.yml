@@ -53,6 +53,7 @@ nav:
       - concepts/cluster.md
   - "Guides: brokers and traffic":
       - guides/recipes.md
+      - guides/work-queues.md
       - guides/rolling-out.md
       - guides/queues.md
       - guides/fronting-a-broker.md

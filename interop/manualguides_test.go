@@ -28,6 +28,7 @@ var guides = []struct {
 	}},
 	{page: "recipes.md", until: scaleToZero, want: []string{"renamed", "hello", "to the second hop", "saved"},
 		times: map[string]int{"sharded": 1, "sticky": 1, "sampled": 22, "audited": 2, "for Acme": 1, "for Globex": 1}},
+	{page: workQueuesGuide, until: keepJobs, times: map[string]int{"resize": 4}},
 	{page: "security.md", until: "## Tokens"},
 	{page: "three-routers.md", until: "## A secured member", want: []string{"hello"}},
 	{page: "operating.md", until: "## Traces"},
