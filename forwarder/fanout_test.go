@@ -261,6 +261,25 @@ func TestASourcesRetryReachesAWorkerThatJoinsTheAuditsMember(t *testing.T) {
 	})
 }
 
+func TestAMemberReturnsASharedCopyOnlyIfALegHasNoReceiverLeft(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		c, _ := startLatePair(t, 100*time.Millisecond)
+		c[1].mergeLines(jobsAndAudit)
+		audit, steady, leaving := c[0].accepting("audit"), c[0].accepting("jobs"), c[0].recv("jobs", selecting("n IS NULL"))
+		s := c[1].send("")
+		pass(time.Second)
+		leaving.close()
+		s.mustSend(body("WORK", 1), "accepted")
+		steady.message(0)
+		pass(time.Second)
+		steady.close()
+		s.mustSend(body("WORK", 1), "released")
+		if n := audit.arrived(); n != 1 {
+			t.Errorf("%d audited", n)
+		}
+	})
+}
+
 // wantMissed checks the reason of the only warning about a fan-out. An empty text wants no warning.
 func (r *router) wantMissed(text string) {
 	r.t.Helper()
@@ -310,12 +329,15 @@ func TestAnAliasBesideOwnReceiversGetsNoWarning(t *testing.T) {
 
 func TestWorkersBesideACopyingRouteGetWarnings(t *testing.T) {
 	for route, want := range map[string]string{
-		"in.eu --> route:in.audit":            "no worker got 2 accepted messages",
-		"in.* --> route:in.audit":             "no worker got 2 accepted messages",
-		"glob:in.{eu,us} --> route:in.audit":  "no worker got 2 accepted messages",
-		"in.* --> route:in.audit ; optional":  "",
-		"in.eu --> route:in.audit ; fallback": "",
-		"in.eu --> route:in.audit ; pick=any": "",
+		"in.eu --> route:in.audit":                            "no worker got 2 accepted messages",
+		"in.* --> route:in.audit":                             "no worker got 2 accepted messages",
+		"glob:in.{eu,us} --> route:in.audit":                  "no worker got 2 accepted messages",
+		"in.eu --> topic:seen":                                "no worker got 2 accepted messages",
+		`in.eu --> null ; when="Property(\"to\", \"in.eu\")"`: "no worker got 2 accepted messages",
+		"*.eu --> null\nin.eu --> route:queue://in.eu":        "no worker got 2 accepted messages",
+		"in.* --> route:in.audit ; optional":                  "",
+		"in.eu --> route:in.audit ; fallback":                 "",
+		"in.eu --> route:in.audit ; pick=any":                 "",
 	} {
 		runSimulated(t, route, func(t *testing.T) {
 			r := startFanOut(t, true, route)

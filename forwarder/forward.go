@@ -155,6 +155,7 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 		d.reject(cause.Unroutable, p.problem.condition, p.problem.text)
 	case p.isDiscarded():
 		c.countDiscarded(l, d, p)
+		d.plan = p // See routeObserver.noteAccepted.
 		d.accept()
 	default:
 		return c.copyToHops(l, d, p, b)

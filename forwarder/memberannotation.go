@@ -34,8 +34,8 @@ const flagPulled = 2
 // flag, that annotation was written by a client or is left from an earlier trip through the mesh.
 const flagMeshID = 4
 
-// flagNeedsAll is the sender flag of a copy that must come back unsent if one of its required interests
-// has gone: see Copy.needsAllInterests. Releases up to 0.9.0 ignore it.
+// flagNeedsAll is the sender flag of a copy that must come back unsent if all interests of one of its legs
+// have gone: see Copy.needsAllLegs. Releases up to 0.9.0 ignore it.
 const flagNeedsAll = 8
 
 // flagNextID is the sender flag that puts a varint before the entries: the id of the sender's next interest
@@ -62,6 +62,10 @@ type receiversEntry struct {
 	retry     int
 
 	hasNodesTimeout bool // see planTarget
+
+	// leg is the same for the interests that serve one leg of a fan-out, or 0 if none needs this
+	// interest. It is encoded above the flags, where releases up to 0.9.0 ignore it.
+	leg uint64
 }
 
 // These are the flags of an entry.
@@ -71,10 +75,12 @@ const (
 	entryHasNodesTimeout
 )
 
+const entryFlagBits = 4
+
 func (e receiversEntry) append(dst []byte) []byte {
 	flags := bit(e.optional)*entryOptional | bit(e.hasRivals)*entryHasRivals | bit(e.hasNodesTimeout)*entryHasNodesTimeout
 	dst = binary.AppendUvarint(dst, e.id)
-	dst = binary.AppendUvarint(dst, uint64(flags))
+	dst = binary.AppendUvarint(dst, uint64(flags)|e.leg<<entryFlagBits)
 	dst = binary.AppendUvarint(dst, uint64((e.timeout + time.Millisecond - 1).Milliseconds()))
 	return binary.AppendUvarint(dst, uint64(e.retry+1))
 }
@@ -99,6 +105,7 @@ func parseReceivers(b []byte) (entries []receiversEntry, ok bool) {
 			optional:        v[1]&entryOptional != 0,
 			hasRivals:       v[1]&entryHasRivals != 0,
 			hasNodesTimeout: v[1]&entryHasNodesTimeout != 0,
+			leg:             v[1] >> entryFlagBits,
 			timeout:         time.Duration(min(v[2], maxEntryValue)) * time.Millisecond,
 			retry:           int(min(v[3], maxEntryValue)) - 1,
 		})
@@ -112,7 +119,7 @@ func (q *sendQueue) appendForMember(dst []byte, cp *Copy, at int64) []byte {
 	m := &cp.delivery.Message
 	entries := cp.plannedTarget().member.encoded
 	flags := cp.delivery.senderFlags(at)
-	if cp.needsAllInterests() {
+	if cp.needsAllLegs() {
 		flags |= flagNeedsAll
 	}
 	nextID := make([]byte, 0, binary.MaxVarintLen64)

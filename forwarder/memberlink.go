@@ -48,7 +48,7 @@ func (l *inboundLink) routeFromMember(d *delivery, b *batch) bool {
 	switch {
 	case p == nil:
 		d.reject(cause.Refused, wire.CondDecodeError, "the annotation "+receiversKey+" is malformed")
-	case !p.isFound(), p.lacksInterest && flags&flagNeedsAll != 0:
+	case !p.isFound(), p.lacksLeg && flags&flagNeedsAll != 0:
 		d.fail(cause.NoReceiver, nil)
 	case !c.node.cluster.awaitsDetach(p):
 		return c.dispatch(l, d, p, b)

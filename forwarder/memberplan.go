@@ -58,10 +58,10 @@ func (ps *planSet) makeMemberPlan(l *inboundLink, entries []receiversEntry) *mem
 	ps.node.stats.count.plans.Add(1)
 	p := &memberPlan{plan: &plan{isMembers: true}}
 	b := planner{node: ps.node, plan: p.plan, from: l, all: map[Outlet]*planTarget{}}
+	isServed := map[uint64]bool{} // by leg
 	for _, e := range entries {
 		in, version, receivers := ps.node.cluster.local.find(e.id)
 		if in == nil {
-			p.lacksInterest = p.lacksInterest || !e.optional
 			continue
 		}
 		p.interests = append(p.interests, in)
@@ -77,9 +77,10 @@ func (ps *planSet) makeMemberPlan(l *inboundLink, entries []receiversEntry) *mem
 		outer := planTarget{optional: e.optional, timeout: e.timeout, hasNodesTimeout: e.hasNodesTimeout, retry: e.retry}
 		roots, found := b.groups([]routetable.Group{g}, &p.lookup, outer, 1)
 		p.roots = append(p.roots, roots...)
-		p.lacksInterest = p.lacksInterest || (found.kind == reachesNothing && !e.optional)
+		isServed[e.leg] = isServed[e.leg] || found.kind == reachesHop
 		p.hasRivals = p.hasRivals || e.hasRivals
 	}
+	p.lacksLeg = slices.ContainsFunc(entries, func(e receiversEntry) bool { return e.leg != 0 && !isServed[e.leg] })
 	for i := range p.groups {
 		if g := &p.groups[i]; g.rule.ByLoad() {
 			g.sharing = newSharing(g.targets)

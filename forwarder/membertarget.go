@@ -30,7 +30,8 @@ type memberTarget struct {
 	entries map[*remoteInterest]receiversEntry
 	encoded []byte // the entries, encoded
 
-	servesLeg bool // a leg of a fan-out may have no other receivers than these: see plannerfanout.go
+	names     map[*remoteInterest]nameCounts // the routes to names that have led to each interest
+	servesLeg bool                           // a leg of a fan-out may have no other receivers than these: see plannerfanout.go
 }
 
 // memberTarget makes t lead to a remote interest, and reports whether its member is still connected.
@@ -51,6 +52,7 @@ func (b *planner) memberTarget(t *planTarget, in *remoteInterest, r *routetable.
 	t.queue = q
 	t.isShard = true
 	t.member = &memberTarget{first: in, entries: map[*remoteInterest]receiversEntry{in: e}}
+	t.member.names = map[*remoteInterest]nameCounts{in: t.names}
 	b.plan.hops.member = true
 	// A route of another origin outlives the remote receiver.
 	b.plan.deps.volatile = b.plan.deps.volatile || !strings.HasPrefix(r.Origin, routetable.OriginMember)
@@ -71,6 +73,7 @@ func (t *planTarget) join(other *planTarget) {
 		}
 	}
 	t.member.entries[in] = e
+	t.member.names[in] = t.member.names[in].with(other.names...)
 	t.timeout = max(t.timeout, other.timeout)
 }
 
@@ -80,7 +83,6 @@ func (b *planner) concludeMembers() {
 		if t.member == nil {
 			continue
 		}
-		t.member.servesLeg = b.hasAliasInFanOut || (b.hasFanOut && len(t.names) > 0)
 		if t.inPickOneGroup {
 			b.shareCopy(t)
 		}
@@ -93,9 +95,35 @@ func (b *planner) concludeMembers() {
 	}
 	for _, t := range b.plan.targets {
 		if t.member != nil {
+			b.numberLegs(t.member)
 			t.member.encode()
 		}
 	}
+}
+
+// numberLegs gives one number to the required interests that the same routes of a fan-out have led to. The
+// address's own receivers form a leg only together with an alias.
+func (b *planner) numberLegs(t *memberTarget) {
+	if !b.hasFanOut {
+		return
+	}
+	var legs []nameCounts
+	byID := func(x, y *remoteInterest) int { return cmp.Compare(x.id, y.id) }
+	for _, in := range slices.SortedFunc(maps.Keys(t.entries), byID) {
+		e := t.entries[in]
+		names := t.names[in]
+		if e.optional || (len(names) == 0 && !b.hasAliasInFanOut) {
+			continue
+		}
+		at := slices.IndexFunc(legs, func(leg nameCounts) bool { return slices.Equal(leg, names) })
+		if at < 0 {
+			at = len(legs)
+			legs = append(legs, names)
+		}
+		e.leg = uint64(at + 1)
+		t.entries[in] = e
+	}
+	t.servesLeg = len(legs) > 0
 }
 
 // shareCopy makes a target that a group may pick use its member's shared copy, if that names the same
@@ -109,6 +137,7 @@ func (b *planner) shareCopy(t *planTarget) {
 	if e, ok := shared.member.entries[in]; ok {
 		e.optional = e.optional && t.optional
 		shared.member.entries[in] = e
+		shared.member.names[in] = shared.member.names[in].with(t.names...)
 		t.outlet = shared.outlet
 	}
 }
@@ -197,10 +226,10 @@ func (d *delivery) handleMemberOutcome(c *Copy) {
 	}
 }
 
-// needsAllInterests reports whether a copy for a member must fail if one of its interests has gone.
+// needsAllLegs reports whether a copy for a member must fail if all interests of a leg have gone.
 // Otherwise the other legs of a fan-out would accept a message that one router would have held, given to a
 // fallback, or counted as skipped. Any holder of the copy may call it.
-func (c *Copy) needsAllInterests() bool {
+func (c *Copy) needsAllLegs() bool {
 	d := c.delivery
 	isSentAgain := !d.Settled && d.link != nil && d.link.kind != inletLink && !d.extras().letter.isLetter
 	return c.plannedTarget().member.servesLeg && isSentAgain
@@ -211,7 +240,7 @@ func (c *Copy) needsAllInterests() bool {
 func (d *delivery) canDoWithout(c *Copy) bool {
 	for i := range d.copies {
 		other := &d.copies[i]
-		if other != c && other.counts() && (!c.needsAllInterests() || other.plannedTarget().standsFor(c.plannedTarget())) {
+		if other != c && other.counts() && (!c.needsAllLegs() || other.plannedTarget().standsFor(c.plannedTarget())) {
 			return true
 		}
 	}

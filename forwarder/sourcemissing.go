@@ -88,10 +88,13 @@ func (s *source) waitingFor() string {
 	if i := slices.IndexFunc(s.held(), func(h heldMessage) bool { return h.why == heldForReceiver }); i >= 0 {
 		d := s.held()[i].delivery
 		name := s.link.addressOf(d)
-		declined := s.node.plans.find(s.link, &d.Message).declined
+		p := s.node.plans.find(s.link, &d.Message)
+		declined := p.declined
 		if awaited := d.extras().fanOut.awaited(); len(awaited) > 0 {
 			name = label(masked(awaited[0].hop.LookupName()))
 			declined = awaited[0].declined
+		} else if p.problem.unmatchedName != "" {
+			name = label(masked(p.problem.unmatchedName))
 		}
 		if declined != 0 {
 			return "a receiver of " + strconv.Quote(name) + " whose selector takes the held messages"

@@ -23,10 +23,10 @@ func (c *conn) decline(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 	}
 	c.countLookup(p)
 	c.countDeclined(l, d)
+	d.plan = p // A source that pauses for this message reads the plan to report why, and so does noteAccepted.
 	if why, state := d.declinedOutcome(p); why == cause.Accepted {
 		d.accept()
 	} else {
-		d.plan = p // A source that pauses for this message reads the plan to report why.
 		d.fail(why, state)
 	}
 	return false

@@ -71,3 +71,16 @@ func TestMembersOutsideTheMajorityOfASettingAreWarned(t *testing.T) {
 		}
 	}
 }
+
+func TestAMemberThatReportsNoFanOutIsLenient(t *testing.T) {
+	strict := &Routing{Settings: map[string][]byte{SettingFanOut: []byte("strict")}}
+	reports := make([]Report, 3)
+	for i, routing := range []*Routing{strict, strict, {}} {
+		reports[i].Name = fmt.Sprint("m", i)
+		reports[i].Routing = routing
+	}
+	warnOfSettings(reports)
+	if reports[0].Warning != "" || !strings.Contains(reports[2].Warning, "fanOut differs from that of m0, m1") {
+		t.Errorf("got %+v", reports)
+	}
+}

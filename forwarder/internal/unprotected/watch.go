@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -179,27 +178,4 @@ func (w *Watch) namesUnder(routes []*routetable.Route) (names []string) {
 		}
 	}
 	return names
-}
-
-// copyingRoutes returns the configured, required routes that get a name's messages beside its competing
-// consumers. There are none if the name has an alias, which holds the consumers' place in a fan-out.
-func copyingRoutes(table *routetable.Snapshot, name string) (routes []*routetable.Route) {
-	own, _ := routetable.QuotePattern(name)
-	for _, g := range table.LookupUncached(nil, name, nil) {
-		competes := g.Pattern == own && g.Pick == routetable.PickAny
-		isOutranked := g.Pattern != own && table.Match() == routetable.MatchFirst
-		if competes || isOutranked || g.Fallback {
-			continue
-		}
-		for _, m := range g.Matches {
-			switch r := m.Route; {
-			case m.Hop == nil, r.Optional, r.Mode != routetable.ModeMessage, !routetable.Configured(r.Origin):
-			case pick.IsAlias(name, m.Hop):
-				return nil
-			default:
-				routes = append(routes, r)
-			}
-		}
-	}
-	return routes
 }

@@ -38,3 +38,12 @@ func TestOneCauseMakesOneProblem(t *testing.T) {
 		}
 	}
 }
+
+func TestARouteThatIsSkippedAndDownIsOneProblem(t *testing.T) {
+	down := []admin.Problem{{Name: "a", State: admin.StateDown, Reason: "it is down"}, {Name: "b", State: admin.StateDown}}
+	missed := []admin.Problem{{Name: "a", State: admin.StateSkipped, Reason: "it has missed 3"}}
+	want := []admin.Problem{{Name: "a", State: admin.StateDown, Reason: "it has missed 3"}, down[1]}
+	if got := foldMissed(down, missed); !slices.Equal(got, want) {
+		t.Errorf("got %+v", got)
+	}
+}

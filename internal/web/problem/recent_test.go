@@ -29,6 +29,7 @@ func TestFailuresAndDropsAreProblemsIfTheyLast(t *testing.T) {
 		"a burst":       {nil, counters{"rejected": 99, "droppedBusy": 99}, 0},
 		"a past burst":  {counters{"rejected": 9, "droppedBusy": 9}, counters{"rejected": 9, "droppedBusy": 9}, 0},
 		"a small share": {counters{"rejected": 1, "accepted": 50}, counters{"rejected": 2, "accepted": 100}, 0},
+		"moved copies":  {counters{"released": 5, "handedBack": 5}, counters{"released": 9, "handedBack": 10}, 0},
 		"both go on":    {counters{"released": 1, "droppedGone": 1}, counters{"released": 2, "droppedGone": 2}, 2},
 	} {
 		var r Recent

@@ -1,0 +1,58 @@
+package unprotected
+
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// maxOwnRoutes bounds the routes of a name that are searched for selectors.
+const maxOwnRoutes = 1000
+
+// copyingRoutes returns the configured, required routes that get a name's messages beside its competing
+// consumers. Of the routes with a selector or a condition, it finds those whose pattern is the name itself.
+func copyingRoutes(table *routetable.Snapshot, name string) (routes []*routetable.Route) {
+	own, _ := routetable.QuotePattern(name)
+	copies := func(r *routetable.Route) bool {
+		competes := r.Pattern == own && r.Pick == routetable.PickAny
+		isOutranked := r.Pattern != own && table.Match() == routetable.MatchFirst
+		return isRequired(r) && routetable.Configured(r.Origin) && !competes && !isOutranked
+	}
+	for _, g := range table.LookupUncached(nil, name, nil) {
+		for _, m := range g.Matches {
+			switch {
+			case m.Hop == nil || !copies(m.Route):
+			case !pick.IsAlias(name, m.Hop):
+				routes = append(routes, m.Route)
+			case protects(table, m):
+				return nil
+			}
+		}
+	}
+	ownRoutes, _ := table.RowsOf(own, maxOwnRoutes)
+	for _, r := range ownRoutes {
+		if copies(r) && (r.Selector != "" || r.When != "") {
+			routes = append(routes, r)
+		}
+	}
+	return routes
+}
+
+func isRequired(r *routetable.Route) bool {
+	return !r.Optional && !r.Fallback && r.Mode == routetable.ModeMessage
+}
+
+// protects reports whether an alias holds the place of absent consumers in a fan-out. It does not if
+// only configured routes, such as a wildcard, take the other spelling of the name.
+func protects(table *routetable.Snapshot, alias routetable.Match) bool {
+	var routes []*routetable.Route
+	for _, g := range table.Behind(alias.Route, alias.Hop.LookupName()).Inner(nil, alias.Hop, nil) {
+		for _, m := range g.Matches {
+			if isRequired(m.Route) {
+				routes = append(routes, m.Route)
+			}
+		}
+	}
+	return len(routes) == 0 || slices.ContainsFunc(routes, func(r *routetable.Route) bool { return !routetable.Configured(r.Origin) })
+}
