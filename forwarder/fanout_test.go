@@ -104,6 +104,11 @@ func TestAMessageWaitsOnlyForARequiredRouteThatIsMissing(t *testing.T) {
 			if c.awaited != "" {
 				pass(40 * time.Second)
 				r.awaitSource("waiting", `"`+c.awaited+`"`)
+				x := r.table.Snapshot().Explain(to, "", nil)
+				r.node.Choose(x)
+				if !strings.Contains(fmt.Sprint(x.Matches), `a source's messages wait until "`+c.awaited) {
+					t.Errorf("explained as %+v", x)
+				}
 				if arrived() != 0 || b.state().accepted != 0 {
 					t.Error("the message went on meanwhile")
 				}
@@ -278,6 +283,19 @@ func TestAMemberReturnsASharedCopyOnlyIfALegHasNoReceiverLeft(t *testing.T) {
 			t.Errorf("%d audited", n)
 		}
 	})
+}
+
+func TestATopicsLastSubscriberMayLeaveAnotherMember(t *testing.T) {
+	for more, want := range map[string]string{"": "accepted", "topic:news --> null ; fallback": "modified failed"} {
+		runSimulated(t, want, func(t *testing.T) {
+			c, _ := startLatePair(t, 100*time.Millisecond)
+			c[1].mergeLines("WORK --> topic:news", "WORK --> route:service", more)
+			leaving, s := c[0].recv("topic:news"), c[1].send("")
+			pass(time.Second)
+			leaving.close()
+			s.mustSend(body("WORK", 1), want)
+		})
+	}
 }
 
 // wantMissed checks the reason of the only warning about a fan-out. An empty text wants no warning.

@@ -30,7 +30,7 @@ type memberTarget struct {
 	entries map[*remoteInterest]receiversEntry
 	encoded []byte // the entries, encoded
 
-	names     map[*remoteInterest]nameCounts // the routes to names that have led to each interest
+	names     map[*remoteInterest]nameCounts // the routes to names that need each interest
 	servesLeg bool                           // a leg of a fan-out may have no other receivers than these: see plannerfanout.go
 }
 
@@ -52,12 +52,20 @@ func (b *planner) memberTarget(t *planTarget, in *remoteInterest, r *routetable.
 	t.queue = q
 	t.isShard = true
 	t.member = &memberTarget{first: in, entries: map[*remoteInterest]receiversEntry{in: e}}
-	t.member.names = map[*remoteInterest]nameCounts{in: t.names}
+	t.member.names = map[*remoteInterest]nameCounts{}
+	if !b.isBehindTopic || b.hasFallbackFor(r.Pattern) { // A topic may lose its last subscriber.
+		t.member.names[in] = t.names
+	}
 	b.plan.hops.member = true
 	// A route of another origin outlives the remote receiver.
 	b.plan.deps.volatile = b.plan.deps.volatile || !strings.HasPrefix(r.Origin, routetable.OriginMember)
 	b.tally(t)
 	return true
+}
+
+func (b *planner) hasFallbackFor(pattern string) bool {
+	routes, _ := b.table.RowsOf(pattern, maxRivalRoutes)
+	return slices.ContainsFunc(routes, func(r *routetable.Route) bool { return r.Fallback })
 }
 
 // join adds the interest of another target for the same member, as planner.merge does for a hop.
@@ -73,7 +81,7 @@ func (t *planTarget) join(other *planTarget) {
 		}
 	}
 	t.member.entries[in] = e
-	t.member.names[in] = t.member.names[in].with(other.names...)
+	t.member.names[in] = t.member.names[in].with(other.member.names[in]...)
 	t.timeout = max(t.timeout, other.timeout)
 }
 
@@ -137,7 +145,7 @@ func (b *planner) shareCopy(t *planTarget) {
 	if e, ok := shared.member.entries[in]; ok {
 		e.optional = e.optional && t.optional
 		shared.member.entries[in] = e
-		shared.member.names[in] = shared.member.names[in].with(t.names...)
+		shared.member.names[in] = shared.member.names[in].with(t.member.names[in]...)
 		t.outlet = shared.outlet
 	}
 }

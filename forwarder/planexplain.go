@@ -55,13 +55,14 @@ func (n *Node) Choose(x *routetable.Explanation) {
 		status := r.Hop(&m).Status
 		*explained[m.Route.ID].Chosen = status == pick.Up || status == pick.Name
 	}
-	if n.strictFanOut.Load() {
-		n.plans.explainWait(x)
+	if isStrict := n.strictFanOut.Load(); isStrict || len(n.Sources()) > 0 {
+		n.plans.explainWait(x, isStrict)
 	}
 }
 
-// explainWait takes back the choices of an explanation, if a strict fan-out would hold its message.
-func (ps *planSet) explainWait(x *routetable.Explanation) {
+// explainWait warns of a missing route for which a fan-out would hold messages. If that includes a
+// sender's, it also takes back the explanation's choices.
+func (ps *planSet) explainWait(x *routetable.Explanation, isStrict bool) {
 	table, groups, property := x.Lookup()
 	address := cmp.Or(x.Routed, x.Address)
 	scheme, _ := routetable.ReservedScheme(address)
@@ -80,16 +81,20 @@ func (ps *planSet) explainWait(x *routetable.Explanation) {
 	if !isHeld {
 		return
 	}
-	x.Next = nil
-	for i := range x.Matches {
-		*x.Matches[i].Chosen = false
+	consequence := "a source's messages wait"
+	if isStrict {
+		consequence = "with fanOut: strict, messages wait, fail or get a dead letter"
+		x.Next = nil
+		for i := range x.Matches {
+			*x.Matches[i].Chosen = false
+		}
 	}
 	at := slices.IndexFunc(x.Matches, func(m routetable.Explained) bool { return m.Route != nil && m.Route.ID == awaited.route.id })
 	if at < 0 { // The route is behind a further name.
 		at = slices.IndexFunc(x.Matches, func(m routetable.Explained) bool { return m.Used && m.Depth > 0 && !m.Optional })
 	}
 	if at >= 0 {
-		x.Matches[at].Warning = fmt.Sprintf("with fanOut: strict, no route gets a message until %q has a receiver", masked(awaited.hop.LookupName()))
+		x.Matches[at].Warning = fmt.Sprintf("%s until %q has a receiver", consequence, masked(awaited.hop.LookupName()))
 	}
 }
 
