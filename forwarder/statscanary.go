@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -71,13 +70,40 @@ func (x canaryNode) Rejected(route uint64) (sum uint64) {
 	return sum
 }
 
-func (x canaryNode) PausedSources(to string) (names []string) {
-	for _, s := range x.node.Sources() {
-		if s.To == to && s.State == string(admin.SourcePaused) {
-			names = append(names, s.Name)
+// PausedSources returns the paused sources whose messages may take the route, through whatever patterns
+// and names.
+func (x canaryNode) PausedSources(route uint64) (names []string) {
+	sources := &x.node.sources
+	sources.mu.Lock()
+	defer sources.mu.Unlock()
+	for _, s := range sources.active {
+		if s.isPausedBefore(route) {
+			names = append(names, s.config.Name)
 		}
 	}
 	return names
+}
+
+// isPausedBefore reports whether the source is paused, and its target or a refused message leads to the
+// route. The caller does not hold the source's lock.
+func (s *source) isPausedBefore(route uint64) bool {
+	defer s.lock()()
+	if s.pause == nil {
+		return false
+	}
+	hasRoute := func(p *plan) bool { return p != nil && p.hasRoute(route) }
+	return slices.ContainsFunc(s.pause.plans, hasRoute) || (s.link != nil && s.attached && hasRoute(s.onlyPlan()))
+}
+
+// hasRoute reports whether a route leads to any target of the plan.
+func (p *plan) hasRoute(id uint64) bool {
+	isRoute := func(r *routeCount) bool { return r != nil && r.id == id }
+	for _, t := range p.targets {
+		if isRoute(t.route) || slices.ContainsFunc(t.names, isRoute) {
+			return true
+		}
+	}
+	return false
 }
 
 // canaryProbeLimit bounds the probe of all addresses of a hop, for which routectl waits. One silent address

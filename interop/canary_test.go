@@ -80,7 +80,7 @@ func (x *rollout) storedRoutes() (routes string) {
 	return routes
 }
 
-// work runs a worker that gives each job the fate that decide returns: accept, reject, hang or crash.
+// work runs a worker that gives each job the fate that decide returns: accept, reject, release, hang or crash.
 func (x *rollout) work(version string, member int, decide func() string) {
 	inBackground(x.t, func(ctx context.Context) { x.serve(ctx, version, member, decide) })
 	x.awaitWorker(version)
@@ -100,6 +100,8 @@ func (x *rollout) serve(ctx context.Context, version string, member int, decide 
 				err = r.AcceptMessage(ctx, m)
 			case "reject":
 				err = r.RejectMessage(ctx, m, &amqp.Error{Condition: "app:bad-job"})
+			case "release":
+				err = r.ReleaseMessage(ctx, m)
 			case "crash":
 				return
 			}
@@ -177,6 +179,34 @@ func everyNth(n int64, fate string) func() string {
 	}
 }
 
+// once returns a fate for the first job, and accepts the others.
+func once(fate string) func() string {
+	var isUsed atomic.Bool
+	return func() string {
+		if isUsed.Swap(true) {
+			return "accept"
+		}
+		return fate
+	}
+}
+
+// taking accepts each job after a time.
+func taking(d time.Duration) func() string {
+	return func() string {
+		time.Sleep(d)
+		return "accept"
+	}
+}
+
+// awaitLine reads a canary's output up to a line that contains text.
+func (x *rollout) awaitLine(p *process, text string) {
+	x.t.Helper()
+	for line := ""; !strings.Contains(line, text); {
+		line = p.line()
+		x.t.Log(line)
+	}
+}
+
 func TestCanariesAtThreeMembers(t *testing.T) {
 	t.Parallel()
 	b := sharedRabbit(t)
@@ -223,14 +253,91 @@ func TestCanariesAtThreeMembers(t *testing.T) {
 	})
 	play("a worker that pauses the source is taken back", false, func(x *rollout) {
 		x.work("-old", 0, always("accept"))
-		var hasRejected atomic.Bool
-		x.work("-new", 1, func() string {
-			if hasRejected.Swap(true) {
-				return "accept"
-			}
-			return "reject"
-		})
+		x.work("-new", 1, once("reject"))
 		x.finish(x.start(), 1, "taken back", "has paused")
+	})
+	play("so it is behind another name and a wildcard", false, func(x *rollout) {
+		c := cluster.routers[2]
+		pattern := "region-" + x.name + ".*"
+		c.ctl(x.t, "add", pattern, "route:"+x.name+"-old")
+		c.ctl(x.t, "split", x.name, "route:region-"+x.name+".eu=100")
+		x.work("-old", 0, always("accept"))
+		x.work("-new", 1, once("reject"))
+		out, errs, _ := c.tryCtl(x.t, "canary", pattern, "route:"+x.name+"-new", "--timeout", "20s")
+		if !strings.Contains(out, "the source "+x.name+" has paused") {
+			x.t.Errorf("got\n%s%s", out, errs)
+		}
+	})
+	for _, steps := range []string{"5,50", "50"} {
+		play("a worker that cannot keep up does not pass the steps "+steps, true, func(x *rollout) {
+			x.work("-old", 0, always("accept"))
+			x.work("-new", 1, taking(100*time.Millisecond))
+			p := x.start("--steps", steps, "--hold", "6s", "--copies", "10")
+			x.awaitLine(p, "does not keep up")
+			p.cmd.Process.Signal(syscall.SIGTERM)
+			x.finish(p, 1, "taken back", "interrupted")
+		})
+	}
+	play("an equal worker passes a step of 100 behind a backlog, and undo goes back", true, func(x *rollout) {
+		x.work("-old", 0, taking(30*time.Millisecond))
+		x.work("-new", 1, taking(30*time.Millisecond))
+		x.finish(x.start("--steps", "25,50,100"), 0, "promoted", "")
+		cluster.routers[2].ctl(x.t, "undo", x.name)
+		if got := x.storedRoutes(); got != x.routes {
+			x.t.Errorf("the routes are %q, want %q", got, x.routes)
+		}
+		x.work("-old", 0, always("accept")) // It clears the backlog.
+	})
+	play("copies that move from a slow worker to its rival do not count", true, func(x *rollout) {
+		x.work("-old", 0, always("accept"))
+		x.work("-new", 1, taking(1500*time.Millisecond))
+		stall, endStall := context.WithCancel(x.t.Context())
+		defer endStall()
+		x.work("-new", 2, func() string {
+			<-stall.Done()
+			return "accept"
+		})
+		eventually(x.t, "the source's member knows both workers", func() bool {
+			return strings.Count(cluster.routers[0].ctl(x.t, "list", x.name+"-new"), "link:") == 2
+		})
+		p := x.start("--steps", "50", "--hold", "6s", "--max-failed", "0")
+		x.awaitShare("50")
+		pause(x.t.Context(), 2*time.Second) // Copies queue up for both workers.
+		endStall()
+		if line := p.line(); !strings.Contains(line, " 0 failed") || strings.Contains(line, "released") {
+			x.t.Errorf("got %q", line)
+		}
+		x.finish(p, 0, "promoted", "")
+	})
+	play("a worker that releases a few jobs does not pass", true, func(x *rollout) {
+		x.work("-old", 0, always("accept"))
+		x.work("-new", 1, everyNth(16, "release"))
+		p := x.start()
+		x.awaitLine(p, "releases more")
+		p.cmd.Process.Signal(syscall.SIGTERM)
+		x.awaitLine(p, " released (")
+		x.finish(p, 1, "taken back", "interrupted")
+	})
+	play("a worker that fails only at the step of 100 is taken back", true, func(x *rollout) {
+		var fate atomic.Value
+		fate.Store("accept")
+		x.work("-old", 0, always("accept"))
+		x.work("-new", 1, func() string { return fate.Load().(string) })
+		p := x.start("--steps", "50,100", "--hold", "4s")
+		x.awaitLine(p, "50%  revision")
+		fate.Store("reject")
+		x.finish(p, 1, "taken back", "app:bad-job")
+	})
+	play("a repeated signal, as from timeout, takes back", true, func(x *rollout) {
+		x.work("-old", 0, always("accept"))
+		x.work("-new", 1, always("accept"))
+		p := x.start("--hold", "30m")
+		x.awaitShare("25")
+		for range 10 {
+			p.cmd.Process.Signal(syscall.SIGTERM)
+			pause(x.t.Context(), time.Millisecond)
+		}
+		x.finish(p, 1, "taken back", "interrupted")
 	})
 	play("a killed command goes on, names a silent member, and takes back at SIGTERM", true, func(x *rollout) {
 		x.work("-old", 0, always("accept"))

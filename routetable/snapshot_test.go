@@ -37,7 +37,7 @@ func TestTheLiteralOfAPattern(t *testing.T) {
 			t.Errorf("%q is quoted %q, which is the literal %q, %v", name, pattern, got, is)
 		}
 	}
-	for _, pattern := range []string{"A*", "%", `A\*%`} {
+	for _, pattern := range []string{"A*", "%", `A\*%`, "glob:{eu,us}.pay", "glob:pay.?", "glob:pay.[ab]"} {
 		if got, is := routetable.LiteralOf(pattern); is {
 			t.Errorf("%q is said to be the literal %q", pattern, got)
 		}

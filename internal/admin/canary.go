@@ -32,7 +32,7 @@ type CanaryMember struct {
 
 	Old      CanaryRoute `json:"old"`
 	New      CanaryRoute `json:"new"`
-	Paused   []string    `json:"paused,omitempty"`   // the paused sources that send to the name
+	Paused   []string    `json:"paused,omitempty"`   // the paused sources whose messages reach the name
 	Refusals []string    `json:"refusals,omitempty"` // the refusals that concern routes which only this router has
 }
 
@@ -51,7 +51,7 @@ type CanaryNode interface {
 	Process() string
 	Unanswered(route uint64) time.Duration
 	Rejected(route uint64) uint64
-	PausedSources(to string) []string
+	PausedSources(route uint64) []string
 	Probe(*routetable.Hop) error // returns nil if an AMQP server answers at a dialled hop
 }
 
@@ -132,9 +132,11 @@ func (c *Core) readCanaryHere(q canaryQuestion) CanaryMember {
 	table := c.table.Snapshot()
 	name := findCanaryRoutes(table, q.Pattern, q.Address)
 	m := CanaryMember{Name: MemberName(c), Process: c.canary.Process(), Refusals: name.localRefusals()}
-	if to, isLiteral := routetable.LiteralOf(q.Pattern); isLiteral {
-		m.Paused = c.canary.PausedSources(to) // This comes first, so that the counts have the failure behind a pause.
+	for _, r := range name.required { // This comes first, so that the counts have the failure behind a pause.
+		m.Paused = append(m.Paused, c.canary.PausedSources(r.ID)...)
 	}
+	slices.Sort(m.Paused)
+	m.Paused = slices.Compact(m.Paused)
 	view := c.observer.Observe(table)
 	if name.old != nil {
 		m.Old = c.readCanaryRoute(view, name.old)

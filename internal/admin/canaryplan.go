@@ -13,6 +13,9 @@ type CanaryPlan struct {
 	Refusals  []string `json:"refusals,omitempty"`
 	IsDialled bool     `json:"dialled"` // the new address leads to a hop that the router dials
 
+	Note       string `json:"note,omitempty"`       // the old route's note, which a promotion keeps
+	DownReason string `json:"downReason,omitempty"` // set if the new address has all messages already, and is down
+
 	// These are the CanaryColumns of the two routes before the first step, without the defaults.
 	// OldBefore is nil if the history does not have them, and NewBefore if there was no such route.
 	OldBefore map[string]string `json:"oldBefore"`
@@ -31,9 +34,14 @@ func (c *Core) planCanary(caller Caller, table *routetable.Snapshot, name canary
 	}
 	slices.Sort(p.Refusals)
 	p.Refusals = slices.Compact(p.Refusals)
-	if len(p.Refusals) > 0 || name.old == nil {
+	if len(p.Refusals) > 0 {
 		return p, nil
 	}
+	if name.old == nil {
+		p.DownReason = c.findDownReason(table, name.new)
+		return p, nil
+	}
+	p.Note = name.old.Note
 	// Any share shows whether the caller may make the split, and where the new route would lead.
 	ops, err := c.plan(caller, Split{name.pattern, []Share{{name.old.Address, 1}, {name.address, 1}}}, table)
 	if err != nil {
@@ -51,16 +59,7 @@ func (c *Core) planCanary(caller Caller, table *routetable.Snapshot, name canary
 	}
 	p.IsDialled = hop == nil || leadsToDialledHop(after, hop)
 	if name.share() == 0 { // A canary that is down while it is under way has to be taken back.
-		reason := c.observer.Observe(after).Roles().Of(route).DownReason
-		if reason == "" && !route.HasCaptures() && !hop.IsName() {
-			if err := c.canary.Probe(hop); err != nil {
-				reason = err.Error()
-				if !strings.Contains(name.address, ":") {
-					reason += "; it is read as a host, and a name is written route:NAME"
-				}
-			}
-		}
-		if reason != "" {
+		if reason := c.findDownReason(after, route); reason != "" {
 			p.Refusals = []string{fmt.Sprintf("%s is down (%s): start the new version first", maskUserinfo(name.address), reason)}
 		}
 	}
@@ -69,6 +68,25 @@ func (c *Core) planCanary(caller Caller, table *routetable.Snapshot, name canary
 		p.NewBefore = canaryColumnsOf(before.new)
 	}
 	return p, nil
+}
+
+// findDownReason returns why a route is down, or "". It probes a dialled hop that counts as up.
+func (c *Core) findDownReason(table *routetable.Snapshot, route *routetable.Route) string {
+	reason := c.observer.Observe(table).Roles().Of(route).DownReason
+	if reason != "" || route.HasCaptures() {
+		return reason
+	}
+	hop, err := routetable.ParseHop(route.Address)
+	if err == nil && !hop.IsName() {
+		err = c.canary.Probe(hop)
+	}
+	switch {
+	case err == nil:
+		return ""
+	case !strings.Contains(route.Address, ":"):
+		return err.Error() + "; it is read as a host, and a name is written route:NAME"
+	}
+	return err.Error()
 }
 
 func leadsToDialledHop(table *routetable.Snapshot, hop *routetable.Hop) bool {

@@ -7,12 +7,11 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/move/guard"
-	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // undo gives a pattern the configured routes that it had before its last change. It is a new edit,
-// made of ordinary ops, and leaves all other patterns alone.
+// made of ordinary ops, and leaves all other patterns alone. The steps of a canary count as one change.
 type undo struct {
 	pattern    string
 	revision   uint64               // the change to take back
@@ -21,7 +20,7 @@ type undo struct {
 	touched    []*routetable.Route  // the routes that the change has edited, moved or removed
 	ifRevision *uint64
 
-	isCanaryStep bool // routectl canary has made that change
+	isCanary bool // that change is a canary, and revision is its last step
 }
 
 func (undo) operation() string { return "UNDO" }
@@ -67,18 +66,19 @@ func (c *Core) handleUndo(caller Caller, a args) (answer, error) {
 	return done, nil
 }
 
-// warnOfCanary returns a warning if the undo goes back only to an earlier step of a canary, or else "".
+// warnOfCanary returns a warning if the undo of a canary does not lead from the new version to the old
+// one, or else "".
 func (c undo) warnOfCanary() string {
-	shares, isSplit := routeShares(configuredRoutesOf(c.past, c.pattern, maxComparedRoutes), func(string) bool { return false })
-	if !c.isCanaryStep || !isSplit || len(shares) < 2 {
-		return ""
+	isSame := func(a, b *routetable.Route) bool { return sameRouteAs(a)(b) && isUnchanged(a, b) }
+	switch {
+	case !c.isCanary:
+	case len(requiredRoutesOf(c.past, c.pattern)) > 1:
+		return "the canary went on from a split, which this restores, and nothing watches it: " +
+			"to end it, use routectl split PATTERN ADDRESS=100"
+	case slices.EqualFunc(c.seen, configuredRoutesOf(c.past, c.pattern, math.MaxInt), isSame):
+		return "the last change is a canary that was taken back already"
 	}
-	var parts []string
-	for _, x := range shares {
-		parts = append(parts, maskUserinfo(x.address)+" gets "+pick.PercentText(x.share))
-	}
-	return "this takes back only one step of a canary, so " + strings.Join(parts, " and ") +
-		", and nothing watches them: to end the split, use routectl split PATTERN ADDRESS=100"
+	return ""
 }
 
 // findUndo returns the command that takes back the last change of a pattern.
@@ -88,6 +88,9 @@ func (c *Core) findUndo(pattern string) (undo, error) {
 	}
 	cmd := undo{pattern: pattern, seen: configuredRoutesOf(c.shared.Snapshot(), pattern, math.MaxInt)}
 	for last, diff := range c.changesOf(pattern) {
+		if cmd.isCanary && !isStepOfCanary(last) {
+			break
+		}
 		// The guard knows a move by its notes, and a move back to the home leaves none.
 		verb, _, _ := strings.Cut(last.Command, " ")
 		if isStepOfMove(last) {
@@ -95,15 +98,23 @@ func (c *Core) findUndo(pattern string) (undo, error) {
 				"since the messages must follow: to go back, use routectl %[2]s again", last.Revision, verb)
 		}
 		past, err := c.shared.Rehearse(Rollback{To: last.Revision - 1}.plan)
-		cmd.revision = last.Revision
+		if err != nil {
+			return undo{}, err
+		}
+		cmd.revision = max(cmd.revision, last.Revision)
 		cmd.past = past.After
-		cmd.isCanaryStep = verb == "canary"
+		cmd.isCanary = isStepOfCanary(last)
 		for i := range diff.Len() {
 			if d := diff.At(i); d.Before != nil {
 				cmd.touched = append(cmd.touched, d.Before)
 			}
 		}
-		return cmd, err
+		if !cmd.isCanary || len(requiredRoutesOf(cmd.past, pattern)) < 2 { // Before a canary's first step, one route has all messages.
+			break
+		}
+	}
+	if cmd.past != nil {
+		return cmd, nil
 	}
 	return undo{}, refuse(StatusNotFound, "nothing to undo: no recent change is about the pattern %.200q: routectl history lists all changes", pattern)
 }

@@ -37,16 +37,19 @@ func canaryCommand(r *run) *cobra.Command {
 			if err := o.complete(argv); err != nil {
 				return err
 			}
+			if !c.Flags().Changed("timeout") && o.Hold > o.Timeout/2 { // A step also needs time after its hold.
+				o.Timeout += o.Hold
+			}
 			return r.canary(c.Context(), o, repeatedFlags(c, func(name string) bool { return c.InheritedFlags().Lookup(name) != nil }))
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&o.steps, "steps", "5,25,50", "the `SHARES` before 100, in percent")
+	f.StringVar(&o.steps, "steps", "5,25,50", "the `SHARES` that are judged, in percent; the last may be 100")
 	f.DurationVar(&o.Hold, "hold", time.Minute, "each step lasts at least this `DURATION`")
 	f.Uint64Var(&o.Copies, "copies", 100, "each step needs this `NUMBER` of answered copies at the new address; 0 needs --check")
-	f.StringVar(&o.maxFailed, "max-failed", "1%", "the new address's failed share may exceed the old one's by this `PERCENTAGE`")
+	f.StringVar(&o.maxFailed, "max-failed", "1%", "the new address's failed or released share may exceed the old one's by this `PERCENTAGE`")
 	f.DurationVar(&o.AnswerWithin, "answer-within", 30*time.Second, "take the canary back if a copy is unanswered for this `DURATION`")
-	f.DurationVar(&o.Timeout, "timeout", 15*time.Minute, "take the canary back if a step lasts this `DURATION`")
+	f.DurationVar(&o.Timeout, "timeout", 15*time.Minute, "take the canary back if a step lasts this `DURATION`; a --hold above half the default is added to the default")
 	f.StringVar(&o.check, "check", "", "a shell `COMMAND` that must exit with 0 after each step")
 	f.BoolVar(&o.isDryRun, "dry-run", false, "show the refusals or the first edit, and change nothing")
 	return c
@@ -118,6 +121,10 @@ func (r *run) canary(ctx context.Context, o canaryFlags, accessFlags []string) e
 	if o.Hold >= o.Timeout {
 		output.warn(fmt.Sprintf("no step can be held for %v within --timeout %v: raise that too", o.Hold, o.Timeout))
 	}
+	if x.Share() == 100 {
+		output.warn("nothing was judged, since " + routetable.MaskUserinfo(o.Address) + " has all messages already: " +
+			"give each version a name of its own")
+	}
 	if o.isDryRun {
 		return r.rehearseCanary(ctx, x, router)
 	}
@@ -162,6 +169,9 @@ func (o *canaryOutput) Event(e canary.Event) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	_ = o.run.stream().item(e, cell(e.Text))
+	if e.Kind == canary.Promoted {
+		fmt.Fprintln(o.run.sentences(), "If you keep the table in a file, update it now: routectl store FILE")
+	}
 }
 
 func (o *canaryOutput) Progress(text string) { o.run.progress.set(text) }
@@ -200,7 +210,6 @@ func (o *canaryOutput) runCheck(ctx context.Context, command string) error {
 func (o *canaryOutput) conclude(err error) error {
 	switch {
 	case err == nil:
-		fmt.Fprintln(o.run.sentences(), "If you keep the table in a file, update it now: routectl store FILE")
 		return nil
 	case errors.Is(err, canary.ErrTakenBack):
 		return silentNo

@@ -96,7 +96,8 @@ func TestCanaryRefusesWhatItCannotJudge(t *testing.T) {
 	t.Parallel()
 	s := newCanaryStage(t, "pay --> route:old", "passed --> amqp://127.0.0.1:1 ; mode=link", "void --> null", "heard --> route:old",
 		"both --> route:old ; pick=first", "both --> route:new ; pick=first", "mirrored --> route:old ; optional",
-		"shadowed --> route:old ; dead-letter=dlq", "shadowed --> route:new ; optional")
+		"shadowed --> route:old ; dead-letter=dlq", "shadowed --> route:new ; optional",
+		"glob:{eu,us}.pay --> route:new", "done --> route:new", "dialled --> amqp://127.0.0.1:1/pay")
 	filed := routetable.NewRoute("filed", "route:old")
 	filed.Origin = "file:a.routes"
 	if _, err := s.core.Table().Apply(routetable.Op{Verb: routetable.VerbAdd, Route: filed}); err != nil {
@@ -132,10 +133,16 @@ func TestCanaryRefusesWhatItCannotJudge(t *testing.T) {
 		{"pay route:new --timeout 0s", 2, "above 0"},
 		{"pay route:new --dry-run", 0, "weight=5"},
 		{"pay amqp://" + s.host + "/new --dry-run", 0, "with --check"},
-		{"pay route:old", 0, "route:old gets 100% of pay"},
+		{"glob:{eu,us}.pay route:absent --hold 1s --copies 0 --check true", 1, "route:absent is down"},
+		{"pay route:new --hold 30m --timeout 15m --dry-run", 0, "no step can be held"},
+		{"done route:new", 0, "warning: nothing was judged"},
+		{"done route:new --check true", 0, "route:new gets 100% of done"},
+		{"done route:new --check false", 1, "the check has failed"},
+		{"pay route:old", 1, "route:old is down (no receiver)"},
+		{"dialled amqp://127.0.0.1:1/pay", 1, "is down"},
 	} {
 		out, errs, status := s.run(append([]string{"canary"}, strings.Fields(c.line)...)...)
-		if status != c.status || !strings.Contains(out+errs, c.want) || s.core.Table().Revision() != revision {
+		if status != c.status || !strings.Contains(out+errs, c.want) || strings.Contains(out, "promoted") || s.core.Table().Revision() != revision {
 			t.Errorf("%s: got %d at revision %d, want %d and %q:\n%s%s", c.line, status, s.core.Table().Revision(), c.status, c.want, out, errs)
 		}
 	}
@@ -184,16 +191,45 @@ func TestCanaryFindsOneHungCopyAmongAnswers(t *testing.T) {
 	}
 }
 
-func TestUndoWarnsThatItTakesBackOneStepOfACanary(t *testing.T) {
+func TestALongHoldRaisesTheDefaultTimeout(t *testing.T) {
 	t.Parallel()
 	s := newCanaryStage(t, "pay --> route:old")
-	s.work("old", 0)
 	s.work("new", 0)
-	s.feed()
-	if out, errs, status := s.run("canary", "pay", "route:new", "--steps", "50", "--hold", "0s", "--copies", "3"); status != 0 {
-		t.Fatalf("got %d:\n%s%s", status, out, errs)
+	if out, errs, status := s.run("canary", "pay", "route:new", "--hold", "30m", "--dry-run"); status != 0 || strings.Contains(errs, "--timeout") {
+		t.Errorf("got %d:\n%s%s", status, out, errs)
 	}
-	if out, errs, _ := s.run("undo", "pay"); !strings.Contains(out+errs, "route:old gets 50% and route:new gets 50%") {
-		t.Errorf("got\n%s%s", out, errs)
+}
+
+func TestListKnowsTheRoleOfAGlobWithoutAStar(t *testing.T) {
+	t.Parallel()
+	for address, want := range map[string]string{"route:old": "copy", "route:gone": "down"} {
+		s := newCanaryStage(t, "glob:{eu,us}.pay --> "+address)
+		s.work("old", 0)
+		if out, errs, _ := s.run("list", "glob:{eu,us}.pay"); !strings.Contains(out, want) || strings.Contains(out, "0%") {
+			t.Errorf("want %q in\n%s%s", want, out, errs)
+		}
+	}
+}
+
+func TestTheHistoryTellsEachRolloutAndUndoTakesBackTheLast(t *testing.T) {
+	t.Parallel()
+	s := newCanaryStage(t, "pay --> route:v1 ; note=ours")
+	for _, version := range []string{"v1", "v2", "v3"} {
+		s.work(version, 0)
+	}
+	for _, c := range []struct{ address, check, command, summary string }{
+		{"route:v2", "false", "# 0%, taken back", "taken back: v1 gets all messages"},
+		{"route:v2", "true", "# 100%, promoted", "promoted: v2 gets all messages"},
+		{"route:v3", "true", "# 100%, promoted", "promoted: v3 gets all messages"},
+	} {
+		s.run("canary", "pay", c.address, "--steps", "50", "--hold", "0s", "--copies", "0", "--check", c.check)
+		if history, _, _ := s.run("history", "pay"); !strings.Contains(history, c.command+"\n  "+c.summary) {
+			t.Errorf("want %q and %q in\n%s", c.command, c.summary, history)
+		}
+	}
+	out, errs, _ := s.run("undo", "pay")
+	routes, _ := s.core.Table().Snapshot().RowsOf("pay", 9)
+	if len(routes) != 1 || routes[0].Address != "route:v2" || routes[0].Note != "ours" || strings.Contains(out+errs, "warning") {
+		t.Errorf("the routes are %v after\n%s%s", routes, out, errs)
 	}
 }

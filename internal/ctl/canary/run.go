@@ -10,15 +10,15 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/internal/ctl/canary/verdict"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // Options describe a canary.
 type Options struct {
 	Name, Address string
-	Steps         []float64 // rising shares in percent, above 0 and below 100
+	Steps         []float64 // rising shares in percent, above 0 and up to 100
 	verdict.Rules
 	Timeout time.Duration // for each step
 
@@ -56,6 +56,9 @@ var (
 const (
 	readEvery = time.Second
 
+	// opening is the start of a step, in which a source has not yet slowed down for a slow version.
+	opening = 3 * time.Second
+
 	// RetryFor covers the restart of a router, and an election in its cluster.
 	RetryFor = time.Minute
 )
@@ -72,8 +75,9 @@ type Run struct {
 	routes   string
 	isEdited bool // routes is out of date, from an edit until the next reading
 
-	last verdict.Reading
-	step step
+	last    verdict.Reading
+	step    step
+	earlier []verdict.Period // the steps that have passed
 
 	unconfirmed []float64 // the shares of edits that got no answer, and may have been made
 	failure     string    // why the canary is to be taken back, or ""
@@ -86,6 +90,8 @@ type step struct {
 	verdict verdict.Verdict
 	check   *check          // nil until the check has begun
 	told    map[string]bool // the reasons for waiting that were reported
+
+	hasToldOfTraffic bool
 }
 
 // Begin reads the name, and changes nothing. If the plan has refusals, the run must not go on.
@@ -108,15 +114,15 @@ func (r *Run) Share() float64 { return r.share }
 
 // NextShare returns the share after the present step.
 func (r *Run) NextShare() float64 {
-	if i := slices.IndexFunc(r.Steps, func(s float64) bool { return s > r.share }); i >= 0 {
-		return r.Steps[i]
+	if i := slices.IndexFunc(r.Steps, func(s float64) bool { return s > shownShare(r.share) }); i >= 0 {
+		return min(r.Steps[i], fullShare)
 	}
 	return 100
 }
 
 // WayBack returns the arguments of the routectl command that ends the split, or nil if there is none.
 func (r *Run) WayBack() []string {
-	if r.share == 0 && len(r.unconfirmed) == 0 {
+	if r.share == 100 || (r.share == 0 && len(r.unconfirmed) == 0) {
 		return nil
 	}
 	return []string{"split", r.Name, routetable.MaskUserinfo(r.old) + "=100"}
@@ -125,6 +131,9 @@ func (r *Run) WayBack() []string {
 // Finish takes the steps, and returns nil once the new address is alone. When ctx ends, it takes the canary
 // back. After an error other than ErrTakenBack and ErrEdited, the split may stand: see WayBack.
 func (r *Run) Finish(ctx context.Context) error {
+	if r.share == 100 {
+		return r.confirm(ctx)
+	}
 	defer func() { r.step.check.stop() }()
 	var awaySince time.Time
 	for r.share < 100 {
@@ -157,6 +166,24 @@ func (r *Run) Finish(ctx context.Context) error {
 		}
 	}
 	r.report(Promoted, "")
+	return nil
+}
+
+// confirm ends a run whose address has had all messages from the start, so that no route is left to
+// compare with, or to go back to.
+func (r *Run) confirm(ctx context.Context) error {
+	_, route := r.last.Routes()
+	if reason := cmp.Or(route.DownReason, r.plan.DownReason); reason != "" {
+		return fmt.Errorf("%s is down (%s); nothing was changed", routetable.MaskUserinfo(r.Address), pick.DownText(reason))
+	}
+	if r.Check != nil {
+		ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+		defer cancel()
+		if err := r.Check(ctx); err != nil {
+			return fmt.Errorf("the check has failed: %w; nothing was changed", cmp.Or(context.Cause(ctx), err))
+		}
+	}
+	r.report(Unchanged, "nothing was judged")
 	return nil
 }
 
@@ -195,9 +222,7 @@ func (r *Run) advance(ctx context.Context) (pause time.Duration, err error) {
 	if r.failure != "" {
 		share = 0
 	}
-	// The comment keeps the history's line fit for a shell.
-	command := shellword.Join("canary", r.Name, routetable.MaskUserinfo(r.Address)) + " # " + percent(share)
-	revision, err := r.Router.Edit(r.OpsFor(share), x.Revision, command)
+	revision, err := r.Router.Edit(r.OpsFor(share), x.Revision, r.commandFor(share))
 	switch {
 	case err == nil:
 		return 0, r.noteEdit(share, revision)
@@ -221,6 +246,7 @@ func (r *Run) judge() (isOver bool) {
 	}
 	if v.Kind != verdict.Again {
 		s.verdict = v
+		r.noteOpening()
 	}
 	switch {
 	case r.failure != "":
@@ -240,11 +266,25 @@ func (r *Run) judge() (isOver bool) {
 	case v.Kind == verdict.Wait && !s.told[v.Reason]:
 		s.told[v.Reason] = true
 		r.report(Waiting, v.Reason)
+	case v.Kind == verdict.Collect && !s.hasToldOfTraffic:
+		if reason := r.describeLackOfTraffic(); reason != "" {
+			s.hasToldOfTraffic = true
+			r.report(Waiting, reason)
+		}
 	}
 	if err := s.check.failure(); err != nil {
 		r.failure = cmp.Or(r.failure, "the check has failed: "+err.Error())
 	}
 	return r.failure != "" && r.WayBack() != nil
+}
+
+// noteOpening lets a run's only step be compared with its own opening, since it has no earlier step.
+func (r *Run) noteOpening() {
+	s := &r.step
+	if len(s.first.Earlier) == 0 && r.NextShare() == 100 && !s.first.IsFullShare && r.last.At.Sub(s.first.At) >= opening {
+		r.earlier = []verdict.Period{verdict.PeriodOf(s.verdict, s.first, r.last)}
+		s.first.Earlier = r.earlier
+	}
 }
 
 // hasEnded reports whether a step that passes has the answers to its copies, and has passed its check.
@@ -268,6 +308,7 @@ func (r *Run) hasEnded() bool {
 func (r *Run) noteEdit(share float64, revision uint64) error {
 	if r.share > 0 {
 		r.report(Step, "")
+		r.earlier = append(r.earlier, verdict.PeriodOf(r.step.verdict, r.step.first, r.last))
 	}
 	r.share = share
 	r.revision = revision
@@ -284,5 +325,7 @@ func (r *Run) noteEdit(share float64, revision uint64) error {
 func (r *Run) beginStep(first verdict.Reading) {
 	r.step.check.stop()
 	first.At = time.Now()
+	first.Earlier = r.earlier
+	first.IsFullShare = r.share == fullShare
 	r.step = step{first: first, told: map[string]bool{}}
 }

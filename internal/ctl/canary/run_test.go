@@ -32,6 +32,9 @@ type world struct {
 	core  *admin.Core
 	began time.Time
 
+	steps  []float64
+	copies uint64
+
 	at         map[int]func() // what happens before the first reading after so many seconds
 	beforeEdit func()
 	process    string
@@ -48,6 +51,8 @@ type world struct {
 func newWorld(t *testing.T, routes ...string) *world {
 	table := routetable.New()
 	w := &world{t: t, core: admin.New(table, admin.Options{}), began: time.Now(), counts: map[uint64]admin.Caused{}}
+	w.steps = []float64{0.5, 25, 50}
+	w.copies = 100
 	admin.SetRouteObserver(w.core, w)
 	admin.SetTraffic(w.core, w)
 	admin.SetCanaryNode(w.core, w)
@@ -84,8 +89,12 @@ func (w *world) Roles() *pick.Roles                           { return pick.NewR
 func (w *world) RouteTraffic(uint64) admin.Traffic            { return admin.Traffic{LastError: "rejected"} }
 func (w *world) Rejected(uint64) uint64                       { return 0 }
 func (w *world) Process() string                              { return w.process }
-func (w *world) PausedSources(string) []string                { return nil }
+func (w *world) PausedSources(uint64) []string                { return nil }
 func (w *world) Probe(*routetable.Hop) error                  { return nil }
+
+func (w *world) WarnOfUnprotected([]*routetable.Route, *routetable.Snapshot) []routetable.Warning {
+	return nil
+}
 
 func (w *world) Unanswered(id uint64) time.Duration {
 	if w.hangsSince.IsZero() || w.core.Table().Snapshot().Row(id).Address != "route:new" {
@@ -159,8 +168,8 @@ func (w *world) Away(error)                 {}
 
 func (w *world) run(ctx context.Context, check func(context.Context) error) (*Run, error) {
 	r, plan, err := Begin(Options{
-		Name: "pay", Address: "route:new", Steps: []float64{0.5, 25, 50}, Timeout: 5 * time.Minute, Check: check, Router: w, Output: w,
-		Rules: verdict.Rules{Hold: 20 * time.Second, Copies: 100, MaxFailed: 0.01, AnswerWithin: 30 * time.Second},
+		Name: "pay", Address: "route:new", Steps: w.steps, Timeout: 5 * time.Minute, Check: check, Router: w, Output: w,
+		Rules: verdict.Rules{Hold: 20 * time.Second, Copies: w.copies, MaxFailed: 0.01, AnswerWithin: 30 * time.Second},
 	})
 	if err != nil || len(plan.Refusals) > 0 {
 		w.t.Fatal(err, plan.Refusals)
@@ -305,4 +314,76 @@ func TestAScopedOperatorStaysInItsScopeAndSeesNoLogin(t *testing.T) {
 			t.Errorf("%v: got %v, %v", c, body, err)
 		}
 	}
+}
+
+func TestAStepOf100IsJudgedAlsoByASecondRun(t *testing.T) {
+	for isBad, want := range map[bool]string{true: "pay --> route:old ; note=ours", false: "pay --> route:new ; note=ours"} {
+		bubble.Test(t, func(t *testing.T) {
+			w := newWorld(t, "pay --> route:old ; note=ours")
+			w.steps = []float64{50, 100}
+			w.at = map[int]func(){30: func() { w.isAway = true }}
+			if _, err := w.run(t.Context(), nil); !errors.Is(err, errAway) {
+				t.Fatalf("got %v after %q", err, w.lines)
+			}
+			w.isAway = false
+			w.isBad = isBad
+			w.lines = nil
+			if _, err := w.run(t.Context(), nil); (err != nil) != isBad || w.table() != want || !strings.HasPrefix(w.lines[0], "100%") {
+				t.Errorf("got %v after %q, and\n%s", err, w.lines, w.table())
+			}
+		})
+	}
+}
+
+// The new route gets 3,000 copies within the timeout.
+func TestTooLittleTrafficIsToldOnceInTheFirstMinute(t *testing.T) {
+	for copies, want := range map[uint64]int{2500: 0, 4000: 1} {
+		bubble.Test(t, func(t *testing.T) {
+			w := newWorld(t, "pay --> route:old")
+			w.steps = []float64{50}
+			w.copies = copies
+			ctx, cancel := context.WithTimeout(t.Context(), 59*time.Second)
+			defer cancel()
+			_, err := w.run(ctx, nil)
+			if out := strings.Join(w.lines, "\n"); strings.Count(out, "this traffic gives only about 3,") != want {
+				t.Errorf("%d copies: got %v after\n%s", copies, err, out)
+			}
+		})
+	}
+}
+
+func TestUndoTakesAWholeRolloutBack(t *testing.T) {
+	const before = "pay --> amqp://tap ; optional=true\npay --> route:old ; pick=first ; note=ours"
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, before)
+		undo := func(want, warning string) {
+			t.Helper()
+			body, err := admin.Call(w.core, operator, admin.Request{Operation: "UNDO", Arguments: map[string]any{"pattern": "pay"}})
+			if err != nil || w.table() != want || !strings.Contains(fmt.Sprint(body), warning) {
+				t.Fatalf("got %v, %v and\n%s\nwant\n%s", body, err, w.table(), want)
+			}
+		}
+		rollOut := func(want error) {
+			t.Helper()
+			w.isBad = want != nil
+			if _, err := w.run(t.Context(), nil); err != want {
+				t.Fatalf("got %v, want %v", err, want)
+			}
+		}
+		rollOut(ErrTakenBack)
+		undo(before, "taken back already")
+
+		w.at = map[int]func(){30: func() { w.load("other --> null") }}
+		rollOut(nil)
+		promoted := w.table()
+		undo(before, "")
+		undo(promoted, "")
+
+		if _, err := w.core.Do(operator, admin.Split{Pattern: "pay", Shares: []admin.Share{{Address: "route:old", Weight: 9}, {Address: "route:new", Weight: 1}}}); err != nil {
+			t.Fatal(err)
+		}
+		split := w.table()
+		rollOut(nil)
+		undo(split, "nothing watches it")
+	})
 }

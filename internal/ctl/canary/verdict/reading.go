@@ -15,8 +15,12 @@ type Reading struct {
 	Members []admin.CanaryMember
 	DownFor time.Duration // how long the new route has been down in every reading
 
-	// IsSecondTry is set in the first reading of a step that has begun again after the verdict Excuse.
-	IsSecondTry bool
+	samples samples // of this reading and all before it
+
+	// These are set only in the first reading of a step.
+	IsSecondTry bool     // the step has begun again after the verdict Excuse
+	IsFullShare bool     // the old route gets no share in this step
+	Earlier     []Period // what the step is compared with, oldest first
 }
 
 // Next returns the reading that follows r. The zero Reading precedes the first.
@@ -24,7 +28,7 @@ type Reading struct {
 // A router gives the age of a message, which may have waited for its source or at the other route. But a
 // route's oldest copy was either there at the reading before, or has come since. That bounds its age.
 func (r Reading) Next(at time.Time, members []admin.CanaryMember) Reading {
-	next := Reading{At: at, Members: slices.Clone(members)}
+	next := Reading{At: at, Members: slices.Clone(members), samples: r.samples}
 	passed := at.Sub(r.At)
 	for i := range next.Members {
 		m := &next.Members[i]
@@ -37,6 +41,7 @@ func (r Reading) Next(at time.Time, members []admin.CanaryMember) Reading {
 	if _, is := next.Routes(); was.DownReason != "" && is.DownReason != "" {
 		next.DownFor = r.DownFor + passed
 	}
+	next.samples.add(next.Routes())
 	return next
 }
 
@@ -52,6 +57,7 @@ func (r Reading) Routes() (oldRoute, newRoute admin.CanaryRoute) {
 func merge(sum *admin.CanaryRoute, x admin.CanaryRoute) {
 	sum.Accepted += x.Accepted
 	sum.Failed += x.Failed
+	sum.Released += x.Released
 	sum.Unanswered = max(sum.Unanswered, x.Unanswered)
 	sum.DownReason = cmp.Or(sum.DownReason, x.DownReason)
 	if x.LastError != "" && !x.LastErrorAt.Before(sum.LastErrorAt) {
@@ -99,9 +105,12 @@ type Counts struct {
 	Accepted, Failed, Released, PreSettled uint64
 
 	Rejected uint64 // the part of Failed that was not modified
+	Made     uint64 // the copies that the route has got, with or without an outcome
 }
 
-func countsOf(x admin.Caused) Counts { return Counts{Accepted: x.Accepted, Failed: x.Failed} }
+func countsOf(x admin.Caused) Counts {
+	return Counts{Accepted: x.Accepted, Failed: x.Failed, Released: x.Released}
+}
 
 // Answered returns the number of copies that are evidence.
 func (c Counts) Answered() uint64 { return c.Accepted + c.Failed }
@@ -119,6 +128,7 @@ func (c *Counts) add(from, to admin.CanaryRoute) bool {
 		return false
 	}
 	c.Accepted += to.Accepted - min(from.Accepted, to.Accepted) // For a moment, it may include pre-settled copies.
+	c.Made += to.Made - from.Made
 	c.Failed += to.Failed - from.Failed
 	c.Rejected += to.Rejected - from.Rejected
 	c.Released += to.Released - from.Released

@@ -12,7 +12,7 @@ import (
 type Rules struct {
 	Hold         time.Duration
 	Copies       uint64  // answered copies at the new address
-	MaxFailed    float64 // by how much the new failed share may exceed the old one, from 0 to 1
+	MaxFailed    float64 // by how much the new failed or released share may exceed the old one, from 0 to 1
 	AnswerWithin time.Duration
 }
 
@@ -33,7 +33,7 @@ const (
 type Verdict struct {
 	Kind     Kind
 	Reason   string // empty for Collect and Pass
-	Old, New Counts // the copies between the two readings
+	Old, New Counts // the copies between the two readings; at the full share, Old is of the step before
 }
 
 const (
@@ -48,10 +48,6 @@ const (
 
 	// Fewer answers of the old route excuse no excess, since they could not show one.
 	leastToCompare = 20
-
-	// A version that releases what it cannot do looks well only while the old one takes those copies. A
-	// step does not pass if the new route's released share exceeds the old one's by more than this.
-	mostReleased = 0.1
 )
 
 // Judge returns the verdict on the step that lies between two readings.
@@ -74,17 +70,24 @@ func Judge(rules Rules, first, last Reading) Verdict {
 	}
 
 	oldRoute, newRoute := last.Routes()
+	isTooSlow := fallsBehind(v, first, last)
+	if first.IsFullShare {
+		v.Old = first.periodBefore().old
+	}
 	rival := v.Old
-	isOldAway := oldRoute.DownReason != "" || oldRoute.Unanswered >= rules.AnswerWithin
+	isOldAway := first.IsFullShare || oldRoute.DownReason != "" || oldRoute.Unanswered >= rules.AnswerWithin
 	if rival.Answered() == 0 && isOldAway { // Nothing shows that the fault is shared.
 		rival.Accepted = v.New.Answered()
 	}
-	isAboveLimit := v.New.FailedShare()-rival.FailedShare() > rules.MaxFailed+1e-9 // The margin is for rounding.
+	limit := rules.MaxFailed + 1e-9 // The margin is for rounding.
+	isAboveLimit := v.New.FailedShare()-rival.FailedShare() > limit
 	chance := chanceOf(v.New, rival)
 	isHung := newRoute.Unanswered >= rules.AnswerWithin
 	isOldPrompt := oldRoute.DownReason == "" && oldRoute.Unanswered < newRoute.Unanswered/2
 	paused := last.pausedSource()
-	releasesMore := v.New.releasedShare()-v.Old.releasedShare() > mostReleased
+
+	// A version that releases what it cannot do looks well only while the old one takes those copies.
+	releasesMore := v.New.releasedShare()-v.Old.releasedShare() > limit
 
 	// Few clients release their prefetched copies when they stop, so those end as modified, as in a crash.
 	// But a worker that crashes does so again in the second try.
@@ -115,10 +118,12 @@ func Judge(rules Rules, first, last Reading) Verdict {
 		return decide(Wait, "pre-settled copies are no evidence: judge them with --copies 0 and --check")
 	case v.New.Answered() < rules.Copies:
 		return decide(Collect, "")
-	case releasesMore && mayHaveRestarted:
+	case releasesMore && !first.IsSecondTry:
 		return decide(Excuse, "a worker may have restarted (copies released: %d)", v.New.Released)
 	case releasesMore:
 		return decide(Wait, "the new route releases more of its copies than the old one")
+	case isTooSlow:
+		return decide(Wait, "the new route does not keep up, so messages pile up")
 	case v.New.Accepted == 0 && v.New.Failed > 0:
 		return decide(Wait, "the new route accepts nothing, but the old one does no better")
 	case isAboveLimit && (chance < suspicious || rival.Answered() < leastToCompare):

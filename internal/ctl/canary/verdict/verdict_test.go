@@ -23,6 +23,12 @@ func answered(failed, of uint64) route {
 	return route{Caused: admin.Caused{Made: of, Accepted: of - failed, Failed: failed}, Rejected: failed, LastError: "rejected"}
 }
 
+func released(copies uint64, r route) route {
+	r.Made += copies
+	r.Released = copies
+	return r
+}
+
 func hung(seconds time.Duration) route {
 	r := answered(0, 500)
 	r.Unanswered = seconds * time.Second
@@ -81,6 +87,9 @@ func TestJudge(t *testing.T) {
 		{name: "but only once", isSecondTry: true, last: one(good, modifying), want: TakeBack, reason: "last error: modified"},
 		{name: "so are its released copies", seconds: 60, last: one(good, releasing), want: Excuse},
 		{name: "a version that keeps releasing does not pass", seconds: 60, isSecondTry: true, last: one(good, releasing), want: Wait, reason: "releases"},
+		{name: "releases have the limit of failures", seconds: 60, isSecondTry: true, last: one(good, released(6, answered(0, 494))), want: Wait, reason: "releases"},
+		{name: "releases at that limit pass", seconds: 60, isSecondTry: true, last: one(good, released(5, answered(0, 495))), want: Pass},
+		{name: "a restart's releases are excused beside a shared fault", seconds: 60, last: one(answered(40, 2000), released(9, answered(2, 100))), want: Excuse},
 		{name: "unless the old one does so too", seconds: 60, last: one(releasing, releasing), want: Pass},
 
 		{name: "a slow copy has its time", last: one(good, hung(29)), want: Collect},
