@@ -60,14 +60,16 @@ func (q *sendQueue) eachCopy(f func(*Copy)) {
 	}
 }
 
-func (x canaryNode) Rejected(route uint64) (sum uint64) {
+func (x canaryNode) Failures(route uint64) (rejected, recalled uint64) {
 	own, caused := x.node.stats.routes.counts(route)
 	for _, r := range [...]*routeCount{own, caused} {
 		if r != nil {
-			sum += r.failures.read().rejected
+			f := r.failures.read()
+			rejected += f.rejected
+			recalled += f.withdrawn + f.yielded
 		}
 	}
-	return sum
+	return rejected, recalled
 }
 
 // PausedSources returns the paused sources whose messages may take the route, through whatever patterns

@@ -21,6 +21,8 @@ type failures struct {
 	// totals of outcomes, but are no failures.
 	yielded uint64
 
+	withdrawn uint64 // the released copies that their source took back, as it does after an edit
+
 	why   cause.Cause
 	state *wire.State // never written
 	at    int64
@@ -33,6 +35,9 @@ func (f *failures) note(why cause.Cause, state *wire.State, wasSent bool, n uint
 		f.rejected += n
 	case wire.Released:
 		f.released += n
+		if why == cause.Withdrawn {
+			f.withdrawn += n
+		}
 	default:
 		f.modified += n
 	}
@@ -96,6 +101,7 @@ func (l *failureLog) add(f *failures) {
 	x.modified += f.modified
 	x.refused += f.refused
 	x.yielded += f.yielded
+	x.withdrawn += f.withdrawn
 	if f.state != nil {
 		x.why = f.why
 		x.state = f.state

@@ -288,6 +288,18 @@ func TestCanariesAtThreeMembers(t *testing.T) {
 		}
 		x.work("-old", 0, always("accept")) // It clears the backlog.
 	})
+	play("copies that the source withdraws at a step do not count", true, func(x *rollout) {
+		x.work("-old", 0, taking(50*time.Millisecond))
+		x.work("-new", 0, taking(50*time.Millisecond))
+		p := x.start("--steps", "80,90", "--max-failed", "0")
+		for range 2 {
+			if line := p.line(); strings.Contains(line, "released") {
+				x.t.Errorf("got %q", line)
+			}
+		}
+		x.finish(p, 0, "promoted", "")
+		x.work("-new", 0, always("accept")) // It clears the backlog.
+	})
 	play("copies that move from a slow worker to its rival do not count", true, func(x *rollout) {
 		x.work("-old", 0, always("accept"))
 		x.work("-new", 1, taking(1500*time.Millisecond))

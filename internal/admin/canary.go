@@ -40,6 +40,7 @@ type CanaryMember struct {
 type CanaryRoute struct {
 	Caused
 	Rejected    uint64        `json:"rejected"`   // the part of Failed that was not modified
+	Recalled    uint64        `json:"recalled"`   // the part of Released that the router itself took back
 	Unanswered  time.Duration `json:"unanswered"` // the age of the oldest message whose copy has no outcome
 	DownReason  string        `json:"downReason,omitempty"`
 	LastError   string        `json:"lastError,omitempty"`
@@ -50,7 +51,7 @@ type CanaryRoute struct {
 type CanaryNode interface {
 	Process() string
 	Unanswered(route uint64) time.Duration
-	Rejected(route uint64) uint64
+	Failures(route uint64) (rejected, recalled uint64)
 	PausedSources(route uint64) []string
 	Probe(*routetable.Hop) error // returns nil if an AMQP server answers at a dialled hop
 }
@@ -151,9 +152,9 @@ func (c *Core) readCanaryRoute(view RouteView, r *routetable.Route) CanaryRoute 
 	// A copy that fails between these two reads is then in both, and not in neither.
 	unanswered := c.canary.Unanswered(r.ID)
 	caused := view.Caused(r)
-	rejected := c.canary.Rejected(r.ID)
+	rejected, recalled := c.canary.Failures(r.ID)
 	traffic := c.traffic.RouteTraffic(r.ID)
-	return CanaryRoute{caused, rejected, unanswered, view.Roles().Of(r).DownReason, traffic.LastError, traffic.LastErrorAt}
+	return CanaryRoute{caused, rejected, recalled, unanswered, view.Roles().Of(r).DownReason, traffic.LastError, traffic.LastErrorAt}
 }
 
 // canaryRoutes sorts the routes of a name by their part in a canary.

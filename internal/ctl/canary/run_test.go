@@ -48,6 +48,11 @@ type world struct {
 	lines []string
 }
 
+// node is the world as an admin.CanaryNode, whose Failures differs from that of a RouteView.
+type node struct{ *world }
+
+func (node) Failures(uint64) (rejected, recalled uint64) { return 0, 0 }
+
 func newWorld(t *testing.T, routes ...string) *world {
 	table := routetable.New()
 	w := &world{t: t, core: admin.New(table, admin.Options{}), began: time.Now(), counts: map[uint64]admin.Caused{}}
@@ -55,7 +60,7 @@ func newWorld(t *testing.T, routes ...string) *world {
 	w.copies = 100
 	admin.SetRouteObserver(w.core, w)
 	admin.SetTraffic(w.core, w)
-	admin.SetCanaryNode(w.core, w)
+	admin.SetCanaryNode(w.core, node{w})
 	w.load(append(routes, "old --> amqp://a", "new --> amqp://b")...)
 	return w
 }
@@ -87,7 +92,6 @@ func (w *world) table() string {
 func (w *world) Observe(*routetable.Snapshot) admin.RouteView { return w }
 func (w *world) Roles() *pick.Roles                           { return pick.NewRoles(w.core.Table().Snapshot(), nil) }
 func (w *world) RouteTraffic(uint64) admin.Traffic            { return admin.Traffic{LastError: "rejected"} }
-func (w *world) Rejected(uint64) uint64                       { return 0 }
 func (w *world) Process() string                              { return w.process }
 func (w *world) PausedSources(uint64) []string                { return nil }
 func (w *world) Probe(*routetable.Hop) error                  { return nil }

@@ -128,10 +128,13 @@ func (c *Counts) add(from, to admin.CanaryRoute) bool {
 		return false
 	}
 	c.Accepted += to.Accepted - min(from.Accepted, to.Accepted) // For a moment, it may include pre-settled copies.
-	c.Made += to.Made - from.Made
+	made := to.Made - from.Made
+	released := to.Released - from.Released
+	recalled := to.Recalled - from.Recalled // These say nothing of the version.
+	c.Made += made - min(recalled, made)
 	c.Failed += to.Failed - from.Failed
 	c.Rejected += to.Rejected - from.Rejected
-	c.Released += to.Released - from.Released
+	c.Released += released - min(recalled, released)
 	c.PreSettled += to.PreSettled - min(from.PreSettled, to.PreSettled)
 	return true
 }

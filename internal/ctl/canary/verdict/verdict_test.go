@@ -88,6 +88,7 @@ func TestJudge(t *testing.T) {
 		{name: "so are its released copies", seconds: 60, last: one(good, releasing), want: Excuse},
 		{name: "a version that keeps releasing does not pass", seconds: 60, isSecondTry: true, last: one(good, releasing), want: Wait, reason: "releases"},
 		{name: "releases have the limit of failures", seconds: 60, isSecondTry: true, last: one(good, released(6, answered(0, 494))), want: Wait, reason: "releases"},
+		{name: "copies that the router took back need no excuse", seconds: 60, last: one(good, route{Caused: releasing.Caused, Recalled: 100}), want: Pass},
 		{name: "releases at that limit pass", seconds: 60, isSecondTry: true, last: one(good, released(5, answered(0, 495))), want: Pass},
 		{name: "a restart's releases are excused beside a shared fault", seconds: 60, last: one(answered(40, 2000), released(9, answered(2, 100))), want: Excuse},
 		{name: "unless the old one does so too", seconds: 60, last: one(releasing, releasing), want: Pass},
