@@ -62,6 +62,7 @@ type receiversEntry struct {
 	retry     int
 
 	hasNodesTimeout bool // see planTarget
+	mayGetRivals    bool // the sending router can give the copy to a consumer that attaches later
 
 	// leg is the same for the interests that serve one leg of a fan-out, or 0 if none needs this
 	// interest. It is encoded above the flags, where releases up to 0.9.0 ignore it.
@@ -73,12 +74,14 @@ const (
 	entryOptional = 1 << iota
 	entryHasRivals
 	entryHasNodesTimeout
+	entryMayGetRivals
 )
 
 const entryFlagBits = 4
 
 func (e receiversEntry) append(dst []byte) []byte {
-	flags := bit(e.optional)*entryOptional | bit(e.hasRivals)*entryHasRivals | bit(e.hasNodesTimeout)*entryHasNodesTimeout
+	flags := bit(e.optional)*entryOptional | bit(e.hasRivals)*entryHasRivals | bit(e.hasNodesTimeout)*entryHasNodesTimeout |
+		bit(e.mayGetRivals)*entryMayGetRivals
 	dst = binary.AppendUvarint(dst, e.id)
 	dst = binary.AppendUvarint(dst, uint64(flags)|e.leg<<entryFlagBits)
 	dst = binary.AppendUvarint(dst, uint64((e.timeout + time.Millisecond - 1).Milliseconds()))
@@ -105,6 +108,7 @@ func parseReceivers(b []byte) (entries []receiversEntry, ok bool) {
 			optional:        v[1]&entryOptional != 0,
 			hasRivals:       v[1]&entryHasRivals != 0,
 			hasNodesTimeout: v[1]&entryHasNodesTimeout != 0,
+			mayGetRivals:    v[1]&entryMayGetRivals != 0,
 			leg:             v[1] >> entryFlagBits,
 			timeout:         time.Duration(min(v[2], maxEntryValue)) * time.Millisecond,
 			retry:           int(min(v[3], maxEntryValue)) - 1,

@@ -261,11 +261,11 @@ func (q *sendQueue) hasRivalElsewhere() bool {
 	return !ok
 }
 
-// mayHandBack reports whether the copy came from a member that has other consumers for it, and that
+// mayHandBack reports whether the copy came from a member that may have other consumers for it, and that
 // awaits its outcome.
 func (c *Copy) mayHandBack(why cause.Cause) bool {
 	d := c.delivery
-	if !d.plan.hasRivals || d.wantsNoOutcome() {
+	if !(d.plan.hasRivals || d.plan.mayGetRivals) || d.wantsNoOutcome() {
 		return false
 	}
 	receivers, _ := d.receivers()

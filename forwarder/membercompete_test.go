@@ -159,6 +159,27 @@ func TestNoJobTimesOutBesideAnIdleWorker(t *testing.T) {
 	}
 }
 
+func TestABacklogMovesToAWorkerThatAttachesLater(t *testing.T) {
+	for _, at := range [][2]int{{0, 0}, {0, 1}, {1, 0}, {1, 1}, {1, 2}} {
+		for _, each := range []time.Duration{800 * time.Millisecond, 2500 * time.Millisecond} {
+			runSimulated(t, fmt.Sprint(at, each), func(t *testing.T) {
+				c := startCluster(t, 3, forwarder.Options{}, "work --> route:jobs", "work --> route:audit")
+				audit := c[2].accepting("audit")
+				slow := shiftWorker{credit: 1, each: each}.attach(c[at[0]])
+				pass(time.Second)
+				s := c[0].send("work")
+				sent := s.putAll(80)
+				pass(2 * time.Second)
+				quick := shiftWorker{credit: 1, each: 50 * time.Millisecond}.attach(c[at[1]])
+				s.wantAccepted(sent...)
+				if quick.arrived() < 65 || quick.arrived()+slow.arrived() != 80 || audit.arrived() != 80 {
+					t.Errorf("the workers got %d and %d, and the audit %d", slow.arrived(), quick.arrived(), audit.arrived())
+				}
+			})
+		}
+	}
+}
+
 func TestABacklogDoesNotMoveToABusierWorkerWithALargePrefetch(t *testing.T) {
 	for _, at := range [][2]int{{0, 0}, {0, 1}, {1, 0}} {
 		s := shift{senders: []shiftSender{{0, 80, 0}}}

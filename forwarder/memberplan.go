@@ -79,6 +79,7 @@ func (ps *planSet) makeMemberPlan(l *inboundLink, entries []receiversEntry) *mem
 		p.roots = append(p.roots, roots...)
 		isServed[e.leg] = isServed[e.leg] || found.kind == reachesHop
 		p.hasRivals = p.hasRivals || e.hasRivals
+		p.mayGetRivals = p.mayGetRivals || e.mayGetRivals
 	}
 	p.lacksLeg = slices.ContainsFunc(entries, func(e receiversEntry) bool { return e.leg != 0 && !isServed[e.leg] })
 	for i := range p.groups {

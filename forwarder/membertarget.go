@@ -153,7 +153,12 @@ func (b *planner) shareCopy(t *planTarget) {
 func (t *memberTarget) setRivals(hasRivals bool) {
 	e := t.entries[t.first]
 	e.hasRivals = hasRivals
+	e.mayGetRivals = true
 	t.entries[t.first] = e
+}
+
+func (t *memberTarget) hasInterestsOf(other *memberTarget) bool {
+	return maps.EqualFunc(t.entries, other.entries, func(a, b receiversEntry) bool { return a.optional == b.optional })
 }
 
 // encode fills t.encoded, in the order of the ids.

@@ -76,11 +76,12 @@ type plan struct {
 	via    *routeCount // if single is set, the route that led to the target's route, or nil
 	target planTarget
 
-	name        string // the message's own address: see nameOf
-	address     string // the name that was looked up and found: see addressOf
-	hasFallback bool   // a fallback route takes part
-	lacksLeg    bool   // isMembers is set, and all receivers of one leg have left
-	temporary   bool   // the plan hit a limit of peers or of names, so it is not cached
+	name         string // the message's own address: see nameOf
+	address      string // the name that was looked up and found: see addressOf
+	hasFallback  bool   // a fallback route takes part
+	mayGetRivals bool   // isMembers is set: see receiversEntry
+	lacksLeg     bool   // isMembers is set, and all receivers of one leg have left
+	temporary    bool   // the plan hit a limit of peers or of names, so it is not cached
 
 	// chosen lists the targets at dialled hops that are $management or have a scheme, where the
 	// sender chose them and not the route. They need the sender's own permission.

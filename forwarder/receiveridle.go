@@ -19,8 +19,9 @@ import (
 // yielding says which of a queue's waiting copies move to rivals at one tick.
 type yielding struct {
 	why       cause.Cause
-	left      int  // how many more may move
-	elsewhere bool // a rival at another member may have credit
+	left      int    // how many more may move
+	elsewhere bool   // a rival at another member may have credit
+	newcomer  uint64 // see findNewcomer
 }
 
 // planYielding lets up to half of the waiting copies move. The caller holds the lock.
@@ -30,6 +31,7 @@ func (q *sendQueue) planYielding(at int64) yielding {
 		return yielding{}
 	}
 	y := yielding{why: cause.Yielded, left: (q.waiting.count + 1) / 2, elsewhere: q.hasRivalElsewhere()}
+	y.newcomer = q.findNewcomer(q.waiting.front())
 	if isStuck {
 		return y
 	}
@@ -47,8 +49,10 @@ func (y *yielding) takes(c *Copy, at int64) bool {
 		return false
 	case y.why == cause.Outpaced && !c.hasWaitedLong(at):
 		return false
+	case c.lacksRoute(y.newcomer), y.elsewhere && c.delivery.plan.hasRivals && c.mayHandBack(y.why):
+		return true
 	}
-	return c.rivalFor(y.why, c.queue.Busy()-1) != c.target || (y.elsewhere && c.mayHandBack(y.why))
+	return c.rivalFor(y.why, c.queue.Busy()-1) != c.target
 }
 
 func (c *Copy) hasWaitedLong(at int64) bool {

@@ -73,6 +73,7 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 
 // yield handles a copy that a receiver has given up for a competing consumer: see receiveridle.go.
 func (d *delivery) yield(c *Copy) retryStep {
+	d.renewPlan(c)
 	rival := c.rivalFor(c.cause, c.plannedTarget().copiesPerConsumer())
 	if rival == c.target && c.mayHandBack(c.cause) {
 		return retryEnded // No rival here is idle, so the member that sent the copy looks for one.

@@ -51,6 +51,12 @@ func (x *failoverState) countRenewal() { x.renewals++ }
 
 func (x *failoverState) setTried(tried pick.Tried) { x.tried = tried }
 
+// forgetTried is for a copy whose plan has changed, since the tried targets are known by their positions.
+func (x *failoverState) forgetTried() {
+	x.tried = pick.Tried{}
+	x.triedAround = nil
+}
+
 func (x *failoverState) inheritTried(from *failoverState) {
 	x.tried = from.tried
 	x.triedAround = from.triedAround
