@@ -26,8 +26,8 @@ func TestWorkersAtSeveralMembersShareJobs(t *testing.T) {
 		"a large group shares with the other members": {
 			slices.Concat(workersAt(0, 70, 1000, 40*ms), workersAt(1, 30, 1000, 40*ms)), []shiftSender{{0, 500, 0}}, even(100, 5), 1,
 		},
-		"light traffic stays local": {
-			slices.Concat(workersAt(0, 2, 1, 40*ms), workersAt(1, 2, 1000, 40*ms)), []shiftSender{{0, 40, 30 * ms}}, []int{20, 20, 0, 0}, 0,
+		"light traffic is shared too": {
+			slices.Concat(workersAt(0, 2, 1, 40*ms), workersAt(1, 2, 1000, 40*ms)), []shiftSender{{0, 40, 30 * ms}}, even(4, 10), 0,
 		},
 		"idle workers elsewhere take turns": {
 			slices.Concat(workersAt(1, 1, 1000, ms), workersAt(2, 3, 1000, ms)), []shiftSender{{0, 120, 10 * ms}}, even(4, 30), 1,
