@@ -21,27 +21,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/journal"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/verifiers"
 	"github.com/fingerpost/fingerpost/routetable"
 )
-
-// people are users whose password is s3cret.
-func people(t testing.TB, list ...users.User) *users.Directory {
-	t.Helper()
-	f := users.File{}
-	for _, u := range list {
-		var err error
-		if u.Verifiers, err = verifiers.Of(u.Name, "s3cret"); err != nil {
-			t.Fatal(err)
-		}
-		f.Users = append(f.Users, u)
-	}
-	d, err := f.Directory()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return d
-}
 
 func TestUsersNameWhatTheirListsAllow(t *testing.T) {
 	r := start(t, forwarder.Options{Access: forwarder.Access{Users: people(t,

@@ -41,8 +41,6 @@ func expired(to string) *wire.Message {
 	return m
 }
 
-func columns(c ...routetable.Column) []routetable.Column { return c }
-
 func TestWhatBecomesADeadLetter(t *testing.T) {
 	shortLived := text("X", "x")
 	shortLived.Header = &wire.Header{TTL: 1, HasTTL: true, Durable: true}

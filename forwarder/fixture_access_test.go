@@ -10,7 +10,26 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin/users"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/verifiers"
 )
+
+// people are users whose password is s3cret.
+func people(t testing.TB, list ...users.User) *users.Directory {
+	t.Helper()
+	f := users.File{}
+	for _, u := range list {
+		var err error
+		if u.Verifiers, err = verifiers.Of(u.Name, "s3cret"); err != nil {
+			t.Fatal(err)
+		}
+		f.Users = append(f.Users, u)
+	}
+	d, err := f.Directory()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return d
+}
 
 // loginAs connects as a user.
 func (r *router) loginAs(user string) *amqp.Conn {

@@ -20,6 +20,8 @@ type row struct {
 	columns          []routetable.Column
 }
 
+func columns(c ...routetable.Column) []routetable.Column { return c }
+
 // rows adds routes with their columns.
 func (r *router) rows(rows ...row) {
 	r.t.Helper()
