@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/deadletter"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -214,8 +215,8 @@ func (c *consumer) noteArrival(in *intake) *arrival {
 	}
 	x := &arrival{span: span{in.since, never}, message: m, consumer: c.owner, link: in, place: in.place(m)}
 	x.head = slices.Concat(sections.Header.Of(in.partial), sections.MessageAnnotations.Of(in.partial))
-	if reason, ok := parsed.MessageAnnotations.Get("x-opt-dead-letter-reason"); ok {
-		_, hasHop := parsed.MessageAnnotations.Get("x-opt-dead-letter-hop")
+	if reason, ok := parsed.MessageAnnotations.Get(deadletter.ReasonKey); ok {
+		_, hasHop := parsed.MessageAnnotations.Get(deadletter.HopKey)
 		x.place += asLetter
 		x.expiredWithoutCopies = reason == "expired" && !hasHop
 	}
