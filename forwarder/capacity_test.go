@@ -379,6 +379,24 @@ func TestAReceiverThatAsksForUnsettledHoldsUpNoPreSettledFanOut(t *testing.T) {
 	}
 }
 
+// The race detector is the check: a tick reads the size of a sent copy, while the sender's goroutine
+// queues the message's next copy.
+func TestATickBetweenTheCopiesOfAPreSettledMessage(t *testing.T) {
+	r := start(t, forwarder.Options{})
+	r.rows(row{"X", "route:A", optional}, row{"X", "route:B", optional}, row{"X", "null", nil})
+	mute := r.recv("A", func(o *engine.AttachOptions) { o.SenderMode = engine.SenderUnsettled })
+	mute.credit(1000)
+	late := r.recv("B")
+	s := r.send("X")
+	for i := range 200 {
+		s.put(body("", 10), true)
+		r.node.Tick()
+		mute.message(i)
+	}
+	late.credit(200)
+	late.message(199)
+}
+
 func TestNoFanOutHoldsUpAnAddressOfItsFirstHop(t *testing.T) {
 	if rerunSimulated(t, TestNoFanOutHoldsUpAnAddressOfItsFirstHop) {
 		return

@@ -123,8 +123,10 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 	if m.stream != nil {
 		return q.trySendStream(cp, settled, head, bodyStart)
 	}
-	if !l.Fits(len(head) + len(body)) {
-		m.copyPayload() // The engine may read it after the reader's buffer is reused.
+	// A copy that stays with the link is read after the reader's buffer is reused: by the engine if it
+	// needs several frames, and by each tick until it is settled.
+	if !m.owned && (!settled || !l.Fits(len(head)+len(body))) {
+		m.copyPayload()
 		body = m.Payload[bodyStart:]
 	}
 	cp.out.Context = cp
