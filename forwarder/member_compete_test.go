@@ -255,8 +255,9 @@ func TestAClusterSharesJobsAsOneRouterDoes(t *testing.T) {
 			want := map[string]int{}
 			isAlike := spread.took <= alone.took*5/4
 			for i, w := range s.workers {
+				// Equal workers differ by a round of credit at one router too, and either may get more.
 				got, model := spread.shares[i], alone.shares[i]
-				isAlike = isAlike && max(got-model, model-got) <= 2+model/5
+				isAlike = isAlike && max(got-model, model-got) <= 2+max(got, model)/5
 				if got > 0 {
 					want[map[bool]string{false: "accepted", true: "rejected x:no"}[w.rejects]] += got
 				}
