@@ -3,6 +3,7 @@
 package interop
 
 import (
+	"context"
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
@@ -23,7 +24,8 @@ import (
 )
 
 const (
-	// rabbitPatience is how long the broker may take to start or stop on a loaded machine.
+	// rabbitPatience is how long the broker may take to start or stop on a loaded machine. It is also
+	// the limit for rabbitmqctl, which starts an Erlang VM of its own.
 	rabbitPatience = 3 * time.Minute
 
 	// rabbitPassword is the password of every user.
@@ -151,7 +153,9 @@ func (b *rabbit) shutDown(t *testing.T) {
 func (b *rabbit) ctl(t *testing.T, args ...string) string {
 	t.Helper()
 	command := b.setup.Ctl(args...)
-	out, err := exec.CommandContext(within(t), command[0], command[1:]...).CombinedOutput()
+	ctx, cancel := context.WithTimeout(context.Background(), rabbitPatience) // Cleanups call ctl too.
+	defer cancel()
+	out, err := exec.CommandContext(ctx, command[0], command[1:]...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("rabbitmqctl %q: %v\n%s", args, err, out)
 	}
