@@ -86,8 +86,9 @@ func (p *relayPeer) answer(l *life, read *sync.Map) {
 
 // A thousand clients ask fifty topics whose servers are killed again and again. Every op is answered, and a request that its server has taken is
 // answered too, unless that server was killed.
+//
+// It runs alone: beside other tests, most servers are killed before they have had the CPU to answer.
 func TestRelayServersThatAreKilled(t *testing.T) {
-	t.Parallel()
 	const clients, topics, requests, servers = 1000, 50, 20, 20
 	r := startRelay(t, "--log-level", "warn")
 	var read sync.Map // relayReading by id
