@@ -238,9 +238,9 @@ func TestOneFaultIsOneLineAndOneEndedEntry(t *testing.T) {
 			}
 		}
 	}
-	// The nights mostly wait, so a few run at once whatever -parallel says. They start in turn. With all at
-	// once, a busy machine starves some members, and the others rightly report them as silent.
-	const atOnce = 3
+	// The nights mostly wait, so several run at once whatever -parallel says. They start in turn. The test
+	// needs an otherwise idle machine, because members that are starved of CPU are reported as silent.
+	const atOnce = 7
 	slots := make(chan struct{}, atOnce)
 	var starting sync.Mutex
 	var running sync.WaitGroup
