@@ -54,10 +54,11 @@ func (r *Router) dialEach(ctx context.Context, d dialling, dial dialFunc) (err e
 	return err
 }
 
-// try calls dial for one address. The time limit begins after the look-up of the name.
+// try calls dial for one address. The time limit begins after the look-up of the name. The limit of
+// the client's handshake begins again with it, or it could expire during a dial that then succeeds.
 func (r *Router) try(ctx context.Context, d *dialling, o amqp.DialOptions, dial dialFunc) error {
-	isName, err := o.LookUp(ctx)
-	if isName && d.client != nil {
+	_, err := o.LookUp(ctx)
+	if d.client != nil {
 		d.client.RestartHandshakeTimeout()
 	}
 	if err != nil {
