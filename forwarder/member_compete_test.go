@@ -218,7 +218,8 @@ func TestPreSettledJobsStayWithALocalWorkerThatHasCredit(t *testing.T) {
 	}
 }
 
-// randomShift has more jobs than its workers can do as they come.
+// randomShift has more jobs than its workers can do as they come. Equal workers may differ by a round of
+// credit even at one router, so there are enough jobs for that to be a small part of a share.
 func randomShift(random *rand.Rand) shift {
 	oneOf := func(values ...int) int { return values[random.IntN(len(values))] }
 	s := shift{target: []string{"jobs", "work"}[random.IntN(2)]}
@@ -241,7 +242,7 @@ func randomShift(random *rand.Rand) shift {
 	senders := 1 + random.IntN(3)
 	pause := time.Duration(oneOf(0, 25)*senders) * time.Millisecond / time.Duration(len(s.workers))
 	for range senders {
-		s.senders = append(s.senders, shiftSender{random.IntN(3), 24 * len(s.workers) / senders, pause})
+		s.senders = append(s.senders, shiftSender{random.IntN(3), 36 * len(s.workers) / senders, pause})
 	}
 	return s
 }
@@ -255,9 +256,8 @@ func TestAClusterSharesJobsAsOneRouterDoes(t *testing.T) {
 			want := map[string]int{}
 			isAlike := spread.took <= alone.took*5/4
 			for i, w := range s.workers {
-				// Equal workers differ by a round of credit at one router too, and either may get more.
 				got, model := spread.shares[i], alone.shares[i]
-				isAlike = isAlike && max(got-model, model-got) <= 2+max(got, model)/5
+				isAlike = isAlike && max(got-model, model-got) <= 2+model/5
 				if got > 0 {
 					want[map[bool]string{false: "accepted", true: "rejected x:no"}[w.rejects]] += got
 				}
