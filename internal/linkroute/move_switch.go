@@ -63,6 +63,9 @@ func (l *link) switchOver() {
 		level = slog.LevelDebug
 		c.markStale() // The table may lead it elsewhere too.
 	}
+	if l.session.unit.isPinned {
+		c.markStale() // At its new address, the link may no longer pin its unit.
+	}
 	l.cancelMove()
 	wasDurable := l.finishStandby()
 	l.anonymous.outdateAll()
