@@ -54,8 +54,8 @@ func (r *Router) dialEach(ctx context.Context, d dialling, dial dialFunc) (err e
 	return err
 }
 
-// try calls dial for one address. The time limit begins after the look-up of the name. The limit of
-// the client's handshake begins again with it, or it could expire during a dial that then succeeds.
+// try calls dial for one address. The dial's timeout starts after the name has been looked up. The
+// client's handshake timeout restarts at the same moment, so that it cannot expire during the dial.
 func (r *Router) try(ctx context.Context, d *dialling, o amqp.DialOptions, dial dialFunc) error {
 	_, err := o.LookUp(ctx)
 	if d.client != nil {

@@ -78,6 +78,7 @@ func (c *Client) Verify(who amqp.Credentials) error {
 		return nil
 	}
 	c.follow()
+	deadline := time.Now().Add(amqp.HandshakeTimeout)
 	var err error
 	var tried string
 	for _, d := range c.home.order {
@@ -105,7 +106,10 @@ func (c *Client) Verify(who amqp.Credentials) error {
 			return amqp.LoginFailure(who.User, fmt.Sprintf("at %s: %v", d.broker.Name, err))
 		}
 	}
-	if err == nil || who.IsAnonymous() {
+	// For an anonymous client, Answer dials again without SASL. At a silent home, that would only
+	// double the client's wait.
+	mayDialAgain := who.IsAnonymous() && !isPast(deadline)
+	if err == nil || mayDialAgain {
 		return nil // Answer finds out why there is no home.
 	}
 	c.router.countRefusalAt(tried, refusedUnreachable)

@@ -5,6 +5,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin/users"
@@ -147,6 +148,36 @@ func TestTheBrokersVerdictIsTheLogin(t *testing.T) {
 			}, clientLoginAtOld, withUsers)
 		})
 	}
+}
+
+func TestAnAnonymousClientWaitsOnceForASilentHome(t *testing.T) {
+	for addresses, want := range map[int]time.Duration{1: 10 * time.Second, 3: 12 * time.Second, 4: 16 * time.Second} {
+		scene(t, func(w *world) {
+			hop := forwarder.Hop{ClientLogin: true}
+			for range addresses - 1 {
+				hop.Failover = append(hop.Failover, must(routetable.ParseHop(w.broker().url)))
+			}
+			w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{w.old.url: &hop}})
+			w.add("MAIN", w.old.url, asLink)
+			began := time.Now()
+			client, _ := w.logInBy(w.home, "ANONYMOUS", nil)
+			w.wantEqual("the answer", expect[error](client), io.EOF)
+			w.wantEqual("the wait", time.Since(began), want)
+		})
+	}
+}
+
+func TestAnAnonymousClientReachesAHomeThatHangsUpOnSASL(t *testing.T) {
+	scene(t, func(w *world) {
+		w.add("MAIN", w.old.url, asLink)
+		client, _ := w.logInBy(w.home, "ANONYMOUS", nil)
+		old := w.old.socket()
+		w.wantEqual("the header", expect[string](old), wire.ProtoSASL)
+		old.nc.Close()
+		client.loggedIn()
+		old = w.old.accept()
+		passed(client.begin(), old, 0, sender("s", "q"))
+	}, clientLoginAtOld)
 }
 
 func TestALoginReachesBrokersAsTheClientSentIt(t *testing.T) {
