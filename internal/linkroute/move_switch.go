@@ -62,9 +62,8 @@ func (l *link) switchOver() {
 	if l.move.isRenewal {
 		level = slog.LevelDebug
 		c.markStale() // The table may lead it elsewhere too.
-	}
-	if l.session.unit.isPinned {
-		c.markStale() // At its new address, the link may no longer pin its unit.
+	} else {
+		l.noteChange()
 	}
 	l.cancelMove()
 	wasDurable := l.finishStandby()

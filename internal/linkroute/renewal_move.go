@@ -11,8 +11,8 @@ import "slices"
 // and a subscriber. The first session moves. The second is pinned until its subscriber detaches, and
 // then its sender moves.
 
-// noteChange is called after a link has been added or removed. It makes the client check again
-// whether the unit must stay on its connection.
+// noteChange is called after a link has been added, moved or removed. It makes the client check
+// again whether the unit must stay on its connection.
 func (l *link) noteChange() {
 	if l.session.unit.isPinned != l.session.unit.hasPinnedLink() || l.needsRenewal() {
 		l.client.markStale()
