@@ -368,7 +368,7 @@ func TestAReceiverThatAsksForUnsettledHoldsUpNoPreSettledFanOut(t *testing.T) {
 	for _, mode := range []func(*engine.AttachOptions){func(*engine.AttachOptions) {}, modeSecond} {
 		r := start(t, forwarder.Options{LinkCredit: 40})
 		quick := r.quick("A")
-		mute := r.recv("A", mode, func(o *engine.AttachOptions) { o.SenderMode = engine.SenderUnsettled })
+		mute := r.recv("A", mode, modeUnsettled)
 		mute.credit(1000)
 		s := r.send("A")
 		for range 200 {
@@ -384,7 +384,7 @@ func TestAReceiverThatAsksForUnsettledHoldsUpNoPreSettledFanOut(t *testing.T) {
 func TestATickBetweenTheCopiesOfAPreSettledMessage(t *testing.T) {
 	r := start(t, forwarder.Options{})
 	r.rows(row{"X", "route:A", optional}, row{"X", "route:B", optional}, row{"X", "null", nil})
-	mute := r.recv("A", func(o *engine.AttachOptions) { o.SenderMode = engine.SenderUnsettled })
+	mute := r.recv("A", modeUnsettled)
 	mute.credit(1000)
 	late := r.recv("B")
 	s := r.send("X")

@@ -214,8 +214,9 @@ func (r *router) send(address string, adjust ...func(*engine.AttachOptions)) *ma
 	return r.connect(o, engine.Config{})
 }
 
-func asQueue(o *engine.AttachOptions)    { o.Source.Capabilities = []wire.Symbol{"queue"} }
-func modeSecond(o *engine.AttachOptions) { o.ReceiverMode = engine.ReceiverSecond }
+func asQueue(o *engine.AttachOptions)       { o.Source.Capabilities = []wire.Symbol{"queue"} }
+func modeSecond(o *engine.AttachOptions)    { o.ReceiverMode = engine.ReceiverSecond }
+func modeUnsettled(o *engine.AttachOptions) { o.SenderMode = engine.SenderUnsettled }
 
 // until waits for what comes to be true under the connection's lock.
 func (h *manualClient) until(what string, ok func() bool) {

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
-	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -203,7 +202,7 @@ func TestASenderThatSettlesFirst(t *testing.T) {
 func TestASenderThatSettlesWhatStillWaits(t *testing.T) {
 	for _, size := range []int{10, mib / 2, 2 * mib} {
 		r := start(t, patient, "mark --> null")
-		mixed, unsettled := r.recv("A"), r.recv("A", func(o *engine.AttachOptions) { o.SenderMode = engine.SenderUnsettled })
+		mixed, unsettled := r.recv("A"), r.recv("A", modeUnsettled)
 		s := r.send("")
 		x := s.begin(body("A", size), false, 3*mib).dispatch
 		s.until("it has left", func() bool { return s.link.Whole(&x.out) })

@@ -218,8 +218,8 @@ func TestPreSettledJobsStayWithALocalWorkerThatHasCredit(t *testing.T) {
 	}
 }
 
-// randomShift has more jobs than its workers can do as they come. Equal workers may differ by a round of
-// credit even at one router, so there are enough jobs for that to be a small part of a share.
+// randomShift has more jobs than its workers can do as they come. Even at one router, a worker may end
+// with a full prefetch more than an equal one. The shift is long, so that this hardly changes a share.
 func randomShift(random *rand.Rand) shift {
 	oneOf := func(values ...int) int { return values[random.IntN(len(values))] }
 	s := shift{target: []string{"jobs", "work"}[random.IntN(2)]}
