@@ -154,7 +154,7 @@ type flight struct {
 	isExempt        bool          // no fan-out is strict for the message
 	mayReturn       bool          // the message may have passed any node before it entered its queue
 	mayExpire       bool          // the source may have found the message expired before another try
-	routedBy        time.Duration // later changes at its first node do not affect it
+	routedBy        time.Duration // later changes at its first node do not affect it, except by mayTakeOver
 	accepted        string        // ",PLACE," for each place that has accepted it by the end of the period
 }
 
@@ -350,6 +350,8 @@ func (h *history) precedes(node string, a, b *route) bool {
 
 func isRequired(r *route) bool { return !r.optional }
 
+func competes(r *route) bool { return r.receiver != "" && r.pick == "any" }
+
 func (f *flight) holds(r *route) bool {
 	return !slices.ContainsFunc(r.colours, func(colour string) bool { return colour != f.colour })
 }
@@ -357,7 +359,6 @@ func (f *flight) holds(r *route) bool {
 // untaken is the fate of a message that none of a name's required routes accepts, unless a route of
 // another name does.
 func (f *flight) untaken(at position, name string, routes []*route) fate {
-	competes := func(r *route) bool { return r.receiver != "" && r.pick == "any" }
 	subscribes := func(r *route) bool { return r.receiver != "" && !r.optional }
 	isTopic := strings.HasPrefix(name, "topic:")
 	switch {
@@ -393,8 +394,12 @@ func (f *flight) tables(at position, name string, fallback bool) (all [][]*route
 		}
 		added, removed := f.lifeAt(node, r)
 		if isFixed := at.last == nil && !at.isLetter && r.node == node; isFixed {
-			added = f.ifBeforeRouting(added)
-			removed = f.ifBeforeRouting(removed)
+			if added.from > f.routedBy && !f.mayTakeOver(r) {
+				continue
+			}
+			if removed.from > f.routedBy {
+				removed = span{never, never}
+			}
 		}
 		if f.overlaps(span{added.from, removed.to}) {
 			matching = append(matching, life{r, added, removed})
@@ -443,14 +448,6 @@ func usedAmong(routes []*route, name string, fallback bool) []*route {
 		isRenamed := slices.ContainsFunc(routes, func(o *route) bool { return o.pattern == r.pattern && o.hasRenamed(name) })
 		return r.fallback != fallback || (isRenamed && r.leadsBack())
 	})
-}
-
-// ifBeforeRouting returns the time of a change at the first node, or never if the message was routed by then.
-func (f *flight) ifBeforeRouting(change span) span {
-	if change.from > f.routedBy {
-		return span{never, never}
-	}
-	return change
 }
 
 // subsets returns the subsets of n routes as bit masks. For more than 8 routes it returns only the

@@ -1,0 +1,22 @@
+package sim
+
+import (
+	"slices"
+	"time"
+)
+
+// yieldsAfter is how long a copy waits for one competing consumer before it may move to another.
+const yieldsAfter = time.Second
+
+// mayTakeOver reports whether a receiver competes with one that was attached when the message was routed,
+// and the copy has had time to move. The receiver may then get that copy, although it attached later
+// (docs/reference/delivery.md, "A job that changes consumers").
+func (f *flight) mayTakeOver(newcomer *route) bool {
+	if !competes(newcomer) || f.to-f.from < yieldsAfter {
+		return false
+	}
+	return slices.ContainsFunc(f.routes, func(r *route) bool {
+		isRival := competes(r) && r.pattern == newcomer.pattern && f.hasRoute(newcomer.node, r)
+		return isRival && r.added.from <= f.routedBy && r.removed.to >= newcomer.added.from
+	})
+}
