@@ -180,6 +180,11 @@ const inlineEvent = 512 << 10
 
 // send passes the event to the node, which looks up the target's replicas in the table.
 func (x *inlet) send(e *proto.Event, r routed, from sender) {
+	// The content is copied into the message, and again by the node. Both copies count in advance.
+	reserved := 2 * memory.Round(len(e.Content))
+	x.broker.memory.Add(reserved)
+	defer x.broker.memory.Add(-reserved)
+
 	x.buf = x.appendHead(x.buf[:0], e, "")
 	start := len(x.buf)
 	x.buf = appendMatched(x.buf, e, r)

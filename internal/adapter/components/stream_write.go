@@ -91,9 +91,9 @@ func (s *stream) enqueue(x outgoing) error {
 	case len(s.queue)-s.next >= s.broker.options.Queue, bytes > maxQueueBytes && s.bytes > 0, !s.broker.memory.Fits(bytes):
 		return forwarder.ErrBusy
 	}
+	s.addBytes(len(x.msg))
 	x.msg = slices.Clone(x.msg)
 	s.queue = append(s.queue, x)
-	s.addBytes(len(x.msg))
 	if len(s.queue)-s.next == 1 { // Otherwise the writer has been woken already.
 		signal(s.queued)
 	}
@@ -236,6 +236,7 @@ func (s *stream) dropQueued(outcome forwarder.Outcome, match func(outgoing) bool
 			return false
 		}
 		s.finish(x, outcome.Kind)
+		x.msg = nil // It is no longer counted, and settling may copy the event into another queue.
 		dropped = append(dropped, x)
 		return true
 	})

@@ -113,6 +113,9 @@ func (a *Account) Used() int64 { return a.used.Load() }
 // Add counts bytes as held, or as given back if negative. It never blocks and may be called under
 // any lock. It writes two shared counters, so hot paths call it once for a read, not for a message.
 // A nil account counts nothing.
+//
+// Count a large buffer before allocating it. An allocation may wait for the garbage collector, and
+// meanwhile any number of goroutines would find the same bytes free.
 func (a *Account) Add(bytes int64) {
 	if bytes == 0 || a == nil {
 		return

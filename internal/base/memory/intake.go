@@ -129,7 +129,7 @@ func (a *Account) ReadAll(ctx context.Context, r io.Reader, declared int64, size
 		if len(b) <= size {
 			next = min(next, size+1) // one byte more, in which to read the end
 		}
-		b = append(make([]byte, 0, next), b...)
 		in.Set(next)
+		b = append(make([]byte, 0, next), b...)
 	}
 }
