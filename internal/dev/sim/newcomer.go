@@ -17,6 +17,8 @@ func (f *flight) mayTakeOver(newcomer *route) bool {
 	}
 	return slices.ContainsFunc(f.routes, func(r *route) bool {
 		isRival := competes(r) && r.pattern == newcomer.pattern && f.hasRoute(newcomer.node, r)
-		return isRival && r.added.from <= f.routedBy && r.removed.to >= newcomer.added.from
+		mayHaveCopy := f.holds(r) && r.added.from <= f.routedBy && r.removed.to >= newcomer.added.from
+		takesAsMuch := len(newcomer.colours) == 0 || slices.Equal(newcomer.colours, r.colours)
+		return isRival && mayHaveCopy && takesAsMuch
 	})
 }
