@@ -226,6 +226,7 @@ func (n *Node) sendOwn(to string, payload []byte, onOutcome func(Outcome)) bool 
 	var b batch
 	n.self.lock()
 	d := newDelivery(n.self, nil, nil)
+	d.receivedAt = n.self.clock()
 	d.Payload = payload
 	d.owned = true
 	d.scan = scan

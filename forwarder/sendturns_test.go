@@ -144,3 +144,28 @@ func TestTheLinksOfASessionKeepTheirOrder(t *testing.T) {
 		})
 	}
 }
+
+func TestTheRoutersOwnMessageTimesOutAfterBeingOvertaken(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		r := start(t, forwarder.Options{DeliveryTimeout: 10 * time.Second})
+		worker := r.recv("q")
+		s := r.send("q")
+		own, _ := text("q", "own").Append(nil)
+		r.node.Send("q", own)
+		r.node.Send("q", own)
+		pass(time.Millisecond)
+		s.put(text("q", "overtakes the second"), false)
+		pass(time.Second)
+		worker.credit(2)
+		worker.accept(worker.message(0))
+		worker.accept(worker.message(1))
+		pass(time.Second)
+		if left := r.node.Kept()["copies"]; left != 1 {
+			t.Fatalf("%d copies wait before the timeout, want 1", left)
+		}
+		pass(10 * time.Second)
+		if left := r.node.Kept()["copies"]; left != 0 {
+			t.Errorf("%d copies wait after the timeout", left)
+		}
+	})
+}
