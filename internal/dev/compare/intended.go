@@ -1,18 +1,30 @@
 package main
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/dev/compare/workload"
 )
 
-// upgradingPage tells users of each intended difference.
-const upgradingPage = "docs/guides/upgrading.md"
+// readNotes returns the pages of a checkout that tell users of each intended difference. The guide has
+// those for which users must do something, and the changelog has the others.
+func readNotes(source string) (notes string, err error) {
+	for _, page := range []string{"docs/guides/upgrading.md", "CHANGELOG.md"} {
+		text, err := os.ReadFile(filepath.Join(source, page))
+		if err != nil {
+			return "", err
+		}
+		notes += string(text)
+	}
+	return notes, nil
+}
 
 // difference is a way in which a version is meant to be worse than the one before.
 type difference struct {
-	line     string // the words with which upgradingPage announces it
+	line     string // the words with which the notes announce it
 	measures []string
 	applies  func(w workload.Workload, tree, release workload.Counts) bool
 }
@@ -82,6 +94,20 @@ var differences = []difference{
 			return hasStandbyDown(w) && tree.Attempts <= release.Attempts+saved*w.Product.Attempts()
 		},
 	},
+	{
+		// A worker that was idle before now has jobs when its outage or its restart comes. Only the jobs
+		// that the workers themselves fail are left out of the comparison.
+		line:     "A worker that has just started takes part of a backlog, so more jobs end `modified` if it fails them or stops again.",
+		measures: []string{failed},
+		applies: func(w workload.Workload, tree, release workload.Counts) bool {
+			return hasLateWorkers(w) && !isClearlyWorse(tree.Undelivered()-tree.FailedByWorker, release.Undelivered()-release.FailedByWorker)
+		},
+	},
+}
+
+// hasLateWorkers reports whether a router's competing consumers may attach while jobs wait.
+func hasLateWorkers(w workload.Workload) bool {
+	return w.Path == workload.Router && w.Workers.Count > 1 && (w.Workers.Restarts > 0 || w.Has(workload.Stop))
 }
 
 // madeDeadLetters reports whether Forward meets a full queue that gives no reason, and has a dead letter.
@@ -121,12 +147,12 @@ func (d difference) covers(measure string, w workload.Workload, tree, release wo
 	return slices.Contains(d.measures, measure) && d.applies(w, tree, release)
 }
 
-// intendedBetween returns the differences that the tree's page announces in the sections that the
-// release's page lacks. So what 0.7.0 has changed excuses nothing against 0.7.0 itself.
-func intendedBetween(releasePage, treePage string) []difference {
+// intendedBetween returns the differences that the tree's notes announce in the sections that the
+// release's notes lack. So what 0.7.0 has changed excuses nothing against 0.7.0 itself.
+func intendedBetween(releaseNotes, treeNotes string) []difference {
 	var news string
-	for section := range strings.SplitSeq(treePage, "\n## ") {
-		if heading, _, _ := strings.Cut(section, "\n"); !strings.Contains(releasePage, "\n## "+heading+"\n") {
+	for section := range strings.SplitSeq(treeNotes, "\n## ") {
+		if heading, _, _ := strings.Cut(section, "\n"); !strings.Contains(releaseNotes, "\n## "+heading+"\n") {
 			news += section
 		}
 	}

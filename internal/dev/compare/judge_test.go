@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -62,6 +61,10 @@ func TestIntendedDifferencesAreNarrow(t *testing.T) {
 		Workers: workload.Workers{Client: workload.Plain, FailEvery: 5},
 		Events:  []workload.Event{{Kind: workload.Kill}, {Kind: workload.KillStandby}},
 	}
+	pool := func(workers, restarts int) workload.Workload {
+		return workload.Workload{Path: workload.Router, Senders: unsettled, Workers: workload.Workers{Count: workers, Restarts: restarts}}
+	}
+	byWorkers := func(n int) counts { return counts{Failed: n, FailedByWorker: n} }
 	for name, tc := range map[string]struct {
 		workload      workload.Workload
 		tree, release counts
@@ -70,6 +73,12 @@ func TestIntendedDifferencesAreNarrow(t *testing.T) {
 		"a broker gives up the same jobs": {standbyDown, counts{Stranded: 8, Attempts: 80}, counts{Failed: 40, Attempts: 80}, nil},
 		"a broker gives up no other job":  {standbyDown, counts{Stranded: 9, Attempts: 80}, counts{Failed: 40, Attempts: 80}, []string{stranded}},
 		"only a failed job is given up":   {standbyDown, counts{Stranded: 8, Attempts: 80}, counts{Attempts: 80}, []string{stranded, failed}},
+
+		"restarted workers fail more jobs":    {pool(2, 3), byWorkers(18), byWorkers(9), nil},
+		"the router fails no more jobs":       {pool(2, 3), counts{Failed: 18, FailedByWorker: 14}, byWorkers(9), []string{failed}},
+		"no more jobs are dropped":            {pool(2, 3), counts{Dropped: 4}, byWorkers(9), []string{dropped, stranded}},
+		"workers that stay fail no more jobs": {pool(2, 0), byWorkers(18), byWorkers(9), []string{failed}},
+		"a sole worker fails no more jobs":    {pool(1, 3), byWorkers(18), byWorkers(9), []string{failed}},
 	} {
 		v, err := judge(tc.workload, differences, results{tc.tree}.play(), results{tc.release}.play())
 		if err != nil || !slices.Equal(v.worse, tc.worse) {
@@ -87,20 +96,19 @@ func TestAPlayerWithoutAResultIsAnError(t *testing.T) {
 }
 
 func TestEachIntendedDifferenceIsAnnounced(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join("..", "..", "..", upgradingPage))
+	notes, err := readNotes(filepath.Join("..", "..", ".."))
 	if err != nil {
 		t.Fatal(err)
 	}
-	page := string(text)
 	for _, d := range differences {
-		if strings.Count(page, d.line) != 1 {
-			t.Errorf("%s does not have %q once: mend the entry, or delete it", upgradingPage, d.line)
+		if strings.Count(notes, d.line) != 1 {
+			t.Errorf("upgrading.md and the changelog do not have %q once: mend the entry, or delete it", d.line)
 		}
 	}
-	if got := intendedBetween("", page); len(got) != len(differences) {
+	if got := intendedBetween("", notes); len(got) != len(differences) {
 		t.Errorf("%d of %d differences hold against a release that announces none", len(got), len(differences))
 	}
-	if got := intendedBetween(page, page); len(got) > 0 {
+	if got := intendedBetween(notes, notes); len(got) > 0 {
 		t.Errorf("%q holds between equal sides", got[0].line)
 	}
 }

@@ -62,7 +62,7 @@ func run(o options) error {
 	if c.release, err = buildSide(dir, o.release); err != nil {
 		return err
 	}
-	c.intended = intendedBetween(c.release.upgrading, c.tree.upgrading)
+	c.intended = intendedBetween(c.release.notes, c.tree.notes)
 
 	fmt.Printf("comparing %s with %s, from seed %d\n", c.tree.name, c.release.name, o.seed)
 	end := time.Now().Add(o.length)

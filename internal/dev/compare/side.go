@@ -25,9 +25,9 @@ const (
 
 // side is one version of the product.
 type side struct {
-	name      string
-	player    string // the path of the program
-	upgrading string // the text of upgradingPage
+	name   string
+	player string // the path of the program
+	notes  string // the result of readNotes
 }
 
 // buildSide builds the player against a commit, or against the working tree if commit is empty.
@@ -46,11 +46,9 @@ func buildSide(scratch, commit string) (s *side, err error) {
 	if err != nil {
 		return nil, err
 	}
-	page, err := os.ReadFile(filepath.Join(source, upgradingPage))
-	if err != nil {
+	if s.notes, err = readNotes(source); err != nil {
 		return nil, err
 	}
-	s.upgrading = string(page)
 	home := filepath.Join(dir, "module")
 	if err := writeModule(home, source); err != nil {
 		return nil, err

@@ -24,6 +24,7 @@ type job struct {
 	isReleased   bool // the sender was told released
 	isTaken      bool // the sender was told accepted, or has sent the job pre-settled
 	isSeen       bool
+	isGivenUp    bool // a worker has failed the job, or has hung up with it
 	isOvertaken  bool
 	completions  int
 	audits       int
@@ -60,6 +61,7 @@ func (l *ledger) noteTaken(n int)     { l.update(n, func(j *job) { j.isTaken = t
 func (l *ledger) noteCompleted(n int) { l.update(n, func(j *job) { j.completions++ }) }
 func (l *ledger) noteAttempt(n int)   { l.update(n, func(j *job) { j.attempts++ }) }
 func (l *ledger) noteReleased(n int)  { l.update(n, func(j *job) { j.isReleased = true }) }
+func (l *ledger) noteGivenUp(n int)   { l.update(n, func(j *job) { j.isGivenUp = true }) }
 func (l *ledger) noteAudited(n int)   { l.update(n, func(j *job) { j.audits++ }) }
 
 func (l *ledger) noteQueued(n, change int) { l.update(n, func(j *job) { j.queued += change }) }
@@ -101,6 +103,8 @@ func (l *ledger) counts() (c workload.Counts) {
 		}
 		if j.isReleased {
 			c.Released++
+		} else if j.isGivenUp && !j.isTaken && j.completions == 0 {
+			c.FailedByWorker++
 		}
 		// A copy that is still in a queue will be worked on when somebody reads that queue.
 		if (j.completions > 0 && j.completions+j.queued > 1) || j.audits > 1 {
