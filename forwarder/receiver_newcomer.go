@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -14,6 +15,8 @@ import (
 //
 //	under the queue's lock    findNewcomer reads the routes of the consumer's pattern
 //	under the sender's lock   renewPlan finds each copy's target in the new plan
+//
+// A worker that stops releases its prefetched copies. Those look for a newcomer too, in tryNewcomers.
 //
 // Outlets read a message's plan without the sender's lock. So it changes only if no outlet has another copy.
 
@@ -59,7 +62,7 @@ func (q *sendQueue) rivalAt(r *routetable.Route) planTarget {
 	return planTarget{}
 }
 
-// lacksRoute reports whether a route is newer than the copy's group, and renewPlan could bring it in.
+// lacksRoute reports whether a route is newer than the copy's group, and a newer plan could bring it in.
 func (c *Copy) lacksRoute(id uint64) bool {
 	g := &c.delivery.plan.groups[c.group]
 	return id != 0 && g.rule.ByLoad() && id > g.targets[len(g.targets)-1].route.id && c.delivery.mayRenewPlan()
@@ -73,18 +76,92 @@ func (d *delivery) mayRenewPlan() bool {
 // renewPlan gives the message of a yielded copy its present plan, if that still has the targets of all its
 // copies. The caller holds the lock of d.conn.
 func (d *delivery) renewPlan(c *Copy) {
+	if p := d.newerPlan(); p != nil {
+		if at, ok := p.placeOf(c.plannedTarget()); ok {
+			d.changePlan(p, c, at)
+		}
+	}
+}
+
+// tryNewcomers moves a released copy that has tried the routes of its plan to the least busy newcomer, and
+// reports whether there was one. The copy's own consumer may have left. The caller holds the lock of d.conn.
+func (d *delivery) tryNewcomers(c *Copy) bool {
+	// Workers that release a job and attach again must not pass it around for ever.
+	isOverdue := c.extras().renewals > 0 && c.expires <= now()
+	if c.plannedTarget().consumersPattern() == "" || isOverdue || c.isShared || d.stream != nil || c.isOrdered() {
+		return false
+	}
+	p := d.newerPlan()
+	if p == nil {
+		return false
+	}
+	for gi := range p.groups {
+		best, others := c.bestNewcomerIn(&p.groups[gi])
+		if to := (targetRef{int32(gi), int32(best)}); best >= 0 && d.changePlan(p, c, to) {
+			c.extra.noteMove()
+			d.move(c, to, others)
+			return true
+		}
+	}
+	return false
+}
+
+// bestNewcomerIn returns the least busy newcomer in a group of a newer plan, or -1. others are the targets
+// that are no newcomers.
+func (c *Copy) bestNewcomerIn(g *planGroup) (best int, others pick.Tried) {
+	best = -1
+	for i := range g.targets {
+		t := &g.targets[i]
+		isNewcomer := t.competesWith(c.plannedTarget()) && c.lacksRoute(t.route.id) && c.delivery.copyTo(t.outlet) == nil
+		if !isNewcomer {
+			others = others.With(int32(i))
+		} else if t.present() && (best < 0 || t.copiesPerConsumer() < g.targets[best].copiesPerConsumer()) {
+			best = i
+		}
+	}
+	return best, others
+}
+
+// consumersPattern returns the pattern of a target's competing consumers, or "" if it has none.
+func (t *planTarget) consumersPattern() string {
+	switch {
+	case t.consumer != nil:
+		return t.consumer.pattern()
+	case t.member != nil && t.member.first.Pick == routetable.PickAny:
+		return t.member.first.Pattern
+	}
+	return ""
+}
+
+// competesWith reports whether the same routes have led to consumers of the same pattern.
+func (t *planTarget) competesWith(other *planTarget) bool {
+	return t.consumersPattern() == other.consumersPattern() && t.optional == other.optional && slices.Equal(t.names, other.names)
+}
+
+// newerPlan returns the present plan of a message if it differs, and the message may change to it.
+func (d *delivery) newerPlan() *plan {
 	if d.pending != 1 || !d.mayRenewPlan() {
-		return
+		return nil
 	}
 	p := d.presentPlan()
 	if p == nil || p == d.plan || (p.hasMissing && !d.plan.hasMissing) {
-		return
+		return nil
 	}
+	return p
+}
+
+// changePlan gives a message a newer plan, in which c takes the given place. It reports false, and changes
+// nothing, if that plan lacks the target of another copy.
+func (d *delivery) changePlan(p *plan, c *Copy, place targetRef) bool {
 	places := make([]targetRef, len(d.copies))
 	for i := range d.copies {
+		if &d.copies[i] == c {
+			places[i] = place
+			continue
+		}
 		at, ok := p.placeOf(d.copies[i].plannedTarget())
 		if !ok {
-			return
+			return false
 		}
 		places[i] = at
 	}
@@ -94,6 +171,7 @@ func (d *delivery) renewPlan(c *Copy) {
 		d.copies[i].setTarget(at)
 	}
 	c.ensureExtras().forgetTried()
+	return true
 }
 
 // presentPlan returns the plan that the message would get now, or nil if it may not use that.

@@ -7,9 +7,11 @@ import "github.com/fingerpost/fingerpost/forwarder/internal/cause"
 // these ways that is open:
 //
 //	1. Another route of a group that picks one route.                      retry_failover.go
-//	2. The same hop after a delay, if that hop has released it, and no     retry_delay.go
+//	2. A competing consumer that has attached since the message came,      receiver_newcomer.go
+//	   if a rival of it has released the copy.
+//	3. The same hop after a delay, if that hop has released it, and no     retry_delay.go
 //	   group picks. A copy that has tried all routes of such a group ends.
-//	3. A new lookup of the whole message, if its only receiver has left.   retry_wait.go
+//	4. A new lookup of the whole message, if its only receiver has left.   retry_wait.go
 //
 // Otherwise the copy ends as released, or with a dead letter. If an earlier attempt has left it in
 // doubt, it ends as modified instead, since a hop may have it.
@@ -57,6 +59,9 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 	}
 	switch c.cause {
 	case cause.Released:
+		if d.tryNewcomers(c) {
+			return retryResend
+		}
 		if s := d.link.source(); s != nil && c.counts() && c.leadsToRouter() {
 			s.setAside(d) // Competing consumers there may have declined it.
 		}

@@ -156,6 +156,7 @@ type flight struct {
 	mayExpire       bool          // the source may have found the message expired before another try
 	routedBy        time.Duration // later changes at its first node do not affect it, except by mayTakeOver
 	accepted        string        // ",PLACE," for each place that has accepted it by the end of the period
+	released        string        // the same for the places that have released it
 }
 
 // question is the key under which history.fates caches the result for messages that are alike.
@@ -186,7 +187,7 @@ func (h *history) fateIfRoutedBy(a *attempt, routedBy, until time.Duration) fate
 	f := flight{
 		history: h, span: span{a.message.attempts[0].from, until}, address: a.message.to, colour: a.message.colour,
 		pulled: a.pull != nil, mayReturn: a.message.forebears > 0, routedBy: routedBy, accepted: ",",
-		isExempt: a.isExemptFromStrictness(),
+		released: ",", isExempt: a.isExemptFromStrictness(),
 	}
 	at := position{node: a.node, name: a.message.to, target: a.target}
 	if f.pulled {
@@ -196,6 +197,9 @@ func (h *history) fateIfRoutedBy(a *attempt, routedBy, until time.Duration) fate
 	for _, x := range a.message.arrivals {
 		if x.answer == accept && x.to <= until {
 			f.accepted += x.place + ","
+		}
+		if h.isReleased(x) && x.to <= until {
+			f.released += x.place + ","
 		}
 	}
 	for _, r := range h.routes {

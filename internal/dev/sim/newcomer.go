@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -9,16 +10,18 @@ import (
 const yieldsAfter = time.Second
 
 // mayTakeOver reports whether a receiver competes with one that was attached when the message was routed,
-// and the copy has had time to move. The receiver may then get that copy, although it attached later
-// (docs/reference/delivery.md, "A job that changes consumers").
+// and the copy was released or has had time to move. The receiver may then get that copy, although it
+// attached later (docs/reference/delivery.md, "A job that changes consumers").
 func (f *flight) mayTakeOver(newcomer *route) bool {
-	if !competes(newcomer) || f.to-f.from < yieldsAfter {
+	if !competes(newcomer) {
 		return false
 	}
 	return slices.ContainsFunc(f.routes, func(r *route) bool {
 		isRival := competes(r) && r.pattern == newcomer.pattern && f.hasRoute(newcomer.node, r)
 		mayHaveCopy := f.holds(r) && r.added.from <= f.routedBy && r.removed.to >= newcomer.added.from
 		takesAsMuch := len(newcomer.colours) == 0 || slices.Equal(newcomer.colours, r.colours)
-		return isRival && mayHaveCopy && takesAsMuch
+		mayYield := takesAsMuch && f.to-f.from >= yieldsAfter
+		isReleased := strings.Contains(f.released, ","+r.address+",")
+		return isRival && mayHaveCopy && (mayYield || isReleased)
 	})
 }
