@@ -16,8 +16,8 @@ import (
 
 const commandsIntro = `# Command reference
 
-Every command and flag of the two programs, as their help prints them. The keys of the configuration
-file are in the [configuration reference](configuration.md). The flags of a command also apply to
+Every command and flag of the two programs, as their help prints them. See also the [configuration reference](configuration.md),
+and the [glossary](glossary.md) for terms such as *home* and *column*. The flags of a command also apply to
 the commands below it.
 
 | command | what it does |
