@@ -83,12 +83,15 @@ func (d *delivery) renewPlan(c *Copy) {
 	}
 }
 
-// tryNewcomers moves a released copy that has tried the routes of its plan to the least busy newcomer, and
-// reports whether there was one. The copy's own consumer may have left. The caller holds the lock of d.conn.
+// maxLateOffers bounds how often one copy goes to newcomers after a release. A rolling restart needs one or
+// two. Without a bound, workers that release a job and attach again would pass it around for ever.
+const maxLateOffers = 3
+
+// tryNewcomers moves a released copy that has tried the routes of its plan to a newcomer, and reports
+// whether there was one. The copy's own consumer may have left. The caller holds the lock of d.conn.
 func (d *delivery) tryNewcomers(c *Copy) bool {
-	// Workers that release a job and attach again must not pass it around for ever.
-	isOverdue := c.extras().renewals > 0 && c.expires <= now()
-	if c.plannedTarget().consumersPattern() == "" || isOverdue || c.isShared || d.stream != nil || c.isOrdered() {
+	mayMove := c.extras().lateOffers < maxLateOffers && !c.isShared && d.stream == nil && !c.isOrdered()
+	if !mayMove || c.plannedTarget().consumersPattern() == "" {
 		return false
 	}
 	p := d.newerPlan()
@@ -96,30 +99,37 @@ func (d *delivery) tryNewcomers(c *Copy) bool {
 		return false
 	}
 	for gi := range p.groups {
-		best, others := c.bestNewcomerIn(&p.groups[gi])
-		if to := (targetRef{int32(gi), int32(best)}); best >= 0 && d.changePlan(p, c, to) {
-			c.extra.noteMove()
-			d.move(c, to, others)
-			return true
+		g := &p.groups[gi]
+		found, others := c.findNewcomerIn(g)
+		to := targetRef{int32(gi), int32(found)}
+		if found < 0 || !d.changePlan(p, c, to) {
+			continue
 		}
+		if chosen := d.choose(g, nil, others); chosen >= 0 { // Several newcomers take turns.
+			to.target = int32(chosen)
+		}
+		c.extra.countLateOffer()
+		c.extra.noteMove()
+		d.move(c, to, others)
+		return true
 	}
 	return false
 }
 
-// bestNewcomerIn returns the least busy newcomer in a group of a newer plan, or -1. others are the targets
-// that are no newcomers.
-func (c *Copy) bestNewcomerIn(g *planGroup) (best int, others pick.Tried) {
-	best = -1
+// findNewcomerIn returns any newcomer in a group of a newer plan, or -1. others are the targets that are no
+// newcomers.
+func (c *Copy) findNewcomerIn(g *planGroup) (found int, others pick.Tried) {
+	found = -1
 	for i := range g.targets {
 		t := &g.targets[i]
-		isNewcomer := t.competesWith(c.plannedTarget()) && c.lacksRoute(t.route.id) && c.delivery.copyTo(t.outlet) == nil
-		if !isNewcomer {
+		isNewcomer := t.competesWith(c.plannedTarget()) && c.lacksRoute(t.route.id)
+		if isNewcomer && t.present() && c.delivery.copyTo(t.outlet) == nil {
+			found = i
+		} else {
 			others = others.With(int32(i))
-		} else if t.present() && (best < 0 || t.copiesPerConsumer() < g.targets[best].copiesPerConsumer()) {
-			best = i
 		}
 	}
-	return best, others
+	return found, others
 }
 
 // consumersPattern returns the pattern of a target's competing consumers, or "" if it has none.

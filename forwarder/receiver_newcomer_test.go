@@ -2,6 +2,7 @@ package forwarder_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -45,6 +46,33 @@ func TestReleasedJobsGoToAWorkerThatAttachedLater(t *testing.T) {
 	}
 }
 
+func TestNewWorkersShareWhatTwoOldOnesReleaseInTurn(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		r := start(t, forwarder.Options{DeliveryTimeout: 3 * time.Second})
+		attach := func(n int) (workers []*manualClient) {
+			for range n {
+				w := r.recv("jobs", asQueue)
+				w.credit(100)
+				workers = append(workers, w)
+			}
+			return workers
+		}
+		old := attach(2)
+		r.send("jobs").putAll(30)
+		pass(time.Second)
+		next := attach(3)
+		for _, w := range old {
+			w.releaseAll(true)
+			pass(5 * time.Second)
+		}
+		// While an old worker is attached, the worker after it gets its turns too.
+		shares := []int{next[0].arrived(), next[1].arrived(), next[2].arrived()}
+		if shares[0]+shares[1]+shares[2] != 30 || slices.Min(shares) < 5 {
+			t.Errorf("the new workers got %v of 30 jobs", shares)
+		}
+	})
+}
+
 func TestAReleasedJobIsOfferedToEachWorkerOnce(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		r := start(t, forwarder.Options{})
@@ -73,15 +101,15 @@ func TestAReleasedJobIsOfferedToEachWorkerOnce(t *testing.T) {
 
 func TestWorkersThatKeepRestartingDoNotPassAJobAroundForEver(t *testing.T) {
 	simulated(t, func(t *testing.T) {
-		r := start(t, forwarder.Options{DeliveryTimeout: 3 * time.Second})
+		r := start(t, forwarder.Options{})
 		worker := r.recv("jobs", asQueue)
 		worker.credit(1)
 		s := r.send("jobs")
 		job := s.put(body("", 1), false)
 		pass(time.Second)
 		for restarts := 0; worker.arrived() > 0; restarts++ {
-			if restarts == 10 {
-				t.Fatal("the job is still passed on after three times its timeout")
+			if restarts > 3 {
+				t.Fatal("the job has gone to a fourth new worker")
 			}
 			next := r.recv("jobs", asQueue)
 			next.credit(1)

@@ -30,6 +30,7 @@ type failoverState struct {
 	triedAround []triedGroup // the same for outer groups
 	standIn     *Copy        // the copy that counts in place of this merged copy: see standsInFor
 	renewals    int32        // how often a move has given it a new timeout
+	lateOffers  uint8        // how often tryNewcomers has moved it
 
 	// hasMoved reports that the copy has left one route of its group for another.
 	hasMoved bool
@@ -48,6 +49,8 @@ type triedGroup struct {
 func (x *failoverState) noteMove() { x.hasMoved = true }
 
 func (x *failoverState) countRenewal() { x.renewals++ }
+
+func (x *failoverState) countLateOffer() { x.lateOffers++ }
 
 func (x *failoverState) setTried(tried pick.Tried) { x.tried = tried }
 
