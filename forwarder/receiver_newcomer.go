@@ -100,7 +100,7 @@ func (d *delivery) tryNewcomers(c *Copy) bool {
 	}
 	for gi := range p.groups {
 		g := &p.groups[gi]
-		found, others := c.findNewcomerIn(g)
+		found, others := c.splitNewcomers(g)
 		to := targetRef{int32(gi), int32(found)}
 		if found < 0 || !d.changePlan(p, c, to) {
 			continue
@@ -116,9 +116,9 @@ func (d *delivery) tryNewcomers(c *Copy) bool {
 	return false
 }
 
-// findNewcomerIn returns any newcomer in a group of a newer plan, or -1. others are the targets that are no
-// newcomers.
-func (c *Copy) findNewcomerIn(g *planGroup) (found int, others pick.Tried) {
+// splitNewcomers divides the targets of a group of a newer plan. found is any of the newcomers, or -1, and
+// others are the targets that are not newcomers.
+func (c *Copy) splitNewcomers(g *planGroup) (found int, others pick.Tried) {
 	found = -1
 	for i := range g.targets {
 		t := &g.targets[i]
