@@ -217,11 +217,16 @@ func rembusPeersReturn(t *testing.T, network *lan) {
 	network.setNames(map[string]*lanHost{"hub.test": hub.lanHost})
 	config := meshPeerConfig("tcp://hub.test:8000", "")
 	leaf := network.addMeshHost("leaf", "ws", "", config)
+	// Python may need half a minute to start, and by then TCP's pauses are longer than a login may wait.
+	returned := network.addHost().playRembus("expose-on-cue", leaf.url, "worker")
 	host := network.addHost()
 	host.playRembus("expose", leaf.url, "worker")
 	host.losePower()
 	time.Sleep(time.Second) // No host returns sooner.
-	network.addHost().playRembus("expose", leaf.url, "worker")
+	fmt.Fprintln(returned.stdin)
+	if got := returned.line(); got != "ready" {
+		t.Fatalf("the worker that returned printed %q", got)
+	}
 
 	wantRejoined := func() {
 		began := time.Now()

@@ -1,6 +1,7 @@
 """Plays one part in the tests of silent peers, with the Rembus client from PyPI.
 
 Usage: silent.py PART URL/NAME. It prints "ready", and then a line for each call or publish that it gets.
+The part "expose-on-cue" prints "ready" before it connects too, and then waits for a line of input.
 """
 
 import asyncio
@@ -23,13 +24,16 @@ def work(number: int) -> int:
 
 
 async def main() -> None:
+    if PART == "expose-on-cue":
+        print("ready", flush=True)
+        sys.stdin.readline()
     component = await rembus.component(URL)
 
     async def call(number: int) -> None:
         with contextlib.suppress(Exception):  # Calls to a silent exposer time out.
             await component.rpc("work", number)
 
-    if PART in ("expose", "block"):
+    if PART in ("expose", "expose-on-cue", "block"):
         await component.expose(work)
     if PART in ("subscribe", "block"):
         await component.subscribe(work, rembus.LastReceived, "news")
