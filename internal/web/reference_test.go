@@ -24,7 +24,7 @@ curl -s http://127.0.0.1:8080/metrics | grep fingerpost_outcomes_total
 
 The page needs no login unless ~http.metrics~ is ~login~. The cost of a scrape does not depend on the
 size of the table. The Go runtime's ~go_…~ and ~process_…~ metrics are included. The metrics of table
-files, of a cluster and of components appear only if the router has those. A ~row~ is a route, and a *home* a listener's default broker.
+files, of a cluster and of components appear only if the router has those. A ~row~ is a route, and a *home* is a listener's default broker.
 
 To see the counters of every route, use [~routectl list -o wide~](commands.md#routectl-list) or
 ~-o json~. The management entities of type ~route~ have the same values: ~matched~, ~copied~,
