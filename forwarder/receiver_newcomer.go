@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -94,6 +95,10 @@ func (d *delivery) tryNewcomers(c *Copy) bool {
 	if !mayMove || c.plannedTarget().consumersPattern() == "" {
 		return false
 	}
+	// If another copy was released, delivering this one would make the message unsafe to send again.
+	if d.hasReleasedCopyBeside(c) {
+		return false
+	}
 	p := d.newerPlan()
 	if p == nil {
 		return false
@@ -112,6 +117,17 @@ func (d *delivery) tryNewcomers(c *Copy) bool {
 		c.extra.noteMove()
 		d.move(c, to, others)
 		return true
+	}
+	return false
+}
+
+// hasReleasedCopyBeside reports whether another copy that counts has ended as released.
+func (d *delivery) hasReleasedCopyBeside(c *Copy) bool {
+	for i := range d.copies {
+		other := &d.copies[i]
+		if other != c && other.ended && other.counts() && other.outcome.Kind == wire.Released {
+			return true
+		}
 	}
 	return false
 }

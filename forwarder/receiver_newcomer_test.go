@@ -122,3 +122,32 @@ func TestWorkersThatKeepRestartingDoNotPassAJobAroundForEver(t *testing.T) {
 		}
 	})
 }
+
+func TestAJobThatTwoPoolsReleaseStaysSafeToSendAgain(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		r := start(t, forwarder.Options{}, "work --> route:bills", "work --> route:parcels")
+		attach := func() []*manualClient {
+			workers := []*manualClient{r.recv("bills", asQueue), r.recv("parcels", asQueue)}
+			for _, w := range workers {
+				w.credit(10)
+			}
+			pass(time.Second)
+			return workers
+		}
+		old := attach()
+		s := r.send("work")
+		job := s.put(body("", 1), false)
+		pass(time.Second)
+		next := attach()
+		for _, w := range old {
+			w.releaseAll(false)
+			pass(time.Second)
+		}
+		if arrived := next[0].arrived() + next[1].arrived(); arrived != 0 {
+			t.Fatalf("%d of the two new workers got the job", arrived)
+		}
+		if got := s.outcome(job); got != "released" {
+			t.Errorf("the job is %s", got)
+		}
+	})
+}
