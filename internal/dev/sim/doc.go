@@ -41,6 +41,11 @@
 //	link_shutdown.go                   clients that are closed in turn
 //	link_check.go, link_transactions.go, link_tokens.go    the promises
 //
+// So do the workloads, which play workers behind a source:
+//
+//	workload.go, generate_workload.go    the table, the jobs, the expected result, and the seeds
+//	workload_worker.go                   a worker that does one job at a time, stops and crashes
+//
 // A seed fixes the scenario, but not the interleaving of the nodes' goroutines.
 //
 // # Scenarios
@@ -60,6 +65,10 @@
 // Every fourth seed plays link routes: one node or a chain of two, brokers with queues and transactions, and clients
 // with several sessions. Edits, rollbacks, drains and renewals of tokens move their links. Brokers refuse links,
 // declares and commits, keep durable subscriptions, and end logins. Clients' own logins and filters are not played.
+//
+// Workloads have seeds of their own, which are written w1, w2 and so on. One router or three members, with default
+// settings, pull jobs of a millisecond to an hour for one to five workers. Those stop, crash, are replaced, and scale
+// from zero. The table may have an audit, a split or a hash group. The routers, the broker and the network do not fail.
 //
 // # Promises
 //
@@ -114,6 +123,13 @@
 //     reached a broker.
 //   - Only sessions of senders and declared queues follow a fresh token. No client sees a broker refuse an expired one.
 //
+// A workload expects what its workers would get at their broker, and has no excuses:
+//
+//   - The rejected and the deadly jobs are the dead letters. All others are done, reach the audit, and leave the queue.
+//   - A job is begun again only if its worker failed it or died with it. That holds for a competing audit too.
+//   - An only worker gets the queue's order, if one member runs the source, until a job fails or a receiver comes
+//     or goes. So does each key of a hash group whose names have one worker each.
+//
 // # Adding a feature
 //
 // To add a feature, give it a verb or an option in steps.go, and let generate.go choose it. If it
@@ -124,6 +140,7 @@
 // A mutant in testdata/mutants is a deliberate bug, given as a text replacement in one file. "make
 // sim-mutants" builds each mutant with "go test -overlay". It fails if the search does not find the
 // bug within two minutes or 1,200 scenarios, whichever takes longer. A mutant that only passed
-// links can reveal has a name that begins with "link-". When you change the text that a mutant
-// replaces, put the same bug into the new code.
+// links can reveal has a name that begins with "link-". One whose name begins with "workers-" is
+// searched for in workloads. When you change the text that a mutant replaces, put the same bug into
+// the new code.
 package sim

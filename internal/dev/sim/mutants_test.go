@@ -27,6 +27,9 @@ func TestMutants(t *testing.T) {
 			played := 0
 			for seed, began := *firstSeed, time.Now(); time.Since(began) < findWithin || played < findAmong; seed++ {
 				sc := Generate(seed)
+				if strings.HasPrefix(filepath.Base(file), "workers-") {
+					sc = GenerateWorkload(seed)
+				}
 				if strings.HasPrefix(filepath.Base(file), "link-") && sc[0][0] != "store" {
 					continue // Only the scenarios of link routes pass links.
 				}

@@ -80,6 +80,9 @@ func (w *world) newNode(s Step) *node {
 		n.listenerWait = n.options.RouteWait
 		n.options.RouteWait = time.Hour
 	}
+	if w.workload != nil {
+		w.workload.configure(n)
+	}
 	w.net.addNode(n.name)
 	w.nodes = append(w.nodes, n)
 	w.settings[n.name] = n.settings

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -22,6 +23,7 @@ var (
 	seeds     = flag.Uint64("seeds", defaultSeeds, "how many seeds TestSeeds runs")
 	stride    = flag.Uint64("stride", 1, "the distance between two seeds: 4 gives only clusters from seed 0, and only link routes from seed 2")
 	searchFor = flag.Duration("for", 0, "how long TestSeeds runs, in place of -seeds")
+	brief     = flag.Bool("brief", false, "name the seeds that fail, and neither shrink nor explain them")
 	kept      = flag.String("scenarios", "testdata/*.sim", "the files that TestKeptScenarios plays")
 )
 
@@ -44,34 +46,63 @@ func TestKeptScenarios(t *testing.T) {
 			}
 			if r := w.run(sc); len(r.Violations) > 0 {
 				t.Error(describe(sc, r))
+			} else if sc.wantsLog() {
+				t.Log(strings.Join(r.Events, "\n"))
 			}
 		})
 	}
 }
 
-// The search goes on after a failure. It explains the first seed that breaks each rule, and names the others.
-func TestSeeds(t *testing.T) {
-	w, began := newWorker(t, os.Args[0]), time.Now()
-	isExplained, tally := map[string]bool{}, Tally{}
-	n := uint64(0)
+// A search goes on after a failure. It explains the first seed that breaks each rule, and names the others.
+type search struct {
+	*worker
+	isExplained map[string]bool
+	tally       Tally
+}
+
+func newSearch(t *testing.T) *search {
+	return &search{newWorker(t, os.Args[0]), map[string]bool{}, Tally{}}
+}
+
+// eachSeed calls play with the seeds that the flags ask for, and returns their number.
+func (s *search) eachSeed(play func(seed uint64)) (n uint64) {
+	began := time.Now()
 	for ; *searchFor == 0 && n < *seeds || time.Since(began) < *searchFor; n++ {
-		seed := *firstSeed + n**stride
-		sc := Generate(seed)
-		r := w.run(sc)
-		tally.Add(r.Tally)
-		switch {
-		case len(r.Violations) == 0:
-		case isExplained[r.Violations[0].Rule]:
-			t.Errorf("make sim SEED=%d\n%.300v", seed, r.Violations[0])
-		default:
-			isExplained[r.Violations[0].Rule] = true
-			t.Errorf("make sim SEED=%d\n%s", seed, w.explain(sc, r))
-		}
+		play(*firstSeed + n**stride)
 	}
-	t.Logf("%d seeds from %d in %v", n, *firstSeed, time.Since(began).Round(time.Millisecond))
-	t.Logf("an excuse switched a check off for:\n%v", tally)
+	s.t.Logf("%d seeds from %d in %v", n, *firstSeed, time.Since(began).Round(time.Millisecond))
+	s.t.Logf("an excuse switched a check off for:\n%v", s.tally)
+	return n
+}
+
+func (s *search) play(seed string, sc Scenario) {
+	r := s.run(sc)
+	s.tally.Add(r.Tally)
+	switch {
+	case len(r.Violations) == 0:
+		if sc.wantsLog() {
+			s.t.Logf("%v\n%s", sc, strings.Join(r.Events, "\n"))
+		}
+	case sc.wantsLog():
+		s.t.Errorf("make sim SEED=%s\n%s", seed, describe(sc, r))
+	case *brief || s.isExplained[r.Violations[0].Rule]:
+		s.t.Errorf("make sim SEED=%s\n%.300v", seed, r.Violations[0])
+	default:
+		s.isExplained[r.Violations[0].Rule] = true
+		s.t.Errorf("make sim SEED=%s\n%s", seed, s.explain(sc, r))
+	}
+}
+
+func TestSeeds(t *testing.T) {
+	s := newSearch(t)
+	n := s.eachSeed(func(seed uint64) {
+		s.play(fmt.Sprint(seed), Generate(seed))
+		if *searchFor > 0 && *stride == 1 && seed%workloadEvery == 0 {
+			s.playWorkload(seed)
+		}
+	})
 	isDefault := *firstSeed == 1 && *stride == 1 && n == defaultSeeds
-	if c := tally[duplicateCheck]; (isDefault || n >= manySeeds) && 100*c.Off >= maxUncheckedPercent*c.All && c.Off > 0 {
+	if c := s.tally[duplicateCheck]; (isDefault || n >= manySeeds) && 100*c.Off >= maxUncheckedPercent*c.All && c.Off > 0 {
 		t.Errorf("%d of %d arrivals were not checked for duplicates, want less than %d %%: narrow the excuses", c.Off, c.All, maxUncheckedPercent)
 	}
 }

@@ -77,11 +77,13 @@ func init() {
 		"remove":  {"NODE", "for", on((*node).remove)},
 		"jam":     {"NODE", "for", on((*node).jam)},
 	}
-	for name, v := range linkVerbs() {
-		if _, isTaken := verbs[name]; isTaken {
-			panic("two verbs have the name " + name)
+	for _, more := range []map[string]verb{linkVerbs(), workloadVerbs()} {
+		for name, v := range more {
+			if _, isTaken := verbs[name]; isTaken {
+				panic("two verbs have the name " + name)
+			}
+			verbs[name] = v
 		}
-		verbs[name] = v
 	}
 }
 

@@ -132,7 +132,11 @@ func isSpoiled(sc Scenario) bool {
 func describe(sc Scenario, r Result) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%v\n\nThe scenario:\n\n%v\nThe events:\n\n", r.Violations[0], sc)
-	for _, event := range r.Events {
+	events := r.Events
+	if sc.isWorkload() && !sc.wantsLog() {
+		events = eventsOfJobs(events, r.Violations[0])
+	}
+	for _, event := range events {
 		mark := ' '
 		if slices.Contains(strings.Fields(strings.ReplaceAll(event, ":", "")), r.Violations[0].Message) {
 			mark = '*'

@@ -24,6 +24,7 @@ type world struct {
 	receivers []*receiver
 	members   []forwarder.Member // the cluster's list
 	links     *linkWorld         // nil unless the scenario is one of link routes
+	workload  *workload          // nil unless the scenario is a workload
 
 	conns      []*conn
 	timers     []timer  // sorted by time
@@ -45,7 +46,7 @@ type timer struct {
 // Result is what a run has shown.
 type Result struct {
 	Violations []Violation
-	Events     []string // oldest first; set only if there are violations
+	Events     []string // oldest first; set only if there are violations, or a workload asks for its log
 	Tally      Tally
 }
 
@@ -56,7 +57,7 @@ func Run(sc Scenario) Result {
 	if len(w.violations) == 0 && slices.ContainsFunc(sc, func(s Step) bool { return s[0] == "compare" }) {
 		w.checkOptional(sc)
 	}
-	if len(w.violations) == 0 {
+	if len(w.violations) == 0 && !sc.wantsLog() {
 		return Result{Tally: w.tally}
 	}
 	return Result{w.violations, w.events, w.tally}
@@ -76,6 +77,8 @@ func play(sc Scenario) *world {
 	}
 	if w.links != nil {
 		w.links.finish()
+	} else if w.workload != nil {
+		w.workload.finish()
 	} else {
 		w.scripted = len(w.messages)
 		w.endFaults()

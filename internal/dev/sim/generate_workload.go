@@ -1,0 +1,195 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+)
+
+// workloadGenerator writes a workload.
+type workloadGenerator struct {
+	*generator
+	pace    pace
+	running []Step // the steps that started the workers and the audit's receiver, unless those have gone for good
+}
+
+// A pace has the durations that suit each other in one workload. The routers' clocks tick during a job,
+// so the longer the jobs take, the fewer there are.
+type pace struct {
+	counts              []int // of the jobs of one step
+	jobs, audits, waits []string
+}
+
+var (
+	quickPace = pace{[]int{5, 20, 60, 150}, []string{"1ms", "5ms", "50ms", "200ms"}, []string{"1ms", "20ms", "300ms"}, []string{"1ms", "30ms", "400ms", "1100ms", "3s"}}
+	slowPace  = pace{[]int{3, 8, 14}, []string{"500ms", "4s", "9s", "12s", "40s"}, []string{"1ms", "2s", "12s", "35s"}, []string{"200ms", "3s", "14s", "40s"}}
+	longPace  = pace{[]int{1, 2, 4}, []string{"1ms", "1s", "35s"}, []string{"1ms", "1ms", "12s", "310s"}, []string{"1s", "40s", "200s", "320s"}}
+)
+
+// maxWorkers does not count a worker that is being replaced.
+const maxWorkers = 5
+
+// GenerateWorkload returns the workload of a seed. These seeds are counted apart from those of [Generate].
+// A third of the workloads are steady: no job fails and no receiver comes or goes, so that most of them owe an order.
+func GenerateWorkload(seed uint64) Scenario {
+	g := &workloadGenerator{generator: &generator{Rand: rand.New(rand.NewPCG(seed, 2)), features: map[string]bool{}}}
+	g.share = oneOf(g.generator, 0.3, 0.5, 0.7)
+	isSteady := g.IntN(3) == 0
+	isLong := g.IntN(4) == 0
+	g.pace = oneOf(g.generator, quickPace, quickPace, slowPace)
+	if isLong {
+		g.pace = longPace
+	} else if isSteady {
+		g.pace = oneOf(g.generator, quickPace, slowPace, slowPace)
+	}
+	pools, audit := g.setUpWorkload()
+	isEmpty := !isSteady && g.IntN(5) == 0
+	if isEmpty { // The pool scales from zero.
+		g.jobs()
+		g.add("wait", g.pick("1s", "40s", "320s"))
+	}
+	count := len(pools)
+	if !isSteady || g.IntN(3) == 0 {
+		count = max(count, 1+g.IntN(maxWorkers))
+	}
+	for i := range count {
+		g.worker(pools[i%len(pools)], !isSteady)
+	}
+	if audit == "name" {
+		g.worker(auditName, false)
+	}
+	g.add("wait 2s")
+	if isLong {
+		g.jobs()
+		g.add("jobs", g.pick("n=1", "n=1", "n=2"), "takes="+g.pick("310s", "330s", "330s", "400s", "11m"))
+		if g.IntN(8) == 0 {
+			g.add("jobs takes=1h")
+		}
+	}
+	g.jobs()
+	actions := []func(){g.jobs}
+	optional := []func(){g.rejectedJob}
+	if !isSteady {
+		optional = append(optional, g.failingJob, g.deadlyJob, g.restart, g.restart, g.crash, g.replace, g.deploy, g.deploy, g.scale, g.scaleToZero)
+	}
+	for _, action := range optional {
+		if g.Float64() < g.share {
+			actions = append(actions, action)
+		}
+	}
+	for range 1 + g.IntN(7) {
+		g.add("wait", g.pick(g.pace.waits...))
+		oneOf(g.generator, actions...)()
+	}
+	return g.steps
+}
+
+func (g *workloadGenerator) pick(values ...string) string { return oneOf(g.generator, values...) }
+
+func (g *workloadGenerator) setUpWorkload() (pools []string, audit string) {
+	g.nodes = []string{"n1"}
+	cluster := ""
+	if g.IntN(5) < 2 {
+		g.nodes = []string{"n1", "n2", "n3"}
+		cluster = "cluster " + g.pick("", "source=n1", "source=n2")
+	}
+	group := g.pick("", "", "", "", "pools=2", "pools=2 weight=9", "pools=2 hash=group-id", "pools=3 hash=colour")
+	s := g.add("workload", cluster, group, g.pick("", "", "", "audit=name", "audit=name", "audit=queue"))
+	return poolNames[:s.number("pools", 1)], s.text("audit")
+}
+
+// worker starts a worker at any member. If it may have a quota, it may quit after a few jobs, again and again.
+func (g *workloadGenerator) worker(address string, mayHaveQuota bool) {
+	credit := oneOf(g.generator, 1, 1, 2, 10, 100, 1000, 1+g.IntN(1000))
+	habits := g.pick("", "releases", "releases", "releases lingers=200ms") + " " + g.pick("", "drains")
+	if address == auditName {
+		habits += " " + g.pick("", "copies") + " takes=" + g.pick(g.pace.audits...)
+	} else if mayHaveQuota && g.has("quotas") && g.IntN(2) == 0 {
+		habits += " " + g.pick("quota=1", "quota=1", "quota=3", "quota=30")
+	}
+	g.running = append(g.running, g.add("worker", name(&g.receivers, "w"), g.node(), address,
+		fmt.Sprint("credit=", credit), habits, g.pick("", "restart=10ms", "restart=3s")))
+}
+
+func (g *workloadGenerator) jobs() {
+	g.add("jobs", fmt.Sprint("n=", oneOf(g.generator, g.pace.counts...)), g.takes())
+}
+
+func (g *workloadGenerator) takes() string { return "takes=" + g.pick(g.pace.jobs...) }
+
+func (g *workloadGenerator) rejectedJob() {
+	g.add("jobs rejected", g.pick("n=1", "n=3"), g.takes())
+	g.jobs()
+}
+
+func (g *workloadGenerator) failingJob() {
+	g.add("jobs", fmt.Sprint("fails=", 1+g.IntN(maxSetbacks)), g.pick("n=1", "n=3"), g.pick("", "", "", "rejected"), g.takes())
+}
+
+func (g *workloadGenerator) deadlyJob() {
+	g.add("jobs deadly", g.pick("takes=1ms", g.takes()))
+	g.jobs()
+}
+
+func (g *workloadGenerator) downtime() string {
+	return "for=" + g.pick("0s", "1s", "1s", g.pick(g.pace.waits...))
+}
+
+func (g *workloadGenerator) anyWorker() Step { return oneOf(g.generator, g.running...) }
+
+func (g *workloadGenerator) restart() { g.add("terminate", g.anyWorker()[1], g.downtime()) }
+func (g *workloadGenerator) crash()   { g.add("kill", g.anyWorker()[1], g.downtime()) }
+
+// deploy restarts all workers together with the audit.
+func (g *workloadGenerator) deploy() {
+	verb := g.pick("terminate", "terminate", "kill")
+	downtime := g.downtime()
+	for _, s := range g.running {
+		g.add(verb, s[1], downtime)
+	}
+}
+
+// retire ends a worker for good.
+func (g *workloadGenerator) retire(old Step) {
+	g.add(g.pick("terminate", "terminate", "terminate", "kill"), old[1])
+	g.running = slices.DeleteFunc(g.running, func(s Step) bool { return s[1] == old[1] })
+}
+
+// replace starts a worker before or after another ends. The audit keeps its kind of receiver.
+func (g *workloadGenerator) replace() {
+	old := g.anyWorker()
+	steps := []func(){func() { g.retire(old) }, func() { g.successor(old) }}
+	first := g.IntN(2)
+	steps[first]()
+	g.add("wait", g.pick("0s", g.pick(g.pace.waits...)))
+	steps[1-first]()
+}
+
+// successor starts a worker with the options of another, at any member.
+func (g *workloadGenerator) successor(old Step) {
+	g.running = append(g.running, g.add("worker", name(&g.receivers, "w"), g.node(), old[3:].String()))
+}
+
+// scale adds a worker, or retires one that has a colleague.
+func (g *workloadGenerator) scale() {
+	s := g.anyWorker()
+	hasColleague := slices.ContainsFunc(g.running, func(x Step) bool { return x[3] == s[3] && x[1] != s[1] })
+	if hasColleague && g.IntN(2) == 0 {
+		g.retire(s)
+	} else if s[3] != auditName && len(g.running) < maxWorkers {
+		g.worker(s[3], true)
+	}
+}
+
+// scaleToZero ends all workers, and starts new ones when jobs have waited.
+func (g *workloadGenerator) scaleToZero() {
+	pool := slices.DeleteFunc(slices.Clone(g.running), func(s Step) bool { return s[3] == auditName })
+	for _, s := range pool {
+		g.retire(s)
+	}
+	g.jobs()
+	g.add("wait", g.pick("1s", "40s", "320s"))
+	for _, s := range pool {
+		g.successor(s)
+	}
+}

@@ -1,0 +1,322 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp/deadletter"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// A workload plays workers behind a source, with the table of docs/guides/work-queues.md. It has no
+// model and no excuses: it expects what the same workers would get at their broker.
+
+const asAtABroker = "workers fare as at their broker"
+
+const (
+	// maxSetbacks bounds how often a job that is not deadly fails, and how often it meets a crash.
+	maxSetbacks = 3
+	// maxKills is how many workers a deadly job may kill. RabbitMQ gives up after 21.
+	maxKills = 100
+	// maxFollowers bounds the jobs that follow one deadly job; see noteKill.
+	maxFollowers = 30
+	// stalledAfter is how long jobs may be left while no worker has one. It exceeds every timeout of a node.
+	stalledAfter = 6 * time.Minute
+	// lateRepeatsWithin is how long the workers stay after the last job. It exceeds the delivery timeout.
+	lateRepeatsWithin = 35 * time.Second
+	// keyCount is the number of values that the jobs' group-id and their property "colour" take in turn.
+	keyCount = 7
+)
+
+// auditName is the name of the audit's receivers, and of its queue.
+const auditName = "audit"
+
+// poolNames are the names of the workers. Only a split or a hash group uses more than the first.
+var poolNames = []string{"workers", "workers2", "workers3"}
+
+// workload is the state of such a scenario.
+type workload struct {
+	world   *world
+	step    Step
+	broker  *broker
+	names   []string // the names that WORK leads to
+	jobs    []*job   // in the queue's order
+	workers []*poolWorker
+
+	work, audit ledger
+	changedAt   time.Duration // when a receiver last came or went, or a job failed
+	activeAt    time.Duration // when a job was last queued, or a worker last finished one
+	isOver      bool
+}
+
+// job is a message of the queue, and what it does to a worker.
+type job struct {
+	*message
+	takes                time.Duration
+	isRejected, isDeadly bool
+	failuresLeft         int
+	queuedAt             time.Duration
+
+	crashes, kills int // crashes that it has met by chance, and those that it has caused
+	letters        int
+	isAudited      bool
+}
+
+// A ledger has the jobs that must not be begun again, and says why.
+type ledger map[*job]claim
+
+type claim struct {
+	worker  string
+	isEnded bool // the worker has accepted or rejected the job; otherwise it is still at it
+}
+
+func workloadVerbs() map[string]verb {
+	in := func(do func(*workload, Step)) func(*world, Step) {
+		return func(w *world, s Step) {
+			if w.workload != nil {
+				do(w.workload, s)
+			}
+		}
+	}
+	return map[string]verb{
+		"workload":  {"", "cluster source pools weight hash audit log", (*world).addWorkload},
+		"jobs":      {"", "n takes fails rejected deadly", in((*workload).addJobs)},
+		"worker":    {"WORKER NODE NAME", "credit takes copies quota releases drains lingers restart", in((*workload).addWorker)},
+		"terminate": {"WORKER", "for", on((*poolWorker).terminate)},
+	}
+}
+
+// addWorkload starts a broker, and one router or a "cluster", with default settings. The "source" runs at
+// the member of that name, or else at all. WORK leads to so many "pools". Those are a hash group by the key
+// "hash", or else a split, and the first has the "weight". The "audit" is a "name" or a broker's "queue".
+// With "log", the events include all that the routers log.
+func (w *world) addWorkload(s Step) {
+	if len(w.actors) > 0 {
+		return
+	}
+	do := func(words ...string) {
+		step := Step(strings.Fields(strings.Join(words, " ")))
+		w.log("  %v", step)
+		verbs[step[0]].do(w, step)
+	}
+	l := &workload{world: w, step: s, work: ledger{}, audit: ledger{}}
+	w.workload = l
+	do("broker b1 credit=1000")
+	l.broker = w.brokers[0]
+	l.broker.onAccept = l.noteStored
+	if s.has("cluster") {
+		do("member n1")
+		do("member n2")
+		do("member n3")
+	} else {
+		do("node n1")
+	}
+	pools := poolNames[:s.number("pools", 1)]
+	l.names = slices.Clone(pools)
+	group := ""
+	if len(pools) > 1 && s.has("hash") {
+		group = "pick=any balance=hash hash-key=" + s.text("hash")
+	} else if len(pools) > 1 {
+		group = "pick=any balance=weighted"
+	}
+	if s.text("audit") == "name" {
+		l.names = append(l.names, auditName)
+	}
+	for _, n := range w.nodes {
+		do("route", n.name, "FAILED amqp://b1/failed capabilities=queue")
+		for i, pool := range pools {
+			weight := ""
+			if i == 0 && group != "" && s.has("weight") {
+				weight = "weight=" + s.text("weight")
+			}
+			do("route", n.name, "WORK route:"+pool, "dead-letter=FAILED", group, weight)
+		}
+		switch s.text("audit") {
+		case "name":
+			do("route", n.name, "WORK route:"+auditName)
+		case "queue":
+			do("route", n.name, "WORK amqp://b1/"+auditName, "capabilities=queue")
+		}
+	}
+	w.wait(4 * time.Second) // The members meet.
+	for _, n := range w.nodes {
+		if !s.has("cluster") || cmp.Or(s.text("source"), n.name) == n.name {
+			do("source", n.name, "b1 jobs to=WORK declared")
+		}
+	}
+}
+
+// configure gives a node the default settings, in place of the short timeouts of other scenarios.
+func (l *workload) configure(n *node) {
+	o := n.options
+	n.options = forwarder.Options{Name: o.Name, ID: o.ID, Memory: o.Memory, Log: o.Log}
+	n.listenerWait = 0
+	if l.step.has("log") {
+		n.options.Log = slog.New(slog.NewTextHandler(n, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	}
+}
+
+func (sc Scenario) isWorkload() bool { return len(sc) > 0 && sc[0][0] == "workload" }
+func (sc Scenario) wantsLog() bool   { return sc.isWorkload() && sc[0].has("log") }
+
+// addJobs queues "n" jobs, each of which "takes" so long. A worker answers modified to the first "fails"
+// attempts. It then accepts the job, unless that is "rejected". A "deadly" job kills its worker instead.
+func (l *workload) addJobs(s Step) {
+	b := l.broker
+	l.activeAt = l.world.now()
+	for range s.number("n", 1) {
+		m := l.world.newMessage("", fmt.Sprint("key", len(l.jobs)%keyCount), 10)
+		m.head = (&wire.Header{Durable: true}).Append(nil)
+		l.jobs = append(l.jobs, &job{
+			message: m, takes: s.duration("takes", time.Millisecond), queuedAt: l.world.now(),
+			isRejected: s.has("rejected"), isDeadly: s.has("deadly"), failuresLeft: min(s.number("fails", 0), maxSetbacks),
+		})
+		l.world.log("%s is queued: %v", m.id, s[1:])
+		*b.ready("jobs") = append(*b.ready("jobs"), m)
+		if len(b.outlets) > 1 { // The members take turns.
+			b.outlets = append(b.outlets[1:], b.outlets[0])
+		}
+		b.deliver()
+	}
+}
+
+func (l *workload) violate(part string, j *job, format string, args ...any) {
+	l.world.log("%s breaks the promise", j.id)
+	l.world.violate(asAtABroker, part, j.message, format, args...)
+}
+
+// noteStored checks a copy that the broker has accepted: a dead letter, or the copy for the audit.
+func (l *workload) noteStored(x *arrival) {
+	j := l.jobs[x.message.serial]
+	if !x.isLetter() {
+		if j.isAudited {
+			l.violate("repeated at the audit", j, "has reached the audit's queue twice")
+		}
+		j.isAudited = true
+		return
+	}
+	j.letters++
+	var letter wire.Message
+	must(l, letter.Parse(slices.Concat(x.head, j.bare)))
+	reason, _ := letter.MessageAnnotations.Get(deadletter.ReasonKey)
+	text, _ := letter.MessageAnnotations.Get(deadletter.ErrorKey)
+	switch {
+	case j.letters > 1:
+		l.violate("second dead letter", j, "has two dead letters")
+	case j.kills == 0 && !(j.isRejected && l.work[j].isEnded):
+		l.violate("dead letter", j, "is a dead letter, although no worker has rejected it or died of it: %v, %v", reason, text)
+	}
+}
+
+// noteBegun checks that a worker may begin a job.
+func (l *workload) noteBegun(p *process, j *job) {
+	part := "repeated"
+	if p.worker.isAudit() {
+		part = "repeated at the audit"
+	}
+	switch c, isClaimed := p.ledger[j]; {
+	case c.isEnded:
+		l.violate(part+", after its end", j, "is begun by %s, although %s has finished it", p.name, c.worker)
+	case isClaimed:
+		l.violate(part+", while it runs", j, "is begun by %s, while %s is still at it", p.name, c.worker)
+	case !p.worker.isAudit() && j.letters > 0:
+		l.violate(part+", after its dead letter", j, "is begun by %s, although it is a dead letter", p.name)
+	case !p.worker.isAudit():
+		l.checkOrder(p, j)
+	}
+	p.ledger[j] = claim{worker: p.name}
+}
+
+// checkOrder checks that the jobs ahead of one have ended, or in a hash group those with its key.
+func (l *workload) checkOrder(p *process, j *job) {
+	isOff := !l.owesOrder()
+	l.world.tally.note("the queue's order, of jobs that workers began", isOff)
+	if isOff {
+		return
+	}
+	for _, ahead := range l.jobs[:j.serial] {
+		if !l.work[ahead].isEnded && (l.step.number("pools", 1) == 1 || ahead.colour == j.colour) {
+			l.violate("order", ahead, "is overtaken by %s at %s", j.id, p.name)
+			return
+		}
+	}
+}
+
+// owesOrder reports whether one router runs the source, each name has one worker, there is no split, and
+// since the first job no job has failed and no receiver has come or gone.
+func (l *workload) owesOrder() bool {
+	s := l.step
+	isShared := func(name string) bool { return name != auditName && len(l.workersOf(name)) != 1 }
+	return (!s.has("cluster") || s.has("source")) && (s.number("pools", 1) == 1 || s.has("hash")) &&
+		!slices.ContainsFunc(l.names, isShared) && l.changedAt+knownAfter <= l.jobs[0].queuedAt
+}
+
+func (l *workload) workersOf(name string) []*poolWorker {
+	return slices.DeleteFunc(slices.Clone(l.workers), func(x *poolWorker) bool { return x.address != name })
+}
+
+// noteKill counts a worker that a deadly job has killed, and queues another job. A router can tell a deadly
+// job from an outage only by the jobs that are done meanwhile, and the earlier ones may all be done by now.
+func (l *workload) noteKill(j *job) {
+	j.kills++
+	if j.kills <= maxFollowers {
+		l.addJobs(Step{"jobs", "takes=1ms"})
+	}
+	if j.kills == maxKills {
+		l.violate("deadly", j, "has killed %d workers, and is no dead letter", j.kills)
+	}
+}
+
+// lack returns what a job still needs, or "" if it has the result that a broker would give.
+func (l *workload) lack(j *job) string {
+	isBad := j.isRejected || j.isDeadly
+	switch {
+	case isBad && j.letters == 0:
+		return "is no dead letter"
+	case !isBad && !l.work[j].isEnded:
+		return "is not done"
+	case !isBad && l.step.has("audit") && !j.isAudited:
+		return "has not reached the audit"
+	case !slices.ContainsFunc(j.attempts, func(a *attempt) bool { return a.outcome == wire.Accepted }):
+		return "has not left its queue"
+	}
+	return ""
+}
+
+// finish gives a worker to each name that has none, and plays on until every job has its result, or a
+// promise is broken.
+func (l *workload) finish() {
+	w := l.world
+	w.log("> the steps end")
+	for _, name := range l.names {
+		if !slices.ContainsFunc(l.workersOf(name), func(x *poolWorker) bool { return !x.isRetired }) {
+			l.addWorker(Step{"worker", "last-" + name, "n1", name})
+		}
+	}
+	l.activeAt = w.now()
+	for len(w.violations) == 0 {
+		i := slices.IndexFunc(l.jobs, func(j *job) bool { return l.lack(j) != "" })
+		idle := w.now() - l.activeAt
+		if slices.ContainsFunc(l.workers, (*poolWorker).isBusy) {
+			idle = 0
+		}
+		if i < 0 && idle > lateRepeatsWithin {
+			break
+		}
+		if i >= 0 && idle > stalledAfter {
+			l.violate("stalled", l.jobs[i], "%s, and no worker has finished a job for %v", l.lack(l.jobs[i]), stalledAfter)
+		}
+		w.wait(time.Second)
+	}
+	l.isOver = true
+	for _, x := range l.workers {
+		if x.process != nil {
+			x.process.die()
+		}
+	}
+}

@@ -1,0 +1,271 @@
+package sim
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// poolWorker is a worker of a workload, or the receiver of its audit, with the supervisor that restarts it.
+type poolWorker struct {
+	workload      *workload
+	step          Step
+	node, address string
+	process       *process // nil from an exit to the next start
+	starts        int
+	downtime      time.Duration // from the next exit to the start after it
+	isRetired     bool          // it does not start again
+}
+
+// process is one run of a worker, with one connection and one link. It does one job at a time, in the
+// order of their arrival, and then answers it.
+type process struct {
+	client
+	worker     *poolWorker
+	ledger     ledger
+	held       []heldJob // the unsettled jobs, oldest first
+	isWorking  bool      // held[0] is begun
+	isStopping bool
+	answers    int
+	answeredAt time.Duration
+}
+
+type heldJob struct {
+	*job
+	delivery *engine.InDelivery
+}
+
+// addWorker starts a competing consumer, or a receiver of "copies", that holds at most "credit" jobs. At the
+// audit, each job "takes" the same time, and is accepted. The worker quits after each "quota" of jobs. After
+// that, or after a deadly job, it is down for the time "restart". process.leave explains the other options.
+func (l *workload) addWorker(s Step) {
+	x := &poolWorker{workload: l, step: s, node: s[2], address: s[3]}
+	if l.world.settings[x.node] == nil { // A scenario may have been shrunk to one router.
+		x.node = "n1"
+	}
+	if l.world.enrol(s[1], x) {
+		l.workers = append(l.workers, x)
+		x.start()
+	}
+}
+
+func (x *poolWorker) isAudit() bool { return x.address == auditName }
+func (x *poolWorker) isBusy() bool  { return x.process != nil && x.process.isWorking }
+
+func (x *poolWorker) start() {
+	l := x.workload
+	if x.isRetired || l.isOver {
+		return
+	}
+	x.starts++
+	x.downtime = x.step.duration("restart", time.Second)
+	p := &process{client: client{world: l.world, name: fmt.Sprint(x.step[1], "#", x.starts), node: x.node}, worker: x, ledger: l.work}
+	if x.step.has("copies") { // Each link is a receiver of its own.
+		p.ledger = ledger{}
+	} else if x.isAudit() {
+		p.ledger = l.audit
+	}
+	p.role = p
+	x.process = p
+	l.changedAt = l.world.now()
+	p.connect()
+}
+
+// scheduleRestart applies the option "for" of a step that ends the worker. Without it, the worker stays away.
+func (x *poolWorker) scheduleRestart(s Step) {
+	x.downtime = s.duration("for", 0)
+	x.isRetired = x.isRetired || !s.has("for")
+}
+
+// terminate stops the worker in order, once it has finished its current job.
+func (x *poolWorker) terminate(s Step) {
+	x.scheduleRestart(s)
+	if p := x.process; p != nil && !p.isStopping {
+		p.isStopping = true
+		if !p.isWorking {
+			p.leave()
+		}
+	}
+}
+
+// kill ends the worker's connection without a close, once its answers have arrived. It spares a worker
+// whose job has met enough crashes.
+func (x *poolWorker) kill(s Step) {
+	p := x.process
+	if p != nil && p.answeredAt == p.world.now() {
+		p.world.wait(time.Microsecond)
+		x.kill(s)
+		return
+	}
+	if p != nil && len(p.held) > 0 {
+		if p.held[0].crashes == maxSetbacks {
+			return
+		}
+		p.held[0].crashes++
+	}
+	x.scheduleRestart(s)
+	if p != nil {
+		p.die()
+	}
+}
+
+func (p *process) attachOptions() engine.AttachOptions {
+	source := &wire.Source{Address: p.worker.address, HasAddress: true}
+	if !p.worker.step.has("copies") {
+		source.Capabilities = []wire.Symbol{"queue"}
+	}
+	return engine.AttachOptions{Name: p.name, Role: engine.RoleReceiver, SenderMode: engine.SenderMixed, Source: source, Target: &wire.Target{}}
+}
+
+func (p *process) Attached(*engine.Link) {
+	p.world.log("%s is attached to %s at %s", p.name, p.worker.address, p.node)
+	p.proceed()
+}
+
+func (p *process) Detached(_ *engine.Link, err error) {
+	if !p.left {
+		p.world.violate(asAtABroker, "detached", nil, "%s has lost its link: %v", p.name, err)
+		p.world.after(0, p.die)
+	}
+}
+
+// Transfer takes a job, which always fits in one frame.
+func (p *process) Transfer(d *engine.InDelivery, payload []byte, _ bool) {
+	var serial int
+	must(fmt.Sscanf(messageID(payload), "m%d", &serial))
+	j := p.worker.workload.jobs[serial]
+	p.world.log("%s arrives at %s", j.id, p.name)
+	p.held = append(p.held, heldJob{j, d})
+	p.beginNext()
+}
+
+// RemoteSettled only logs. Like a real worker, this one goes on with a job that the router has given up.
+func (p *process) RemoteSettled(d *engine.InDelivery, _ []byte) {
+	for i, h := range p.held {
+		if h.delivery == d {
+			p.world.log("%s is taken back from %s", h.id, p.name)
+			p.held[i].delivery = nil
+		}
+	}
+}
+
+// proceed tops the credit up, and begins the next job.
+func (p *process) proceed() {
+	if !p.isStopping {
+		p.link.Grant(uint32(max(p.worker.step.number("credit", 1)-len(p.held), 0)))
+		p.beginNext()
+	}
+}
+
+func (p *process) beginNext() {
+	if p.isWorking || p.isStopping || len(p.held) == 0 {
+		return
+	}
+	j := p.held[0].job
+	p.isWorking = true
+	p.world.log("%s begins %s", p.name, j.id)
+	p.worker.workload.noteBegun(p, j)
+	takes := j.takes
+	if p.worker.isAudit() {
+		takes = p.worker.step.duration("takes", time.Millisecond)
+	}
+	p.world.after(takes, p.finishJob)
+}
+
+func (p *process) finishJob() {
+	if p.left {
+		return
+	}
+	l := p.worker.workload
+	j := p.held[0].job
+	a := accept
+	switch {
+	case p.worker.isAudit():
+		j.isAudited = true
+	case j.isDeadly:
+		p.die()
+		l.noteKill(j)
+		return
+	case j.failuresLeft > 0:
+		j.failuresLeft--
+		a = modify
+	case j.isRejected:
+		a = reject
+	}
+	if a == modify {
+		delete(p.ledger, j)
+		l.changedAt = p.world.now()
+	} else {
+		p.ledger[j] = claim{worker: p.name, isEnded: true}
+	}
+	l.activeAt = p.world.now()
+	p.isWorking = false
+	p.answerOldest(a)
+	p.answers++
+	if p.isStopping || p.answers == p.worker.step.number("quota", 0) {
+		p.leave()
+	} else {
+		p.proceed()
+	}
+}
+
+func (p *process) answerOldest(a answer) {
+	h := p.held[0]
+	p.held = p.held[1:]
+	p.answeredAt = p.world.now()
+	p.world.log("%s answers %s: %s", p.name, h.id, a)
+	if h.delivery != nil {
+		h.delivery.Settle(a.state())
+	}
+}
+
+// leave withdraws the credit, by a drain if the worker "drains", and lets the jobs that are under way arrive.
+// A worker that "releases" then gives them back. It detaches and closes at once, or after it "lingers".
+func (p *process) leave() {
+	w := p.world
+	s := p.worker.step
+	p.isStopping = true
+	p.worker.workload.changedAt = w.now()
+	w.log("%s withdraws its credit", p.name)
+	if p.link != nil && s.has("drains") {
+		p.link.Drain()
+	} else if p.link != nil {
+		p.link.Grant(0)
+	}
+	w.after(time.Millisecond, func() {
+		for !p.left && s.has("releases") && len(p.held) > 0 {
+			p.answerOldest(release)
+		}
+		w.after(s.duration("lingers", 0), func() {
+			if !p.left {
+				p.exit("closes")
+				p.detach(nil)
+				p.conn.Close(nil)
+			}
+		})
+	})
+}
+
+func (p *process) die() {
+	if p.left {
+		return
+	}
+	if p.isWorking {
+		j := p.held[0].job
+		p.world.log("%s dies with %s", p.name, j.id)
+		delete(p.ledger, j)
+	}
+	p.exit("crashes")
+	p.kill(nil)
+}
+
+// exit tells the supervisor that the process ends.
+func (p *process) exit(how string) {
+	x := p.worker
+	p.world.log("%s %s, with %d jobs unsettled", p.name, how, len(p.held))
+	x.process = nil
+	x.workload.changedAt = p.world.now()
+	p.world.after(x.downtime, x.start)
+}
