@@ -10,20 +10,21 @@ import (
 
 // releaseCommits maps the version of each release to its commit.
 var releaseCommits = map[string]string{
-	"0.1.0": "59a7cde",
-	"0.1.1": "bf1e2c25",
-	"0.2.0": "0ed0c8d6",
-	"0.3.0": "c6260695",
-	"0.4.0": "40a9f9e8",
-	"0.5.0": "8c6f0b75",
-	"0.6.0": "039e2a5d",
-	"0.7.0": "34e0306e",
-	"0.8.0": "4c935acc",
-	"0.9.0": "6093405f",
+	"0.1.0":  "59a7cde",
+	"0.1.1":  "bf1e2c25",
+	"0.2.0":  "0ed0c8d6",
+	"0.3.0":  "c6260695",
+	"0.4.0":  "40a9f9e8",
+	"0.5.0":  "8c6f0b75",
+	"0.6.0":  "039e2a5d",
+	"0.7.0":  "34e0306e",
+	"0.8.0":  "4c935acc",
+	"0.9.0":  "6093405f",
+	"0.10.0": "607ad260",
 }
 
 // lastRelease is the release with which this version may share a cluster.
-const lastRelease = "0.9.0"
+const lastRelease = "0.10.0"
 
 // This test needs the built program. The other tests of the releases are in internal/dev/archtest/compat.
 func TestReleasedFlagsOfTheRouterAreStillThere(t *testing.T) {

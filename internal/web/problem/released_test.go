@@ -8,4 +8,5 @@ import (
 
 func TestReleasedMembersAreUnderstood(t *testing.T) {
 	recorded.CheckSubject(t, subjectProblems, new(Finder).answerMember)
+	recorded.CheckSubject(t, subjectRecord, new(Finder).answerRecord)
 }

@@ -15,7 +15,7 @@ import (
 
 // copiedReleases each stored one series of edits in three ways: in a single router, in its backup,
 // and in a cluster.
-var copiedReleases = []release{second, third, fourth, fifth, sixth, seventh, eighth, ninth, tenth}
+var copiedReleases = []release{second, third, fourth, fifth, sixth, seventh, eighth, ninth, tenth, eleventh}
 
 // content returns what a router has of those edits, in the form of the files in expected/.
 func (r *router) content() map[string]any {

@@ -14,7 +14,7 @@ import (
 const outboxConfig = `{state: state, users: users.yaml, shutdownGrace: 10ms, listeners: [{url: "amqp://127.0.0.1:0"}]}`
 
 // outboxReleases each stored an outbox and a users file with an edit list.
-var outboxReleases = []release{third, fourth, fifth, sixth, seventh, eighth, ninth, tenth}
+var outboxReleases = []release{third, fourth, fifth, sixth, seventh, eighth, ninth, tenth, eleventh}
 
 func TestReleasedOutboxIsDelivered(t *testing.T) {
 	t.Parallel()
