@@ -224,6 +224,40 @@ func (w *world) mayBeRoutedAgain(x *arrival, f fate, during span) bool {
 	return f.hasOptionalChoice && f.optional[x.place] > 0 && slices.ContainsFunc(f.paths, hasReturnedOptional)
 }
 
+// mayHaveWaitedAgain reports whether a sender's message was queued for a receiver that left, and has reached a place
+// that it had no copy for then. It has waited for a route again (docs/reference/delivery.md, "A receiver leaves").
+func (w *world) mayHaveWaitedAgain(x *arrival, f fate, during span) bool {
+	a := x.message.attempts[0]
+	if a.pull != nil || a.target == "" || a.message.settled {
+		return false
+	}
+	hasLeftUnserved := func(p path) bool {
+		return w.hasLeft(p.place, during) && !slices.ContainsFunc(a.message.arrivals, func(e *arrival) bool { return e.place == p.place })
+	}
+	r := w.routeOf(x.place)
+	return slices.ContainsFunc(f.countingPaths(), hasLeftUnserved) &&
+		((r != nil && r.added.overlaps(during)) || !w.fateOf(a, a.from).reaches(x.place))
+}
+
+// mayBeWithdrawn reports whether a receiver of a source's message attached while the message waited for a competing
+// consumer. The source then routes it again (docs/reference/sources.md, "What becomes of a message"). That delays
+// only the copies for the competing consumer and for the new receiver.
+func (w *world) mayBeWithdrawn(x *arrival, f fate, during span) bool {
+	here := w.routeOf(x.place)
+	if x.message.attempts[0].pull == nil || here == nil {
+		return false
+	}
+	return slices.ContainsFunc(w.routes, func(newcomer *route) bool {
+		wasWaitedFor := func(r *route) bool {
+			hadIt := func(e *arrival) bool { return e.place == r.address && e.from < newcomer.added.from }
+			return competes(r) && r != newcomer && (here == r || here == newcomer) && f.reaches(r.address) &&
+				r.added.from <= newcomer.added.to && !slices.ContainsFunc(x.message.arrivals, hadIt)
+		}
+		return newcomer.receiver != "" && newcomer.added.overlaps(during) && f.reaches(newcomer.address) &&
+			slices.ContainsFunc(w.routes, wasWaitedFor)
+	})
+}
+
 // mayBeOvertaken reports whether a copy may have been tried again or moved, or has several ways to go.
 func (w *world) mayBeOvertaken(x *arrival) bool {
 	a := x.message.attempts[0]
@@ -235,6 +269,8 @@ func (w *world) mayBeOvertaken(x *arrival) bool {
 	case x.isLetter(), len(ways) > 1, isRetry, len(x.message.attempts) > 1:
 		return true
 	case len(w.breaksOn(ways, since)) > 0, a.pull != nil && f.mayFail(), w.mayFailOver(x, f, since), w.mayBeRoutedAgain(x, f, since):
+		return true
+	case w.mayHaveWaitedAgain(x, f, since), w.mayBeWithdrawn(x, f, since):
 		return true
 	case f.mayBeHeld && (f.dropsLetters || x.message.countAcceptedLetters() > 0): // It has waited for a missing route's letter.
 		return true
