@@ -15,13 +15,14 @@ import (
 const (
 	workQueuesGuide = "work-queues.md"
 	keepJobs        = "## Keep jobs in a queue"
+	guidesJob       = "100" // the job that the commands under keepJobs send
 )
 
 // Each worker of the guide fails at one job, and is killed inside another. The first becomes a dead
 // letter, and all others are done.
 func TestManualWorkersLoseNoJob(t *testing.T) {
 	t.Parallel()
-	const guidesJob, badJob, longJob = "100", "oops", "3000"
+	const badJob, longJob = "oops", "3000"
 	b := startArtemis(t)
 	for _, client := range []string{"Spring", "rhea", "Proton", "Go"} {
 		t.Run(client, func(t *testing.T) {
@@ -78,10 +79,16 @@ func TestManualSpringWorkerHasTheRecommendedURL(t *testing.T) {
 
 // startWorkQueue follows the guide's commands, and keeps its router running.
 func startWorkQueue(t *testing.T, b *artemis) *guideRouter {
+	return startWorkQueueAt(t, b.addr, strings.NewReplacer())
+}
+
+// startWorkQueueAt is startWorkQueue for any broker. queues rewrites the addresses in the commands.
+func startWorkQueueAt(t *testing.T, broker string, queues *strings.Replacer) *guideRouter {
 	s := newStage(t)
-	s.free["5682"] = portOf(b.addr)
-	writeTexts(t, s.dir, map[string]string{"broker-password": b.password})
-	configure, edit, _ := strings.Cut(block(t, workQueuesGuide, keepJobs, "sh"), "router --config router.yaml &\n")
+	s.free["5682"] = portOf(broker)
+	writeTexts(t, s.dir, map[string]string{"broker-password": brokers.Password})
+	script := queues.Replace(block(t, workQueuesGuide, keepJobs, "sh"))
+	configure, edit, _ := strings.Cut(script, "router --config router.yaml &\n")
 	s.follow(strings.ReplaceAll(configure, "user: fingerpost", "user: "+brokers.User))
 	r := &guideRouter{stage: s}
 	r.start()
