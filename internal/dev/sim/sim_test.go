@@ -19,7 +19,7 @@ const (
 )
 
 var (
-	firstSeed = flag.Uint64("seed", 1, "the first seed of TestSeeds")
+	firstSeed = flag.Uint64("seed", 1, "the first seed of TestSeeds or TestWorkloads")
 	seeds     = flag.Uint64("seeds", defaultSeeds, "how many seeds TestSeeds runs")
 	stride    = flag.Uint64("stride", 1, "the distance between two seeds: 4 gives only clusters from seed 0, and only link routes from seed 2")
 	searchFor = flag.Duration("for", 0, "how long TestSeeds runs, in place of -seeds")

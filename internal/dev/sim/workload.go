@@ -50,7 +50,7 @@ type workload struct {
 
 	work, audit ledger
 	changedAt   time.Duration // when a receiver last came or went, or a job failed
-	activeAt    time.Duration // when a job was last queued, or a worker last finished one
+	activeAt    time.Duration // when a job was last queued, or a worker last finished one or died of it
 	isOver      bool
 }
 
@@ -264,6 +264,7 @@ func (l *workload) workersOf(name string) []*poolWorker {
 // job from an outage only by the jobs that are done meanwhile, and the earlier ones may all be done by now.
 func (l *workload) noteKill(j *job) {
 	j.kills++
+	l.activeAt = l.world.now()
 	if j.kills <= maxFollowers {
 		l.addJobs(Step{"jobs", "takes=1ms"})
 	}

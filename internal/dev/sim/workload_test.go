@@ -14,9 +14,26 @@ const workloadEvery = 4
 
 var logsAll = flag.Bool("log", false, "print all events of each workload, unshrunk, with all that the routers log")
 
+// quickWorkloads are the seeds that run if no flag asks for others. They are cheap, and differ in kind.
+var quickWorkloads = []uint64{
+	5,  // workers release their prefetch as they stop
+	11, // a hash group in a cluster
+	15, // an only worker, with jobs that outlast the delivery timeout
+	17, // a worker stops beside a slow audit
+	26, // a slow worker in a cluster
+	34, // a deadly job
+	35, // a job that outlasts the fan-out timeout, beside an audit
+}
+
 func TestWorkloads(t *testing.T) {
 	s := newSearch(t)
-	s.eachSeed(s.playWorkload)
+	if *firstSeed != 1 || *seeds != defaultSeeds || *searchFor != 0 {
+		s.eachSeed(s.playWorkload)
+		return
+	}
+	for _, seed := range quickWorkloads {
+		s.playWorkload(seed)
+	}
 }
 
 func (s *search) playWorkload(seed uint64) {

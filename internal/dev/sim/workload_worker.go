@@ -56,7 +56,7 @@ func (x *poolWorker) isBusy() bool  { return x.process != nil && x.process.isWor
 
 func (x *poolWorker) start() {
 	l := x.workload
-	if x.isRetired || l.isOver {
+	if x.isRetired || l.isOver || len(l.world.violations) > 0 { // A deadly job could go on for hours.
 		return
 	}
 	x.starts++
