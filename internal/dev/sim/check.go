@@ -231,12 +231,15 @@ func (w *world) mayHaveWaitedAgain(x *arrival, f fate, during span) bool {
 	if a.pull != nil || a.target == "" || a.message.settled {
 		return false
 	}
-	hasLeftUnserved := func(p path) bool {
-		return w.hasLeft(p.place, during) && !slices.ContainsFunc(a.message.arrivals, func(e *arrival) bool { return e.place == p.place })
-	}
 	r := w.routeOf(x.place)
-	return slices.ContainsFunc(f.countingPaths(), hasLeftUnserved) &&
-		((r != nil && r.added.overlaps(during)) || !w.fateOf(a, a.from).reaches(x.place))
+	return slices.ContainsFunc(f.countingPaths(), func(p path) bool {
+		if !w.hasLeft(p.place, during) || slices.ContainsFunc(a.message.arrivals, func(e *arrival) bool { return e.place == p.place }) {
+			return false
+		}
+		// If a receiver came or went in the instant of the transfer, the model cannot tell which copies were made.
+		isUnclear := w.hasLeft(p.place, span{a.from, a.from}) || (r != nil && r.added.contains(a.from))
+		return isUnclear || !w.fateOf(a, a.from).reaches(x.place)
+	})
 }
 
 // mayBeWithdrawn reports whether a receiver of a source's message attached while the message waited for a competing
