@@ -44,7 +44,7 @@ const acceptedIndex = 0
 // routes its copies again.
 func (c *Copy) isForAdapterClient() bool {
 	t := c.plannedTarget()
-	return c.delivery.plan.hops.foreign && t.queue == nil && !t.isNull && !t.hop.IsName()
+	return c.plan().hops.foreign && t.queue == nil && !t.isNull && !t.hop.IsName()
 }
 
 // Source returns the InletOptions.Source of the message's inlet, or nil if it came over AMQP.

@@ -172,7 +172,7 @@ func (q *sendQueue) leave() (busy bool) {
 	q.gone.Store(true)
 	var over []*Copy
 	if q.backlog != nil {
-		over = q.removeIf(q.takeDelayed(), func(cp *Copy) bool { return q.conn == nil || !cp.inDoubt })
+		over = q.removeIf(q.takeDelayed(), func(cp *Copy) bool { return q.conn == nil || !cp.extras().inDoubt })
 	}
 	for _, cp := range over {
 		if t := cp.plannedTarget().member; t != nil && t.first.GetsCopies() {

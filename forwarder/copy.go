@@ -43,12 +43,13 @@ type Copy struct {
 
 	// The node sets these before an outlet gets the copy. After that, only a send queue changes any:
 	// expires and droppable.
-	group, target int32 // the target's position in delivery.plan
+	group, target int32 // the target's position in its plan
 	route         *routeCount
 	expires       int64 // when it times out if still unsent; a send queue may postpone that
 	droppable     bool  // no credit covers it, so a hop at its hard limit drops it
 	timed         bool  // the receiver must settle it within Options.FanOutTimeout
 	isShared      bool  // another required route may rely on it: see mayMoveTo
+	hasOwnPlan    bool  // its plan is extra.plan, and not that of its message
 
 	// The lock of delivery.conn guards these.
 	role  copyRole
@@ -56,7 +57,6 @@ type Copy struct {
 
 	// The outlet owns these until it settles the copy.
 	state    copyState
-	inDoubt  bool // the copy was in flight on a link that broke
 	cause    cause.Cause
 	outcome  Outcome
 	answerBy int64 // the deadline of a timed copy that was sent: see also isSampled
@@ -69,10 +69,12 @@ type copyExtras struct {
 	resendDelay   // see retry_delay.go
 	failoverState // see retry_failover.go
 
-	attempts   uint32 // how often it was in flight on a link that broke
+	attempts   uint32 // how often it was sent again after its link broke
+	inDoubt    bool   // it was in flight on a link that broke
 	acquired   bool   // a receiver has had it before
 	isReported bool   // see reportTaken
 
+	plan       *plan         // a later plan, with consumers that the message's plan lacks: see receiver_newcomer.go
 	reader     *streamReader // the copy's position in a stream
 	heldBy     uint64        // the drain during which it was last queued: see outboundLink.drain
 	deadLetter *deadLetter   // nil unless the copy has failed and has a dead letter
@@ -171,7 +173,25 @@ func (c *Copy) Message() *Message { return &c.delivery.Message }
 func (c *Copy) Hop() *routetable.Hop { return c.plannedTarget().hop }
 
 // plannedTarget returns the target that the copy goes to.
-func (c *Copy) plannedTarget() *planTarget { return c.delivery.plan.at(c.group, c.target) }
+func (c *Copy) plannedTarget() *planTarget { return c.plan().at(c.group, c.target) }
+
+// plan returns the plan that has the copy's target. The sender's connection may call it while an outlet
+// has the copy and writes c.extra, which is why hasOwnPlan is a field of its own.
+func (c *Copy) plan() *plan {
+	if c.hasOwnPlan {
+		return c.extra.plan
+	}
+	return c.delivery.plan
+}
+
+// setPlan gives a copy that no outlet has another plan. The caller then sets its target.
+func (c *Copy) setPlan(p *plan) {
+	c.hasOwnPlan = p != c.delivery.plan
+	if c.hasOwnPlan {
+		c.ensureExtras().plan = p
+		c.delivery.toMembers = c.delivery.toMembers || p.hops.member
+	}
+}
 
 func (c *Copy) setTarget(to targetRef) {
 	c.group = to.group
@@ -220,7 +240,7 @@ func causeOfRefusal(err error) cause.Cause {
 // timeOut ends a copy that was not sent in time. If the copy is in doubt, timeOut does not reject it as
 // expired, since its hop may have it. trySend makes no such exception for a copy whose turn has come.
 func (c *Copy) timeOut(at int64) {
-	if c.delivery.isExpired(at) && !c.inDoubt {
+	if c.delivery.isExpired(at) && !c.extras().inDoubt {
 		c.end(cause.Expired, nil)
 	} else {
 		c.end(cause.Late, nil)

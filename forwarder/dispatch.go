@@ -132,7 +132,7 @@ func (d *delivery) pickTarget(g *planGroup, b *batch) int32 {
 			return int32(served)
 		}
 	}
-	ti := d.choose(g, b, pick.Tried{})
+	ti := d.choose(d.plan, g, b, pick.Tried{})
 	// A group picks a name with only taps when all its targets are down. The message then waits for
 	// the first target that has a required hop.
 	if t := &g.targets[ti]; t.outlet == nil && t.onlyTaps {
@@ -158,7 +158,7 @@ func (d *delivery) copyToTarget(gi, ti int32, b *batch, at int64) {
 		d.shareCopy(c, targetRef{gi, ti}, at)
 		return
 	}
-	d.addCopy(gi, ti, at)
+	d.addCopy(d.plan, gi, ti, at)
 }
 
 // shareCopy lets a new copy serve a second target with the same hop. If only the second target is
@@ -192,8 +192,8 @@ func (d *delivery) copyTo(o Outlet) *Copy {
 
 // addCopy makes a copy and counts it for its route. It is used for copies that vary among the
 // messages of a plan, which countPlanUse does not count.
-func (d *delivery) addCopy(group, target int32, at int64) {
-	t := d.plan.at(group, target)
+func (d *delivery) addCopy(p *plan, group, target int32, at int64) {
+	t := p.at(group, target)
 	d.makeCopy(t, group, target, at)
 	d.countCopy(t)
 }
@@ -221,12 +221,12 @@ func (d *delivery) countCopy(t *planTarget) {
 // choose returns the index of the target that gets the message in a group with pick=any or
 // pick=first, or -1 if every usable target has been tried. The batch may be nil. The caller holds
 // the lock of d.conn.
-func (d *delivery) choose(g *planGroup, b *batch, tried pick.Tried) int {
+func (d *delivery) choose(p *plan, g *planGroup, b *batch, tried pick.Tried) int {
 	in := pick.Input{
-		Up: func(i int) bool { return d.plan.isUp(&g.targets[i]) },
+		Up: func(i int) bool { return p.isUp(&g.targets[i]) },
 		Busy: func(i int) (int, bool) {
 			t := &g.targets[i]
-			if !d.plan.isUp(t) {
+			if !p.isUp(t) {
 				return 0, false
 			}
 			return t.busy() + b.count(t), true
@@ -240,7 +240,7 @@ func (d *delivery) choose(g *planGroup, b *batch, tried pick.Tried) int {
 	}
 	var i int
 	if g.sharing != nil {
-		i = d.chooseInCluster(g, b, in)
+		i = d.chooseInCluster(p, g, b, in)
 	} else {
 		i = g.rule.Choose(&in)
 	}

@@ -162,7 +162,7 @@ func (p *plan) alone(m missingRoute) *plan {
 // wouldSkipRoute reports whether a copy that failed over to a target could break the rule. Any holder of
 // the copy may call it.
 func (c *Copy) wouldSkipRoute(t *planTarget) bool {
-	return c.delivery.extras().fanOut.isStrict && c.delivery.plan.mayHold(t.missing(), t.inner)
+	return c.delivery.extras().fanOut.isStrict && c.plan().mayHold(t.missing(), t.inner)
 }
 
 // hasLostPickedReceiver reports whether the message lacks a receiver that has left, behind a split whose

@@ -23,7 +23,7 @@ func (q *sendQueue) failOver(why outage) {
 	standbys := map[*peer]*planTarget{}
 	q.mu.Lock()
 	moved := q.removeIf(nil, func(cp *Copy) bool {
-		if cp.inDoubt && !cp.mayLeaveInDoubt(why) {
+		if cp.extras().inDoubt && !cp.mayLeaveInDoubt(why) {
 			return false
 		}
 		if cp.hasAlternative() {

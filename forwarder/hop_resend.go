@@ -16,17 +16,17 @@ func (q *sendQueue) resendLater(cp *Copy) {
 	case cp.delivery.Settled:
 		q.finish(cp, cause.Gone, nil)
 		return
-	case !cp.hasAttemptLeft(), cp.inDoubt && cp.expires <= now():
-		cp.inDoubt = true
+	case !cp.hasAttemptLeft(), cp.extras().inDoubt && cp.expires <= now():
+		cp.ensureExtras().inDoubt = true
 		q.finish(cp, cause.InDoubt, nil)
 		return
 	}
 	cp.ensureExtras().attempts++
-	if !cp.inDoubt { // A message that breaks its hop each time must not be sent for ever.
+	if !cp.extras().inDoubt { // A message that breaks its hop each time must not be sent for ever.
 		cp.expires = cp.delivery.expiry(now(), cp.plannedTarget())
 	}
-	cp.inDoubt = true
-	cp.ensureExtras().acquired = true
+	cp.extra.inDoubt = true
+	cp.extra.acquired = true
 	q.resend = append(q.resend, cp)
 }
 

@@ -169,7 +169,7 @@ func (c *Copy) isOverShare(shares map[*inboundLink]int) bool {
 	if shares == nil || l == nil || !l.sendsByMessage() {
 		return false
 	}
-	isExempt := l.inlet.inside != "" || c.inDoubt || c.isAttempt()
+	isExempt := l.inlet.inside != "" || c.extras().inDoubt || c.isAttempt()
 	if isExempt {
 		return false
 	}

@@ -185,11 +185,11 @@ func (in *remoteInterest) roughLoad() int {
 }
 
 // chooseInCluster is Choose for a group that has a sharing. The batch may be nil.
-func (d *delivery) chooseInCluster(g *planGroup, b *batch, in pick.Input) int {
+func (d *delivery) chooseInCluster(p *plan, g *planGroup, b *batch, in pick.Input) int {
 	x := g.sharing.scaleFor(d)
 	in.Busy = func(i int) (int, bool) {
 		t := &g.targets[i]
-		return x.load(t, b.count(t)), d.plan.isUp(t)
+		return x.load(t, b.count(t)), p.isUp(t)
 	}
 	in.BusyPerCopy = ranks
 	if x.isEven {
@@ -266,7 +266,7 @@ func (q *sendQueue) hasRivalElsewhere() bool {
 // awaits its outcome.
 func (c *Copy) mayHandBack(why cause.Cause) bool {
 	d := c.delivery
-	if !(d.plan.hasRivals || d.plan.mayGetRivals) || d.wantsNoOutcome() {
+	if !(c.plan().hasRivals || c.plan().mayGetRivals) || d.wantsNoOutcome() {
 		return false
 	}
 	receivers, _ := d.receivers()

@@ -162,7 +162,7 @@ func (d *delivery) countedCopies(yield func(*Copy) bool) {
 // earlier attempt.
 func (d *delivery) hasLoopInDoubt() bool {
 	for i := range d.copies {
-		if c := &d.copies[i]; c.counts() && c.cause == cause.LoopAhead && c.inDoubt {
+		if c := &d.copies[i]; c.counts() && c.cause == cause.LoopAhead && c.extras().inDoubt {
 			return true
 		}
 	}

@@ -128,7 +128,7 @@ func (p *peer) noteAccepted(q *sendQueue) {
 // They also do not wait during an outage, because they may have a standby to go to. They never wait
 // for a suspect that the hop has released, since a release already breaks the order.
 func (s *suspects) keepsOrder() bool {
-	return !s.IsOutage() && slices.ContainsFunc(s.List, func(x *suspect) bool { return !x.HasFailed() && x.Copy.inDoubt })
+	return !s.IsOutage() && slices.ContainsFunc(s.List, func(x *suspect) bool { return !x.HasFailed() && x.Copy.extras().inDoubt })
 }
 
 // failOver ends the suspects that another route of their group should take, and appends them to over.
@@ -142,7 +142,7 @@ func (s *suspects) failOver(over []*Copy) []*Copy {
 	for _, x := range slices.Clone(s.List) {
 		switch c := x.Copy; {
 		case x == s.Probing:
-		case s.IsOutage() && !c.inDoubt && c.hasAlternative():
+		case s.IsOutage() && !c.extras().inDoubt && c.hasAlternative():
 			over = append(over, s.end(x, cause.Released, nil)...)
 		case hasFailedInTurn && c.mayLeaveInDoubt(hopIsUnreachable) && c.hasAlternative():
 			over = append(over, s.end(x, cause.Returned, nil)...)
@@ -204,7 +204,7 @@ func (qu *peerQuarantine) judge(s *suspects, r probeResult, at int64) (over []*C
 	x := s.Probing
 	defer s.tidy()
 	if r.sent && r.outcome.Kind == wire.StateNone {
-		x.Copy.inDoubt = true
+		x.Copy.ensureExtras().inDoubt = true
 	}
 	verdict := s.Judge(quarantine.Probe{
 		Sent: r.sent, Outcome: r.outcome.Kind, Refusal: r.refusal,

@@ -49,7 +49,7 @@ func (y *yielding) takes(c *Copy, at int64) bool {
 		return false
 	case y.why == cause.Outpaced && !c.hasWaitedLong(at):
 		return false
-	case c.lacksRoute(y.newcomer), y.elsewhere && c.delivery.plan.hasRivals && c.mayHandBack(y.why):
+	case c.lacksRoute(y.newcomer), y.elsewhere && c.plan().hasRivals && c.mayHandBack(y.why):
 		return true
 	}
 	return c.rivalFor(y.why, c.queue.Busy()-1) != c.target
@@ -77,7 +77,7 @@ func (c *Copy) wouldTakeSooner(t *planTarget, load int) bool {
 // rivalFor returns an idle target that competes by load with the copy's target, and has not released the
 // copy. If there is none, it returns the copy's own target. load counts the other copies of that target.
 func (c *Copy) rivalFor(why cause.Cause, load int) int32 {
-	g := &c.delivery.plan.groups[c.group]
+	g := &c.plan().groups[c.group]
 	if !g.rule.ByLoad() {
 		return c.target
 	}
@@ -114,7 +114,7 @@ func (q *sendQueue) isIdle() bool {
 func (d *delivery) moveToRival(c *Copy, rival int32) {
 	c.ensureExtras().yieldedAt = now()
 	to := targetRef{c.group, rival}
-	if d.copyTo(to.in(d.plan).outlet) != nil {
+	if d.copyTo(to.in(c.plan()).outlet) != nil {
 		to.target = c.target
 	}
 	d.move(c, to, c.extras().tried)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -12,14 +13,13 @@ import (
 
 // A waiting copy finds its rivals in its plan (receiver_idle.go), which lacks the consumers that have attached
 // since. But a worker is often started, or restarted, while a backlog exists. So a copy also yields if the
-// table has an idle newcomer, and its message then changes to the present plan:
+// table has an idle newcomer, and then changes to the present plan:
 //
 //	under the queue's lock    findNewcomer reads the routes of the consumer's pattern
-//	under the sender's lock   renewPlan finds each copy's target in the new plan
+//	under the sender's lock   renewPlan finds the copy's target in the new plan
 //
-// A worker that stops releases its prefetched copies. Those look for a newcomer too, in tryNewcomers.
-//
-// Outlets read a message's plan without the sender's lock. So it changes only if no outlet has another copy.
+// A worker that stops releases its prefetched copies, and leaves its waiting ones. Those look for a newcomer
+// too, in tryNewcomers. The message's other copies keep their plan, since their outlets may be reading it.
 
 // findNewcomer returns the route id of an idle rival that the plan of a waiting copy lacks, or 0. The rival
 // takes every message that this consumer does. The caller holds the lock.
@@ -29,7 +29,7 @@ func (q *sendQueue) findNewcomer(c *Copy) uint64 {
 	}
 	own := q.link.Context.(*receiver)
 	routes, _ := q.node.table.Snapshot().RowsOf(own.pattern(), maxRivalRoutes)
-	p := c.delivery.plan
+	p := c.plan()
 	for _, r := range slices.Backward(routes) {
 		if r.Pick != routetable.PickAny || r.Optional || (r.Selector != "" && r.Selector != own.selector) {
 			continue
@@ -65,7 +65,7 @@ func (q *sendQueue) rivalAt(r *routetable.Route) planTarget {
 
 // lacksRoute reports whether a route is newer than the copy's group, and a newer plan could bring it in.
 func (c *Copy) lacksRoute(id uint64) bool {
-	g := &c.delivery.plan.groups[c.group]
+	g := &c.plan().groups[c.group]
 	return id != 0 && g.rule.ByLoad() && id > g.targets[len(g.targets)-1].route.id && c.delivery.mayRenewPlan()
 }
 
@@ -74,12 +74,12 @@ func (d *delivery) mayRenewPlan() bool {
 	return l != nil && (l.kind == senderLink || l.kind == sourceLink || l.kind == memberLink) && !d.extras().letter.isLetter
 }
 
-// renewPlan gives the message of a yielded copy its present plan, if that still has the targets of all its
-// copies. The caller holds the lock of d.conn.
+// renewPlan gives a yielded copy the present plan, if that still has its target. The caller holds the lock
+// of d.conn.
 func (d *delivery) renewPlan(c *Copy) {
-	if p := d.newerPlan(); p != nil {
+	if p := c.newerPlan(); p != nil {
 		if at, ok := p.placeOf(c.plannedTarget()); ok {
-			d.changePlan(p, c, at)
+			c.changePlan(p, at)
 		}
 	}
 }
@@ -88,32 +88,39 @@ func (d *delivery) renewPlan(c *Copy) {
 // two. Without a bound, workers that release a job and attach again would pass it around for ever.
 const maxLateOffers = 3
 
-// tryNewcomers moves a released copy that has tried the routes of its plan to a newcomer, and reports
-// whether there was one. The copy's own consumer may have left. The caller holds the lock of d.conn.
+// tryNewcomers moves a copy to a newcomer if its consumer has released it or has left, and reports whether
+// there was one. The caller holds the lock of d.conn.
 func (d *delivery) tryNewcomers(c *Copy) bool {
-	mayMove := c.extras().lateOffers < maxLateOffers && !c.isShared && d.stream == nil && !c.isOrdered()
-	if !mayMove || c.plannedTarget().consumersPattern() == "" {
+	wasSeen := c.cause == cause.Released
+	switch {
+	case !wasSeen && c.cause != cause.Gone && c.cause != cause.NoReceiver:
+		return false
+	case c.plannedTarget().consumersPattern() == "", c.isShared, d.stream != nil, c.isOrdered():
+		return false
+	case wasSeen && c.extras().lateOffers >= maxLateOffers:
+		return false
+	case d.hasReleasedCopyBeside(c), wasSeen && d.counting > 1:
+		// If another copy is released too, delivering this one makes the message unsafe to send again.
 		return false
 	}
-	// If another copy was released, delivering this one would make the message unsafe to send again.
-	if d.hasReleasedCopyBeside(c) {
-		return false
-	}
-	p := d.newerPlan()
+	p := c.newerPlan()
 	if p == nil {
 		return false
 	}
 	for gi := range p.groups {
 		g := &p.groups[gi]
 		found, others := c.splitNewcomers(g)
-		to := targetRef{int32(gi), int32(found)}
-		if found < 0 || !d.changePlan(p, c, to) {
+		if found < 0 {
 			continue
 		}
-		if chosen := d.choose(g, nil, others); chosen >= 0 { // Several newcomers take turns.
+		to := targetRef{int32(gi), int32(found)}
+		if chosen := d.choose(p, g, nil, others); chosen >= 0 { // Several newcomers take turns.
 			to.target = int32(chosen)
 		}
-		c.extra.countLateOffer()
+		c.changePlan(p, to)
+		if wasSeen {
+			c.extra.countLateOffer()
+		}
 		c.extra.noteMove()
 		d.move(c, to, others)
 		return true
@@ -164,40 +171,22 @@ func (t *planTarget) competesWith(other *planTarget) bool {
 	return t.consumersPattern() == other.consumersPattern() && t.optional == other.optional && slices.Equal(t.names, other.names)
 }
 
-// newerPlan returns the present plan of a message if it differs, and the message may change to it.
-func (d *delivery) newerPlan() *plan {
-	if d.pending != 1 || !d.mayRenewPlan() {
+// newerPlan returns the present plan of a copy's message if it differs, and the copy may change to it.
+func (c *Copy) newerPlan() *plan {
+	if !c.delivery.mayRenewPlan() {
 		return nil
 	}
-	p := d.presentPlan()
-	if p == nil || p == d.plan || (p.hasMissing && !d.plan.hasMissing) {
-		return nil
+	if p := c.delivery.presentPlan(); p != c.plan() {
+		return p
 	}
-	return p
+	return nil
 }
 
-// changePlan gives a message a newer plan, in which c takes the given place. It reports false, and changes
-// nothing, if that plan lacks the target of another copy.
-func (d *delivery) changePlan(p *plan, c *Copy, place targetRef) bool {
-	places := make([]targetRef, len(d.copies))
-	for i := range d.copies {
-		if &d.copies[i] == c {
-			places[i] = place
-			continue
-		}
-		at, ok := p.placeOf(d.copies[i].plannedTarget())
-		if !ok {
-			return false
-		}
-		places[i] = at
-	}
-	d.plan = p
-	d.toMembers = d.toMembers || p.hops.member
-	for i, at := range places {
-		d.copies[i].setTarget(at)
-	}
+// changePlan gives a copy a place in a newer plan.
+func (c *Copy) changePlan(p *plan, place targetRef) {
+	c.setPlan(p)
+	c.setTarget(place)
 	c.ensureExtras().forgetTried()
-	return true
 }
 
 // presentPlan returns the plan that the message would get now, or nil if it may not use that.

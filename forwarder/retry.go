@@ -8,7 +8,8 @@ import "github.com/fingerpost/fingerpost/forwarder/internal/cause"
 //
 //	1. Another route of a group that picks one route.                      retry_failover.go
 //	2. A competing consumer that has attached since the message came,      receiver_newcomer.go
-//	   if a rival of it has released the copy.
+//	   if a rival of it has released the copy or has left. That comes
+//	   before the routes of an outer group, but after way 4.
 //	3. The same hop after a delay, if that hop has released it, and no     retry_delay.go
 //	   group picks. A copy that has tried all routes of such a group ends.
 //	4. A new lookup of the whole message, if its only receiver has left.   retry_wait.go
@@ -71,6 +72,9 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 	case cause.Gone, cause.NoReceiver:
 		if d.waitAgain(c) {
 			return retryAwaitRoute
+		}
+		if d.tryNewcomers(c) {
+			return retryResend
 		}
 	}
 	return retryEnded

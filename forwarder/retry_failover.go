@@ -21,7 +21,7 @@ import (
 // A route that is down when the copy leaves it does not count as tried. A hop that was never dialled
 // counts as up, so the copy may find the next route down too, and the first may be the one that returns.
 //
-// All this happens within the message's plan, without a new lookup, and under the lock of the sender's
+// All this happens within the copy's plan, without a new lookup, and under the lock of the sender's
 // connection. If the new hop already has a copy of the message, retry_merge.go takes over.
 
 // failoverState is what a copy remembers of its moves. It is part of copyExtras.
@@ -94,8 +94,11 @@ func (x *failoverState) setTriedIn(group int32, tried pick.Tried) {
 // reports whether any enclosing group picks a single route.
 func (d *delivery) tryOtherRoutes(c *Copy, more *[]*Copy) (step retryStep, picked bool) {
 	for from, tried := range c.enclosingGroups() {
-		if d.plan.groups[from.group].rule.All() {
+		if c.plan().groups[from.group].rule.All() {
 			continue
+		}
+		if from.group != c.group && d.tryNewcomers(c) { // The name's own consumers come before another name.
+			return retryResend, true
 		}
 		step = d.tryNextRoute(c, from, tried, more)
 		picked = true
@@ -111,7 +114,7 @@ func (d *delivery) tryOtherRoutes(c *Copy, more *[]*Copy) (step retryStep, picke
 // including the present one.
 func (c *Copy) enclosingGroups() iter.Seq2[targetRef, pick.Tried] {
 	return func(yield func(targetRef, pick.Tried) bool) {
-		groups := c.delivery.plan.groups
+		groups := c.plan().groups
 		at := targetRef{c.group, c.target}
 		tried := c.extras().tried
 		for yield(at, c.withBarred(at.group, tried.With(at.target))) && groups[at.group].isOnly {
@@ -124,13 +127,13 @@ func (c *Copy) enclosingGroups() iter.Seq2[targetRef, pick.Tried] {
 // tryNextRoute moves a copy from one route of a group to an untried one.
 func (d *delivery) tryNextRoute(c *Copy, from targetRef, tried pick.Tried, more *[]*Copy) retryStep {
 	gi := from.group
-	g := &d.plan.groups[gi]
-	ti := d.choose(g, nil, tried)
+	g := &c.plan().groups[gi]
+	ti := d.choose(c.plan(), g, nil, tried)
 	if ti < 0 {
 		return retryEnded
 	}
 	c.ensureExtras().noteMove()
-	if !d.plan.isUp(from.in(d.plan)) {
+	if !c.plan().isUp(from.in(c.plan())) {
 		tried = tried.Without(from.target)
 	}
 	t := &g.targets[ti]
@@ -148,7 +151,7 @@ func (d *delivery) tryNextRoute(c *Copy, from targetRef, tried pick.Tried, more 
 // move gives a returned copy a new target. tried lists the targets of the new group that it must not
 // go to afterwards.
 func (d *delivery) move(c *Copy, to targetRef, tried pick.Tried) {
-	t := to.in(d.plan)
+	t := to.in(c.plan())
 	d.conn.tally(c.route).released++
 	d.conn.countFailedCopy(c.route, c)
 	d.conn.countMoveForNames(c, t)
@@ -170,8 +173,8 @@ func (d *delivery) move(c *Copy, to targetRef, tried pick.Tried) {
 // crashes its hops in turn must not go round for ever, so there is one renewal for each route at most.
 func (d *delivery) renewTimeout(c *Copy) {
 	routes := 0
-	for i := range d.plan.groups {
-		routes += len(d.plan.groups[i].targets)
+	for i := range c.plan().groups {
+		routes += len(c.plan().groups[i].targets)
 	}
 	if int(c.extra.renewals) < routes {
 		c.extra.countRenewal()
@@ -188,8 +191,8 @@ func (d *delivery) tryName(c *Copy, name *planTarget, more *[]*Copy) retryStep {
 	hasMoved := false
 	var existing *Copy // the latest copy that was found at a needed hop, for c to be merged with
 	var existingAt targetRef
-	for _, to := range d.leaves(nil, name.inner) {
-		t := to.in(d.plan)
+	for _, to := range d.leaves(c.plan(), nil, name.inner) {
+		t := to.in(c.plan())
 		isNeeded := t.optional == name.optional // False for an optional route behind a required name.
 		switch other := d.copyTo(t.outlet); {
 		case isNeeded && other != nil && other != c:
@@ -216,8 +219,9 @@ func (d *delivery) tryName(c *Copy, name *planTarget, more *[]*Copy) retryStep {
 // addCopyBeside makes a further copy for a name that c has moved to. It counts only if both its route
 // and c do. Its limits are those of dispatch_classify.go.
 func (d *delivery) addCopyBeside(c *Copy, to targetRef) *Copy {
-	d.addCopy(to.group, to.target, now())
+	d.addCopy(c.plan(), to.group, to.target, now())
 	added := &d.copies[len(d.copies)-1]
+	added.setPlan(c.plan())
 	d.conn.countMadeForNames(added.plannedTarget())
 	if added.role == roleRequired {
 		added.role = c.role
@@ -232,19 +236,19 @@ func (d *delivery) addCopyBeside(c *Copy, to targetRef) *Copy {
 }
 
 // leaves appends the hops that the groups of a name pick.
-func (d *delivery) leaves(all []targetRef, groups []int32) []targetRef {
+func (d *delivery) leaves(p *plan, all []targetRef, groups []int32) []targetRef {
 	for _, gi := range groups {
-		g := &d.plan.groups[gi]
+		g := &p.groups[gi]
 		from := 0
 		to := len(g.targets)
 		if !g.rule.All() {
-			from = d.choose(g, nil, pick.Tried{})
+			from = d.choose(p, g, nil, pick.Tried{})
 			to = from + 1
 		}
 		for ti := from; ti < to; ti++ {
 			if t := &g.targets[ti]; t.outlet == nil {
 				d.extras().fanOut.notePicked(t)
-				all = d.leaves(all, t.inner)
+				all = d.leaves(p, all, t.inner)
 			} else {
 				all = append(all, targetRef{gi, int32(ti)})
 			}
@@ -266,7 +270,7 @@ func (c *Copy) hasAlternative() bool {
 // alternatives yields the hops of the untried routes of the enclosing groups, present or not.
 func (c *Copy) alternatives(yield func(*planTarget) bool) {
 	for at, tried := range c.enclosingGroups() {
-		g := &c.delivery.plan.groups[at.group]
+		g := &c.plan().groups[at.group]
 		if g.rule.All() {
 			continue
 		}
@@ -278,7 +282,7 @@ func (c *Copy) alternatives(yield func(*planTarget) bool) {
 				}
 				return yield(hop)
 			}
-			if !tried.Has(i) && !c.delivery.plan.eachHop(t, yieldIfNeeded) {
+			if !tried.Has(i) && !c.plan().eachHop(t, yieldIfNeeded) {
 				return
 			}
 		}

@@ -36,7 +36,7 @@ func (d *delivery) mergeCopy(c, other *Copy, to targetRef) retryStep {
 	}
 	wasOptional := other.role == roleOptional
 	d.relyOn(other, c)
-	if t := to.in(d.plan); wasOptional && t.member == nil {
+	if t := to.in(c.plan()); wasOptional && t.member == nil {
 		// The optional copy has the options of its own route. If it comes back, failOverAs gives it
 		// those of c, including this timeout.
 		c.ensureExtras().setStandIn(other)
@@ -80,7 +80,7 @@ func (c *Copy) failOverAs(required *Copy, more *[]*Copy) retryStep {
 	hop := c.outlet()
 	c.takePlaceOf(required)
 	if c.cause == cause.Released {
-		for i, t := range d.plan.groups[c.group].targets {
+		for i, t := range c.plan().groups[c.group].targets {
 			if t.outlet == hop {
 				c.extra.setTried(c.extra.tried.With(int32(i)))
 			}
@@ -101,12 +101,13 @@ func (c *Copy) takePlaceOf(required *Copy) {
 	x.inheritTried(&required.extras().failoverState)
 	x.acquired = x.acquired || required.state == copySent
 	x.setMadeFor(c.plannedTarget())
+	c.setPlan(required.plan())
 	c.setTarget(targetRef{required.group, required.target})
 	c.expires = required.expires
 	c.droppable = required.droppable
 	c.timed = required.timed
 	c.isShared = required.isShared
-	c.inDoubt = c.inDoubt || required.inDoubt
+	x.inDoubt = x.inDoubt || required.extras().inDoubt
 	c.role = roleRequired
 	required.role = roleFailed
 }

@@ -25,7 +25,7 @@ func (c *Copy) mayMoveTo(next *planTarget) bool {
 
 // othersAll reports whether a condition holds for every other group that may rely on the copy.
 func (c *Copy) othersAll(holds func(*planGroup) bool) bool {
-	groups := c.delivery.plan.groups
+	groups := c.plan().groups
 	for gi := 0; c.isShared && gi < len(groups); gi++ {
 		if g := &groups[gi]; int32(gi) != c.group && g.requires(c.outlet()) && !holds(g) {
 			return false
@@ -41,8 +41,8 @@ func (g *planGroup) requires(o Outlet) bool {
 
 // withBarred adds to tried the targets of a group that the copy may not move to.
 func (c *Copy) withBarred(gi int32, tried pick.Tried) pick.Tried {
-	targets := c.delivery.plan.groups[gi].targets
-	mayBar := c.isShared || c.delivery.plan.hidesMissing(gi)
+	targets := c.plan().groups[gi].targets
+	mayBar := c.isShared || c.plan().hidesMissing(gi)
 	for i := 0; mayBar && i < len(targets); i++ {
 		if !c.mayMoveTo(&targets[i]) || c.wouldSkipRoute(&targets[i]) {
 			tried = tried.With(int32(i))

@@ -129,7 +129,7 @@ func (q *sendQueue) sweepWaiting(at int64, over []*Copy) []*Copy {
 			Outpaced:  toRivals.why == cause.Outpaced,
 			CanLeave:  drained && cp.hasAlternative(),
 			Held:      q.holds(cp),
-			InDoubt:   cp.inDoubt,
+			InDoubt:   cp.extras().inDoubt,
 		}, &left) {
 		case health.Stay:
 			if shares != nil {

@@ -52,7 +52,7 @@ func (d *delivery) mayWaitAgain(c *Copy) bool {
 		return false // The sender has left too.
 	case !d.isOnlyRequired(c):
 		return false // The other required hops would get the message twice.
-	case c.inDoubt:
+	case c.extras().inDoubt:
 		return false // A hop may have the message already.
 	}
 	// A waiting message holds up its link, which on an anonymous link would stop other addresses. A

@@ -152,7 +152,7 @@ func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 	}
 
 	// The copy goes nowhere else.
-	if c.outcome.Kind == wire.Released && c.inDoubt {
+	if c.outcome.Kind == wire.Released && c.extras().inDoubt {
 		// Released would promise that no receiver has the message, so the sender is told modified.
 		c.end(cause.InDoubt, nil)
 	}

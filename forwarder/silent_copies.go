@@ -119,12 +119,12 @@ func findRouteChanges(refs []copyRef, stranded map[*Copy]*strandedCopy) {
 			return
 		}
 		p := d.conn.node.plans.find(d.link, &d.Message)
-		if p == d.plan || p.isRefused() || !d.conn.mayUse(d.link, d, p) {
+		if p == c.plan() || p.isRefused() || !d.conn.mayUse(d.link, d, p) {
 			return
 		}
 		key := change{c.plannedTarget(), p}
 		if _, ok := known[key]; !ok {
-			known[key] = p.changeSince(d.plan, key.from)
+			known[key] = p.changeSince(c.plan(), key.from)
 		}
 		stranded[c].routeChange = known[key]
 	})

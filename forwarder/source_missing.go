@@ -138,7 +138,7 @@ func (s *source) noteMissingAtHop(d *delivery) {
 		missing := "the hop " + masked(c.Hop().Text)
 		if c.cause == cause.BackPressure {
 			missing = "capacity at " + masked(c.Hop().Text) + quoteError(c.outcome)
-		} else if c.leadsToRouter() && c.state == copySent && !c.inDoubt {
+		} else if c.leadsToRouter() && c.state == copySent && !c.extras().inDoubt {
 			missing = "a receiver of " + strconv.Quote(s.link.addressOf(d)) + " at " + masked(c.Hop().Text)
 		}
 		if s.missingAtHops == nil {

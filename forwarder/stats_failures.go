@@ -177,7 +177,7 @@ func (c *Copy) isReleasedForGood() bool {
 // doubt that was not sent again is counted as in doubt, even if a timeout or something else ended
 // its wait.
 func (c *Copy) countedOutcome() (cause.Cause, *wire.State) {
-	if c.inDoubt && c.outcome.Kind == wire.Released && c.cause != cause.Released {
+	if c.extras().inDoubt && c.outcome.Kind == wire.Released && c.cause != cause.Released {
 		return cause.InDoubt, cause.InDoubt.Rule().State
 	}
 	return c.cause, c.outcome.State
