@@ -163,13 +163,14 @@ func demoteQueued(refs []copyRef, q *sendQueue, at int64) {
 
 // isOverShare reports whether the copy's link already has its share of copies at a stuck hop.
 // shares counts the queued copies per link. A link that sends other messages to other hops may
-// spend a quarter of its credit there. Events are exempt, since they hold no such credit.
+// spend a quarter of its credit there. Events are exempt, since they hold no such credit, and so
+// are a source's messages, which keep theirs when they fail.
 func (c *Copy) isOverShare(shares map[*inboundLink]int) bool {
 	l := c.delivery.link
 	if shares == nil || l == nil || !l.sendsByMessage() {
 		return false
 	}
-	isExempt := l.inlet.inside != "" || c.extras().inDoubt || c.isAttempt()
+	isExempt := l.inlet.inside != "" || c.extras().inDoubt || c.isAttempt() || c.isJob()
 	if isExempt {
 		return false
 	}

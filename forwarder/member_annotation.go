@@ -42,6 +42,11 @@ const flagNeedsAll = 8
 // (member_catchup.go). Releases up to 0.9.0 cannot read it.
 const flagNextID = 16
 
+// flagRecalls is the sender flag of a pulled message whose source recalls it if it should wait no longer: see
+// source_wait.go. That sender also reads which worker has crashed or released it. Releases up to 0.10.0
+// ignore the flag.
+const flagRecalls = 32
+
 // splitReceivers returns the parts of an annotation's value, which must not be empty.
 func splitReceivers(value []byte) (flags byte, nextID uint64, entries []byte) {
 	flags = value[0]
@@ -125,6 +130,9 @@ func (q *sendQueue) appendForMember(dst []byte, cp *Copy, at int64) []byte {
 	flags := cp.delivery.senderFlags(at)
 	if cp.needsAllLegs() {
 		flags |= flagNeedsAll
+	}
+	if cp.isJob() {
+		flags |= flagRecalls
 	}
 	nextID := make([]byte, 0, binary.MaxVarintLen64)
 	if q.peer.member.readsNextID.Load() {

@@ -104,6 +104,9 @@ func (l *inboundLink) applySenderFlags(d *delivery, flags byte) {
 	if flags&flagPulled != 0 {
 		d.ensureExtras().need.set(needReceiver)
 	}
+	if flags&flagRecalls != 0 {
+		d.ensureExtras().pull.allowRecall()
+	}
 	if flags&flagMeshID != 0 {
 		d.readMeshID()
 	}

@@ -161,6 +161,16 @@ func (t *memberTarget) hasInterestsOf(other *memberTarget) bool {
 	return maps.EqualFunc(t.entries, other.entries, func(a, b receiversEntry) bool { return a.optional == b.optional })
 }
 
+// requiresAll reports whether t requires each interest that other does, unless its receivers have left.
+func (t *memberTarget) requiresAll(other *memberTarget) bool {
+	for in, e := range other.entries {
+		if mine, ok := t.entries[in]; !e.optional && !in.gone.Load() && (!ok || mine.optional) {
+			return false
+		}
+	}
+	return true
+}
+
 // encode fills t.encoded, in the order of the ids.
 func (t *memberTarget) encode() {
 	byID := func(a, b receiversEntry) int { return cmp.Compare(a.id, b.id) }
@@ -230,7 +240,7 @@ func (d *delivery) handleMemberOutcome(c *Copy) {
 		return
 	}
 	c.state = copyQueued
-	if c.cause.IsYield() && c.expires <= now() {
+	if c.cause.IsYield() && c.expires <= now() && !c.isJob() {
 		c.end(cause.Late, nil)
 	}
 	subscribersHaveLeft := c.cause == cause.NoReceiver && t.member.first.Pick == routetable.PickAll && !t.inPickOneGroup

@@ -3,6 +3,7 @@ package forwarder
 import (
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/health"
@@ -16,6 +17,8 @@ type nodeClock struct {
 	node       *Node
 	changed    chan struct{} // signals that the table has changed
 	tasksReady chan struct{} // signals that tasks is not empty
+
+	isWithdrawalDue atomic.Bool // see scheduleWithdrawal
 
 	// Node.mu guards these.
 	tasks  []func()
@@ -106,6 +109,16 @@ func (n *Node) busyQueues() []*sendQueue {
 
 // scheduleRecheck has the clock recheck the messages that wait for a route.
 func (cl *nodeClock) scheduleRecheck() { signal(cl.changed) }
+
+// scheduleWithdrawal has the clock call Node.withdrawCopies soon, once for all the calls until then.
+func (cl *nodeClock) scheduleWithdrawal() {
+	if !cl.isWithdrawalDue.Swap(true) {
+		cl.schedule(func() {
+			cl.isWithdrawalDue.Store(false)
+			cl.node.withdrawCopies()
+		})
+	}
+}
 
 // schedule queues f to run soon on the clock's goroutine, in order and without any lock held. It
 // is for work that needs an adapter's lock, which the caller may hold. The caller may also hold a

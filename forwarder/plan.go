@@ -153,6 +153,7 @@ type fixedCopy struct {
 type planGroup struct {
 	targets []planTarget
 	rule    pick.Group
+	pattern string
 	outer   targetRef // the target whose name led to this group
 	sharing *sharing  // nil unless least-busy chooses for a cluster: see member_compete.go
 	isOnly  bool      // the outer name leads only to this group, which takes one target

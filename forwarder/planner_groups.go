@@ -40,6 +40,7 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 		} else {
 			b.fillGroup(place, g, groups, &from)
 		}
+		b.plan.groups[place].pattern = groups[i].Pattern
 		if len(b.plan.groups[place].targets) > 0 {
 			places = append(places, place)
 		}

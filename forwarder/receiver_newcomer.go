@@ -99,7 +99,7 @@ func (d *delivery) tryNewcomers(c *Copy) bool {
 		return false
 	case wasSeen && c.extras().lateOffers >= maxLateOffers:
 		return false
-	case d.hasReleasedCopyBeside(c), wasSeen && d.counting > 1:
+	case !c.isJob() && (d.hasReleasedCopyBeside(c) || (wasSeen && d.counting > 1)):
 		// If another copy is released too, delivering this one makes the message unsafe to send again.
 		return false
 	}

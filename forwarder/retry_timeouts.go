@@ -22,7 +22,8 @@ import (
 //	                  no credit covers it, beyond the hard limit        Overdue: modified
 //
 // So the only required copy of a message has no timeout once it is sent, and its receiver may take as
-// long as it needs. dispatch_classify.go says which copies are timed.
+// long as it needs. dispatch_classify.go says which copies are timed. A required competing consumer has no
+// such limit either, and source_wait.go has the rules for a source's messages.
 
 // check applies the timeouts and limits of a send queue at a tick of the clock. It walks the sent
 // copies once, and the waiting ones at most once. The caller holds no lock.
@@ -39,6 +40,9 @@ func (q *sendQueue) check(at int64) {
 			d.releaseCredit()
 		}
 	})
+	if len(q.node.sources.all()) > 0 && (q.isPulledFor.Load() || q.leadsToMember()) {
+		q.withdrawCopies(at)
+	}
 	switch {
 	case found.awaitsDownHop: // Another route may have come up, and the next dial may take long to fail.
 		q.failOver(hopIsUnreachable)
@@ -207,13 +211,24 @@ func (d *delivery) expiry(from int64, t *planTarget) int64 {
 // isLate reports whether an unsent copy has timed out. Its timeout begins no earlier than since,
 // but its time to live runs regardless.
 func (c *Copy) isLate(at, since int64) bool {
-	return c.expires <= at && (c.delivery.isExpired(at) || at-since >= int64(c.plannedTarget().timeout))
+	if c.expires > at {
+		return false
+	}
+	return c.delivery.isExpired(at) || (at-since >= int64(c.plannedTarget().timeout) && !c.hasNoTimeout())
 }
 
 // isOverdue reports whether a copy with a deadline for its outcome (Copy.timed) has been sent
 // completely, and its receiver has missed that deadline.
 func (c *Copy) isOverdue(at int64) bool {
-	return c.timed && at >= c.answerBy && (c.extras().reader == nil || !c.extra.reader.sending())
+	switch {
+	case !c.timed || at < c.answerBy:
+		return false
+	case !c.droppable && c.plannedTarget().consumersPattern() != "":
+		return false // Another consumer would do the job while this one is still at it.
+	case c.isJob() && !c.isDisplaced():
+		return false
+	}
+	return c.extras().reader == nil || !c.extra.reader.sending()
 }
 
 // expire moves the late copies from list to over, and returns both slices. list holds copies of

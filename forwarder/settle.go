@@ -120,6 +120,9 @@ func (d *delivery) handleCopyOutcome(c *Copy, again *[]*Copy) {
 	if c.outcome.Kind != wire.Accepted && d.recoverCopy(c, again) {
 		return
 	}
+	if d.extras().pull.canRecall && c.outcome.Kind == wire.Accepted {
+		c.noteDone()
+	}
 	d.conn.countEnded(c)
 	d.endCopy(c)
 }
@@ -133,6 +136,10 @@ func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 	}
 	if c.findsReceiverGone() {
 		c.end(cause.Gone, nil)
+	}
+
+	if c.cause == cause.Released && c.isJob() {
+		d.noteRelease(c)
 	}
 
 	step := retryEnded

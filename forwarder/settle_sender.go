@@ -80,6 +80,8 @@ func (d *delivery) sendDisposition(o Outcome) (keepsCredit bool) {
 	switch {
 	case o.Kind == wire.Accepted:
 		d.incoming.SettleAs(o.Kind)
+	case o.Kind == wire.Released && d.extras().pull.releasedBy != nil:
+		d.incoming.Settle(cause.TellReleased(d.extra.pull.releasedBy))
 	case o.Kind == wire.Released && d.link.kind == memberLink && d.unseenCondition() != "":
 		// A member must learn why, and released cannot carry a reason.
 		d.incoming.Settle(cause.Rejection(d.unseenCondition(), ""))

@@ -302,13 +302,8 @@ func TestReceiverLost(t *testing.T) {
 		b := r.recv("Q", asQueue)
 		b.credit(1)
 		a.cut()
-		// The plan was made when b was not there: the message is released to a sender without a target.
-		if got := s.outcome(x); got != "released" {
-			t.Errorf("got %s, want released", got)
-		}
-		y := s.put(body("Q", 1), false)
-		b.accept(b.message(0))
-		if got := s.outcome(y); got != "accepted" {
+		b.accept(b.message(0)) // The plan was made when b was not there.
+		if got := s.outcome(x); got != "accepted" {
 			t.Errorf("got %s, want accepted", got)
 		}
 	})

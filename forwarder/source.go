@@ -25,9 +25,11 @@ import (
 //	source.go           the link is kept attached; source_idle.go detaches it while there is no receiver
 //	source_window.go     it gets credit, by source_demand.go, unless source_missing.go finds an obstacle
 //	source_hold.go       a message is admitted, and held if it has no receiver
+//	source_wait.go       its copies wait for their receivers, and follow edits
 //	source_outcome.go    its outcome goes to the broker, or it is held for a retry
 //	source_retry.go      its attempts are recorded
 //	source_refusal.go    some failures are final
+//	source_crash.go      a job that kills its workers lets the others pass
 //	source_pause.go      the source pauses after a final failure, or after lost links (source_loss.go)
 //	source_withdraw.go   unsent copies end when the broker has the message back (also source_takenback.go)
 //	source_carry.go      a carrier has special rules
@@ -253,7 +255,7 @@ func (s *source) handleDetached(err error) {
 	s.noteEnd(quarantine.RefusalOf(err))
 	l.gone.Store(true)
 	if l.credit.inFlight > len(s.held()) {
-		s.node.clock.schedule(s.node.withdrawCopies)
+		s.node.clock.scheduleWithdrawal()
 	}
 	s.report.Received += l.messages
 	s.link = nil
@@ -261,6 +263,7 @@ func (s *source) handleDetached(err error) {
 	s.window = pullWindow{}
 	s.abandoned = 0
 	s.missingAtHops = nil
+	s.crashed = nil
 	if l.conn.transport.Engine.IsOpen() && !isIdle {
 		s.disconnect(cmp.Or(err, errors.New("the broker has closed the link")))
 	}
@@ -270,7 +273,7 @@ func (s *source) handleDetached(err error) {
 func (s *source) retire() {
 	defer s.lock()()
 	s.retiredAt.Store(now())
-	s.node.clock.schedule(s.node.withdrawCopies)
+	s.node.clock.scheduleWithdrawal()
 	s.checkLink(now())
 	s.node.log.Info("source removed", "source", s.config.Name)
 }

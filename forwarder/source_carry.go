@@ -74,7 +74,7 @@ func (s *source) checkCarrier(at int64) {
 		return
 	}
 	if s.strandedAt.CompareAndSwap(0, at) {
-		s.node.clock.schedule(s.node.withdrawCopies)
+		s.node.clock.scheduleWithdrawal()
 	}
 	if !s.awaitsOutcomes() || at-s.strandedAt.Load() > int64(retireGrace) {
 		s.node.log.Info("carrier detached", "source", s.config.Name, "waitingFor", missing)

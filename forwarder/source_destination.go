@@ -66,7 +66,7 @@ func (w *pullWindow) noteDestination(p *plan, at int64) {
 func (s *source) checkWindow(at int64) {
 	w := &s.window
 	if w.markStale(s.node) {
-		s.node.clock.schedule(s.node.withdrawCopies)
+		s.node.clock.scheduleWithdrawal()
 	}
 	w.forgetDestinations(at)
 	if w.fullSince != 0 && at-w.fullSince >= int64(lookAroundAfter) && s.onlyPlan() == nil {

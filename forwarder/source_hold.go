@@ -32,6 +32,7 @@ type sourceFailures struct {
 	missingAtHops map[uint64]lack
 
 	pushBack pushBack
+	crashed  crashedJobs
 }
 
 // held returns the messages that the source holds. The caller holds the lock.
@@ -68,7 +69,9 @@ func (s *source) admit(d *delivery) bool {
 	if !l.screen(d) {
 		return false
 	}
-	s.noteWarnings(d)
+	if !isRetry { // The delivery count of a retry includes attempts that the broker has not seen.
+		s.noteWarnings(d)
+	}
 	if to, _ := d.ownAddress(); len(to) == 0 {
 		d.countUnrouted()
 		d.reject(cause.Unroutable, wire.CondNotFound, "the message has no to, and neither has the source")
@@ -81,6 +84,9 @@ func (s *source) admit(d *delivery) bool {
 func (s *source) holdUndeliverable(d *delivery, p *plan) bool {
 	if s.config.Carry && s.missingForCarrier(p) != "" {
 		s.holdForReceiver(d)
+		return true
+	}
+	if s.holdDeferred(d, p) {
 		return true
 	}
 	if p.hasReceiver() && !p.isDiscarded() && !p.isRefused() {

@@ -92,6 +92,9 @@ func (p *plan) missingTarget(groups []int32, isReady func(*planTarget) bool) *pl
 // waitingFor says why the source takes no messages although it is not paused, or what its held
 // messages lack. The caller holds the lock.
 func (s *source) waitingFor() lack {
+	if text := s.crashed.describeCrashes(); text != "" { // That also explains why receivers are missing.
+		return lack{text: text}
+	}
 	if missing := s.missingForTarget(); missing.text != "" {
 		return missing
 	}

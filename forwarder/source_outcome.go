@@ -58,7 +58,7 @@ func (s *source) holdForRetry(d *delivery, o Outcome) {
 	why := d.extra.failure.cause
 	history := s.noteFailure(d)
 	s.noteMissingAtHop(d)
-	h := heldMessage{delivery: d.cloneForRetry(o, history), plan: d.plan}
+	h := heldMessage{delivery: d.cloneForRetry(history), plan: d.plan}
 	switch {
 	case why == cause.Modified || why == cause.Released: // The receiver works, but does not want this one.
 		s.setAside(h.delivery)
@@ -119,13 +119,24 @@ func (s *source) noteAccepted(d *delivery) {
 	}
 }
 
+// mayHaveBeenBegun reports whether a receiver may have worked on a message that has failed. The outcome of a
+// fan-out cannot tell, since it is modified if one copy was accepted and another was never sent.
+func (d *delivery) mayHaveBeenBegun() bool {
+	for c := range d.countedCopies {
+		if c.outcome.Kind == wire.Modified || c.extras().inDoubt {
+			return true
+		}
+	}
+	return false
+}
+
 // cloneForRetry moves a message that has failed to a new delivery, since optional copies may still
 // use d. The caller holds the lock.
-func (d *delivery) cloneForRetry(o Outcome, history *pullHistory) *delivery {
+func (d *delivery) cloneForRetry(history *pullHistory) *delivery {
 	next := d.passSenderOn()
 	next.buf = next.buf[:0]
 	rest := d.Payload
-	if o.Kind == wire.Modified && !d.isOpaque() { // A receiver may have seen it.
+	if d.mayHaveBeenBegun() && !d.isOpaque() {
 		next.buf = d.appendHeader(next.buf, &Copy{extra: &copyExtras{acquired: true, attempts: 1}}, d.receivedAt)
 		rest = rest[d.scan.Header.End:]
 	}

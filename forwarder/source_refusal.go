@@ -15,21 +15,25 @@ import (
 //	a receiver answers            the source
 //	modified                      tries again, and takes the tenth such answer as a rejection
 //	modified, undeliverable-here  bars that hop, and takes it as a rejection if no other route is left
-//	released                      tries again; a client's release may lead to a dead letter (isOutage)
+//	released                      tries again; the tenth release by links that have released it before
+//	                              makes a dead letter (isOutage)
+//	nothing, and crashes          tries again: see source_crash.go
 
 // isPulled reports whether a source, here or at an earlier router, has the message unsettled.
 func (m *Message) isPulled() bool {
 	return m.needsReceiver() && !m.Settled && !m.extras().letter.isLetter
 }
 
-// maxRefusals is how many modified outcomes count as a rejection. The broker cannot count them,
-// since they never reach it.
+// maxRefusals is how many modified outcomes, or repeated releases, count as a rejection. The broker cannot
+// count them, since they never reach it.
 const maxRefusals = 10
 
 // reviseOutcome adjusts the outcome of a pulled message's failed copy. It returns retryEnded unless
 // another route takes the copy. The caller holds the lock of d.conn.
 func (d *delivery) reviseOutcome(c *Copy, more *[]*Copy) retryStep {
 	switch state := c.outcome.State; {
+	case c.cause == cause.Crashed && d.link.source() != nil && d.senderWaits():
+		d.link.source().handleCrash(c)
 	case c.cause != cause.Modified:
 	case state.UndeliverableHere:
 		return d.deliverElsewhere(c, more)
@@ -68,11 +72,59 @@ func (c *Copy) isBarred() bool {
 
 // isOutage reports whether a copy has failed because no receiver was available, and not because a
 // receiver refused it. A pulled message then gets no dead letter, since its queue is the better
-// place to wait. Brokers and routers release what they cannot route, so a release is a refusal only
-// from a client, or under a retry limit.
+// place to wait. Brokers and routers release what they cannot route, so their release is a refusal
+// only under a retry limit.
 func (c *Copy) isOutage() bool {
-	if c.cause == cause.Released {
-		return c.plannedTarget().retry < 0 && c.queue.peer != nil
+	switch t := c.plannedTarget(); {
+	case c.cause != cause.Released:
+		return c.cause.Rule().Outage
+	case c.isJob():
+		return c.delivery.ensureHistory().releases < t.releaseLimit()
+	default:
+		return t.retry < 0 && c.queue.peer != nil
 	}
-	return c.cause.Rule().Outage
+}
+
+// releaseLimit returns how many repeated releases by a target's receivers make a job a dead letter. A route's
+// retry counts resends to the same hop, which a group that picks one route does not make.
+func (t *planTarget) releaseLimit() int {
+	retry := t.retry
+	if t.member != nil {
+		retry = t.member.entries[t.member.first].retry
+	}
+	if retry < 0 || t.inPickOneGroup {
+		return maxRefusals
+	}
+	return retry
+}
+
+// noteRelease records which link has released a job. A worker that stops in order releases each job once, so
+// only a further release by the same link counts. The caller holds the lock of d.conn.
+func (d *delivery) noteRelease(c *Copy) {
+	t := c.plannedTarget()
+	links := cause.ReleasedBy(c.outcome.State)
+	switch {
+	case d.link.source() == nil:
+		d.extra.pull.noteReleaseForMember(t.hop.Text)
+	case links == nil: // The receiver is here, or at a member of an earlier release.
+		d.ensureHistory().countRelease(t.hop.Text)
+	default:
+		for _, link := range links {
+			d.ensureHistory().countRelease(fmt.Sprint(t.member.first.conn.name, " ", link))
+		}
+	}
+}
+
+// maxReleasingLinks bounds what a job remembers of workers that keep attaching and releasing it.
+const maxReleasingLinks = 10_000
+
+func (h *pullHistory) countRelease(link string) {
+	if h.releasedBy[link] {
+		h.releases++
+		return
+	}
+	if h.releasedBy == nil || len(h.releasedBy) == maxReleasingLinks {
+		h.releasedBy = map[string]bool{}
+	}
+	h.releasedBy[link] = true
 }

@@ -24,13 +24,16 @@ import (
 type pullHistory struct {
 	failures int
 	owed     bool     // a required copy has failed
-	served   []string // the hops that have accepted it, and get no second copy
+	served   []string // the hops and groups that have accepted it, and get no second copy
 	// taken is set if a hop in served has the message for certain. A router's acceptance is not
 	// certain, since a router also accepts messages that no selector matches.
 	taken    bool
 	complete bool     // every hop of its current plan is in served
 	refusals int      // attempts that a receiver has answered with modified
 	barred   []Outlet // the hops that answered undeliverable-here; only ever appended to
+
+	releasedBy map[string]bool // the links that have released it
+	releases   int             // its releases by links that had released it before
 }
 
 func (d *delivery) ensureHistory() *pullHistory { return d.ensureExtras().pull.ensureHistory() }
@@ -42,7 +45,18 @@ type pullState struct {
 
 	isTakenBack atomic.Bool // the broker has requeued the message; any holder of a copy may read this
 	isTaken     bool        // a later router has reported that a receiver has it
+	isDisplaced bool        // see source.noteDisplaced
+	canRecall   bool        // see delivery.isPulledInCluster; it does not change while outlets have copies
+
+	latestPlan atomic.Pointer[plan] // nil unless lookUpJobs has looked the message up again
+	releasedBy wire.List            // at a member: the links here that have released it
 }
+
+func (x *pullState) allowRecall() { x.canRecall = true }
+
+func (x *pullState) noteDisplaced() { x.isDisplaced = true }
+
+func (x *pullState) noteReleaseForMember(link string) { x.releasedBy = append(x.releasedBy, link) }
 
 func (x *pullState) ensureHistory() *pullHistory {
 	if x.history == nil {
@@ -57,6 +71,7 @@ func (x *pullState) continueHistory(h *pullHistory) { x.history = h }
 // begin starts an attempt, which avoids the hops that are barred now.
 func (x *pullState) begin(a pullAttempt) {
 	x.attempt = a
+	x.allowRecall()
 	if x.history != nil {
 		x.attempt.barred = x.history.barred
 	}
@@ -147,7 +162,9 @@ func (s *source) beginAttempt(d *delivery) {
 func (s *source) noteFailure(d *delivery) *pullHistory {
 	s.report.Retries++
 	history := d.ensureHistory()
-	history.failures++
+	if d.extra.failure.cause != cause.Withdrawn { // No receiver has failed, so the retry is not delayed.
+		history.failures++
+	}
 	history.noteCopies(d)
 	if history.owed && len(d.copies) > 0 {
 		s.owed.add(&d.Message)
@@ -163,6 +180,7 @@ func (h *pullHistory) noteCopies(d *delivery) {
 		case !c.ended:
 		case c.outcome.Kind == wire.Accepted:
 			h.served = append(h.served, c.plannedTarget().servedHops()...)
+			h.served = append(h.served, c.servedGroups()...)
 			h.taken = h.taken || c.isAcceptanceCertain()
 		case c.counts():
 			h.owed = true
@@ -186,6 +204,33 @@ func (t *planTarget) servedHops() (hops []string) {
 		}
 	}
 	return hops
+}
+
+// servedGroups returns the groups that have picked a required competing consumer for the copy. A pool must
+// not do a job twice, although its workers' links end, and nor must the other side of a split.
+func (c *Copy) servedGroups() (names []string) {
+	if !c.counts() || c.plannedTarget().consumersPattern() == "" {
+		return nil
+	}
+	for at := range c.enclosingGroups() {
+		if g := &c.plan().groups[at.group]; !g.rule.All() {
+			names = append(names, g.servedAs())
+		}
+	}
+	return names
+}
+
+// servedAs returns the name in pullHistory.served of a group that picks one route.
+func (g *planGroup) servedAs() string {
+	if g.rule.Competing() {
+		return "any " + g.pattern
+	}
+	return "first " + g.pattern
+}
+
+// hasServedGroup reports whether a group that picks one route has led to a consumer that accepted the message.
+func (h *pullHistory) hasServedGroup(g *planGroup) bool {
+	return !g.rule.All() && slices.Contains(h.served, g.servedAs())
 }
 
 // servedName returns the index of a name in a group whose receivers have accepted the message, or -1. A
@@ -228,6 +273,7 @@ func (s *source) noteSettled(d *delivery) {
 	delete(s.missingAtHops, d.seq)
 	s.window.forgetAside(d)
 	s.owed.remove(&d.Message)
+	s.crashed.forget(d)
 }
 
 // leadsToRouter reports whether the copy's hop looks the message up in a table of its own.
@@ -241,8 +287,15 @@ func (d *delivery) dropServedCopies() {
 	history := d.extra.pull.history
 	before := len(d.copies)
 	isServed := func(t planTarget) bool { return t.outlet != nil && history.hasServed(d.plan, &t) }
-	hasServedHop := func(g *planGroup) bool { return !g.rule.All() && slices.ContainsFunc(g.targets, isServed) }
+	hasServedHop := func(g *planGroup) bool {
+		return history.hasServedGroup(g) || (!g.rule.All() && slices.ContainsFunc(g.targets, isServed))
+	}
 	isNeedless := func(c *Copy) bool {
+		for at := range c.enclosingGroups() {
+			if history.hasServedGroup(&d.plan.groups[at.group]) && c.othersAll(hasServedHop) {
+				return true
+			}
+		}
 		return isServed(*c.plannedTarget()) || (hasServedHop(&d.plan.groups[c.group]) && c.othersAll(hasServedHop))
 	}
 	mayDrop := history.taken

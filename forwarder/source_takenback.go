@@ -16,11 +16,15 @@ import (
 // do too, but would cost all other unsettled messages a redelivery.
 func (c *conn) TakenBack(in *engine.InDelivery) {
 	l, _ := in.Link().Context.(*inboundLink)
-	if l == nil || l.source() == nil {
+	d, isKnown := in.Context.(*delivery)
+	s := l.source()
+	if s == nil {
+		if isKnown && d.isPulledInCluster() { // A member has recalled it, and still awaits the outcome.
+			d.extra.pull.noteTakenBack()
+			c.node.clock.scheduleWithdrawal()
+		}
 		return
 	}
-	s := l.source()
-	d, isKnown := in.Context.(*delivery)
 	detachDelivery(in)
 	in.GiveBack()
 	s.noteError("the broker has taken back a message that was unsettled for too long")
@@ -37,11 +41,12 @@ func (s *source) forget(d *delivery) {
 	delete(s.missingAtHops, d.seq)
 	s.window.forgetAside(d)
 	s.window.endAttempt(d)
+	s.crashed.forget(d)
 	if slices.ContainsFunc(s.held(), func(h heldMessage) bool { return h.delivery == d }) {
 		d.link.unhold(d)
 		d.fail(cause.SenderGone, nil)
 		return
 	}
 	d.ensureExtras().pull.noteTakenBack()
-	s.node.clock.schedule(s.node.withdrawCopies)
+	s.node.clock.scheduleWithdrawal()
 }

@@ -108,14 +108,10 @@ func TestHeldMessagesKeepTheirOrderWhenTheReceiverReturns(t *testing.T) {
 }
 
 func TestFailedAttemptsNeverReachTheBroker(t *testing.T) {
-	for name, answer := range map[string]*wire.State{"released": isReleased, "modified": isModified, "no credit": nil} {
+	for name, answer := range map[string]*wire.State{"released": isReleased, "modified": isModified} {
 		runSimulated(t, name, func(t *testing.T) {
 			b, r := startQueueBroker(t, text("", "x")), start(t, hasty)
-			bad := r.recv("NAME")
-			if answer != nil {
-				bad.close()
-				bad = r.answering("NAME", answer)
-			}
+			bad := r.answering("NAME", answer)
 			r.pull(forwarder.Source{URL: b.url, To: "NAME"})
 			r.until("several attempts", func() bool { return r.source().Retries >= 3 })
 			bad.close()
@@ -453,12 +449,11 @@ func TestAPulledMessageInALoopGoesToTheDeadLetter(t *testing.T) {
 
 func TestAnOutageSendsNoPulledMessageToTheDeadLetter(t *testing.T) {
 	for name, address := range map[string]string{
-		"no credit": "route:STUCK", "a hop that is down": "amqp://127.0.0.1:1/x", "no route at the next router": "NEXT/x",
+		"a hop that is down": "amqp://127.0.0.1:1/x", "no route at the next router": "NEXT/x",
 	} {
 		runSimulated(t, name, func(t *testing.T) {
 			address := strings.Replace(address, "NEXT", start(t, hasty).url, 1)
 			b, r := startQueueBroker(t, text("NAME", "x")), start(t, forwarder.Options{DeliveryTimeout: 200 * time.Millisecond}, "NAME --> "+address, "DEAD --> null")
-			r.recv("STUCK")
 			r.setDeadLetter("DEAD")
 			r.pull(forwarder.Source{URL: b.url})
 			r.until("two attempts", func() bool { s := r.source(); return s.Retries >= 2 || s.Accepted > 0 })

@@ -34,7 +34,8 @@ type pullWindow struct {
 	// not count against the window, so that the messages behind them can flow.
 	aside map[uint64]struct{}
 
-	taken int // counts the messages that a later router has given to a receiver: see reportTaken
+	taken     int // counts the messages that a later router has given to a receiver: see reportTaken
+	displaced int // counts the messages that are at receivers to which the table no longer leads
 	// fullSince is when the window became full, if no message has been accepted since. Otherwise it
 	// is 0.
 	fullSince  int64
@@ -58,10 +59,13 @@ func (w *pullWindow) forgetAside(d *delivery) { delete(w.aside, d.seq) }
 
 func (w *pullWindow) noteTaken() { w.taken++ }
 
-// endAttempt undoes noteTaken, if it was called for the message.
+// endAttempt undoes noteTaken and noteDisplaced, if they were called for the message.
 func (w *pullWindow) endAttempt(d *delivery) {
 	if d.extras().pull.isTaken {
 		w.taken--
+	}
+	if d.extras().pull.isDisplaced {
+		w.displaced--
 	}
 }
 
@@ -167,7 +171,7 @@ func (s *source) wantedCredit() (want, most int) {
 	unsettled := s.link.credit.inFlight + s.link.reassembly.unfinished()
 	least, others, atReceivers := s.surveyDestinations()
 	most = least + lookahead
-	want = most - unsettled + len(w.aside)
+	want = most - unsettled + len(w.aside) + w.displaced
 	if want > 0 {
 		w.noteFlowing()
 	} else {
@@ -191,9 +195,21 @@ func (s *source) creditBound(unsettled int) int {
 		bound = maxHeld - held
 	}
 	if s.config.Prefetch > 0 {
-		bound = min(bound, s.config.Prefetch-unsettled-s.abandoned)
+		suspects, _ := s.crashed.suspects() // Other jobs must be able to pass these.
+		bound = min(bound, s.config.Prefetch-unsettled-s.abandoned+suspects)
 	}
 	return bound
+}
+
+// noteDisplaced stops counting a message against the source's window, because the receiver that has it is no
+// longer part of the demand. A hung one would otherwise keep jobs from its replacement. The caller holds the
+// lock.
+func (s *source) noteDisplaced(d *delivery) {
+	if x := &d.extra.pull; !x.isDisplaced {
+		x.noteDisplaced()
+		s.window.displaced++
+		d.link.scheduleCredit()
+	}
 }
 
 // setAside stops counting a message against the source's window, because no receiver wants it now.

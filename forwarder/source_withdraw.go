@@ -2,6 +2,7 @@ package forwarder
 
 import (
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -9,15 +10,20 @@ import (
 // copy that still waits in a send queue would then be a second delivery, so it is withdrawn. For
 // example, a source has pulled 14 messages, and a receiver has 10 of them when the link breaks. The
 // other 4 copies end unsent. The 10 cannot be recalled, and will be delivered again.
+//
+// A copy that has gone to a member may wait there. It is recalled, and that member then withdraws it.
 
 // isWithdrawn reports whether the broker has taken the copy's message back, or is about to. Sending
 // the copy would then deliver the message twice. Any holder of the copy may call it.
 func (c *Copy) isWithdrawn() bool {
 	s := c.delivery.link.source()
-	if s == nil || c.droppable || c.delivery.wantsNoOutcome() {
+	if (s == nil && !c.delivery.isPulledInCluster()) || c.droppable || c.delivery.wantsNoOutcome() {
 		return false
 	}
 	isRequeued := c.delivery.link.gone.Load() || c.delivery.extras().pull.isTakenBack.Load()
+	if s == nil { // The member that runs the source has recalled the copy, or counts it as lost.
+		return isRequeued
+	}
 	return isRequeued || s.isRetired() || s.strandedAt.Load() != 0
 }
 
@@ -34,24 +40,32 @@ func (q *sendQueue) stopPulledCopy(cp *Copy) bool {
 	return true
 }
 
-// withdrawCopies ends the withdrawn copies in all send queues. It also makes sources reroute the
-// copies that wait for a competing consumer under an old plan, which lacks the consumers that have
-// attached since. The caller holds no lock.
+// withdrawCopies ends the withdrawn copies in all send queues, and those that their sources should route
+// again. The caller holds no lock.
 func (n *Node) withdrawCopies() {
-	table := n.table.Snapshot()
 	for _, q := range n.busyQueues() {
-		q.mu.Lock()
-		over := q.removeIf(nil, func(cp *Copy) bool {
-			d := cp.delivery
-			mayBeRetried := q.competes && d.link.source() != nil && d.isPulled() && d.stream == nil
-			isStale := mayBeRetried && !d.plan.isValid(n, table)
-			if !isStale && !cp.isWithdrawn() {
-				return false
-			}
-			cp.end(cause.Withdrawn, nil)
-			return true
-		})
-		q.unlock()
-		n.settle(over)
+		q.withdrawCopies(now())
 	}
+}
+
+func (q *sendQueue) withdrawCopies(at int64) {
+	mustLeave := func(cp *Copy) bool { return cp.isWithdrawn() || cp.reviewWait(at) }
+	q.lookUpJobs()
+	q.mu.Lock()
+	over := q.removeIf(nil, func(cp *Copy) bool {
+		if !mustLeave(cp) {
+			return false
+		}
+		cp.end(cause.Withdrawn, nil)
+		return true
+	})
+	if q.leadsToMember() && q.link != nil {
+		q.link.Unsettled(func(out *engine.OutDelivery) {
+			if cp, ok := out.Context.(*Copy); ok && mustLeave(cp) {
+				out.Recall()
+			}
+		})
+	}
+	q.unlock()
+	q.node.settle(over)
 }

@@ -19,7 +19,7 @@ const causeKey = wire.Symbol("x-opt-fingerpost-cause")
 // names holds the wire names of the causes that routers send each other.
 var names = [...]string{
 	Modified: "modified", Rejected: "rejected", BackPressure: "back-pressure", NoRouteAhead: "no-route",
-	LoopAhead: "loop", ExpiredAhead: "expired", Lost: "lost",
+	LoopAhead: "loop", ExpiredAhead: "expired", Lost: "lost", Crashed: "crashed",
 }
 
 // Peer is the kind of hop that has given an answer.
@@ -43,8 +43,11 @@ func Read(s *wire.State, from Peer) (Cause, *wire.State) {
 		return Released, nil
 	case s.Kind == wire.Modified && from >= Router:
 		plain := *s
-		if told, ok := takeCause(&plain.Annotations); ok && told == Lost {
-			return Lost, &plain
+		if told, ok := takeCause(&plain.Annotations); ok && (told == Lost || told == Crashed) {
+			return told, &plain
+		}
+		if from == Member && ReleasedBy(s) != nil {
+			return Released, &wire.State{Kind: wire.Released, Annotations: s.Annotations}
 		}
 		return Modified, &plain
 	case s.Kind == wire.Modified:
@@ -110,7 +113,26 @@ func takeCause(m *wire.Map) (_ Cause, ok bool) {
 }
 
 func withoutCause(m wire.Map) wire.Map {
-	return slices.DeleteFunc(slices.Clone(m), func(e wire.KV) bool { return fmt.Sprint(e.Key) == string(causeKey) })
+	return slices.DeleteFunc(slices.Clone(m), func(e wire.KV) bool {
+		key := wire.Symbol(fmt.Sprint(e.Key))
+		return key == causeKey || key == releasedByKey
+	})
+}
+
+// releasedByKey lists the links at a member that have released a source's message. The outcome released
+// cannot carry it, so the member answers modified.
+const releasedByKey = wire.Symbol("x-opt-fingerpost-released-by")
+
+// TellReleased returns the state that a member gets if the given links have released its message.
+func TellReleased(links wire.List) *wire.State {
+	return &wire.State{Kind: wire.Modified, Annotations: wire.Map{{Key: releasedByKey, Value: links}}}
+}
+
+// ReleasedBy returns the links that were given to TellReleased, or nil.
+func ReleasedBy(s *wire.State) wire.List {
+	value, _ := s.Annotations.Get(string(releasedByKey))
+	links, _ := value.(wire.List)
+	return links
 }
 
 // Tell returns the state that another router gets, with the cause added. A rejection without an
@@ -120,6 +142,8 @@ func (c Cause) Tell(s *wire.State) *wire.State {
 	switch {
 	case s.Kind == wire.Modified && c == Modified:
 		told.Annotations = withoutCause(s.Annotations)
+	case s.Kind == wire.Modified && c == Crashed:
+		told.Annotations = append(withoutCause(s.Annotations), wire.KV{Key: causeKey, Value: names[Crashed]})
 	case s.Kind == wire.Modified:
 		told.Annotations = append(withoutCause(s.Annotations), wire.KV{Key: causeKey, Value: names[Lost]})
 	case s.Error != nil:

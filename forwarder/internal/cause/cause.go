@@ -18,7 +18,8 @@ const (
 	NoRouteAhead // the next router has no route or no receiver
 	LoopAhead    // the next router has had the message
 	ExpiredAhead
-	Lost // the receiver left without an answer, here or at the next router
+	Lost    // the receiver left without an answer, here or at the next router
+	Crashed // like Lost, for the oldest job of a worker whose connection has broken
 
 	// The node itself ends a copy with one of the following causes.
 	Returned // the copy was not sent, since its hop is down, drained or blocked
@@ -115,6 +116,7 @@ var rules = [Count]Rule{
 	},
 	ExpiredAhead: {State: rejected, Drop: DropRefused, Letter: LetterExpired, Upstream: ExpiredAhead},
 	Lost:         {State: failed, GivenBack: true, Outage: true, Drop: DropRefused, Text: "its receiver detached without an outcome"},
+	Crashed:      {State: failed, GivenBack: true, Outage: true, Drop: DropRefused, Text: "its receiver's connection broke before the outcome"},
 
 	Returned: {State: released, Reroute: true, GivenBack: true, Outage: true, Drop: DropRefused},
 	Busy: {
@@ -139,7 +141,7 @@ var rules = [Count]Rule{
 	},
 	Stalled:   {State: released, Reroute: true, Outage: true, Drop: DropUnfinished, Text: "the receiver stopped reading"},
 	Aborted:   {State: released, Outage: true, Text: "the message was aborted"},
-	Withdrawn: {State: released, GivenBack: true, Outage: true, Text: "its source has withdrawn it"},
+	Withdrawn: {State: released, GivenBack: true, Outage: true, Text: "its source has withdrawn it", Member: "fingerpost:member:withdrawn"},
 	TooLarge: {
 		State: Rejection(wire.CondMessageSizeExceeded, "the message exceeds the receiver's max-message-size"), Drop: DropRefused,
 		Letter: LetterRejected,

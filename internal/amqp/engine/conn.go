@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -482,6 +483,12 @@ func (c *Conn) DropSessions() {
 
 // CloseError returns why the connection has ended, or nil while that is not known.
 func (c *Conn) CloseError() error { return c.closeErr }
+
+// IsBroken reports whether the connection has ended without a close from the peer.
+func (c *Conn) IsBroken() bool {
+	e, ok := errors.AsType[*ConnectionError](c.closeErr)
+	return c.Done() && !(ok && e.Remote)
+}
 
 // Done reports whether all further input is ignored, so the owner may close the transport.
 func (c *Conn) Done() bool { return c.phase == phaseClosed }

@@ -10,9 +10,10 @@ import (
 type OutDelivery struct {
 	Context any // the caller's own
 
-	link    *Link
-	id      uint32
-	settled bool
+	link       *Link
+	id         uint32
+	settled    bool
+	isRecalled bool
 }
 
 // Link returns the delivery's link. It is nil before Send, and after the delivery has ended.
@@ -76,6 +77,7 @@ func (l *Link) send(d *OutDelivery, settled bool, format uint32, head, body []by
 	d.link = l
 	d.id = id
 	d.settled = settled
+	d.isRecalled = false
 	if !settled {
 		s.unsettledOut.add(id, d, &l.unsettled)
 	}
@@ -206,6 +208,15 @@ func (d *OutDelivery) Settle() {
 	id := d.id
 	l.forgetOut(d)
 	l.session.asSend.add(l.session, false, id, wire.StateNone, nil, true)
+}
+
+// Recall asks the receiver, once, to give back a whole delivery that it has not answered. It sends the state
+// released without settling: see QueueConsumer. The receiver's outcome still ends the delivery.
+func (d *OutDelivery) Recall() {
+	if l := d.link; l != nil && l.Whole(d) && !d.isRecalled {
+		d.isRecalled = true
+		l.session.asSend.add(l.session, false, d.id, wire.Released, nil, false)
+	}
 }
 
 // Whole reports whether a delivery on the link is completely encoded.

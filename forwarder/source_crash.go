@@ -1,0 +1,170 @@
+package forwarder
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+)
+
+// A job that kills its worker would go first to each new worker, and the broker cannot count that, since the
+// source holds the job. But workers also exit at every job while their database is down, and that must not
+// drain the queue into the dead letter. So a source tells the two apart by the other jobs:
+//
+//	a job has crashed    since its first crash, the pool has   the job
+//	under ten workers                                          is tried again, as after any outage
+//	ten or more          done no other job                     is deferred
+//	ten or more          done another job                      becomes a dead letter, or else is deferred
+//
+// A deferred job lets the others pass. It is tried again soon after the pool has done one of them, or when a
+// worker has had nothing to do for a second. In that case the job whose last crash is the oldest goes first.
+
+const (
+	// maxCrashes is how many crashes make a job suspect.
+	maxCrashes = 10
+
+	// idleBeforeRetry leaves a new worker time to get other jobs from the broker.
+	idleBeforeRetry = time.Second
+)
+
+// crashedJob is a pulled message that the worker had when its connection broke.
+type crashedJob struct {
+	seq     uint64 // see delivery.seq
+	pool    string // the pattern of the latest worker that crashed
+	crashes int
+
+	doneAt map[string]int64 // by pool: when it first did a job after this one's first crash
+
+	isDeferred bool
+	due        int64 // when a deferred job is tried again because another was done, or 0
+	idleSince  int64 // since when a worker has been free for a deferred job, or 0
+}
+
+// crashedJobs lists a source's unsettled jobs that have met a crash, in the order of their latest crashes.
+// The source's lock guards it.
+type crashedJobs []*crashedJob
+
+func (x crashedJobs) find(d *delivery) *crashedJob {
+	if i := slices.IndexFunc(x, func(j *crashedJob) bool { return j.seq == d.seq }); i >= 0 {
+		return x[i]
+	}
+	return nil
+}
+
+func (x *crashedJobs) forget(d *delivery) {
+	*x = slices.DeleteFunc(*x, func(j *crashedJob) bool { return j.seq == d.seq })
+}
+
+// noteDone tells the source of an accepted copy, if it has one, that the copy's pool can do jobs. The message
+// may still wait for a slow audit. The caller holds the lock of the sender's connection.
+func (c *Copy) noteDone() {
+	s := c.delivery.link.source()
+	if s == nil || len(s.crashed) == 0 || !c.counts() {
+		return
+	}
+	pool := c.plannedTarget().consumersPattern()
+	for _, j := range s.crashed {
+		j.doneAt[pool] = cmp.Or(j.doneAt[pool], now())
+		if j.pool == pool {
+			j.due = cmp.Or(j.due, now()+int64(lastRetryDelay))
+		}
+	}
+}
+
+// suspects returns how many jobs have crashed too many workers, and the most crashes of any.
+func (x crashedJobs) suspects() (jobs, most int) {
+	for _, j := range x {
+		if j.crashes >= maxCrashes {
+			jobs++
+		}
+		most = max(most, j.crashes)
+	}
+	return jobs, most
+}
+
+// isCrashOf reports whether the end of the queue's link counts against a copy that it leaves unsettled. The
+// engine reports the oldest copy first. The caller holds the lock.
+func (q *sendQueue) isCrashOf(cp *Copy) bool {
+	isBroken := q.conn.transport.Engine.IsBroken() && !q.node.draining.Load()
+	return q.competes && isBroken && !q.hasCountedCrash && cp.isJob()
+}
+
+// handleCrash counts a crash against the message of a copy. If that makes it a dead letter, the copy is
+// rejected. The caller holds the lock.
+func (s *source) handleCrash(c *Copy) {
+	d := c.delivery
+	j := cmp.Or(s.crashed.find(d), &crashedJob{seq: d.seq, doneAt: map[string]int64{}})
+	s.crashed.forget(d)
+	s.crashed = append(s.crashed, j)
+	j.pool = c.plannedTarget().consumersPattern()
+	j.crashes++
+	if j.crashes < maxCrashes {
+		return
+	}
+	// A job that was done only during this attempt may show no more than the end of an outage.
+	if at, isDone := j.doneAt[j.pool]; isDone && at <= d.extra.pull.attempt.beganAt {
+		c.end(cause.Undeliverable, cause.Rejection(cause.CondUndeliverable, fmt.Sprintf("its workers have crashed %d times", j.crashes)))
+		if d.letterForCopy(c) != nil {
+			return
+		}
+		c.end(cause.Crashed, nil) // A rejection would pause the source, and stop the other jobs.
+	}
+	if jobs, _ := s.crashed.suspects(); jobs == 1 && j.crashes == maxCrashes {
+		s.node.log.Warn("workers keep crashing at a source's job", "source", s.config.Name, "workers", masked(j.pool), "crashes", j.crashes)
+	}
+	j.isDeferred = true
+	j.due = 0
+	j.idleSince = 0
+	s.setAside(d)
+}
+
+// holdDeferred holds a message that must let other jobs pass, and reports whether it did. p is its plan. The
+// caller holds the lock.
+func (s *source) holdDeferred(d *delivery, p *plan) bool {
+	j := s.crashed.find(d)
+	if j == nil || !j.isDeferred {
+		return false
+	}
+	at := now()
+	first := slices.IndexFunc(s.crashed, func(other *crashedJob) bool { return other.isDeferred && other.pool == j.pool })
+	if s.crashed[first] == j && p.hasReceiver() && !p.isPoolBusy(j.pool) {
+		j.idleSince = cmp.Or(j.idleSince, at)
+	} else {
+		j.idleSince = 0
+	}
+	isDue := j.due != 0 && j.due <= at
+	isOnlyJob := j.idleSince != 0 && at-j.idleSince >= int64(idleBeforeRetry)
+	j.isDeferred = !isDue && !isOnlyJob
+	if j.isDeferred {
+		s.hold(heldMessage{delivery: d, why: heldForRetry})
+	}
+	return j.isDeferred
+}
+
+// isPoolBusy reports whether the plan leads to consumers of a pattern, and each of them has a copy.
+func (p *plan) isPoolBusy(pattern string) (isBusy bool) {
+	for _, t := range p.targets {
+		if t.consumersPattern() != pattern {
+			continue
+		}
+		if t.copiesPerConsumer() == 0 {
+			return false
+		}
+		isBusy = true
+	}
+	return isBusy
+}
+
+// describeCrashes says what the suspect jobs wait for, or returns "".
+func (x crashedJobs) describeCrashes() string {
+	jobs, most := x.suspects()
+	switch jobs {
+	case 0:
+		return ""
+	case 1:
+		return fmt.Sprintf("a worker that does not crash: workers have crashed %d times at one job", most)
+	}
+	return fmt.Sprintf("a worker that does not crash: workers have crashed %d times or more at each of %d jobs", maxCrashes, jobs)
+}
