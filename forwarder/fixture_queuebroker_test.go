@@ -14,7 +14,7 @@ import (
 
 // queueBroker is a scripted broker with one queue, q. It records what its consumers do to each message.
 type queueBroker struct {
-	t   *testing.T
+	t   testing.TB
 	url string // of the queue
 
 	mu        sync.Mutex // guards queueState; also the lock of the connections
@@ -49,7 +49,7 @@ type queued struct {
 	payload []byte
 }
 
-func startQueueBroker(t *testing.T, messages ...*wire.Message) *queueBroker {
+func startQueueBroker(t testing.TB, messages ...*wire.Message) *queueBroker {
 	ln := listen(t)
 	b := &queueBroker{t: t, url: "amqp://" + ln.Addr().String() + "/q"}
 	var serving sync.WaitGroup

@@ -55,11 +55,18 @@ func (w shiftWorker) attach(r *router) *manualClient {
 	if w.selector != "" {
 		options = append(options, selecting(w.selector))
 	}
+	h := r.recv("jobs", options...)
+	w.serve(h)
+	h.credit(w.credit)
+	return h
+}
+
+// serve has a receiver do the jobs that arrive from now on.
+func (w shiftWorker) serve(h *manualClient) {
 	answer := isAccepted
 	if w.rejects {
 		answer = isRejected
 	}
-	h := r.recv("jobs", options...)
 	var freeAt time.Time
 	h.conn.Do(func() {
 		h.auto = func(a *arrival) {
@@ -72,8 +79,6 @@ func (w shiftWorker) attach(r *router) *manualClient {
 			})
 		}
 	})
-	h.credit(w.credit)
-	return h
 }
 
 // play runs the shift at one router, or at a cluster of several.

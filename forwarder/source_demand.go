@@ -11,6 +11,7 @@ import (
 //	hop                         demand
 //	an attached receiver        its credit, plus the copies that it has
 //	a broker, router, adapter   the pace (source_pace.go), or twice what a later router reports as taken
+//	consumers at a member       the same, but at most their announced window and the pace's headroom
 //	null                        unlimited
 //
 // A source whose messages all share one plan asks that plan. Any other source cannot know where the
@@ -70,6 +71,9 @@ func (w *pullWindow) demandOfHop(t *planTarget) demand {
 		return demand{unlimited, unlimited}
 	case q == nil || q.peer != nil:
 		width := max(w.pace.width, 2*w.taken)
+		if t.member != nil && t.member.first.window.Load() > 0 {
+			width = min(width, int(t.member.first.window.Load())+w.pace.headroom)
+		}
 		if !t.present() {
 			return demand{total: width}
 		}

@@ -112,7 +112,7 @@ func (s *source) noteAccepted(d *delivery) {
 	s.window.noteFlowing()
 	s.pushBack.relax()
 	if p, x := d.plan, &d.extras().pull.attempt; p != nil && (p.hops.dialled || p.hops.member || p.hops.foreign) {
-		s.window.pace.noteAccepted(time.Duration(d.conn.clock()-x.beganAt), x.inFlight)
+		s.window.pace.noteAccepted(d.conn.clock(), time.Duration(d.conn.clock()-x.beganAt), x.inFlight)
 	}
 	if len(s.held()) > 0 && s.held()[0].why == heldForCapacity {
 		s.node.clock.scheduleRecheck()
