@@ -13,7 +13,7 @@ import (
 // source holds the job. But workers also exit at every job while their database is down, and that must not
 // drain the queue into the dead letter. So a source tells the two apart by the other jobs:
 //
-//	a job has crashed    since its first crash, the pool has   the job
+//	a job has crashed    since its first crash, its pool has   the job
 //	under ten workers                                          is tried again, as after any outage
 //	ten or more          done no other job                     is deferred
 //	ten or more          done another job                      becomes a dead letter, or else is deferred
@@ -35,11 +35,22 @@ type crashedJob struct {
 	pool    string // the pattern of the latest worker that crashed
 	crashes int
 
-	doneAt map[string]int64 // by pool: when it first did a job after this one's first crash
+	hasCrashed map[string]bool  // by pool; a split or a hash group may have given it to several
+	doneAt     map[string]int64 // by pool: when it first did a job after this one's first crash
 
 	isDeferred bool
 	due        int64 // when a deferred job is tried again because another was done, or 0
 	idleSince  int64 // since when a worker has been free for a deferred job, or 0
+}
+
+// wasOtherDoneBy reports whether a pool that the job has crashed had done another job by some time.
+func (j *crashedJob) wasOtherDoneBy(limit int64) bool {
+	for pool, at := range j.doneAt {
+		if j.hasCrashed[pool] && at <= limit {
+			return true
+		}
+	}
+	return false
 }
 
 // crashedJobs lists a source's unsettled jobs that have met a crash, in the order of their latest crashes.
@@ -95,16 +106,17 @@ func (q *sendQueue) isCrashOf(cp *Copy) bool {
 // rejected. The caller holds the lock.
 func (s *source) handleCrash(c *Copy) {
 	d := c.delivery
-	j := cmp.Or(s.crashed.find(d), &crashedJob{seq: d.seq, doneAt: map[string]int64{}})
+	j := cmp.Or(s.crashed.find(d), &crashedJob{seq: d.seq, hasCrashed: map[string]bool{}, doneAt: map[string]int64{}})
 	s.crashed.forget(d)
 	s.crashed = append(s.crashed, j)
 	j.pool = c.plannedTarget().consumersPattern()
+	j.hasCrashed[j.pool] = true
 	j.crashes++
 	if j.crashes < maxCrashes {
 		return
 	}
 	// A job that was done only during this attempt may show no more than the end of an outage.
-	if at, isDone := j.doneAt[j.pool]; isDone && at <= d.extra.pull.attempt.beganAt {
+	if j.wasOtherDoneBy(d.extra.pull.attempt.beganAt) {
 		c.end(cause.Undeliverable, cause.Rejection(cause.CondUndeliverable, fmt.Sprintf("its workers have crashed %d times", j.crashes)))
 		if d.letterForCopy(c) != nil {
 			return
