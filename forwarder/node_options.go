@@ -50,7 +50,8 @@ type Options struct {
 	// negative value means no wait.
 	RouteWait time.Duration
 	// FanOutTimeout is how long each of a message's several receivers may take to settle its copy.
-	// The default is 5 minutes.
+	// The default is 5 minutes. It does not apply to a required competing consumer, nor to a receiver
+	// that the table leads a source's message to.
 	FanOutTimeout time.Duration
 	// StalledAfter is how long a receiver may make no progress on a large message while other
 	// receivers wait for the rest. Otherwise it has at least DeliveryTimeout. The default is 5 seconds.

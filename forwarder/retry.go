@@ -8,11 +8,12 @@ import "github.com/fingerpost/fingerpost/forwarder/internal/cause"
 //
 //	1. Another route of a group that picks one route.                      retry_failover.go
 //	2. A competing consumer that has attached since the message came,      receiver_newcomer.go
-//	   if a rival of it has released the copy or has left. That comes
-//	   before the routes of an outer group, but after way 4.
+//	   if a rival of it has released the copy or has left.
 //	3. The same hop after a delay, if that hop has released it, and no     retry_delay.go
 //	   group picks. A copy that has tried all routes of such a group ends.
 //	4. A new lookup of the whole message, if its only receiver has left.   retry_wait.go
+//
+// Way 2 comes before the routes of an outer group. If the receiver has left, way 4 comes before way 2.
 //
 // Otherwise the copy ends as released, or with a dead letter. If an earlier attempt has left it in
 // doubt, it ends as modified instead, since a hop may have it.
