@@ -35,22 +35,12 @@ type crashedJob struct {
 	pool    string // the pattern of the latest worker that crashed
 	crashes int
 
-	hasCrashed map[string]bool  // by pool; a split or a hash group may have given it to several
-	doneAt     map[string]int64 // by pool: when it first did a job after this one's first crash
+	hasCrashed  map[string]bool // by pool; a split or a hash group may have given it to several
+	otherDoneAt int64           // when one of those pools first did another job, or 0
 
 	isDeferred bool
 	due        int64 // when a deferred job is tried again because another was done, or 0
 	idleSince  int64 // since when a worker has been free for a deferred job, or 0
-}
-
-// wasOtherDoneBy reports whether a pool that the job has crashed had done another job by some time.
-func (j *crashedJob) wasOtherDoneBy(limit int64) bool {
-	for pool, at := range j.doneAt {
-		if j.hasCrashed[pool] && at <= limit {
-			return true
-		}
-	}
-	return false
 }
 
 // crashedJobs lists a source's unsettled jobs that have met a crash, in the order of their latest crashes.
@@ -77,8 +67,8 @@ func (c *Copy) noteDone() {
 	}
 	pool := c.plannedTarget().consumersPattern()
 	for _, j := range s.crashed {
-		j.doneAt[pool] = cmp.Or(j.doneAt[pool], now())
-		if j.pool == pool {
+		if j.hasCrashed[pool] {
+			j.otherDoneAt = cmp.Or(j.otherDoneAt, now())
 			j.due = cmp.Or(j.due, now()+int64(lastRetryDelay))
 		}
 	}
@@ -106,7 +96,7 @@ func (q *sendQueue) isCrashOf(cp *Copy) bool {
 // rejected. The caller holds the lock.
 func (s *source) handleCrash(c *Copy) {
 	d := c.delivery
-	j := cmp.Or(s.crashed.find(d), &crashedJob{seq: d.seq, hasCrashed: map[string]bool{}, doneAt: map[string]int64{}})
+	j := cmp.Or(s.crashed.find(d), &crashedJob{seq: d.seq, hasCrashed: map[string]bool{}})
 	s.crashed.forget(d)
 	s.crashed = append(s.crashed, j)
 	j.pool = c.plannedTarget().consumersPattern()
@@ -116,7 +106,7 @@ func (s *source) handleCrash(c *Copy) {
 		return
 	}
 	// A job that was done only during this attempt may show no more than the end of an outage.
-	if j.wasOtherDoneBy(d.extra.pull.attempt.beganAt) {
+	if j.otherDoneAt != 0 && j.otherDoneAt <= d.extra.pull.attempt.beganAt {
 		c.end(cause.Undeliverable, cause.Rejection(cause.CondUndeliverable, fmt.Sprintf("its workers have crashed %d times", j.crashes)))
 		if d.letterForCopy(c) != nil {
 			return
@@ -141,7 +131,8 @@ func (s *source) holdDeferred(d *delivery, p *plan) bool {
 	}
 	at := now()
 	first := slices.IndexFunc(s.crashed, func(other *crashedJob) bool { return other.isDeferred && other.pool == j.pool })
-	if s.crashed[first] == j && p.hasReceiver() && !p.isPoolBusy(j.pool) {
+	mayHaveMore := s.window.fullSince != 0 && s.link.link.Credit() == 0 // A slow audit may fill the window.
+	if s.crashed[first] == j && p.hasReceiver() && !p.isPoolBusy(j.pool) && !mayHaveMore {
 		j.idleSince = cmp.Or(j.idleSince, at)
 	} else {
 		j.idleSince = 0

@@ -33,8 +33,10 @@ func (c *Copy) isJob() bool {
 
 // hasNoTimeout reports whether only its time to live bounds the wait of an unsent copy.
 func (c *Copy) hasNoTimeout() bool {
-	isMemberDown := c.isJob() && c.queue.leadsToMember() && c.queue.peer.down.Load()
-	return c.isJob() && !isMemberDown && !c.isWithdrawn()
+	if !c.isJob() || c.isWithdrawn() {
+		return false
+	}
+	return c.queue.peer == nil || !c.queue.peer.down.Load() // A member that is down may stay so.
 }
 
 // reviewWait reports whether a source should route an unsent copy again. It renews the copy's timeout if that
