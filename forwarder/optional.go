@@ -39,10 +39,16 @@ func (l *inboundLink) skipsOptional(d *delivery, p *plan) bool {
 
 // requiredPlan returns the plan that a message would have in place of p if no route were optional. It
 // is not cached. The caller holds the lock.
-func (l *inboundLink) requiredPlan(d *delivery, p *plan) *plan {
+func (l *inboundLink) requiredPlan(d *delivery, p *plan) (required *plan) {
 	c := l.conn
 	to, hasTo := d.lookupName()
-	required, _ := c.node.plans.planRoutes(c.inquire(cmp.Or(p.hidden, c.node.table.Snapshot()), &d.Message), l, string(to), hasTo, true)
+	for range maxPlanAttempts {
+		table := cmp.Or(p.hidden, c.node.table.Snapshot())
+		required, _ = c.node.plans.planRoutes(c.inquire(table, &d.Message), l, string(to), hasTo, true)
+		if p.hidden != nil || !required.mayHaveLostHop(c.node, table) {
+			break
+		}
+	}
 	// Clearing tested keeps the link's next message from finding this plan in the decision tree.
 	required.hidden = p.hidden
 	required.tested = false

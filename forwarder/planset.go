@@ -53,8 +53,8 @@ func (ps *planSet) findWithin(l *inboundLink, m *Message, attempts int) *plan {
 	to, hasTo := m.lookupName()
 	x := l.conn.inquire(s, m)
 	p, depends := ps.makePlan(x, l, string(to), hasTo)
-	if p.problem.absentHop != "" && attempts > 1 && ps.node.table.Snapshot().Generation() != s.Generation() {
-		return ps.findWithin(l, m, attempts-1) // A receiver may have left, with its route, since s.
+	if attempts > 1 && p.mayHaveLostHop(ps.node, s) {
+		return ps.findWithin(l, m, attempts-1)
 	}
 	switch {
 	case p.temporary: // It has met a limit, which the next message may not meet.
@@ -71,6 +71,11 @@ func (ps *planSet) findWithin(l *inboundLink, m *Message, attempts int) *plan {
 		l.cachePlan(p, hasTo)
 	}
 	return p
+}
+
+// mayHaveLostHop reports whether a receiver may have left, with its route, while the plan was made from s.
+func (p *plan) mayHaveLostHop(n *Node, s *routetable.Snapshot) bool {
+	return p.problem.absentHop != "" && n.table.Snapshot().Generation() != s.Generation()
 }
 
 // findCached returns a cached plan that is valid in s or in a later table, or nil.
