@@ -13,6 +13,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/fingerpost/fingerpost/internal/base/textfile"
 	"github.com/fingerpost/fingerpost/routetable/internal/index"
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
@@ -66,9 +67,9 @@ type File struct {
 	doc  *yaml.Node // the parsed YAML document, or nil
 	old  *File      // set by Keep: the file whose text is preserved
 
-	order     byteOrder // the byte order of a UTF-16 file; otherwise nil
-	hasRoutes bool      // the file has a YAML list of routes, which may be empty
-	listing   bool      // the list of routes is the whole document
+	order     textfile.ByteOrder // the byte order of a UTF-16 file; otherwise nil
+	hasRoutes bool               // the file has a YAML list of routes, which may be empty
+	listing   bool               // the list of routes is the whole document
 
 	verbatim bool      // unquoted fields are read literally: see file_legacy.go
 	doubted  bool      // some field would be read differently with verbatim

@@ -5,6 +5,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/base/textfile"
 )
 
 func parse(t *testing.T, text string) *File {
@@ -23,7 +25,7 @@ func routesText(f *File) string {
 	return b.String()
 }
 
-func inUTF16(order byteOrder, text string) string {
+func inUTF16(order textfile.ByteOrder, text string) string {
 	return string((&File{order: order}).Encode([]byte(text)))
 }
 

@@ -3,14 +3,13 @@ package app
 import (
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/base/shownurl"
+	"github.com/fingerpost/fingerpost/internal/base/smallfile"
 	"gopkg.in/yaml.v3"
 )
 
@@ -20,20 +19,9 @@ const maxConfig = 1 << 20
 // ReadConfig reads router.yaml. Unknown keys are errors, with line and column.
 func ReadConfig(file string) (Config, error) {
 	var c Config
-	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() {
-		return c, fmt.Errorf("%s: not a regular file", file) // Opening a pipe could block.
-	}
-	f, err := os.Open(file)
+	text, err := smallfile.ReadText(file, maxConfig)
 	if err != nil {
 		return c, err
-	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxConfig+1))
-	if err != nil {
-		return c, err
-	}
-	if len(text) > maxConfig {
-		return c, fmt.Errorf("%s: larger than %d bytes", file, maxConfig)
 	}
 	if c, err = parseConfigIn(filepath.Dir(file), text); err != nil {
 		var all faults

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/fingerpost/fingerpost/internal/base/textfile"
 )
 
 // Secret says where a secret is, and never holds the secret itself. The file has it as {file: PATH}
@@ -27,7 +29,7 @@ func isVariable(file string) bool {
 
 func readVariable(name string) ([]byte, error) {
 	if text := os.Getenv(name); text != "" {
-		return []byte(text), nil
+		return textfile.ToUTF8([]byte(text))
 	}
 	return nil, fmt.Errorf("the environment variable %s is empty or not set", name)
 }

@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"iter"
 	"os"
 	"runtime"
@@ -18,6 +17,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/relay"
 	"github.com/fingerpost/fingerpost/internal/admin/users"
 	"github.com/fingerpost/fingerpost/internal/base/keyfile"
+	"github.com/fingerpost/fingerpost/internal/base/smallfile"
 )
 
 // TLS names the certificate files of a listener.
@@ -270,19 +270,7 @@ func readSecret(file string) ([]byte, error) {
 	if name, ok := Secret(file).variable(); ok {
 		return readVariable(name)
 	}
-	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s: not a regular file", file) // Opening a pipe could block.
-	}
-	f, err := os.Open(file)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxSecret+1))
-	if err == nil && len(text) > maxSecret {
-		err = fmt.Errorf("%s: larger than %d bytes", file, maxSecret)
-	}
-	return text, err
+	return smallfile.ReadText(file, maxSecret)
 }
 
 func readAuthorities(file string) (*x509.CertPool, error) {
@@ -314,7 +302,7 @@ func readPassword(file string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	line, _, _ := strings.Cut(strings.TrimPrefix(string(text), "\uFEFF"), "\n")
+	line, _, _ := strings.Cut(string(text), "\n")
 	line = strings.TrimRight(line, "\r")
 	if line == "" || len(line) > maxPassword {
 		return "", fmt.Errorf("%s: its first line is the password, and must have 1 to %d bytes", file, maxPassword)

@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/fingerpost/fingerpost/internal/base/textfile"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -75,7 +75,7 @@ func applyCommand(r *run) *cobra.Command {
 	return c
 }
 
-// readInput reads a file, or standard input for "-", and strips a UTF-8 byte order mark.
+// readInput reads a file, or standard input for "-", and converts it to UTF-8.
 func (r *run) readInput(name string) ([]byte, error) {
 	in := r.env.Stdin
 	if name != "-" {
@@ -90,10 +90,13 @@ func (r *run) readInput(name string) ([]byte, error) {
 		in = f
 	}
 	b, err := readAll(in, maxInput)
+	if err == nil {
+		b, err = textfile.ToUTF8(b)
+	}
 	if err != nil {
 		return nil, usage("read %s: %v", inputName(name), err)
 	}
-	return bytes.TrimPrefix(b, []byte("\ufeff")), nil
+	return b, nil
 }
 
 // readAll reads all input, and fails if it is longer than most bytes.

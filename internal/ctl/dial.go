@@ -20,6 +20,7 @@ import (
 	transport "github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/base/keyfile"
+	"github.com/fingerpost/fingerpost/internal/base/textfile"
 	"github.com/fingerpost/fingerpost/internal/net/socket"
 )
 
@@ -148,7 +149,7 @@ func (r *run) credentials(e *endpoint) error {
 func (f tlsFiles) config(host string) (*tls.Config, error) {
 	c := &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12}
 	if f.ca != "" {
-		pem, err := os.ReadFile(f.ca)
+		pem, err := readPEM(f.ca)
 		if err != nil {
 			return nil, usage("--ca: %v", err)
 		}
@@ -158,19 +159,28 @@ func (f tlsFiles) config(host string) (*tls.Config, error) {
 		}
 	}
 	if f.cert != "" || f.key != "" {
-		pair, err := tls.LoadX509KeyPair(f.cert, f.key)
+		cert, certErr := readPEM(f.cert)
+		key, keyErr := readPEM(f.key)
+		pair, err := tls.X509KeyPair(cert, key)
 		if err != nil {
-			return nil, usage("--cert and --key: %v", cmp.Or(checkKeyFormat(f.key), checkKeyFormat(f.cert), err))
+			return nil, usage("--cert and --key: %v", cmp.Or(keyfile.CheckFormat(f.key, key), keyfile.CheckFormat(f.cert, cert), certErr, keyErr, err))
 		}
 		c.Certificates = []tls.Certificate{pair}
 	}
 	return c, nil
 }
 
-// checkKeyFormat returns an error if a file can be read, and has to be converted.
-func checkKeyFormat(file string) error {
-	content, _ := os.ReadFile(file)
-	return keyfile.CheckFormat(file, content)
+// readPEM reads a file of certificates or keys, which may be a pipe.
+func readPEM(file string) ([]byte, error) {
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	text, err := textfile.ToUTF8(data)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return text, nil
 }
 
 // dial connects, authenticates and opens one session.

@@ -1,11 +1,9 @@
 package ctl
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"net/url"
 	"os"
 	"strings"
@@ -89,8 +87,8 @@ func (a *relayAccess) secret(getenv func(string) string) (string, error) {
 		return "", usage("--token-file: %v", err)
 	}
 	defer f.Close()
-	line, err := bufio.NewReader(io.LimitReader(f, 64<<10)).ReadString('\n')
-	if err != nil && !errors.Is(err, io.EOF) {
+	line, err := firstLine(f, 64<<10)
+	if err != nil {
 		return "", usage("--token-file: %v", err)
 	}
 	line = strings.TrimSpace(line)

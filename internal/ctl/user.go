@@ -16,6 +16,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/admin/users"
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/base/textfile"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -284,15 +285,10 @@ func readPassword(from io.Reader) (string, error) { return readLine(from, maxPas
 
 // readLine reads a secret of at most limit bytes.
 func readLine(from io.Reader, limit int) (string, error) {
-	in, ok := from.(*bufio.Reader)
-	if !ok {
-		in = bufio.NewReader(io.LimitReader(from, int64(limit)+2))
-	}
-	line, err := in.ReadString('\n')
-	if err != nil && !errors.Is(err, io.EOF) {
+	line, err := firstLine(from, limit)
+	if err != nil {
 		return "", failure("password: %v", err)
 	}
-	line = strings.TrimRight(line, "\r\n")
 	switch {
 	case line == "":
 		return "", usage("no password: give it on standard input")
@@ -300,4 +296,26 @@ func readLine(from io.Reader, limit int) (string, error) {
 		return "", usage("the password is longer than %d bytes", limit)
 	}
 	return line, nil
+}
+
+// firstLine reads a line and converts it to UTF-8. It may cut a line that exceeds limit bytes, but the
+// result then exceeds it too.
+func firstLine(from io.Reader, limit int) (string, error) {
+	most := int64(2*limit + 8) // UTF-16, with its mark and a line break
+	in, ok := from.(*bufio.Reader)
+	if !ok {
+		in = bufio.NewReader(io.LimitReader(from, most))
+	}
+	data, err := in.ReadBytes('\n')
+	if _, order, _ := textfile.Decode(string(data)); order != nil && err == nil {
+		var rest []byte // In UTF-16, that byte is only half of a character.
+		rest, err = io.ReadAll(io.LimitReader(in, most))
+		data = append(data, rest...)
+	}
+	if err != nil && !errors.Is(err, io.EOF) {
+		return "", err
+	}
+	text, err := textfile.ToUTF8(data)
+	line, _, _ := strings.Cut(string(text), "\n")
+	return strings.TrimRight(line, "\r"), err
 }

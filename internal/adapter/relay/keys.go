@@ -8,10 +8,11 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/fingerpost/fingerpost/internal/base/smallfile"
 )
 
 // Keys says who may connect, and with which permissions. It is immutable.
@@ -46,20 +47,9 @@ const maxKeys = 4 << 20
 // ReadKeys reads a key file. It must be a regular file, because opening a pipe could block for
 // ever.
 func ReadKeys(file string) (*Keys, error) {
-	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s: not a regular file", file)
-	}
-	f, err := os.Open(file)
+	text, err := smallfile.ReadText(file, maxKeys)
 	if err != nil {
 		return nil, err
-	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxKeys+1))
-	if err != nil {
-		return nil, err
-	}
-	if len(text) > maxKeys {
-		return nil, fmt.Errorf("%s: larger than %d bytes", file, maxKeys)
 	}
 	k, err := ParseKeys(text)
 	if err != nil {

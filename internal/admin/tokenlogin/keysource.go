@@ -94,7 +94,7 @@ func (s *keySource) load(ctx context.Context) (keys *jwks.Set, err error) {
 	case IsURL(location):
 		text, err = s.get(ctx, location)
 	default:
-		text, err = smallfile.Read(location, jwks.MaxBytes)
+		text, err = smallfile.ReadText(location, jwks.MaxBytes)
 	}
 	if err != nil {
 		return nil, err

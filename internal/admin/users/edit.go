@@ -17,6 +17,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/base/owner"
+	"github.com/fingerpost/fingerpost/internal/base/smallfile"
 	"github.com/fingerpost/fingerpost/internal/base/store/atomicfile"
 )
 
@@ -124,7 +125,7 @@ func edit(path string, change func(top *yaml.Node) error) error {
 		return err
 	}
 	defer unlock()
-	text, err := readAll(path)
+	text, err := smallfile.ReadText(path, maxBytes)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

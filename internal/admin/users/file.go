@@ -5,8 +5,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"strings"
 	"unicode"
@@ -16,6 +14,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/base/smallfile"
 	"github.com/fingerpost/fingerpost/internal/base/yamlsyntax"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -88,30 +87,11 @@ func (e *Error) Error() string {
 
 // Read reads a users file.
 func Read(path string) (*File, error) {
-	text, err := readAll(path)
+	text, err := smallfile.ReadText(path, maxBytes)
 	if err != nil {
 		return nil, err
 	}
 	return Parse(path, text)
-}
-
-func readAll(path string) ([]byte, error) {
-	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
-		return nil, &Error{File: path, What: "not a regular file"} // Opening a pipe could block.
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxBytes+1))
-	if err != nil {
-		return nil, err
-	}
-	if len(text) > maxBytes {
-		return nil, &Error{File: path, What: fmt.Sprintf("larger than %d bytes", maxBytes)}
-	}
-	return text, nil
 }
 
 // Parse parses the text of a users file. name is used in errors, which are of type *Error. The text

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+
+	"github.com/fingerpost/fingerpost/internal/base/textfile"
 )
 
 // Read returns the content of a regular file of at most limit bytes.
@@ -21,4 +23,17 @@ func Read(name string, limit int64) ([]byte, error) {
 		err = fmt.Errorf("%s: larger than %d bytes", name, limit)
 	}
 	return text, err
+}
+
+// ReadText is like Read for a file that a person may have saved. It applies [textfile.ToUTF8].
+func ReadText(name string, limit int64) ([]byte, error) {
+	data, err := Read(name, limit)
+	if err != nil {
+		return nil, err
+	}
+	text, err := textfile.ToUTF8(data)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return text, nil
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
-	"github.com/nats-io/nkeys"
 )
 
 // The bounds of Options.MaxMessage.
@@ -62,15 +61,6 @@ type Options struct {
 	// Replicas is how many servers hold each stream and bucket. 0 means 3 in a cluster of three or more,
 	// and else 1.
 	Replicas int
-}
-
-// Login holds one of four kinds of credentials. The zero value is no login.
-type Login struct {
-	User, Password string
-	Token          string
-	Credentials    string // file of a JWT and its seed
-	NKey           string // file of a seed
-	Text           string // if not empty, it is used as the content of either file
 }
 
 // CheckURL returns an error if url is not valid for Options.URL.
@@ -231,23 +221,15 @@ func (o *Options) options(c *Conn) ([]nats.Option, error) {
 		list = append(list, nats.UserInfoHandler(func() (string, string) { return l.User, c.secrets.Load().login.Password }))
 	case l.Token != "":
 		list = append(list, nats.TokenHandler(func() string { return c.secrets.Load().login.Token }))
-	case l.Credentials != "" && l.Text != "":
-		list = append(list, nats.UserCredentialBytes([]byte(l.Text)))
-	case l.NKey != "" && l.Text != "":
-		pair, err := nkeys.ParseDecoratedUserNKey([]byte(l.Text))
+	case l.Credentials != "":
+		list = append(list, nats.UserJWT(l.readJWT, l.sign))
+	case l.NKey != "":
+		pair, err := l.readKeyPair()
 		if err != nil {
 			return nil, fmt.Errorf("nats: nkey %s: %w", l.NKey, err)
 		}
 		public, _ := pair.PublicKey() // A pair that was made of a seed has one.
-		list = append(list, nats.Nkey(public, pair.Sign))
-	case l.Credentials != "":
-		list = append(list, nats.UserCredentials(l.Credentials))
-	case l.NKey != "":
-		key, err := nats.NkeyOptionFromSeed(l.NKey)
-		if err != nil {
-			return nil, fmt.Errorf("nats: nkey %s: %w", l.NKey, err)
-		}
-		list = append(list, key)
+		list = append(list, nats.Nkey(public, l.sign))
 	}
 	return list, nil
 }

@@ -139,7 +139,7 @@ func TestNKey(t *testing.T) {
 	_, _, stranger := key(t, pair, err)
 	url := runForeign(t, &server.Options{Nkeys: []*server.NkeyUser{{Nkey: public}}})
 	dir := t.TempDir()
-	for name, s := range map[string][]byte{"good": seed, "bad": stranger, "none": []byte("x")} {
+	for name, s := range map[string][]byte{"good": append([]byte("\ufeff"), seed...), "bad": stranger, "none": []byte("x")} {
 		os.WriteFile(filepath.Join(dir, name), s, 0o600)
 	}
 	if !connected(open(t, nats.Options{URL: url, Login: nats.Login{NKey: filepath.Join(dir, "good")}})) {
@@ -179,7 +179,7 @@ func TestCredentials(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	os.WriteFile(file, text, 0o600)
+	os.WriteFile(file, append([]byte("\ufeff"), text...), 0o600)
 	if !connected(open(t, nats.Options{URL: url, Login: nats.Login{Credentials: file}})) {
 		t.Error("refused")
 	}

@@ -69,7 +69,7 @@ var packagesByLayer = [][]string{
 	1: {
 		"forwarder/internal/memberlogin", "internal/amqp/brokername/inframe",
 		"internal/amqp/deadletter", "internal/amqp/engine", "internal/amqp/product", "internal/base/store/statefile", "internal/codec/convert",
-		"internal/linkroute/passthrough",
+		"internal/base/smallfile", "internal/linkroute/passthrough",
 		"internal/net/balancer", "internal/net/silence", "routetable",
 	},
 	0: {
@@ -77,8 +77,8 @@ var packagesByLayer = [][]string{
 		"internal/amqp/routeby", "internal/amqp/wire", "internal/base/dedup",
 		"internal/base/duration", "internal/base/jwks", "internal/base/memory", "internal/base/owner", "internal/base/prefetch", "internal/base/recent",
 		"internal/base/keyfile", "internal/base/logqueue", "internal/base/seriesset", "internal/base/shellword", "internal/base/shownurl",
-		"internal/base/smallfile", "internal/base/smallmap", "internal/base/stack", "internal/base/store/journal",
-		"internal/base/store/atomicfile", "internal/base/store/spool", "internal/base/trust",
+		"internal/base/smallmap", "internal/base/stack", "internal/base/store/journal",
+		"internal/base/store/atomicfile", "internal/base/store/spool", "internal/base/textfile", "internal/base/trust",
 		"internal/base/version", "internal/base/yamlsyntax", "internal/codec/jsonscan",
 		"internal/codec/kubefox/proto", "internal/codec/rembus/wire", "internal/net/backoff",
 		"internal/net/httpproxy", "internal/net/listen", "internal/net/socket", "messenger/component/brokerpb",

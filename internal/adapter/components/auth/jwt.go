@@ -36,7 +36,7 @@ type KeySet struct {
 
 // ReadJWKS reads a JSON Web Key Set (RFC 7517) from a file.
 func ReadJWKS(file string) (*KeySet, error) {
-	text, err := smallfile.Read(file, jwks.MaxBytes)
+	text, err := smallfile.ReadText(file, jwks.MaxBytes)
 	if err != nil {
 		return nil, err
 	}

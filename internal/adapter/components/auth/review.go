@@ -62,7 +62,7 @@ func NewTokenReview(o TokenReviewOptions) (*TokenReview, error) {
 		TLSClientConfig:     &tls.Config{MinVersion: tls.VersionTLS12},
 	}
 	if o.CA != "" {
-		text, err := smallfile.Read(o.CA, 1<<20)
+		text, err := smallfile.ReadText(o.CA, 1<<20)
 		if err != nil {
 			return nil, err
 		}
@@ -142,7 +142,7 @@ func (r *TokenReview) ask(ctx context.Context, text string) (*tokenReview, error
 	if r.token != "" {
 		request.Header.Set("Authorization", "Bearer "+r.token)
 	} else if r.tokenFile != "" {
-		own, err := smallfile.Read(r.tokenFile, jwks.MaxToken)
+		own, err := smallfile.ReadText(r.tokenFile, jwks.MaxToken)
 		if err != nil {
 			return nil, err
 		}

@@ -19,7 +19,7 @@ const maxObjects = 16 << 20
 
 // Read reads components.yaml. Files that it names are relative to it.
 func Read(file string) (*Objects, error) {
-	text, err := smallfile.Read(file, maxObjects)
+	text, err := smallfile.ReadText(file, maxObjects)
 	if err != nil {
 		return nil, err
 	}

@@ -51,7 +51,7 @@ func (s Secret) Read() (string, bool) {
 	case s.env != "":
 		return os.LookupEnv(s.env)
 	case s.file != "":
-		text, err := smallfile.Read(s.file, maxSecret)
+		text, err := smallfile.ReadText(s.file, maxSecret)
 		return strings.TrimRight(string(text), "\r\n"), err == nil
 	}
 	return s.text, s.text != ""

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/fingerpost/fingerpost/internal/base/smallfile"
 	"github.com/fingerpost/fingerpost/internal/base/store/statefile"
 )
 
@@ -42,7 +43,7 @@ func (r *Keyring) Find(name string) (*Key, error) {
 		return r.memory[name], nil
 	}
 	for _, ending := range keyFiles {
-		b, err := statefile.Read(r.file(name, ending), maxKey)
+		b, err := smallfile.ReadText(r.file(name, ending), maxKey)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
