@@ -281,10 +281,20 @@ func (s *Snapshot) warnLiteral(dst []Warning, r *Route) []Warning {
 	if h.Port == 0 && r.compiled.match[0].Problem == "" && isAMQP(h) {
 		dst = append(dst, warning(r, "no listener has port 0"))
 	}
-	if bare(value) && value != NullAddress && s.hasPattern(value) {
+	if seemsSwapped(r.Pattern, value) {
+		dst = append(dst, warning(r, "the pattern looks like an address, and the address like a name: if they are swapped, put the pattern first"))
+	} else if bare(value) && value != NullAddress && s.hasPattern(value) {
 		dst = append(dst, warning(r, value+" is a host here, and a pattern elsewhere in the table: did you mean route:"+value))
 	}
 	return dst
+}
+
+// seemsSwapped reports whether a pattern has the form of an address, while the address has not.
+func seemsSwapped(pattern, address string) bool {
+	isAddress := func(text string) bool {
+		return text == NullAddress || strings.HasPrefix(text, "route:") || strings.Contains(text, "://")
+	}
+	return isAddress(pattern) && address != NullAddress && !strings.Contains(address, ":")
 }
 
 // bare reports whether an address is a single word, a host.
