@@ -327,7 +327,7 @@ func TestStoreWarnsOfWhatTheFileDoesNotSay(t *testing.T) {
 	s.wantParts(stored, "orders --> amqp://b.invalid\n", "expect: orders --> amqp://a.invalid\n")
 	s.wantParts(printed, "expect test failed", "drains (amqp://b.invalid", "private topics (wages)", "routectl backup")
 
-	for _, text := range []string{"pattern,address\ngone,null\n", `[{"pattern": "gone", "address": "null"}]`, "gone, and no table\n"} {
+	for _, text := range []string{"pattern,address\ngone,null\n", `[{"pattern": "gone", "address": "null"}]`} {
 		s.write("other", text)
 		if stored, _ := s.storeAndRead("other"); strings.Contains(stored, "gone") || !strings.HasPrefix(stored, "match: all\n") {
 			t.Errorf("%q was not replaced:\n%s", text, stored)

@@ -33,6 +33,9 @@ func (r *run) backup(ctx context.Context, name string) error {
 	case name == "-" && r.env.Screen:
 		return usage("backup: standard output is a terminal: name a file, or redirect it")
 	}
+	if err := checkBackupTarget(name); err != nil {
+		return err
+	}
 	m, err := r.caller(ctx)
 	if err != nil {
 		return err
@@ -63,6 +66,20 @@ func (r *run) backup(ctx context.Context, name string) error {
 	return r.print(map[string]any{"file": name, "bytes": size}, func(p *printer) {
 		p.line(fmt.Sprintf("wrote a backup of %d bytes to %s", size, name))
 	})
+}
+
+// checkBackupTarget refuses a file whose content is not a backup.
+func checkBackupTarget(name string) error {
+	if name == "-" || !isRegular(name) {
+		return nil
+	}
+	switch isBackup, err := backup.IsBackup(name); {
+	case err != nil:
+		return failure("backup: %v: only a backup is replaced, so name a new file", err)
+	case !isBackup:
+		return failure("backup: %s is not a backup, so it was left as it is: the argument is the file to write, so name a new one", name)
+	}
+	return nil
 }
 
 // download reads a backup from a router, a chunk at a time.

@@ -159,6 +159,12 @@ func writerOf(content []byte) func(io.Writer) error {
 	}
 }
 
+// isRegular reports whether a name leads to an existing regular file. replaceFile replaces no other.
+func isRegular(name string) bool {
+	info, err := os.Stat(name)
+	return err == nil && info.Mode().IsRegular()
+}
+
 // replaceFile replaces a file with the output of write, or leaves it unchanged. For a symbolic link
 // it replaces the target. The file keeps its owner and group, and its mode if mode is 0. The error
 // names the file.

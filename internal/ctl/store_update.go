@@ -7,26 +7,33 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/fingerpost/fingerpost/internal/base/store/statefile"
+	"github.com/fingerpost/fingerpost/internal/admin/backup"
+	"github.com/fingerpost/fingerpost/internal/base/smallfile"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// updatable returns the table file that a store updates, or nil if the store replaces whatever has
-// that name. It warns of a file that cannot be read as a table, since it may be a table with a
-// typing mistake. It refuses a document of another kind, even if replaces is set.
+// updatable returns the table file that a store updates, or nil if the store writes a new one. It
+// refuses a file of another kind, even if replaces is set. It warns of a damaged table, which may
+// have only a typing mistake.
 func (r *run) updatable(name string, replaces bool) (*routetable.File, error) {
+	if !isRegular(name) {
+		return nil, nil
+	}
 	old, err := routetable.ScanFile(name)
 	if _, isMalformed := errors.AsType[*routetable.FileError](err); isMalformed {
-		if key := foreignKey(name); key != "" {
-			return nil, failure("store: %s is not a table, since it has the key %q: it may be a configuration or a users file, so store the table in another file", name, key)
+		if why := whyNoTable(name); why != "" {
+			return nil, failure("store: %s is not a table, so it was left as it is: %s; store the table in another file", name, why)
 		}
 		fmt.Fprintln(r.env.Stderr, "warning: the file is no table, so it is replaced, with any comments and tests: "+cell(err.Error()))
+	} else if err != nil {
+		return nil, failure("store: %v: only a table is replaced, so store it in another file", err)
 	}
 	if err != nil || replaces || old.InCSV() || old.Listing() {
 		return nil, nil
@@ -34,13 +41,33 @@ func (r *run) updatable(name string, replaces bool) (*routetable.File, error) {
 	return old, nil
 }
 
+// whyNoTable says why a file that cannot be read as a table is not even a damaged one, or returns "".
+func whyNoTable(name string) string {
+	if isBackup, _ := backup.IsBackup(name); isBackup {
+		return "it is a backup"
+	}
+	extensions := []string{".routes", ".arrow", ".yaml", ".yml", ".json", ".csv"}
+	file, _ := followLinks(name)
+	if !slices.Contains(extensions, strings.ToLower(filepath.Ext(file))) {
+		return "it cannot be read as one, and its extension is none of " + strings.Join(extensions, " ")
+	}
+	if key := foreignKey(name); key != "" {
+		return fmt.Sprintf("it has the key %q, as a configuration or a users file may", key)
+	}
+	return ""
+}
+
 // foreignKey returns a top-level key of a YAML or JSON file that no table has, or "". A configuration
 // may have a syntax error, so it also takes the keys that begin a line or the outermost object.
 func foreignKey(name string) string {
-	text, _ := statefile.Read(name, routetable.MaxYAMLBytes) // A larger file is no configuration.
+	text, _ := smallfile.ReadText(name, routetable.MaxYAMLBytes) // A larger file is no configuration.
 	var document map[string]yaml.Node
 	_ = yaml.Unmarshal(text, &document)
 	keys := slices.Sorted(maps.Keys(document))
+	var tokens []struct{ Token string } // The file of events.tokens is a list.
+	if yaml.Unmarshal(text, &tokens) == nil && len(tokens) > 0 && tokens[0].Token != "" {
+		return "token"
+	}
 	for _, found := range regexp.MustCompile(`(?m)(?:^|\A\s*\{\s*)"?(\w+)(?:":|:\s)`).FindAllSubmatch(text, -1) {
 		keys = append(keys, string(found[1]))
 	}

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -124,6 +125,18 @@ func Copy(w io.Writer, r io.Reader) (size int64, err error) {
 		}
 		in.Discard(n)
 	}
+}
+
+// IsBackup reports whether a regular file begins as a backup does. The backup may be of any version,
+// and cut short anywhere, even before its first byte.
+func IsBackup(name string) (bool, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return false, err
+	}
+	defer f.Close()
+	head, err := io.ReadAll(io.LimitReader(f, int64(len(magic))))
+	return err == nil && strings.HasPrefix(magic, string(head)), err
 }
 
 // checkHeader looks at the first line, and does not consume it.
