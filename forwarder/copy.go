@@ -240,9 +240,12 @@ func causeOfRefusal(err error) cause.Cause {
 // timeOut ends a copy that was not sent in time. If the copy is in doubt, timeOut does not reject it as
 // expired, since its hop may have it. trySend makes no such exception for a copy whose turn has come.
 func (c *Copy) timeOut(at int64) {
-	if c.delivery.isExpired(at) && !c.extras().inDoubt {
+	switch {
+	case c.delivery.isExpired(at) && !c.extras().inDoubt:
 		c.end(cause.Expired, nil)
-	} else {
+	case c.isWithdrawn():
+		c.end(cause.Withdrawn, nil)
+	default:
 		c.end(cause.Late, nil)
 	}
 }

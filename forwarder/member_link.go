@@ -99,6 +99,19 @@ func (l *inboundLink) screenFromMember(d *delivery) bool {
 	return true
 }
 
+// isReassemblingJob reports whether the link's unfinished message is a large one with flagRecalls.
+func (l *inboundLink) isReassemblingJob() bool {
+	if l.kind != memberLink || len(l.reassembly.parts) <= streamThreshold {
+		return false
+	}
+	m := Message{Payload: l.reassembly.parts}
+	if wire.ScanHead(m.Payload, &m.scan) != nil {
+		return false
+	}
+	receivers, _ := m.receivers()
+	return len(receivers) > 0 && receivers[0]&flagRecalls != 0
+}
+
 // applySenderFlags takes over what the member knows of the message and its sender.
 func (l *inboundLink) applySenderFlags(d *delivery, flags byte) {
 	if flags&flagPulled != 0 {

@@ -153,7 +153,6 @@ type fixedCopy struct {
 type planGroup struct {
 	targets []planTarget
 	rule    pick.Group
-	pattern string
 	outer   targetRef // the target whose name led to this group
 	sharing *sharing  // nil unless least-busy chooses for a cluster: see member_compete.go
 	isOnly  bool      // the outer name leads only to this group, which takes one target
@@ -163,6 +162,9 @@ type planGroup struct {
 	// reusable lists the targets whose copy by another route serves this group too: see
 	// pick.Group.ReusesCopies.
 	reusable []int32
+
+	pattern string
+	name    string // the name that was looked up to find the group
 
 	loads []*pick.Load // the loads of the targets that are consumers: see pick.Input.Loads
 }

@@ -30,6 +30,7 @@ type lookupContext struct {
 // target, and what they reach. The other parameters are the fields of lookupContext.
 func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarget, depth int) ([]int32, reach) {
 	from := lookupContext{outer: outer, used: used, depth: depth}
+	name := b.under.text
 	var places []int32
 	for i := range groups {
 		// The group takes its place first, since its names append further groups.
@@ -41,6 +42,7 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 			b.fillGroup(place, g, groups, &from)
 		}
 		b.plan.groups[place].pattern = groups[i].Pattern
+		b.plan.groups[place].name = name
 		if len(b.plan.groups[place].targets) > 0 {
 			places = append(places, place)
 		}

@@ -13,10 +13,14 @@ import (
 // source holds the job. But workers also exit at every job while their database is down, and that must not
 // drain the queue into the dead letter. So a source tells the two apart by the other jobs:
 //
-//	a job has crashed    since its first crash, its pool has   the job
-//	under ten workers                                          is tried again, as after any outage
-//	ten or more          done no other job                     is deferred
-//	ten or more          done another job                      becomes a dead letter, or else is deferred
+//	a job has crashed   its pool has done a job since the first   the job
+//	                    crash of each job that has met one
+//	under ten workers                                             is tried again, as after any outage
+//	ten or more         no                                        is deferred
+//	ten or more         yes                                       becomes a dead letter, or else is deferred
+//
+// If several jobs have met their first crash while the pool did none, it had an outage. Its next job then
+// clears the counts.
 //
 // A deferred job lets the others pass. It is tried again soon after the pool has done one of them, or when a
 // worker has had nothing to do for a second. In that case the job whose last crash is the oldest goes first.
@@ -36,7 +40,7 @@ type crashedJob struct {
 	crashes int
 
 	hasCrashed  map[string]bool // by pool; a split or a hash group may have given it to several
-	otherDoneAt int64           // when one of those pools first did another job, or 0
+	isOtherDone bool            // one of those pools has done another job since the first crash
 
 	isDeferred bool
 	due        int64 // when a deferred job is tried again because another was done, or 0
@@ -66,12 +70,28 @@ func (c *Copy) noteDone() {
 		return
 	}
 	pool := c.plannedTarget().consumersPattern()
+	wasOutage := s.crashed.countSinceDone(pool) > 1
 	for _, j := range s.crashed {
-		if j.hasCrashed[pool] {
-			j.otherDoneAt = cmp.Or(j.otherDoneAt, now())
-			j.due = cmp.Or(j.due, now()+int64(lastRetryDelay))
+		if !j.hasCrashed[pool] {
+			continue
+		}
+		j.isOtherDone = true
+		j.due = cmp.Or(j.due, now()+int64(lastRetryDelay))
+		if wasOutage { // The pool's other workers may be mended only later.
+			j.crashes = 0
+			j.isDeferred = false
 		}
 	}
+}
+
+// countSinceDone returns how many jobs have had their first crash since a pool last did a job.
+func (x crashedJobs) countSinceDone(pool string) (jobs int) {
+	for _, j := range x {
+		if j.hasCrashed[pool] && !j.isOtherDone {
+			jobs++
+		}
+	}
+	return jobs
 }
 
 // suspects returns how many jobs have crashed too many workers, and the most crashes of any.
@@ -105,8 +125,7 @@ func (s *source) handleCrash(c *Copy) {
 	if j.crashes < maxCrashes {
 		return
 	}
-	// A job that was done only during this attempt may show no more than the end of an outage.
-	if j.otherDoneAt != 0 && j.otherDoneAt <= d.extra.pull.attempt.beganAt {
+	if s.crashed.countSinceDone(j.pool) == 0 {
 		c.end(cause.Undeliverable, cause.Rejection(cause.CondUndeliverable, fmt.Sprintf("its workers have crashed %d times", j.crashes)))
 		if d.letterForCopy(c) != nil {
 			return
@@ -160,14 +179,15 @@ func (p *plan) isPoolBusy(pattern string) (isBusy bool) {
 	return isBusy
 }
 
-// describeCrashes says what the suspect jobs wait for, or returns "".
-func (x crashedJobs) describeCrashes() string {
+// describeCrashes says what the suspect jobs wait for. The result is zero if there are none.
+func (x crashedJobs) describeCrashes() lack {
 	jobs, most := x.suspects()
-	switch jobs {
-	case 0:
-		return ""
-	case 1:
-		return fmt.Sprintf("a worker that does not crash: workers have crashed %d times at one job", most)
+	if jobs == 0 {
+		return lack{}
 	}
-	return fmt.Sprintf("a worker that does not crash: workers have crashed %d times or more at each of %d jobs", maxCrashes, jobs)
+	text := fmt.Sprintf("a worker that does not crash: one job has met %d crashes", most)
+	if jobs > 1 {
+		text = fmt.Sprintf("a worker that does not crash: %d jobs have met %d crashes or more", jobs, maxCrashes)
+	}
+	return lack{text: text, suspects: jobs}
 }

@@ -51,11 +51,12 @@ func TestADeadlyJobDoesNotStopTheQueue(t *testing.T) {
 		credit   uint32
 		prefetch int
 		deadly   []string
+		crashes  int
 	}{
-		"with a credit of 1":            {1, 0, []string{"0"}},
-		"with a large prefetch":         {100, 0, []string{"0"}},
-		"with a source's prefetch of 1": {1, 1, []string{"0"}},
-		"three in a row":                {10, 0, []string{"0", "1", "2"}},
+		"with a credit of 1":            {1, 0, []string{"0"}, 11},
+		"with a large prefetch":         {100, 0, []string{"0"}, 11},
+		"with a source's prefetch of 1": {1, 1, []string{"0"}, 11},
+		"three in a row":                {10, 0, []string{"0", "1", "2"}, 60}, // The first thirty look like an outage.
 	} {
 		runWorkScenes(t, name, onePool, func(t *testing.T, s workScene) {
 			s.begin(numberedTexts("", 20)...)
@@ -65,8 +66,8 @@ func TestADeadlyJobDoesNotStopTheQueue(t *testing.T) {
 			if got := slices.Sorted(slices.Values(s.failed.texts())); !slices.Equal(got, c.deadly) {
 				t.Errorf("the dead letters are %v, want %v", got, c.deadly)
 			}
-			if want := 11 * len(c.deadly); crashes != want {
-				t.Errorf("the worker crashed %d times, want %d", crashes, want)
+			if crashes != c.crashes {
+				t.Errorf("the worker crashed %d times, want %d", crashes, c.crashes)
 			}
 		})
 	}
@@ -86,6 +87,27 @@ func TestWorkersThatCrashAtEveryJobMakeNoDeadLetter(t *testing.T) {
 		s.superviseWorker(time.Minute, 10, isAnyOf("0"))
 		s.wantResult(5, 1)
 	})
+	runWorkScenes(t, "although a job that was begun before is still done", onePool, func(t *testing.T, s workScene) {
+		busy := s.far.recv("jobs", asQueue)
+		busy.credit(1)
+		s.begin(numberedTexts("", 5)...)
+		begun := busy.message(0)
+		s.superviseWorker(2*time.Second, 1, always)
+		busy.accept(begun)
+		s.superviseWorker(2*time.Minute, 1, always)
+		s.wantResult(1, 0)
+	})
+	runWorkScenes(t, "although one is mended before another", onePool, func(t *testing.T, s workScene) {
+		s.begin(numberedTexts("", 5)...)
+		s.superviseWorker(2*time.Minute, 1, always)
+		mended := s.far.recv("jobs", asQueue)
+		mended.credit(1)
+		mended.accept(mended.message(0))
+		s.superviseWorker(8*time.Second, 1, always)
+		mended.accepts()
+		pass(10 * time.Second)
+		s.wantResult(5, 0)
+	})
 	runWorkScenes(t, "although another pool does the source's other jobs", onePool, func(t *testing.T, s workScene) {
 		other := s.far.recv("other", asQueue).accepts()
 		s.queue.put(text("jobs", "x"))
@@ -104,7 +126,7 @@ func TestWithoutADeadLetterADeadlyJobWaitsForAMendedWorker(t *testing.T) {
 		s.begin(numberedTexts("", 20)...)
 		s.superviseWorker(time.Minute, 1, isAnyOf("0"))
 		s.wantResult(19, 0)
-		if got := s.cluster[0].source(); !strings.Contains(got.WaitingFor, "crashed") || got.Warning != "" {
+		if got := s.cluster[0].source(); !strings.Contains(got.WaitingFor, "crashes") || got.Warning != "" {
 			t.Errorf("the source waits for %q and warns of %q, want the crashes and no warning", got.WaitingFor, got.Warning)
 		}
 		s.superviseWorker(3*time.Second, 1, isAnyOf())

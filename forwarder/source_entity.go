@@ -32,6 +32,7 @@ func (sourceEntity) Attributes() []string {
 		"url", "to", "selector", "capabilities", "member", "origin", "state", "waitingFor", "lastError", "lastErrorAt",
 		"received", "accepted", "deadLettered", "expired", "retries", "inFlight", "held", "prefetch", "detachWhenIdle", "warning", "carry", "silentSeconds",
 		"waitingForName", "waitingForHop",
+		"crashingJobs",
 	}
 }
 
@@ -48,6 +49,7 @@ func (e sourceEntity) List() (list []Entity) {
 			"deadLettered": s.DeadLettered, "retries": s.Retries, "inFlight": uint64(max(s.InFlight, 0)), "held": uint64(s.Held),
 			"prefetch": uint64(max(s.Prefetch, 0)), "detachWhenIdle": s.DetachWhenIdle, "warning": s.Warning, "carry": s.Carry,
 			"silentSeconds": uint64(s.Silent.Seconds()), "waitingForName": s.lack.name, "waitingForHop": s.lack.hop,
+			"crashingJobs": uint64(s.lack.suspects),
 		})
 	}
 	return list

@@ -18,6 +18,8 @@ type lack struct {
 	text string
 	name string // the name that has no receiver, if that is the lack
 	hop  string // the masked address of the hop that takes nothing, if that is the lack
+
+	suspects int // the jobs at which workers keep crashing, if that is the lack
 }
 
 func lackOfReceiver(name string) lack {
@@ -92,8 +94,8 @@ func (p *plan) missingTarget(groups []int32, isReady func(*planTarget) bool) *pl
 // waitingFor says why the source takes no messages although it is not paused, or what its held
 // messages lack. The caller holds the lock.
 func (s *source) waitingFor() lack {
-	if text := s.crashed.describeCrashes(); text != "" { // That also explains why receivers are missing.
-		return lack{text: text}
+	if missing := s.crashed.describeCrashes(); missing.text != "" { // That also explains why receivers are missing.
+		return missing
 	}
 	if missing := s.missingForTarget(); missing.text != "" {
 		return missing

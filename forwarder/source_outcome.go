@@ -119,15 +119,18 @@ func (s *source) noteAccepted(d *delivery) {
 	}
 }
 
-// mayHaveBeenBegun reports whether a receiver may have worked on a message that has failed. The outcome of a
-// fan-out cannot tell, since it is modified if one copy was accepted and another was never sent.
-func (d *delivery) mayHaveBeenBegun() bool {
+// judgeAttempt reports whether a receiver may have had a message that has failed, and whether that attempt
+// adds to its delivery count. A worker that leaves loses its whole prefetch, which a client's limit on
+// redeliveries must not blame. The message's outcome tells neither: a fan-out ends as modified if one copy was
+// accepted and another was never sent.
+func (d *delivery) judgeAttempt() (wasAcquired, counts bool) {
 	for c := range d.countedCopies {
 		if c.outcome.Kind == wire.Modified || c.extras().inDoubt {
-			return true
+			wasAcquired = true
+			counts = counts || c.cause != cause.Lost || c.plannedTarget().consumersPattern() == ""
 		}
 	}
-	return false
+	return wasAcquired, counts
 }
 
 // cloneForRetry moves a message that has failed to a new delivery, since optional copies may still
@@ -136,8 +139,8 @@ func (d *delivery) cloneForRetry(history *pullHistory) *delivery {
 	next := d.passSenderOn()
 	next.buf = next.buf[:0]
 	rest := d.Payload
-	if d.mayHaveBeenBegun() && !d.isOpaque() {
-		next.buf = d.appendHeader(next.buf, &Copy{extra: &copyExtras{acquired: true, attempts: 1}}, d.receivedAt)
+	if wasAcquired, counts := d.judgeAttempt(); wasAcquired && !d.isOpaque() {
+		next.buf = d.appendHeader(next.buf, &Copy{extra: &copyExtras{acquired: true, attempts: uint32(bit(counts))}}, d.receivedAt)
 		rest = rest[d.scan.Header.End:]
 	}
 	next.buf = append(next.buf, rest...)

@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"fmt"
 	"hash/maphash"
 	"slices"
 	"sync/atomic"
@@ -193,8 +194,12 @@ func (h *pullHistory) noteCopies(d *delivery) {
 }
 
 // servedHops returns the hops that a copy for the target serves. Several receivers at one member share a
-// copy, and a retry's copy may be for others than the last one.
+// copy, and a retry's copy may be for others than the last one. A competing consumer stands for its pool,
+// which outlasts the consumer's link.
 func (t *planTarget) servedHops() (hops []string) {
+	if pool := t.consumersPattern(); pool != "" && !t.optional {
+		return []string{"pool " + pool}
+	}
 	if t.member == nil {
 		return []string{t.hop.Text}
 	}
@@ -206,10 +211,11 @@ func (t *planTarget) servedHops() (hops []string) {
 	return hops
 }
 
-// servedGroups returns the groups that have picked a required competing consumer for the copy. A pool must
-// not do a job twice, although its workers' links end, and nor must the other side of a split.
+// servedGroups returns the groups that have picked a pool for the copy. If that pool is away at a retry, the
+// other side of a split must not do the job again.
 func (c *Copy) servedGroups() (names []string) {
-	if !c.counts() || c.plannedTarget().consumersPattern() == "" {
+	// A plan that serves many addresses has the names of its first message.
+	if !c.counts() || c.plannedTarget().consumersPattern() == "" || c.plan().anyName {
 		return nil
 	}
 	for at := range c.enclosingGroups() {
@@ -220,17 +226,15 @@ func (c *Copy) servedGroups() (names []string) {
 	return names
 }
 
-// servedAs returns the name in pullHistory.served of a group that picks one route.
+// servedAs returns the entry in pullHistory.served for a group that picks one route. A wildcard's group
+// picks anew for each name that leads to it.
 func (g *planGroup) servedAs() string {
-	if g.rule.Competing() {
-		return "any " + g.pattern
-	}
-	return "first " + g.pattern
+	return fmt.Sprintf("group %q %q %t", g.name, g.pattern, g.rule.Competing())
 }
 
-// hasServedGroup reports whether a group that picks one route has led to a consumer that accepted the message.
+// hasServedGroup reports whether a group that picks one route has led to a pool that accepted the message.
 func (h *pullHistory) hasServedGroup(g *planGroup) bool {
-	return !g.rule.All() && slices.Contains(h.served, g.servedAs())
+	return len(h.served) > 0 && !g.rule.All() && slices.Contains(h.served, g.servedAs())
 }
 
 // servedName returns the index of a name in a group whose receivers have accepted the message, or -1. A

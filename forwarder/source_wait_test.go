@@ -199,6 +199,65 @@ func TestAJobThatWasNeverSentKeepsItsDeliveryCount(t *testing.T) {
 	})
 }
 
+func TestAPrefetchedJobKeepsItsDeliveryCount(t *testing.T) {
+	for name, c := range map[string]struct {
+		leave func(*manualClient)
+		want  []uint32
+	}{
+		"at an orderly close": {(*manualClient).close, []uint32{0, 0}},
+		"behind a crash":      {(*manualClient).cut, []uint32{1, 0}},
+	} {
+		runWorkScenes(t, name, onePool, func(t *testing.T, s workScene) {
+			leaving := s.far.recv("jobs", asQueue)
+			leaving.credit(2)
+			s.begin(numberedTexts("", 2)...)
+			leaving.message(1)
+			c.leave(leaving)
+			pass(time.Second)
+			next := shiftWorker{credit: 2}.attach(s.far)
+			got := make([]uint32, 2)
+			for i := range got {
+				if header := next.message(i).message.Header; header != nil {
+					got[i] = header.DeliveryCount
+				}
+			}
+			if !slices.Equal(got, c.want) {
+				t.Errorf("the jobs have the delivery counts %v, want %v", got, c.want)
+			}
+		})
+	}
+}
+
+func TestEachNameBehindAWildcardGetsItsJob(t *testing.T) {
+	routes := []string{"WORK --> route:q/mail", "WORK --> route:q/bill", "q/* --> route:a-$1 ; pick=first", "q/* --> route:b-$1 ; pick=first"}
+	runWorkScenes(t, "although one has done it", routes, func(t *testing.T, s workScene) {
+		mail := s.far.recv("a-mail", asQueue).accepts()
+		leaving := s.far.recv("a-bill", asQueue)
+		s.begin(numberedTexts("", 3)...)
+		pass(time.Second)
+		leaving.close()
+		pass(time.Second)
+		bill := s.far.recv("a-bill", asQueue).accepts()
+		pass(time.Second)
+		mail.wantNumbers(t, 0, 3)
+		bill.wantNumbers(t, 0, 3)
+	})
+}
+
+func TestALargeJobIsNotStreamedAtAMember(t *testing.T) {
+	runWorkScenes(t, "so it can follow an edit", []string{"WORK --> route:hung"}, func(t *testing.T, s workScene) {
+		s.far.recv("hung", asQueue)
+		next := shiftWorker{credit: 1}.attach(s.far)
+		s.begin(body("", 8<<20))
+		pass(time.Minute)
+		s.setRoutes("route:jobs")
+		pass(2 * time.Second)
+		if got := [2]int{next.arrived(), int(s.far.counter("streamed"))}; got != [2]int{1, 0} {
+			t.Errorf("%d jobs have arrived, and %d were streamed, want 1 and 0", got[0], got[1])
+		}
+	})
+}
+
 func TestOnlyRepeatedReleasesCount(t *testing.T) {
 	runWorkScenes(t, "the tenth makes a dead letter", onePool, func(t *testing.T, s workScene) {
 		h := s.far.recv("jobs", asQueue)

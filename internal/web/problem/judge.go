@@ -121,6 +121,9 @@ func judgeSource(e admin.Entity) admin.Problem {
 		return admin.Problem{}
 	case admin.SourceWaiting:
 		reason := attribute(e, "waitingFor")
+		if jobs, _ := e["crashingJobs"].(uint64); jobs > 0 { // As an error, it speaks for the missing receivers too.
+			return admin.Problem{Severity: admin.SeverityError, State: string(state), Reason: reason, Awaits: awaits}
+		}
 		if detaches, _ := e["detachWhenIdle"].(bool); !detaches && attribute(e, "waitingForName") != "" {
 			reason += "; it keeps what it has prefetched: to give that back to the queue, use --detach-when-idle, or detachWhenIdle in the configuration"
 		}
