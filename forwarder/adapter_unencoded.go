@@ -62,7 +62,8 @@ func (in *Inlet) countStraight(p *plan, n, accepted int) {
 		t.dropped += uint32(n - g.taken)
 		if g.taken < n {
 			why := causeOfRefusal(g.err)
-			c.countRouteFailure(g.route, why, why.Rule().State, false, uint64(n-g.taken))
+			state := why.Rule().State
+			c.countRouteFailure(g.route, why, state, isRefusal(why, state, false), uint64(n-g.taken))
 		}
 	}
 	c.counters.pending.outcomes[acceptedIndex] += uint32(accepted)

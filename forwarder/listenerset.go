@@ -149,7 +149,7 @@ func (ls *listenerSet) connEnded(c *amqp.Conn, err error) {
 		ls.reportFailedLogin(from, err)
 		return
 	}
-	ls.node.log.Info("connection ended", "from", from.String(), "reason", err)
+	ls.node.log.Info("connection ended", "from", from.String(), "reason", err, "connection", c.Owner().(*conn).id)
 }
 
 // reportFailedLogin counts a failed login, and writes it to the audit log. Attempts that the guard

@@ -215,7 +215,7 @@ func (n *Node) registerEntities() {
 	n.core.Register(admin.UnroutedAddresses(n.stats.unroutedEntities))
 	n.core.Register(admin.Listing("link", n.linkEntities,
 		"connection", "container", "class", "address", "credit", "inFlight", "messages", "limited",
-		"state", "hop", "remote", "movingTo", "reason", "virtualHost", "standby"))
+		"state", "hop", "remote", "movingTo", "reason", "virtualHost", "standby", "origin"))
 	n.core.Register(admin.Listing("hop", n.hops.entities, append([]string{
 		"state", "health", "reason", "nodeId", "links", "waiting", "copies", "condition", "blocked", "passedLinks", "passedConnections", "received", "addresses",
 	}, admin.TrafficAttributes()...)...))
@@ -249,6 +249,9 @@ func (n *Node) linkEntities() (list []Entity) {
 			"name": l.Name, "identity": fmt.Sprintf("link/%d/%s", l.Connection, l.Name),
 			"connection": l.Connection, "container": l.Container, "class": l.Class, "address": l.Address,
 			"credit": uint64(l.Credit), "inFlight": uint64(max(l.InFlight, 0)), "messages": l.Messages, "limited": l.Limited,
+		}
+		if l.Origin != "" {
+			e["origin"] = l.Origin
 		}
 		if l.State != "" {
 			e["state"] = l.State

@@ -76,7 +76,7 @@ type Link struct {
 	// at a time.
 	Limited bool
 	// AwaitsRoute is how long a sender's oldest message has waited for a route. It is zero until that
-	// time exceeds the delivery timeout.
+	// time exceeds 10 seconds, or the delivery timeout if that is shorter.
 	AwaitsRoute time.Duration
 	// Backlog describes the send queue of a receiver. It is zero for other links.
 	Backlog
@@ -231,11 +231,16 @@ type Backlog struct {
 	// Slow reports that the queue exceeded its soft limit, and has not been empty since.
 	Slow bool
 	// Stalled is how long copies have waited while the hop accepted none. It is updated
-	// periodically.
+	// periodically. For a receiver that holds unsettled copies, or for which only a source's
+	// messages wait, it is zero unless a copy has timed out in the last minute.
 	Stalled time.Duration
+	// Paused is how long a source's messages have waited for a receiver that holds none, and asks
+	// for none. It is zero unless Stalled is.
+	Paused time.Duration
 
 	// Unanswered is how long the hop has had unsettled copies without settling any. It is zero
-	// until that time reaches the delivery timeout.
+	// until that time reaches the delivery timeout and, for a receiver, three times the longest
+	// time that it has taken before.
 	Unanswered time.Duration
 
 	// Overloaded reports that a copy has timed out in the last minute, while the hop was taking others.
@@ -253,10 +258,28 @@ func (q *sendQueue) describeBacklog() (b Backlog) {
 	}
 	b = Backlog{Depth: q.waiting.count + len(q.delayed), Bytes: q.bytes, Slow: q.is(health.Slow), Unanswered: q.unansweredFor(now())}
 	b.Overloaded = q.isOverloaded(now())
-	if since := q.factsNow().WaitingSince; since != 0 {
-		b.Stalled = time.Duration(now() - since)
+	since := q.factsNow().WaitingSince
+	hasFailed := q.pace.failedAt != 0 && now()-q.pace.failedAt < int64(overloadShownFor)
+	switch waited := time.Duration(now() - since); {
+	case since == 0:
+	case !q.isClientReceiver() || q.link == nil || hasFailed:
+		b.Stalled = waited
+	case q.countUnsettled() > 0: // The receiver is busy, or else Unanswered says so.
+	case q.waiting.hasOnlyJobs():
+		b.Paused = waited
+	default:
+		b.Stalled = waited
 	}
 	return b
+}
+
+func (r *ring) hasOnlyJobs() bool {
+	for i := range r.count {
+		if !r.at(i).isJob() {
+			return false
+		}
+	}
+	return true
 }
 
 // add adds the backlog of another queue of the same hop.

@@ -39,6 +39,7 @@ const (
 type queuePace struct {
 	tookAt     int64 // the latest tick before which the hop took a copy
 	timedOutAt int64 // when a required copy last timed out while the hop was taking others, or 0
+	failedAt   int64 // when one last timed out at all, or 0
 
 	isReordered bool   // several senders took turns at the latest tick
 	taken       []rank // the copies that have left the reordered queue since that tick
@@ -189,11 +190,14 @@ func (l *inboundLink) creditForTurn(p *plan, enough int) int {
 	})
 }
 
-// noteTimeOut records a waiting copy that has timed out, if its hop was working in the second half of
-// that wait. The caller holds the lock.
+// noteTimeOut records a required copy that has timed out, and whether its hop was working in the second half
+// of that wait. The caller holds the lock.
 func (q *sendQueue) noteTimeOut(cp *Copy, at int64) {
-	wasWorking := at-q.pace.tookAt < int64(cp.plannedTarget().timeout/2)
-	if wasWorking && !cp.droppable && !cp.delivery.isExpired(at) {
+	if cp.droppable || cp.isWithdrawn() || cp.delivery.isExpired(at) {
+		return
+	}
+	q.pace.failedAt = at
+	if at-q.pace.tookAt < int64(cp.plannedTarget().timeout/2) {
 		q.pace.timedOutAt = at
 	}
 }

@@ -61,6 +61,7 @@ type source struct {
 	selects  bool               // the broker does not apply the selector, so the node tests each message
 
 	idleLink  *inboundLink // the link while detached for lack of a receiver or a route
+	flowedAt  int64        // when the source was last attached and lacked nothing, or 0
 	idleSince int64        // when the last receiver left, or 0
 
 	// report holds the state for operators. Its State applies only while no link is attached, and
@@ -301,6 +302,9 @@ func (s *source) checkLink(at int64) {
 	}
 	if s.link != nil {
 		s.checkWindow(at)
+		if s.attached && s.waitingFor().text == "" {
+			s.flowedAt = at
+		}
 		s.link.scheduleCredit()
 	}
 }

@@ -39,12 +39,21 @@ type crashedJob struct {
 	pool    string // the pattern of the latest worker that crashed
 	crashes int
 
-	hasCrashed  map[string]bool // by pool; a split or a hash group may have given it to several
-	isOtherDone bool            // one of those pools has done another job since the first crash
+	group       string // see Copy.workerGroup
+	isOtherDone bool   // that group has done another job since the first crash
 
 	isDeferred bool
 	due        int64 // when a deferred job is tried again because another was done, or 0
 	idleSince  int64 // since when a worker has been free for a deferred job, or 0
+}
+
+// workerGroup identifies the workers that could have got a copy: its pool, or all pools of its split or hash
+// group. While one name's worker is down, the other names get all jobs.
+func (c *Copy) workerGroup() string {
+	if groups := c.servedGroups(); len(groups) > 0 {
+		return groups[len(groups)-1]
+	}
+	return c.plannedTarget().consumersPattern()
 }
 
 // crashedJobs lists a source's unsettled jobs that have met a crash, in the order of their latest crashes.
@@ -69,10 +78,10 @@ func (c *Copy) noteDone() {
 	if s == nil || len(s.crashed) == 0 || !c.counts() {
 		return
 	}
-	pool := c.plannedTarget().consumersPattern()
-	wasOutage := s.crashed.countSinceDone(pool) > 1
+	group := c.workerGroup()
+	wasOutage := s.crashed.countSinceDone(group) > 1
 	for _, j := range s.crashed {
-		if !j.hasCrashed[pool] {
+		if j.group != group {
 			continue
 		}
 		j.isOtherDone = true
@@ -84,10 +93,10 @@ func (c *Copy) noteDone() {
 	}
 }
 
-// countSinceDone returns how many jobs have had their first crash since a pool last did a job.
-func (x crashedJobs) countSinceDone(pool string) (jobs int) {
+// countSinceDone returns how many jobs have had their first crash since a group last did a job.
+func (x crashedJobs) countSinceDone(group string) (jobs int) {
 	for _, j := range x {
-		if j.hasCrashed[pool] && !j.isOtherDone {
+		if j.group == group && !j.isOtherDone {
 			jobs++
 		}
 	}
@@ -116,16 +125,16 @@ func (q *sendQueue) isCrashOf(cp *Copy) bool {
 // rejected. The caller holds the lock.
 func (s *source) handleCrash(c *Copy) {
 	d := c.delivery
-	j := cmp.Or(s.crashed.find(d), &crashedJob{seq: d.seq, hasCrashed: map[string]bool{}})
+	j := cmp.Or(s.crashed.find(d), &crashedJob{seq: d.seq})
 	s.crashed.forget(d)
 	s.crashed = append(s.crashed, j)
 	j.pool = c.plannedTarget().consumersPattern()
-	j.hasCrashed[j.pool] = true
+	j.group = c.workerGroup()
 	j.crashes++
 	if j.crashes < maxCrashes {
 		return
 	}
-	if s.crashed.countSinceDone(j.pool) == 0 {
+	if s.crashed.countSinceDone(j.group) == 0 {
 		c.end(cause.Undeliverable, cause.Rejection(cause.CondUndeliverable, fmt.Sprintf("its workers have crashed %d times", j.crashes)))
 		if d.letterForCopy(c) != nil {
 			return

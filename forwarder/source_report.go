@@ -44,7 +44,8 @@ type SourceState struct {
 	// Silent is how long the connected broker has been silent. It is zero until the node has noticed.
 	Silent time.Duration
 
-	lack lack
+	lack     lack
+	flowedAt int64 // see source.flowedAt
 }
 
 // describe returns the source's state. The caller holds sourceSet.mu.
@@ -54,6 +55,7 @@ func (s *source) describe() SourceState {
 	x.Source = s.config
 	x.Origin = s.origin
 	x.Held = len(s.held())
+	x.flowedAt = s.flowedAt
 	x.Warning = s.warning()
 	if c := s.peer.conn; c != nil {
 		x.Silent = c.transport.SilentFor()

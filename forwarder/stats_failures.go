@@ -31,7 +31,7 @@ type failures struct {
 }
 
 // note counts n copies that have failed with a state.
-func (f *failures) note(why cause.Cause, state *wire.State, wasSent bool, n uint64) {
+func (f *failures) note(why cause.Cause, state *wire.State, isRefused bool, n uint64) {
 	switch state.Kind {
 	case wire.Rejected:
 		f.rejected += n
@@ -47,11 +47,16 @@ func (f *failures) note(why cause.Cause, state *wire.State, wasSent bool, n uint
 		f.yielded += n
 		return
 	}
-	if wasSent || state.Kind != wire.Released {
+	if isRefused {
 		f.refused += n
 	}
 	f.why = why
 	f.state = state
+}
+
+// isRefusal reports whether a failure counts in failures.refused.
+func isRefusal(why cause.Cause, state *wire.State, wasSent bool) bool {
+	return (wasSent || state.Kind != wire.Released) && why != cause.Withdrawn
 }
 
 // takeLatest takes over the latest failure of other, if that is the later one.
@@ -140,7 +145,7 @@ func (c *conn) failureRuns() *failureRuns {
 
 // countRouteFailure counts n copies that have finally failed on a route. The route may be nil. The
 // caller holds the lock.
-func (c *conn) countRouteFailure(r *routeCount, why cause.Cause, state *wire.State, wasSent bool, n uint64) {
+func (c *conn) countRouteFailure(r *routeCount, why cause.Cause, state *wire.State, isRefused bool, n uint64) {
 	if r == nil {
 		return
 	}
@@ -149,13 +154,16 @@ func (c *conn) countRouteFailure(r *routeCount, why cause.Cause, state *wire.Sta
 		c.flushRouteFailures()
 		x.route = r
 	}
-	x.ofRoute.note(why, state, wasSent, n)
+	x.ofRoute.note(why, state, isRefused, n)
 }
 
 // countFailedCopy is countRouteFailure for a copy that has its outcome.
 func (c *conn) countFailedCopy(r *routeCount, cp *Copy) {
 	why, state := cp.countedOutcome()
-	c.countRouteFailure(r, why, state, cp.state == copySent || cp.extras().acquired, 1)
+	// A route to a member's workers outlasts one that stops, and that member reports on those that fail.
+	mayHaveStopped := state.Kind == wire.Released || (why == cause.Lost && cp.isJob())
+	isRefused := isRefusal(why, state, cp.state == copySent || cp.extras().acquired)
+	c.countRouteFailure(r, why, state, isRefused && !(mayHaveStopped && cp.queue != nil && cp.queue.leadsToMember()), 1)
 	isOptional := cp.role == roleOptional || cp.role == roleFailed
 	if r != nil && !isOptional && (isFault(state) || cp.isReleasedForGood()) {
 		c.counters.failures.ofRoute.faults++
@@ -202,7 +210,8 @@ func (c *conn) countHopFailure(cp *Copy) {
 		x.hop = q.peer.count
 	}
 	why, state := cp.countedOutcome()
-	x.ofHop.note(why, state, wasSent, 1)
+	// A member reports on its own receivers, and the link to it has a state.
+	x.ofHop.note(why, state, isRefusal(why, state, wasSent) && !q.leadsToMember(), 1)
 }
 
 func (c *conn) flushRouteFailures() {

@@ -3,6 +3,7 @@ package forwarder
 import (
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -556,7 +557,7 @@ func (n *Node) failingRoutes() (all []admin.Problem) {
 	hops := slices.DeleteFunc(n.Hops(), func(h HopState) bool { return !h.Failing })
 	for _, id := range admin.ByFailures.Rank(failing) {
 		r := table.Row(id)
-		if r == nil {
+		if r == nil || n.isStopping(r) {
 			continue
 		}
 		if name := HopName(r.Address); slices.ContainsFunc(hops, func(h HopState) bool { return h.Hop == name }) {
@@ -573,6 +574,19 @@ func (n *Node) failingRoutes() (all []admin.Problem) {
 		all = append(all, p)
 	}
 	return all
+}
+
+// isStopping reports whether a route's receiver has released its copies and asks for no more, as a worker
+// does before it leaves.
+func (n *Node) isStopping(r *routetable.Route) bool {
+	to := n.receiver(strings.TrimPrefix(r.Origin, "link:"))
+	own, _ := n.stats.routes.counts(r.ID)
+	if to == nil || own == nil || own.failures.read().why.Rule().State.Kind != wire.Released {
+		return false
+	}
+	to.mu.Lock()
+	defer to.mu.Unlock()
+	return to.link == nil || to.link.Draining() || (to.link.Credit() == 0 && to.countUnsettled() == 0)
 }
 
 // RouteTraffic returns the outcomes and the rates of the route with the given

@@ -17,7 +17,13 @@ type answers struct {
 	// noneSince is the start of the period in which copies have been unsettled and settled has not
 	// changed, or 0.
 	noneSince int64
+
+	seenAt  int64 // the latest tick; the clock does not visit an idle receiver
+	longest int64 // the longest of those periods that an answer has ended
 }
+
+// longJobFactor is how many times as long as its longest job so far a receiver may take for the present one.
+const longJobFactor = 3
 
 // observeAnswers records at a tick how many copies are unsettled, and how many of them the node is
 // about to settle itself. The caller holds the lock.
@@ -28,6 +34,10 @@ func (q *sendQueue) observeAnswers(at int64, unsettled, abandoned int) {
 	if hasAnswered && q.peer != nil {
 		q.peer.answeredAt = at
 	}
+	if hasAnswered && x.noneSince != 0 {
+		x.longest = max(x.longest, x.seenAt-x.noneSince)
+	}
+	x.seenAt = at
 	x.settled = settled + uint64(abandoned)
 	if unsettled == abandoned || q.sending != nil { // A large message cannot be settled before its end.
 		x.noneSince = 0
@@ -37,21 +47,29 @@ func (q *sendQueue) observeAnswers(at int64, unsettled, abandoned int) {
 }
 
 // unansweredFor returns how long the link has had unsettled copies and settled none, or 0 if that is less
-// than the delivery timeout. The caller holds the lock.
+// than the delivery timeout, or a receiver may still be busy with a job. The caller holds the lock.
 func (q *sendQueue) unansweredFor(at int64) time.Duration {
 	if q.backlog == nil || q.link == nil || q.answers.noneSince == 0 || at-q.answers.noneSince < int64(q.node.options.DeliveryTimeout) {
 		return 0
 	}
-	var unsettled uint64 // The clock does not visit a receiver that has become idle, so count again.
-	q.link.Unsettled(func(d *engine.OutDelivery) {
-		if _, ok := d.Context.(*Copy); ok {
-			unsettled++
-		}
-	})
+	if q.peer == nil && at-q.answers.noneSince < longJobFactor*q.answers.longest {
+		return 0
+	}
+	unsettled := q.countUnsettled() // The clock does not visit a receiver that has become idle, so count again.
 	if unsettled == 0 || q.sent-unsettled != q.answers.settled {
 		return 0
 	}
 	return time.Duration(at - q.answers.noneSince)
+}
+
+// countUnsettled returns the number of copies that the link has. The caller holds the lock.
+func (q *sendQueue) countUnsettled() (copies uint64) {
+	q.link.Unsettled(func(d *engine.OutDelivery) {
+		if _, ok := d.Context.(*Copy); ok {
+			copies++
+		}
+	})
+	return copies
 }
 
 // describeUnanswered names the link that has settled nothing for longest, if there is one. The hop is

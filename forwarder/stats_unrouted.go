@@ -23,6 +23,9 @@ type Lost struct {
 	Count uint64
 	// First and Last are the times of the first and the latest such message.
 	First, Last time.Time
+	// Since is when the first message of the latest outage began to wait. An outage ends after a
+	// minute without such a message.
+	Since time.Time
 	// Accepted reports that the latest message was accepted anyway, as for a topic without
 	// subscribers.
 	Accepted bool
@@ -65,12 +68,13 @@ type lostEntry struct {
 
 // add counts a message. Long addresses with the same beginning share an entry.
 func (t *lostTally) add(address, reason string, at time.Time, accepted bool) {
-	t.addFrom(senderName{}, address, reason, at, accepted, false)
+	t.addFrom(senderName{}, Lost{Address: address, Reason: reason, Since: at, Last: at, Accepted: accepted})
 }
 
-func (t *lostTally) addFrom(sender senderName, address, reason string, at time.Time, accepted, lacksReceiver bool) {
+// addFrom is add for a message that is described by a Lost without Count and First.
+func (t *lostTally) addFrom(sender senderName, m Lost) {
 	// The address is reported as an AMQP string, which must be valid UTF-8.
-	address = strings.ToValidUTF8(address[:min(len(address), maxLostAddress)], "\uFFFD")
+	address := strings.ToValidUTF8(m.Address[:min(len(m.Address), maxLostAddress)], "\uFFFD")
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.of[address]
@@ -82,7 +86,7 @@ func (t *lostTally) addFrom(sender senderName, address, reason string, at time.T
 			t.of = map[string]*list.Element{}
 		}
 		address = strings.Clone(address)
-		e = t.recent.PushFront(&lostEntry{Lost: Lost{Address: address, First: at}})
+		e = t.recent.PushFront(&lostEntry{Lost: Lost{Address: address, First: m.Last}})
 		t.of[address] = e
 	} else {
 		t.recent.MoveToFront(e)
@@ -90,10 +94,13 @@ func (t *lostTally) addFrom(sender senderName, address, reason string, at time.T
 	x := e.Value.(*lostEntry)
 	x.sender = sender
 	x.Count++
-	x.Last = at
-	x.Reason = reason
-	x.Accepted = accepted
-	x.LacksReceiver = lacksReceiver
+	if m.Last.Sub(x.Last) > time.Minute {
+		x.Since = m.Since
+	}
+	x.Last = m.Last
+	x.Reason = m.Reason
+	x.Accepted = m.Accepted
+	x.LacksReceiver = m.LacksReceiver
 }
 
 // newest returns the addresses, the most recent first.
@@ -160,7 +167,10 @@ func (d *delivery) countUnrouted() (isFirst bool) {
 // countNotFound tallies an address that nothing matches. The caller holds the lock.
 func (st *statistics) countNotFound(l *inboundLink, d *delivery, p *plan, accepted bool) {
 	reason := l.whyNotFound(d, p)
-	st.lost.addFrom(l.conn.senderName(), l.addressOf(d), reason, wallTime(l.conn.clock()), accepted, p.problem.unmatchedName != "")
+	st.lost.addFrom(l.conn.senderName(), Lost{
+		Address: l.addressOf(d), Reason: reason, Since: wallTime(d.unroutedSince()), Last: wallTime(l.conn.clock()),
+		Accepted: accepted, LacksReceiver: p.problem.unmatchedName != "",
+	})
 	if reason == reasonHandlerGone {
 		st.count.handlerGone.Add(1)
 	} else {
@@ -222,7 +232,8 @@ func (c *conn) countTapsOnly(l *inboundLink, d *delivery, p *plan) {
 	if p.problem.absentHop != "" || p.problem.unmatchedName != "" {
 		reason = l.whyNotFound(d, p)
 	}
-	c.node.stats.lost.addFrom(senderName{}, l.addressOf(d), reason, wallTime(c.clock()), false, p.problem.unmatchedName != "")
+	at := wallTime(c.clock())
+	c.node.stats.lost.addFrom(senderName{}, Lost{Address: l.addressOf(d), Reason: reason, Since: at, Last: at, LacksReceiver: p.problem.unmatchedName != ""})
 }
 
 // countDiscarded counts a message that only null routes or topics without subscribers match.

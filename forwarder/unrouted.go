@@ -175,14 +175,17 @@ func (c *conn) routeWait() time.Duration {
 	return c.node.options.RouteWait
 }
 
+// restartTime returns how long a name may lack its receiver before operators hear of it.
+func (n *Node) restartTime() time.Duration { return min(10*time.Second, n.options.DeliveryTimeout) }
+
 // awaitsRouteFor returns Link.AwaitsRoute. The caller holds the lock.
 func (l *inboundLink) awaitsRouteFor(at int64) time.Duration {
 	i := slices.IndexFunc(l.held.messages, func(h heldMessage) bool { return h.why == heldForRoute })
-	if i < 0 || l.conn.routeWait() <= l.conn.node.options.DeliveryTimeout {
+	if i < 0 {
 		return 0
 	}
 	waited := time.Duration(at - l.held.messages[i].delivery.unroutedSince())
-	if waited <= l.conn.node.options.DeliveryTimeout {
+	if waited <= l.conn.node.restartTime() {
 		return 0
 	}
 	return waited

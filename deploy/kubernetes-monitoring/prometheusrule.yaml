@@ -37,12 +37,17 @@ spec:
             summary: "{{ $labels.instance }} has restarted more than twice in 15 minutes."
             runbook: docs/guides/troubleshooting.md#the-router-does-not-start
 
+        # A worker that hangs is only a warning. Workers whose copies fail have an alert of their own.
         - alert: FingerpostLastingError
-          expr: fingerpost_problems{severity="error"} > 0
+          expr: |
+            max without (severity) (
+              fingerpost_problems{severity="error"} > 0
+              or (fingerpost_problems{type="receiver", severity="warning"} > 0 unless on (job, instance) fingerpost_route_failing == 1)
+            )
           for: 15m
           labels: {severity: warning}
           annotations:
-            summary: "{{ $labels.instance }} has had an error of the type {{ $labels.type }} for 15 minutes. routectl status says what to do."
+            summary: "{{ $labels.instance }} has had a problem of the type {{ $labels.type }} for 15 minutes. routectl status says what to do."
             runbook: docs/guides/troubleshooting.md#status-lists-an-error
 
         - alert: FingerpostMessagesFailing

@@ -481,7 +481,22 @@ tests:
         exp_alerts:
           - exp_labels: {job: fingerpost, instance: bad, type: credentials, severity: warning}
             exp_annotations:
-              summary: "bad has had an error of the type credentials for 15 minutes. routectl status says what to do."
+              summary: "bad has had a problem of the type credentials for 15 minutes. routectl status says what to do."
+              runbook: docs/guides/troubleshooting.md#status-lists-an-error
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_problems{job="fingerpost", instance="hung", type="receiver", severity="warning"}', values: 1x30}
+      - {series: 'fingerpost_problems{job="fingerpost", instance="hung", type="receiver", severity="error"}', values: 0x10 1x20}
+      - {series: 'fingerpost_problems{job="fingerpost", instance="failing", type="receiver", severity="warning"}', values: 1x30}
+      - {series: 'fingerpost_route_failing{job="fingerpost", instance="failing", pattern="jobs"}', values: 1x30}
+    alert_rule_test:
+      - alertname: FingerpostLastingError
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: hung, type: receiver, severity: warning}
+            exp_annotations:
+              summary: "hung has had a problem of the type receiver for 15 minutes. routectl status says what to do."
               runbook: docs/guides/troubleshooting.md#status-lists-an-error
 
   - interval: 1m

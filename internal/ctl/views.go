@@ -74,12 +74,12 @@ func linksCommand(r *run) *cobra.Command {
 	v := &view{
 		verb: "links", kind: "link", short: "list the links of the router's connections",
 		columns: []viewColumn{
-			{"CONNECTION", "connection", false}, {"CLASS", "class", false}, {"ADDRESS", "address", false}, {"CREDIT", "credit", false},
+			{"CONNECTION", "connection", false}, {"CLASS", "class", false}, {"ADDRESS", "address", false}, {"ORIGIN", "origin", false}, {"CREDIT", "credit", false},
 			{"IN-FLIGHT", "inFlight", false}, {"MESSAGES", "messages", false}, {"LIMITED", "limited", false},
 			{"STATE", "state", false}, {"HOP", "hop", false}, {"VIRTUAL-HOST", "virtualHost", false}, {"REMOTE", "remote", false}, {"MOVING-TO", "movingTo", false},
 			{"NAME", "name", false}, {"CONTAINER", "container", true}, {"STANDBY", "standby", false}, {"REASON", "reason", false},
 		},
-		sparse: []string{"state", "hop", "virtualHost", "remote", "movingTo", "standby", "reason"},
+		sparse: []string{"origin", "state", "hop", "virtualHost", "remote", "movingTo", "standby", "reason"},
 	}
 	var class, connection, address string
 	c := r.viewCommand(v)

@@ -441,9 +441,7 @@ func (t *Topology) problems() []admin.Problem {
 	private := []string{admin.TypeCertificate, admin.TypeDisk, admin.TypeFile, admin.TypeSource, admin.TypeConfiguration, admin.TypeCredentials, admin.TypeHome}
 	for i, p := range all {
 		all[i].Also = "" // It may have the reasons of other problems.
-		if p.Type == admin.TypeUnrouted {
-			all[i].Reason = problem.WithoutSender(p.Reason)
-		}
+		all[i].Reason = problem.WithoutClient(p.Reason)
 		namesClient := p.State == admin.StateBypassed
 		if namesClient || slices.Contains(private, p.Type) || (p.Type == admin.TypeMember && cluster.State(p.State) != cluster.StateUnreachable) {
 			all[i].Reason = "a viewer can read the reason at /api/v1/problems"

@@ -45,6 +45,7 @@
 //
 //	workload.go, generate_workload.go    the table, the jobs, the expected result, and the seeds
 //	workload_worker.go                   a worker that does one job at a time, stops and crashes
+//	workload_status.go                   status has no error during ordinary work
 //
 // A seed fixes the scenario, but not the interleaving of the nodes' goroutines.
 //

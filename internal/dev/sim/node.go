@@ -114,7 +114,11 @@ func (n *node) start() {
 	n.host.isMember = n.isMember
 	n.host.power, n.powerOff = context.WithCancel(context.Background())
 	n.options.Network = n.host
-	n.router = must(forwarder.NewNode(n.table, n.options))
+	if l := n.world.workload; l != nil {
+		n.router = l.startRouter(n)
+	} else {
+		n.router = must(forwarder.NewNode(n.table, n.options))
+	}
 	n.router.Handle(closedScheme, closedHop{})
 	n.attachPublisher()
 	if n.isMember {

@@ -51,6 +51,7 @@ type workload struct {
 	work, audit ledger
 	changedAt   time.Duration // when a receiver last came or went, or a job failed
 	activeAt    time.Duration // when a job was last queued, or a worker last finished one or died of it
+	hasFault    bool          // a worker has crashed, or has failed or rejected a job
 	isOver      bool
 }
 

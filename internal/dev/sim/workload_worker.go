@@ -194,6 +194,7 @@ func (p *process) finishJob() {
 	case j.isRejected:
 		a = reject
 	}
+	l.hasFault = l.hasFault || a != accept
 	if a == modify {
 		delete(p.ledger, j)
 		l.changedAt = p.world.now()
@@ -257,6 +258,7 @@ func (p *process) die() {
 		p.world.log("%s dies with %s", p.name, j.id)
 		delete(p.ledger, j)
 	}
+	p.worker.workload.hasFault = true
 	p.exit("crashes")
 	p.kill(nil)
 }

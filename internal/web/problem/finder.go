@@ -166,10 +166,12 @@ func (f *Finder) find(memberEntities []admin.Entity) []*cause {
 	}
 	sources := f.entities("source")
 	files := f.entities("file")
+	links := f.node.Links()
 	others := slices.Concat(
 		judgeAll(admin.TypeFile, files, judgeFile), judgeAll(admin.TypeFile, files, judgeDrift), f.unwellHops(), f.passed.Problems(), f.waiting.Load().problems, *f.split.Load(),
-		judgeAll(admin.TypeSource, sources, judgeSource), f.judge(admin.TypeUnrouted, f.unroutedJudge()), f.unwellRoutes(), f.stalled(),
+		judgeAll(admin.TypeSource, sources, judgeSource), f.judge(admin.TypeUnrouted, f.unroutedJudge()), f.unwellRoutes(), stalled(links),
 		f.routes.Detours(), f.routes.DesertedNames())
+	f.locateReceivers(others, links)
 	others = withoutUnroutedOfDown(f.explainStrays(others))
 	members := foldMembers(judgeAll(admin.TypeMember, memberEntities, judgeMember))
 	members = withoutRepeats(members, others)

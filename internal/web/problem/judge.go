@@ -35,8 +35,8 @@ func (f *Finder) unwellRoutes() (all []admin.Problem) {
 
 // stalled returns the receivers that accept nothing although copies wait for them, the receivers that
 // settle nothing or too little, and the senders whose messages have long waited for a route.
-func (f *Finder) stalled() (all []admin.Problem) {
-	for _, l := range f.node.Links() {
+func stalled(links []forwarder.Link) (all []admin.Problem) {
+	for _, l := range links {
 		p := admin.Problem{Type: admin.TypeReceiver, State: "stalled"}
 		switch {
 		case l.Silent > 0:
@@ -49,6 +49,9 @@ func (f *Finder) stalled() (all []admin.Problem) {
 		case l.Unanswered > 0: // It may be a worker with a long job.
 			p.Severity = admin.SeverityWarning
 			p.Reason = fmt.Sprintf("it has taken copies, and settled none for %v", l.Unanswered.Round(time.Second))
+		case l.Paused >= stalledAfter: // A source's messages are safe in their queue.
+			p.Severity = admin.SeverityWarning
+			p.Reason = fmt.Sprintf("it has taken nothing for %v; copies waiting: %d", l.Paused.Round(time.Second), l.Depth)
 		case l.AwaitsRoute > 0:
 			p = admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeUnrouted, Name: l.Address, State: "waiting"}
 			p.Reason = fmt.Sprintf("a sender has waited %v for a route or a receiver; messages waiting: %d",
@@ -57,13 +60,43 @@ func (f *Finder) stalled() (all []admin.Problem) {
 			continue
 		}
 		if p.Type == admin.TypeReceiver {
-			p.Name = fmt.Sprintf("%s, on connection %d", l.Address, l.Connection)
+			p.Name = receiverName(l)
 			p.Awaits.Name = l.Address
 		}
-		p.Since = time.Now().Add(-max(l.Silent, l.Stalled, l.Unanswered, l.AwaitsRoute))
+		p.Since = time.Now().Add(-max(l.Silent, l.Stalled, l.Paused, l.Unanswered, l.AwaitsRoute))
 		all = append(all, p)
 	}
 	return all
+}
+
+func receiverName(l forwarder.Link) string {
+	return fmt.Sprintf("%s, on connection %d", l.Address, l.Connection)
+}
+
+// receiverClause begins the part of a reason that says where a receiver is. Only viewers may read it.
+const receiverClause = "; the receiver is "
+
+// locateReceivers adds the host and the port to the problems of one receiver, or of its route.
+func (f *Finder) locateReceivers(all []admin.Problem, links []forwarder.Link) {
+	if !slices.ContainsFunc(all, isOfReceivers) {
+		return
+	}
+	remotes := map[uint64]string{}
+	for _, c := range f.node.Connections() {
+		remotes[c.ID] = c.Remote
+	}
+	places := map[string]string{}
+	for _, l := range links {
+		if l.Origin != "" {
+			places[receiverName(l)] = remotes[l.Connection]
+			places[l.Origin] = fmt.Sprintf("%s, connection %d", remotes[l.Connection], l.Connection)
+		}
+	}
+	for i, p := range all {
+		if place := places[cmp.Or(p.Address, p.Name)]; place != "" && isOfReceivers(p) {
+			all[i].Reason += receiverClause + place
+		}
+	}
 }
 
 // overloaded returns the problem of a receiver or a hop that works, but more slowly than its senders.
@@ -120,14 +153,19 @@ func judgeSource(e admin.Entity) admin.Problem {
 	case admin.SourceElsewhere, admin.SourceDetached:
 		return admin.Problem{}
 	case admin.SourceWaiting:
+		if mayBeRestart, _ := e["mayBeRestart"].(bool); mayBeRestart {
+			return admin.Problem{}
+		}
+		seconds, _ := e["waitingSeconds"].(uint64)
+		since := time.Now().Add(-time.Duration(seconds) * time.Second)
 		reason := attribute(e, "waitingFor")
 		if jobs, _ := e["crashingJobs"].(uint64); jobs > 0 { // As an error, it speaks for the missing receivers too.
-			return admin.Problem{Severity: admin.SeverityError, State: string(state), Reason: reason, Awaits: awaits}
+			return admin.Problem{Severity: admin.SeverityError, State: string(state), Reason: reason, Awaits: awaits, Since: since}
 		}
 		if detaches, _ := e["detachWhenIdle"].(bool); !detaches && attribute(e, "waitingForName") != "" {
 			reason += "; it keeps what it has prefetched: to give that back to the queue, use --detach-when-idle, or detachWhenIdle in the configuration"
 		}
-		return admin.Problem{Severity: admin.SeverityWarning, State: string(state), Reason: reason, Awaits: awaits}
+		return admin.Problem{Severity: admin.SeverityWarning, State: string(state), Reason: reason, Awaits: awaits, Since: since}
 	default:
 		return admin.Problem{
 			Severity: admin.SeverityError,
@@ -161,14 +199,18 @@ func judgeDrift(e admin.Entity) admin.Problem {
 func (f *Finder) unroutedJudge() func(admin.Entity) admin.Problem {
 	table := f.core.Table().Snapshot()
 	isHarmless := map[string]bool{}
+	since := map[string]time.Time{}
 	for _, x := range f.node.Unrouted() {
 		isHarmless[x.Address] = x.Accepted || (time.Since(x.Last) <= unroutedFor && isMended(table, x))
+		since[x.Address] = x.Since
 	}
 	return func(e admin.Entity) admin.Problem {
 		if isHarmless[attribute(e, "address")] {
 			return admin.Problem{}
 		}
-		return judgeUnrouted(table, e)
+		p := judgeUnrouted(table, e)
+		p.Since = since[attribute(e, "address")]
+		return p
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 )
 
 // A sender to "oders" waits for a route like one whose worker is starting, so it is usually reported only
-// after the delivery timeout. But if "orders" has a route, the address is probably mistyped. It is then
+// after 10 s. But if "orders" has a route, the address is probably mistyped. It is then
 // reported early, with the sender and that name.
 
 const (
@@ -27,9 +27,10 @@ const (
 // senderClause begins the part of an unrouted address's reason that only viewers may read.
 const senderClause = "; the sender is "
 
-// WithoutSender returns an unrouted address's reason without the sender and the suggested name.
-func WithoutSender(reason string) string {
+// WithoutClient returns a reason without the sender and the suggested name, or the receiver's place.
+func WithoutClient(reason string) string {
 	reason, _, _ = strings.Cut(reason, senderClause)
+	reason, _, _ = strings.Cut(reason, receiverClause)
 	return reason
 }
 
