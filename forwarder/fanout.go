@@ -24,11 +24,11 @@ func (n *Node) SetStrictFanOut(isStrict bool) { n.strictFanOut.Store(isStrict) }
 
 // fanOutState is what a message notes about the missing routes of its latest plan.
 type fanOutState struct {
-	plan     *plan          // nil unless that plan has missing routes
-	picks    []targetRef    // what the groups with hidesMissing have picked
-	missing  []missingRoute // the routes that it misses by those picks; may share its array with the plan
-	lettered []missingRoute // the routes whose dead letters were accepted
-	isStrict bool           // the rule holds for the message
+	plan     *plan              // nil unless that plan has missing routes
+	picks    []targetRef        // what the groups with hidesMissing have picked
+	missing  []missingRoute     // the routes that it misses by those picks; may share its array with the plan
+	lettered map[letterKey]bool // the routes whose dead letters were accepted
+	isStrict bool               // the rule holds for the message
 }
 
 // begin finds the routes that a message misses in a plan.
@@ -43,7 +43,7 @@ func (x *fanOutState) begin(d *delivery, p *plan) {
 	}
 	x.plan = p
 	x.isStrict = d.needsEveryRoute()
-	x.missing = p.lookup.missing
+	x.missing = slices.Clip(p.lookup.missing)
 	d.plan = p
 	x.pickAhead(d, p.picking, earlier)
 }
@@ -82,25 +82,35 @@ func pickOfGroup(picks []targetRef, group int32) (target int32, ok bool) {
 // notePicked adds the routes that are missing behind a target which the message takes.
 func (x *fanOutState) notePicked(t *planTarget) {
 	if x.plan != nil {
-		x.missing = append(slices.Clip(x.missing), t.missing()...)
+		x.missing = append(x.missing, t.missing()...)
 	}
 }
 
 func (x *fanOutState) noteLettered(routes []missingRoute) {
-	x.lettered = slices.Concat(x.lettered, routes)
+	if x.lettered == nil {
+		x.lettered = map[letterKey]bool{}
+	}
+	for _, m := range routes {
+		x.lettered[m.letter()] = true
+	}
 }
 
 func (x *fanOutState) hasLetters() bool { return len(x.lettered) > 0 }
+
+// awaits reports whether the message may not go on without a missing route.
+func (x *fanOutState) awaits(m missingRoute) bool {
+	return x.isStrict && m.holdsMessages() && !x.lettered[m.letter()]
+}
 
 // awaited returns the routes without which the message may not go on, one for each dead letter. A name
 // that has no receiver at all comes first, since the message may wait for that.
 func (x *fanOutState) awaited() (routes []missingRoute) {
 	for _, m := range x.missing {
-		isCovered := slices.ContainsFunc(x.lettered, m.hasSameLetter) || slices.ContainsFunc(routes, m.hasSameLetter)
-		if x.isStrict && m.holdsMessages() && !isCovered {
+		if x.awaits(m) {
 			routes = append(routes, m)
 		}
 	}
+	routes = withoutRepeats(routes, missingRoute.letter)
 	slices.SortStableFunc(routes, func(a, b missingRoute) int { return int(a.declined) - int(b.declined) })
 	return routes
 }

@@ -18,7 +18,7 @@ func (o *routeObserver) noteAccepted(d *delivery) {
 		return
 	}
 	for _, m := range x.missing {
-		if !slices.ContainsFunc(x.lettered, m.hasSameLetter) {
+		if !x.lettered[m.letter()] {
 			o.node.stats.routes.countSkipped(m.route)
 			o.missed.NoteSkipped(m.route.id, m.hop, d.whySkipped(m))
 		}

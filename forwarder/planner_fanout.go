@@ -36,9 +36,23 @@ type missingRoute struct {
 
 func (m missingRoute) holdsMessages() bool { return !m.isExcused }
 
-// hasSameLetter reports whether one dead letter serves both routes, as one copy would.
-func (m missingRoute) hasSameLetter(other missingRoute) bool {
-	return m.hop.Key == other.hop.Key && m.deadLetter == other.deadLetter
+// letterKey is equal for routes that one dead letter serves, as one copy would.
+type letterKey struct{ hop, deadLetter string }
+
+func (m missingRoute) letter() letterKey { return letterKey{m.hop.Key, m.deadLetter} }
+
+// withoutRepeats keeps the first of the routes that have the same key. It overwrites routes.
+func withoutRepeats[K comparable](routes []missingRoute, keyOf func(missingRoute) K) []missingRoute {
+	if len(routes) < 2 {
+		return routes
+	}
+	seen := make(map[K]bool, len(routes))
+	return slices.DeleteFunc(routes, func(m missingRoute) bool {
+		key := keyOf(m)
+		isRepeat := seen[key]
+		seen[key] = true
+		return isRepeat
+	})
 }
 
 // reachKind says what some routes do with a message. A higher value outranks the lower ones.
@@ -53,25 +67,19 @@ const (
 // reach is what the planner has found behind a route, or behind all routes of a lookup.
 type reach struct {
 	kind    reachKind
-	missing []missingRoute
+	missing []missingRoute // may have repeats until sumUp
 }
 
 // add adds a route that gets the message as well.
 func (x *reach) add(other reach) {
 	x.kind = max(x.kind, other.kind)
-	for _, m := range other.missing {
-		isSame := func(old missingRoute) bool {
-			return old.route == m.route && old.hasSameLetter(m) && old.isExcused == m.isExcused
-		}
-		if !slices.ContainsFunc(x.missing, isSame) {
-			x.missing = append(slices.Clip(x.missing), m)
-		}
-	}
+	x.missing = append(x.missing, other.missing...)
 }
 
 // addAlternative adds a route that may get the message instead. Of those that reach nothing, the first
 // with a dead letter stands for all.
 func (x *reach) addAlternative(other reach) {
+	other.missing = slices.Clip(other.missing) // A later add must not write to the array of other.
 	switch {
 	case other.kind < x.kind:
 	case other.kind > x.kind:
@@ -146,6 +154,12 @@ func (b *planner) sumUp(x *legs) reach {
 	default:
 		sum.add(x.own)
 	}
+	type missingKey struct {
+		route     *routeCount
+		letter    letterKey
+		isExcused bool
+	}
+	sum.missing = withoutRepeats(sum.missing, func(m missingRoute) missingKey { return missingKey{m.route, m.letter(), m.isExcused} })
 	hasOwnLeg := x.hasAlias || x.own.kind != reachesNothing
 	b.hasFanOut = b.hasFanOut || x.count > 1 || (x.count == 1 && hasOwnLeg)
 	return sum
