@@ -2,11 +2,9 @@ package forwarder
 
 import (
 	"math"
-	"strings"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/pick"
-	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // Competing consumers may be attached at several members, and a message should go to the one with
@@ -240,26 +238,6 @@ func (t *planTarget) isIdle() bool {
 		return t.member.first.Present() && t.member.first.hasCredit.Load()
 	}
 	return t.queue != nil && t.queue.isIdle()
-}
-
-// maxRivalRoutes bounds the routes of one pattern that hasRivalElsewhere reads.
-const maxRivalRoutes = 1024
-
-// hasRivalElsewhere reports whether another member may have a consumer with credit that competes
-// with this queue's consumer. The caller holds the lock.
-func (q *sendQueue) hasRivalElsewhere() bool {
-	if !q.competes || q.link == nil || q.node.cluster.membership.Load() == nil {
-		return false
-	}
-	routes, ok := q.node.table.Snapshot().RowsOf(q.link.Context.(*receiver).pattern(), maxRivalRoutes)
-	for _, r := range routes {
-		if name, isRemote := strings.CutPrefix(r.Origin, routetable.OriginMember); isRemote {
-			if in := q.node.cluster.remoteInterest(name); in != nil && in.hasCredit.Load() {
-				return true
-			}
-		}
-	}
-	return !ok
 }
 
 // mayHandBack reports whether the copy came from a member that may have other consumers for it, and that

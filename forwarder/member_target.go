@@ -63,6 +63,9 @@ func (b *planner) memberTarget(t *planTarget, in *remoteInterest, r *routetable.
 	return true
 }
 
+// maxRivalRoutes bounds the routes of one pattern that hasFallbackFor reads.
+const maxRivalRoutes = 1024
+
 func (b *planner) hasFallbackFor(pattern string) bool {
 	routes, _ := b.table.RowsOf(pattern, maxRivalRoutes)
 	return slices.ContainsFunc(routes, func(r *routetable.Route) bool { return r.Fallback })

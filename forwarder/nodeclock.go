@@ -74,8 +74,9 @@ func (cl *nodeClock) tick(at int64) {
 	cl.active = slices.DeleteFunc(cl.active, (*sendQueue).deactivate)
 	peers := slices.Collect(maps.Values(n.hops.peers))
 	n.mu.Unlock()
+	rivals := newRivalSurvey()
 	for _, q := range n.busyQueues() {
-		q.check(at)
+		q.check(at, rivals)
 	}
 	n.checkStreams(at)
 	n.throttleAll(at)

@@ -18,6 +18,7 @@ import (
 
 // yielding says which of a queue's waiting copies move to rivals at one tick.
 type yielding struct {
+	survey    *rivalSurvey
 	why       cause.Cause
 	left      int    // how many more may move
 	elsewhere bool   // a rival at another member may have credit
@@ -25,13 +26,14 @@ type yielding struct {
 }
 
 // planYielding lets up to half of the waiting copies move. The caller holds the lock.
-func (q *sendQueue) planYielding(at int64) yielding {
+func (q *sendQueue) planYielding(at int64, survey *rivalSurvey) yielding {
 	isStuck := q.is(health.Stuck)
 	if !q.isClientReceiver() || !(isStuck || q.waiting.front().hasWaitedLong(at)) {
 		return yielding{}
 	}
-	y := yielding{why: cause.Yielded, left: (q.waiting.count + 1) / 2, elsewhere: q.hasRivalElsewhere()}
-	y.newcomer = q.findNewcomer(q.waiting.front())
+	pool := survey.poolOf(q)
+	y := yielding{survey: survey, why: cause.Yielded, left: (q.waiting.count + 1) / 2, elsewhere: pool.elsewhere}
+	y.newcomer = q.findNewcomer(q.waiting.front(), pool)
 	if isStuck {
 		return y
 	}
@@ -52,7 +54,8 @@ func (y *yielding) takes(c *Copy, at int64) bool {
 	case c.lacksRoute(y.newcomer), y.elsewhere && c.plan().hasRivals && c.mayHandBack(y.why):
 		return true
 	}
-	return c.rivalFor(y.why, c.queue.Busy()-1) != c.target
+	g := &c.plan().groups[c.group]
+	return g.rule.ByLoad() && y.survey.hasIdleTarget(g) && c.rivalFor(y.why, c.queue.Busy()-1) != c.target
 }
 
 func (c *Copy) hasWaitedLong(at int64) bool {
@@ -89,6 +92,9 @@ func (c *Copy) rivalFor(why cause.Cause, load int) int32 {
 	}
 	if g.rule.IsWatching() {
 		for level := range pick.Unready {
+			if why == cause.Outpaced && level > pick.HasCredit {
+				break
+			}
 			if i := g.rule.FindReady(level, own, isRival); i >= 0 {
 				return int32(i)
 			}

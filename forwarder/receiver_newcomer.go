@@ -15,7 +15,7 @@ import (
 // since. But a worker is often started, or restarted, while a backlog exists. So a copy also yields if the
 // table has an idle newcomer, and then changes to the present plan:
 //
-//	under the queue's lock    findNewcomer reads the routes of the consumer's pattern
+//	under the queue's lock    findNewcomer reads the pool's consumers that have credit (receiver_rivals.go)
 //	under the sender's lock   renewPlan finds the copy's target in the new plan
 //
 // A worker that stops releases its prefetched copies, and leaves its waiting ones. Those look for a newcomer
@@ -23,14 +23,13 @@ import (
 
 // findNewcomer returns the route id of an idle rival that the plan of a waiting copy lacks, or 0. The rival
 // takes every message that this consumer does. The caller holds the lock.
-func (q *sendQueue) findNewcomer(c *Copy) uint64 {
-	if !q.competes || q.link == nil {
+func (q *sendQueue) findNewcomer(c *Copy, pool poolRivals) uint64 {
+	if len(pool.withCredit) == 0 {
 		return 0
 	}
 	own := q.link.Context.(*receiver)
-	routes, _ := q.node.table.Snapshot().RowsOf(own.pattern(), maxRivalRoutes)
 	p := c.plan()
-	for _, r := range slices.Backward(routes) {
+	for _, r := range slices.Backward(pool.withCredit) {
 		if r.Pick != routetable.PickAny || r.Optional || (r.Selector != "" && r.Selector != own.selector) {
 			continue
 		}

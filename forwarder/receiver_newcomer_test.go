@@ -151,3 +151,18 @@ func TestAJobThatTwoPoolsReleaseStaysSafeToSendAgain(t *testing.T) {
 		}
 	})
 }
+
+func TestALaterWorkerTakesTheBacklogOfAVeryLargePool(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		r := start(t, forwarder.Options{})
+		for range 1100 {
+			r.recv("jobs", asQueue)
+		}
+		s := r.send("jobs")
+		sent := s.putAll(20)
+		pass(2 * time.Second)
+		shiftWorker{credit: 1, each: 50 * time.Millisecond}.attach(r)
+		pass(10 * time.Second)
+		s.wantAccepted(sent...)
+	})
+}

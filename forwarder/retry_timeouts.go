@@ -27,9 +27,9 @@ import (
 
 // check applies the timeouts and limits of a send queue at a tick of the clock. It walks the sent
 // copies once, and the waiting ones at most once. The caller holds no lock.
-func (q *sendQueue) check(at int64) {
+func (q *sendQueue) check(at int64, rivals *rivalSurvey) {
 	q.mu.Lock()
-	found := q.inspect(at)
+	found := q.inspect(at, rivals)
 	q.unlock()
 
 	// The rest needs the locks of the copies' senders, or of other hops.
@@ -67,7 +67,7 @@ type tickFindings struct {
 }
 
 // inspect is the part of check that runs under the queue's lock.
-func (q *sendQueue) inspect(at int64) (found tickFindings) {
+func (q *sendQueue) inspect(at int64, rivals *rivalSurvey) (found tickFindings) {
 	// First come the copies that are neither waiting nor owed an answer.
 	q.passSettled()
 	q.delayed, found.over = q.expire(q.delayed, at, 0, nil)
@@ -80,7 +80,7 @@ func (q *sendQueue) inspect(at int64) (found tickFindings) {
 	q.observeProgress(at)
 	found.toDemote = q.updateHealth(at)
 
-	found.over = q.sweepWaiting(at, found.over)
+	found.over = q.sweepWaiting(at, rivals, found.over)
 	q.announceBacklog(at)
 	found.unanswered = q.sweepSent(at)
 	q.forgetGone()
@@ -98,7 +98,7 @@ func (q *sendQueue) inspect(at int64) (found tickFindings) {
 }
 
 // sweepWaiting applies health.Judge to each waiting copy, and appends the copies that end to over.
-func (q *sendQueue) sweepWaiting(at int64, over []*Copy) []*Copy {
+func (q *sendQueue) sweepWaiting(at int64, rivals *rivalSurvey, over []*Copy) []*Copy {
 	if q.waiting.count == 0 {
 		return over
 	}
@@ -107,7 +107,7 @@ func (q *sendQueue) sweepWaiting(at int64, over []*Copy) []*Copy {
 	left := q.hardLimit()
 	stuck := state.Is(health.Stuck)
 	overLimit := q.isLagging() && (q.waiting.count > left.Copies || q.bytes > left.Bytes)
-	toRivals := q.planYielding(at)
+	toRivals := q.planYielding(at, rivals)
 	mayEndEarly := stuck || overLimit || drained || toRivals.left > 0
 	if at < q.earliest && !mayEndEarly {
 		return over

@@ -1,0 +1,67 @@
+package forwarder
+
+import (
+	"math"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// rivalSurvey remembers, for one tick, which consumers are idle. In a pool with a backlog every queue
+// looks for a rival, and few find one. If each of them read the whole pool, a tick would cost the square
+// of its size. A consumer that becomes idle during the tick is found at the next.
+type rivalSurvey struct {
+	pools  map[string]poolRivals        // by the consumers' pattern
+	groups map[*planGroup][]*planTarget // the idle targets
+}
+
+// poolRivals describes the consumers of a pattern in the present table.
+type poolRivals struct {
+	withCredit []*routetable.Route // in table order
+	elsewhere  bool                // another member may have a consumer with credit
+}
+
+func newRivalSurvey() *rivalSurvey {
+	return &rivalSurvey{pools: map[string]poolRivals{}, groups: map[*planGroup][]*planTarget{}}
+}
+
+// poolOf returns the rivals of a queue's consumer. The caller holds the queue's lock.
+func (s *rivalSurvey) poolOf(q *sendQueue) poolRivals {
+	if !q.competes || q.link == nil {
+		return poolRivals{}
+	}
+	pattern := q.link.Context.(*receiver).pattern()
+	pool, isKnown := s.pools[pattern]
+	if isKnown {
+		return pool
+	}
+	routes, _ := q.node.table.Snapshot().RowsOf(pattern, math.MaxInt)
+	for _, r := range routes {
+		if t := q.rivalAt(r); t.isIdle() && (t.consumer == nil || t.consumer.spareCredit.Load() > 0) {
+			pool.withCredit = append(pool.withCredit, r)
+		}
+		if name, isRemote := strings.CutPrefix(r.Origin, routetable.OriginMember); isRemote {
+			in := q.node.cluster.remoteInterest(name)
+			pool.elsewhere = pool.elsewhere || (in != nil && in.hasCredit.Load())
+		}
+	}
+	s.pools[pattern] = pool
+	return pool
+}
+
+// hasIdleTarget reports whether a search of a group could find a rival.
+func (s *rivalSurvey) hasIdleTarget(g *planGroup) bool {
+	idle, isKnown := s.groups[g]
+	if !isKnown {
+		for i := range g.targets {
+			if t := &g.targets[i]; t.isIdle() {
+				idle = append(idle, t)
+			}
+		}
+	}
+	for len(idle) > 0 && !idle[0].isIdle() { // It has got a copy since.
+		idle = idle[1:]
+	}
+	s.groups[g] = idle
+	return len(idle) > 0
+}
