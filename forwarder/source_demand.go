@@ -27,7 +27,7 @@ type demand struct{ total, spare int }
 func (s *source) surveyDestinations() (least, others, atReceivers int) {
 	w := &s.window
 	if p := s.onlyPlan(); p != nil {
-		return w.demandOf(p).total, 0, 0
+		return w.totalDemandOf(p), 0, 0
 	}
 	if w.othersWait {
 		others = lookahead
@@ -60,9 +60,14 @@ func (s *source) onlyPlan() *plan {
 // demandOf returns the demand of a plan.
 func (w *pullWindow) demandOf(p *plan) demand {
 	return demand{
-		total: p.measure(p.roots, unlimited, func(t *planTarget) int { return w.demandOfHop(t).total }),
+		total: w.totalDemandOf(p),
 		spare: p.measure(p.roots, unlimited, func(t *planTarget) int { return w.demandOfHop(t).spare }),
 	}
+}
+
+// totalDemandOf reads every worker of a pool, so its cost grows with the pool.
+func (w *pullWindow) totalDemandOf(p *plan) int {
+	return p.measure(p.roots, unlimited, func(t *planTarget) int { return w.demandOfHop(t).total })
 }
 
 func (w *pullWindow) demandOfHop(t *planTarget) demand {
