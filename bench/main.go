@@ -48,6 +48,7 @@ var suites = []suite{
 	{"nats", measureNATS},
 	{"pools", measurePools},
 	{"groups", measureGroups},
+	{"trouble", measureTrouble},
 	{"predicates", workloads("predicates")},
 	{"wildcards", workloads("wildcards")},
 	{"transports", workloads("transports")},

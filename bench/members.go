@@ -24,12 +24,15 @@ type amqpRouter struct {
 }
 
 func startAMQPRouter(s settings, config string, args ...string) amqpRouter {
-	p := startRouter(s, "listeners: [{url: 'amqp://127.0.0.1:0'}]\n"+config, append(args, "--http", "off")...)
+	p := startRouter(s, "listeners: [{url: 'amqp://127.0.0.1:0'}]\n"+config, append([]string{"--http", "off"}, args...)...)
 	return amqpRouter{p, p.ready("ready amqp://")}
 }
 
 // startMembers starts a cluster of n routers, and waits until each reaches the receivers of all.
-func startMembers(s settings, n int) (members []amqpRouter) {
+func startMembers(s settings, n int) []amqpRouter { return startMembersWith(s, n, "") }
+
+// startMembersWith is like startMembers, with further configuration and arguments for the first member.
+func startMembersWith(s settings, n int, config string, args ...string) (members []amqpRouter) {
 	var ports []string
 	for range n {
 		l := must(net.Listen("tcp", "127.0.0.1:0"))
@@ -38,9 +41,11 @@ func startMembers(s settings, n int) (members []amqpRouter) {
 	}
 	token := writeFile(s, "token", "bench")
 	for i, port := range ports {
-		members = append(members, startAMQPRouter(s, fmt.Sprintf(
+		members = append(members, startAMQPRouter(s, config+fmt.Sprintf(
 			"name: m%d\nstate: %q\ncluster: {name: bench}\nnats: {cluster: %q, routes: ['nats://%s'], tokenFile: %q}\n",
-			i, must(os.MkdirTemp(s.dir, "state")), port, strings.Join(ports, "', 'nats://"), token)))
+			i, must(os.MkdirTemp(s.dir, "state")), port, strings.Join(ports, "', 'nats://"), token), args...))
+		config = ""
+		args = nil
 	}
 	for _, at := range members {
 		p := newProbe(at, members...)
