@@ -81,7 +81,7 @@ func (f *FoldHandler) WithGroup(name string) slog.Handler {
 // Handle writes the line, or suppresses it. A line of the audit log is never suppressed, nor is the
 // beginning or the end of a problem, which have limits of their own.
 func (f *FoldHandler) Handle(ctx context.Context, r slog.Record) error {
-	isOfProblem := r.Message == problem.LogBegan || r.Message == problem.LogEnded
+	isOfProblem := r.Message == problem.LogBegan || r.Message == problem.LogEnded || r.Message == problem.LogOmitted
 	if !admin.IsAudit(ctx) && !isOfProblem && !f.state.passes(f, r) {
 		return nil
 	}

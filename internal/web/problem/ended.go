@@ -106,7 +106,7 @@ func describeGap(x admin.MemberAnswer[memberRecord], from time.Time) string {
 	case x.Absence != "":
 		return who + " has not answered, so its record is missing"
 	case x.Answer.Forgotten.After(from):
-		return fmt.Sprintf("%s keeps only its last %d problems; its log has those up to %s", who, maxPast, admin.TimeText(x.Answer.Forgotten))
+		return fmt.Sprintf("%s keeps only the latest problems of each type, and lacks some that ended up to %s", who, admin.TimeText(x.Answer.Forgotten))
 	case x.Answer.Started.After(from):
 		return fmt.Sprintf("%s started at %s; only its log has earlier problems", who, admin.TimeText(x.Answer.Started))
 	}

@@ -90,9 +90,7 @@ func (f *Finder) keepRecord(ctx context.Context) {
 			return
 		case <-time.After(recordEvery):
 			f.find(f.lastMembers())
-			for _, e := range f.record.advance(time.Now()) {
-				e.log(f.Log)
-			}
+			f.record.advance(time.Now(), f.Log)
 		}
 	}
 }

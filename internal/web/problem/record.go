@@ -24,17 +24,21 @@ const (
 	recordEvery   = 5 * time.Second
 	returnsWithin = time.Minute
 	joinsWithin   = 3 * membersEvery // The members' states may be one period old.
-	maxPast       = 200
 
-	// Senders choose the unrouted addresses, so these must not fill the record, the log or the memory.
-	maxUnrouted        = 20   // the most unrouted addresses in the past episodes, and among the logged current ones
+	// These limits hold for each type, so that one outage neither floods the log nor displaces other problems.
+	maxPast     = 50
+	maxLogged   = 5 // beginnings within logInterval; one more line counts the rest
+	logInterval = time.Minute
+
+	// Senders choose the unrouted addresses, so these must not fill the memory.
 	maxCurrentUnrouted = 2000 // twice as many as the node remembers
 )
 
-// These are the messages of the two lines in the log.
+// These are the messages of the lines in the log.
 const (
-	LogBegan = "problem began"
-	LogEnded = "problem ended"
+	LogBegan   = "problem began"
+	LogEnded   = "problem ended"
+	LogOmitted = "more problems began, and are left out of the log"
 )
 
 // episode is the life of one cause. Members exchange it, so its fields keep their names.
@@ -44,12 +48,11 @@ type episode struct {
 	Order  int       // Line's speakingOrder, before its severity was raised to the cause's worst
 	Ended  time.Time // zero while it is open
 
-	loggedAs string // the id of the cause in both log lines; empty until the first is written
+	loggedAs   string    // the id of the cause in both log lines; empty until the first is written
+	reportedAt time.Time // when the log named or counted it
 }
 
 func (e *episode) isLogged() bool { return e.loggedAs != "" }
-
-func (e *episode) isUnrouted() bool { return e.Line.Type == admin.TypeUnrouted && e.Line.Summary == "" }
 
 // describe takes a newer description, unless that says less, as the last traces of a fault do. A recent
 // share or count always falls to its threshold before the end, so the highest one is kept.
@@ -159,7 +162,7 @@ func (r *record) openSince() map[string]time.Time {
 func (r *record) begin(c *cause, absent map[string]*episode) *episode {
 	e := &episode{Origin: c.origin, Line: c.line(), Order: speakingOrder(c.problems[0].Problem)}
 	e.Line.Since = c.since
-	if e.isUnrouted() && len(r.current) >= maxCurrentUnrouted {
+	if e.Line.Type == admin.TypeUnrouted && e.Line.Summary == "" && len(r.current) >= maxCurrentUnrouted {
 		return e
 	}
 	for _, old := range absent {
@@ -180,24 +183,41 @@ func (r *record) begin(c *cause, absent map[string]*episode) *episode {
 	return e
 }
 
-// advance closes the episodes that have not returned, and returns the beginnings and ends that the log lacks.
-func (r *record) advance(now time.Time) (news []episode) {
+// advance closes the episodes that have not returned, and logs the beginnings and ends.
+func (r *record) advance(now time.Time, log *slog.Logger) {
+	news, omitted := r.takeNews(now)
+	for _, e := range news {
+		e.log(log)
+	}
+	for _, kind := range slices.Sorted(maps.Keys(omitted)) {
+		log.Warn(LogOmitted, "type", kind, "count", omitted[kind])
+	}
+}
+
+// takeNews returns the beginnings and ends that the log lacks, and counts by type the beginnings that exceed
+// maxLogged. After such a count, the next beginnings of that type wait for logInterval.
+func (r *record) takeNews(now time.Time) (news []episode, omitted map[string]int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	loggedUnrouted := 0
+	omitted = map[string]int{}
+	reported := map[string]int{}
 	for _, e := range r.current {
-		if e.isLogged() && e.isUnrouted() {
-			loggedUnrouted++
+		if now.Sub(e.reportedAt) < logInterval {
+			reported[e.Line.Type]++
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(r.current)) {
 		e := r.current[key]
-		if !e.isLogged() && !r.isTentative(now, e) && (!e.isUnrouted() || loggedUnrouted < maxUnrouted) {
+		switch kind := e.Line.Type; {
+		case e.isLogged(), !e.reportedAt.IsZero(), r.isTentative(now, e):
+		case reported[kind] < maxLogged:
+			reported[kind]++
+			e.reportedAt = now
 			e.loggedAs = e.Line.Cause
 			news = append(news, episode{Line: e.Line, loggedAs: e.loggedAs})
-			if e.isUnrouted() {
-				loggedUnrouted++
-			}
+		case reported[kind] == maxLogged:
+			omitted[kind]++
+			e.reportedAt = now
 		}
 		if !e.Ended.IsZero() && now.Sub(e.Ended) > returnsWithin {
 			delete(r.current, key)
@@ -208,23 +228,21 @@ func (r *record) advance(now time.Time) (news []episode) {
 		}
 	}
 	r.past, r.forgotten = latestOf(r.past, r.forgotten)
-	return news
+	return news, omitted
 }
 
 // latestOf returns the episodes that have ended last, as many as a record keeps, and the new value of
 // record.forgotten. It reorders all.
 func latestOf(all []episode, forgotten time.Time) ([]episode, time.Time) {
 	slices.SortStableFunc(all, func(a, b episode) int { return b.Ended.Compare(a.Ended) })
-	unrouted := 0
+	ofType := map[string]int{}
 	all = slices.DeleteFunc(all, func(e episode) bool {
-		if e.isUnrouted() {
-			unrouted++
+		ofType[e.Line.Type]++
+		if ofType[e.Line.Type] == maxPast+1 && e.Ended.After(forgotten) {
+			forgotten = e.Ended
 		}
-		return e.isUnrouted() && unrouted > maxUnrouted
+		return ofType[e.Line.Type] > maxPast
 	})
-	if len(all) > maxPast {
-		return slices.Clone(all[:maxPast]), all[maxPast].Ended
-	}
 	return all, forgotten
 }
 

@@ -28,9 +28,7 @@ func newRecorder(t *testing.T) *recorder {
 func (r *recorder) have(seconds int, problems ...admin.Problem) {
 	for end := r.now.Add(time.Duration(seconds) * time.Second); r.now.Before(end); r.now = r.now.Add(recordEvery) {
 		r.record.note(r.now, causesAt(r.T, r.now, r.record.openSince(), problems))
-		for _, e := range r.record.advance(r.now) {
-			e.log(slog.New(slog.NewTextHandler(&r.log, nil)))
-		}
+		r.record.advance(r.now, slog.New(slog.NewTextHandler(&r.log, nil)))
 	}
 }
 
@@ -98,19 +96,43 @@ func TestTheEffectsOfAFaultGetNoEntryOfTheirOwn(t *testing.T) {
 	wantEnded("svc, on connection 1 [a b] 0-40", a, b, c)
 }
 
-func TestUnroutedAddressesDisplaceNothing(t *testing.T) {
+func manyWarnings(kind string, from, to int) (all []admin.Problem) {
+	for i := from; i < to; i++ {
+		all = append(all, warning(kind, fmt.Sprint("device.", i), "stalled"))
+	}
+	return all
+}
+
+func TestOneOutageTakesFewLinesAndDisplacesNothing(t *testing.T) {
+	for _, kind := range []string{admin.TypeUnrouted, admin.TypeReceiver, admin.TypeHop, admin.TypeSource, admin.TypePeer} {
+		r := newRecorder(t)
+		r.have(5, warning(admin.TypeFile, "routes.yaml", "drifted"))
+		r.have(120, manyWarnings(kind, 0, 300)...)
+		r.have(70)
+		r.wantLogged(1+maxLogged, 1+maxLogged)
+		if log := r.log.String(); strings.Count(log, LogOmitted) != 1 || !strings.Contains(log, "type="+kind+" count=295") {
+			t.Errorf("want one line that counts 295 of the type %s, got\n%s", kind, log)
+		}
+		got := endedAt(midnight, r)
+		if len(got.Problems) != 1+maxPast || got.Problems[maxPast].Type != admin.TypeFile || len(got.Gaps) != 1 {
+			t.Errorf("%s: got %+v", kind, got)
+		}
+	}
+}
+
+func TestAnOutageThatSpreadsTakesFewLinesAMinute(t *testing.T) {
 	r := newRecorder(t)
-	r.have(5, stalledOn(1))
-	var strays []admin.Problem
-	for i := range 300 {
-		strays = append(strays, warning(admin.TypeUnrouted, fmt.Sprint("typo-", i), "unrouted"))
+	for n := 10; n <= 120; n += 10 {
+		r.have(5, manyWarnings(admin.TypeReceiver, 0, n)...)
 	}
-	r.have(60, strays...)
-	r.have(70)
-	r.wantLogged(1+maxUnrouted, 1+maxUnrouted)
-	if got := endedAt(midnight, r); len(got.Problems) != 1+maxUnrouted || len(got.Gaps) != 0 {
-		t.Errorf("got %+v", got)
+	r.wantLogged(maxLogged, 0)
+	r.have(120, manyWarnings(admin.TypeReceiver, 0, 120)...)
+	r.wantLogged(2*maxLogged, 0)
+	if log := r.log.String(); !strings.Contains(log, "count=5\n") || !strings.Contains(log, "count=105\n") {
+		t.Errorf("want counts of 5 and 105, got\n%s", log)
 	}
+	r.have(5, manyWarnings(admin.TypeReceiver, 0, 121)...)
+	r.wantLogged(2*maxLogged+1, 0) // The lasting ones do not keep a later one out of the log.
 }
 
 func TestARecordSaysWhatItLacks(t *testing.T) {
@@ -122,7 +144,7 @@ func TestARecordSaysWhatItLacks(t *testing.T) {
 		r.have(5, warning(admin.TypeFile, fmt.Sprint(i), "drifted"))
 	}
 	r.have(5)
-	if got := endedAt(midnight, r); len(got.Problems) != maxPast || len(got.Gaps) != 1 || !strings.Contains(got.Gaps[0], "only its last 200") {
+	if got := endedAt(midnight, r); len(got.Problems) != maxPast || len(got.Gaps) != 1 || !strings.Contains(got.Gaps[0], "lacks some that ended up to 2026-03-01 00:00:05Z") {
 		t.Errorf("got %d problems, and %q", len(got.Problems), got.Gaps)
 	}
 }
