@@ -9,6 +9,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/memberlogin"
 	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
@@ -96,7 +97,12 @@ func (m *member) noteDisconnected(all *membership, wasUp bool, err error) {
 	isGone := m.isGone(err) || !x.membership.Load().keeps(all, m.name)
 	x.mu.Lock()
 	x.noteRunning(now()) // A pause may be why the connection has ended.
-	if wasUp || reason != m.reason {
+	switch {
+	case reason == admin.ReasonShutDown && reason != m.reason:
+		level = slog.LevelInfo
+	case m.reason == admin.ReasonShutDown && !isRefusedLogin(err): // The shutdown explains the failed dials.
+		reason = m.reason
+	case wasUp || reason != m.reason:
 		level = slog.LevelWarn
 	}
 	m.connected = false
@@ -129,8 +135,12 @@ func (m *member) noteHangUp(wasUp bool, err error) {
 func (m *member) isGone(err error) bool {
 	keepsHangingUp := m.hangsUpSince != 0 && now()-m.hangsUpSince >= int64(refusingAfter)
 	nothingListens := errors.Is(err, socket.ErrRefused) || keepsHangingUp
-	anotherServerListens := errors.Is(err, engine.ErrNoMechanism) || errors.Is(err, engine.ErrAuthentication)
-	return nothingListens || anotherServerListens || quarantine.RefusalOf(err).Condition == condLeaving
+	return nothingListens || isRefusedLogin(err) || quarantine.RefusalOf(err).Condition == condLeaving
+}
+
+// isRefusedLogin reports whether a server listens at a member's address, but does not act as that member.
+func isRefusedLogin(err error) bool {
+	return errors.Is(err, engine.ErrNoMechanism) || errors.Is(err, engine.ErrAuthentication)
 }
 
 // forgetIfDue forgets a member that has been silent for too long.
@@ -158,6 +168,8 @@ func (m *member) forget() {
 
 func reasonOfMember(err error) string {
 	switch {
+	case quarantine.RefusalOf(err).Condition == condLeaving:
+		return admin.ReasonShutDown
 	case errors.Is(err, engine.ErrNoMechanism):
 		return "the peer is not in a cluster, has not joined it yet, or was removed"
 	case errors.Is(err, memberlogin.ErrUnlisted):

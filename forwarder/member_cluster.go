@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/interest"
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/dedup"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -109,6 +110,9 @@ func (x *cluster) wakeMember(name string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if m := x.members[name]; m != nil {
+		if m.reason == admin.ReasonShutDown {
+			m.reason = "it has started again"
+		}
 		signal(m.changed)
 	}
 }

@@ -58,6 +58,9 @@ const (
 	StateStandbyDown = "standby-down"
 )
 
+// ReasonShutDown is why a member that has announced its shutdown is not connected. Members exchange it.
+const ReasonShutDown = "it was shut down"
+
 // RouteProblem returns a problem with the fields that name a route.
 func RouteProblem(pattern, address string) Problem {
 	address = routetable.MaskUserinfo(address)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster/nats"
 )
 
@@ -46,6 +47,11 @@ func (x *Routing) members(connected bool) []any {
 		}
 	}
 	return names
+}
+
+// sawShutdown reports whether a member has announced its shutdown, and has not returned. x may be nil.
+func (x *Routing) sawShutdown(member string) bool {
+	return x != nil && slices.Contains(x.Connections, Connection{Member: member, Reason: admin.ReasonShutDown})
 }
 
 // reportRouting adds the router's Routing to its report. The router words the warnings itself, so

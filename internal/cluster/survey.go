@@ -231,7 +231,7 @@ func (m *Member) Gather(kind string) map[string][]admin.Entity {
 func (m *Member) reportMembers(answers []Report) []Report {
 	var reports []Report
 	for _, p := range m.members() {
-		r := m.reportSilent(p)
+		r := m.reportSilent(p, answers)
 		if i := slices.IndexFunc(answers, func(r Report) bool { return r.Name == p.Name && r.NodeID == p.NodeID }); i >= 0 {
 			r = answers[i]
 		}
@@ -244,11 +244,14 @@ func (m *Member) reportMembers(answers []Report) []Report {
 }
 
 // reportSilent describes a member that does not answer.
-func (m *Member) reportSilent(p Peer) Report {
+func (m *Member) reportSilent(p Peer, answers []Report) Report {
 	revision, known := m.lastKnownRevision(p)
 	reason := "it does not answer through NATS, and its revision is not known"
 	if known {
 		reason = "it does not answer through NATS; its revision is the last one that it has reported"
+	}
+	if slices.ContainsFunc(answers, func(r Report) bool { return r.Routing.sawShutdown(p.Name) }) {
+		reason = admin.ReasonShutDown
 	}
 	return Report{Peer: p, Status: Status{State: StateUnreachable, Reason: reason}, Revision: revision}
 }

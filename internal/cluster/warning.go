@@ -3,6 +3,8 @@ package cluster
 import (
 	"slices"
 	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
 // warningKind is the subject of a warning. A member has at most one warning of each kind.
@@ -21,12 +23,24 @@ const (
 func (m *Member) setWarning(kind warningKind, text string) {
 	m.mu.Lock()
 	isNew := m.warnings[kind] != text
+	isRepeat := kind >= warningReplicas && m.warnings[kind] != ""
 	if isNew {
 		m.warnings[kind] = text
 		m.status.Warning = strings.Join(slices.DeleteFunc(slices.Clone(m.warnings[:]), func(w string) bool { return w == "" }), "; ")
 	}
 	m.mu.Unlock()
-	if isNew && text != "" && m.ctx.Err() == nil {
+	if !isNew || text == "" || m.ctx.Err() != nil {
+		return
+	}
+	if isRepeat || (kind >= warningReplicas && m.lacksShutDownMember()) {
+		m.options.Log.Debug("cluster: " + text)
+	} else {
 		m.options.Log.Warn("cluster: " + text)
 	}
+}
+
+// lacksShutDownMember reports whether a member is away after announcing its shutdown, which is logged already.
+func (m *Member) lacksShutDownMember() bool {
+	isShutDown := func(c Connection) bool { return c.Reason == admin.ReasonShutDown }
+	return m.options.Routing != nil && slices.ContainsFunc(m.options.Routing().Connections, isShutDown)
 }

@@ -1,7 +1,9 @@
 package events
 
 import (
+	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"strings"
 	"time"
@@ -239,9 +241,13 @@ func (c *conn) unlink(why error) {
 	c.mu.Lock()
 	c.over = true
 	c.mu.Unlock()
+	level := slog.LevelWarn
 	r.mu.Lock()
 	if closed, ok := errors.AsType[*websocket.CloseError](why); ok && closed.Remote {
 		r.noteHeard(c, r.now())
+		if closed.Code == closeGoingAway {
+			level = slog.LevelInfo
+		}
 	}
 	c.yield()
 	r.links.Add(-1)
@@ -249,7 +255,7 @@ func (c *conn) unlink(why error) {
 	r.updateTakers(&c.dirty)
 	r.mu.Unlock()
 	c.dirty.flush()
-	c.log.Warn("router link lost", "reason", words(why))
+	c.log.Log(context.Background(), level, "router link lost", "reason", words(why))
 	r.scheduleDemands()
 }
 

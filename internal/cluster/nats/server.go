@@ -112,6 +112,7 @@ func (o *Options) server() (so *server.Options, err error) {
 		ServerName: o.Name, JetStream: true, StoreDir: o.Dir, NoSigs: true, NoLog: true, DontListen: listen == "", MaxPayload: int32(min(max(o.MaxMessage, leastMessage), mostMessage)),
 		JetStreamMaxMemory: 256 << 20, JetStreamMaxStore: 4 << 30, Username: o.Login.User, Password: o.Login.Password, Authorization: o.Login.Token,
 		PingInterval: pingEvery, MaxPingsOut: maxPings, SyncAlways: o.Member,
+		ReconnectErrorReports: 3600, // A lost route is dialled every second. This logs its failure once an hour.
 	}
 	if o.Impatient {
 		so.MaxPingsOut = fewPings
@@ -260,6 +261,9 @@ func (l *serverLog) Errorf(format string, v ...any) {
 	switch isRoute := strings.Contains(text, " - rid:"); {
 	case isWriteError:
 		l.of.writeError.note(cause)
+	case strings.Contains(text, "trying to connect to route") && l.of.running() != nil && l.of.running().NumRoutes() > 0:
+		l.log.Debug("nats: " + text) // Its routes work, so one server is away. That member's problem says so.
+		return
 	case isRoute && strings.Contains(text, "duplicate name"):
 		// The other server dials many times a second. Without its port, the log collapses the repeats.
 		text = "another NATS server has this one's name"
