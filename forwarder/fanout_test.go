@@ -322,7 +322,7 @@ func TestATopicsLastSubscriberMayLeaveAnotherMember(t *testing.T) {
 func (r *router) wantMissed(text string) {
 	r.t.Helper()
 	all := append(r.observer().MissedRoutes(), r.observer().DesertedNames()...)
-	if len(all) != min(len(text), 1) || (text != "" && !strings.Contains(all[0].Reason, text)) {
+	if len(all) != min(len(text), 1) || (text != "" && !strings.Contains(all[0].Text(), text)) {
 		r.t.Errorf("got %+v, want %q", all, text)
 	}
 }
@@ -334,7 +334,7 @@ func TestALenientRouterReportsEachSkippedMessage(t *testing.T) {
 		r.accepting("audit")
 		s := r.send("WORK")
 		s.wantAcceptedAtOnce(s.putAll(3)...)
-		r.wantMissed(`missed 3 accepted messages, because "jobs" had no receiver; set --optional if the route may miss messages, or fanOut: strict`)
+		r.wantMissed(`missed 3 accepted messages, because "jobs" had no receiver: set --optional if the route may miss messages, or fanOut: strict`)
 		r.accepting("jobs")
 		s.wantAccepted(s.putAll(1)...)
 		pass(59 * time.Second)

@@ -61,8 +61,8 @@ func TestRouteByDecidesBetweenToAndTheTarget(t *testing.T) {
 			}
 			for _, p := range all {
 				for _, part := range []string{`"out"`, `"` + c.to + `"`, "127.0.0.1:", "routeBy: target"} {
-					if !strings.Contains(p.Reason, part) {
-						t.Errorf("%q lacks %s", p.Reason, part)
+					if !strings.Contains(p.Text(), part) {
+						t.Errorf("%q lacks %s", p.Text(), part)
 					}
 				}
 			}

@@ -11,10 +11,10 @@ import (
 
 func TestARouteThatMissesMessagesGetsAWarning(t *testing.T) {
 	for name, c := range map[string]struct{ routes, want string }{
-		"half a fan-out":       {"n --> route:up\nn --> route:gone", "the other routes still get them"},
-		"an active route":      {"n --> route:gone ; pick=first\nn --> route:up ; pick=first", "a standby gets them"},
-		"an active hop":        {"n --> $dead ; pick=first\nn --> route:up ; pick=first", "a standby gets them"},
-		"a share":              {"n --> route:gone ; pick=any\nn --> route:up ; pick=any", "get its share"},
+		"half a fan-out":       {"n --> route:up\nn --> route:gone", "reached only the other routes"},
+		"an active route":      {"n --> route:gone ; pick=first\nn --> route:up ; pick=first", "went to a standby"},
+		"an active hop":        {"n --> $dead ; pick=first\nn --> route:up ; pick=first", "went to a standby"},
+		"a share":              {"n --> route:gone ; pick=any\nn --> route:up ; pick=any", "went to the rest of its group"},
 		"a standby":            {"n --> route:up ; pick=first\nn --> route:gone ; pick=first", ""},
 		"an optional route":    {"n --> route:up\nn --> route:gone ; optional", ""},
 		"a topic":              {"n --> route:up\nn --> topic:news", ""},
@@ -35,8 +35,11 @@ func TestARouteThatMissesMessagesGetsAWarning(t *testing.T) {
 			}
 			r.sendFor("n", 15*time.Second)
 			all := r.observer().DownRoutes()
-			if len(all) != min(len(c.want), 1) || (len(all) == 1 && !(strings.Contains(all[0].Reason, c.want) && strings.Contains(all[0].Reason, "--optional"))) {
+			if len(all) != min(len(c.want), 1) || (len(all) == 1 && !strings.Contains(all[0].Reason, c.want)) {
 				t.Errorf("got %+v, want %q", all, c.want)
+			}
+			if len(all) == 1 && strings.Contains(all[0].Advice, "--optional") != (name == "half a fan-out") {
+				t.Errorf("--optional helps only in a fan-out, but the advice is %q", all[0].Advice)
 			}
 			pass(65 * time.Second)
 			if all := r.observer().DownRoutes(); len(all) != 0 {
@@ -52,7 +55,7 @@ func TestAFallbackIsNotSaidToGetTheMessagesOfARouteThatIsDown(t *testing.T) {
 		r.accepting("up")
 		r.mergeLines("n --> route:up ; fallback\nn --> route:gone")
 		r.sendFor("n", 13*time.Second)
-		if all := r.observer().DownRoutes(); len(all) != 1 || !strings.Contains(all[0].Reason, "no other route of its pattern gets them") {
+		if all := r.observer().DownRoutes(); len(all) != 1 || !strings.Contains(all[0].Reason, "messages undelivered") || all[0].Advice != "" {
 			t.Errorf("got %+v", all)
 		}
 	})

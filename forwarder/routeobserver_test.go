@@ -71,7 +71,7 @@ func TestTheWarningOfAnOutlierGivesTheReasonAndEnds(t *testing.T) {
 		b, rejectsEvery := startRejecting(t, 5)
 		r := startWithTable(t, forwarder.Options{}, weighted("route:old", 1), weighted("route:new", 1), "old --> "+a, "new --> "+b)
 		r.sendEvery(10*time.Millisecond, 200)
-		const reason = "20% of its last 100 copies failed, against 0% for the rest of its group; last error: rejected app:schema"
+		const reason = "20% of its last 100 copies failed, against 0% for the others; last error: rejected app:schema"
 		if all := r.observer().Outliers(); len(all) != 1 || all[0].Name != "pay --> route:new" || all[0].Reason != reason {
 			t.Errorf("got %+v", all)
 		}

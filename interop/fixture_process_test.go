@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/problemlines"
 )
 
 // process is a running program. It ends with the test at the latest, by its process id.
@@ -244,6 +246,9 @@ func (r *router) tryCtl(t testing.TB, args ...string) (stdout, stderr string, st
 	timer := time.AfterFunc(patience, func() { cmd.Process.Kill() })
 	defer timer.Stop()
 	cmd.Wait()
+	if len(args) > 0 && args[0] == "status" && r.ctlProgram == "" {
+		problemlines.CheckStatus(t, out.String())
+	}
 	return out.String(), errs.String(), cmd.ProcessState.ExitCode()
 }
 

@@ -118,7 +118,7 @@ func TestARembusLinkThatTakesATenantFromTheRoutersNameIsReported(t *testing.T) {
 	t.Parallel()
 	_, hub := startMeshRouter(t, "hub", "")
 	leaf, _ := startMeshRouter(t, "leaf.example.com", meshPeers(hub))
-	leaf.awaitMatch(t, "status", `tenant example\.com.*key as`)
+	leaf.awaitMatch(t, "status", `tenant example\.com.*\n  set the key as`)
 	check := start(t, "router --check", routerProgram, append(leaf.cmd.Args[1:], "--check")...)
 	for _, p := range []*process{leaf.process, check} {
 		eventually(t, p.name+" warns", func() bool { return strings.Contains(p.log.String(), "mesh.peers[0].as") })

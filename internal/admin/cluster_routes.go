@@ -309,7 +309,7 @@ func OutlierProblem(r *routetable.Route, sum failshare.Sum, lastError string) Pr
 	p.Severity = SeverityWarning
 	p.State = StateOutlier
 	p.Extent = sum.Share
-	p.Reason = fmt.Sprintf("%.0f%% of its last %d copies failed, against %.0f%% for the rest of its group; last error: %s",
+	p.Reason = fmt.Sprintf("%.0f%% of its last %d copies failed, against %.0f%% for the others; last error: %s",
 		100*sum.Share, sum.Copies, 100*sum.RivalsShare, lastError)
 	return p
 }

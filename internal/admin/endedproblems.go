@@ -2,6 +2,8 @@ package admin
 
 import (
 	"math"
+	"strconv"
+	"strings"
 	"time"
 )
 
@@ -43,11 +45,20 @@ func periodIn(a Arguments) (time.Duration, error) {
 	if err != nil || text == "" {
 		return math.MaxInt64, err
 	}
-	period, err := time.ParseDuration(text)
+	period, err := ParsePeriod(text)
 	if err != nil || period <= 0 {
-		return 0, refuse(StatusBadRequest, "since: %q is not a positive duration: give one such as 12h or 30m", text)
+		return 0, refuse(StatusBadRequest, "since: %q is not a positive duration: give one such as 12h or 2d", text)
 	}
 	return period, nil
+}
+
+// ParsePeriod is like time.ParseDuration, but also takes a number of days, such as 2d.
+func ParsePeriod(text string) (time.Duration, error) {
+	if number, isDays := strings.CutSuffix(text, "d"); isDays {
+		days, err := strconv.ParseUint(number, 10, 16)
+		return time.Duration(days) * 24 * time.Hour, err
+	}
+	return time.ParseDuration(text)
 }
 
 // handleEndedProblems is like handleProblems, but its report is the JSON of EndedProblems.

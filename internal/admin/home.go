@@ -58,9 +58,11 @@ func HomeProblems(c *Core, table *routetable.Snapshot) (all []Problem) {
 			continue
 		}
 		pattern, _ := routetable.QuotePattern(h.Name)
-		reason := fmt.Sprintf("with no link route for the home %s, its listener refuses every new client: add one with %s",
-			h.Name, guard.Command("add", pattern, "amqp://BROKER", "--mode", "link"))
-		all = append(all, Problem{Severity: SeverityError, Type: TypeHome, Name: h.Name, State: "unrouted", Reason: reason})
+		all = append(all, Problem{
+			Severity: SeverityError, Type: TypeHome, Name: h.Name, State: "unrouted",
+			Reason: fmt.Sprintf("with no link route for the home %s, its listener refuses every new client", h.Name),
+			Advice: "add one with " + guard.Command("add", pattern, "amqp://BROKER", "--mode", "link"),
+		})
 	}
 	return all
 }

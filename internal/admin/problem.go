@@ -16,7 +16,12 @@ type Problem struct {
 	Type     string `json:"type"`     // the type of the thing that Name names
 	Name     string `json:"name"`
 	State    string `json:"state"`
-	Reason   string `json:"reason"`
+
+	// Reason says what is wrong and at what cost, in clauses that semicolons separate. It should have at
+	// most 15 words, apart from an error's own text, which follows a colon.
+	Reason string `json:"reason"`
+	// Advice says what to do, if something can help in this case. It may have several lines.
+	Advice string `json:"advice,omitempty"`
 
 	// Pattern and Address name the route that the problem concerns, if there is one.
 	Pattern string `json:"pattern,omitempty"`
@@ -43,6 +48,9 @@ type Problem struct {
 
 	Silent time.Duration `json:"-"` // how long the peer has been silent, if that is the problem
 }
+
+// Text returns the reason and the advice as one sentence.
+func (p Problem) Text() string { return strings.TrimSuffix(p.Reason+": "+p.Advice, ": ") }
 
 // Destination is a name or the address of a hop.
 type Destination struct{ Name, Hop string }
@@ -188,7 +196,7 @@ func ProblemList(list func() []Problem) Provider {
 			all = append(all, p.entity())
 		}
 		return all
-	}, "severity", "subject", "state", "reason", "pattern", "address", "since", "cause", "summary", "also", "omitted")
+	}, "severity", "subject", "state", "reason", "advice", "pattern", "address", "since", "cause", "summary", "also", "omitted")
 }
 
 func (p Problem) entity() Entity {
@@ -203,7 +211,7 @@ func (p Problem) entity() Entity {
 	if !p.Since.IsZero() {
 		e["since"] = p.Since.UTC().Format(time.RFC3339)
 	}
-	for name, text := range map[string]string{"cause": p.Cause, "summary": p.Summary, "also": p.Also} {
+	for name, text := range map[string]string{"advice": p.Advice, "cause": p.Cause, "summary": p.Summary, "also": p.Also} {
 		if text != "" {
 			e[name] = text
 		}
@@ -221,7 +229,7 @@ func ProblemOf(e Entity) Problem {
 	omitted, _ := e["omitted"].(uint64)
 	return Problem{
 		Severity: text("severity"), Type: text("subject"), Name: text("name"), State: text("state"), Reason: text("reason"),
-		Pattern: text("pattern"), Address: text("address"),
+		Advice: text("advice"), Pattern: text("pattern"), Address: text("address"),
 		Since: since, Cause: text("cause"), Summary: text("summary"), Also: text("also"), Omitted: omitted,
 	}
 }

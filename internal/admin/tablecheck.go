@@ -16,7 +16,7 @@ func SetTableCheck(c *Core, check TableCheck) { c.tableCheck.Store(&check) }
 // checkTable returns the warnings about the homes, followed by the TableCheck's warnings.
 func (c *Core) checkTable(table *routetable.Snapshot) (warnings []string) {
 	for _, p := range HomeProblems(c, table) {
-		warnings = append(warnings, p.Reason)
+		warnings = append(warnings, p.Text())
 	}
 	// The search for routes of moves reads the whole table, so most edits skip it.
 	if homes := c.homeNames(); slices.ContainsFunc(homes, func(home string) bool { return guard.HasStandby(table, home) }) {

@@ -78,19 +78,20 @@ func describeChain(key, file string, chain tls.Certificate) web.Certificate {
 const expiryNotice = 14 * 24 * time.Hour
 
 func certificateProblems(certificates []web.Certificate, now time.Time) (all []admin.Problem) {
+	const renew = "replace it with a renewed certificate"
 	for _, c := range certificates {
-		add := func(severity, state, format string, date time.Time) {
+		add := func(severity, state, format, advice string, date time.Time) {
 			reason := fmt.Sprintf(format, c.File, date.Format(time.RFC3339))
-			all = append(all, admin.Problem{Severity: severity, Type: admin.TypeCertificate, Name: c.Key, State: state, Reason: reason})
+			all = append(all, admin.Problem{Severity: severity, Type: admin.TypeCertificate, Name: c.Key, State: state, Reason: reason, Advice: advice})
 		}
 		switch {
 		case now.After(c.Expires):
-			add(admin.SeverityError, "expired", "%s expired at %s, so peers refuse it: replace it with a renewed certificate", c.Expires)
+			add(admin.SeverityError, "expired", "%s expired at %s, so peers refuse it", renew, c.Expires)
 		case now.Before(c.Begins):
 			add(admin.SeverityError, "not-yet-valid",
-				"%s is not yet valid, so peers refuse it until %s: check this host's clock, or replace the certificate", c.Begins)
+				"%s is not yet valid, so peers refuse it until %s", "check this host's clock, or replace the certificate", c.Begins)
 		case c.Expires.Sub(now) < expiryNotice:
-			add(admin.SeverityWarning, "expiring", "%s expires at %s: replace it with a renewed certificate", c.Expires)
+			add(admin.SeverityWarning, "expiring", "%s expires at %s", renew, c.Expires)
 		}
 	}
 	return all
@@ -100,7 +101,7 @@ func certificateProblems(certificates []web.Certificate, now time.Time) (all []a
 func warnOfCertificates(log *slog.Logger, problems []admin.Problem) {
 	for _, p := range problems {
 		if p.Severity == admin.SeverityError {
-			log.Warn("a certificate is not valid", "key", p.Name, "reason", p.Reason)
+			log.Warn("a certificate is not valid", "key", p.Name, "reason", p.Text())
 		}
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/ctl"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/problemlines"
 )
 
 // router is a running router.
@@ -31,12 +32,13 @@ type router struct {
 	app  *app.App
 	file string            // its configuration
 	at   map[string]string // host:port by scheme
+	log  *problemlines.Log
 }
 
 func openRouter(t *testing.T, config string) *router { return openRouterAt(t, config, "127.0.0.1:0") }
 
 func openRouterAt(t *testing.T, config, address string) *router {
-	s := &router{T: t, at: map[string]string{}}
+	s := &router{T: t, at: map[string]string{}, log: &problemlines.Log{T: t}}
 	s.file = s.write("router.yaml", config+"listeners: [{url: 'amqp://"+address+"'}]\nhttp: {listen: '127.0.0.1:0'}\n")
 	s.start()
 	return s
@@ -45,7 +47,7 @@ func openRouterAt(t *testing.T, config, address string) *router {
 func (s *router) start() {
 	var ready bytes.Buffer
 	var err error
-	s.app, err = app.Start(func() (app.Config, error) { return app.ReadConfig(s.file) }, slog.New(slog.DiscardHandler), &ready)
+	s.app, err = app.Start(func() (app.Config, error) { return app.ReadConfig(s.file) }, slog.New(slog.NewJSONHandler(s.log, nil)), &ready)
 	s.must(err)
 	s.Cleanup(s.app.Stop)
 	for word := range strings.FieldsSeq(ready.String()) {
@@ -112,6 +114,9 @@ func (s *router) ctl(arguments ...string) string {
 	env := ctl.Env{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }}
 	if status := ctl.Run(s.Context(), append([]string{"--url", "amqp://" + s.at["amqp"]}, arguments...), env); status != 0 {
 		s.Fatalf("routectl %q: status %d: %s", arguments, status, &out)
+	}
+	if slices.Contains(arguments, "status") {
+		problemlines.CheckStatus(s.T, out.String())
 	}
 	return out.String()
 }
@@ -195,14 +200,14 @@ func TestEachMemberAnswersForAll(t *testing.T) {
 		}
 	}
 
-	const outlier = "route pay --> route:new (failing) at b, c: 100% of its last 80 copies failed, against 0% for the rest of its group"
+	const outlier = "route pay --> route:new (failing) at b, c: 100% of its last 80 copies failed, against 0% for the others"
 	for _, s := range members {
 		s.awaitOutput(outlier, "status")
 		s.awaitOutput("100% last failure: pay --> route:new: rejected app:bad", "list", "pay")
 		if status := s.ctl("status"); strings.Count(status, "pay --> route:new") > 1 {
 			t.Errorf("the problem does not stand once:\n%s", status)
 		}
-		if status := s.ctl("status", "--local"); strings.Contains(status, "rest of its group") {
+		if status := s.ctl("status", "--local"); strings.Contains(status, "for the others") {
 			t.Errorf("--local shows the sums:\n%s", status)
 		}
 	}

@@ -1,7 +1,6 @@
 package app
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -58,7 +57,9 @@ func (d *stateDisk) problems() []admin.Problem {
 	if r == nil {
 		return nil
 	}
-	reason := fmt.Sprintf("the state directory refuses edits: %s; free some space on its disk, or make it writable; no restart is needed",
-		oneLine(r.cause))
-	return []admin.Problem{{Severity: admin.SeverityError, Type: admin.TypeDisk, Name: "state", State: "failing", Reason: reason}}
+	return []admin.Problem{{
+		Severity: admin.SeverityError, Type: admin.TypeDisk, Name: "state", State: "failing",
+		Reason: "the state directory refuses edits: " + oneLine(r.cause),
+		Advice: "free some space on its disk, or make it writable; no restart is needed",
+	}}
 }

@@ -67,7 +67,7 @@ func (t *tableFiles) describeDrift(f *tableFile) string {
 	if more := total - len(first); more > 0 {
 		parts = append(parts, fmt.Sprintf("and %d more", more))
 	}
-	return fmt.Sprintf("the table differs from %s: %s; the edit lasts only until the file is loaded again, so make it there too (routectl diff shows it)",
+	return fmt.Sprintf("the table differs from %s; %s; the edit lasts only until the file is loaded again: make it there too (routectl diff shows it)",
 		f.path, strings.Join(parts, ", "))
 }
 

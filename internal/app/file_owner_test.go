@@ -180,7 +180,7 @@ func TestDriftShowsNoPassword(t *testing.T) {
 	d.write("a.routes", "pay --> amqp://me:secret@a\n")
 	d.mustRestart("a.routes")
 	d.do(admin.Clear{})
-	if got := d.drift(); !strings.Contains(got, "a.routes: pay --> amqp://") || strings.Contains(got, "secret") {
+	if got := d.drift(); !strings.Contains(got, "a.routes; pay --> amqp://") || strings.Contains(got, "secret") {
 		t.Errorf("got %s", got)
 	}
 }

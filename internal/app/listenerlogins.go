@@ -15,13 +15,13 @@ import (
 // loginProblems lists each clientCA that can have no effect, and each listener that can offer no
 // login. Both depend on the table, which says whether a home's broker checks the logins.
 func (c *Config) loginProblems(table *routetable.Snapshot, hops forwarder.Hops) (all []admin.Problem) {
-	add := func(key, state, reason string) {
-		all = append(all, admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeConfiguration, Name: key, State: state, Reason: reason})
+	add := func(key, state, reason, advice string) {
+		all = append(all, admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeConfiguration, Name: key, State: state, Reason: reason, Advice: advice})
 	}
 	addUnused := func(path string, t TLS, why string) {
 		if t.ClientCA != "" && !t.RequireCert {
-			add(path+".clientCA", "no-effect", fmt.Sprintf("%s.clientCA has no effect, because %s: "+
-				"set %[1]s.requireCert: true to turn away clients without a certificate, or remove clientCA", path, why))
+			add(path+".clientCA", "no-effect", fmt.Sprintf("%s.clientCA has no effect, because %s", path, why),
+				"set "+path+".requireCert: true to turn away clients without a certificate, or remove clientCA")
 		}
 	}
 	for i, l := range c.Listeners {
@@ -30,12 +30,12 @@ func (c *Config) loginProblems(table *routetable.Snapshot, hops forwarder.Hops) 
 		switch key := fmt.Sprintf("listeners[%d].sasl", i); {
 		case len(l.SASL) == 0 || slices.ContainsFunc(l.SASL, canOffer):
 		case isDelegated:
-			add(key, "no-login", fmt.Sprintf("%s can offer no login, because its home's broker checks the logins, and %s cannot be passed on: "+
-				"list PLAIN in %s; to demand a certificate too, set tls.requireCert: true", l.URL, strings.Join(l.SASL, ", "), key))
+			add(key, "no-login", fmt.Sprintf("%s can offer no login, because %s cannot be passed on to its home's broker", l.URL, strings.Join(l.SASL, ", ")),
+				"list PLAIN in "+key+"; to demand a certificate too, set tls.requireCert: true")
 			continue
 		default:
-			add(key, "no-login", fmt.Sprintf("%s can offer no login, because nobody checks those of %s: "+
-				"set login: client on its home's hop, or give the router users and list PLAIN", l.URL, key))
+			add(key, "no-login", fmt.Sprintf("%s can offer no login, because nobody checks those of %s", l.URL, key),
+				"set login: client on its home's hop, or give the router users and list PLAIN")
 		}
 		switch {
 		case isRembus(l.URL):
@@ -92,6 +92,6 @@ func (a *App) loginProblems() []admin.Problem {
 
 func warnOfProblems(log *slog.Logger, problems []admin.Problem) {
 	for _, p := range problems {
-		log.Warn(p.Reason)
+		log.Warn(p.Text())
 	}
 }

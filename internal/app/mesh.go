@@ -316,9 +316,11 @@ func (c *Config) tenantProblems() (all []admin.Problem) {
 			continue
 		}
 		key := fmt.Sprintf("mesh.peers[%d].as", i)
-		reason := fmt.Sprintf("the router's name %s has a dot, so its mesh link to %s carries only the tenant %s: "+
-			"set the key as (%s) to a name without a dot, or to this name if you mean that tenant", c.Name, p.URL, tenant, key)
-		all = append(all, admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeConfiguration, Name: key, State: "one-tenant", Reason: reason})
+		all = append(all, admin.Problem{
+			Severity: admin.SeverityWarning, Type: admin.TypeConfiguration, Name: key, State: "one-tenant",
+			Reason: fmt.Sprintf("the router's name %s has a dot; its mesh link to %s carries only the tenant %s", c.Name, p.URL, tenant),
+			Advice: fmt.Sprintf("set the key as (%s) to a name without a dot, or to this name if you mean that tenant", key),
+		})
 	}
 	return all
 }

@@ -137,10 +137,24 @@ func (n *night) expectOneLine(members []*router, text string) {
 	n.Helper()
 	n.expectAtMost(members, 1)
 	n.awaitLines(members, problemLine, 1, text)
+	for _, s := range members {
+		if began := s.log.Began(); len(began) > 1 {
+			n.Errorf("want at most one beginning in a member's log, got\n%s", strings.Join(began, ""))
+		}
+	}
 }
 
 func (n *night) expectOneEnded(text string) {
 	n.Helper()
+	for _, s := range n.members {
+		poll.Until(2*time.Minute, time.Second, func() bool {
+			status := s.ctl("status")
+			if strings.Contains(status, "messages outcomes") {
+				n.Fatalf("the totals outlast their cause:\n%s", problemLine.FindAllString(status, -1))
+			}
+			return !problemLine.MatchString(status)
+		})
+	}
 	n.awaitLines(n.members, problemLine, 0, "")
 	n.awaitLines(n.members, endedLine, 1, text)
 }
@@ -216,7 +230,7 @@ func TestOneFaultIsOneLineAndOneEndedEntry(t *testing.T) {
 			b.work("svc", false)
 			n.startTraffic("svc")
 			b.app.Stop()
-			n.expectOneLine([]*router{a, c}, "member b")
+			n.expectOneLine([]*router{a, c}, "member b (unreachable): it was shut down")
 			b.start()
 			n.expectOneEnded("member b (unreachable)")
 		},

@@ -21,13 +21,14 @@ type reloadState struct {
 
 // configProblems lists a refused configuration, and the keys that wait for a restart.
 func (a *App) configProblems() (all []admin.Problem) {
-	add := func(name, state, reason string) {
+	add := func(name, state, reason, advice string) {
 		all = append(all, admin.Problem{
 			Severity: admin.SeverityError,
 			Type:     admin.TypeConfiguration,
 			Name:     name,
 			State:    state,
 			Reason:   reason,
+			Advice:   advice,
 		})
 	}
 	last := a.reloaded.Load()
@@ -36,23 +37,24 @@ func (a *App) configProblems() (all []admin.Problem) {
 		if a.config.file != "" {
 			name = filepath.Base(a.config.file)
 		}
-		add(name, "refused", oneLine(last.refusal)+"; the previous configuration is in force: correct this, and reload again")
+		add(name, "refused", oneLine(last.refusal)+"; the previous configuration is in force", "correct this, and reload again")
 	}
 	for _, key := range last.needRestart {
-		add(key, "needs-restart", "a reload cannot change "+key+": restart the router, or undo the change and reload again")
+		add(key, "needs-restart", "a reload cannot change "+key, "restart the router, or undo the change and reload again")
 	}
 	return all
 }
 
 // problems lists the files that are not in force.
 func (s *secrets) problems() (all []admin.Problem) {
-	add := func(key, state, reason string) {
+	add := func(key, state, reason, advice string) {
 		all = append(all, admin.Problem{
 			Severity: admin.SeverityError,
 			Type:     admin.TypeCredentials,
 			Name:     key,
 			State:    state,
 			Reason:   reason,
+			Advice:   advice,
 		})
 	}
 	s.mu.Lock()
@@ -60,12 +62,12 @@ func (s *secrets) problems() (all []admin.Problem) {
 	for _, g := range s.groups {
 		if g.lastLogged != nil {
 			state, remedy := judgeRefusal(g.lastLogged)
-			add(g.key, state, oneLine(g.lastLogged)+"; the previous content is in force: "+remedy)
+			add(g.key, state, oneLine(g.lastLogged)+"; the previous content is in force", remedy)
 		}
 	}
 	if v := s.tokens.Load(); v != nil && v.IsFailing() {
 		from := shownurl.Of(cmp.Or(v.Options().JWKS, v.Options().Issuer))
-		add("oauth.jwks", "unreadable", fmt.Sprintf("the keys of %s cannot be loaded, so tokens with an unknown key are refused: the log says what to correct", from))
+		add("oauth.jwks", "unreadable", fmt.Sprintf("the keys of %s cannot be loaded, so tokens with an unknown key are refused", from), "the log says what to correct")
 	}
 	return all
 }

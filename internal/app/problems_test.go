@@ -24,7 +24,7 @@ func (s *site) problemsFor(role admin.Role) (lines []string) {
 		s.Fatal(err)
 	}
 	for _, p := range all {
-		lines = append(lines, fmt.Sprintf("%s %s %s (%s): %s", p.Severity, p.Type, p.Name, p.State, p.Reason))
+		lines = append(lines, fmt.Sprintf("%s %s %s (%s): %s", p.Severity, p.Type, p.Name, p.State, p.Text()))
 	}
 	return lines
 }

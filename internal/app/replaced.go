@@ -26,7 +26,8 @@ func (a *App) replacedFiles() (all []admin.Problem) {
 				Type:     admin.TypeFile,
 				Name:     filepath.Base(path),
 				State:    "replaced",
-				Reason:   "the file is mounted alone and has been replaced or deleted, so its old content stays in force: restart the container, and mount the file's directory instead",
+				Reason:   "it is mounted alone and has been replaced or deleted, so its old content stays in force",
+				Advice:   "restart the container, and mount the file's directory instead",
 			})
 		}
 	}

@@ -131,7 +131,7 @@ func (m *Member) compare(e *entry, table []byte, last uint64) (theirs *replica, 
 }
 
 func errOwnTable(cluster string, own, theirs *routetable.Snapshot) error {
-	return &stateError{state: StateRefused, reason: fmt.Sprintf("this router has a table of its own (%d routes, %d objects) that is different from that of cluster %s "+
+	return &stateError{state: StateRefused, reason: fmt.Sprintf("this router has a table of its own (%d routes, %d objects); it is different from that of cluster %s "+
 		"(%d routes, %d objects), and neither is overwritten: to keep its routes, run `routectl store FILE` here and `routectl load --merge FILE` at a member; "+
 		"then run `routectl cluster join --discard-table` here, or start it with an empty state directory",
 		own.Len(), len(own.Objects()), cluster, theirs.Len(), len(theirs.Objects()))}

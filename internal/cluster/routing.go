@@ -65,7 +65,7 @@ func (m *Member) reportRouting(r *Report) {
 		r.warn(strings.ToValidUTF8(warning, "?"))
 	}
 	for _, l := range slices.Backward(r.Routing.MissingLinks) {
-		r.warn(fmt.Sprintf("its %s link to %s is missing, so their clients of that protocol do not reach each other (%.300s)",
+		r.warn(fmt.Sprintf("its %s link to %s is missing, so their clients of that protocol do not reach each other: %.300s",
 			l.Protocol, l.Member, strings.ToValidUTF8(l.Reason, "?")))
 	}
 	for i := range slices.Backward(r.Routing.Connections) {
@@ -75,7 +75,7 @@ func (m *Member) reportRouting(r *Report) {
 		}
 		// The reason may quote the other end, and CBOR refuses a text that is not UTF-8.
 		c.Reason = fmt.Sprintf("%.300s", strings.ToValidUTF8(c.Reason, "?"))
-		r.warn(fmt.Sprintf("it has no AMQP connection to %s, so it cannot reach the receivers there (%s)", c.Member, c.Reason))
+		r.warn(fmt.Sprintf("it has no AMQP connection to %s, so it cannot reach the receivers there: %s", c.Member, c.Reason))
 	}
 }
 

@@ -28,7 +28,7 @@ func TestTheStatusShowsTheConnectionsOfEachMember(t *testing.T) {
 	}
 	const differs = "its key deadLetter differs from that of %s: give all members the same, and reload them"
 	want := "a ok [b c] [] " + fmt.Sprintf(differs, "b") + "; clients stay at the standby\n" +
-		"b ok [c] [a] " + fmt.Sprintf(differs, "a") + "; it has no AMQP connection to a, so it cannot reach the receivers there (it said ?)\n" +
+		"b ok [c] [a] " + fmt.Sprintf(differs, "a") + "; it has no AMQP connection to a, so it cannot reach the receivers there: it said ?\n" +
 		"c ok <nil> <nil> \n"
 	var got string
 	defer func() { t.Logf("the last status:\n%s", got) }()

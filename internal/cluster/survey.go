@@ -246,7 +246,7 @@ func (m *Member) reportMembers(answers []Report) []Report {
 // reportSilent describes a member that does not answer.
 func (m *Member) reportSilent(p Peer, answers []Report) Report {
 	revision, known := m.lastKnownRevision(p)
-	reason := "it does not answer through NATS, and its revision is not known"
+	reason := "it does not answer through NATS; its revision is not known"
 	if known {
 		reason = "it does not answer through NATS; its revision is the last one that it has reported"
 	}

@@ -16,20 +16,21 @@ var statusFirst = [...]string{"name", "nodeId", "version", "uptime", "revision",
 
 func statusCommand(r *run) *cobra.Command {
 	var isLocal bool
-	var since time.Duration
+	var sinceText string
 	c := &cobra.Command{
 		Use:   "status",
 		Short: "show the problems of the router or its cluster, then its name, table revision and counters",
 		Args:  arguments(cobra.NoArgs),
 		RunE: func(c *cobra.Command, _ []string) error {
-			if c.Flags().Changed("since") && since <= 0 {
-				return usage("--since: %v is not positive: give a duration such as 12h", since)
+			since, err := admin.ParsePeriod(sinceText)
+			if c.Flags().Changed("since") && (err != nil || since <= 0) {
+				return usage("--since %q: give a positive time with its unit, such as 30m, 12h or 2d", sinceText)
 			}
 			return r.status(c.Context(), isLocal, since)
 		},
 	}
 	c.Flags().BoolVar(&isLocal, "local", false, "in a cluster, show only this member's problems, and ask no other")
-	c.Flags().DurationVar(&since, "since", 0, "also list the problems that have ended within this time, such as 12h")
+	c.Flags().StringVar(&sinceText, "since", "", "also list the problems that have ended within this `duration`, such as 12h or 2d")
 	return c
 }
 

@@ -35,7 +35,7 @@ func drawEndedProblems(p *printer, ended admin.EndedProblems) {
 		p.line("nothing has ended in that time")
 	}
 	for _, x := range ended.Problems {
-		when := fmt.Sprintf("from %s to %s (%v)", admin.TimeText(x.Since), admin.TimeText(x.Ended), x.Ended.Sub(x.Since))
+		when := fmt.Sprintf("from %s for %v", admin.TimeText(x.Since), x.Ended.Sub(x.Since))
 		drawProblem(p, "ended", x.ClusterProblem, when)
 	}
 	for _, gap := range ended.Gaps {
@@ -44,32 +44,37 @@ func drawEndedProblems(p *printer, ended admin.EndedProblems) {
 	p.line("")
 }
 
+// maxWords bounds a problem's line, apart from the text of an error.
+const maxWords = 30
+
+// drawProblem prints a problem's line. The clauses that do not fit, and then the advice, stand below it.
 func drawProblem(p *printer, label string, x admin.ClusterProblem, when string) {
-	reason := []string{x.Reason}
-	if x.Type == admin.TypeFile { // Its refusal may have routes and commands to paste.
-		reason = strings.Split(x.Reason, "\n")
-	}
-	text := fmt.Sprintf("%s %s (%s)", x.Type, x.Name, admin.StateWord(x.Type, x.State))
-	if x.Summary != "" {
-		text = x.Summary + "; for example, " + text
-	}
+	subject := fmt.Sprintf("%s %s (%s)", x.Type, x.Name, admin.StateWord(x.Type, x.State))
 	if x.Members != nil && x.Type != admin.TypeMember {
-		text += " at " + strings.Join(x.Members, ", ")
+		subject += " at " + admin.ListSome(x.Members)
+	}
+	text := subject + ": " + x.Reason
+	if x.Summary != "" {
+		text = x.Summary + "; e.g. " + text
 	}
 	if x.Also != "" {
-		when = "also " + x.Also + "; " + when
+		text += "; also " + x.Also
 	}
-	endsInCommand := len(reason) > 1 || slices.Contains([]string{admin.TypeExchange, admin.TypeHome, admin.TypeMove}, x.Type)
-	switch {
-	case when == "":
-	case endsInCommand:
-		reason = slices.Insert(reason, 1, when)
-	default:
-		reason[0] += "; " + when
+	clauses := strings.Split(text, "; ")
+	words := len(strings.Fields(label + " " + when))
+	fitting := slices.IndexFunc(clauses, func(clause string) bool {
+		withoutError, _, _ := strings.Cut(strings.Replace(clause, subject+":", subject, 1), ": ")
+		words += len(strings.Fields(withoutError))
+		return words > maxWords && clause != clauses[0]
+	})
+	below := x.Advice
+	if fitting > 0 {
+		text = strings.Join(clauses[:fitting], "; ")
+		below = strings.Join(clauses[fitting:], "; ") + "\n" + below
 	}
-	p.line(cell(label + ": " + text + ": " + reason[0]))
-	for _, line := range reason[1:] {
-		p.line("  " + cell(line))
+	p.line(cell(strings.TrimSuffix(label+": "+text+"; "+when, "; ")))
+	for line := range strings.Lines(below) {
+		p.line("  " + cell(strings.TrimSuffix(line, "\n")))
 	}
 }
 

@@ -59,8 +59,8 @@ func findAwayExchanges(table *routetable.Snapshot, homes map[managedHome]bool) (
 	for _, at := range slices.SortedFunc(maps.Keys(names), byHops) {
 		found.problems = append(found.problems, admin.Problem{
 			Severity: admin.SeverityWarning, Type: admin.TypeExchange, Name: admin.ListSome(names[at]), State: "split",
-			Reason: fmt.Sprintf("new bindings go to the wrong broker: senders are led to %[2]s, but clients declare their bindings at %[1]s, "+
-				"their home; to move those clients too: routectl retire %[3]s", at.home, at.away, shellword.Join(at.home, at.away)),
+			Reason: fmt.Sprintf("new bindings go to the wrong broker; senders are led to %s, but clients declare them at %s", at.away, at.home),
+			Advice: "to move those clients too: routectl retire " + shellword.Join(at.home, at.away),
 		})
 	}
 	return found

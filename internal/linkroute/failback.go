@@ -99,14 +99,16 @@ func (r *Router) standbysInUse() (all []admin.Problem) {
 	passedOver := r.passedOver
 	r.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(hops)) {
-		reasons := []string{
-			describeStandbyAddress(hops[name]), describeStandbyHop(name, passedOver[name], hops), describeUnlisted(name, unlisted[name]),
-		}
-		for _, reason := range reasons {
+		add := func(reason, advice string) {
 			if reason != "" {
-				all = append(all, admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeHop, Name: name, State: admin.StandbyInUse, Reason: reason})
+				all = append(all, admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeHop, Name: name, State: admin.StandbyInUse, Reason: reason, Advice: advice})
 			}
 		}
+		add(describeStandbyAddress(hops[name]),
+			"if both brokers of a pair are active, the preferred one may be stale; the way back is in "+wayBackGuide+"#a-pair")
+		add(describeStandbyHop(name, passedOver[name], hops),
+			"the way back, by routectl move and then routectl retire, is in "+wayBackGuide+"#a-group")
+		add(describeUnlisted(name, unlisted[name]), "list it again, or stop that broker once it is empty, so that they reconnect")
 	}
 	return all
 }
@@ -123,9 +125,7 @@ func describeStandbyAddress(addresses []failover.Address) string {
 	if len(standbys) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("its standby %s is in use although %s answers, so messages at the broker without their consumers may be stranded; "+
-		"if both brokers of a pair are active, %[2]s may be the stale one; the way back is in %s#a-pair",
-		admin.ListSome(standbys), addresses[first].Address, wayBackGuide)
+	return fmt.Sprintf("its standby %s is in use although %s answers, so messages may be stranded", admin.ListSome(standbys), addresses[first].Address)
 }
 
 // describeUnlisted returns "" unless a hop has connections at addresses that a reload has removed.
@@ -133,8 +133,7 @@ func describeUnlisted(hop string, addresses []string) string {
 	if len(addresses) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("clients stay at %s, which %s no longer lists, so messages may be stranded there or at its present addresses; "+
-		"list it again, or stop that broker once it is empty, so that they reconnect", admin.ListSome(addresses), hop)
+	return fmt.Sprintf("clients stay at %s, which %s no longer lists, so messages may be stranded", admin.ListSome(addresses), hop)
 }
 
 // describeStandbyHop returns "" unless a hop still has connections, and one of the preferred ones answers.
@@ -150,8 +149,6 @@ func describeStandbyHop(standby string, preferred []destination, hops map[string
 	if len(answering) == 0 || !slices.ContainsFunc(hops[standby], isConnected) {
 		return ""
 	}
-	return fmt.Sprintf("clients of %s stay at the standby %s although %s answers and gets the new ones, "+
-		"so messages may be stranded at either broker, and subscribers may miss publishers; "+
-		"the way back, by routectl move and then routectl retire, is in %s#a-group",
-		admin.ListSome(patterns), standby, admin.ListSome(answering), wayBackGuide)
+	return fmt.Sprintf("clients of %s stay at the standby %s although %s answers; messages may be stranded, or miss subscribers",
+		admin.ListSome(patterns), standby, admin.ListSome(answering))
 }

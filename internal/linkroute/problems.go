@@ -127,8 +127,8 @@ func (r *Router) isLeftSinceSplit(hop string) bool {
 func (s *splitTransactions) describe() admin.Problem {
 	return admin.Problem{
 		Severity: admin.SeverityError, Type: admin.TypeTransaction, Name: admin.ListSome(s.addresses), State: "split",
-		Reason: fmt.Sprintf("a transaction was rolled back %v ago because it spanned two brokers, %s (%d so far)",
-			time.Since(s.at).Round(time.Second), strings.Join(s.brokers, " and "), s.count),
+		Reason: fmt.Sprintf("a transaction was rolled back; it spanned two brokers, %s (%d so far)",
+			strings.Join(s.brokers, " and "), s.count),
 	}
 }
 
@@ -241,7 +241,7 @@ func describeStuck(held map[obstacle]*heldLinks) (all []admin.Problem) {
 		}
 		p := admin.Problem{
 			Severity: admin.SeverityWarning, Type: admin.TypeMove, Name: admin.ListSome(h.addresses), State: "stuck", Needs: o.hop,
-			Reason: fmt.Sprintf("%s been moving to %s for %v: %s", links, cmp.Or(o.hop, "another broker"), h.longest.Round(time.Second), h.reason),
+			Reason: fmt.Sprintf("%s been moving to %s for %v; %s", links, cmp.Or(o.hop, "another broker"), h.longest.Round(time.Second), h.reason),
 		}
 		if o.cause == awaitsOtherLink || o.cause == awaitsOtherDeliveries {
 			followers = append(followers, p)

@@ -22,13 +22,13 @@ func monitored(t *testing.T, test func(w *world)) {
 	}, withCore)
 }
 
-// hasProblems checks the type, name and state of each problem, and returns the last reason.
+// hasProblems checks the type, name and state of each problem, and returns the last reason with its advice.
 func (w *world) hasProblems(want ...string) (reason string) {
 	w.Helper()
 	pass(0)
 	var got []string
 	for _, p := range must(admin.Problems(w.core, admin.Caller{Role: admin.RoleViewer})) {
-		got, reason = append(got, p.Type+" "+p.Name+" "+p.State), p.Reason
+		got, reason = append(got, p.Type+" "+p.Name+" "+p.State), p.Text()
 	}
 	w.wantEqual("the problems", got, want)
 	return reason

@@ -440,7 +440,8 @@ func (t *Topology) problems() []admin.Problem {
 	all, _ := admin.Problems(t.Core, admin.Caller{Role: admin.RoleViewer}) // A viewer is not refused.
 	private := []string{admin.TypeCertificate, admin.TypeDisk, admin.TypeFile, admin.TypeSource, admin.TypeConfiguration, admin.TypeCredentials, admin.TypeHome}
 	for i, p := range all {
-		all[i].Also = "" // It may have the reasons of other problems.
+		all[i].Also = "" // It may have the reasons of other problems, and so may the advice.
+		all[i].Advice = ""
 		all[i].Reason = problem.WithoutClient(p.Reason)
 		namesClient := p.State == admin.StateBypassed
 		if namesClient || slices.Contains(private, p.Type) || (p.Type == admin.TypeMember && cluster.State(p.State) != cluster.StateUnreachable) {

@@ -60,9 +60,8 @@ func (w *Watch) Problems() (all []admin.Problem) {
 		target = routetable.MaskUserinfo(target)
 		all = append(all, admin.Problem{
 			Severity: admin.SeverityWarning, Type: admin.TypeAddress, Name: target, State: admin.StateBypassed,
-			Reason: fmt.Sprintf(`the client %s sends on a link to %q, but its messages go to %q, which is their "to"; `+
-				`clear "to" in the client, or give its listener routeBy: target, or routeBy: to if this is intended`,
-				d.client, target, routetable.MaskUserinfo(d.to)),
+			Reason: fmt.Sprintf(`the client %s links to %q, but its messages go to %q, which is their "to"`, d.client, target, routetable.MaskUserinfo(d.to)),
+			Advice: `clear "to" in the client, or give its listener routeBy: target, or routeBy: to if this is intended`,
 		})
 	}
 	slices.SortFunc(all, func(a, b admin.Problem) int { return cmp.Compare(a.Name, b.Name) })

@@ -18,7 +18,8 @@ import (
 // verdict describes a route that is down.
 type verdict struct {
 	reason      string // a pick.Role's DownReason
-	consequence string
+	consequence string // what becomes of its messages, after their number
+	advice      string
 
 	// isPassedBy reports that messages go on without the route, instead of waiting for it.
 	isPassedBy bool
@@ -57,13 +58,14 @@ func (j *judge) verdictOn(r *routetable.Route) (v verdict, isDown bool) {
 	case others.isBehindUp[r.ID], others.hasOwnReceivers && isAlias(r):
 		return v, false
 	case isPickedAround && r.Pick == routetable.PickFirst:
-		v.consequence = "a standby gets them"
+		v.consequence = "went to a standby"
 	case isPickedAround:
-		v.consequence = "the other routes of its group get its share"
+		v.consequence = "went to the rest of its group"
 	case isServed:
-		v.consequence = "the other routes still get them, and this one misses its copies"
+		v.consequence = "reached only the other routes"
+		v.advice = "set --optional if it may miss messages, or delete it if it is gone for good"
 	default:
-		v.consequence = "no other route of its pattern gets them"
+		v.consequence = "undelivered"
 	}
 	return v, true
 }

@@ -101,10 +101,11 @@ func (v verdict) problem(r *routetable.Route, missed span) admin.Problem {
 	p.Severity = admin.SeverityWarning
 	p.State = admin.StateDown
 	p.Since = missed.first
-	p.Reason = fmt.Sprintf("messages come for it, but it is down (%s); %s; bring it back, delete it, or set --optional if it may miss messages",
-		pick.DownText(v.reason), v.consequence)
+	messages := "messages"
 	if missed.messages > 1 {
-		p.Reason += fmt.Sprintf(" (at least %d have come so far)", missed.messages)
+		messages = fmt.Sprintf("at least %d messages", missed.messages)
 	}
+	p.Reason = fmt.Sprintf("%s; %s %s", pick.DownText(v.reason), messages, v.consequence)
+	p.Advice = v.advice
 	return p
 }

@@ -124,25 +124,26 @@ func (w *Watch) Problems(table *routetable.Snapshot) (all []admin.Problem) {
 	awaited := maps.Clone(w.awaited)
 	w.mu.Unlock()
 
-	add := func(id uint64, name *routetable.Hop, state, reason string) {
+	add := func(id uint64, name *routetable.Hop, state, reason, advice string) {
 		if r := table.Row(id); r != nil && !r.Optional {
 			p := admin.RouteProblem(r.Pattern, r.Address)
 			p.Severity = admin.SeverityWarning
 			p.State = state
 			p.Reason = reason
+			p.Advice = advice
 			p.IsUnnoticed = state == admin.StateSkipped
 			p.Awaits.Name = shown(name)
 			all = append(all, p)
 		}
 	}
 	for id, x := range skipped {
-		add(id, x.name, admin.StateSkipped, fmt.Sprintf("it has missed %s, because %q had no receiver; %s",
-			admin.CountAccepted(x.count), shown(x.name), x.reason.advice()))
+		add(id, x.name, admin.StateSkipped, fmt.Sprintf("it has missed %s, because %q had no receiver",
+			admin.CountAccepted(x.count), shown(x.name)), x.reason.advice())
 	}
 	for id, x := range awaited {
 		if x.isCurrent(table) {
-			add(id, x.name, admin.StateDown, fmt.Sprintf("%q has no receiver, so the messages of its fan-out wait or fail; "+
-				"bring the receiver back, delete the route, or set --optional if it may miss messages", shown(x.name)))
+			add(id, x.name, admin.StateDown, fmt.Sprintf("%q has no receiver, so the messages of its fan-out wait or fail", shown(x.name)),
+				"bring the receiver back, delete the route, or set --optional if it may miss messages")
 		}
 	}
 	slices.SortStableFunc(all, func(a, b admin.Problem) int { return cmp.Compare(a.Name, b.Name) })

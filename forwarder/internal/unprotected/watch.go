@@ -137,8 +137,9 @@ func (w *Watch) Problems(table *routetable.Snapshot) (all []admin.Problem) {
 		}
 		all = append(all, admin.Problem{
 			Severity: admin.SeverityWarning, Type: admin.TypeAddress, Name: routetable.MaskUserinfo(name), State: admin.StateSkipped,
-			Reason: fmt.Sprintf("its last competing consumer left, and no worker got %s, which the route %s took; if the name has not moved, %s",
-				admin.CountAccepted(accepted), admin.RouteProblem(routes[0].Pattern, routes[0].Address).Name, advice),
+			Reason: fmt.Sprintf("its last competing consumer left; no worker got %s, which the route %s took",
+				admin.CountAccepted(accepted), admin.RouteProblem(routes[0].Pattern, routes[0].Address).Name),
+			Advice: "if the name has not moved, " + advice,
 		})
 	}
 	return all

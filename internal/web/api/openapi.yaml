@@ -813,6 +813,7 @@ components:
         name: *text
         state: *text
         reason: *text
+        advice: {type: string, description: "What to do, if something can help. It may have several lines. An ended problem has none."}
         pattern: {type: string, description: "With address, the route that the problem concerns, if there is one."}
         address: *text
         members: {type: array, items: *text, description: "In a cluster, the members that have the problem."}

@@ -50,8 +50,8 @@ func orphanedCarriers(sources, members []admin.Entity) (all []admin.Problem) {
 	for _, member := range slices.Sorted(maps.Keys(groups)) {
 		all = append(all, admin.Problem{
 			Severity: admin.SeverityWarning, Type: admin.TypeSource, Name: nameCarriers(groups[member]), State: string(admin.SourceWaiting),
-			Reason: "the member " + member + " is down, so the messages of its carriers wait at the old broker: " +
-				"the same routectl move gives them to a member that is up",
+			Reason: "the member " + member + " is down; the messages of its carriers wait at the old broker",
+			Advice: "the same routectl move gives them to a member that is up",
 		})
 	}
 	return all
@@ -92,7 +92,8 @@ func foldWithCarriers(all []admin.Problem, sources []admin.Entity) []admin.Probl
 	all = foldOutages(all)
 	for i, p := range all {
 		if carriers := groups[p.Name]; isOutage(p) && carriers != nil {
-			all[i].Reason += "; it has carriers (" + nameCarriers(carriers) + "): start the broker, or if it is gone for good, delete them with routectl source delete"
+			all[i].Reason += "; it has carriers (" + nameCarriers(carriers) + ")"
+			all[i].Advice = "start the broker, or if it is gone for good, delete its carriers with routectl source delete"
 		}
 	}
 	return all

@@ -30,7 +30,7 @@ func TestABrokerThatIsStoppedUnderItsCarriersIsOneProblem(t *testing.T) {
 		{"another carrier is connected", append(carriers(1, "reconnecting", "a"), carriers(1, "detached", "b")...), nil, "source carry-a0: refused"},
 	} {
 		got := foldWithCarriers(append(c.others, judgeAll("source", c.sources, judgeSource)...), c.sources)
-		if len(got) != 1 || !strings.HasPrefix(got[0].Type+" "+got[0].Name+": "+got[0].Reason, c.want) {
+		if len(got) != 1 || !strings.HasPrefix(got[0].Type+" "+got[0].Name+": "+got[0].Text(), c.want) {
 			t.Errorf("%s: got %+v", c.name, got)
 		}
 	}
@@ -44,7 +44,7 @@ func TestCarriersAreAProblemWhileTheirMemberIsDown(t *testing.T) {
 	}
 	sources = append(append(sources, carriers(3, "elsewhere", "down")...), carriers(1, "elsewhere", "removed")...)
 	got := orphanedCarriers(sources, members)
-	if len(got) != 2 || got[0].Name != "carry-down0 and 2 more" || got[1].Name != "carry-removed0" || !strings.Contains(got[0].Reason, "routectl move") {
+	if len(got) != 2 || got[0].Name != "carry-down0 and 2 more" || got[1].Name != "carry-removed0" || !strings.Contains(got[0].Text(), "routectl move") {
 		t.Errorf("got %+v", got)
 	}
 }

@@ -151,6 +151,9 @@ func (c *cause) describe(table *routetable.Snapshot) {
 		p.Summary = ""
 		p.Also = ""
 		counted = max(counted, p.Names)
+		if p.Type == admin.TypeSource {
+			c.problems[0].Advice = cmp.Or(c.problems[0].Advice, p.Advice)
+		}
 		if name := affectedName(p.Problem); name != "" && keyName+name != c.Key {
 			names[name] = true
 		}
@@ -161,26 +164,28 @@ func (c *cause) describe(table *routetable.Snapshot) {
 	switch {
 	case first.Names < 2:
 	case isOfName && c.Breadth == exact && len(endsOf(table, name)) == 0:
-		first.Summary = fmt.Sprintf("%s has no receiver; %d names lead there", name, first.Names)
+		first.Summary = fmt.Sprintf("%s has no receiver; %d names affected", name, first.Names)
 	case isOfName:
-		first.Summary = fmt.Sprintf("%d names lead to %s", first.Names, name)
+		first.Summary = fmt.Sprintf("%s affects %d names", name, first.Names)
 	}
 	first.Also = c.listOthers()
 }
 
-// listOthers names the problems that the first one does not cover. Those of sources, hops and the totals
-// come first and keep their reasons, which have advice or counts of their own.
+// listOthers names the problems that the first one does not cover. It leaves out the totals, which every
+// fault raises.
 func (c *cause) listOthers() string {
-	var detailed, others []string
+	var others []string
+	hopError := ""
 	for _, p := range c.problems[1:] {
-		text := fmt.Sprintf("%s %s (%s)", p.Type, p.Name, admin.StateWord(p.Type, p.State))
-		if slices.Contains([]string{admin.TypeSource, admin.TypeHop, admin.TypeMessages}, p.Type) {
-			detailed = append(detailed, text+": "+p.Reason)
-		} else if c.problems[0].Summary == "" || affectedName(p.Problem) == "" {
-			others = append(others, text)
+		if p.Type == admin.TypeHop && !strings.HasPrefix(p.Name, routetable.OriginMember) {
+			hopError = "; at that hop, " + p.Reason // It may be the only one to quote the broker.
+		}
+		isInSummary := c.problems[0].Summary != "" && affectedName(p.Problem) != ""
+		if !isInSummary && p.Type != admin.TypeMessages {
+			others = append(others, fmt.Sprintf("%s %s (%s)", p.Type, p.Name, admin.StateWord(p.Type, p.State)))
 		}
 	}
-	return listConsequences(append(detailed, others...))
+	return listConsequences(others) + hopError
 }
 
 // affectedName returns the name or the pattern whose messages have a problem on their way, or "".

@@ -55,6 +55,10 @@ func TestOneCauseIsOneLine(t *testing.T) {
 			[]admin.Problem{warning(admin.TypeMessages, nameOfOutcomes, "failing"), waiting, routeWarning("a", "route:b", "down"), routeWarning("b", "route:svc", "down")},
 			"warning a --> route:b", 4,
 		},
+		"the totals do not speak for an unrouted name": {
+			[]admin.Problem{warning(admin.TypeMessages, nameOfOutcomes, "failing"), warning(admin.TypeUnrouted, "x", "unrouted")},
+			"warning x", 2,
+		},
 		"a route and its receivers get one warning": {
 			[]admin.Problem{routeWarning("svc", "link:1", "degraded"), warning(admin.TypeReceiver, "svc", "degraded"), routeWarning("a", "route:svc", "degraded")},
 			"warning a --> route:svc", 1,
@@ -114,7 +118,7 @@ func TestRepeatsHideNoOtherCause(t *testing.T) {
 	}
 	list := worstOf(causesIn(t, append(problems, routeWarning("pay", "route:green", "down"))...), maxOfType, nil)
 	lines := admin.LinesOf(list)
-	if len(list) != maxOfType || len(lines) != 2 || lines[0].Summary != "svc has no receiver; 30 names lead there" || lines[1].Pattern != "pay" {
+	if len(list) != maxOfType || len(lines) != 2 || lines[0].Summary != "svc has no receiver; 30 names affected" || lines[1].Pattern != "pay" {
 		t.Errorf("got %d entries, and the lines %+v", len(list), lines)
 	}
 }

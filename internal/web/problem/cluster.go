@@ -55,6 +55,7 @@ func (f *Finder) Gather(g admin.Gathering) admin.ProblemReport {
 		}
 	}
 	causes := causesOf(time.Now(), f.core.Table().Snapshot(), joinMembers(answers, admin.SummedProblems(f.core, routes)), nil)
+	causes = f.withoutTraces(g, causes)
 	f.sightings.note(time.Now(), causes)
 	return admin.ProblemReport{Own: listOf(own, maxOfType), Cluster: worstOf(causes, maxOfType, omitted)}
 }
@@ -128,7 +129,7 @@ func (g sameProblems) joined() admin.ClusterProblem {
 	p.Members = slices.Compact(p.Members)
 	differs := slices.ContainsFunc(g, func(x admin.ClusterProblem) bool { return x.Reason != worst.Reason })
 	if differs && len(p.Members) > len(worst.Members) {
-		p.Reason = "as " + strings.Join(worst.Members, ", ") + " reports it, " + p.Reason
+		p.Reason = admin.ListSome(worst.Members) + " reports " + p.Reason
 	}
 	return p
 }
@@ -178,14 +179,17 @@ func hasMemberError(all []admin.ClusterProblem, member string) bool {
 
 // absenceOf returns the warning that a member's problems and figures are missing.
 func absenceOf(member string, absence admin.Absence) admin.ClusterProblem {
-	reason := "it has not answered in time, so its problems and figures are missing here: ask it directly"
+	p := admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeMember, Name: member, State: string(absence)}
 	switch absence {
 	case absenceLate:
-		absence = admin.AbsenceSilent
-		reason = "its figures have not come in time, so the sums here lack them; its own problems are listed"
+		p.State = string(admin.AbsenceSilent)
+		p.Reason = "its figures have not come in time, so the sums here lack them; its own problems are listed"
 	case admin.AbsenceOlder:
-		reason = "it runs an older release, so its problems and figures are missing here: ask it directly, or upgrade it"
+		p.Reason = "it runs an older release, so its problems and figures are missing here"
+		p.Advice = "ask it directly, or upgrade it"
+	default:
+		p.Reason = "it has not answered in time, so its problems and figures are missing here"
+		p.Advice = "ask it directly"
 	}
-	p := admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeMember, Name: member, State: string(absence), Reason: reason}
 	return admin.ClusterProblem{Problem: p, Members: []string{member}}
 }

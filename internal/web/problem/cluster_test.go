@@ -70,7 +70,7 @@ func TestAJoinedProblemSaysWhoseCountItHas(t *testing.T) {
 		p := admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeMessages, Name: "outcomes", Reason: "not accepted: " + count}
 		answers = append(answers, admin.MemberAnswer[[]admin.Problem]{Member: member, Answer: []admin.Problem{p}})
 	}
-	if all := joinMembers(answers, nil); len(all) != 1 || all[0].Reason != "as b reports it, not accepted: 451" {
+	if all := joinMembers(answers, nil); len(all) != 1 || all[0].Reason != "b reports not accepted: 451" {
 		t.Errorf("got %+v", all)
 	}
 }

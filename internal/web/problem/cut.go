@@ -63,11 +63,12 @@ func compareHarm(a, b admin.ClusterProblem) int {
 
 // rankOf orders the problems of one severity by harm. A route that is down or fails loses messages
 // that others take for delivered. The sender to an unrouted address is told, and such addresses may be many.
+// The totals come last too, so that they never stand before their cause.
 func rankOf(p admin.Problem) int {
 	switch {
 	case p.Type == admin.TypeRoute && p.Severity == admin.SeverityWarning:
 		return 0
-	case p.Type == admin.TypeUnrouted:
+	case p.Type == admin.TypeUnrouted, p.Type == admin.TypeMessages:
 		return 2
 	}
 	return 1

@@ -18,6 +18,7 @@
 //     in [Finder.find], or pass it to [Register] if the node does not know of them.
 //  3. If a hop's outage would explain the problem, set Problem.Needs. If another problem can have the same
 //     cause, add a case to originOf.
+//     Keep its reason short, and put what to do into Problem.Advice.
 //  4. If its reason may quote a file or the configuration, list the type in Topology.problems of
 //     package web, which keeps such reasons out of /health.
 package problem

@@ -24,6 +24,10 @@ func (f *Finder) answerRecord(admin.Gathering) memberRecord { return f.record.re
 
 // GatherEnded implements admin.ProblemFinder.
 func (f *Finder) GatherEnded(g admin.Gathering, period time.Duration) admin.EndedProblems {
+	return joinRecords(f.gatherRecords(g), time.Now().Add(-period))
+}
+
+func (f *Finder) gatherRecords(g admin.Gathering) []admin.MemberAnswer[memberRecord] {
 	answers := []admin.MemberAnswer[memberRecord]{{Answer: f.record.read()}}
 	if !g.IsLocal {
 		answers[0].Member = admin.MemberName(f.core)
@@ -31,7 +35,22 @@ func (f *Finder) GatherEnded(g admin.Gathering, period time.Duration) admin.Ende
 			return admin.AskMembers[admin.Gathering, memberRecord](f.core, subjectRecord, g)
 		})...)
 	}
-	return joinRecords(answers, time.Now().Add(-period))
+	return answers
+}
+
+// withoutTraces removes the totals that only recall an ended cause, which may be known at another member alone.
+func (f *Finder) withoutTraces(g admin.Gathering, causes []*cause) []*cause {
+	if !slices.ContainsFunc(causes, (*cause).isTotals) {
+		return causes
+	}
+	for _, x := range f.gatherRecords(g) {
+		for _, e := range x.Answer.Episodes {
+			if time.Since(e.Ended) < returnsWithin {
+				causes = slices.DeleteFunc(causes, func(c *cause) bool { return c.isTotals() && c.isTraceOf(&e) })
+			}
+		}
+	}
+	return causes
 }
 
 // joinRecords returns the problems that have ended after a time, each once.
@@ -52,6 +71,7 @@ func joinRecords(answers []admin.MemberAnswer[memberRecord], from time.Time) adm
 	}
 	for _, e := range joinEpisodes(all) {
 		if e.Ended.After(from) {
+			e.Line.Advice = ""
 			report.Problems = append(report.Problems, admin.EndedProblem{ClusterProblem: e.Line, Ended: e.Ended})
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -177,8 +178,7 @@ func (f *Finder) find(memberEntities []admin.Entity) []*cause {
 	all := slices.Concat(notInForce, admin.HomeProblems(f.core, f.core.Table().Snapshot()),
 		f.tightMemory(), members, orphanedCarriers(sources, memberEntities), others)
 	causes := causesOf(time.Now(), f.core.Table().Snapshot(), admin.ProblemReport{Own: all}.Widest(), f.record.openSince())
-	f.record.note(time.Now(), causes)
-	return causes
+	return f.record.note(time.Now(), causes)
 }
 
 func (f *Finder) entities(kind string) []admin.Entity {
@@ -193,6 +193,10 @@ func (f *Finder) judge(kind string, verdict func(admin.Entity) admin.Problem) []
 	return judgeAll(kind, f.entities(kind), verdict)
 }
 
+// endsInAdvice splits an entity's text, which has no field for advice and may come from an older member.
+// The advice follows a colon, and begins with one of these words.
+var endsInAdvice = regexp.MustCompile(`^(.*): ((?:change|check|fix|give|have|if this lasts,|make|run|set|to keep|use) .*)$`)
+
 // judgeAll returns the problems among the entities of a type. verdict returns an empty severity for
 // a healthy entity.
 func judgeAll(kind string, entities []admin.Entity, verdict func(admin.Entity) admin.Problem) (all []admin.Problem) {
@@ -200,6 +204,10 @@ func judgeAll(kind string, entities []admin.Entity, verdict func(admin.Entity) a
 		if p := verdict(e); p.Severity != "" {
 			p.Type = kind
 			p.Name = attribute(e, "name")
+			if parts := endsInAdvice.FindStringSubmatch(p.Reason); parts != nil {
+				p.Reason = parts[1]
+				p.Advice = strings.TrimSpace(parts[2] + "\n" + p.Advice)
+			}
 			all = append(all, p)
 		}
 	}

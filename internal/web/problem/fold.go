@@ -11,7 +11,7 @@ import (
 )
 
 // maxConsequences bounds the problems that the reason of an outage names.
-const maxConsequences = 3
+const maxConsequences = 2
 
 func isOutage(p admin.Problem) bool {
 	health := admin.HopState(p.State)
@@ -65,9 +65,9 @@ func describeConsequences(all []string) string {
 }
 
 func listConsequences(all []string) string {
-	text := strings.Join(all[:min(len(all), maxConsequences)], "; ")
+	text := strings.Join(all[:min(len(all), maxConsequences)], ", ")
 	if len(all) > maxConsequences {
-		text += fmt.Sprintf("; and %d more", len(all)-maxConsequences)
+		text += fmt.Sprintf(" and %d more", len(all)-maxConsequences)
 	}
 	return text
 }
@@ -137,6 +137,7 @@ func foldMembers(all []admin.Problem) (folded []admin.Problem) {
 		isRepeat := state != cluster.StateUnreachable && slices.ContainsFunc(folded, func(earlier admin.Problem) bool {
 			return earlier.State == p.State && earlier.Reason == p.Reason
 		})
+		p.Reason, _, _ = strings.Cut(p.Reason, "; its revision is") // Only the list of members shows one.
 		if state == cluster.StateUnreachable && lacksMajority {
 			p.Reason += "; without it there is no majority (no-quorum), so edits are refused"
 		}

@@ -2,6 +2,7 @@ package problem
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/fingerpost/fingerpost/forwarder"
@@ -35,13 +36,16 @@ func describeHop(h *forwarder.HopState) admin.Problem {
 		p.Severity = admin.SeverityWarning
 		p.Reason = "an operator has drained it, so it gets no new messages"
 		if h.PassedLinks > 0 {
-			p.Reason = "an operator has drained it, but passed links that have not moved still use it: " +
-				"give them another link route, or close their clients with routectl drain --close"
+			p.Reason = "an operator has drained it, but passed links that have not moved still use it"
+			p.Advice = "give them another link route, or close their clients with routectl drain --close"
 		}
 	case p.Reason != "":
 		p.Severity = admin.SeverityWarning
 	case h.Overloaded:
 		p = overloaded(admin.TypeHop, h.Hop)
+	}
+	if p.Severity == admin.SeverityError && health != admin.HopFailing && h.Waiting > 0 {
+		p.Reason += fmt.Sprintf("; copies waiting: %d", h.Waiting)
 	}
 	return p
 }

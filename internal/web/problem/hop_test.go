@@ -26,7 +26,7 @@ func TestTheHealthOfAHopDecidesItsProblem(t *testing.T) {
 			admin.Problem{Severity: admin.SeverityError, State: "away", Reason: "the router is connecting"}},
 		{"passed links go on during a drain", forwarder.HopState{State: "draining", PassedLinks: 1},
 			admin.Problem{Severity: admin.SeverityWarning, State: "draining", Reason: "an operator has drained it, but passed links that have " +
-				"not moved still use it: give them another link route, or close their clients with routectl drain --close"}},
+				"not moved still use it", Advice: "give them another link route, or close their clients with routectl drain --close"}},
 		{"a drain is a warning", forwarder.HopState{State: "drained", Traffic: failing},
 			admin.Problem{Severity: admin.SeverityWarning, State: "drained", Reason: "an operator has drained it, so it gets no new messages"}},
 	} {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
@@ -103,8 +104,8 @@ func (f *Finder) locateReceivers(all []admin.Problem, links []forwarder.Link) {
 func overloaded(kind, name string) admin.Problem {
 	return admin.Problem{
 		Severity: admin.SeverityWarning, Type: kind, Name: name, State: "overloaded",
-		Reason: "it works, but messages time out while they wait for it: " +
-			"lower limits.linkCredit, raise limits.deliveryTimeout or the route's timeout, or add receivers",
+		Reason: "it works, but messages time out while they wait for it",
+		Advice: "lower limits.linkCredit, raise limits.deliveryTimeout or the route's timeout, or add receivers",
 	}
 }
 
@@ -128,8 +129,8 @@ func judgeMember(e admin.Entity) admin.Problem {
 		return admin.Problem{Severity: admin.SeverityWarning, State: string(memberWarning), Reason: warning}
 	}
 	if lag, _ := e["lag"].(uint64); lag > toleratedLag {
-		reason := fmt.Sprintf("it is %d entries behind the log, and routes by an older table: if that lasts, check its disk and its network", lag)
-		return admin.Problem{Severity: admin.SeverityWarning, State: string(memberWarning), Reason: reason}
+		reason := fmt.Sprintf("it is %d entries behind the log, and routes by an older table", lag)
+		return admin.Problem{Severity: admin.SeverityWarning, State: string(memberWarning), Reason: reason, Advice: "if that lasts, check its disk and its network"}
 	}
 	return admin.Problem{}
 }
@@ -158,14 +159,14 @@ func judgeSource(e admin.Entity) admin.Problem {
 		}
 		seconds, _ := e["waitingSeconds"].(uint64)
 		since := time.Now().Add(-time.Duration(seconds) * time.Second)
-		reason := attribute(e, "waitingFor")
+		p := admin.Problem{Severity: admin.SeverityWarning, State: string(state), Reason: attribute(e, "waitingFor"), Awaits: awaits, Since: since}
+		detaches, _ := e["detachWhenIdle"].(bool)
 		if jobs, _ := e["crashingJobs"].(uint64); jobs > 0 { // As an error, it speaks for the missing receivers too.
-			return admin.Problem{Severity: admin.SeverityError, State: string(state), Reason: reason, Awaits: awaits, Since: since}
+			p.Severity = admin.SeverityError
+		} else if !detaches && attribute(e, "to") != "" && attribute(e, "waitingForName") != "" {
+			p.Advice = "to give the source's prefetched messages back to its queue, use --detach-when-idle, or detachWhenIdle in the configuration"
 		}
-		if detaches, _ := e["detachWhenIdle"].(bool); !detaches && attribute(e, "waitingForName") != "" {
-			reason += "; it keeps what it has prefetched: to give that back to the queue, use --detach-when-idle, or detachWhenIdle in the configuration"
-		}
-		return admin.Problem{Severity: admin.SeverityWarning, State: string(state), Reason: reason, Awaits: awaits, Since: since}
+		return p
 	default:
 		return admin.Problem{
 			Severity: admin.SeverityError,
@@ -179,7 +180,8 @@ func judgeSource(e admin.Entity) admin.Problem {
 
 func judgeFile(e admin.Entity) admin.Problem {
 	if reason := attribute(e, "error"); reason != "" {
-		return admin.Problem{Severity: admin.SeverityError, State: "refused", Reason: reason}
+		reason, commands, _ := strings.Cut(reason, "\n") // A refusal may have routes and commands to paste.
+		return admin.Problem{Severity: admin.SeverityError, State: "refused", Reason: reason, Advice: commands}
 	}
 	if reason := attribute(e, "warning"); reason != "" {
 		return admin.Problem{Severity: admin.SeverityWarning, State: "failing", Reason: reason}

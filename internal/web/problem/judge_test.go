@@ -16,16 +16,31 @@ func TestASourceThatAnotherMemberRunsIsNoProblem(t *testing.T) {
 func TestASourceWithoutAWorkerIsToldOfDetachWhenIdle(t *testing.T) {
 	const worker = `a route or a receiver for "WORK"`
 	for _, c := range []struct {
-		waitingFor, name  string
-		detaches, isNamed bool
+		waitingFor, name, to string
+		detaches, isNamed    bool
 	}{
-		{worker, "WORK", false, true},
-		{worker, "WORK", true, false},
-		{"the hop amqp://broker/orders", "", false, false},
+		{worker, "WORK", "WORK", false, true},
+		{worker, "WORK", "WORK", true, false},
+		{worker, "WORK", "", false, false},
+		{"the hop amqp://broker/orders", "", "WORK", false, false},
 	} {
-		got := judgeSource(admin.Entity{"state": "waiting", "waitingFor": c.waitingFor, "waitingForName": c.name, "detachWhenIdle": c.detaches}).Reason
-		if !strings.HasPrefix(got, c.waitingFor) || strings.Contains(got, "--detach-when-idle") != c.isNamed {
-			t.Errorf("%+v: got %q", c, got)
+		got := judgeSource(admin.Entity{"state": "waiting", "waitingFor": c.waitingFor, "waitingForName": c.name, "to": c.to, "detachWhenIdle": c.detaches})
+		if !strings.HasPrefix(got.Reason, c.waitingFor) || strings.Contains(got.Advice, "--detach-when-idle") != c.isNamed {
+			t.Errorf("%+v: got %+v", c, got)
+		}
+	}
+}
+
+func TestTheAdviceInAnEntitysTextIsSetApart(t *testing.T) {
+	for _, c := range []struct{ text, reason, advice string }{
+		{"dial tcp: connection refused", "dial tcp: connection refused", ""},
+		{"an entry of the log is damaged: run `routectl cluster reseed` at a member", "an entry of the log is damaged", "run `routectl cluster reseed` at a member"},
+		{"a message was rejected (app:bad: give up), and no dead letter takes it: set a dead letter", "a message was rejected (app:bad: give up), and no dead letter takes it", "set a dead letter"},
+		{"line 3: a move is under way\nroutectl move a b\nroutectl load", "line 3: a move is under way", "routectl move a b\nroutectl load"},
+	} {
+		got := judgeAll(admin.TypeFile, []admin.Entity{{"error": c.text}}, judgeFile)[0]
+		if got.Reason != c.reason || got.Advice != c.advice {
+			t.Errorf("got %q and %q, want %q and %q", got.Reason, got.Advice, c.reason, c.advice)
 		}
 	}
 }

@@ -69,8 +69,8 @@ func (r *Recent) Problems(now map[string]uint64) (all []admin.Problem) {
 	middle := r.samples[samplesInMinute/2]
 	r.mu.Unlock()
 	warn := func(kind, name, state, what string, n uint64, remedy string) {
-		reason := fmt.Sprintf("%s in the last minute: %d; %s", what, n, remedy)
-		all = append(all, admin.Problem{Severity: admin.SeverityWarning, Type: kind, Name: name, State: state, Reason: reason, Extent: float64(n)})
+		reason := fmt.Sprintf("%s within a minute: %d", what, n)
+		all = append(all, admin.Problem{Severity: admin.SeverityWarning, Type: kind, Name: name, State: state, Reason: reason, Advice: remedy, Extent: float64(n)})
 	}
 	for _, x := range CounterRules {
 		if n := now[x.Counter] - first[x.Counter]; n > x.tolerated {

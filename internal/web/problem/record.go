@@ -100,8 +100,9 @@ func newRecord(started time.Time) *record {
 	return &record{started: started, noted: started, current: map[string]*episode{}}
 }
 
-// note takes the present causes, and sets the time since which each has lasted.
-func (r *record) note(now time.Time, causes []*cause) {
+// note takes the present causes, and sets the time since which each has lasted. It returns them without
+// the totals that only recall an ended cause.
+func (r *record) note(now time.Time, causes []*cause) []*cause {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if now.Sub(r.noted) > 2*recordEvery {
@@ -112,6 +113,13 @@ func (r *record) note(now time.Time, causes []*cause) {
 	for _, c := range causes {
 		delete(absent, c.Key)
 	}
+	causes = slices.DeleteFunc(causes, func(c *cause) bool {
+		isTrace := c.isTotals() && slices.ContainsFunc(slices.Collect(maps.Values(absent)), c.isTraceOf)
+		if e := r.current[c.Key]; isTrace && e != nil {
+			absent[c.Key] = e
+		}
+		return isTrace
+	})
 	for key, e := range absent {
 		if e.Ended.IsZero() && r.isTentative(now, e) {
 			delete(r.current, key)
@@ -128,6 +136,16 @@ func (r *record) note(now time.Time, causes []*cause) {
 		e.describe(c.line(), speakingOrder(c.problems[0].Problem))
 		c.setSince(e.Line.Since)
 	}
+	return causes
+}
+
+// isTraceOf reports whether an ended episode explains a cause that has only the totals.
+func (c *cause) isTraceOf(e *episode) bool {
+	return c.suspects(e.Origin) && e.Line.Since.Sub(c.since) <= effectLeadsBy && !e.Line.IsUnnoticed
+}
+
+func (c *cause) isTotals() bool {
+	return c.Breadth == general && c.problems[0].Type == admin.TypeMessages
 }
 
 // isTentative reports whether an episode may only show that routers are connecting to each other, after a

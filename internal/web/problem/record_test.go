@@ -193,3 +193,31 @@ func TestALastingProblemHidesNoLaterOne(t *testing.T) {
 	r.wantLogged(3, 1)
 	wantEnded("amqp://h:1 [a] 100-140", r)
 }
+
+func TestTheTotalsDoNotOutlastTheirCause(t *testing.T) {
+	totals := warning(admin.TypeMessages, nameOfOutcomes, "failing")
+	r := newRecorder(t)
+	listed := func() int {
+		return len(r.record.note(r.now, causesAt(t, r.now, r.record.openSince(), []admin.Problem{totals})))
+	}
+	r.have(40, totals, stalledOn(1), asError(warning(admin.TypeHop, "amqp://h:1", "away")))
+	r.have(30, totals)
+	if listed() != 0 {
+		t.Error("the totals are listed after the repair")
+	}
+	r.have(40, totals)
+	if listed() != 1 {
+		t.Error("the totals are not listed, although messages still fail a minute after the repair")
+	}
+}
+
+func TestAnEndedProblemHasNoAdvice(t *testing.T) {
+	r := newRecorder(t)
+	p := stalledOn(1)
+	p.Advice = "add receivers"
+	r.have(10, p)
+	r.have(5)
+	if got := endedAt(midnight, r).Problems; len(got) != 1 || got[0].Advice != "" {
+		t.Errorf("got %+v", got)
+	}
+}

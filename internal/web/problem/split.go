@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -101,6 +100,6 @@ func hopsWithLinks(ends []survey.End) (hops []string) {
 func describeSplit(at site, receiving []string, age time.Duration) admin.Problem {
 	return admin.Problem{
 		Severity: admin.SeverityWarning, Type: admin.TypeAddress, Name: at.address, State: "split",
-		Reason: fmt.Sprintf("for %d minutes its senders have sent to %s, while all its receivers are at %s", age/time.Minute, at.hop, strings.Join(receiving, ", ")),
+		Reason: fmt.Sprintf("for %d minutes its senders have sent to %s, while all its receivers are at %s", age/time.Minute, at.hop, admin.ListSome(receiving)),
 	}
 }

@@ -71,7 +71,8 @@ func (w *moveWatch) look() (found waitingMoves) {
 	for _, command := range slices.Sorted(maps.Keys(names)) {
 		found.problems = append(found.problems, admin.Problem{
 			Severity: admin.SeverityWarning, Type: admin.TypeMove, Name: admin.ListSome(names[command]), State: "waiting",
-			Reason: fmt.Sprintf("the move is not finished, and no routectl has steered it for %v or more; to go on: %s", survey.SteeredFor, command),
+			Reason: fmt.Sprintf("it is not finished, and no routectl has steered it for %v", survey.SteeredFor),
+			Advice: "to go on: " + command,
 		})
 	}
 	return found

@@ -29,7 +29,7 @@ func TestAMoveWaitsWhenNoRoutectlHasSteeredItFor30Seconds(t *testing.T) {
 			time.Sleep(pause)
 			var got []string
 			for _, p := range w.look().problems {
-				_, command, _ := strings.Cut(p.Reason, "to go on: ")
+				_, command, _ := strings.Cut(p.Advice, "to go on: ")
 				got = append(got, p.Name+": "+command)
 			}
 			if strings.Join(got, "\n") != strings.Join(want, "\n") {

@@ -23,9 +23,6 @@ function placeOf(problem) {
   return { source: "#/sources", member: "#/cluster", peer: "#/cluster", file: "#/routes?view=all" }[type] ?? "#/connections";
 }
 
-/** The refusal of a table file may have routes and commands to paste. @param {Problem} problem */
-const linesOf = ({ type, reason }) => (type === "file" ? reason.split("\n") : [reason]);
-
 /** A name whose routes lead to no receiver is unrouted too, but needs no further route. @param {Problem} problem */
 const lacksRoute = ({ type, reason }) => type === "unrouted" && !reason.startsWith("its routes");
 
@@ -47,7 +44,7 @@ export const membersOf = (p) => p.members && p.type !== "member" && `at ${visibl
 
 /** @param {Problem} p */
 export const reasonView = (p) => [
-  linesOf(p).map((line) => html`<p class="soft">${visible(reasonText(line))}</p>`),
+  html`<p class="soft">${visible(reasonText(p.reason))}</p>`,
   p.also && html`<p class="soft">Also ${visible(p.also)}</p>`,
 ];
 
@@ -72,6 +69,7 @@ function problemView(p, receiver, hasLinks, canEdit) {
       <div><span>${href ? html`<a href=${href}>${name}</a>` : name} ${soft([receiver && visible(receiver), where].filter(Boolean).join(" "))}</span>${chip(p.type === word ? word : `${p.type} ${word}`, problemTone(p))}</div>
       ${reasonView(p)}
       ${p.since && sinceView(p.since)}
+      ${p.advice?.split("\n").map((line) => html`<p class="soft advice">${visible(line)}</p>`)}
       ${canEdit && lacksRoute(p) && html`<p><a class="button small" href="${href}&add">Add a route</a></p>`}
     </li>`;
 }

@@ -26,7 +26,7 @@ interface Traffic { outcomes: Outcomes; rate: number; failureRate: number; faili
 
 interface Problem {
   severity: "error" | "warning"; type: string; name: string; state: string; reason: string; pattern?: string; address?: string; members?: string[];
-  since?: string; cause?: string; summary?: string; also?: string; omitted?: number;
+  advice?: string; since?: string; cause?: string; summary?: string; also?: string; omitted?: number;
 }
 interface EndedProblem extends Problem { since: string; ended: string }
 interface EndedProblems { problems: EndedProblem[]; gaps: string[] }

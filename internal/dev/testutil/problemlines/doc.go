@@ -1,0 +1,2 @@
+// Package problemlines checks that problems are brief, in the output of routectl status and in the log.
+package problemlines
