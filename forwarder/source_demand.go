@@ -27,7 +27,7 @@ type demand struct{ total, spare int }
 func (s *source) surveyDestinations() (least, others, atReceivers int) {
 	w := &s.window
 	if p := s.onlyPlan(); p != nil {
-		return w.totalDemandOf(p), 0, 0
+		return w.recentDemandOf(p), 0, 0
 	}
 	if w.othersWait {
 		others = lookahead
@@ -68,6 +68,40 @@ func (w *pullWindow) demandOf(p *plan) demand {
 // totalDemandOf reads every worker of a pool, so its cost grows with the pool.
 func (w *pullWindow) totalDemandOf(p *plan) int {
 	return p.measure(p.roots, unlimited, func(t *planTarget) int { return w.demandOfHop(t).total })
+}
+
+// recentDemand is the total demand of a plan, and how long that is reused. Each job causes a review of the
+// source's credit, but hardly changes the total. If each review read the whole pool, a pool would cost the
+// square of its size.
+type recentDemand struct {
+	plan  *plan
+	total int
+	until int64
+
+	isAwaited bool // awaitCredit has asked the plan's receivers since the total was found
+}
+
+// workersPerMillisecond says how long a total is reused: 30 ms for 3,000 workers, and not at all for 99.
+const workersPerMillisecond = 100
+
+// recentDemandOf is totalDemandOf, unless it has a recent result.
+func (w *pullWindow) recentDemandOf(p *plan) int {
+	if x := &w.recent; x.plan == p && now() < x.until {
+		return x.total
+	}
+	workers := 0
+	for i := range p.groups {
+		workers += len(p.groups[i].targets)
+	}
+	w.recent = recentDemand{plan: p, total: w.totalDemandOf(p), until: now() + int64(workers/workersPerMillisecond)*millisecond}
+	return w.recent.total
+}
+
+// noteAwaited reports whether the receivers of the recent plan have yet to be asked to report more credit.
+func (w *pullWindow) noteAwaited() (isFirst bool) {
+	isFirst = !w.recent.isAwaited
+	w.recent.isAwaited = true
+	return isFirst
 }
 
 func (w *pullWindow) demandOfHop(t *planTarget) demand {
@@ -134,7 +168,9 @@ func (s *source) awaitCredit() {
 		return false
 	}
 	if p := s.onlyPlan(); p != nil {
-		p.hasQueue(await)
+		if s.window.noteAwaited() { // Otherwise the next tick makes up for a report that is missed.
+			p.hasQueue(await)
+		}
 		return
 	}
 	for _, x := range s.window.destinations {

@@ -28,6 +28,7 @@ const (
 // under the source's lock. It begins anew with each link.
 type pullWindow struct {
 	pace         pace
+	recent       recentDemand
 	destinations []destination // where recent messages went, the latest last
 
 	// aside holds the delivery.seq of each message that no receiver wants now. These messages do
