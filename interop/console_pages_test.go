@@ -77,7 +77,5 @@ func TestThePagesInChromium(t *testing.T) {
 		t.Errorf("health has %q", rows)
 	}
 	console := start(t, "chromium", nodeProgram, "pages/look.mjs", "--url", "http://"+page+"/")
-	if rows := console.look().Rows; !slices.ContainsFunc(rows, func(row string) bool { return strings.HasPrefix(row, "event:req/Saved | link:backup") }) {
-		t.Errorf("the console has %q", rows)
-	}
+	console.look().wantBoxes(t, "link:backup | no receiver")
 }

@@ -25,7 +25,7 @@ await withConsole(process.argv[2], async (page) => {
   await logIn("ada", "wrong");
   await page.getByText("wrong user name or password").waitFor();
   await logIn("ada");
-  await row("old/*").waitFor();
+  await page.locator(".node").filter({ hasText: "old/*" }).waitFor();
   await turn("logged in");
 
   // A route is added with the keyboard alone. Its preview names the address that has just been refused.

@@ -34,7 +34,7 @@ await withConsole(url, async (page) => {
   await shoot("addresses");
   await turn("addresses shown");
 
-  for (const name of ["Routes", "Overview", "Hops"]) {
+  for (const name of ["Routes", "Hops"]) {
     await (name === "Routes" ? visitTable(page) : visit(page, name));
     await hasRates(old);
     await shoot(name.toLowerCase());

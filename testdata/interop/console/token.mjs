@@ -10,6 +10,6 @@ await withConsole(url, async (page) => {
   await page.getByText("not for the audience").waitFor();
   await password.fill(token);
   await password.press("Enter");
-  await page.getByRole("row").filter({ hasText: "old/*" }).waitFor();
+  await page.locator(".node").filter({ hasText: "old/*" }).waitFor();
   await turn("logged in");
 });

@@ -50,8 +50,7 @@ await withConsole(url, async (page) => {
 
   for (const name of [canary, passed, "audit → link:"])
     await page.locator(".problems li").filter({ hasText: name }).getByText(REJECTION.description).first().waitFor();
-  await firstRow(stable);
-  assert.equal(await row("tenant/").count(), 0, "an idle route is among the busiest");
+  await page.locator(".node").filter({ hasText: stable }).first().waitFor();
 
   const metrics = await read("/metrics");
   for (const hop of [canary, passed]) {
@@ -92,7 +91,7 @@ await withConsole(url, async (page) => {
   const samples = page.waitForResponse("**/api/v1/samples");
   await visit(page, "Overview");
   assert.ok((await (await samples).json()).length > 1);
-  await firstRow(stable);
+  await page.locator(".node").filter({ hasText: stable }).first().waitFor();
   await shoot("overview");
   await turn("topology shown");
 

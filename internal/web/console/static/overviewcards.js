@@ -1,11 +1,10 @@
 // The cards of the overview that appear only if they have something to say.
 import { usePoll } from "./api.js";
 import { ago, backlog, count, plural, visible } from "./format.js";
-import { problemTone, problemWord, reasonText } from "./states.js";
-import { addressLink, Card, chip, code, html, soft, table } from "./ui.js";
+import { problemTone, problemWord } from "./states.js";
+import { Card, chip, code, html, soft, table } from "./ui.js";
 
 const SHOWN_UNREAD = 10;
-const SHOWN_UNROUTED = 20;
 
 /** Names the members of a cluster, above the picture. @param {import("./directory.js").Directory} directory */
 export function membersView({ topology, problems }) {
@@ -54,8 +53,6 @@ export function Components({ topology: { components, peers, amqp } }) {
  * @param {Topology} t @param {boolean} isViewer a viewer has the pages of names, and the problems say what takes nothing
  */
 export function leftoverCards(t, isViewer) {
-  const events = t.unrouted.map((u) => ({ ...u, address: `event:${u.direction.slice(0, 3)}/${u.type}` }));
-  const unrouted = [...events, ...t.unroutedAddresses].slice(0, SHOWN_UNROUTED);
   const { shareable, requests, responses } = t.connector;
   const crossing = Object.entries({ "May cross": shareable, "Requests that cross": requests, "Responses that cross": responses });
   return [
@@ -68,13 +65,6 @@ export function leftoverCards(t, isViewer) {
         ["Hop", (m) => code(m.hop), "wide"],
         ["Events", (m) => count(m.count), "number"],
         ["Last", (m) => ago(m.last), "number"],
-      ])}<//>`,
-    unrouted.length > 0 &&
-      html`<${Card} title="Unrouted">${table(unrouted, (u) => `${u.address} ${u.lastDrop}`, "", [
-        ["Name", (u) => (isViewer ? addressLink(u.address) : code(u.address)), "wide"],
-        ["Reason", (u) => ("lacksReceiver" in u ? "no receiver" : reasonText(u.state))],
-        ["Messages", (u) => count(u.drops), "number"],
-        ["Last", (u) => ago(u.lastDrop), "number"],
       ])}<//>`,
     shareable.length > 0 &&
       html`<${Card} title="Events to other routers">${table(crossing, ([kind]) => kind, "", [

@@ -168,7 +168,7 @@ interface Topology {
   routes: DrawnRoute[];
   shared: { type: string; direction: string }[];
   unrouted: { type: string; direction: string; state: string; drops: number; lastDrop: string }[];
-  unroutedAddresses: { address: string; state: string; lacksReceiver?: true; drops: number; lastDrop: string }[];
+  unroutedAddresses: { address: string; state: string; drops: number; lastDrop: string }[];
   unread: string[];
   missed: Missed[];
 }

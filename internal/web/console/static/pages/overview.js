@@ -1,9 +1,8 @@
 import { useMemo, useState } from "preact/hooks";
 import { useAddressMap } from "../addresslist.js";
-import { url, usePoll } from "../api.js";
 import { Chart } from "../chart.js";
 import { useDirectory } from "../directory.js";
-import { bytes, compact, count, duration, sendRateOf } from "../format.js";
+import { bytes, compact, count, duration } from "../format.js";
 import { useGraph } from "../graph.js";
 import { waysOf } from "../graphparts.js";
 import { useInputsInURL, useSettled } from "../hooks.js";
@@ -14,9 +13,7 @@ import { Network } from "../picture.js";
 import { namePlace } from "../places.js";
 import { Problems } from "../problems.js";
 import { secondsOf, useSamples } from "../samples.js";
-import { routeColumns } from "../traffic.js";
-import { Card, destinationLink, failure, figure, Heading, html, patternLink, submitted, table, typed } from "../ui.js";
-import { routeKey } from "./routes.js";
+import { Card, failure, figure, Heading, html, submitted, typed } from "../ui.js";
 
 /** @typedef {"received" | "copies" | "accepted" | "rejected" | "released" | "modified" | "unrouted"} Counter */
 
@@ -29,29 +26,6 @@ function totalOf(sample, counter) {
 /** @param {Sample[]} samples @param {Counter} counter @returns {number[]} a rate for each sample but the first */
 const ratesOf = (samples, counter) =>
   samples.slice(1).map((s, i) => (totalOf(s, counter) - totalOf(samples[i], counter)) / (secondsOf(s) - secondsOf(samples[i])));
-
-const ASKED_ROUTES = 50; // More than are shown, since some may be the router's own routes.
-const SHOWN_ROUTES = 6;
-
-/** @param {{ directory: import("../directory.js").Directory }} props */
-function BusiestRoutes({ directory }) {
-  /** @type {import("../api.js").Polled<Route[]>} */
-  const { data, total, error } = usePoll(url("routes", { sort: "rate", limit: ASKED_ROUTES, receiveRate: true }));
-  const isOwn = (/** @type {Route} */ route) => route.origin === "system" || route.pattern.startsWith("$");
-  const isWhole = total <= ASKED_ROUTES; // Only then can idle routes be ranked, by their past messages.
-  const busiest = data
-    ?.filter((r) => !isOwn(r) && (r.rate > 0 || isWhole))
-    .sort((a, b) => sendRateOf(b) - sendRateOf(a) || b.rate - a.rate || b.matched - a.matched);
-  return html`
-    <${Card} title="Busiest routes" aside=${html`<a href="#/routes?view=all&sort=rate">All routes</a>`}>
-      ${failure(error)}
-      ${table(busiest?.slice(0, SHOWN_ROUTES), routeKey, isWhole ? "The table is empty." : "No route carries messages now.", [
-        ["Name", (r) => patternLink(r.pattern), "wide"],
-        ["Destination", (r) => destinationLink(r.address, directory.labelOf(r)), "wide"],
-        ...routeColumns(directory).slice(0, 3),
-      ])}
-    <//>`;
-}
 
 /** Shows the moves in progress. Clicking a step or a reason opens its addresses. */
 function Moves() {
@@ -128,6 +102,6 @@ export function Overview({ can, status, query }) {
       <div class="scroll">${graph && html`<${Network} graph=${graph} found=${found?.size ? found : undefined} routes=${topology?.router.rows} />`}</div>
     <//>
     ${Boolean(topology?.members?.length) && html`<h2 class="soft">Totals of this member</h2>`}
-    ${status && html`<${Totals} status=${status} /><${BusiestRoutes} directory=${directory} />`}
+    ${status && html`<${Totals} status=${status} />`}
     ${topology && html`<${Components} topology=${topology} /><div class="grid two">${leftoverCards(topology, isViewer)}</div>`}`;
 }
