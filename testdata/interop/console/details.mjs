@@ -114,9 +114,10 @@ await withConsole(url, async (page) => {
   ];
   await page.route("**/api/v1/cluster", (route) => route.fulfill({ json: members }));
   await visit(page, "Cluster");
-  for (const text of ["not y", "log 1, chunks 0", "warning"]) await row("east-1").getByText(text).waitFor();
+  for (const text of ["not y", "warning"]) await row("east-1").getByText(text).waitFor();
+  assert.equal(await row("east-1").locator('[data-head="Survives failures"]').textContent(), "0");
   await sees("<b>no AMQP</b>");
-  assert.doesNotMatch(await row("east-2").innerText(), /warning|chunks|undefined/);
+  assert.doesNotMatch(await row("east-2").innerText(), /warning|NaN|undefined/);
 
   // The overview does not call a router healthy that no longer answers.
   await visit(page, "Overview");

@@ -10,7 +10,7 @@ const connections = (m) =>
   html`${m.connected.map((name) => html`${chip(name, "ok")} `)}${m.disconnected?.map((name) => html`${chip(`not ${name}`, "error")} `)}`;
 
 /** @param {Member} m */
-const survives = (m) => typeof m.logSurvives === "number" && `log ${m.logSurvives}, chunks ${m.chunksSurvive}`;
+const survives = (m) => typeof m.logSurvives === "number" && count(Math.min(m.logSurvives, m.chunksSurvive ?? 0));
 
 /** @param {{ members: Member[] }} props */
 const Troubles = ({ members }) =>
