@@ -23,8 +23,7 @@ func TestTheConsoleDrawsANameAmongManyLongOnes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// The console counts clients whose ids look generated. Some of go-amqp's random ids look like names.
-	conn, err := amqp.Dial(within(t), r.url(), &amqp.ConnOptions{ContainerID: "3f2b8c1e-7a4d-4e9b-b6c0-5d1e2f3a4b5c"})
+	conn, err := amqp.Dial(within(t), r.url(), nil)
 	check(err)
 	defer conn.Close()
 	session, err := conn.NewSession(within(t), nil)

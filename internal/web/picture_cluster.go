@@ -2,10 +2,12 @@ package web
 
 import (
 	"encoding/json"
+	"net"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -77,18 +79,19 @@ func (t *Topology) ownPicture(f focus) *picture {
 	p := &picture{view: *t.viewOfClients(f), Members: []pictureMember{}, Sent: t.sentNames(self, f)}
 	p.IsCut = len(p.AMQP) == maxShownLinks || len(p.Sent) >= maxSentNames
 	hopNames := map[string]string{}
-	nodeIDs := map[uint64]string{} // by connection
+	connections := map[uint64]forwarder.Connection{}
 	for _, c := range t.Node.Connections() {
 		if c.Class == "hop" {
 			hopNames[c.Hop] = c.Container
 		}
-		nodeIDs[c.ID] = c.NodeID
+		connections[c.ID] = c
 	}
 	for i := range p.AMQP {
 		l := &p.AMQP[i]
 		l.Member = self
 		l.Route = l.route
-		l.NodeID = nodeIDs[l.connection]
+		l.NodeID = connections[l.connection].NodeID
+		l.Host, _, _ = net.SplitHostPort(connections[l.connection].Remote) // It is empty if there is none.
 	}
 	for i := range p.Peers {
 		p.Peers[i].Member = self

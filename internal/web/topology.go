@@ -120,6 +120,7 @@ type linkView struct {
 	Member string `json:"member,omitempty"`
 	Route  string `json:"route,omitempty"`
 	NodeID string `json:"nodeId,omitempty"` // set if the client is a router
+	Host   string `json:"host,omitempty"`   // the client's
 }
 
 type peerView struct {

@@ -28,9 +28,9 @@ await withConsole(url, async (page) => {
   await node("3 workers").filter({ hasText: "at a, b" }).waitFor();
   await node("old.jobs").waitFor();
   await page.getByText("Nothing. No route").waitFor();
-  const toBlue = ["COLOSSUS > blue", "blue > 1 receiver"];
+  const toBlue = ["COLOSSUS > blue", "blue > 127.0.0.1"];
   const others = ["forbin > COLOSSUS", "forbin > old.jobs", "jobs > 3 workers", "old.jobs > jobs"];
-  assert.deepEqual(await lines(), [...toBlue, "COLOSSUS > green", "green > 1 receiver", ...others].sort());
+  assert.deepEqual(await lines(), [...toBlue, "COLOSSUS > green", "green > 127.0.0.1", ...others].sort());
   assert.doesNotMatch(await page.locator(".graph").textContent(), /route:|link:|\$1|[0-9a-f]{12}/);
   assert.deepEqual(await page.locator(".toolbar .chip").allInnerTexts(), ["a · this router", "b", "c"]);
   assert.equal(await coloured("*").count(), 0);
@@ -38,7 +38,7 @@ await withConsole(url, async (page) => {
 
   await problems.filter({ hasText: "COLOSSUS → route:green" }).getByText("route down").waitFor();
   await coloured(".edge").waitFor({ state: "attached" });
-  await node("1 receiver").nth(1).waitFor({ state: "detached" }); // The picture and the problems are polled apart.
+  await node(/^127.0.0.1\nreceiver/).nth(1).waitFor({ state: "detached" }); // The picture and the problems are polled apart.
   assert.equal(await problems.count(), 1);
   assert.deepEqual(await lines(), [...toBlue, "COLOSSUS > green (red)", ...others].sort());
   assert.equal(await coloured(".node rect").count(), 0);
@@ -49,7 +49,7 @@ await withConsole(url, async (page) => {
   await problems.locator("p").first().click();
   await page.getByRole("heading", { name: "COLOSSUS", level: 1 }).waitFor();
   await page.getByRole("row").filter({ hasText: "route:green" }).locator(".chip.error").getByText("down").waitFor();
-  await node("1 receiver").filter({ hasText: "at b" }).waitFor();
+  await node(/^127.0.0.1\nreceiver/).filter({ hasText: "at b" }).waitFor();
   await page
     .locator(".legend")
     .filter({ hasText: /green 0\s*failed [1-9]/ })

@@ -24,7 +24,7 @@ await withConsole(url, async (page) => {
 
   await visitName(page, "pay");
   await node("1 sender").waitFor();
-  await node("1 receiver").waitFor();
+  await node(/^127.0.0.1\nreceiver/).waitFor();
   assert.equal(await node("no receiver").count(), 0);
   await save("name");
 });

@@ -1,7 +1,6 @@
 // Adds the user and the host to the container ids of the survey, which many clients generate.
 import { url, usePoll } from "./api.js";
-
-const GENERATED_ID = /[0-9a-f]{8}-[0-9a-f]{4}-|^\w{32,}$/i;
+import { readable } from "./hopnames.js";
 
 /** Listing the connections takes the lock of each, so they are polled rarely. */
 const PAUSE_FACTOR = 100;
@@ -16,7 +15,7 @@ export function useClientOrigins() {
     return c && [c.user.replace(/ \(at the broker\)$/, ""), c.remote.replace(/:\d+$/, "")].filter(Boolean).join("@");
   };
   return {
-    labelOf: (/** @type {string} */ id) => (GENERATED_ID.test(id) && originOf(id) ? `${originOf(id)} ${id.slice(-6)}` : id),
+    labelOf: (/** @type {string} */ id) => (!readable(id) && originOf(id) ? `${originOf(id)} ${id.slice(-6)}` : id),
     titleOf: (/** @type {string} */ id) => (originOf(id) ? `${id}, of ${originOf(id)}` : id),
   };
 }

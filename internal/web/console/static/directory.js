@@ -14,10 +14,13 @@ const RECEIVERS = /^link:(?:([^/]+)\/)?\d+$/;
 /** @param {DrawnLink} link */
 export const isWorker = ({ role = "" }) => !["copy", "optional"].includes(role);
 
+/** Returns a receiver's readable name, or else its host, which only a viewer is told. @param {DrawnLink} link */
+export const receiverName = ({ container, host }) => readable(container) ?? host;
+
 /** Returns the label of one receiver, or of several that have the same address. @param {DrawnLink[]} links */
 export function receiversLabel(links) {
   if (links.length > 1) return plural(links.length, links.every(isWorker) ? "worker" : "receiver");
-  return readable(links[0].container) ?? "1 receiver";
+  return receiverName(links[0]) ?? "1 receiver";
 }
 
 /** @param {{ member?: string }[]} clients @returns {string} the members of a cluster that they are connected to */
@@ -59,7 +62,7 @@ export class Directory {
   /** Returns what people call all receivers of a name. @param {string} name */
   labelOfReceivers(name) {
     const links = this.topology?.amqp.filter((l) => l.outbound && l.address === name) ?? [];
-    const kind = links.length === 1 && readable(links[0].container) ? "receiver" : "";
+    const kind = links.length === 1 && receiverName(links[0]) ? "receiver" : "";
     return `${kind} ${links.length ? receiversLabel(links) : "receivers"} ${membersNote(links)}`.trim();
   }
 

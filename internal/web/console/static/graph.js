@@ -1,5 +1,5 @@
 // Turns a topology into a graph of senders, names and hops. A route to a name is an edge between two names.
-import { isWorker, membersNote, receiversLabel } from "./directory.js";
+import { isWorker, membersNote, receiverName, receiversLabel } from "./directory.js";
 import { backlog, count, plural, sendRateOf } from "./format.js";
 import { useRates } from "./hooks.js";
 import { normalise, peerOf, readable } from "./hopnames.js";
@@ -201,7 +201,7 @@ class Builder {
       const problems = group.flatMap((link) => this.directory.problemOfReceiver(link) ?? []);
       const share = problems.length > 0 && group.length > 1 ? `${problems.length} of ${group.length}` : "";
       const depth = group.reduce((sum, { outbound }) => sum + (outbound?.depth ?? 0), 0);
-      const names = [...new Set(group.map(({ container }) => readable(container)))];
+      const names = [...new Set(group.map(receiverName))];
       const detail = group.length === 1 ? names[0] && "receiver" : names.length === 1 && names[0];
       const kind = l.state ? "passed receiver" : detail || "";
       const notes = [share, kind, membersNote(group), ...passageNotes(l), ...backlog({ slow: false, sent: 0, ...l.outbound, depth })];

@@ -14,12 +14,8 @@ export function normalise(address) {
 /** Returns the hop that is dialled for an address, as the router names it. @param {string} address */
 export const peerOf = (address) => normalise(address).split("/", 3).join("/");
 
-/**
- * Returns the name that a peer gives itself, unless it is one that a library has made up: a UUID, another long run of random
- * characters, or a number such as 0.0.0.0.
- * @param {string} name
- */
-export function readable(name) {
-  const isRandom = /[0-9a-f]{8}-[0-9a-f]{4}-|[0-9a-f]{12}|(?=[a-z]*\d)[a-z0-9]{24}|[a-z]{32}/i.test(name);
-  return isRandom || !/\p{L}/u.test(name) ? undefined : name;
-}
+/** Matches the ids that libraries make up: a UUID, a long hexadecimal number, or go-amqp's 40 bytes in Base64. */
+const GENERATED_ID = /[\da-fA-F]{8}-[\da-fA-F]{4}-|[\da-fA-F]{12}|^[\w-]{53}[AQgw]$/;
+
+/** Returns the name that a peer gives itself, unless it is generated, or a number such as 0.0.0.0. @param {string} name */
+export const readable = (name) => (GENERATED_ID.test(name) || !/\p{L}/u.test(name) ? undefined : name);
