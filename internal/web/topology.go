@@ -236,11 +236,18 @@ func (t *Topology) missed() []missedView {
 	return all
 }
 
+// stuckFor returns how long a link's messages have not moved on, or zero.
+func stuckFor(l *forwarder.Link) time.Duration {
+	return max(l.AwaitsRoute, l.Silent, l.Stalled, l.Paused, l.Unanswered)
+}
+
 func (v *view) readNode(t *Topology, f focus) {
 	n := t.Node
 	links := n.Links()
 	if len(links) > maxShownLinks {
-		slices.SortStableFunc(links, func(a, b forwarder.Link) int { return cmp.Compare(b.Messages, a.Messages) })
+		slices.SortStableFunc(links, func(a, b forwarder.Link) int {
+			return cmp.Or(cmp.Compare(stuckFor(&b), stuckFor(&a)), cmp.Compare(b.Messages, a.Messages))
+		})
 		links = f.linksFirst(t.Table.Snapshot(), links)
 	}
 	for _, l := range links {

@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// maxSteps bounds the steps that following names may add. A query's routes are drawn beyond it.
+	// maxSteps bounds the steps that following names may add. A query's routes are drawn beyond it,
+	// and so is the first route of each name that is down.
 	maxSteps = 600
 
 	// maxNames is how many names may take a route that is still filled in for each of them.
@@ -53,7 +54,11 @@ func Follow(table *routetable.Snapshot, roles *pick.Roles, q Query) (steps []Ste
 		w.write(table, r)
 	}
 	drawnAs = map[string]string{}
+	isDown := func(m routetable.Match) bool { return roles.Of(m.Route).Kind == pick.RoleDown }
 	for i, name := range q.Names {
+		if down := slices.IndexFunc(matches[i], isDown); down >= 0 { // A waiting sender makes no route busy.
+			w.write(table, matches[i][down].Route)
+		}
 		needsName := func(m routetable.Match) bool { return w.needsName(m.Route, name, q.Sample[name]) }
 		if len(matches[i]) == 0 || w.isVisited[name] || slices.ContainsFunc(matches[i], needsName) {
 			w.visit(table, name)

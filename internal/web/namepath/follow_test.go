@@ -86,6 +86,25 @@ func TestEachNameOfAWildcardHasItsOwnRole(t *testing.T) {
 	}
 }
 
+func TestARouteThatIsDownIsDrawnBehindManyOthers(t *testing.T) {
+	text := "orders --> route:gone\n"
+	var names []string
+	for i := range maxSteps {
+		text += fmt.Sprintf("busy.%d --> null\n", i)
+		names = append(names, fmt.Sprint("busy.", i))
+	}
+	loaded, err := routetable.Load(strings.NewReader(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	table := loaded.Snapshot()
+	roles := pick.NewRoles(table, func(*routetable.Match) string { return "" })
+	steps, _ := Follow(table, roles, Query{Names: append(names, "orders")})
+	if last := steps[len(steps)-1].Route.Pattern; last != "orders" {
+		t.Errorf("got %d steps up to %s, want them up to orders", len(steps), last)
+	}
+}
+
 func TestALoopDisplacesNoRoute(t *testing.T) {
 	const loop = "a --> route:old.x\nold.* --> route:new.eu.$1\nnew.* --> route:old.$1\n"
 	const branches = "old.* --> route:old.a$1\nold.* --> route:old.b$1\nold.* --> route:old.c$1\n"

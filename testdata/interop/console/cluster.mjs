@@ -38,10 +38,12 @@ await withConsole(url, async (page) => {
 
   await problems.filter({ hasText: "COLOSSUS → route:green" }).getByText("route down").waitFor();
   await coloured(".edge").waitFor({ state: "attached" });
-  await node(/^127.0.0.1\nreceiver/).nth(1).waitFor({ state: "detached" }); // The picture and the problems are polled apart.
+  await node(/^127.0.0.1\nreceiver/)
+    .nth(1)
+    .waitFor({ state: "detached" }); // The picture and the problems are polled apart.
   assert.equal(await problems.count(), 1);
   assert.deepEqual(await lines(), [...toBlue, "COLOSSUS > green (red)", ...others].sort());
-  assert.equal(await coloured(".node rect").count(), 0);
+  assert.deepEqual(await page.locator(".node:has(rect:is(.error, .warning)) text:first-of-type").allTextContents(), ["green"]);
   await assertAccessible(page, "the overview");
   if (screenshots) await page.screenshot({ path: `${screenshots}/cluster-overview.png`, fullPage: true });
   await turn("one problem");
@@ -49,7 +51,9 @@ await withConsole(url, async (page) => {
   await problems.locator("p").first().click();
   await page.getByRole("heading", { name: "COLOSSUS", level: 1 }).waitFor();
   await page.getByRole("row").filter({ hasText: "route:green" }).locator(".chip.error").getByText("down").waitFor();
-  await node(/^127.0.0.1\nreceiver/).filter({ hasText: "at b" }).waitFor();
+  await node(/^127.0.0.1\nreceiver/)
+    .filter({ hasText: "at b" })
+    .waitFor();
   await page
     .locator(".legend")
     .filter({ hasText: /green 0\s*failed [1-9]/ })

@@ -109,9 +109,9 @@ export class Directory {
     return containers.size === 1 ? readable(links[0].container) : undefined;
   }
 
-  /** @param {string} name */
+  /** @param {string} name a name, or the pattern that is drawn in its place */
   problemOfName(name) {
-    return this.problems.find((p) => p.name === name && ["unrouted", "address"].includes(p.type));
+    return this.problems.find((p) => ["unrouted", "address"].includes(p.type) && [p.name, this.topology?.drawnAs?.[p.name]].includes(name));
   }
 }
 

@@ -17,13 +17,17 @@ import { problemTone, problemWord, reasonText, stateWord } from "./states.js";
  * @property {number} rate messages per second
  * @property {string} address the node's address in routes; a wildcard's is its pattern
  * @property {string} [href] the node's page
+ * @property {Problem} [problem] what makes the node red or amber
  *
- * @typedef {{ from: GraphNode, to: GraphNode, rate: number, role?: string, failedShare?: number, pattern?: string, problem?: Problem }} Edge
+ * @typedef {{ from: GraphNode, to: GraphNode, rate: number, role?: string, failedShare?: number, pattern?: string, problem?: Problem, worksInPart?: boolean }} Edge
  * @typedef {{ columns: GraphNode[][], edges: Edge[] }} Graph
  */
 
 export const [SENDERS, NAMES, HOPS] = [0, 1, 2];
 const MAX_UNROUTED = 10;
+
+/** A route with one of these roles does not decide whether a message arrives. */
+const SPARE_ROLES = ["standby", "fallback", "optional", "0%"];
 
 /** Matches the name that the router gives to the link of a source. */
 const SOURCE_LINK = /\/source\/([^/]+)\/\d+$/;
@@ -52,6 +56,9 @@ const passageNotes = ({ state, movingTo, reason = "" }) => [
   reason,
 ];
 
+/** @param {Edge} edge */
+const fails = ({ role, problem, worksInPart }) => role === "down" || (problem?.severity === "error" && !worksInPart);
+
 class Builder {
   /** @type {Map<string, GraphNode>} */
   nodes = new Map();
@@ -79,11 +86,11 @@ class Builder {
     return node;
   }
 
-  /** Nothing else makes a node red or amber. @param {GraphNode} node @param {Problem | undefined} problem */
+  /** Gives a node a problem, and notes its state. @param {GraphNode} node @param {Problem | undefined} problem */
   mark(node, problem) {
-    if (!problem || ["error", "warning"].includes(node.tone)) return;
+    if (!problem || node.problem) return;
     const word = problemWord(problem);
-    node.tone = problemTone(problem);
+    node.problem = problem;
     node.note = [word, ...node.note.split(" · ").filter((note) => ![word, "", "connected", "idle"].includes(note))].join(" · ");
   }
 
@@ -209,7 +216,7 @@ class Builder {
       const name = this.name(l.address || "(no address)");
       node.rate = this.rateOf(group) / (isWorker(l) ? 1 : group.length); // Each receiver of copies gets the same messages.
       const role = l.role?.endsWith("%") ? undefined : l.role; // The pool has all the shares.
-      Object.assign(this.connect(name, node, node.rate), { role, problem: problems[0] });
+      Object.assign(this.connect(name, node, node.rate), { role, problem: problems[0], worksInPart: problems.length < group.length });
       this.mark(node, problems[0]);
       if (!l.state) name.rate = Math.max(name.rate, node.rate);
       for (const { hop } of group) if (hop) this.connectBroker(name, hop);
@@ -292,26 +299,59 @@ class Builder {
     for (const p of this.t.peers) if (!this.nodes.has(`${HOPS} ${p.member} ${p.hop}`)) this.peer(SENDERS, p); // It only sends.
   }
 
-  /** Says why a name leads nowhere, and gives the names their colours. */
+  /** Says why a name leads nowhere, and gives the names their own problems. */
   finishNames() {
     const routed = new Set([...this.edges.values()].map((e) => e.from));
     const events = this.t.unrouted.map((u) => ({ ...u, address: `event:${u.direction.slice(0, 3)}/${u.type}` }));
-    // A name without an edge may lead to something that the picture has left out. Only the router knows.
-    const isKnownEnd = (/** @type {GraphNode} */ node) => this.t.unread.includes(`route:${node.address}`);
     const isFollowed = Boolean(this.t.drawnAs); // /topology does not follow names.
     for (const u of [...events, ...this.t.unroutedAddresses.slice(0, MAX_UNROUTED)]) {
       const node = this.name(u.address);
-      const reason = isFollowed && !("type" in u) && !isKnownEnd(node) ? "unrouted" : reasonText(u.state);
+      const reason = isFollowed && !("type" in u) && !this.isKnownEnd(node) ? "unrouted" : reasonText(u.state);
       if (!routed.has(node)) node.note = `${reason} · ${count(u.drops)}`;
     }
     for (const node of this.nodes.values()) {
       if (node.column !== NAMES) continue;
-      if (!routed.has(node)) node.note ||= isKnownEnd(node) ? "no receiver" : isFollowed ? "not drawn further" : "";
+      if (!routed.has(node)) node.note ||= this.isKnownEnd(node) ? "no receiver" : isFollowed ? "not drawn further" : "";
       else if (node.rate > 0) node.tone = "ok";
       const problem = this.directory.problemOfName(node.address);
-      if (problem?.state === "unrouted") node.tone = problemTone(problem); // Its note has the reason, and no room for more.
+      if (problem?.state === "unrouted") node.problem = problem; // Its note has the reason, and no room for more.
       this.mark(node, problem);
     }
+  }
+
+  /** Gives the problem of a route to the name that it leads to, and to its own name if that has no route that works. */
+  markEndsOfRoutes() {
+    for (const { from, to, role, problem } of this.edges.values()) {
+      if (!problem) continue;
+      const isOfThisEnd = role === "down" || !problem.address?.includes("$"); // With captures, the route has other ends too.
+      if (to.column === NAMES && isOfThisEnd) to.problem ??= problem;
+      const required = this.requiredEdgesOf(from);
+      const hasMessages = problem.type !== "hop" || from.rate > 0; // Thousands of idle names may lead to one hop.
+      if (hasMessages && required.length > 0 && required.every(fails)) from.problem ??= problem;
+    }
+  }
+
+  /** Passes the problem of a name or a waiting source on to the names behind it that have no receiver. @param {GraphNode} node */
+  markDeadEndsOf(node) {
+    for (const edge of this.requiredEdgesOf(node)) {
+      const further = this.requiredEdgesOf(edge.to);
+      const isDead = further.length > 0 ? further.every(({ role }) => role === "down") : this.isKnownEnd(edge.to);
+      if (!isDead) continue;
+      if (edge.role === "down") edge.problem ??= node.problem;
+      if (edge.to.problem) continue;
+      edge.to.problem = node.problem;
+      this.markDeadEndsOf(edge.to);
+    }
+  }
+
+  /** Returns the edges that decide what becomes of a node's messages. @param {GraphNode} node */
+  requiredEdgesOf(node) {
+    return [...this.edges.values()].filter((e) => e.from === node && !SPARE_ROLES.includes(e.role ?? ""));
+  }
+
+  /** A name without an edge may lead to something that the picture has left out. Only the router knows. @param {GraphNode} node */
+  isKnownEnd(node) {
+    return this.t.unread.includes(`route:${node.address}`);
   }
 }
 
@@ -330,7 +370,10 @@ export function useGraph(directory, hasLinks) {
   b.addRoutes();
   b.addReceivers();
   b.finishNames();
+  b.markEndsOfRoutes();
   const nodes = [...b.nodes.values()];
+  for (const node of nodes) if (node.problem && (node.column === NAMES || node.problem.state === "waiting")) b.markDeadEndsOf(node);
+  for (const node of nodes) if (node.problem) node.tone = problemTone(node.problem);
   if (!hasLinks) for (const node of nodes) node.href = undefined;
   const columns = [SENDERS, NAMES, HOPS].map((column) => nodes.filter((n) => n.column === column));
   const edges = [...b.edges.values()];

@@ -9,7 +9,7 @@ export const partOf = ({ columns, edges }, nodes) => ({
   edges: edges.filter((e) => nodes.has(e.from) && nodes.has(e.to)),
 });
 
-/** @typedef {{ node: GraphNode, edges: Edge[], rate: number, isTroubled: boolean }} Star a name with its edges, or a node without any */
+/** @typedef {{ node: GraphNode, edges: Edge[], rate: number, problem?: Problem }} Star a name with its edges, or a node without any */
 
 /** @param {Graph} graph @param {number} most how many senders, and how many destinations, a name keeps @returns {Star[]} */
 function starsOf({ columns, edges }, most) {
@@ -24,8 +24,8 @@ function starsOf({ columns, edges }, most) {
     const rate = Math.max(node.rate, ...own.map((e) => e.rate));
     const toTheEnd = new Set(own);
     for (const edge of toTheEnd) for (const further of onward.get(edge.to) ?? []) toTheEnd.add(further);
-    const isTroubled = own.some((e) => e.problem && (e.problem.type === "route" || rate > 0));
-    return { node, edges: [...toTheEnd], rate, isTroubled };
+    const problem = node.problem ?? own.find((e) => e.problem && (e.problem.type !== "hop" || rate > 0))?.problem;
+    return { node, edges: [...toTheEnd], rate, problem };
   });
 }
 
@@ -40,14 +40,17 @@ export function busiestPart(graph, least, most) {
   const nodesOf = (/** @type {Star} */ star) => [star.node, ...star.edges.flatMap((e) => [e.from, e.to])];
   // A fault without traffic comes after all traffic: thousands of idle routes may lead to one hop that is down.
   const weight = (/** @type {Star} */ star) => star.rate || (nodesOf(star).some((n) => n.tone === "error") ? Number.MIN_VALUE : 0);
-  const byTrouble = (/** @type {Star} */ a, /** @type {Star} */ b) => Number(b.isTroubled) - Number(a.isTroubled);
+  const byTrouble = (/** @type {Star} */ a, /** @type {Star} */ b) => Number(Boolean(b.problem)) - Number(Boolean(a.problem));
+  const ranked = stars.toSorted((a, b) => byTrouble(a, b) || weight(b) - weight(a));
+  // Each fault gets one name first, so that the many names of one fault do not displace another.
+  const firsts = ranked.filter((star) => star.problem && star === ranked.find((s) => s.problem?.cause === star.problem?.cause));
   /** @type {Star[]} */
   const chosen = [];
   /** @type {Set<Edge>} */
   const edges = new Set();
   let size = 0;
-  for (const star of stars.toSorted((a, b) => byTrouble(a, b) || weight(b) - weight(a))) {
-    if (size >= (star.isTroubled || star.rate > 0 ? most : least)) break;
+  for (const star of new Set([...firsts, ...ranked])) {
+    if (size >= (star.problem || star.rate > 0 ? most : least)) break;
     chosen.push(star);
     size += star.edges.filter((edge) => !edges.has(edge)).length || Number(star.edges.length === 0);
     for (const edge of star.edges) edges.add(edge);

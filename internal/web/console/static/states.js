@@ -25,10 +25,10 @@ export const toneOf = (word) => TONES.find(([, words]) => words.includes(word.to
 export const problemWord = ({ type, state }) => stateWord(type, state);
 
 /**
- * A state has its colour whatever the severity, so a route that is down is red even if other routes take its messages.
+ * A problem has the colour of its severity. But a route that is down or failing is red even if other routes take its messages.
  * @param {Problem} problem @returns {Tone}
  */
-export const problemTone = (problem) => (toneOf(problemWord(problem)) === "error" ? "error" : problem.severity);
+export const problemTone = (problem) => (["down", "failing"].includes(problemWord(problem)) ? "error" : problem.severity);
 
 /** Spells out the values that the API gives as the reason of an unrouted address, or of a route that is down. @param {string} reason */
 export const reasonText = (reason) =>
