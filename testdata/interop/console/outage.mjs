@@ -47,7 +47,6 @@ for (let i = 0; i < 6; i++) send(jobs);
 await withConsole(url, async (page) => {
   const box = (label) => page.locator(".graph .node").filter({ has: page.getByText(label, { exact: true }) });
   const hasTone = (label, tone) => box(label).locator(`circle.${tone}`).waitFor();
-  const isPlain = async (label) => assert.doesNotMatch(await box(label).locator("circle").getAttribute("class"), /error|warning/, label);
   const save = async (name) => {
     for (const colorScheme of screenshots ? ["light", "dark"] : []) {
       await page.emulateMedia({ colorScheme });
@@ -91,7 +90,7 @@ await withConsole(url, async (page) => {
   // The workers have held their jobs for more than 10 s by now.
   await page.getByRole("searchbox").fill("render");
   await hasTone("3 workers", "ok");
-  await isPlain("render");
+  await hasTone("render", "ok");
   assert.doesNotMatch(await box("3 workers").textContent(), /stalled/);
 
   // A stall is amber if it is only a warning.

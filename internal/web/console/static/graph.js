@@ -157,7 +157,7 @@ class Builder {
     const sourceOf = (/** @type {DrawnLink} */ l) => l.link.match(SOURCE_LINK)?.[1]; // A source's container id would name the broker.
     const isAnonymous = (/** @type {DrawnLink} */ l) => !l.address && !l.state && !sourceOf(l);
     // The router knows which names the anonymous senders use, but not which sender uses which.
-    const keyOf = (/** @type {DrawnLink} */ l) => `${l.member} ${isAnonymous(l) || [sourceOf(l) ?? l.container, passageNotes(l)]}`;
+    const keyOf = (/** @type {DrawnLink} */ l) => sourceOf(l) ?? `${l.member} ${isAnonymous(l) || [l.container, passageNotes(l)]}`;
     for (const [key, group] of grouped(links, keyOf)) {
       const [l] = group;
       const clients = new Set(group.map(({ container }) => container)).size;
@@ -218,6 +218,7 @@ class Builder {
       const role = l.role?.endsWith("%") ? undefined : l.role; // The pool has all the shares.
       Object.assign(this.connect(name, node, node.rate), { role, problem: problems[0], worksInPart: problems.length < group.length });
       this.mark(node, problems[0]);
+      if (group.some(({ inFlight }) => inFlight > 0)) name.tone = "ok"; // Long jobs have no rate for most of the time.
       if (!l.state) name.rate = Math.max(name.rate, node.rate);
       for (const { hop } of group) if (hop) this.connectBroker(name, hop);
     }

@@ -149,7 +149,7 @@ interface DrawnRoute extends Standing {
   member?: string; name?: string; result?: string; isShared?: boolean;
 }
 interface DrawnLink extends Passage, Standing {
-  link: string; container: string; class: string; address: string; messages: number; failing?: boolean; outbound?: Outbound; member?: string; route?: string; host?: string;
+  link: string; container: string; class: string; address: string; inFlight: number; messages: number; failing?: boolean; outbound?: Outbound; member?: string; route?: string; host?: string;
 }
 interface DrawnMember { name: string; isSelf?: boolean; absence?: string }
 
