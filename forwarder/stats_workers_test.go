@@ -102,7 +102,9 @@ func TestADeadWorkerShowsSinceItsMessagesWait(t *testing.T) {
 				}
 				pass(2 * time.Second)
 				if got := read(); len(got) == 0 || got[0].Since.Sub(began).Abs() > time.Second {
-					t.Errorf("got %+v, want a problem since %v; unrouted: %+v", got, began, r.node.Unrouted())
+					t.Errorf("got %+v, want a problem since %v", got, began)
+				} else if isWaiting := !isPulled && timeout > quiet+2*time.Second; isWaiting && !strings.Contains(got[0].Reason, `"jobs"`) {
+					t.Errorf("got %q, want the name without a receiver", got[0].Reason)
 				}
 			})
 		}

@@ -168,7 +168,7 @@ func (f *Finder) find(memberEntities []admin.Entity) []*cause {
 	links := f.node.Links()
 	others := slices.Concat(
 		judgeAll(admin.TypeFile, files, judgeFile), judgeAll(admin.TypeFile, files, judgeDrift), f.unwellHops(), f.passed.Problems(), f.waiting.Load().problems, *f.split.Load(),
-		judgeAll(admin.TypeSource, sources, judgeSource), f.judge(admin.TypeUnrouted, f.unroutedJudge()), f.unwellRoutes(), stalled(links),
+		judgeAll(admin.TypeSource, sources, judgeSource), f.judge(admin.TypeUnrouted, f.unroutedJudge()), f.unwellRoutes(), stalled(f.core.Table().Snapshot(), links),
 		f.routes.Detours(), f.routes.DesertedNames())
 	f.locateReceivers(others, links)
 	others = withoutUnroutedOfDown(f.explainStrays(others))

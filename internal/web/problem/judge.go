@@ -36,7 +36,7 @@ func (f *Finder) unwellRoutes() (all []admin.Problem) {
 
 // stalled returns the receivers that accept nothing although copies wait for them, the receivers that
 // settle nothing or too little, and the senders whose messages have long waited for a route.
-func stalled(links []forwarder.Link) (all []admin.Problem) {
+func stalled(table *routetable.Snapshot, links []forwarder.Link) (all []admin.Problem) {
 	for _, l := range links {
 		p := admin.Problem{Type: admin.TypeReceiver, State: "stalled"}
 		switch {
@@ -55,8 +55,7 @@ func stalled(links []forwarder.Link) (all []admin.Problem) {
 			p.Reason = fmt.Sprintf("it has taken nothing for %v; copies waiting: %d", l.Paused.Round(time.Second), l.Depth)
 		case l.AwaitsRoute > 0:
 			p = admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeUnrouted, Name: l.Address, State: "waiting"}
-			p.Reason = fmt.Sprintf("a sender has waited %v for a route or a receiver; messages waiting: %d",
-				l.AwaitsRoute.Round(time.Second), l.InFlight)
+			p.Reason = fmt.Sprintf("%s; messages waiting: %d", describeRouteWait(table, l), l.InFlight)
 		default:
 			continue
 		}
@@ -68,6 +67,16 @@ func stalled(links []forwarder.Link) (all []admin.Problem) {
 		all = append(all, p)
 	}
 	return all
+}
+
+// describeRouteWait names the service that a sender waits for, if its address leads to another name.
+func describeRouteWait(table *routetable.Snapshot, l forwarder.Link) string {
+	for _, end := range endsOf(table, l.Address) {
+		if end.End == routetable.EndEmpty && end.Name != l.Address {
+			return fmt.Sprintf("its routes lead to %q, which has no receiver", end.Name)
+		}
+	}
+	return fmt.Sprintf("a sender has waited %v for a route or a receiver", l.AwaitsRoute.Round(time.Second))
 }
 
 func receiverName(l forwarder.Link) string {

@@ -18,7 +18,7 @@ func TestOnlyASendersWaitingMessagesMakeAReceiverAnError(t *testing.T) {
 		"a source's jobs wait":     {forwarder.Backlog{Paused: time.Minute}, admin.SeverityWarning},
 		"it has settled nothing":   {forwarder.Backlog{Unanswered: time.Minute}, admin.SeverityWarning},
 	} {
-		if got := stalled([]forwarder.Link{{Backlog: c.backlog}}); len(got) != 1 || got[0].Severity != c.want {
+		if got := stalled(nil, []forwarder.Link{{Backlog: c.backlog}}); len(got) != 1 || got[0].Severity != c.want {
 			t.Errorf("%s: got %+v, want one %s", name, got, c.want)
 		}
 	}
