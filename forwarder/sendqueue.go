@@ -65,7 +65,7 @@ type backlog struct {
 	scratch  []byte  // a buffer for replayed messages
 
 	consumer        *receiver // the queue's receiver if that competes; it never changes
-	hasCountedCrash bool      // see isCrashOf
+	hasCountedCrash bool      // see loseJob
 
 	drainUntil int64 // when a receiver's drain ends, or 0: see awaitPulled
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // A job that kills its worker would go first to each new worker, and the broker cannot count that, since the
@@ -41,6 +42,8 @@ type crashedJob struct {
 
 	group       string // see Copy.workerGroup
 	isOtherDone bool   // that group has done another job since the first crash
+
+	wasCleared bool // an outage has cleared its count
 
 	isDeferred bool
 	due        int64 // when a deferred job is tried again because another was done, or 0
@@ -88,6 +91,7 @@ func (c *Copy) noteDone() {
 		j.due = cmp.Or(j.due, now()+int64(lastRetryDelay))
 		if wasOutage { // The pool's other workers may be mended only later.
 			j.crashes = 0
+			j.wasCleared = true
 			j.isDeferred = false
 		}
 	}
@@ -114,11 +118,21 @@ func (x crashedJobs) suspects() (jobs, most int) {
 	return jobs, most
 }
 
-// isCrashOf reports whether the end of the queue's link counts against a copy that it leaves unsettled. The
-// engine reports the oldest copy first. The caller holds the lock.
-func (q *sendQueue) isCrashOf(cp *Copy) bool {
-	isBroken := q.conn.transport.Engine.IsBroken() && !q.node.draining.Load()
-	return q.competes && isBroken && !q.hasCountedCrash && cp.isJob()
+// unfailed is the state of a job whose worker has left in order. It is no fault of the worker's route.
+var unfailed = &wire.State{Kind: wire.Modified}
+
+// loseJob ends a job that a worker has left unsettled. The engine reports the oldest one first. The caller
+// holds the lock.
+func (q *sendQueue) loseJob(cp *Copy) {
+	switch {
+	case !q.conn.transport.Engine.IsBroken() || q.node.draining.Load():
+		q.finish(cp, cause.Lost, unfailed)
+	case q.hasCountedCrash:
+		q.finish(cp, cause.Lost, nil)
+	default:
+		q.hasCountedCrash = true
+		q.finish(cp, cause.Crashed, nil)
+	}
 }
 
 // handleCrash counts a crash against the message of a copy. If that makes it a dead letter, the copy is
@@ -134,7 +148,9 @@ func (s *source) handleCrash(c *Copy) {
 	if j.crashes < maxCrashes {
 		return
 	}
-	if s.crashed.countSinceDone(j.group) == 0 {
+	// A second outage meets the jobs of the first one first. Only the others can show that it is one.
+	othersGoFirst := j.wasCleared && j.crashes == maxCrashes
+	if !othersGoFirst && s.crashed.countSinceDone(j.group) == 0 {
 		c.end(cause.Undeliverable, cause.Rejection(cause.CondUndeliverable, fmt.Sprintf("its workers have crashed %d times", j.crashes)))
 		if d.letterForCopy(c) != nil {
 			return

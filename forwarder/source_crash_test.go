@@ -56,7 +56,7 @@ func TestADeadlyJobDoesNotStopTheQueue(t *testing.T) {
 		"with a credit of 1":            {1, 0, []string{"0"}, 11},
 		"with a large prefetch":         {100, 0, []string{"0"}, 11},
 		"with a source's prefetch of 1": {1, 1, []string{"0"}, 11},
-		"three in a row":                {10, 0, []string{"0", "1", "2"}, 60}, // The first thirty look like an outage.
+		"three in a row":                {10, 0, []string{"0", "1", "2"}, 63}, // The first thirty look like an outage.
 	} {
 		runWorkScenes(t, name, onePool, func(t *testing.T, s workScene) {
 			s.begin(numberedTexts("", 20)...)
@@ -107,6 +107,16 @@ func TestWorkersThatCrashAtEveryJobMakeNoDeadLetter(t *testing.T) {
 		mended.accepts()
 		pass(10 * time.Second)
 		s.wantResult(5, 0)
+	})
+	runWorkScenes(t, "although the outage returns", onePool, func(t *testing.T, s workScene) {
+		s.begin(numberedTexts("", 20)...)
+		s.superviseWorker(35*time.Second, 1, always)
+		left := 1
+		s.superviseWorker(time.Minute, 1, func(string) bool {
+			left--
+			return left < 0
+		})
+		s.wantResult(1, 0)
 	})
 	runWorkScenes(t, "although another pool does the source's other jobs", onePool, func(t *testing.T, s workScene) {
 		other := s.far.recv("other", asQueue).accepts()

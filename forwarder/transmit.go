@@ -257,9 +257,8 @@ func (q *sendQueue) handleLostCopy(cp *Copy) {
 	switch said := q.defaultOutcome(); {
 	case cp.delivery.Settled:
 		q.finish(cp, cause.Gone, nil)
-	case q.isCrashOf(cp) && (said == nil || said.Kind != wire.Rejected):
-		q.hasCountedCrash = true
-		q.finish(cp, cause.Crashed, nil)
+	case q.competes && cp.isJob() && (said == nil || said.Kind == wire.Modified || said.Kind == wire.Released):
+		q.loseJob(cp)
 	case said == nil, reader != nil:
 		q.finish(cp, cause.Lost, nil)
 	case said.Kind == wire.Accepted && q.conn.transport.Engine.Done():
