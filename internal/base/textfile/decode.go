@@ -35,10 +35,13 @@ func ToUTF8(data []byte) ([]byte, error) {
 		return data, nil
 	}
 	if strings.Contains(text, "-----BEGIN ") {
-		text = ReplaceLoneCRs(text)
+		text = ReplaceLoneCRs(narrowPEM.Replace(text))
 	}
 	return []byte(strings.TrimPrefix(RemoveInnerMarks(text), Mark)), nil
 }
+
+// narrowPEM converts the parts of a bundle that are in UTF-16. PEM has only ASCII characters.
+var narrowPEM = strings.NewReplacer("\x00", "", "\xff\xfe", "", "\xfe\xff", "")
 
 // Decode converts data if it is UTF-16 with a byte order mark, and keeps that mark. With an error,
 // text is what precedes the fault.

@@ -14,6 +14,7 @@ func TestToUTF8(t *testing.T) {
 		{name: "UTF-16BE is converted", data: "\xfe\xff\x00p\xd8\x3d\xde\x00", want: "p😀"},
 		{name: "a lone CR ends a line of PEM", data: "-----BEGIN A-----\rx\r", want: "-----BEGIN A-----\nx\n"},
 		{name: "a comment in Latin-1 does not hide PEM", data: "\ufeff-----BEGIN A-----\n\xfc", want: "-----BEGIN A-----\n\xfc"},
+		{name: "a bundle may have a part in UTF-16", data: "-----BEGIN A-----\n\xff\xfe-\x00B\x00\n\x00", want: "-----BEGIN A-----\n-B\n"},
 		{name: "a password keeps a lone CR", data: "a\rb\n", want: "a\rb\n"},
 		{name: "a password keeps an inner mark and spaces", data: " a\ufeffb ", want: " a\ufeffb "},
 		{name: "a password in Latin-1 keeps its bytes", data: "p\xe4ss\n", want: "p\xe4ss\n"},
