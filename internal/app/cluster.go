@@ -172,7 +172,7 @@ func (a *App) startCluster(name string) error {
 
 // routing returns what the router tells the other members of its connections and settings.
 func (a *App) routing() cluster.Routing {
-	r := cluster.Routing{Settings: *a.settings.Load(), RelayDomains: a.relay.Domains()}
+	r := cluster.Routing{Settings: *a.settings.Load(), RelayDomains: a.relay.Domains(), IsStopping: a.isStopping.Load()}
 	for _, m := range a.node.Members() {
 		r.Connections = append(r.Connections, cluster.Connection{Member: m.Name, Connected: m.Connected, Reason: m.Reason})
 	}

@@ -21,6 +21,8 @@ type Routing struct {
 	// the relay domains that have connections here
 	RelayDomains []string `cbor:"3,keyasint,omitempty"`
 
+	IsStopping bool `cbor:"4,keyasint,omitempty"` // its shutdown has begun
+
 	MissingLinks []MissingLink `cbor:"-"` // reported as warnings
 
 	// Standbys has the warnings about clients that stay at a standby. Other members' clients miss them.
@@ -76,6 +78,24 @@ func (m *Member) reportRouting(r *Report) {
 		// The reason may quote the other end, and CBOR refuses a text that is not UTF-8.
 		c.Reason = fmt.Sprintf("%.300s", strings.ToValidUTF8(c.Reason, "?"))
 		r.warn(fmt.Sprintf("it has no AMQP connection to %s, so it cannot reach the receivers there: %s", c.Member, c.Reason))
+	}
+}
+
+// WarningStopping is the only warning of a member whose shutdown has begun.
+const WarningStopping = "it is shutting down"
+
+// explainStopping says once that a member is shutting down. Its adapters stop first, so each member would
+// otherwise warn of a missing link.
+func explainStopping(reports []Report) {
+	for i, stopping := range reports {
+		if stopping.Routing == nil || !stopping.Routing.IsStopping {
+			continue
+		}
+		isOfItsLink := func(clause string) bool { return strings.Contains(clause, " link to "+stopping.Name+" is missing") }
+		for j := range reports {
+			reports[j].Warning = strings.Join(slices.DeleteFunc(strings.Split(reports[j].Warning, "; "), isOfItsLink), "; ")
+		}
+		reports[i].Warning = WarningStopping
 	}
 }
 

@@ -196,6 +196,7 @@ func (m *Member) Reports() []Report {
 	}
 	reports := m.reportMembers(answers)
 	warnOfSettings(reports)
+	explainStopping(reports)
 	warnOfRelayDomains(reports)
 	for _, r := range answers {
 		isShown := slices.ContainsFunc(reports, func(shown Report) bool { return shown.Instance == r.Instance })
