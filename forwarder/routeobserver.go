@@ -134,6 +134,7 @@ func (c *routeCounts) activeTotals() map[uint64]downroute.Counts {
 			continue
 		}
 		sum := downroute.Counts{Matched: r.matched.Load()}
+		sum.Lately = uint64(uint32(sum.Matched) - r.forRates[0].matched)
 		for _, part := range [...]*routeCount{r.routeCount, r.caused.Load()} {
 			if part != nil {
 				f := part.failures.read()

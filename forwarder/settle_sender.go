@@ -77,6 +77,9 @@ func (d *delivery) sendDisposition(o Outcome) (keepsCredit bool) {
 		d.incoming.Context = d.link
 		keepsCredit = true
 	}
+	if d.link.kind == memberLink && (o.Kind == wire.Released || (o.Kind == wire.Modified && d.isPulledInCluster())) {
+		d.conn.node.stats.count.handedBack.Add(1)
+	}
 	switch {
 	case o.Kind == wire.Accepted:
 		d.incoming.SettleAs(o.Kind)
@@ -85,7 +88,6 @@ func (d *delivery) sendDisposition(o Outcome) (keepsCredit bool) {
 	case o.Kind == wire.Released && d.link.kind == memberLink && d.unseenCondition() != "":
 		// A member must learn why, and released cannot carry a reason.
 		d.incoming.Settle(cause.Rejection(d.unseenCondition(), ""))
-		d.conn.node.stats.count.handedBack.Add(1)
 	case o.Kind != wire.Rejected && d.conn.rejectsFailures():
 		// The client's listener reports every failure as a rejection.
 		d.incoming.Settle(d.asRejection(o))

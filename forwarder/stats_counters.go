@@ -25,7 +25,7 @@ type counters struct {
 	notWired    atomic.Uint64 // the address has no receiver, or is not known to have had routes
 	unselected  atomic.Uint64 // the address has routes, but no predicate matches
 
-	handedBack atomic.Uint64 // copies returned to the sending member before any receiver got them
+	handedBack atomic.Uint64 // copies returned to the sending member, for it to try again
 
 	repeats  atomic.Uint64 // duplicates that came from neighbours
 	problems atomic.Uint64 // matched routes whose address cannot be reached

@@ -503,7 +503,7 @@ var (
 		"copies":                {"copies_total", "Copies handed to a hop.", prometheus.CounterValue, nil},
 		"discarded":             {"messages_discarded_total", "Messages discarded because their route is null.", prometheus.CounterValue, nil},
 		"unrouted":              {"messages_unrouted_total", "Messages that found no route or receiver at first. One that waits for its route is counted, even if it is delivered later.", prometheus.CounterValue, nil},
-		"handedBack":            {"copies_handed_back_total", "Copies that went back unseen to the member that sent them, as for another consumer. Each also counts as released.", prometheus.CounterValue, nil},
+		"handedBack":            {"copies_handed_back_total", "Copies that went back to the member that sent them, as for another consumer. Each also counts as released or modified.", prometheus.CounterValue, nil},
 		"unselected":            {"messages_unselected_total", "Unrouted messages whose address has routes, but none whose selector or when holds.", prometheus.CounterValue, nil},
 		"deadLettersFailed":     {"dead_letters_failed_total", "Dead letters that had no route, were not accepted, or did not fit into limits.memory. The sender got the original outcome.", prometheus.CounterValue, nil},
 		"deadLettersImpossible": {"dead_letters_impossible_total", "Failures that had no dead letter because the message was streamed, or not of AMQP's format.", prometheus.CounterValue, nil},

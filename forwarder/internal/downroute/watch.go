@@ -20,7 +20,11 @@ const (
 )
 
 // Counts are the running totals of a route.
-type Counts struct{ Matched, Accepted, Failed uint64 }
+type Counts struct {
+	Matched, Accepted, Failed uint64
+
+	Lately uint64 // the part of Matched that came in the last few seconds
+}
 
 // Watch follows the routes that miss messages. The zero value is ready for use.
 type Watch struct {
@@ -51,6 +55,12 @@ func (w *Watch) Follow(now time.Time, table *routetable.Snapshot, roles *pick.Ro
 	var problems []admin.Problem
 	for id, present := range counts {
 		before, wasActive := w.counts[id]
+		if !wasActive && present.Lately > 1 { // Messages that have waited for a route are counted together, as they fail.
+			before = present
+			before.Matched -= present.Lately
+			wasActive = true
+		}
+		before.Lately = present.Lately
 		missed, wasDown := w.outages[id]
 		if !wasDown && (present == before || present.Accepted > before.Accepted) {
 			continue // It is idle or delivers. Finding its role would cost far more.

@@ -19,6 +19,8 @@ const (
 	toleratedLag = 1000        // entries of the cluster's log, as in the alert
 )
 
+const stateStalled = "stalled"
+
 // unwellRoutes returns the first problem of each route: it fails most of its copies, is down or skipped,
 // is an outlier, or is degraded.
 func (f *Finder) unwellRoutes() (all []admin.Problem) {
@@ -38,7 +40,7 @@ func (f *Finder) unwellRoutes() (all []admin.Problem) {
 // settle nothing or too little, and the senders whose messages have long waited for a route.
 func stalled(table *routetable.Snapshot, links []forwarder.Link) (all []admin.Problem) {
 	for _, l := range links {
-		p := admin.Problem{Type: admin.TypeReceiver, State: "stalled"}
+		p := admin.Problem{Type: admin.TypeReceiver, State: stateStalled}
 		switch {
 		case l.Silent > 0:
 			p = admin.SilentProblem(admin.TypeReceiver, "", time.Now().Add(-l.Silent), "its copies wait unless a competing consumer answers")
@@ -172,6 +174,7 @@ func judgeSource(e admin.Entity) admin.Problem {
 		detaches, _ := e["detachWhenIdle"].(bool)
 		if jobs, _ := e["crashingJobs"].(uint64); jobs > 0 { // As an error, it speaks for the missing receivers too.
 			p.Severity = admin.SeverityError
+			p.Reason = "it waits for " + p.Reason
 		} else if !detaches && attribute(e, "to") != "" && attribute(e, "waitingForName") != "" {
 			p.Advice = "to give the source's prefetched messages back to its queue, use --detach-when-idle, or detachWhenIdle in the configuration"
 		}
@@ -242,6 +245,8 @@ func judgeUnrouted(table *routetable.Snapshot, e admin.Entity) admin.Problem {
 	reason := admin.UnroutedReason(attribute(e, "reason"))
 	if attribute(e, "reason") == admin.UnroutedNotWired && hasRoute(table, attribute(e, "address")) {
 		reason = "its routes lead to no receiver"
+	} else if attribute(e, "reason") == admin.UnroutedHandlerGone {
+		reason = "its last receiver or route is gone"
 	}
 	return admin.Problem{
 		Severity: admin.SeverityWarning,

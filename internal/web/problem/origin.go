@@ -59,12 +59,18 @@ func originOf(table *routetable.Snapshot, p admin.Problem) origin {
 		return originOfHop(p, own)
 	case p.Type == admin.TypeSource:
 		return originOfSource(table, p)
+	case p.Type == admin.TypeMember && p.Reason == cluster.WarningStopping: // Its absence continues this problem.
+		return origin{Key: keyMember + p.Name}
 	case p.Type == admin.TypeMember && (p.State == string(memberWarning) || p.State == string(cluster.StateNoQuorum)):
 		return origin{own.Key, several, []string{keyMember + "*"}}
 	case p.Type == admin.TypeMember && p.State != string(admin.AbsenceOlder):
 		return origin{Key: keyMember + p.Name}
 	case p.Type == admin.TypeMessages && (p.Name == nameOfOutcomes || p.Name == nameOfDrops):
 		return origin{own.Key, general, []string{keyDestination + "*"}}
+	case p.Type == admin.TypeReceiver && p.State == stateStalled && p.Severity == admin.SeverityWarning:
+		// It may only have a long job, so a later outage of its name does not continue this problem.
+		name := cmp.Or(p.Awaits.Name, p.Name)
+		return origin{"long job at " + name, several, []string{keyName + name}}
 	case p.Type == admin.TypeReceiver:
 		return origin{Key: keyName + cmp.Or(p.Awaits.Name, p.Name)}
 	case p.Type == admin.TypeAddress && p.State == admin.StateSkipped:

@@ -92,8 +92,8 @@ func (r *Recent) Problems(now map[string]uint64) (all []admin.Problem) {
 // its member has not failed. If it does so there, that member counts it.
 func failures(before, after counters) uint64 {
 	rise := func(name string) uint64 { return after[name] - before[name] }
-	released := rise("released") - min(rise("handedBack"), rise("released"))
-	return rise("rejected") + rise("modified") + released
+	givenBack := rise("released") + rise("modified")
+	return rise("rejected") + givenBack - min(rise("handedBack"), givenBack)
 }
 
 func isFailing(before, after counters) bool {

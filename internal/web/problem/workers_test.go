@@ -7,6 +7,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 func TestOnlyASendersWaitingMessagesMakeAReceiverAnError(t *testing.T) {
@@ -27,5 +28,15 @@ func TestOnlyASendersWaitingMessagesMakeAReceiverAnError(t *testing.T) {
 func TestAPublicReasonLacksTheReceiversHost(t *testing.T) {
 	if got := WithoutClient("it fails" + receiverClause + "10.0.0.7:4711"); strings.Contains(got, "4711") {
 		t.Errorf("got %q, want no host", got)
+	}
+}
+
+func TestAnOutageDoesNotContinueTheWarningOfALongJob(t *testing.T) {
+	table := routetable.New().Snapshot()
+	longJob := stalled(table, []forwarder.Link{{Address: "jobs", Backlog: forwarder.Backlog{Unanswered: time.Minute}}})[0]
+	outage := stalled(table, []forwarder.Link{{Address: "jobs", AwaitsRoute: time.Minute}})[0]
+	warning, cause := originOf(table, longJob), originOf(table, outage)
+	if warning.Key == cause.Key || !warning.suspects(cause) {
+		t.Errorf("got the origins %+v and %+v, want two, of which the second explains the first", warning, cause)
 	}
 }
