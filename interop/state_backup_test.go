@@ -15,7 +15,7 @@ func backUp(t *testing.T, r *router) (file string) {
 	r.ctl(t, "add", "audit/*", "null", "--selector", "amount > 5")
 	r.ctl(t, "add", "onward", r.url()+"/orders")
 	file = filepath.Join(t.TempDir(), "router.backup")
-	if err := os.WriteFile(file, []byte("an older file that all may read"), 0o644); err != nil {
+	if err := os.WriteFile(file, nil, 0o644); err != nil { // All may read the file that it replaces.
 		t.Fatal(err)
 	}
 	r.ctl(t, "backup", file)
