@@ -235,17 +235,25 @@ func (p *process) leave() {
 	} else if p.link != nil {
 		p.link.Grant(0)
 	}
-	w.after(time.Millisecond, func() {
-		for !p.left && s.has("releases") && len(p.held) > 0 {
-			p.answerOldest(release)
+	w.after(time.Millisecond, p.closeOnceDrained)
+}
+
+func (p *process) closeOnceDrained() {
+	w := p.world
+	s := p.worker.step
+	if !p.left && p.link != nil && p.link.Credit() > 0 { // A drain is answered only when the source has had time.
+		w.after(10*time.Millisecond, p.closeOnceDrained)
+		return
+	}
+	for !p.left && s.has("releases") && len(p.held) > 0 {
+		p.answerOldest(release)
+	}
+	w.after(s.duration("lingers", 0), func() {
+		if !p.left {
+			p.exit("closes")
+			p.detach(nil)
+			p.conn.Close(nil)
 		}
-		w.after(s.duration("lingers", 0), func() {
-			if !p.left {
-				p.exit("closes")
-				p.detach(nil)
-				p.conn.Close(nil)
-			}
-		})
 	})
 }
 
