@@ -202,8 +202,7 @@ func (w *world) mayBeReleased(a *attempt, f fate, ps paths) bool {
 		w.noteCheck("the cause of a release, of released copies", a.message, false)
 		return true
 	}
-	mayEndAtRemoteNull := f.remote && f.discards // The way to null has no path.
-	isOff := ps.areRemote() || mayEndAtRemoteNull || w.hasLargeMessages(a.span)
+	isOff := ps.areRemote() || w.hasLargeMessages(a.span)
 	w.noteCheck("the cause of a release, of released copies", a.message, isOff)
 	return isOff
 }
