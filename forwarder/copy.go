@@ -70,7 +70,7 @@ type copyExtras struct {
 	failoverState // see retry_failover.go
 
 	attempts   uint32 // how often it was sent again after its link broke
-	inDoubt    bool   // it was in flight on a link that broke
+	inDoubt    bool   // a link broke while the copy was in flight
 	acquired   bool   // a receiver has had it before
 	isReported bool   // see reportTaken
 

@@ -212,3 +212,11 @@ func (p *plan) hasQueue(f func(*planTarget) bool) bool {
 func (p *plan) hasFastHop() bool {
 	return p.hasQueue(func(t *planTarget) bool { return !t.optional && !t.queue.is(health.Slow) })
 }
+
+// countTargets returns the number of targets in all groups of the plan.
+func (p *plan) countTargets() (targets int) {
+	for i := range p.groups {
+		targets += len(p.groups[i].targets)
+	}
+	return targets
+}

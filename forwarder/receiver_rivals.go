@@ -37,7 +37,7 @@ func (s *rivalSurvey) poolOf(q *sendQueue) poolRivals {
 	}
 	routes, _ := q.node.table.Snapshot().RowsOf(pattern, math.MaxInt)
 	for _, r := range routes {
-		if t := q.rivalAt(r); t.isIdle() && (t.consumer == nil || t.consumer.spareCredit.Load() > 0) {
+		if t := q.rivalAt(r); t.isIdleWithCredit() {
 			pool.withCredit = append(pool.withCredit, r)
 		}
 		if name, isRemote := strings.CutPrefix(r.Origin, routetable.OriginMember); isRemote {
@@ -47,6 +47,11 @@ func (s *rivalSurvey) poolOf(q *sendQueue) poolRivals {
 	}
 	s.pools[pattern] = pool
 	return pool
+}
+
+// isIdleWithCredit reports whether a target is idle and, if it is a consumer here, has credit to spare.
+func (t *planTarget) isIdleWithCredit() bool {
+	return t.isIdle() && (t.consumer == nil || t.consumer.spareCredit.Load() > 0)
 }
 
 // hasIdleTarget reports whether a search of a group could find a rival.

@@ -172,11 +172,7 @@ func (d *delivery) move(c *Copy, to targetRef, tried pick.Tried) {
 // renewTimeout gives a copy that its former hop has seen a full timeout at the new one. A message that
 // crashes its hops in turn must not go round for ever, so there is one renewal for each route at most.
 func (d *delivery) renewTimeout(c *Copy) {
-	routes := 0
-	for i := range c.plan().groups {
-		routes += len(c.plan().groups[i].targets)
-	}
-	if int(c.extra.renewals) < routes {
+	if int(c.extra.renewals) < c.plan().countTargets() {
 		c.extra.countRenewal()
 		c.expires = d.expiry(now(), c.plannedTarget())
 	}

@@ -12,16 +12,14 @@ import (
 
 // A job that kills its worker would go first to each new worker, and the broker cannot count that, since the
 // source holds the job. But workers also exit at every job while their database is down, and that must not
-// drain the queue into the dead letter. So a source tells the two apart by the other jobs:
+// drain the queue into the dead letter. So a source tells the two apart by the other jobs.
 //
-//	a job has crashed   its pool has done a job since the first   the job
-//	                    crash of each job that has met one
-//	under ten workers                                             is tried again, as after any outage
-//	ten or more         no                                        is deferred
-//	ten or more         yes                                       becomes a dead letter, or else is deferred
+// A job is retried as usual until ten workers have crashed on it. It then becomes a dead letter if the pool
+// still works: the pool has finished a job since the last time that any job had its first crash. Otherwise,
+// or if the route has no dead letter, the job is deferred.
 //
-// If several jobs have met their first crash while the pool did none, it had an outage. Its next job then
-// clears the counts.
+// If several jobs had their first crash while the pool finished none, the pool had an outage. The next job
+// that it finishes clears their counts.
 //
 // A deferred job lets the others pass. It is tried again soon after the pool has done one of them, or when a
 // worker has had nothing to do for a second. In that case the job whose last crash is the oldest goes first.
@@ -41,7 +39,7 @@ type crashedJob struct {
 	crashes int
 
 	group       string // see Copy.workerGroup
-	isOtherDone bool   // that group has done another job since the first crash
+	isOtherDone bool   // the group has done another job since this job's first crash
 
 	wasCleared bool // an outage has cleared its count
 

@@ -89,10 +89,7 @@ func (w *pullWindow) recentDemandOf(p *plan) int {
 	if x := &w.recent; x.plan == p && now() < x.until {
 		return x.total
 	}
-	workers := 0
-	for i := range p.groups {
-		workers += len(p.groups[i].targets)
-	}
+	workers := p.countTargets()
 	w.recent = recentDemand{plan: p, total: w.totalDemandOf(p), until: now() + int64(workers/workersPerMillisecond)*millisecond}
 	return w.recent.total
 }

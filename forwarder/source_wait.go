@@ -65,9 +65,7 @@ func (c *Copy) reviewWait(at int64) (mustLeave bool) {
 // or a failover would pick the same route again.
 func (c *Copy) hasIdleAlternative() bool {
 	p := c.plan()
-	isBusy := func(t *planTarget) bool {
-		return t.optional || !t.isIdle() || (t.consumer != nil && t.consumer.spareCredit.Load() <= 0)
-	}
+	isBusy := func(t *planTarget) bool { return t.optional || !t.isIdleWithCredit() }
 	for at := range c.enclosingGroups() {
 		g := &p.groups[at.group]
 		for i := 0; g.rule.Competing() && !g.rule.ByKey() && i < len(g.targets); i++ {

@@ -137,7 +137,7 @@ func distinctJobs(milliseconds, n int) (jobs []string) {
 type workQueue struct {
 	t      *testing.T
 	router *router
-	failed *amqp.Receiver // of the dead letters, directly at the broker
+	failed *amqp.Receiver // reads the dead letters directly at the broker
 
 	jobs    []string // in the queue's order
 	printed []string // by all workers

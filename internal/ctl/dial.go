@@ -176,11 +176,7 @@ func readPEM(file string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := textfile.ToUTF8(data)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", file, err)
-	}
-	return text, nil
+	return textfile.FileToUTF8(file, data)
 }
 
 // dial connects, authenticates and opens one session.

@@ -120,7 +120,7 @@ type linkView struct {
 	Member string `json:"member,omitempty"`
 	Route  string `json:"route,omitempty"`
 	NodeID string `json:"nodeId,omitempty"` // set if the client is a router
-	Host   string `json:"host,omitempty"`   // the client's
+	Host   string `json:"host,omitempty"`   // the host that the client connects from
 }
 
 type peerView struct {

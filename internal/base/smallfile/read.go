@@ -31,9 +31,5 @@ func ReadText(name string, limit int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := textfile.ToUTF8(data)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
-	}
-	return text, nil
+	return textfile.FileToUTF8(name, data)
 }

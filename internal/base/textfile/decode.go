@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"strings"
 	"unicode"
 	"unicode/utf16"
@@ -38,6 +39,15 @@ func ToUTF8(data []byte) ([]byte, error) {
 		text = ReplaceLoneCRs(narrowPEM.Replace(text))
 	}
 	return []byte(strings.TrimPrefix(RemoveInnerMarks(text), Mark)), nil
+}
+
+// FileToUTF8 is like ToUTF8, but its error names the file that the data came from.
+func FileToUTF8(name string, data []byte) ([]byte, error) {
+	text, err := ToUTF8(data)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return text, nil
 }
 
 // narrowPEM converts the parts of a bundle that are in UTF-16. PEM has only ASCII characters.

@@ -16,7 +16,7 @@ type workloadGenerator struct {
 // A pace has the durations that suit each other in one workload. The routers' clocks tick during a job,
 // so the longer the jobs take, the fewer there are.
 type pace struct {
-	counts              []int // of the jobs of one step
+	counts              []int // how many jobs one step may queue
 	jobs, audits, waits []string
 }
 

@@ -16,7 +16,7 @@ type poolWorker struct {
 	process       *process // nil from an exit to the next start
 	starts        int
 	downtime      time.Duration // from the next exit to the start after it
-	isRetired     bool          // it does not start again
+	isRetired     bool          // the worker does not start again
 }
 
 // process is one run of a worker, with one connection and one link. It does one job at a time, in the
