@@ -78,7 +78,7 @@ type copyExtras struct {
 	reader     *streamReader // the copy's position in a stream
 	heldBy     uint64        // the drain during which it was last queued: see outboundLink.drain
 	deadLetter *deadLetter   // nil unless the copy has failed and has a dead letter
-	yieldedAt  int64         // when it last moved to a rival: see receiver_idle.go
+	yieldedAt  int64         // when it last moved to a competitor: see receiver_idle.go
 	endedAt    int64         // when the copy ended; set only if the message is traced
 }
 

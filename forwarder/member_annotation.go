@@ -13,7 +13,7 @@ import (
 //
 //	02           flagPulled
 //	07           the interest 7
-//	00           required, without rivals, and with its route's own timeout
+//	00           required, without competitors, and with its route's own timeout
 //	b0 ea 01     a timeout of 30,000 ms
 //	00           no limit on retries
 //
@@ -60,14 +60,14 @@ func splitReceivers(value []byte) (flags byte, nextID uint64, entries []byte) {
 // receiversEntry is one interest in the annotation, with the options of the routes that led to it.
 // It is encoded as four unsigned varints: id, flags, timeout in milliseconds, and retry + 1.
 type receiversEntry struct {
-	id        uint64
-	optional  bool
-	hasRivals bool // the sending router has other competing consumers for the copy
-	timeout   time.Duration
-	retry     int
+	id             uint64
+	optional       bool
+	hasCompetitors bool // the sending router has other competing consumers for the copy
+	timeout        time.Duration
+	retry          int
 
-	hasNodesTimeout bool // see planTarget
-	mayGetRivals    bool // the sending router can give the copy to a consumer that attaches later
+	hasNodesTimeout   bool // see planTarget
+	mayGetCompetitors bool // the sending router can give the copy to a consumer that attaches later
 
 	// leg is the same for the interests that serve one leg of a fan-out, or 0 if none needs this
 	// interest. It is encoded above the flags, where releases up to 0.9.0 ignore it.
@@ -77,16 +77,16 @@ type receiversEntry struct {
 // These are the flags of an entry.
 const (
 	entryOptional = 1 << iota
-	entryHasRivals
+	entryHasCompetitors
 	entryHasNodesTimeout
-	entryMayGetRivals
+	entryMayGetCompetitors
 )
 
 const entryFlagBits = 4
 
 func (e receiversEntry) append(dst []byte) []byte {
-	flags := bit(e.optional)*entryOptional | bit(e.hasRivals)*entryHasRivals | bit(e.hasNodesTimeout)*entryHasNodesTimeout |
-		bit(e.mayGetRivals)*entryMayGetRivals
+	flags := bit(e.optional)*entryOptional | bit(e.hasCompetitors)*entryHasCompetitors | bit(e.hasNodesTimeout)*entryHasNodesTimeout |
+		bit(e.mayGetCompetitors)*entryMayGetCompetitors
 	dst = binary.AppendUvarint(dst, e.id)
 	dst = binary.AppendUvarint(dst, uint64(flags)|e.leg<<entryFlagBits)
 	dst = binary.AppendUvarint(dst, uint64((e.timeout + time.Millisecond - 1).Milliseconds()))
@@ -109,14 +109,14 @@ func parseReceivers(b []byte) (entries []receiversEntry, ok bool) {
 			b = b[n:]
 		}
 		entries = append(entries, receiversEntry{
-			id:              v[0],
-			optional:        v[1]&entryOptional != 0,
-			hasRivals:       v[1]&entryHasRivals != 0,
-			hasNodesTimeout: v[1]&entryHasNodesTimeout != 0,
-			mayGetRivals:    v[1]&entryMayGetRivals != 0,
-			leg:             v[1] >> entryFlagBits,
-			timeout:         time.Duration(min(v[2], maxEntryValue)) * time.Millisecond,
-			retry:           int(min(v[3], maxEntryValue)) - 1,
+			id:                v[0],
+			optional:          v[1]&entryOptional != 0,
+			hasCompetitors:    v[1]&entryHasCompetitors != 0,
+			hasNodesTimeout:   v[1]&entryHasNodesTimeout != 0,
+			mayGetCompetitors: v[1]&entryMayGetCompetitors != 0,
+			leg:               v[1] >> entryFlagBits,
+			timeout:           time.Duration(min(v[2], maxEntryValue)) * time.Millisecond,
+			retry:             int(min(v[3], maxEntryValue)) - 1,
 		})
 	}
 	return entries, true

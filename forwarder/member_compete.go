@@ -244,7 +244,7 @@ func (t *planTarget) isIdle() bool {
 // awaits its outcome.
 func (c *Copy) mayHandBack(why cause.Cause) bool {
 	d := c.delivery
-	if !(c.plan().hasRivals || c.plan().mayGetRivals) || d.wantsNoOutcome() {
+	if !(c.plan().hasCompetitors || c.plan().mayGetCompetitors) || d.wantsNoOutcome() {
 		return false
 	}
 	receivers, _ := d.receivers()

@@ -78,8 +78,8 @@ func (ps *planSet) makeMemberPlan(l *inboundLink, entries []receiversEntry) *mem
 		roots, found := b.groups([]routetable.Group{g}, &p.lookup, outer, 1)
 		p.roots = append(p.roots, roots...)
 		isServed[e.leg] = isServed[e.leg] || found.kind == reachesHop
-		p.hasRivals = p.hasRivals || e.hasRivals
-		p.mayGetRivals = p.mayGetRivals || e.mayGetRivals
+		p.hasCompetitors = p.hasCompetitors || e.hasCompetitors
+		p.mayGetCompetitors = p.mayGetCompetitors || e.mayGetCompetitors
 	}
 	p.lacksLeg = slices.ContainsFunc(entries, func(e receiversEntry) bool { return e.leg != 0 && !isServed[e.leg] })
 	for i := range p.groups {

@@ -63,11 +63,11 @@ func (b *planner) memberTarget(t *planTarget, in *remoteInterest, r *routetable.
 	return true
 }
 
-// maxRivalRoutes bounds the routes of one pattern that hasFallbackFor reads.
-const maxRivalRoutes = 1024
+// maxFallbackSearch bounds the routes of one pattern that hasFallbackFor reads.
+const maxFallbackSearch = 1024
 
 func (b *planner) hasFallbackFor(pattern string) bool {
-	routes, _ := b.table.RowsOf(pattern, maxRivalRoutes)
+	routes, _ := b.table.RowsOf(pattern, maxFallbackSearch)
 	return slices.ContainsFunc(routes, func(r *routetable.Route) bool { return r.Fallback })
 }
 
@@ -101,7 +101,7 @@ func (b *planner) concludeMembers() {
 			if g.sharing == nil {
 				g.sharing = newSharing(g.targets)
 			}
-			t.member.setRivals(len(g.targets) > 1)
+			t.member.setCompetitors(len(g.targets) > 1)
 		}
 	}
 	for _, t := range b.plan.targets {
@@ -153,10 +153,10 @@ func (b *planner) shareCopy(t *planTarget) {
 	}
 }
 
-func (t *memberTarget) setRivals(hasRivals bool) {
+func (t *memberTarget) setCompetitors(hasCompetitors bool) {
 	e := t.entries[t.first]
-	e.hasRivals = hasRivals
-	e.mayGetRivals = true
+	e.hasCompetitors = hasCompetitors
+	e.mayGetCompetitors = true
 	t.entries[t.first] = e
 }
 

@@ -74,9 +74,9 @@ func (cl *nodeClock) tick(at int64) {
 	cl.active = slices.DeleteFunc(cl.active, (*sendQueue).deactivate)
 	peers := slices.Collect(maps.Values(n.hops.peers))
 	n.mu.Unlock()
-	rivals := newRivalSurvey()
+	survey := newIdleSurvey()
 	for _, q := range n.busyQueues() {
-		q.check(at, rivals)
+		q.check(at, survey)
 	}
 	n.checkStreams(at)
 	n.throttleAll(at)

@@ -49,16 +49,16 @@ type plan struct {
 
 	result planResult // what becomes of the messages: see plan_result.go
 
-	single    bool // every message gets one copy, for target, through one or two routes
-	isShared  bool // the plan is, or was, in planSet.shared
-	tested    bool // the plan depends on the message's properties
-	anyName   bool // the plan serves every address with the same routes, so name is empty
-	byOwnName bool // anyName is set and the message's own address matched, so address is empty
-	selective bool // a route that is not optional has a predicate, which may or may not hold
-	hasRivals bool // the cluster member that sent the message knows other competing consumers for it
-	isMembers bool // the plan is for the messages of a cluster member: see member_plan.go
-	isLarge   bool // a group picks one of more than pick.MaxSmall targets: see plan_read.go
-	hops      hopKinds
+	single         bool // every message gets one copy, for target, through one or two routes
+	isShared       bool // the plan is, or was, in planSet.shared
+	tested         bool // the plan depends on the message's properties
+	anyName        bool // the plan serves every address with the same routes, so name is empty
+	byOwnName      bool // anyName is set and the message's own address matched, so address is empty
+	selective      bool // a route that is not optional has a predicate, which may or may not hold
+	hasCompetitors bool // the cluster member that sent the message knows other competing consumers for it
+	isMembers      bool // the plan is for the messages of a cluster member: see member_plan.go
+	isLarge        bool // a group picks one of more than pick.MaxSmall targets: see plan_read.go
+	hops           hopKinds
 
 	hasOptional bool // an optional route takes part: see optional.go
 	hasNames    bool // a configured route leads to a name: see stats_names.go
@@ -76,12 +76,12 @@ type plan struct {
 	via    *routeCount // if single is set, the route that led to the target's route, or nil
 	target planTarget
 
-	name         string // the message's own address: see nameOf
-	address      string // the name that was looked up and found: see addressOf
-	hasFallback  bool   // a fallback route takes part
-	mayGetRivals bool   // isMembers is set: see receiversEntry
-	lacksLeg     bool   // isMembers is set, and all receivers of one leg have left
-	temporary    bool   // the plan hit a limit of peers or of names, so it is not cached
+	name              string // the message's own address: see nameOf
+	address           string // the name that was looked up and found: see addressOf
+	hasFallback       bool   // a fallback route takes part
+	mayGetCompetitors bool   // isMembers is set: see receiversEntry
+	lacksLeg          bool   // isMembers is set, and all receivers of one leg have left
+	temporary         bool   // the plan hit a limit of peers or of names, so it is not cached
 
 	// chosen lists the targets at dialled hops that are $management or have a scheme, where the
 	// sender chose them and not the route. They need the sender's own permission.

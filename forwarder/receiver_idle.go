@@ -8,25 +8,25 @@ import (
 
 // A receiver that accepts no copies, or settles none, must not keep work from competing consumers.
 // Nor must it hold the credit that an anonymous link needs for other addresses. Its waiting copies
-// therefore yield: they move to a rival, which is another competing consumer of the same group.
+// therefore yield: they move to a competitor: another consumer of the same group.
 //
-//	the receiver                      the cause   the rival
+//	the receiver                      the cause   the competitor
 //	has taken nothing for 1 s         Yielded     has nothing waiting
 //	works, but a copy has waited 1 s  Outpaced    also has credit, and is less busy
 //
 // The last condition keeps a hung consumer with a large prefetch from taking a healthy one's backlog.
 
-// yielding says which of a queue's waiting copies move to rivals at one tick.
+// yielding says which of a queue's waiting copies move to competitors at one tick.
 type yielding struct {
-	survey    *rivalSurvey
+	survey    *idleSurvey
 	why       cause.Cause
 	left      int    // how many more may move
-	elsewhere bool   // a rival at another member may have credit
+	elsewhere bool   // a competitor at another member may have credit
 	newcomer  uint64 // see findNewcomer
 }
 
 // planYielding lets up to half of the waiting copies move. The caller holds the lock.
-func (q *sendQueue) planYielding(at int64, survey *rivalSurvey) yielding {
+func (q *sendQueue) planYielding(at int64, survey *idleSurvey) yielding {
 	isStuck := q.is(health.Stuck)
 	if !q.isClientReceiver() || !(isStuck || q.waiting.front().hasWaitedLong(at)) {
 		return yielding{}
@@ -44,18 +44,18 @@ func (q *sendQueue) planYielding(at int64, survey *rivalSurvey) yielding {
 	return y
 }
 
-// takes reports whether a waiting copy can move to a rival.
+// takes reports whether a waiting copy can move to a competitor.
 func (y *yielding) takes(c *Copy, at int64) bool {
 	switch {
 	case y.left == 0, c.delivery.stream != nil, c.isOrdered():
 		return false
 	case y.why == cause.Outpaced && !c.hasWaitedLong(at):
 		return false
-	case c.lacksRoute(y.newcomer), y.elsewhere && c.plan().hasRivals && c.mayHandBack(y.why):
+	case c.lacksRoute(y.newcomer), y.elsewhere && c.plan().hasCompetitors && c.mayHandBack(y.why):
 		return true
 	}
 	g := &c.plan().groups[c.group]
-	return g.rule.ByLoad() && y.survey.hasIdleTarget(g) && c.rivalFor(y.why, c.queue.Busy()-1) != c.target
+	return g.rule.ByLoad() && y.survey.hasIdleTarget(g) && c.findCompetitor(y.why, c.queue.Busy()-1) != c.target
 }
 
 func (c *Copy) hasWaitedLong(at int64) bool {
@@ -77,15 +77,15 @@ func (c *Copy) wouldTakeSooner(t *planTarget, load int) bool {
 	return (hasCredit || mayCross) && t.copiesPerConsumer() <= load
 }
 
-// rivalFor returns an idle target that competes by load with the copy's target, and has not released the
+// findCompetitor returns an idle target that competes by load with the copy's target, and has not released the
 // copy. If there is none, it returns the copy's own target. load counts the other copies of that target.
-func (c *Copy) rivalFor(why cause.Cause, load int) int32 {
+func (c *Copy) findCompetitor(why cause.Cause, load int) int32 {
 	g := &c.plan().groups[c.group]
 	if !g.rule.ByLoad() {
 		return c.target
 	}
 	own := int(c.target)
-	isRival := func(i int) bool {
+	mayTake := func(i int) bool {
 		isCandidate := i != own && g.rule.SameTier(i, own) && !c.extras().tried.Has(i)
 		t := &g.targets[i]
 		return isCandidate && t.isIdle() && (why != cause.Outpaced || c.wouldTakeSooner(t, load)) && c.mayMoveTo(t)
@@ -95,14 +95,14 @@ func (c *Copy) rivalFor(why cause.Cause, load int) int32 {
 			if why == cause.Outpaced && level > pick.HasCredit {
 				break
 			}
-			if i := g.rule.FindReady(level, own, isRival); i >= 0 {
+			if i := g.rule.FindReady(level, own, mayTake); i >= 0 {
 				return int32(i)
 			}
 		}
 		return c.target
 	}
 	for k := range g.targets {
-		if i := (own + k) % len(g.targets); isRival(i) {
+		if i := (own + k) % len(g.targets); mayTake(i) {
 			return int32(i)
 		}
 	}
@@ -115,11 +115,11 @@ func (q *sendQueue) isIdle() bool {
 	return q.Present() && q.level.copies.Load() == 0 && !q.is(health.Dormant)
 }
 
-// moveToRival moves a yielded copy to an idle rival. The copy returns to its own queue if the rival
+// moveToCompetitor moves a yielded copy to an idle competitor. The copy returns to its own queue if the competitor
 // has become busy or already has a copy of the message. The caller holds the lock of d.conn.
-func (d *delivery) moveToRival(c *Copy, rival int32) {
+func (d *delivery) moveToCompetitor(c *Copy, competitor int32) {
 	c.ensureExtras().yieldedAt = now()
-	to := targetRef{c.group, rival}
+	to := targetRef{c.group, competitor}
 	if d.copyTo(to.in(c.plan()).outlet) != nil {
 		to.target = c.target
 	}

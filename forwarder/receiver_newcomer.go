@@ -11,19 +11,19 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// A waiting copy finds its rivals in its plan (receiver_idle.go), which lacks the consumers that have attached
+// A waiting copy finds its competitors in its plan (receiver_idle.go), which lacks the consumers that have attached
 // since. But a worker is often started, or restarted, while a backlog exists. So a copy also yields if the
 // table has an idle newcomer, and then changes to the present plan:
 //
-//	under the queue's lock    findNewcomer reads the pool's consumers that have credit (receiver_rivals.go)
+//	under the queue's lock    findNewcomer reads the pool's consumers that have credit (receiver_survey.go)
 //	under the sender's lock   renewPlan finds the copy's target in the new plan
 //
 // A worker that stops releases its prefetched copies, and leaves its waiting ones. Those look for a newcomer
 // too, in tryNewcomers. The message's other copies keep their plan, since their outlets may be reading it.
 
-// findNewcomer returns the route id of an idle rival that the plan of a waiting copy lacks, or 0. The rival
+// findNewcomer returns the route id of an idle competitor that the plan of a waiting copy lacks, or 0. The competitor
 // takes every message that this consumer does. The caller holds the lock.
-func (q *sendQueue) findNewcomer(c *Copy, pool poolRivals) uint64 {
+func (q *sendQueue) findNewcomer(c *Copy, pool poolCredit) uint64 {
 	if len(pool.withCredit) == 0 {
 		return 0
 	}
@@ -35,26 +35,26 @@ func (q *sendQueue) findNewcomer(c *Copy, pool poolRivals) uint64 {
 		}
 		id := r.ID
 		if p.isMembers && strings.HasPrefix(r.Origin, routetable.OriginMember) {
-			if !p.mayGetRivals || p.hasRivals {
+			if !p.mayGetCompetitors || p.hasCompetitors {
 				continue
 			}
-			id = math.MaxUint64 // The member that sent the copy knew of no rival at all.
+			id = math.MaxUint64 // The member that sent the copy knew of no competitor at all.
 		}
 		if !c.lacksRoute(id) {
 			continue
 		}
-		if t := q.rivalAt(r); t.isIdle() && c.wouldTakeSooner(&t, q.Busy()-1) {
+		if t := q.consumerAt(r); t.isIdle() && c.wouldTakeSooner(&t, q.Busy()-1) {
 			return id
 		}
 	}
 	return 0
 }
 
-// rivalAt returns as much of a target as shows the load of a receiver's route. It is empty for any other route.
-func (q *sendQueue) rivalAt(r *routetable.Route) planTarget {
+// consumerAt returns as much of a target as shows the load of a receiver's route. It is empty for any other route.
+func (q *sendQueue) consumerAt(r *routetable.Route) planTarget {
 	name := strings.TrimPrefix(r.Address, "link:")
-	if rival := q.node.receiver(name); rival != nil {
-		return planTarget{outlet: &rival.sendQueue, queue: &rival.sendQueue, consumer: rival}
+	if competitor := q.node.receiver(name); competitor != nil {
+		return planTarget{outlet: &competitor.sendQueue, queue: &competitor.sendQueue, consumer: competitor}
 	}
 	if in := q.node.cluster.remoteInterest(name); in != nil {
 		return planTarget{member: &memberTarget{first: in}}

@@ -8,7 +8,7 @@ import "github.com/fingerpost/fingerpost/forwarder/internal/cause"
 //
 //	1. Another route of a group that picks one route.                      retry_failover.go
 //	2. A competing consumer that has attached since the message came,      receiver_newcomer.go
-//	   if a rival of it has released the copy or has left.
+//	   if another one has released the copy or has left.
 //	3. The same hop after a delay, if that hop has released it, and no     retry_delay.go
 //	   group picks. A copy that has tried all routes of such a group ends.
 //	4. A new lookup of the whole message, if its only receiver has left.   retry_wait.go
@@ -84,11 +84,11 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 // yield handles a copy that a receiver has given up for a competing consumer: see receiver_idle.go.
 func (d *delivery) yield(c *Copy) retryStep {
 	d.renewPlan(c)
-	rival := c.rivalFor(c.cause, c.plannedTarget().copiesPerConsumer())
-	if rival == c.target && c.mayHandBack(c.cause) {
-		return retryEnded // No rival here is idle, so the member that sent the copy looks for one.
+	competitor := c.findCompetitor(c.cause, c.plannedTarget().copiesPerConsumer())
+	if competitor == c.target && c.mayHandBack(c.cause) {
+		return retryEnded // No competitor here is idle, so the member that sent the copy looks for one.
 	}
-	d.moveToRival(c, rival)
+	d.moveToCompetitor(c, competitor)
 	return retryResend
 }
 

@@ -27,9 +27,9 @@ import (
 
 // check applies the timeouts and limits of a send queue at a tick of the clock. It walks the sent
 // copies once, and the waiting ones at most once. The caller holds no lock.
-func (q *sendQueue) check(at int64, rivals *rivalSurvey) {
+func (q *sendQueue) check(at int64, survey *idleSurvey) {
 	q.mu.Lock()
-	found := q.inspect(at, rivals)
+	found := q.inspect(at, survey)
 	q.unlock()
 
 	// The rest needs the locks of the copies' senders, or of other hops.
@@ -67,7 +67,7 @@ type tickFindings struct {
 }
 
 // inspect is the part of check that runs under the queue's lock.
-func (q *sendQueue) inspect(at int64, rivals *rivalSurvey) (found tickFindings) {
+func (q *sendQueue) inspect(at int64, survey *idleSurvey) (found tickFindings) {
 	// First come the copies that are neither waiting nor owed an answer.
 	q.passSettled()
 	q.delayed, found.over = q.expire(q.delayed, at, 0, nil)
@@ -80,7 +80,7 @@ func (q *sendQueue) inspect(at int64, rivals *rivalSurvey) (found tickFindings) 
 	q.observeProgress(at)
 	found.toDemote = q.updateHealth(at)
 
-	found.over = q.sweepWaiting(at, rivals, found.over)
+	found.over = q.sweepWaiting(at, survey, found.over)
 	q.announceBacklog(at)
 	found.unanswered = q.sweepSent(at)
 	q.forgetGone()
@@ -98,7 +98,7 @@ func (q *sendQueue) inspect(at int64, rivals *rivalSurvey) (found tickFindings) 
 }
 
 // sweepWaiting applies health.Judge to each waiting copy, and appends the copies that end to over.
-func (q *sendQueue) sweepWaiting(at int64, rivals *rivalSurvey, over []*Copy) []*Copy {
+func (q *sendQueue) sweepWaiting(at int64, survey *idleSurvey, over []*Copy) []*Copy {
 	if q.waiting.count == 0 {
 		return over
 	}
@@ -107,8 +107,8 @@ func (q *sendQueue) sweepWaiting(at int64, rivals *rivalSurvey, over []*Copy) []
 	left := q.hardLimit()
 	stuck := state.Is(health.Stuck)
 	overLimit := q.isLagging() && (q.waiting.count > left.Copies || q.bytes > left.Bytes)
-	toRivals := q.planYielding(at, rivals)
-	mayEndEarly := stuck || overLimit || drained || toRivals.left > 0
+	moves := q.planYielding(at, survey)
+	mayEndEarly := stuck || overLimit || drained || moves.left > 0
 	if at < q.earliest && !mayEndEarly {
 		return over
 	}
@@ -124,16 +124,16 @@ func (q *sendQueue) sweepWaiting(at int64, rivals *rivalSurvey, over []*Copy) []
 	}
 	return q.removeIf(over, func(cp *Copy) bool {
 		switch health.Judge(state, health.Copy{
-			Size:      len(cp.delivery.Payload),
-			Late:      cp.isLate(at, freeSince) && !cp.extendWait(at),
-			OverShare: cp.isOverShare(shares),
-			Uncovered: overLimit && cp.isUncovered(),
-			Entrusted: !cp.droppable && cp.delivery.wantsNoOutcome(),
-			HasRival:  toRivals.takes(cp, at),
-			Outpaced:  toRivals.why == cause.Outpaced,
-			CanLeave:  drained && cp.hasAlternative(),
-			Held:      q.holds(cp),
-			InDoubt:   cp.extras().inDoubt,
+			Size:          len(cp.delivery.Payload),
+			Late:          cp.isLate(at, freeSince) && !cp.extendWait(at),
+			OverShare:     cp.isOverShare(shares),
+			Uncovered:     overLimit && cp.isUncovered(),
+			Entrusted:     !cp.droppable && cp.delivery.wantsNoOutcome(),
+			HasCompetitor: moves.takes(cp, at),
+			Outpaced:      moves.why == cause.Outpaced,
+			CanLeave:      drained && cp.hasAlternative(),
+			Held:          q.holds(cp),
+			InDoubt:       cp.extras().inDoubt,
 		}, &left) {
 		case health.Stay:
 			if shares != nil {
@@ -146,8 +146,8 @@ func (q *sendQueue) sweepWaiting(at int64, rivals *rivalSurvey, over []*Copy) []
 		case health.Refuse:
 			cp.markRefused(ErrBusy)
 		case health.Yield:
-			toRivals.left--
-			cp.end(toRivals.why, nil)
+			moves.left--
+			cp.end(moves.why, nil)
 		case health.Reroute:
 			cp.end(cause.Returned, nil)
 		}

@@ -79,7 +79,7 @@ func (o *routeObserver) Detours() []admin.Problem { return o.detours.Problems() 
 
 func (o *routeObserver) Outliers() (all []admin.Problem) {
 	for _, v := range o.newView(o.node.table.Snapshot()).lookAtFailures().Outliers() {
-		sum := failshare.Sum{Copies: v.Own.Total(), Share: v.Own.Share(), RivalsShare: v.Rivals.Share()}
+		sum := failshare.Sum{Copies: v.Own.Total(), Share: v.Own.Share(), CompetitorsShare: v.Competitors.Share()}
 		all = append(all, admin.OutlierProblem(v.Route, sum, o.node.RouteTraffic(v.Route.ID).LastError))
 	}
 	return all

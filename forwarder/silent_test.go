@@ -138,7 +138,7 @@ func TestAHopThatMayNotBeClosedEarlyIsOnlyAvoided(t *testing.T) {
 	}
 }
 
-func TestADeadConsumerIsClosedOnlyIfARivalAnswers(t *testing.T) {
+func TestADeadConsumerIsClosedOnlyIfACompetitorAnswers(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		r := start(t, forwarder.Options{})
 		dead := r.recv("q", asQueue)
@@ -165,16 +165,16 @@ func TestPreSettledMessagesAvoidADeadConsumer(t *testing.T) {
 		r := start(t, forwarder.Options{})
 		dead := r.recv("q", asQueue)
 		dead.credit(100)
-		rival := r.recv("q", asQueue)
-		rival.credit(100)
+		competitor := r.recv("q", asQueue)
+		competitor.credit(100)
 		s := r.send("q")
 		pass(time.Second)
 		powerLoss.hit(t, dead.conn.LocalAddr().String())
 		s.putFor(powerLoss.limit, true)
-		before := rival.arrived()
+		before := competitor.arrived()
 		s.putFor(10*time.Second, true)
-		if got := rival.arrived() - before; got != 10 {
-			t.Errorf("the rival got %d of 10 messages", got)
+		if got := competitor.arrived() - before; got != 10 {
+			t.Errorf("the competitor got %d of 10 messages", got)
 		}
 	})
 }

@@ -17,7 +17,7 @@ type failures struct {
 	// its state instead.
 	refused uint64
 
-	// yielded counts the released copies that only moved to a rival while they waited. They are in the
+	// yielded counts the released copies that only moved to a competitor while they waited. They are in the
 	// totals of outcomes, but are no failures.
 	yielded uint64
 

@@ -300,7 +300,7 @@ func TestCanariesAtThreeMembers(t *testing.T) {
 		x.finish(p, 0, "promoted", "")
 		x.work("-new", 0, always("accept")) // It clears the backlog.
 	})
-	play("copies that move from a slow worker to its rival do not count", true, func(x *rollout) {
+	play("copies that move from a slow worker to its competitor do not count", true, func(x *rollout) {
 		x.work("-old", 0, always("accept"))
 		x.work("-new", 1, taking(1500*time.Millisecond))
 		stall, endStall := context.WithCancel(x.t.Context())

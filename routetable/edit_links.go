@@ -76,10 +76,10 @@ func (s *Snapshot) checkFanOut(changed ChangeLists) error {
 			if !rec.isLink() || crowded[rankOf(rec)] {
 				continue
 			}
-			rival, read := s.fanOutRival(rec)
-			if rival != nil {
+			conflict, read := s.fanOutConflict(rec)
+			if conflict != nil {
 				r := routes.compiled(i)
-				return &routeError{atLine(r, fanOutError(r, s.peekRoute(rival.slot()))), r}
+				return &routeError{atLine(r, fanOutError(r, s.peekRoute(conflict.slot()))), r}
 			}
 			if read > manyRoutes {
 				crowded[rankOf(rec)] = true
@@ -89,23 +89,23 @@ func (s *Snapshot) checkFanOut(changed ChangeLists) error {
 	return nil
 }
 
-// fanOutRival returns a link route that a link would use in addition to rec, or nil. It also
+// fanOutConflict returns a link route that a link would use in addition to rec, or nil. It also
 // returns the number of routes that it read.
-func (s *Snapshot) fanOutRival(rec record) (rival record, read int) {
+func (s *Snapshot) fanOutConflict(rec record) (conflict record, read int) {
 	rank := rankOf(rec)
 	s.recordsOf(rec.pattern(), func(o record) bool {
 		read++
 		if o.isLink() && o.slot() != rec.slot() && !areOneGroup(o, rec) && rankOf(o) == rank {
-			rival = o
+			conflict = o
 		}
-		return rival == nil
+		return conflict == nil
 	})
-	return rival, read
+	return conflict, read
 }
 
-func fanOutError(r, rival *Route) error {
+func fanOutError(r, conflict *Route) error {
 	return &RefusedError{
-		What:  fmt.Sprintf("a link would take both %s (pick %s) and %s (pick %s)", routeText(rival), rival.Pick, routeText(r), r.Pick),
+		What:  fmt.Sprintf("a link would take both %s (pick %s) and %s (pick %s)", routeText(conflict), conflict.Pick, routeText(r), r.Pick),
 		Where: "mode",
 		Hint:  "a link has one far end: give both routes pick first or both pick any, or replace the one by the other",
 	}

@@ -88,10 +88,10 @@ const maxLintNames = 10_000
 
 // patternRoutes holds the routes of one pattern in table order, and their groups if there are several.
 type patternRoutes struct {
-	pattern string
-	routes  []*Route
-	groups  []draftGroup
-	rivals  []*Route // see linter.rivals; nil until first needed
+	pattern   string
+	routes    []*Route
+	groups    []draftGroup
+	mayShadow []*Route // see linter.mayShadow; nil until first needed
 }
 
 func newLinter(table *Snapshot) *linter {
@@ -360,8 +360,8 @@ func (l *linter) warnShadowed(dst []Warning, r *Route) []Warning {
 		if mode == address.FirstGroup && Learned(o.Origin) != Learned(r.Origin) {
 			return false // Learned routes come and go, or stand in.
 		}
-		isRival := o.Pattern != r.Pattern || (mode == address.FirstGroup && o.Pick != r.Pick)
-		return o.Fallback == r.Fallback && o.before(r) && isRival
+		isCompetitor := o.Pattern != r.Pattern || (mode == address.FirstGroup && o.Pick != r.Pick)
+		return o.Fallback == r.Fallback && o.before(r) && isCompetitor
 	}
 	if o := l.covering(r, hides); o != nil {
 		dst = append(dst, warning(r, "never used: "+arrowField(o.Pattern)+" comes first and matches all that it does"))
@@ -383,7 +383,7 @@ func (l *linter) covering(r *Route, is func(*Route) bool) *Route {
 		}
 	}
 	p := r.compiled.pattern
-	for _, o := range l.rivals(p) {
+	for _, o := range l.mayShadow(p) {
 		look(o)
 	}
 	if p.IsLiteral() {
@@ -406,28 +406,28 @@ func (l *linter) covering(r *Route, is func(*Route) bool) *Route {
 	return first
 }
 
-// rivals returns the routes that can shadow a route of the pattern being checked. They are the
+// mayShadow returns the routes that can shadow a route of the pattern being checked. They are the
 // pattern's own routes and, for a literal pattern, all routes that match it. Only routes for which
 // alwaysCounts is true are considered, and only the first of each kind is returned.
-func (l *linter) rivals(p *pattern.Pattern) []*Route {
+func (l *linter) mayShadow(p *pattern.Pattern) []*Route {
 	k := l.last
-	if k.rivals != nil {
-		return k.rivals
+	if k.mayShadow != nil {
+		return k.mayShadow
 	}
 	routes := k.routes
 	if p.IsLiteral() {
 		routes = withoutPlainRoutes(l.snapshot.routesFor(p.Literals[0]), p.Literals[0])
 	}
-	k.rivals = []*Route{}
+	k.mayShadow = []*Route{}
 	for _, r := range routes {
 		sameKind := func(o *Route) bool {
 			return o.Fallback == r.Fallback && (o.Pattern == p.Text) == (r.Pattern == p.Text)
 		}
-		if r.alwaysCounts() && !slices.ContainsFunc(k.rivals, sameKind) {
-			k.rivals = append(k.rivals, r)
+		if r.alwaysCounts() && !slices.ContainsFunc(k.mayShadow, sameKind) {
+			k.mayShadow = append(k.mayShadow, r)
 		}
 	}
-	return k.rivals
+	return k.mayShadow
 }
 
 // warnNames warns if the route leads to a name that is nested too deeply or loops, or to a literal

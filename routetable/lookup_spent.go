@@ -110,10 +110,10 @@ func (s *Snapshot) sideCopies(routes []*Route, renamings []renaming) (copies []*
 			continue
 		}
 		isItsName := func(x renaming) bool { return x.pattern == r.Pattern && x.form.IsLiteral() }
-		isRival := func(o *Route) bool {
+		isCompetitor := func(o *Route) bool {
 			return r.Pick != PickAll && groupOf(o) == groupOf(r) && !(o.compiled.template.literal && o.alwaysLeadsBack())
 		}
-		if !slices.ContainsFunc(renamings, isItsName) && !slices.ContainsFunc(routes, isRival) {
+		if !slices.ContainsFunc(renamings, isItsName) && !slices.ContainsFunc(routes, isCompetitor) {
 			copies = append(copies, r)
 		}
 	}

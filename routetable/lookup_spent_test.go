@@ -179,8 +179,8 @@ func naiveSideCopies(all iter.Seq[*Route], addr string, property func(string) (s
 		}
 	}
 	for _, r := range applying {
-		hasRival := r.Pick != PickAll && slices.ContainsFunc(applying, func(o *Route) bool { return groupOf(o) == groupOf(r) && !isLiteral(o) })
-		if !isLiteral(r) || isAName[r.Pattern] || hasRival || !(found || r.Optional) || (r.Fallback && first) {
+		hasCompetitor := r.Pick != PickAll && slices.ContainsFunc(applying, func(o *Route) bool { return groupOf(o) == groupOf(r) && !isLiteral(o) })
+		if !isLiteral(r) || isAName[r.Pattern] || hasCompetitor || !(found || r.Optional) || (r.Fallback && first) {
 			continue
 		}
 		if i := slices.IndexFunc(groups, func(g []*Route) bool { return groupOf(g[0]) == groupOf(r) }); i >= 0 {

@@ -468,7 +468,7 @@ func checkTable(t interface{ Errorf(string, ...any) }, s *Snapshot) {
 		}
 		if r.Mode != ModeMessage {
 			links.count, links.patterns = links.count+1, links.patterns+index.Hash(r.Pattern)
-			if rival, _ := s.fanOutRival(s.record(uint32(r.ID))); rival != nil && !s.follows {
+			if conflict, _ := s.fanOutConflict(s.record(uint32(r.ID))); conflict != nil && !s.follows {
 				t.Errorf("a link to %s has two far ends", r.Pattern)
 			}
 		}

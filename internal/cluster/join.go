@@ -154,9 +154,9 @@ func (m *Member) enrol(again bool) error {
 	if err := m.checkNamesake(); err != nil || m.replica.roster.has(self) {
 		return err
 	}
-	if slices.ContainsFunc(m.replica.roster.Members, self.rivals) {
+	if slices.ContainsFunc(m.replica.roster.Members, self.conflictsWith) {
 		for _, r := range m.survey(question{}, true) {
-			if r.Instance != m.instance && self.rivals(r.Peer) && m.replica.roster.has(r.Peer) {
+			if r.Instance != m.instance && self.conflictsWith(r.Peer) && m.replica.roster.has(r.Peer) {
 				return &stateError{state: StateRefused, reason: fmt.Sprintf("member %s at %s is running with the same name or node id: "+
 					"give this router another name and a state directory of its own, or stop that one to replace it", r.Name, r.Advertise)}
 			}

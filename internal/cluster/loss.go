@@ -52,7 +52,7 @@ func (r roster) missedChanges(other roster) (missed []string) {
 // that answer, because they rejoin by themselves.
 func (r roster) missedJoins(other roster, answers []Report) (missed []string) {
 	for _, p := range other.Members {
-		if !r.lists(p.NodeID) && !r.hasRemoved(p.NodeID) && !slices.ContainsFunc(answers, func(a Report) bool { return a.rivals(p) }) {
+		if !r.lists(p.NodeID) && !r.hasRemoved(p.NodeID) && !slices.ContainsFunc(answers, func(a Report) bool { return a.conflictsWith(p) }) {
 			missed = append(missed, "the join of "+p.Name)
 		}
 	}

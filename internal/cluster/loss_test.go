@@ -124,7 +124,7 @@ func TestOnlyTheEarlierOfTwoRostersHasMissedChanges(t *testing.T) {
 	c := Peer{Name: "c", NodeID: "1"}
 	rosters := []roster{roster{}.with(c)}
 	for range 2 {
-		removed := rosters[len(rosters)-1].without(c.rivals)
+		removed := rosters[len(rosters)-1].without(c.conflictsWith)
 		rosters = append(rosters, removed, removed.with(c))
 	}
 	for i, own := range rosters {

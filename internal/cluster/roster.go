@@ -16,8 +16,8 @@ type Peer struct {
 	Key [ed25519.PublicKeySize]byte `cbor:"5,keyasint"` // verifies its logins at other members
 }
 
-// rivals reports whether two peers cannot both be members.
-func (p Peer) rivals(other Peer) bool { return p.Name == other.Name || p.NodeID == other.NodeID }
+// conflictsWith reports whether two peers cannot both be members.
+func (p Peer) conflictsWith(other Peer) bool { return p.Name == other.Name || p.NodeID == other.NodeID }
 
 // roster is the replicated state besides the table. Entries of the log change it, and each member
 // stores it with its table. Its slices are replaced, and never changed.
@@ -38,12 +38,12 @@ type roster struct {
 // maxRemoved bounds Removed and Returned. The oldest are forgotten.
 const maxRemoved = 32
 
-// with returns the roster with a member, which replaces its rivals.
+// with returns the roster with a member, which replaces those that it conflicts with.
 func (r roster) with(p Peer) roster {
 	if r.hasRemoved(p.NodeID) {
 		r.Returned = slices.Concat(r.Returned[max(0, len(r.Returned)+1-maxRemoved):], []string{p.NodeID})
 	}
-	r = r.without(p.rivals)
+	r = r.without(p.conflictsWith)
 	r.Members = append(r.Members, p)
 	slices.SortFunc(r.Members, func(a, b Peer) int { return cmp.Compare(a.Name, b.Name) })
 	r.Removed = slices.DeleteFunc(r.Removed, func(id string) bool { return id == p.NodeID })

@@ -43,8 +43,8 @@ func (a *Address) newRoute(table *routetable.Snapshot, pattern string, mode rout
 	}
 	// In match mode first, a route applies only if it precedes the competing routes. It cannot be
 	// inserted before them if they come from a member's table file, so it gets a lower order.
-	if rivals := rivalsOf(table, a.sampleFor(pattern), pattern, mode); len(rivals.Matches) > 0 {
-		r.Order = rivals.Matches[0].Route.Order - 1
+	if competitors := competitorsOf(table, a.sampleFor(pattern), pattern, mode); len(competitors.Matches) > 0 {
+		r.Order = competitors.Matches[0].Route.Order - 1
 	}
 	// Messages from sources and other systems follow the senders' link route, and use these
 	// columns.
@@ -58,8 +58,8 @@ func (a *Address) newRoute(table *routetable.Snapshot, pattern string, mode rout
 	return r
 }
 
-// rivalsOf returns the first routes of another pattern that compete with a route for an address.
-func rivalsOf(table *routetable.Snapshot, address, pattern string, mode routetable.Mode) routetable.Group {
+// competitorsOf returns the first routes of another pattern that compete with a route for an address.
+func competitorsOf(table *routetable.Snapshot, address, pattern string, mode routetable.Mode) routetable.Group {
 	isOther := func(other string) bool { return other != pattern }
 	if mode == routetable.ModeLinkStandby {
 		return table.LookupStandby(address, isOther)

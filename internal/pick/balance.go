@@ -82,7 +82,7 @@ func (g *Group) byHash(in *Input, lo, hi int, key uint64) int {
 	tier := g.members[:hi]
 	for i := lo; i < hi; i++ {
 		if best >= 0 {
-			i += firstRival(tier[i:], key, most, tier[best].weight)
+			i += firstHigher(tier[i:], key, most, tier[best].weight)
 		}
 		if i == hi {
 			break
@@ -97,9 +97,9 @@ func (g *Group) byHash(in *Input, lo, hi int, key uint64) int {
 	return best
 }
 
-// firstRival returns the index of the first member that has a higher score or a higher weight than the
+// firstHigher returns the index of the first member that has a higher score or a higher weight than the
 // given ones, or len(members). No other member can win. The loop makes no call, and so stays in registers.
-func firstRival(members []member, key, score uint64, weight int) int {
+func firstHigher(members []member, key, score uint64, weight int) int {
 	for i := range members {
 		if m := &members[i]; mix(key^m.seed) > score || m.weight > weight {
 			return i

@@ -102,11 +102,11 @@ func TestALargeGroupChoosesAsReadyAMemberAsANaiveSearch(t *testing.T) {
 				t.Fatalf("seed %d, step %d: member %d may not be chosen", seed, step, got)
 			}
 			chosen := consumers[got]
-			rivals := slices.DeleteFunc(may, func(i int) bool { return consumers[i].signal != nil && !consumers[i].hadCredit })
-			for _, i := range rivals {
+			competitors := slices.DeleteFunc(may, func(i int) bool { return consumers[i].signal != nil && !consumers[i].hadCredit })
+			for _, i := range competitors {
 				isIdle := consumers[i].busy == 0 && (consumers[i].signal == nil || consumers[i].credit > 0)
-				mustBeSeen := isIdle || len(rivals) <= pick.MaxSmall
-				if !slices.Contains(rivals, got) || (mustBeSeen && consumers[i].busy < chosen.busy) {
+				mustBeSeen := isIdle || len(competitors) <= pick.MaxSmall
+				if !slices.Contains(competitors, got) || (mustBeSeen && consumers[i].busy < chosen.busy) {
 					t.Fatalf("seed %d, step %d: chose %+v before %+v", seed, step, chosen, consumers[i])
 				}
 			}

@@ -52,14 +52,14 @@ func TestJudgeAtTheHardLimit(t *testing.T) {
 		want  Verdict
 	}{
 		"a copy under credit stays":                {Slow | Stuck, Copy{}, Stay},
-		"a timeout comes before all else":          {Stuck, Copy{Late: true, OverShare: true, HasRival: true}, TimeOut},
-		"a stuck hop has only its share":           {Stuck, Copy{OverShare: true, HasRival: true}, Refuse},
+		"a timeout comes before all else":          {Stuck, Copy{Late: true, OverShare: true, HasCompetitor: true}, TimeOut},
+		"a stuck hop has only its share":           {Stuck, Copy{OverShare: true, HasCompetitor: true}, Refuse},
 		"a slow hop has no share":                  {Slow, Copy{OverShare: true}, Stay},
 		"an uncovered copy is refused":             {Slow, Copy{Uncovered: true}, Refuse},
 		"an entrusted copy waits for a slow hop":   {Slow, Copy{Uncovered: true, Entrusted: true}, Stay},
 		"an entrusted copy ends at a stuck hop":    {Stuck, Copy{Uncovered: true, Entrusted: true}, Refuse},
-		"a stuck consumer yields":                  {Stuck, Copy{HasRival: true}, Yield},
-		"a slow consumer does not yield":           {Slow, Copy{HasRival: true}, Stay},
+		"a stuck consumer yields":                  {Stuck, Copy{HasCompetitor: true}, Yield},
+		"a slow consumer does not yield":           {Slow, Copy{HasCompetitor: true}, Stay},
 		"a held copy leaves a drained hop":         {0, Copy{CanLeave: true, Held: true}, Reroute},
 		"a held copy without another route stays":  {Stuck, Copy{Held: true}, Stay},
 		"an earlier copy stays at a drained hop":   {0, Copy{CanLeave: true}, Stay},

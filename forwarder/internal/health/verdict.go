@@ -2,16 +2,16 @@ package health
 
 // Copy is what the verdict on a waiting copy depends on.
 type Copy struct {
-	Size      int
-	Late      bool // the copy's timeout has passed
-	OverShare bool // the copy's link already has its share of credit at this hop
-	Uncovered bool // no sender's credit covers it, so the hard limit applies
-	Entrusted bool // the copy was sent pre-settled under credit; its sender may have left
-	HasRival  bool // an idle competing consumer can take the copy
-	Outpaced  bool // that consumer would take it sooner, although this one works
-	CanLeave  bool // the hop is drained, and another route can take it
-	Held      bool // the copy arrived after the drain began
-	InDoubt   bool // the hop may have it already
+	Size          int
+	Late          bool // the copy's timeout has passed
+	OverShare     bool // the copy's link already has its share of credit at this hop
+	Uncovered     bool // no sender's credit covers it, so the hard limit applies
+	Entrusted     bool // the copy was sent pre-settled under credit; its sender may have left
+	HasCompetitor bool // an idle competing consumer can take the copy
+	Outpaced      bool // that consumer would take it sooner, although this one works
+	CanLeave      bool // the hop is drained, and another route can take it
+	Held          bool // the copy arrived after the drain began
+	InDoubt       bool // the hop may have it already
 }
 
 // Verdict is what becomes of a waiting copy.
@@ -48,7 +48,7 @@ func Judge(s State, c Copy, left *Allowance) Verdict {
 		return TimeOut
 	case stuck && c.OverShare, c.Uncovered && !spared && !left.Take(c.Size):
 		return Refuse
-	case c.HasRival && (stuck || c.Outpaced):
+	case c.HasCompetitor && (stuck || c.Outpaced):
 		return Yield
 	case c.CanLeave && (c.Held || (stuck && !c.InDoubt)):
 		return Reroute

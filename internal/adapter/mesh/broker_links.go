@@ -17,11 +17,11 @@ import (
 //
 // A URL does not identify a broker, and the broker may be the one that dials. Each link therefore has an
 // id, which its router advertises, and sends to the broker in a probe. The probe is a needless
-// unsubscribe, which the broker floods to its other links. Those links are rivals of the first.
+// unsubscribe, which the broker floods to its other links. Those links are parallel to the first.
 
 const (
-	probePrefix = "fingerpost-link-" // is followed by the link's id, a blank and its tenant
-	maxRivals   = 64
+	probePrefix      = "fingerpost-link-" // is followed by the link's id, a blank and its tenant
+	maxParallelLinks = 64
 
 	// maxProbeMarks lets a probe pass two linked brokers. On a longer path it may have passed a client
 	// of two brokers, which floods commands but relays no publishes.
@@ -32,12 +32,12 @@ const (
 type brokerLink struct {
 	greeting  wire.ID                  // the id of the command reactive; the reader owns it
 	id        atomic.Uint64            // the time at which the broker answered that command, or 0
-	rivals    atomic.Pointer[[]uint64] // only the reader writes it
+	parallel  atomic.Pointer[[]uint64] // only the reader writes it
 	isStandby atomic.Bool
 }
 
-func (b *brokerLink) rivalIDs() []uint64 {
-	if ids := b.rivals.Load(); ids != nil {
+func (b *brokerLink) parallelIDs() []uint64 {
+	if ids := b.parallel.Load(); ids != nil {
 		return *ids
 	}
 	return nil
@@ -72,7 +72,7 @@ func (c *conn) sendProbe() {
 	}
 }
 
-// takeProbe reports whether an unsubscribe is a probe. It answers the first probe of each rival.
+// takeProbe reports whether an unsubscribe is a probe. It answers the first probe of each parallel link.
 func (c *conn) takeProbe(topic string, cmd *command) bool {
 	rest, isProbe := strings.CutPrefix(topic, probePrefix)
 	digits, tenant, _ := strings.Cut(rest, " ")
@@ -81,9 +81,9 @@ func (c *conn) takeProbe(topic string, cmd *command) bool {
 		return false
 	}
 	s := c.session.Load()
-	known := c.broker.rivalIDs()
+	known := c.broker.parallelIDs()
 	if s.isBroker() && tenant == s.tenant && len(cmd.Marks) <= maxProbeMarks && !slices.Contains(known, id) {
-		c.broker.rivals.Store(new(append([]uint64{id}, known[:min(len(known), maxRivals-1)]...)))
+		c.broker.parallel.Store(new(append([]uint64{id}, known[:min(len(known), maxParallelLinks-1)]...)))
 		c.mesh.native.updateBrokerLink(c, true)
 		c.sendProbe()
 	}
@@ -110,7 +110,7 @@ func (np *nativePeers) updateBrokerLink(c *conn, isUp bool) {
 func (np *nativePeers) chooseBrokerLinks() {
 	for id, c := range np.brokerLinks {
 		s := c.session.Load()
-		isStandby := slices.ContainsFunc(c.broker.rivalIDs(), func(rival uint64) bool { return rival < id && np.reachesLink(rival, s.tenant) })
+		isStandby := slices.ContainsFunc(c.broker.parallelIDs(), func(other uint64) bool { return other < id && np.reachesLink(other, s.tenant) })
 		if c.broker.isStandby.Swap(isStandby) != isStandby {
 			np.mesh.opts.Log.Info("only the oldest link to a Rembus broker carries publishes", "link", s.name, "standby", isStandby)
 		}
@@ -150,5 +150,5 @@ func (b *brokerLink) markCall(id wire.ID, method string) wire.ID {
 // hasSent reports whether a call has come from this link's broker.
 func (b *brokerLink) hasSent(id wire.ID, method string) bool {
 	cameBy := func(link uint64) bool { return bytes.HasSuffix(id.Bytes(), callMark(link, method)) }
-	return id.Len() == wire.MaxIDSize && (cameBy(b.id.Load()) || slices.ContainsFunc(b.rivalIDs(), cameBy))
+	return id.Len() == wire.MaxIDSize && (cameBy(b.id.Load()) || slices.ContainsFunc(b.parallelIDs(), cameBy))
 }

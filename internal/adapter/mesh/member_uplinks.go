@@ -41,8 +41,8 @@ func (np *nativePeers) mayUseLink(to uint64) bool {
 	}
 	isInUse := slices.Contains(np.database.LinksOf(np.mesh.routerID), to)
 	for router := range np.adjacent {
-		isRival := np.memberSession(router) != nil && slices.Contains(np.database.LinksOf(router), to)
-		if isRival && (!isInUse || router < np.mesh.routerID) {
+		hasLinkToo := np.memberSession(router) != nil && slices.Contains(np.database.LinksOf(router), to)
+		if hasLinkToo && (!isInUse || router < np.mesh.routerID) {
 			return false
 		}
 	}

@@ -13,7 +13,7 @@ const fanOutAddress = "orders"
 func (g *generator) fanOut() {
 	g.setUpFanOut()
 	actions := []func(){g.send, g.restartWorker, g.restartWorker}
-	others := []func(){g.route, g.unroute, g.pause, g.answer, g.detach, g.kill, g.stop, g.rival}
+	others := []func(){g.route, g.unroute, g.pause, g.answer, g.detach, g.kill, g.stop, g.competitor}
 	if g.isCluster {
 		actions = append(actions, g.leaveUnnoticed, g.leaveUnnoticed)
 		others = append(others, g.partition, g.cutMembers)
@@ -123,8 +123,8 @@ func (g *generator) worker(address string) {
 	}
 }
 
-// rival gives a name one more receiver.
-func (g *generator) rival() { g.worker(oneOf(g, g.attached...)[3]) }
+// competitor gives a name one more receiver.
+func (g *generator) competitor() { g.worker(oneOf(g, g.attached...)[3]) }
 
 // restartWorker sends messages while a receiver is away.
 func (g *generator) restartWorker() {

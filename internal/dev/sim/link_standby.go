@@ -135,10 +135,10 @@ func (w *linkWorld) checkStandbyKept(end *storeLink) {
 		isOnlyPlace := len(leads.places) == 1 && end.isLedBy(leads)
 		return x.overlaps(span{end.askedAt, w.now()}) && !isOnlyPlace && !end.isLedBy(l.standbysDuring(at))
 	})
-	isRival := slices.ContainsFunc(l.ends, func(other *storeLink) bool {
+	hasOtherEnd := slices.ContainsFunc(l.ends, func(other *storeLink) bool {
 		return other != end && (other.isBroken() || other.isLedBy(l.standbysDuring(l.lifeSoFar())))
 	})
-	if !hasLapsed && !isRival && !l.missesTransactionsAt(end.conn.place()) {
+	if !hasLapsed && !hasOtherEnd && !l.missesTransactionsAt(end.conn.place()) {
 		w.fail(nothingLost, "collected", nil, "%v is detached, although its subscriber is to come there", end)
 	}
 }

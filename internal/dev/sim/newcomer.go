@@ -17,11 +17,11 @@ func (f *flight) mayTakeOver(newcomer *route) bool {
 		return false
 	}
 	return slices.ContainsFunc(f.routes, func(r *route) bool {
-		isRival := competes(r) && r.pattern == newcomer.pattern && f.hasRoute(newcomer.node, r)
+		isCompetitor := competes(r) && r.pattern == newcomer.pattern && f.hasRoute(newcomer.node, r)
 		mayHaveCopy := f.holds(r) && r.added.from <= f.routedBy && r.removed.to >= newcomer.added.from
 		takesAsMuch := len(newcomer.colours) == 0 || slices.Equal(newcomer.colours, r.colours)
 		mayYield := takesAsMuch && f.to-f.from >= yieldsAfter
 		isReleased := strings.Contains(f.released, ","+r.address+",")
-		return isRival && mayHaveCopy && (mayYield || isReleased)
+		return isCompetitor && mayHaveCopy && (mayYield || isReleased)
 	})
 }

@@ -29,9 +29,9 @@ func (g *group) since(old *reading, member uint64) Counts {
 	return g.present.of[member].Minus(from) // Another goroutine may have made a newer reading than this.
 }
 
-// rivalsSince is since for the routes with which a member shares its traffic now. The group is summed
+// competitorsSince is since for the routes with which a member shares its traffic now. The group is summed
 // once for each reading, so that judging all its members is linear.
-func (g *group) rivalsSince(old *reading, member uint64) (rivals Counts, hasRivals bool) {
+func (g *group) competitorsSince(old *reading, member uint64) (competitors Counts, hasCompetitors bool) {
 	if !g.sharing[member] {
 		return Counts{}, false
 	}

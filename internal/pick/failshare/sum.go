@@ -8,7 +8,7 @@ import (
 
 // Sample holds the recent copies of a route at one member of a cluster.
 type Sample struct {
-	Own, Rivals Counts
+	Own, Rivals Counts        // Rivals are the competing routes; members exchange this name
 	Span        time.Duration // how long the counts go back
 	Lifetime    uint64        // all copies that the route has had at the member
 }
@@ -22,21 +22,21 @@ func (l *Look) Sample(r *routetable.Route) Sample {
 	s := Sample{Lifetime: g.present.of[r.ID].Total()}
 	if w, isOpen := l.watch.windows[r.ID]; isOpen && w.address == r.Address {
 		s.Own = g.since(w.older, r.ID)
-		s.Rivals, _ = g.rivalsSince(w.older, r.ID)
+		s.Rivals, _ = g.competitorsSince(w.older, r.ID)
 		s.Span = l.at.Sub(w.olderAt)
 		return s
 	}
 	s.Own.Accepted = g.since(g.earlier, r.ID).Accepted // Any failures are those of an earlier address.
-	s.Rivals, _ = g.rivalsSince(g.earlier, r.ID)
+	s.Rivals, _ = g.competitorsSince(g.earlier, r.ID)
 	s.Span = earlierAge
 	return s
 }
 
 // Sum is the verdict on a route's copies at all members.
 type Sum struct {
-	Copies             uint64 // the route's recent copies
-	Share, RivalsShare float64
-	IsOutlier          bool
+	Copies                  uint64 // the route's recent copies
+	Share, CompetitorsShare float64
+	IsOutlier               bool
 
 	FaultShare float64
 	IsDegraded bool
@@ -51,24 +51,24 @@ func SumOf(r *routetable.Route, samples []Sample) Sum {
 	for _, s := range samples {
 		longest = max(longest, s.Span)
 	}
-	var own, rivals, stretchedOwn, stretchedRivals Counts
+	var own, competitors, stretchedOwn, stretchedCompetitors Counts
 	for _, s := range samples {
 		stretch := 1.0
 		if s.Own.Total() > 0 && s.Span > 0 {
 			stretch = min(float64(longest)/float64(s.Span), float64(s.Lifetime)/float64(s.Own.Total()))
 		}
 		own.add(s.Own, 1)
-		rivals.add(s.Rivals, 1)
+		competitors.add(s.Rivals, 1)
 		stretchedOwn.add(s.Own, stretch)
-		stretchedRivals.add(s.Rivals, stretch)
+		stretchedCompetitors.add(s.Rivals, stretch)
 	}
 	return Sum{
-		Copies:      own.Total(),
-		Share:       stretchedOwn.Share(),
-		RivalsShare: stretchedRivals.Share(),
-		IsOutlier:   competes(r) && hasEnough(own, rivals) && isFarWorse(stretchedOwn, stretchedRivals),
-		FaultShare:  stretchedOwn.FaultShare(),
-		IsDegraded:  isDegraded(own.Total(), stretchedOwn.FaultShare()),
+		Copies:           own.Total(),
+		Share:            stretchedOwn.Share(),
+		CompetitorsShare: stretchedCompetitors.Share(),
+		IsOutlier:        competes(r) && hasEnough(own, competitors) && isFarWorse(stretchedOwn, stretchedCompetitors),
+		FaultShare:       stretchedOwn.FaultShare(),
+		IsDegraded:       isDegraded(own.Total(), stretchedOwn.FaultShare()),
 	}
 }
 

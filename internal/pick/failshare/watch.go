@@ -11,8 +11,8 @@ import (
 )
 
 // A route is an outlier if at least leastShare of its copies fail, and that is at least factor times
-// the share of its rivals. Each side needs leastCopies. It is degraded if leastShare of leastCopies
-// are faults, whatever its rivals do.
+// the share of its competitors. Each side needs leastCopies. It is degraded if leastShare of leastCopies
+// are faults, whatever its competitors do.
 const (
 	leastShare  = 0.1
 	factor      = 5
@@ -75,7 +75,7 @@ type Watch struct {
 	windows map[uint64]window // by Route.ID
 }
 
-// window holds two readings of a route and its rivals. Both sides are judged over the same time,
+// window holds two readings of a route and its competitors. Both sides are judged over the same time,
 // so that a fault which they have had in common does not outlast itself on the slower side.
 type window struct {
 	address          string // a route that is replaced in place keeps its counters
@@ -124,10 +124,10 @@ func (w *Watch) Look(at time.Time, table *routetable.Snapshot, roles *pick.Roles
 
 // Verdict describes the recent copies of a route.
 type Verdict struct {
-	Route       *routetable.Route
-	Own, Rivals Counts
-	IsOutlier   bool
-	IsDegraded  bool
+	Route            *routetable.Route
+	Own, Competitors Counts
+	IsOutlier        bool
+	IsDegraded       bool
 }
 
 // Judge returns the verdict on a route. It is zero if the route has not failed lately.
@@ -140,16 +140,18 @@ func (l *Look) Judge(r *routetable.Route) Verdict {
 	}
 	g := l.groupOf(r)
 	v := Verdict{Route: r, Own: g.since(w.older, r.ID)}
-	v.Rivals, _ = g.rivalsSince(w.older, r.ID)
-	v.IsOutlier = hasEnough(v.Own, v.Rivals) && isFarWorse(v.Own, v.Rivals)
+	v.Competitors, _ = g.competitorsSince(w.older, r.ID)
+	v.IsOutlier = hasEnough(v.Own, v.Competitors) && isFarWorse(v.Own, v.Competitors)
 	v.IsDegraded = isDegraded(v.Own.Total(), v.Own.FaultShare())
 	return v
 }
 
-func hasEnough(own, rivals Counts) bool { return min(own.Total(), rivals.Total()) >= leastCopies }
+func hasEnough(own, competitors Counts) bool {
+	return min(own.Total(), competitors.Total()) >= leastCopies
+}
 
-func isFarWorse(own, rivals Counts) bool {
-	return own.Share() >= leastShare && own.Failed*rivals.Total() >= factor*rivals.Failed*own.Total()
+func isFarWorse(own, competitors Counts) bool {
+	return own.Share() >= leastShare && own.Failed*competitors.Total() >= factor*competitors.Failed*own.Total()
 }
 
 // Outliers returns the verdicts on the outliers, the oldest route first.
@@ -196,8 +198,8 @@ func (l *Look) Advance() {
 			continue
 		}
 		g := l.groupOf(r)
-		rivals, hasRivals := g.rivalsSince(w.newer, id)
-		isFull := g.since(w.newer, id).Total() >= fullPeriod && (!hasRivals || rivals.Total() >= fullPeriod)
+		competitors, hasCompetitors := g.competitorsSince(w.newer, id)
+		isFull := g.since(w.newer, id).Total() >= fullPeriod && (!hasCompetitors || competitors.Total() >= fullPeriod)
 		switch {
 		case w.address != r.Address:
 			l.watch.windows[id] = window{r.Address, g.present, g.present, l.at, l.at}

@@ -88,47 +88,47 @@ func TestWhichCopiesAWindowCovers(t *testing.T) {
 		},
 		"a window begins just before the first failure": {
 			steps: []step{{soon, good, good}, {soon, good, bad}},
-			want:  Verdict{Own: bad, Rivals: good, IsOutlier: true},
+			want:  Verdict{Own: bad, Competitors: good, IsOutlier: true},
 		},
 		"it includes the first few copies of a route": {
 			steps: []step{{soon, good, few}, {soon, good, bad}},
-			want:  Verdict{Own: Counts{Accepted: 90, Failed: 20}, Rivals: good, IsOutlier: true},
+			want:  Verdict{Own: Counts{Accepted: 90, Failed: 20}, Competitors: good, IsOutlier: true},
 		},
 		"a failure is still seen after one full period": {
 			steps: []step{{soon, good, bad}, {soon, good, good}},
-			want:  Verdict{Own: Counts{Accepted: 180, Failed: 20}, Rivals: Counts{Accepted: 200, Failed: 0}, IsOutlier: true},
+			want:  Verdict{Own: Counts{Accepted: 180, Failed: 20}, Competitors: Counts{Accepted: 200, Failed: 0}, IsOutlier: true},
 		},
 		"it is gone after two": {
 			steps: []step{{soon, good, bad}, {soon, good, good}, {soon, good, good}},
-			want:  Verdict{Own: good, Rivals: good},
+			want:  Verdict{Own: good, Competitors: good},
 		},
 		"the window then closes": {
 			steps: []step{{soon, good, bad}, {soon, good, good}, {soon, good, good}, {3 * soon, good, good}},
 		},
 		"a period lasts some seconds, however many copies it has": {
 			steps: []step{{soon, good, bad}, {time.Second, good, good}, {time.Second, good, good}},
-			want:  Verdict{Own: Counts{Accepted: 280, Failed: 20}, Rivals: Counts{Accepted: 300, Failed: 0}},
+			want:  Verdict{Own: Counts{Accepted: 280, Failed: 20}, Competitors: Counts{Accepted: 300, Failed: 0}},
 		},
 		"a period waits for the route's copies": {
 			steps: []step{{soon, good, bad}, {soon, good, few}, {soon, good, few}, {soon, good, few}},
-			want:  Verdict{Own: Counts{Accepted: 110, Failed: 20}, Rivals: Counts{Accepted: 400, Failed: 0}, IsOutlier: true},
+			want:  Verdict{Own: Counts{Accepted: 110, Failed: 20}, Competitors: Counts{Accepted: 400, Failed: 0}, IsOutlier: true},
 		},
-		"a period waits for the rivals' copies": {
+		"a period waits for the competitors' copies": {
 			steps: []step{{soon, few, bad}, {soon, few, good}, {soon, few, good}},
-			want:  Verdict{Own: Counts{Accepted: 280, Failed: 20}, Rivals: Counts{Accepted: 30, Failed: 0}},
+			want:  Verdict{Own: Counts{Accepted: 280, Failed: 20}, Competitors: Counts{Accepted: 30, Failed: 0}},
 		},
 		"no period lasts more than half an hour": {
 			steps: []step{{soon, good, bad}, {longestPeriod, few, few}, {longestPeriod, few, few}},
-			want:  Verdict{Own: few, Rivals: few},
+			want:  Verdict{Own: few, Competitors: few},
 		},
 		"a fault of both sides makes no outlier": {
 			steps: []step{{soon, bad, bad}},
-			want:  Verdict{Own: bad, Rivals: bad},
+			want:  Verdict{Own: bad, Competitors: bad},
 		},
 		"a route that has just lost its receiver is compared": {
 			steps: []step{{soon, good, bad}},
 			down:  pick.DownNoReceiver,
-			want:  Verdict{Own: bad, Rivals: good, IsOutlier: true},
+			want:  Verdict{Own: bad, Competitors: good, IsOutlier: true},
 		},
 		"one whose receiver stays away is not": {
 			steps: []step{{soon, good, bad}, {soon, good, Counts{}}},
@@ -161,7 +161,7 @@ func TestWhichCopiesAWindowCovers(t *testing.T) {
 }
 
 // The members begin to fail at different times, so their windows have different readings.
-func TestTheRivalsAreTheSumOfTheOtherMembers(t *testing.T) {
+func TestTheCompetitorsAreTheSumOfTheOtherMembers(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	s := newScene(t, 20)
 	for range 40 {
@@ -179,7 +179,7 @@ func TestTheRivalsAreTheSumOfTheOtherMembers(t *testing.T) {
 					want.Failed += present.Failed - w.older.of[id].Failed
 				}
 			}
-			if got := l.Judge(r).Rivals; got != want {
+			if got := l.Judge(r).Competitors; got != want {
 				t.Fatalf("%s: got %+v, want %+v", r.Address, got, want)
 			}
 		}

@@ -74,14 +74,14 @@ func Judge(rules Rules, first, last Reading) Verdict {
 	if first.IsFullShare {
 		v.Old = first.periodBefore().old
 	}
-	rival := v.Old
+	baseline := v.Old
 	isOldAway := first.IsFullShare || oldRoute.DownReason != "" || oldRoute.Unanswered >= rules.AnswerWithin
-	if rival.Answered() == 0 && isOldAway { // Nothing shows that the fault is shared.
-		rival.Accepted = v.New.Answered()
+	if baseline.Answered() == 0 && isOldAway { // Nothing shows that the fault is shared.
+		baseline.Accepted = v.New.Answered()
 	}
 	limit := rules.MaxFailed + 1e-9 // The margin is for rounding.
-	isAboveLimit := v.New.FailedShare()-rival.FailedShare() > limit
-	chance := chanceOf(v.New, rival)
+	isAboveLimit := v.New.FailedShare()-baseline.FailedShare() > limit
+	chance := chanceOf(v.New, baseline)
 	isHung := newRoute.Unanswered >= rules.AnswerWithin
 	isOldPrompt := oldRoute.DownReason == "" && oldRoute.Unanswered < newRoute.Unanswered/2
 	paused := last.pausedSource()
@@ -126,7 +126,7 @@ func Judge(rules Rules, first, last Reading) Verdict {
 		return decide(Wait, "the new route does not keep up, so messages pile up")
 	case v.New.Accepted == 0 && v.New.Failed > 0:
 		return decide(Wait, "the new route accepts nothing, but the old one does no better")
-	case isAboveLimit && (chance < suspicious || rival.Answered() < leastToCompare):
+	case isAboveLimit && (chance < suspicious || baseline.Answered() < leastToCompare):
 		return decide(Wait, "the new route fails more often, and only more copies can tell whether that is chance")
 	}
 	return decide(Pass, "")
@@ -161,15 +161,15 @@ func isToBlameForPause(v Verdict, first, last Reading) bool {
 // chanceOf returns the probability that x gets at least its number of failures, if the failures of both
 // fall on their copies at random. That is Fisher's exact test, which also holds for a few copies. The
 // result is 1 if x does not fail more often.
-func chanceOf(x, rival Counts) float64 {
-	if x.FailedShare() <= rival.FailedShare() {
+func chanceOf(x, baseline Counts) float64 {
+	if x.FailedShare() <= baseline.FailedShare() {
 		return 1
 	}
-	failed := x.Failed + rival.Failed
-	all := logChoose(x.Answered()+rival.Answered(), failed)
+	failed := x.Failed + baseline.Failed
+	all := logChoose(x.Answered()+baseline.Answered(), failed)
 	sum := 0.0
 	for k := x.Failed; k <= min(failed, x.Answered()); k++ {
-		term := math.Exp(logChoose(x.Answered(), k) + logChoose(rival.Answered(), failed-k) - all)
+		term := math.Exp(logChoose(x.Answered(), k) + logChoose(baseline.Answered(), failed-k) - all)
 		sum += term
 		if term <= sum*1e-9 { // The later terms are smaller still.
 			break

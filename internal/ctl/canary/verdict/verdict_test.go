@@ -166,17 +166,17 @@ func TestChanceAgreesWithExactFractions(t *testing.T) {
 	choose := func(n, k uint64) *big.Int { return new(big.Int).Binomial(int64(n), int64(k)) }
 	for range 200 {
 		x := Counts{Accepted: random.Uint64N(60), Failed: random.Uint64N(20)}
-		rival := Counts{Accepted: random.Uint64N(200), Failed: random.Uint64N(20)}
+		baseline := Counts{Accepted: random.Uint64N(200), Failed: random.Uint64N(20)}
 		want := 1.0
-		if failed := x.Failed + rival.Failed; x.FailedShare() > rival.FailedShare() {
+		if failed := x.Failed + baseline.Failed; x.FailedShare() > baseline.FailedShare() {
 			ways := new(big.Int)
 			for k := x.Failed; k <= failed; k++ {
-				ways.Add(ways, new(big.Int).Mul(choose(x.Answered(), k), choose(rival.Answered(), failed-k)))
+				ways.Add(ways, new(big.Int).Mul(choose(x.Answered(), k), choose(baseline.Answered(), failed-k)))
 			}
-			want, _ = new(big.Rat).SetFrac(ways, choose(x.Answered()+rival.Answered(), failed)).Float64()
+			want, _ = new(big.Rat).SetFrac(ways, choose(x.Answered()+baseline.Answered(), failed)).Float64()
 		}
-		if got := chanceOf(x, rival); math.Abs(got-want) > want*1e-6 {
-			t.Errorf("%v beside %v: got %g, want %g", x, rival, got, want)
+		if got := chanceOf(x, baseline); math.Abs(got-want) > want*1e-6 {
+			t.Errorf("%v beside %v: got %g, want %g", x, baseline, got, want)
 		}
 	}
 }

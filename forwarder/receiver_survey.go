@@ -7,28 +7,28 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// rivalSurvey remembers, for one tick, which consumers are idle. In a pool with a backlog every queue
-// looks for a rival, and few find one. If each of them read the whole pool, a tick would cost the square
+// idleSurvey remembers, for one tick, which consumers are idle. In a pool with a backlog every queue
+// looks for a competitor, and few find one. If each of them read the whole pool, a tick would cost the square
 // of its size. A consumer that becomes idle during the tick is found at the next.
-type rivalSurvey struct {
-	pools  map[string]poolRivals        // by the consumers' pattern
+type idleSurvey struct {
+	pools  map[string]poolCredit        // by the consumers' pattern
 	groups map[*planGroup][]*planTarget // the idle targets
 }
 
-// poolRivals describes the consumers of a pattern in the present table.
-type poolRivals struct {
+// poolCredit describes the consumers of a pattern in the present table.
+type poolCredit struct {
 	withCredit []*routetable.Route // in table order
 	elsewhere  bool                // another member may have a consumer with credit
 }
 
-func newRivalSurvey() *rivalSurvey {
-	return &rivalSurvey{pools: map[string]poolRivals{}, groups: map[*planGroup][]*planTarget{}}
+func newIdleSurvey() *idleSurvey {
+	return &idleSurvey{pools: map[string]poolCredit{}, groups: map[*planGroup][]*planTarget{}}
 }
 
-// poolOf returns the rivals of a queue's consumer. The caller holds the queue's lock.
-func (s *rivalSurvey) poolOf(q *sendQueue) poolRivals {
+// poolOf describes the pool of a queue's consumer. The caller holds the queue's lock.
+func (s *idleSurvey) poolOf(q *sendQueue) poolCredit {
 	if !q.competes || q.link == nil {
-		return poolRivals{}
+		return poolCredit{}
 	}
 	pattern := q.link.Context.(*receiver).pattern()
 	pool, isKnown := s.pools[pattern]
@@ -37,7 +37,7 @@ func (s *rivalSurvey) poolOf(q *sendQueue) poolRivals {
 	}
 	routes, _ := q.node.table.Snapshot().RowsOf(pattern, math.MaxInt)
 	for _, r := range routes {
-		if t := q.rivalAt(r); t.isIdleWithCredit() {
+		if t := q.consumerAt(r); t.isIdleWithCredit() {
 			pool.withCredit = append(pool.withCredit, r)
 		}
 		if name, isRemote := strings.CutPrefix(r.Origin, routetable.OriginMember); isRemote {
@@ -54,8 +54,8 @@ func (t *planTarget) isIdleWithCredit() bool {
 	return t.isIdle() && (t.consumer == nil || t.consumer.spareCredit.Load() > 0)
 }
 
-// hasIdleTarget reports whether a search of a group could find a rival.
-func (s *rivalSurvey) hasIdleTarget(g *planGroup) bool {
+// hasIdleTarget reports whether a search of a group could find a competitor.
+func (s *idleSurvey) hasIdleTarget(g *planGroup) bool {
 	idle, isKnown := s.groups[g]
 	if !isKnown {
 		for i := range g.targets {
