@@ -74,7 +74,7 @@ type copyExtras struct {
 	acquired   bool   // a receiver has had it before
 	isReported bool   // see reportTaken
 
-	plan       *plan         // a later plan, with consumers that the message's plan lacks: see receiver_newcomer.go
+	plan       *plan         // a later plan, with consumers that the message's plan lacks: see receiver_newconsumer.go
 	reader     *streamReader // the copy's position in a stream
 	heldBy     uint64        // the drain during which it was last queued: see outboundLink.drain
 	deadLetter *deadLetter   // nil unless the copy has failed and has a dead letter

@@ -19,7 +19,7 @@ import (
 //  2. It is cut off from the cluster's log, and a member refuses its login (member.noteLogin). That
 //     member's own list may be stale, so a refusal counts only while no member is connected.
 //
-// A newcomer gets the same answers until the cluster has added it. So the router is first only
+// A joining router gets the same answers until the cluster has added it. So the router is first only
 // unlisted, and counts as removed after removedAfter. Only an empty list that follows a list with
 // members leaves no doubt, and removes it at once:
 //
@@ -38,7 +38,7 @@ const (
 	removed                   // messages are released, and clients are disconnected
 )
 
-// removedAfter is how long a newcomer may be unlisted before it counts as removed.
+// removedAfter is how long a joining router may be unlisted before it counts as removed.
 const removedAfter = 3 * time.Second
 
 // listState is what the latest list of members says about this router.
@@ -81,7 +81,7 @@ func (l *listing) noteEmpty(at int64) {
 	case l.state == onList: // A member has been removed.
 		l.state = offList
 		l.removedAt = at
-	case l.state == noList: // A newcomer may not have been added yet.
+	case l.state == noList: // A joining router may not have been added yet.
 		l.state = offList
 		l.removedAt = at + int64(removedAfter)
 	}

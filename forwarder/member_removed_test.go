@@ -67,7 +67,7 @@ func TestARemovedRouterAcceptsNothingAndSendsItsClientsAway(t *testing.T) {
 	}
 }
 
-func TestAMessageWaitsWhileANewcomerIsUnlisted(t *testing.T) {
+func TestAMessageWaitsWhileAJoiningRouterIsUnlisted(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		p := startPair(t, forwarder.Options{})
 		pass(time.Minute)

@@ -129,7 +129,7 @@ func (x *cluster) serveStream(nc net.Conn) {
 	if err == nil {
 		nc.SetDeadline(time.Time{})
 		x.streams.Serve(member, protocol, nc)
-	} else if !amqp.IsHangUp(err) { // A newcomer hangs up while it is unlisted.
+	} else if !amqp.IsHangUp(err) { // A joining router hangs up while it is unlisted.
 		x.node.listeners.reportFailedLogin(nc.RemoteAddr(), err)
 	}
 }

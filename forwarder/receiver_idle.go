@@ -18,11 +18,11 @@ import (
 
 // yielding says which of a queue's waiting copies move to competitors at one tick.
 type yielding struct {
-	survey    *idleSurvey
-	why       cause.Cause
-	left      int    // how many more may move
-	elsewhere bool   // a competitor at another member may have credit
-	newcomer  uint64 // see findNewcomer
+	survey      *idleSurvey
+	why         cause.Cause
+	left        int    // how many more may move
+	elsewhere   bool   // a competitor at another member may have credit
+	newConsumer uint64 // see findNewConsumer
 }
 
 // planYielding lets up to half of the waiting copies move. The caller holds the lock.
@@ -33,7 +33,7 @@ func (q *sendQueue) planYielding(at int64, survey *idleSurvey) yielding {
 	}
 	pool := survey.poolOf(q)
 	y := yielding{survey: survey, why: cause.Yielded, left: (q.waiting.count + 1) / 2, elsewhere: pool.elsewhere}
-	y.newcomer = q.findNewcomer(q.waiting.front(), pool)
+	y.newConsumer = q.findNewConsumer(q.waiting.front(), pool)
 	if isStuck {
 		return y
 	}
@@ -51,7 +51,7 @@ func (y *yielding) takes(c *Copy, at int64) bool {
 		return false
 	case y.why == cause.Outpaced && !c.hasWaitedLong(at):
 		return false
-	case c.lacksRoute(y.newcomer), y.elsewhere && c.plan().hasCompetitors && c.mayHandBack(y.why):
+	case c.lacksRoute(y.newConsumer), y.elsewhere && c.plan().hasCompetitors && c.mayHandBack(y.why):
 		return true
 	}
 	g := &c.plan().groups[c.group]

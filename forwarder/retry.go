@@ -7,7 +7,7 @@ import "github.com/fingerpost/fingerpost/forwarder/internal/cause"
 // these ways that is open:
 //
 //	1. Another route of a group that picks one route.                      retry_failover.go
-//	2. A competing consumer that has attached since the message came,      receiver_newcomer.go
+//	2. A competing consumer that has attached since the message came,      receiver_newconsumer.go
 //	   if another one has released the copy or has left.
 //	3. The same hop after a delay, if that hop has released it, and no     retry_delay.go
 //	   group picks. A copy that has tried all routes of such a group ends.
@@ -61,7 +61,7 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 	}
 	switch c.cause {
 	case cause.Released:
-		if d.tryNewcomers(c) {
+		if d.tryNewConsumers(c) {
 			return retryResend
 		}
 		if s := d.link.source(); s != nil && c.counts() && c.leadsToRouter() {
@@ -74,7 +74,7 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 		if d.waitAgain(c) {
 			return retryAwaitRoute
 		}
-		if d.tryNewcomers(c) {
+		if d.tryNewConsumers(c) {
 			return retryResend
 		}
 	}

@@ -30,7 +30,7 @@ type failoverState struct {
 	triedAround []triedGroup // the same for outer groups
 	standIn     *Copy        // the copy that counts in place of this merged copy: see standsInFor
 	renewals    int32        // how often a move has given it a new timeout
-	lateOffers  uint8        // how often tryNewcomers has moved it
+	lateOffers  uint8        // how often tryNewConsumers has moved it
 
 	// hasMoved reports that the copy has left one route of its group for another.
 	hasMoved bool
@@ -97,7 +97,7 @@ func (d *delivery) tryOtherRoutes(c *Copy, more *[]*Copy) (step retryStep, picke
 		if c.plan().groups[from.group].rule.All() {
 			continue
 		}
-		if from.group != c.group && d.tryNewcomers(c) { // The name's own consumers come before another name.
+		if from.group != c.group && d.tryNewConsumers(c) { // The name's own consumers come before another name.
 			return retryResend, true
 		}
 		step = d.tryNextRoute(c, from, tried, more)

@@ -122,9 +122,9 @@ func TestSnapshotsBoundTheLogAndBringOthersUpToDate(t *testing.T) {
 		state, _ := conn.Log("test").State(context.Background())
 		return state.First > 6
 	})
-	newcomer := startMembers(t, conn, "newcomer")[0]
-	awaitAgreement(t, a, behind.start().await(StateOK), newcomer)
-	_, err := newcomer.edit(admin.Rollback{To: 1})
+	joining := startMembers(t, conn, "joining")[0]
+	awaitAgreement(t, a, behind.start().await(StateOK), joining)
+	_, err := joining.edit(admin.Rollback{To: 1})
 	check(t, err)
 	behind.expect("first")
 }
@@ -245,7 +245,7 @@ func TestFormatVersion1IsStillRead(t *testing.T) {
 		}
 	}
 	a.conn = conn
-	awaitAgreement(t, a.start().await(StateOK), startMembers(t, conn, "newcomer")[0])
+	awaitAgreement(t, a.start().await(StateOK), startMembers(t, conn, "joining")[0])
 }
 
 func FuzzDecodeEntry(f *testing.F) {

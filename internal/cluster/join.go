@@ -20,7 +20,7 @@ import (
 const setupTimeout = 10 * time.Second
 
 // adoptOwnTable copies the routes and history that the router acquired outside a cluster to the
-// shared table. The shared table then has no position, so the router joins as a newcomer with its
+// shared table. The shared table then has no position, so the router joins as a new member with its
 // own table.
 func (m *Member) adoptOwnTable() error {
 	own := m.core.Table()
@@ -172,7 +172,7 @@ func (m *Member) enrol(again bool) error {
 		if !errors.Is(err, nats.ErrConflict) {
 			return err
 		}
-		// Newcomers start together, and race like any writers.
+		// Joining routers start together, and race like any writers.
 		m.claimTurn()
 		state, failed := m.readState()
 		if failed == nil {

@@ -69,7 +69,7 @@ func TestARouterThatFoundsASecondLogCannotDropTheFirst(t *testing.T) {
 	expectSaved(t, b, "n2")
 }
 
-func TestANewcomerTakesNoEditsWhileTheLogLacksSome(t *testing.T) {
+func TestAJoiningRouterTakesNoEditsWhileTheLogLacksSome(t *testing.T) {
 	t.Parallel()
 	conn, a, _ := startAheadAndBehind(t)
 	a.start().await(StateDiverged)
@@ -190,7 +190,7 @@ func TestConcurrentReseedsTakeTurns(t *testing.T) {
 	all[1].expect("x y")
 }
 
-func TestANewcomerThatCannotReadTheLogWarnsAndBlocksNobody(t *testing.T) {
+func TestAJoiningRouterThatCannotReadTheLogWarnsAndBlocksNobody(t *testing.T) {
 	t.Parallel()
 	conn := newNATS(t)
 	a := startMembers(t, conn, "a")[0]

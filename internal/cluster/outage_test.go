@@ -90,14 +90,14 @@ func TestALostLogStopsEditsUntilItIsReseeded(t *testing.T) {
 	a.add("y")
 	check(t, conn.Log("test").Delete(context.Background()))
 	a.await(StateDiverged).expectRefusal("missing from NATS")
-	newcomer := newRouter(t, conn, "c").start().await(StateDiverged)
+	joining := newRouter(t, conn, "c").start().await(StateDiverged)
 	if err := b.start().await(StateDiverged).Reseed(operator, false); statusOf(err) != admin.StatusConflict {
 		t.Fatalf("a reseed from the member that lacks an edit: %v", err)
 	}
 	check(t, a.Reseed(operator, false))
 	b.await(StateOK).add("z")
-	newcomer.expect("x y z")
-	awaitAgreement(t, a, b, newcomer)
+	joining.expect("x y z")
+	awaitAgreement(t, a, b, joining)
 }
 
 func TestMembersAreRemovedAndReplaced(t *testing.T) {

@@ -17,10 +17,10 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// entryWeight is what fetching an entry costs a newcomer, in bytes of a snapshot.
+// entryWeight is what fetching an entry costs a joining router, in bytes of a snapshot.
 const entryWeight = 8 << 10
 
-// weight returns what an entry adds to the cost of a newcomer's start.
+// weight returns what an entry adds to the cost of a joining router's start.
 func (e *entry) weight() int64 {
 	weight := int64(entryWeight + e.size)
 	for _, x := range e.Edits {

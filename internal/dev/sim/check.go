@@ -250,13 +250,13 @@ func (w *world) mayBeWithdrawn(x *arrival, f fate, during span) bool {
 	if x.message.attempts[0].pull == nil || here == nil {
 		return false
 	}
-	return slices.ContainsFunc(w.routes, func(newcomer *route) bool {
+	return slices.ContainsFunc(w.routes, func(later *route) bool {
 		wasWaitedFor := func(r *route) bool {
-			hadIt := func(e *arrival) bool { return e.place == r.address && e.from < newcomer.added.from }
-			return competes(r) && r != newcomer && (here == r || here == newcomer) && f.reaches(r.address) &&
-				r.added.from <= newcomer.added.to && !slices.ContainsFunc(x.message.arrivals, hadIt)
+			hadIt := func(e *arrival) bool { return e.place == r.address && e.from < later.added.from }
+			return competes(r) && r != later && (here == r || here == later) && f.reaches(r.address) &&
+				r.added.from <= later.added.to && !slices.ContainsFunc(x.message.arrivals, hadIt)
 		}
-		return newcomer.receiver != "" && newcomer.added.overlaps(during) && f.reaches(newcomer.address) &&
+		return later.receiver != "" && later.added.overlaps(during) && f.reaches(later.address) &&
 			slices.ContainsFunc(w.routes, wasWaitedFor)
 	})
 }

@@ -23,7 +23,7 @@
 //	wiretap.go                what nodes have told each other
 //	model.go                  where the tables lead; it shares no code with the router
 //	fanout.go, generate_fanout.go    strict and lenient fan-outs, their promise, and their scenarios
-//	newcomer.go               when a new competing consumer may take a waiting copy
+//	newconsumer.go            when a new competing consumer may take a waiting copy
 //	gaps.go                   what a member may not know of another's receivers
 //	path.go                   the connections on a copy's way, and their faults
 //	check.go, outcomes.go, duplicates.go, sources.go, recovery.go    the promises

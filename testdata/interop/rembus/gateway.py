@@ -59,8 +59,8 @@ async def main():
     assert await ask("GET", "/admin/private_topics_config", None, "keeper:" + SECRET) == (200, {"news": []})
     print("commands")
 
-    assert await ask("POST", "/subscribe/later/newcomer") == (200, None)
-    n = await Component.connect(WS, "newcomer")
+    assert await ask("POST", "/subscribe/later/fresh") == (200, None)
+    n = await Component.connect(WS, "fresh")
     await n.reactive()
     assert await ask("POST", "/later", ["here"]) == (200, None)
     assert await n.next() == ("later", ["here"])

@@ -13,17 +13,17 @@ import (
 
 // A waiting copy finds its competitors in its plan (receiver_idle.go), which lacks the consumers that have attached
 // since. But a worker is often started, or restarted, while a backlog exists. So a copy also yields if the
-// table has an idle newcomer, and then changes to the present plan:
+// table has an idle new consumer, and then changes to the present plan:
 //
-//	under the queue's lock    findNewcomer reads the pool's consumers that have credit (receiver_survey.go)
+//	under the queue's lock    findNewConsumer reads the pool's consumers that have credit (receiver_survey.go)
 //	under the sender's lock   renewPlan finds the copy's target in the new plan
 //
-// A worker that stops releases its prefetched copies, and leaves its waiting ones. Those look for a newcomer
-// too, in tryNewcomers. The message's other copies keep their plan, since their outlets may be reading it.
+// A worker that stops releases its prefetched copies, and leaves its waiting ones. Those look for a new consumer
+// too, in tryNewConsumers. The message's other copies keep their plan, since their outlets may be reading it.
 
-// findNewcomer returns the route id of an idle competitor that the plan of a waiting copy lacks, or 0. The competitor
+// findNewConsumer returns the route id of an idle competitor that the plan of a waiting copy lacks, or 0. The competitor
 // takes every message that this consumer does. The caller holds the lock.
-func (q *sendQueue) findNewcomer(c *Copy, pool poolCredit) uint64 {
+func (q *sendQueue) findNewConsumer(c *Copy, pool poolCredit) uint64 {
 	if len(pool.withCredit) == 0 {
 		return 0
 	}
@@ -83,13 +83,13 @@ func (d *delivery) renewPlan(c *Copy) {
 	}
 }
 
-// maxLateOffers bounds how often one copy goes to newcomers after a release. A rolling restart needs one or
+// maxLateOffers bounds how often one copy goes to new consumers after a release. A rolling restart needs one or
 // two. Without a bound, workers that release a job and attach again would pass it around for ever.
 const maxLateOffers = 3
 
-// tryNewcomers moves a copy to a newcomer if its consumer has released it or has left, and reports whether
+// tryNewConsumers moves a copy to a new consumer if its consumer has released it or has left, and reports whether
 // there was one. The caller holds the lock of d.conn.
-func (d *delivery) tryNewcomers(c *Copy) bool {
+func (d *delivery) tryNewConsumers(c *Copy) bool {
 	wasSeen := c.cause == cause.Released
 	switch {
 	case !wasSeen && c.cause != cause.Gone && c.cause != cause.NoReceiver:
@@ -108,12 +108,12 @@ func (d *delivery) tryNewcomers(c *Copy) bool {
 	}
 	for gi := range p.groups {
 		g := &p.groups[gi]
-		found, others := c.splitNewcomers(g)
+		found, others := c.splitNewConsumers(g)
 		if found < 0 {
 			continue
 		}
 		to := targetRef{int32(gi), int32(found)}
-		if chosen := d.choose(p, g, nil, others); chosen >= 0 { // Several newcomers take turns.
+		if chosen := d.choose(p, g, nil, others); chosen >= 0 { // Several new consumers take turns.
 			to.target = int32(chosen)
 		}
 		c.changePlan(p, to)
@@ -138,14 +138,14 @@ func (d *delivery) hasReleasedCopyBeside(c *Copy) bool {
 	return false
 }
 
-// splitNewcomers divides the targets of a group of a newer plan. found is any of the newcomers, or -1, and
-// others are the targets that are not newcomers.
-func (c *Copy) splitNewcomers(g *planGroup) (found int, others pick.Tried) {
+// splitNewConsumers divides the targets of a group of a newer plan. found is any of the new consumers, or -1, and
+// others are the targets that are not new consumers.
+func (c *Copy) splitNewConsumers(g *planGroup) (found int, others pick.Tried) {
 	found = -1
 	for i := range g.targets {
 		t := &g.targets[i]
-		isNewcomer := t.competesWith(c.plannedTarget()) && c.lacksRoute(t.route.id)
-		if isNewcomer && t.present() && c.delivery.copyTo(t.outlet) == nil {
+		isNew := t.competesWith(c.plannedTarget()) && c.lacksRoute(t.route.id)
+		if isNew && t.present() && c.delivery.copyTo(t.outlet) == nil {
 			found = i
 		} else {
 			others = others.With(int32(i))

@@ -12,14 +12,14 @@ const yieldsAfter = time.Second
 // mayTakeOver reports whether a receiver competes with one that was attached when the message was routed,
 // and the copy was released or has had time to move. The receiver may then get that copy, although it
 // attached later (docs/reference/delivery.md, "A job that changes consumers").
-func (f *flight) mayTakeOver(newcomer *route) bool {
-	if !competes(newcomer) {
+func (f *flight) mayTakeOver(later *route) bool {
+	if !competes(later) {
 		return false
 	}
 	return slices.ContainsFunc(f.routes, func(r *route) bool {
-		isCompetitor := competes(r) && r.pattern == newcomer.pattern && f.hasRoute(newcomer.node, r)
-		mayHaveCopy := f.holds(r) && r.added.from <= f.routedBy && r.removed.to >= newcomer.added.from
-		takesAsMuch := len(newcomer.colours) == 0 || slices.Equal(newcomer.colours, r.colours)
+		isCompetitor := competes(r) && r.pattern == later.pattern && f.hasRoute(later.node, r)
+		mayHaveCopy := f.holds(r) && r.added.from <= f.routedBy && r.removed.to >= later.added.from
+		takesAsMuch := len(later.colours) == 0 || slices.Equal(later.colours, r.colours)
 		mayYield := takesAsMuch && f.to-f.from >= yieldsAfter
 		isReleased := strings.Contains(f.released, ","+r.address+",")
 		return isCompetitor && mayHaveCopy && (mayYield || isReleased)
