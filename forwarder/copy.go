@@ -74,12 +74,12 @@ type copyExtras struct {
 	acquired   bool   // a receiver has had it before
 	isReported bool   // see reportTaken
 
-	plan       *plan         // a later plan, with consumers that the message's plan lacks: see receiver_newconsumer.go
-	reader     *streamReader // the copy's position in a stream
-	heldBy     uint64        // the drain during which it was last queued: see outboundLink.drain
-	deadLetter *deadLetter   // nil unless the copy has failed and has a dead letter
-	yieldedAt  int64         // when it last moved to a competitor: see receiver_idle.go
-	endedAt    int64         // when the copy ended; set only if the message is traced
+	plan         *plan         // a later plan, with consumers that the message's plan lacks: see receiver_newconsumer.go
+	reader       *streamReader // the copy's position in a stream
+	heldBy       uint64        // the drain during which it was last queued: see outboundLink.drain
+	deadLetter   *deadLetter   // nil unless the copy has failed and has a dead letter
+	reassignedAt int64         // when it last moved to a competitor: see receiver_idle.go
+	endedAt      int64         // when the copy ended; set only if the message is traced
 }
 
 var noCopyExtras copyExtras // never written

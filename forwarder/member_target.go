@@ -243,7 +243,7 @@ func (d *delivery) handleMemberOutcome(c *Copy) {
 		return
 	}
 	c.state = copyQueued
-	if c.cause.IsYield() && c.expires <= now() && !c.isJob() {
+	if c.cause.IsReassignment() && c.expires <= now() && !c.isJob() {
 		c.end(cause.Late, nil)
 	}
 	subscribersHaveLeft := c.cause == cause.NoReceiver && t.member.first.Pick == routetable.PickAll && !t.inPickOneGroup

@@ -8,7 +8,7 @@ import (
 
 // A receiver that accepts no copies, or settles none, must not keep work from competing consumers.
 // Nor must it hold the credit that an anonymous link needs for other addresses. Its waiting copies
-// therefore yield: they move to a competitor: another consumer of the same group.
+// are therefore reassigned to a competitor, which is another consumer of the same group.
 //
 //	the receiver                      the cause   the competitor
 //	has taken nothing for 1 s         Yielded     has nothing waiting
@@ -16,8 +16,8 @@ import (
 //
 // The last condition keeps a hung consumer with a large prefetch from taking a healthy one's backlog.
 
-// yielding says which of a queue's waiting copies move to competitors at one tick.
-type yielding struct {
+// reassignment says which of a queue's waiting copies move to competitors at one tick.
+type reassignment struct {
 	survey      *idleSurvey
 	why         cause.Cause
 	left        int    // how many more may move
@@ -25,41 +25,41 @@ type yielding struct {
 	newConsumer uint64 // see findNewConsumer
 }
 
-// planYielding lets up to half of the waiting copies move. The caller holds the lock.
-func (q *sendQueue) planYielding(at int64, survey *idleSurvey) yielding {
+// planReassignment lets up to half of the waiting copies move. The caller holds the lock.
+func (q *sendQueue) planReassignment(at int64, survey *idleSurvey) reassignment {
 	isStuck := q.is(health.Stuck)
 	if !q.isClientReceiver() || !(isStuck || q.waiting.front().hasWaitedLong(at)) {
-		return yielding{}
+		return reassignment{}
 	}
 	pool := survey.poolOf(q)
-	y := yielding{survey: survey, why: cause.Yielded, left: (q.waiting.count + 1) / 2, elsewhere: pool.elsewhere}
-	y.newConsumer = q.findNewConsumer(q.waiting.front(), pool)
+	r := reassignment{survey: survey, why: cause.ConsumerStuck, left: (q.waiting.count + 1) / 2, elsewhere: pool.elsewhere}
+	r.newConsumer = q.findNewConsumer(q.waiting.front(), pool)
 	if isStuck {
-		return y
+		return r
 	}
-	y.why = cause.Outpaced
-	if !y.takes(q.waiting.front(), at) { // In a busy pool, this saves a search for each copy.
-		return yielding{}
+	r.why = cause.Outpaced
+	if !r.takes(q.waiting.front(), at) { // In a busy pool, this saves a search for each copy.
+		return reassignment{}
 	}
-	return y
+	return r
 }
 
 // takes reports whether a waiting copy can move to a competitor.
-func (y *yielding) takes(c *Copy, at int64) bool {
+func (r *reassignment) takes(c *Copy, at int64) bool {
 	switch {
-	case y.left == 0, c.delivery.stream != nil, c.isOrdered():
+	case r.left == 0, c.delivery.stream != nil, c.isOrdered():
 		return false
-	case y.why == cause.Outpaced && !c.hasWaitedLong(at):
+	case r.why == cause.Outpaced && !c.hasWaitedLong(at):
 		return false
-	case c.lacksRoute(y.newConsumer), y.elsewhere && c.plan().hasCompetitors && c.mayHandBack(y.why):
+	case c.lacksRoute(r.newConsumer), r.elsewhere && c.plan().hasCompetitors && c.mayHandBack(r.why):
 		return true
 	}
 	g := &c.plan().groups[c.group]
-	return g.rule.ByLoad() && y.survey.hasIdleTarget(g) && c.findCompetitor(y.why, c.queue.Busy()-1) != c.target
+	return g.rule.ByLoad() && r.survey.hasIdleTarget(g) && c.findCompetitor(r.why, c.queue.Busy()-1) != c.target
 }
 
 func (c *Copy) hasWaitedLong(at int64) bool {
-	return at-max(c.delivery.receivedAt, c.extras().yieldedAt) >= int64(health.StuckAfter)
+	return at-max(c.delivery.receivedAt, c.extras().reassignedAt) >= int64(health.StuckAfter)
 }
 
 // copiesPerConsumer returns the load of a receiver, or this router's share of that at another member.
@@ -109,16 +109,16 @@ func (c *Copy) findCompetitor(why cause.Cause, load int) int32 {
 	return c.target
 }
 
-// isIdle reports whether the queue is empty, and not merely because it has yielded everything. Any
+// isIdle reports whether the queue is empty, and not merely because it has lost its copies to others. Any
 // goroutine may call it.
 func (q *sendQueue) isIdle() bool {
 	return q.Present() && q.level.copies.Load() == 0 && !q.is(health.Dormant)
 }
 
-// moveToCompetitor moves a yielded copy to an idle competitor. The copy returns to its own queue if the competitor
+// moveToCompetitor moves a reassigned copy to an idle competitor. The copy returns to its own queue if the competitor
 // has become busy or already has a copy of the message. The caller holds the lock of d.conn.
 func (d *delivery) moveToCompetitor(c *Copy, competitor int32) {
-	c.ensureExtras().yieldedAt = now()
+	c.ensureExtras().reassignedAt = now()
 	to := targetRef{c.group, competitor}
 	if d.copyTo(to.in(c.plan()).outlet) != nil {
 		to.target = c.target

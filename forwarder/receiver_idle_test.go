@@ -23,8 +23,8 @@ func (r *router) queuedLater() int {
 	return r.queued()
 }
 
-func TestAConsumerThatTakesNothingYieldsToOneThatIsFree(t *testing.T) {
-	if rerunSimulated(t, TestAConsumerThatTakesNothingYieldsToOneThatIsFree) {
+func TestCopiesAreReassignedFromAConsumerThatTakesNothing(t *testing.T) {
+	if rerunSimulated(t, TestCopiesAreReassignedFromAConsumerThatTakesNothing) {
 		return
 	}
 	for _, settled := range []bool{false, true} {
@@ -114,8 +114,8 @@ func TestAMessageExpiresBehindOneThatWaitsForARoute(t *testing.T) {
 	}
 }
 
-func TestNothingIsYieldedToAConsumerThatIsStuckItself(t *testing.T) {
-	if rerunSimulated(t, TestNothingIsYieldedToAConsumerThatIsStuckItself) {
+func TestNothingIsReassignedToAConsumerThatIsStuckItself(t *testing.T) {
+	if rerunSimulated(t, TestNothingIsReassignedToAConsumerThatIsStuckItself) {
 		return
 	}
 	r := start(t, forwarder.Options{DeliveryTimeout: 1000 * time.Hour})

@@ -12,7 +12,7 @@ import (
 )
 
 // A waiting copy finds its competitors in its plan (receiver_idle.go), which lacks the consumers that have attached
-// since. But a worker is often started, or restarted, while a backlog exists. So a copy also yields if the
+// since. But a worker is often started, or restarted, while a backlog exists. So a copy also moves if the
 // table has an idle new consumer, and then changes to the present plan:
 //
 //	under the queue's lock    findNewConsumer reads the pool's consumers that have credit (receiver_survey.go)
@@ -73,7 +73,7 @@ func (d *delivery) mayRenewPlan() bool {
 	return l != nil && (l.kind == senderLink || l.kind == sourceLink || l.kind == memberLink) && !d.extras().letter.isLetter
 }
 
-// renewPlan gives a yielded copy the present plan, if that still has its target. The caller holds the lock
+// renewPlan gives a reassigned copy the present plan, if that still has its target. The caller holds the lock
 // of d.conn.
 func (d *delivery) renewPlan(c *Copy) {
 	if p := c.newerPlan(); p != nil {

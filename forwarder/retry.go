@@ -45,8 +45,8 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 		return retryEnded // The copy has timed out, or its message is aborted or withdrawn.
 	case c.isWithdrawn():
 		return retryEnded // The broker that it was pulled from has it back.
-	case c.cause.IsYield():
-		return d.yield(c)
+	case c.cause.IsReassignment():
+		return d.reassign(c)
 	case d.Settled && c.state == copySent:
 		return retryEnded // A pre-settled message is sent at most once.
 	case reader != nil && !reader.mayBegin():
@@ -81,8 +81,8 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 	return retryEnded
 }
 
-// yield handles a copy that a receiver has given up for a competing consumer: see receiver_idle.go.
-func (d *delivery) yield(c *Copy) retryStep {
+// reassign handles a copy that a receiver has given up for a competing consumer: see receiver_idle.go.
+func (d *delivery) reassign(c *Copy) retryStep {
 	d.renewPlan(c)
 	competitor := c.findCompetitor(c.cause, c.plannedTarget().copiesPerConsumer())
 	if competitor == c.target && c.mayHandBack(c.cause) {

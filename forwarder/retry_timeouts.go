@@ -107,7 +107,7 @@ func (q *sendQueue) sweepWaiting(at int64, survey *idleSurvey, over []*Copy) []*
 	left := q.hardLimit()
 	stuck := state.Is(health.Stuck)
 	overLimit := q.isLagging() && (q.waiting.count > left.Copies || q.bytes > left.Bytes)
-	moves := q.planYielding(at, survey)
+	moves := q.planReassignment(at, survey)
 	mayEndEarly := stuck || overLimit || drained || moves.left > 0
 	if at < q.earliest && !mayEndEarly {
 		return over
@@ -145,7 +145,7 @@ func (q *sendQueue) sweepWaiting(at int64, survey *idleSurvey, over []*Copy) []*
 			cp.timeOut(at)
 		case health.Refuse:
 			cp.markRefused(ErrBusy)
-		case health.Yield:
+		case health.Reassign:
 			moves.left--
 			cp.end(moves.why, nil)
 		case health.Reroute:

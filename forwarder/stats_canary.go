@@ -66,7 +66,7 @@ func (x canaryNode) Failures(route uint64) (rejected, recalled uint64) {
 		if r != nil {
 			f := r.failures.read()
 			rejected += f.rejected
-			recalled += f.withdrawn + f.yielded
+			recalled += f.withdrawn + f.reassigned
 		}
 	}
 	return rejected, recalled

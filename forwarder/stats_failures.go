@@ -17,9 +17,9 @@ type failures struct {
 	// its state instead.
 	refused uint64
 
-	// yielded counts the released copies that only moved to a competitor while they waited. They are in the
+	// reassigned counts the released copies that only moved to a competitor while they waited. They are in the
 	// totals of outcomes, but are no failures.
-	yielded uint64
+	reassigned uint64
 
 	withdrawn uint64 // the released copies that their source took back, as it does after an edit
 
@@ -43,8 +43,8 @@ func (f *failures) note(why cause.Cause, state *wire.State, isRefused bool, n ui
 	default:
 		f.modified += n
 	}
-	if why.IsYield() {
-		f.yielded += n
+	if why.IsReassignment() {
+		f.reassigned += n
 		return
 	}
 	if isRefused {
@@ -68,7 +68,7 @@ func (f *failures) takeLatest(other failures) {
 	}
 }
 
-func (f *failures) total() uint64 { return f.rejected + f.released + f.modified - f.yielded }
+func (f *failures) total() uint64 { return f.rejected + f.released + f.modified - f.reassigned }
 
 // report returns the outcomes, given the accepted copies, and the last error.
 func (f *failures) report(accepted uint64) Traffic {
@@ -107,7 +107,7 @@ func (l *failureLog) add(f *failures) {
 	x.released += f.released
 	x.modified += f.modified
 	x.refused += f.refused
-	x.yielded += f.yielded
+	x.reassigned += f.reassigned
 	x.withdrawn += f.withdrawn
 	x.faults += f.faults
 	if f.state != nil {
@@ -201,7 +201,7 @@ func (c *conn) countHopFailure(cp *Copy) {
 		return
 	}
 	switch cp.cause {
-	case cause.Expired, cause.ExpiredAhead, cause.LoopAhead, cause.Aborted, cause.Withdrawn, cause.Yielded, cause.Outpaced:
+	case cause.Expired, cause.ExpiredAhead, cause.LoopAhead, cause.Aborted, cause.Withdrawn, cause.ConsumerStuck, cause.Outpaced:
 		return
 	}
 	x := c.failureRuns()

@@ -53,7 +53,7 @@ func (x *receiverFailures) add(address string, f *failures) {
 		series = &receiverSeries{}
 		x.byAddress[address] = series
 	}
-	series.outcomes.Add(Outcomes{Rejected: f.rejected, Released: f.released - f.yielded, Modified: f.modified})
+	series.outcomes.Add(Outcomes{Rejected: f.rejected, Released: f.released - f.reassigned, Modified: f.modified})
 	series.failedAt = f.at
 }
 

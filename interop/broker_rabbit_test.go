@@ -68,7 +68,7 @@ func TestRabbitMQ4(t *testing.T) {
 	runOnQueues("pull/the source is deleted", rabbitSourceIsDeleted)
 	runOnQueues("pull/into a full queue", rabbitSourceMeetsAFullQueue)
 	run("pull/a consumer answers modified", rabbitSourceMeetsModified)
-	run("pull/a single active consumer", rabbitSourceYieldsToAnotherConsumer)
+	run("pull/a single active consumer", rabbitSourceStandsByForAnotherConsumer)
 	run("pull/a stream", rabbitSourceOnAStream)
 	run("pull/there and back again", rabbitQueueMovesBackAndForth)
 

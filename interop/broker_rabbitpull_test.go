@@ -139,7 +139,7 @@ func rabbitSourceMeetsModified(t *testing.T, b *rabbit) {
 	}
 }
 
-func rabbitSourceYieldsToAnotherConsumer(t *testing.T, b *rabbit) {
+func rabbitSourceStandsByForAnotherConsumer(t *testing.T, b *rabbit) {
 	q := b.queueWith(t, map[string]any{"x-queue-type": "quorum", "x-single-active-consumer": true})
 	q.fill(t, 100)
 	first := b.routerWith(t, sourceConfig(q, "detachWhenIdle: true"))

@@ -204,7 +204,7 @@ func sharedAddress(p *pattern.Pattern, sample string, q *pattern.Pattern) (strin
 }
 
 // describeOverlap describes how r is affected by sharing addr with o, or returns "" if it is not
-// affected. A fallback route is meant to yield to other routes, so that case is not reported.
+// affected. A fallback route is meant to give way to other routes, so that case is not reported.
 func (s *Snapshot) describeOverlap(r, o *Route, addr string) string {
 	if o.Optional || o.Fallback != r.Fallback || !Configured(o.Origin) || o.isStandby() != r.isStandby() {
 		return ""

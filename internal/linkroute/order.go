@@ -14,7 +14,7 @@ import (
 //
 //	X's part cannot be written   blockLater      X waits in the order
 //	it is queued                 recordLastTurn  turns: X
-//	Y's part arrives             yieldToEarlier  Y waits in the order, since X is ahead
+//	Y's part arrives             waitBehindEarlier  Y waits in the order, since X is ahead
 //	it is queued                 recordLastTurn  turns: X, Y
 //	the window opens             pump            X is sent, and then Y, by advanceOrders
 //
@@ -78,9 +78,9 @@ func (l *link) orderAt(far *farEnd) *order {
 // order.first looks at them.
 func (l *link) leaveOrder() { l.queue.waitsIn = nil }
 
-// yieldToEarlier makes the link wait in the far end's order if any part has a turn there. It reports
+// waitBehindEarlier makes the link wait in the far end's order if any part has a turn there. It reports
 // whether another link is ahead, so that the link's next part may not be sent yet.
-func (l *link) yieldToEarlier(far *farEnd) (mustWait bool) {
+func (l *link) waitBehindEarlier(far *farEnd) (mustWait bool) {
 	o := l.orderAt(far)
 	if len(o.turns) == 0 {
 		return false

@@ -150,7 +150,7 @@ func TestANameThatTheClientProposesCapturesNoOtherClient(t *testing.T) {
 	})
 }
 
-func TestATemporaryAddressYieldsToARouteWithoutWildcards(t *testing.T) {
+func TestARouteWithoutWildcardsOverridesATemporaryAddress(t *testing.T) {
 	for name, isRouteFirst := range map[string]bool{"an earlier route": true, "a later route": false} {
 		t.Run(name, func(t *testing.T) {
 			scene(t, func(w *world) {
@@ -172,7 +172,7 @@ func TestATemporaryAddressYieldsToARouteWithoutWildcards(t *testing.T) {
 	}
 }
 
-func TestATemporaryAddressYieldsToOneThatTheSurveyKnows(t *testing.T) {
+func TestAnAddressThatTheSurveyKnowsOverridesATemporaryOne(t *testing.T) {
 	for name, isAtOtherMember := range map[string]bool{"at the same router": false, "at another member": true} {
 		t.Run(name, func(t *testing.T) {
 			scene(t, func(w *world) {

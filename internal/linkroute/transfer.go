@@ -125,7 +125,7 @@ func (l *link) send(p *part, far *farEnd) bool {
 	} else if d.isWaiting && !to.HadCredit() {
 		return false
 	}
-	if l.yieldToEarlier(far) {
+	if l.waitBehindEarlier(far) {
 		return false
 	}
 

@@ -36,7 +36,7 @@ events    --> null
 		{"the home takes the rest", plain("jobs"), "", pick.ToHome, "a jobs, b jobs"},
 		{"a drained hop is left out", plain("jobs"), "amqp://a", pick.ToHome, "b jobs"},
 		{"so is a drained target", plain("jobs"), "amqp://b/jobs", pick.ToHome, "a jobs"},
-		{"a drained route does not yield to the home", plain("orders"), "amqp://c", pick.ByLinkRoute, ""},
+		{"a drained route does not give way to the home", plain("orders"), "amqp://c", pick.ByLinkRoute, ""},
 		{"a message route takes a sender", plain("events"), "", pick.ByMessageRoutes, ""},
 		{"a pattern that spells the prefix comes first", pick.Link{Address: "queue://orders", Name: "orders"}, "", pick.ByLinkRoute, "d orders"},
 	} {

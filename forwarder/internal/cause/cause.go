@@ -25,9 +25,9 @@ const (
 	Returned // the copy was not sent, since its hop is down, drained or blocked
 	Busy
 	Gone
-	NoReceiver // a member's receivers had left before the copy arrived
-	Yielded    // the receiver is stuck, and a competing consumer is idle
-	Outpaced   // the receiver works, but a competing consumer would take the copy sooner
+	NoReceiver    // a member's receivers had left before the copy arrived
+	ConsumerStuck // the receiver is stuck, and a competing consumer is idle
+	Outpaced      // the receiver works, but a competing consumer would take the copy sooner
 	Late
 	InDoubt // the link broke, and the copy cannot be sent again
 	Overdue
@@ -123,10 +123,10 @@ var rules = [Count]Rule{
 		State: released, Reroute: true, Outage: true, Drop: DropBusy,
 		Text: "the hop is too busy to queue the copy", Member: "fingerpost:member:busy",
 	},
-	Gone:       {State: released, Reroute: true, Outage: true, Drop: DropGone, Text: "the hop is disconnected", Member: "fingerpost:member:gone"},
-	NoReceiver: {State: released, Reroute: true, Outage: true, Drop: DropGone, Text: "the hop is disconnected", Member: "fingerpost:member:no-receiver"},
-	Yielded:    {State: released, Reroute: true, Outage: true, Drop: DropRefused, Member: "fingerpost:member:yielded"},
-	Outpaced:   {State: released, Reroute: true, Outage: true, Drop: DropRefused, Member: "fingerpost:member:outpaced"},
+	Gone:          {State: released, Reroute: true, Outage: true, Drop: DropGone, Text: "the hop is disconnected", Member: "fingerpost:member:gone"},
+	NoReceiver:    {State: released, Reroute: true, Outage: true, Drop: DropGone, Text: "the hop is disconnected", Member: "fingerpost:member:no-receiver"},
+	ConsumerStuck: {State: released, Reroute: true, Outage: true, Drop: DropRefused, Member: "fingerpost:member:yielded"},
+	Outpaced:      {State: released, Reroute: true, Outage: true, Drop: DropRefused, Member: "fingerpost:member:outpaced"},
 	Late: {
 		State: released, Outage: true, Drop: DropLate, Text: "the delivery timed out", Member: "fingerpost:member:late",
 		Letter: LetterTimeout, LetterText: "the hop did not take the message",
@@ -167,8 +167,8 @@ var rules = [Count]Rule{
 // Rule returns the cause's entry in the table. The caller must not change it.
 func (c Cause) Rule() *Rule { return &rules[c] }
 
-// IsYield reports whether a waiting copy has left its receiver for a competing consumer.
-func (c Cause) IsYield() bool { return c == Yielded || c == Outpaced }
+// IsReassignment reports whether a waiting copy has left its receiver for a competing consumer.
+func (c Cause) IsReassignment() bool { return c == ConsumerStuck || c == Outpaced }
 
 // IsLoop reports whether this router or a later one has found the message in a loop.
 func (c Cause) IsLoop() bool { return c == Loop || c == LoopAhead }

@@ -18,11 +18,11 @@ type Copy struct {
 type Verdict uint8
 
 const (
-	Stay    Verdict = iota
-	TimeOut         // the copy ends as late
-	Refuse          // the copy ends because the hop is busy
-	Yield           // the copy goes to a competing consumer
-	Reroute         // the copy goes to another route of its group
+	Stay     Verdict = iota
+	TimeOut          // the copy ends as late
+	Refuse           // the copy ends because the hop is busy
+	Reassign         // the copy goes to a competing consumer
+	Reroute          // the copy goes to another route of its group
 )
 
 // Allowance is a number of copies and of bytes.
@@ -49,7 +49,7 @@ func Judge(s State, c Copy, left *Allowance) Verdict {
 	case stuck && c.OverShare, c.Uncovered && !spared && !left.Take(c.Size):
 		return Refuse
 	case c.HasCompetitor && (stuck || c.Outpaced):
-		return Yield
+		return Reassign
 	case c.CanLeave && (c.Held || (stuck && !c.InDoubt)):
 		return Reroute
 	}

@@ -422,8 +422,8 @@ func (c *conn) claim(name, key, kind string) bool {
 	return true
 }
 
-// yield undoes claim, and removes the connection's routes. The caller holds Router.mu.
-func (c *conn) yield() {
+// unclaim undoes claim, and removes the connection's routes. The caller holds Router.mu.
+func (c *conn) unclaim() {
 	r := c.router
 	r.withdraw(c)
 	delete(r.conns, c.key)

@@ -91,7 +91,7 @@ func (c *conn) leave(why error) {
 	stopping := r.stopping
 	r.leaveMailbox(c, point, now)
 	r.tellMailbox(c.key, &c.dirty)
-	c.yield()
+	c.unclaim()
 	if had > 0 {
 		r.restartPoints.keep(c.key, point, now)
 	} else if before := r.restartPoints.at(c.key, now); before != 0 { // without subscriptions it keeps its previous restart point

@@ -249,7 +249,7 @@ func (c *conn) unlink(why error) {
 			level = slog.LevelInfo
 		}
 	}
-	c.yield()
+	c.unclaim()
 	r.links.Add(-1)
 	r.updateMemberLinks()
 	r.updateTakers(&c.dirty)

@@ -87,10 +87,10 @@ func (m *Mesh) exposerOf(match routetable.Match, caller *session) *session {
 
 func (s *session) isOrActsFor(o *session) bool { return s == o || s.actsFor == o }
 
-// yields reports whether this subscription should decline a call, because its peer does not serve the
+// shouldDecline reports whether this subscription should decline a call, because its peer does not serve the
 // method, and another route of its group leads to one that does. method is empty for a request that
 // names its component.
-func (sub *subscription) yields(caller *session, method string) bool {
+func (sub *subscription) shouldDecline(caller *session, method string) bool {
 	s := sub.session
 	m := sub.session.mesh
 	if s.isSilent() {

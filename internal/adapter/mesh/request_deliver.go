@@ -30,7 +30,7 @@ func (sub *subscription) deliverRequest(cp *forwarder.Copy) (outcome forwarder.O
 	if isRembus {
 		caller = src.session
 	}
-	if sub.yields(caller, sub.methodOf(cp.Message())) {
+	if sub.shouldDecline(caller, sub.methodOf(cp.Message())) {
 		return outcome, false // exposers.go prefers another exposer.
 	}
 	if !isRembus {

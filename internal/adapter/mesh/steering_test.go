@@ -161,7 +161,7 @@ func TestANodeRouteSteersAMethodAtEveryMember(t *testing.T) {
 	}
 }
 
-func TestANodeRouteYieldsAndPinsAsAPeerRouteDoes(t *testing.T) {
+func TestANodeRouteDeclinesAndPinsAsAPeerRouteDoes(t *testing.T) {
 	for _, address := range []string{"peer:b", "node:b"} {
 		r := startRouter(t, Options{})
 		a, b, caller := r.component("a"), r.returnWithout("b"), r.component("caller")

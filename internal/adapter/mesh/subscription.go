@@ -126,7 +126,7 @@ func (sub *subscription) current() *subscription {
 func (sub *subscription) hasLostLink() bool { return sub.isLearned && !sub.session.isNative() }
 
 // Present reports whether the peer is connected. A named session also accepts publishes while
-// offline. Publishes avoid a silent peer; for requests, yields decides, because it knows the caller.
+// offline. Publishes avoid a silent peer; for requests, shouldDecline decides, because it knows the caller.
 func (sub *subscription) Present() bool {
 	s := sub.current().session
 	if sub.IsAsked() {
