@@ -248,5 +248,5 @@ func (c *Copy) mayHandBack(why cause.Cause) bool {
 		return false
 	}
 	receivers, _ := d.receivers()
-	return why != cause.Outpaced || receivers[0]&flagNextID != 0 // An older member would take it for a rejection.
+	return why != cause.ConsumerSlow || receivers[0]&flagNextID != 0 // An older member would take it for a rejection.
 }

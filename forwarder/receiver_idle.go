@@ -10,9 +10,9 @@ import (
 // Nor must it hold the credit that an anonymous link needs for other addresses. Its waiting copies
 // are therefore reassigned to a competitor, which is another consumer of the same group.
 //
-//	the receiver                      the cause   the competitor
-//	has taken nothing for 1 s         Yielded     has nothing waiting
-//	works, but a copy has waited 1 s  Outpaced    also has credit, and is less busy
+//	the receiver                      the cause       the competitor
+//	has taken nothing for 1 s         ConsumerStuck   has nothing waiting
+//	works, but a copy has waited 1 s  ConsumerSlow    also has credit, and is less busy
 //
 // The last condition keeps a hung consumer with a large prefetch from taking a healthy one's backlog.
 
@@ -37,7 +37,7 @@ func (q *sendQueue) planReassignment(at int64, survey *idleSurvey) reassignment 
 	if isStuck {
 		return r
 	}
-	r.why = cause.Outpaced
+	r.why = cause.ConsumerSlow
 	if !r.takes(q.waiting.front(), at) { // In a busy pool, this saves a search for each copy.
 		return reassignment{}
 	}
@@ -49,7 +49,7 @@ func (r *reassignment) takes(c *Copy, at int64) bool {
 	switch {
 	case r.left == 0, c.delivery.stream != nil, c.isOrdered():
 		return false
-	case r.why == cause.Outpaced && !c.hasWaitedLong(at):
+	case r.why == cause.ConsumerSlow && !c.hasWaitedLong(at):
 		return false
 	case c.lacksRoute(r.newConsumer), r.elsewhere && c.plan().hasCompetitors && c.mayHandBack(r.why):
 		return true
@@ -88,11 +88,11 @@ func (c *Copy) findCompetitor(why cause.Cause, load int) int32 {
 	mayTake := func(i int) bool {
 		isCandidate := i != own && g.rule.SameTier(i, own) && !c.extras().tried.Has(i)
 		t := &g.targets[i]
-		return isCandidate && t.isIdle() && (why != cause.Outpaced || c.wouldTakeSooner(t, load)) && c.mayMoveTo(t)
+		return isCandidate && t.isIdle() && (why != cause.ConsumerSlow || c.wouldTakeSooner(t, load)) && c.mayMoveTo(t)
 	}
 	if g.rule.IsWatching() {
 		for level := range pick.Unready {
-			if why == cause.Outpaced && level > pick.HasCredit {
+			if why == cause.ConsumerSlow && level > pick.HasCredit {
 				break
 			}
 			if i := g.rule.FindReady(level, own, mayTake); i >= 0 {

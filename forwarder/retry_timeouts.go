@@ -130,7 +130,7 @@ func (q *sendQueue) sweepWaiting(at int64, survey *idleSurvey, over []*Copy) []*
 			Uncovered:     overLimit && cp.isUncovered(),
 			Entrusted:     !cp.droppable && cp.delivery.wantsNoOutcome(),
 			HasCompetitor: moves.takes(cp, at),
-			Outpaced:      moves.why == cause.Outpaced,
+			IsSooner:      moves.why == cause.ConsumerSlow,
 			CanLeave:      drained && cp.hasAlternative(),
 			Held:          q.holds(cp),
 			InDoubt:       cp.extras().inDoubt,

@@ -201,7 +201,7 @@ func (c *conn) countHopFailure(cp *Copy) {
 		return
 	}
 	switch cp.cause {
-	case cause.Expired, cause.ExpiredAhead, cause.LoopAhead, cause.Aborted, cause.Withdrawn, cause.ConsumerStuck, cause.Outpaced:
+	case cause.Expired, cause.ExpiredAhead, cause.LoopAhead, cause.Aborted, cause.Withdrawn, cause.ConsumerStuck, cause.ConsumerSlow:
 		return
 	}
 	x := c.failureRuns()

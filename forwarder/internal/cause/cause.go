@@ -27,7 +27,7 @@ const (
 	Gone
 	NoReceiver    // a member's receivers had left before the copy arrived
 	ConsumerStuck // the receiver is stuck, and a competing consumer is idle
-	Outpaced      // the receiver works, but a competing consumer would take the copy sooner
+	ConsumerSlow  // the receiver works, but a competing consumer would take the copy sooner
 	Late
 	InDoubt // the link broke, and the copy cannot be sent again
 	Overdue
@@ -126,7 +126,7 @@ var rules = [Count]Rule{
 	Gone:          {State: released, Reroute: true, Outage: true, Drop: DropGone, Text: "the hop is disconnected", Member: "fingerpost:member:gone"},
 	NoReceiver:    {State: released, Reroute: true, Outage: true, Drop: DropGone, Text: "the hop is disconnected", Member: "fingerpost:member:no-receiver"},
 	ConsumerStuck: {State: released, Reroute: true, Outage: true, Drop: DropRefused, Member: "fingerpost:member:yielded"},
-	Outpaced:      {State: released, Reroute: true, Outage: true, Drop: DropRefused, Member: "fingerpost:member:outpaced"},
+	ConsumerSlow:  {State: released, Reroute: true, Outage: true, Drop: DropRefused, Member: "fingerpost:member:outpaced"},
 	Late: {
 		State: released, Outage: true, Drop: DropLate, Text: "the delivery timed out", Member: "fingerpost:member:late",
 		Letter: LetterTimeout, LetterText: "the hop did not take the message",
@@ -168,7 +168,7 @@ var rules = [Count]Rule{
 func (c Cause) Rule() *Rule { return &rules[c] }
 
 // IsReassignment reports whether a waiting copy has left its receiver for a competing consumer.
-func (c Cause) IsReassignment() bool { return c == ConsumerStuck || c == Outpaced }
+func (c Cause) IsReassignment() bool { return c == ConsumerStuck || c == ConsumerSlow }
 
 // IsLoop reports whether this router or a later one has found the message in a loop.
 func (c Cause) IsLoop() bool { return c == Loop || c == LoopAhead }

@@ -8,7 +8,7 @@ type Copy struct {
 	Uncovered     bool // no sender's credit covers it, so the hard limit applies
 	Entrusted     bool // the copy was sent pre-settled under credit; its sender may have left
 	HasCompetitor bool // an idle competing consumer can take the copy
-	Outpaced      bool // that consumer would take it sooner, although this one works
+	IsSooner      bool // that consumer would take it sooner, although this one works
 	CanLeave      bool // the hop is drained, and another route can take it
 	Held          bool // the copy arrived after the drain began
 	InDoubt       bool // the hop may have it already
@@ -48,7 +48,7 @@ func Judge(s State, c Copy, left *Allowance) Verdict {
 		return TimeOut
 	case stuck && c.OverShare, c.Uncovered && !spared && !left.Take(c.Size):
 		return Refuse
-	case c.HasCompetitor && (stuck || c.Outpaced):
+	case c.HasCompetitor && (stuck || c.IsSooner):
 		return Reassign
 	case c.CanLeave && (c.Held || (stuck && !c.InDoubt)):
 		return Reroute
