@@ -171,8 +171,8 @@ func (c *conn) clock() int64 {
 // counters and granting credit.
 func (c *conn) BeforeFlush() {
 	c.copyBorrowed()
-	if len(c.transport.Engine.Spoiled()) > 0 {
-		c.detachSpoiled()
+	if len(c.transport.Engine.TruncatedLinks()) > 0 {
+		c.detachTruncated()
 	}
 	if p := c.dialled; p != nil && p.recovery.attachDue && (p.conn == c || p.conn == nil) {
 		p.attachLost(c)

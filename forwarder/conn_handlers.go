@@ -224,7 +224,7 @@ func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, raw []byte) {
 		c.observeSettled(cp)
 	}
 	if kind == wire.Transactional && c.passed != nil {
-		c.passed.SpoilTransaction(raw)
+		c.passed.MarkRollbackOnly(raw)
 		kind = wire.Released
 	}
 	if kind == wire.Accepted && !isStream {

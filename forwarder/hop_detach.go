@@ -78,7 +78,7 @@ func (q *sendQueue) forgetLink(err error) linkEnd {
 		session:      q.link.Session(),
 		hasCarried:   q.hasCarried(),
 		isUnanswered: q.attachment.askedIn != nil,
-		isDeliberate: q.attachment.isSpoiled() && err == nil,
+		isDeliberate: q.attachment.isBeingReplaced() && err == nil,
 	}
 	q.link = nil
 	q.attachment.noteDetached(end.session)

@@ -60,9 +60,9 @@ type attachment struct {
 	refusal    quarantine.Refusal // the peer's error, while outboundLink.refused is set
 	problem    attachProblem
 
-	retryAt   int64 // no attach is sent before this
-	brokeAt   int64 // when the peer last ended a link that had carried messages
-	spoiledAt int64 // when the node decided to replace the link, or 0
+	retryAt        int64 // no attach is sent before this
+	brokeAt        int64 // when the peer last ended a link that had carried messages
+	replacingSince int64 // when the node decided to replace the link, or 0
 }
 
 // attachProblem is a reason for a missing link that needs more than another attempt.
@@ -95,17 +95,17 @@ func (a *attachment) noteBreak(at int64) (isRepeated bool) {
 	return isRepeated
 }
 
-// noteSpoiled records that the node itself is going to detach the link.
-func (a *attachment) noteSpoiled() { a.spoiledAt = now() }
+// noteReplacing records that the node itself is going to detach the link.
+func (a *attachment) noteReplacing() { a.replacingSince = now() }
 
-func (a *attachment) isSpoiled() bool { return a.spoiledAt != 0 }
+func (a *attachment) isBeingReplaced() bool { return a.replacingSince != 0 }
 
 // noteDetached records the end of the link, which was in the given session.
 func (a *attachment) noteDetached(s *engine.Session) {
 	if !s.Ended() {
 		a.noteAnswered()
 	}
-	a.spoiledAt = 0
+	a.replacingSince = 0
 	a.problem = noAttachProblem
 }
 

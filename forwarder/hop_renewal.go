@@ -254,7 +254,7 @@ func (p *peer) detachForRenewal() (sessions []*engine.Session) {
 		if s := q.link.Session(); p.replies.link == nil || s != p.replies.link.link.Session() {
 			sessions = append(sessions, s)
 		}
-		q.attachment.noteSpoiled() // This marks the detach as deliberate.
+		q.attachment.noteReplacing() // This marks the detach as deliberate.
 		q.link.Detach(nil)
 	}
 	return sessions

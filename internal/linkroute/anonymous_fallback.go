@@ -52,7 +52,7 @@ func (l *link) fallBack(t *target, wanted *farEnd, refusal *wire.Error) *farEnd 
 	case former == nil:
 		return nil
 	case former.isSelf() && l.session.unit.transactions > 0:
-		return nil // A message route would spoil the transaction.
+		return nil // A message route would force a rollback.
 	case former.place == wanted.place && t.refusal == nil:
 		return nil // The address has not moved.
 	case !l.needsFormer(t, wanted, refusal):

@@ -146,7 +146,7 @@ func (co *coordinator) Dropped(error) {
 	for _, t := range c.transactions {
 		if t.owner == co && !t.isDischarged {
 			t.isDischarged = true
-			t.spoil("its coordinator link has ended")
+			t.markRollbackOnly("its coordinator link has ended")
 			c.noteProgress(t)
 		}
 	}
@@ -263,7 +263,7 @@ func (co *brokerCoordinator) Dropped(err error) {
 			}
 		}
 		t.isAsking = false
-		t.spoil("the broker has ended it: " + describe(co.failure))
+		t.markRollbackOnly("the broker has ended it: " + describe(co.failure))
 		co.broker.client.noteProgress(t)
 	}
 }

@@ -127,7 +127,7 @@ func (d *delivery) reject(e *wire.Error) {
 		d.link.client.warnOfDrop(describe(e))
 	}
 	if d.txn != nil {
-		d.txn.spoil("one of its messages was refused: " + describe(e))
+		d.txn.markRollbackOnly("one of its messages was refused: " + describe(e))
 		state = d.inTransaction(state)
 	}
 	d.discard(state)
@@ -148,7 +148,7 @@ func (d *delivery) lose() {
 // longer be committed.
 func (d *delivery) discardWithLink() {
 	if d.txn != nil && d.link.isSender {
-		d.txn.spoil("a link has ended before a message of the transaction was passed on")
+		d.txn.markRollbackOnly("a link has ended before a message of the transaction was passed on")
 	}
 	d.discard(nil)
 }
@@ -246,7 +246,7 @@ func (d *delivery) handleReceiverState(state []byte, settled bool) {
 	}
 	switch {
 	case d.incoming == nil && isTransactional && !d.link.isSender:
-		d.link.client.findTransaction(id).spoil("it has acknowledged a message whose link at the broker has ended")
+		d.link.client.findTransaction(id).markRollbackOnly("it has acknowledged a message whose link at the broker has ended")
 	case d.incoming == nil:
 	case !d.link.isSender && (isTransactional || d.held != nil):
 		d.acknowledgeInTransaction(id, state, settled)

@@ -86,7 +86,7 @@ func (l *link) awaitConnection(p *part, far *farEnd) {
 		c.warnOfDrop("the broker cannot be reached")
 	}
 	if p.delivery.txn != nil {
-		p.delivery.txn.spoil("the broker cannot be reached")
+		p.delivery.txn.markRollbackOnly("the broker cannot be reached")
 	}
 	p.delivery.discard(nil)
 }

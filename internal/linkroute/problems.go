@@ -102,10 +102,10 @@ type splitTransactions struct {
 	addresses []string
 }
 
-// spoilAsSplit marks for rollback a transaction that is about to use a second broker.
-func (t *transaction) spoilAsSplit(second *broker) {
+// refuseSecondBroker marks for rollback a transaction that is about to use a second broker.
+func (t *transaction) refuseSecondBroker(second *broker) {
 	brokers := []string{t.at.broker.Name, second.Name}
-	t.spoil("it has used links at two brokers, " + strings.Join(brokers, " and "))
+	t.markRollbackOnly("it has used links at two brokers, " + strings.Join(brokers, " and "))
 	var addresses []string
 	for _, tally := range t.touched {
 		addresses = append(addresses, tally.Address())

@@ -20,8 +20,8 @@ import (
 //	discharges                  advance waits until unsent is 0        gets the discharge
 //	gets the broker's outcome   finish
 //
-// If the transaction touches a second broker or a message route, it is spoiled: the first broker
-// gets a rollback, and the client's commit is rejected.
+// If the transaction touches a second broker or a message route, it becomes rollback-only: the
+// first broker gets a rollback, and the client's commit is rejected.
 
 // transaction is a local transaction of the client (AMQP 1.0 part 4). The router assigns its own
 // id, and declares the transaction at a broker when a link first uses it. Frames that name the
@@ -65,17 +65,17 @@ func (c *Client) findTransaction(id []byte) *transaction {
 	return &transaction{isOver: true, failure: newError(wire.CondTxnUnknownID, "this connection has no open transaction with that id")}
 }
 
-// SpoilTransaction marks for rollback the transaction that state names. It is called if a delivery
+// MarkRollbackOnly marks for rollback the transaction that state names. It is called if a delivery
 // on a message route has a transactional state.
-func (c *Client) SpoilTransaction(state []byte) {
+func (c *Client) MarkRollbackOnly(state []byte) {
 	id, _, _ := wire.SplitTransactional(state)
-	c.findTransaction(id).spoil(byMessageRoute)
+	c.findTransaction(id).markRollbackOnly(byMessageRoute)
 }
 
 const byMessageRoute = "it has used a message route, which has no transactions"
 
-// spoil makes the transaction end in a rollback.
-func (t *transaction) spoil(why string) {
+// markRollbackOnly makes the transaction end in a rollback.
+func (t *transaction) markRollbackOnly(why string) {
 	if t.failure == nil {
 		t.failure = newError(wire.CondTxnRollback, "the transaction is rolled back: %s", why)
 		t.owner.session.client.noteProgress(t)
@@ -98,13 +98,13 @@ func (t *transaction) touch(far *farEnd) bool {
 	switch {
 	case t.failure != nil:
 	case far.isSelf():
-		t.spoil(byMessageRoute)
+		t.markRollbackOnly(byMessageRoute)
 	case far.broker == nil:
-		t.spoil("a link that it has used has ended")
+		t.markRollbackOnly("a link that it has used has ended")
 	case t.at == nil:
 		t.declareAt(far.broker)
 	case t.at.broker != far.broker:
-		t.spoilAsSplit(far.broker)
+		t.refuseSecondBroker(far.broker)
 	}
 	return t.failure == nil && t.brokerID != nil
 }
@@ -123,7 +123,7 @@ func (t *transaction) addSession(s *session) {
 func (t *transaction) declareAt(b *broker) {
 	at := t.owner.session.coordinatorAt(b)
 	if at.failure != nil {
-		t.spoil("the broker has refused it: " + describe(at.failure))
+		t.markRollbackOnly("the broker has refused it: " + describe(at.failure))
 		return
 	}
 	t.at = at
@@ -145,9 +145,9 @@ func (t *transaction) handleAnswer(state []byte) {
 	case err == nil && s.Kind == wire.Declared:
 		t.brokerID = s.TxnID
 	case s.Error != nil:
-		t.spoil("the broker has refused it: " + describe(s.Error))
+		t.markRollbackOnly("the broker has refused it: " + describe(s.Error))
 	default:
-		t.spoil("the broker has not declared it")
+		t.markRollbackOnly("the broker has not declared it")
 	}
 	t.owner.session.client.noteProgress(t)
 }

@@ -169,7 +169,7 @@ func (l *link) chooseEnd(p *part) *farEnd {
 		return nil
 	case l.isAnonymous():
 		far = l.endForMessage(p)
-	case d.txn != nil: // It does not wait to leave the message routes, which spoil its transaction.
+	case d.txn != nil: // It does not wait to leave the message routes, which force a rollback.
 	case l.leavesMessageRoutes():
 		return nil
 	case l.lacksRoutes():

@@ -140,7 +140,7 @@ func TestARegistrationThatNeedsWhatIsNotThere(t *testing.T) {
 func TestABadEventIsLoggedOnce(t *testing.T) {
 	log := make(warnings, 100)
 	x := startBroker(t, Options{Log: log.log(), MaxEvent: 10_000})
-	for want, spoil := range map[string]func(*proto.Event){
+	for want, corrupt := range map[string]func(*proto.Event){
 		"not the stream's own": func(e *proto.Event) { e.Source.ID = "another" },
 		"context is invalid":   func(e *proto.Event) { e.Context.Deployment = "" },
 		"content too large":    func(e *proto.Event) { e.Content = make([]byte, 10_001) },
@@ -149,7 +149,7 @@ func TestABadEventIsLoggedOnce(t *testing.T) {
 		for range 2 {
 			f := x.connect(frontend)
 			e := f.child(&proto.Event{TTL: int64(time.Minute), Context: proto.Context{Platform: "lab", Environment: "qa", Deployment: "hello-main"}}, "backend")
-			spoil(e)
+			corrupt(e)
 			f.write(e)
 			f.stream.CloseSend()
 			f.end()

@@ -45,13 +45,13 @@ type Conn struct {
 	byLocal  smallmap.Map[uint16, *Session]
 	last     *Session
 
-	out      output
-	stalled  []*Link    // links that wait for session window or output capacity
-	spoiled  []*Link    // see Spoiled
-	dirty    []*Session // sessions with dispositions or flows to be written before output is taken
-	freeIn   []*InDelivery
-	resuming bool
-	gatherer Gatherer // notified when a run of transfers ends; may be nil
+	out       output
+	stalled   []*Link    // links that wait for session window or output capacity
+	truncated []*Link    // see TruncatedLinks
+	dirty     []*Session // sessions with dispositions or flows to be written before output is taken
+	freeIn    []*InDelivery
+	resuming  bool
+	gatherer  Gatherer // notified when a run of transfers ends; may be nil
 
 	// Reused structs for the frequent frames, which are parsed in place.
 	transfer  wire.Transfer

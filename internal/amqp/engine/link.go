@@ -52,7 +52,7 @@ type Link struct {
 	abortDue  bool // sender: an abort must be sent as soon as the session window opens
 
 	neverAborts bool // sender: see NeverAbort
-	spoiled     bool // sender: it ends in a partial delivery, and can only be detached
+	isTruncated bool // sender: it ends in a partial delivery, and can only be detached
 
 	relayed      bool // see relay.go
 	peerDetached bool // relayed: the peer's detach has arrived

@@ -36,7 +36,7 @@ const (
 // CanSend reports whether the link is ready for Send. Send may still be refused for lack of window
 // or output capacity.
 func (l *Link) CanSend() bool {
-	return l.credit > 0 && l.out == nil && !l.isStalled && l.answered && !l.gone && !l.spoiled
+	return l.credit > 0 && l.out == nil && !l.isStalled && l.answered && !l.gone && !l.isTruncated
 }
 
 // Fits reports whether a message of n bytes fits in one frame, so that Send never returns Partial
@@ -182,8 +182,8 @@ func (l *Link) forgetOut(d *OutDelivery) {
 func (l *Link) sendAbort() {
 	l.isDry = false
 	if l.neverAborts {
-		l.spoiled = true
-		l.session.conn.spoiled = append(l.session.conn.spoiled, l)
+		l.isTruncated = true
+		l.session.conn.truncated = append(l.session.conn.truncated, l)
 		return
 	}
 	if l.session.remoteWindow == 0 {

@@ -123,17 +123,17 @@ func (r *outRun) appendPayload(dst []byte, fromParts, fromRest int, more bool) [
 }
 
 // NeverAbort marks a sending link whose receiver may ignore the aborted flag. If a partly sent
-// delivery is then withdrawn, the link sends nothing more. Conn.Spoiled lists it, and the owner
+// delivery is then withdrawn, the link sends nothing more. Conn.TruncatedLinks lists it, and the owner
 // must detach it.
 func (l *Link) NeverAbort() { l.neverAborts = true }
 
-// Spoiled returns the links that are still attached and end in a partial delivery: see NeverAbort.
+// TruncatedLinks returns the links that are still attached and end in a partial delivery: see NeverAbort.
 // The slice is valid until the next call.
-func (c *Conn) Spoiled() []*Link {
-	if len(c.spoiled) > 0 {
-		c.spoiled = slices.DeleteFunc(c.spoiled, (*Link).Gone)
+func (c *Conn) TruncatedLinks() []*Link {
+	if len(c.truncated) > 0 {
+		c.truncated = slices.DeleteFunc(c.truncated, (*Link).Gone)
 	}
-	return c.spoiled
+	return c.truncated
 }
 
 // HasUnsettled reports whether any delivery on the link awaits its outcome.

@@ -99,7 +99,7 @@ const shrinkFor = 30 * time.Second
 func (w *worker) explain(sc Scenario, r Result) string {
 	rule, deadline := r.Violations[0].Rule, time.Now().Add(shrinkFor)
 	sc = Shrink(sc, func(smaller Scenario) bool {
-		if time.Now().After(deadline) || isSpoiled(smaller) {
+		if time.Now().After(deadline) || lacksNeededStep(smaller) {
 			return false
 		}
 		again := w.run(smaller)
@@ -112,9 +112,9 @@ func (w *worker) explain(sc Scenario, r Result) string {
 	return describe(sc, r)
 }
 
-// isSpoiled reports whether a comparison has lost a step that it needs: the wait between two others, the last wait
+// lacksNeededStep reports whether a comparison has lost a step that it needs: the wait between two others, the last wait
 // before the faults end, or the route beside a closed hop. Its runs may then differ for that reason.
-func isSpoiled(sc Scenario) bool {
+func lacksNeededStep(sc Scenario) bool {
 	if len(sc) == 0 || sc[0][0] != "compare" {
 		return false
 	}

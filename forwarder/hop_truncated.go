@@ -8,22 +8,22 @@ import (
 )
 
 // A streamed copy may have to be cut short, and only Fingerpost routers are known to honour an
-// abort. At any other peer the link is then spoiled: the only way to take the half message back is
+// abort. At any other peer the link is then truncated: the only way to take the half message back is
 // to detach it. A dialled hop gets a new link at once, and a client is told to attach again.
 
-// awaitBeforeDetach is how long a spoiled link waits for the outcomes of its earlier messages.
+// awaitBeforeDetach is how long a truncated link waits for the outcomes of its earlier messages.
 // RabbitMQ stores those messages but sends no outcome after a detach, so without the wait they would
 // be resent and stored twice.
 const awaitBeforeDetach = 2 * time.Second
 
-// detachSpoiled detaches the spoiled links: see awaitBeforeDetach. The node's clock flushes every
+// detachTruncated detaches the truncated links: see awaitBeforeDetach. The node's clock flushes every
 // dialled connection, so this runs again when the wait for earlier outcomes is over. The caller
 // holds the lock.
-func (c *conn) detachSpoiled() {
+func (c *conn) detachTruncated() {
 	if !c.transport.Engine.IsOpen() {
 		return
 	}
-	for _, l := range c.transport.Engine.Spoiled() {
+	for _, l := range c.transport.Engine.TruncatedLinks() {
 		q, dialled := l.Context.(*sendQueue)
 		if !dialled {
 			l.Detach(&engine.LinkError{
@@ -32,10 +32,10 @@ func (c *conn) detachSpoiled() {
 			})
 			continue
 		}
-		if !q.attachment.isSpoiled() {
-			q.attachment.noteSpoiled()
+		if !q.attachment.isBeingReplaced() {
+			q.attachment.noteReplacing()
 		}
-		if !l.HasUnsettled() || now()-q.attachment.spoiledAt >= int64(awaitBeforeDetach) {
+		if !l.HasUnsettled() || now()-q.attachment.replacingSince >= int64(awaitBeforeDetach) {
 			l.Detach(nil)
 		}
 	}
