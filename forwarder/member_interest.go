@@ -112,8 +112,8 @@ func (x *localInterests) announceCredit() {
 // the table. The node's clock calls it.
 func (x *cluster) announceTemporaries() {
 	if x.membership.Load() != nil {
-		strays := x.node.passing.links.StrayTemporaries()
-		x.local.with(func(s *interestSet) { s.SetTemporaries(strays) })
+		temporaries := x.node.passing.links.TemporariesToAnnounce()
+		x.local.with(func(s *interestSet) { s.SetTemporaries(temporaries) })
 	}
 }
 

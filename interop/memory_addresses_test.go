@@ -49,7 +49,7 @@ func TestMemoryStaysFlatOverTenMillionAddresses(t *testing.T) {
 				if c.routed {
 					right = f.Accepted
 				}
-				if right != n || f.Lost+f.Duplicates+f.Strays > 0 {
+				if right != n || f.Lost+f.Duplicates+f.Unexpected > 0 {
 					t.Fatalf("of %d messages: %+v", n, f)
 				}
 				return r.peakMiB()

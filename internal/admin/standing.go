@@ -100,8 +100,8 @@ type RouteObserver interface {
 	DesertedNames() []Problem
 	// WarnOfUnprotected returns a warning for each edited route that could cause that.
 	WarnOfUnprotected(edited []*routetable.Route, after *routetable.Snapshot) []routetable.Warning
-	// Strays returns the senders whose address has never had a route.
-	Strays() []Stray
+	// UnroutedSenders returns the senders whose address has never had a route.
+	UnroutedSenders() []UnroutedSender
 	// Detours returns a warning for each link target that a client's messages pass by.
 	Detours() []Problem
 	// CausedSeries returns the totals of the configured routes that have metrics of their own.
@@ -117,8 +117,8 @@ type CausedSeries struct {
 	Caused
 }
 
-// Stray is a sender whose address has never had a route.
-type Stray struct {
+// UnroutedSender is a sender whose address has never had a route.
+type UnroutedSender struct {
 	Address string
 	Sender  string        // empty for an adapter's
 	Waited  time.Duration // how long its message has waited for a route; 0 if that has ended

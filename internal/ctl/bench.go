@@ -238,7 +238,7 @@ func drawBench(p *printer, x *load.Result) {
 	}
 	f := x.Peer
 	p.line("")
-	p.line(fmt.Sprintf("sent %d, lost %d, duplicates %d, of others %d", f.Sent, f.Lost, f.Duplicates, f.Strays))
+	p.line(fmt.Sprintf("sent %d, lost %d, duplicates %d, of others %d", f.Sent, f.Lost, f.Duplicates, f.Unexpected))
 	if !x.Settled {
 		p.line(fmt.Sprintf("accepted %d, rejected %d, released %d, modified %d, no outcome %d",
 			f.Accepted, f.Rejected, f.Released, f.Modified, f.Unanswered))

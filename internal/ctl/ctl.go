@@ -306,7 +306,7 @@ func arguments(check cobra.PositionalArgs) cobra.PositionalArgs {
 			if c.HasSubCommands() {
 				return unknownCommand(c, argv[0])
 			}
-			return usage("%s: %s: %s%s", c.Name(), countText(len(argv)), giveText(c), cmp.Or(strayValue(c, argv), siblingText(c, len(argv))))
+			return usage("%s: %s: %s%s", c.Name(), countText(len(argv)), giveText(c), cmp.Or(boolFlagHint(c, argv), siblingText(c, len(argv))))
 		}
 		return nil
 	}
@@ -332,9 +332,9 @@ func countText(n int) string {
 	return fmt.Sprintf("got %d arguments", n)
 }
 
-// strayValue returns a hint for a user who wrote "--fallback yes", since a boolean flag takes a
+// boolFlagHint returns a hint for a user who wrote "--fallback yes", since a boolean flag takes a
 // value only after "=".
-func strayValue(c *cobra.Command, argv []string) (hint string) {
+func boolFlagHint(c *cobra.Command, argv []string) (hint string) {
 	if !slices.ContainsFunc(argv, func(a string) bool {
 		return slices.Contains([]string{"yes", "no", "true", "false", "on", "off"}, strings.ToLower(a))
 	}) {

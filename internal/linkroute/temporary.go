@@ -32,7 +32,7 @@ type temporary struct {
 	home   string // the home of the creating client's listener
 	member string // the name of that other member
 
-	away awayVerdict // accessed only by the goroutine that calls StrayTemporaries
+	away awayVerdict // accessed only by the goroutine that calls TemporariesToAnnounce
 }
 
 // awayVerdict caches the result of Router.isAway for one revision of the table.
@@ -157,10 +157,10 @@ func (l *link) missesOwnTemporary(address string) bool {
 	return maker != nil && maker.broker != l.far.broker
 }
 
-// StrayTemporaries returns the temporary addresses of this router's clients that other members
+// TemporariesToAnnounce returns the temporary addresses of this router's clients that other members
 // cannot find through the table, each with its hop. Only one goroutine may call it, and it must
 // hold no lock.
-func (r *Router) StrayTemporaries() map[string]string {
+func (r *Router) TemporariesToAnnounce() map[string]string {
 	type entry struct {
 		address string
 		*temporary
@@ -177,16 +177,16 @@ func (r *Router) StrayTemporaries() map[string]string {
 	}
 	x.mu.RUnlock()
 
-	strays := map[string]string{}
+	hops := map[string]string{}
 	for _, e := range candidates {
 		if !e.away.isBy(v) {
 			e.away = awayVerdict{isKnown: true, isAway: r.isAway(v, e.address, e.temporary), revision: v.Revision()}
 		}
 		if e.away.isAway {
-			strays[e.address] = e.hop.Text
+			hops[e.address] = e.hop.Text
 		}
 	}
-	return strays
+	return hops
 }
 
 // isAway reports whether the table might route a sender to address anywhere other than the
@@ -202,7 +202,7 @@ func (r *Router) isAway(v *view, address string, t *temporary) bool {
 	return slices.ContainsFunc(home.Matches, isElsewhere)
 }
 
-// LearnTemporaries applies changes to another member's StrayTemporaries. An empty hop removes the
+// LearnTemporaries applies changes to another member's TemporariesToAnnounce. An empty hop removes the
 // address. The caller holds no lock.
 func (r *Router) LearnTemporaries(member string, changes map[string]string) {
 	if len(changes) == 0 {

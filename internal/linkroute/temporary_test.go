@@ -240,11 +240,11 @@ func TestALinkAtAnotherMemberFindsATemporaryAddressOnceItIsAnnounced(t *testing.
 				other.add("MAIN", w.new.url, asLink)
 				responder := w.dial(other.home)
 				atNew := w.new.accept()
-				near, astray := passed(responder.begin(), atNew, 0, attach) // An address at the home is not announced.
+				near, elsewhere := passed(responder.begin(), atNew, 0, attach) // An address at the home is not announced.
 
 				w.set("MAIN", w.new.url, asLink)
 				far := w.old.accept().acceptSender(0, "tmp-1")
-				astray.detached()
+				elsewhere.detached()
 				near.hasCredit(10)
 				carry(near, far, "reply")
 			})

@@ -35,10 +35,10 @@ type transaction struct {
 	isAsking bool               // a declare or a discharge awaits the broker's answer
 	failure  *wire.Error        // not nil if it can only be rolled back
 
-	sessions []*session  // sessions whose links have used the transaction
-	unsent   int         // number of its messages that have not been passed on yet
-	waiting  []*delivery // deliveries whose dispositions wait for brokerID
-	strays   []*delivery // deliveries whose dispositions the broker will never see
+	sessions   []*session  // sessions whose links have used the transaction
+	unsent     int         // number of its messages that have not been passed on yet
+	waiting    []*delivery // deliveries whose dispositions wait for brokerID
+	unreported []*delivery // deliveries whose dispositions the broker will never see
 
 	touched []*survey.Tally // the survey tallies of its addresses
 
@@ -190,7 +190,7 @@ func (t *transaction) passWaiting() {
 	for _, d := range waiting {
 		d.link.heldStates--
 		if t.failure != nil {
-			t.strays = append(t.strays, d)
+			t.unreported = append(t.unreported, d)
 			continue
 		}
 		held := d.held
@@ -233,7 +233,7 @@ func (t *transaction) finish(state []byte) {
 	t.discharge = nil
 	t.isOver = true
 	c.router.Survey.NoteTransaction(t.touched)
-	for _, d := range t.strays {
+	for _, d := range t.unreported {
 		d.giveBack()
 		d.finishIfOver()
 	}
@@ -292,7 +292,7 @@ func (d *delivery) acknowledgeInTransaction(id, state []byte, settled bool) {
 	case t.isOver:
 		d.giveBack()
 	case t.failure != nil:
-		t.strays = append(t.strays, d)
+		t.unreported = append(t.unreported, d)
 	default:
 		t.waiting = append(t.waiting, d)
 		d.link.heldStates++

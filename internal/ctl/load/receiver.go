@@ -16,8 +16,8 @@ type receiver struct {
 	now    int64 // the time of the current read; 0 until it is needed
 	hint   int   // where the stamp was in the last message
 
-	copies, fresh, duplicates, strays uint64
-	hist                              Histogram
+	copies, fresh, duplicates, unexpected uint64
+	hist                                  Histogram
 }
 
 // inlet is the state of one receiving link.
@@ -52,7 +52,7 @@ func (x *receiver) plan(session *engine.Session, attach func(engine.AttachOption
 		if err := from(0, o.Routed.Source, x.newInlet()); err != nil || o.Routed.Decoy == "" {
 			return err
 		}
-		// It expects no sender, so every message is a stray.
+		// It expects no sender, so every message is unexpected.
 		return from(1, o.Routed.Decoy, &inlet{})
 	}
 	if o.Consumers > 0 {
@@ -97,7 +97,7 @@ func (x *receiver) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 		in.counts = false
 		switch {
 		case !s.find(payload, &x.hint) || s.run != x.runner.id || int(s.sender) >= len(in.streams):
-			x.strays++
+			x.unexpected++
 		case in.streams[s.sender].take(s.seq):
 			in.at = s.at
 			in.counts = true

@@ -47,17 +47,17 @@ type Figures struct {
 	Unanswered uint64 `json:"unanswered"`
 	Lost       uint64 `json:"lost"`       // copies that never arrived
 	Duplicates uint64 `json:"duplicates"` // copies that arrived again
-	Strays     uint64 `json:"strays"`     // messages of other runs, or at the wrong receiver
+	Unexpected uint64 `json:"strays"`     // messages of other runs, or at the wrong receiver
 }
 
 // check returns an error unless every message was accepted, and arrived once and only where it
 // should. A router may drop pre-settled messages, so their loss is not an error.
 func (f *Figures) check(settled bool) error {
-	if f.Strays == 0 && (settled || (f.Accepted == f.Sent && f.Lost+f.Duplicates == 0)) {
+	if f.Unexpected == 0 && (settled || (f.Accepted == f.Sent && f.Lost+f.Duplicates == 0)) {
 		return nil
 	}
 	return fmt.Errorf("of %d messages, %d were accepted; %d copies were lost, %d came twice and %d came to the wrong receiver",
-		f.Sent, f.Accepted, f.Lost, f.Duplicates, f.Strays)
+		f.Sent, f.Accepted, f.Lost, f.Duplicates, f.Unexpected)
 }
 
 // Ratio holds the peer's figures divided by the relay's. A figure that was not measured is 0.

@@ -51,11 +51,11 @@ func TestATurnFailsUnlessItsMessagesWereCarried(t *testing.T) {
 		f           Figures
 		settled, ok bool
 	}{
-		"all were accepted":         {f: Figures{Sent: 2, Copies: 2, Accepted: 2}, ok: true},
-		"one was rejected":          {f: Figures{Sent: 2, Copies: 1, Accepted: 1, Rejected: 1}},
-		"none arrived in time":      {f: Figures{Sent: 2, Accepted: 2}},
-		"a pre-settled one is lost": {f: Figures{Sent: 2, Copies: 1, Lost: 1}, settled: true, ok: true},
-		"a pre-settled one strays":  {f: Figures{Sent: 2, Copies: 2, Strays: 1}, settled: true},
+		"all were accepted":               {f: Figures{Sent: 2, Copies: 2, Accepted: 2}, ok: true},
+		"one was rejected":                {f: Figures{Sent: 2, Copies: 1, Accepted: 1, Rejected: 1}},
+		"none arrived in time":            {f: Figures{Sent: 2, Accepted: 2}},
+		"a pre-settled one is lost":       {f: Figures{Sent: 2, Copies: 1, Lost: 1}, settled: true, ok: true},
+		"a pre-settled one is unexpected": {f: Figures{Sent: 2, Copies: 2, Unexpected: 1}, settled: true},
 	} {
 		_, err := turn(t.Context(), Options{Settled: c.settled}, time.Second, func(context.Context, Options) (*Figures, error) { return &c.f, nil })()
 		if (err == nil) != c.ok {

@@ -421,7 +421,7 @@ func (r *runner) count(f *Figures) {
 		x.conn.Lock()
 		fresh += x.fresh
 		f.Duplicates += x.duplicates
-		f.Strays += x.strays
+		f.Unexpected += x.unexpected
 		hist.Merge(&x.hist)
 		x.conn.Mutex().Unlock()
 	}

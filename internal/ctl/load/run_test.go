@@ -164,7 +164,7 @@ func TestRuns(t *testing.T) {
 				t.Fatal(err)
 			}
 			f := x.Peer
-			if f.Messages == 0 || f.Copies == 0 || f.Lost != 0 || f.Duplicates != 0 || f.Strays != 0 || f.Unanswered != 0 {
+			if f.Messages == 0 || f.Copies == 0 || f.Lost != 0 || f.Duplicates != 0 || f.Unexpected != 0 || f.Unanswered != 0 {
 				t.Errorf("got %+v", f)
 			}
 			if !o.Settled && f.Accepted != f.Sent {

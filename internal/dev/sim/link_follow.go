@@ -356,14 +356,14 @@ func (w *linkWorld) checkPlaces() {
 func (w *linkWorld) checkPlace(l *appLink) {
 	ends := l.liveEnds()
 	leads := l.leadsNow(l.address)
-	isAstray := func(end *storeLink) bool { return !end.isLedDuring(span{w.now(), w.now()}) }
+	isMisplaced := func(end *storeLink) bool { return !end.isLedDuring(span{w.now(), w.now()}) }
 	switch {
 	case len(ends) == 0 && !l.mayLead(l.address).byMessages:
 		w.fail(asDirectly, "unnoticed", nil, "%s is at no broker, and its client has not been told", l.name)
 	case l.belongsToBroker():
 		w.checkStayed(l)
 	case l.session.isHeldBack():
-	case slices.ContainsFunc(ends, isAstray) && !l.hasBlockedAddress(),
+	case slices.ContainsFunc(ends, isMisplaced) && !l.hasBlockedAddress(),
 		!l.isAnonymous() && len(ends) != min(len(leads.places), 1) && !leads.byMessages:
 		w.fail(linksFollow, "place", nil, "%s is at %v, and the table leads to %v", l.name, ends, leads.places)
 	case !l.isAnonymous() && len(ends) == 1 && leads.isFirst && ends[0].conn.store.name != leads.places[0].broker:

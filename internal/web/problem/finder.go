@@ -171,7 +171,7 @@ func (f *Finder) find(memberEntities []admin.Entity) []*cause {
 		judgeAll(admin.TypeSource, sources, judgeSource), f.judge(admin.TypeUnrouted, f.unroutedJudge()), f.unwellRoutes(), stalled(f.core.Table().Snapshot(), links),
 		f.routes.Detours(), f.routes.DesertedNames())
 	f.locateReceivers(others, links)
-	others = withoutUnroutedOfDown(f.explainStrays(others))
+	others = withoutUnroutedOfDown(f.explainUnrouted(others))
 	members := foldMembers(judgeAll(admin.TypeMember, memberEntities, judgeMember))
 	members = withoutRepeats(members, others)
 	others = foldWithCarriers(withoutHopsOf(members, others), sources)

@@ -34,23 +34,23 @@ func WithoutClient(reason string) string {
 	return reason
 }
 
-// explainStrays adds the sender and the suggested name to the problems of unrouted addresses, and adds
+// explainUnrouted adds the sender and the suggested name to the problems of unrouted addresses, and adds
 // the problems of waiting senders that have such a name.
-func (f *Finder) explainStrays(all []admin.Problem) []admin.Problem {
+func (f *Finder) explainUnrouted(all []admin.Problem) []admin.Problem {
 	table := f.core.Table().Snapshot()
-	indexOf := func(s admin.Stray) int {
+	indexOf := func(s admin.UnroutedSender) int {
 		return slices.IndexFunc(all, func(p admin.Problem) bool { return p.Type == admin.TypeUnrouted && p.Name == s.Address })
 	}
-	var strays []admin.Stray
-	for _, s := range f.routes.Strays() {
-		isRepeat := slices.ContainsFunc(strays, func(other admin.Stray) bool { return other.Address == s.Address })
+	var senders []admin.UnroutedSender
+	for _, s := range f.routes.UnroutedSenders() {
+		isRepeat := slices.ContainsFunc(senders, func(other admin.UnroutedSender) bool { return other.Address == s.Address })
 		isDue := s.Waited >= mistypedAfter || indexOf(s) >= 0
-		if len(strays) < maxOfType && s.Sender != "" && isDue && !isRepeat && !hasRoute(table, s.Address) {
-			strays = append(strays, s)
+		if len(senders) < maxOfType && s.Sender != "" && isDue && !isRepeat && !hasRoute(table, s.Address) {
+			senders = append(senders, s)
 		}
 	}
-	names := f.nearNames.find(table, strays)
-	for _, s := range strays {
+	names := f.nearNames.find(table, senders)
+	for _, s := range senders {
 		text := senderClause + s.Sender
 		name := names[s.Address]
 		if name != "" {
@@ -79,19 +79,19 @@ type nearNames struct {
 	searchedAt time.Time
 }
 
-func (n *nearNames) find(table *routetable.Snapshot, strays []admin.Stray) map[string]string {
+func (n *nearNames) find(table *routetable.Snapshot, senders []admin.UnroutedSender) map[string]string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	isNew := func(s admin.Stray) bool { _, isKnown := n.byAddress[s.Address]; return !isKnown }
-	if len(strays) == 0 || (time.Since(n.searchedAt) < searchEvery && !slices.ContainsFunc(strays, isNew)) {
+	isNew := func(s admin.UnroutedSender) bool { _, isKnown := n.byAddress[s.Address]; return !isKnown }
+	if len(senders) == 0 || (time.Since(n.searchedAt) < searchEvery && !slices.ContainsFunc(senders, isNew)) {
 		return n.byAddress
 	}
 	names := map[string]string{}
-	for _, s := range strays {
+	for _, s := range senders {
 		names[s.Address] = ""
 	}
 	table.Where(func(pattern, _ string) bool {
-		for _, s := range strays {
+		for _, s := range senders {
 			if !isNearlyAlike(s.Address, pattern) || names[s.Address] != "" {
 				continue
 			}

@@ -11,8 +11,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 )
 
-// A stray is a sender whose address has never had a route, perhaps because it is mistyped. This file lists
-// them. Package problem looks for the name that they may have meant.
+// This file lists the senders whose address has never had a route, perhaps because it is mistyped.
+// Package problem looks for the name that they may have meant.
 
 // senderName identifies a connection to operators, also after it has ended.
 type senderName struct {
@@ -38,26 +38,26 @@ func (s senderName) String() string {
 	return fmt.Sprintf("%q at %s", s.user, s.from)
 }
 
-// Strays returns those whose messages wait, and then those whose messages have failed.
-func (o *routeObserver) Strays() (all []admin.Stray) {
+// UnroutedSenders returns those whose messages wait, and then those whose messages have failed.
+func (o *routeObserver) UnroutedSenders() (all []admin.UnroutedSender) {
 	for _, c := range o.node.connections() {
 		if len(all) >= maxLost {
 			break
 		}
-		all = c.appendStrays(all)
+		all = c.appendUnroutedSenders(all)
 	}
 	t := &o.node.stats.lost
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for e := t.recent.Front(); e != nil; e = e.Next() {
 		if x := e.Value.(*lostEntry); x.Reason == reasonNotWired && !x.Accepted {
-			all = append(all, admin.Stray{Address: x.Address, Sender: x.sender.String()})
+			all = append(all, admin.UnroutedSender{Address: x.Address, Sender: x.sender.String()})
 		}
 	}
 	return all
 }
 
-func (c *conn) appendStrays(all []admin.Stray) []admin.Stray {
+func (c *conn) appendUnroutedSenders(all []admin.UnroutedSender) []admin.UnroutedSender {
 	c.transport.Lock()
 	defer c.transport.Mutex().Unlock()
 	c.transport.Engine.Links(func(link *engine.Link) {
@@ -72,7 +72,7 @@ func (c *conn) appendStrays(all []admin.Stray) []admin.Stray {
 		d := l.held.messages[i].delivery
 		address := strings.Clone(l.addressOf(d)) // The address may be a view of the payload.
 		if _, hadRoute := c.node.table.Snapshot().Emptied(address); !hadRoute {
-			all = append(all, admin.Stray{Address: address, Sender: c.senderName().String(), Waited: time.Duration(now() - d.unroutedSince())})
+			all = append(all, admin.UnroutedSender{Address: address, Sender: c.senderName().String(), Waited: time.Duration(now() - d.unroutedSince())})
 		}
 	})
 	return all
