@@ -68,7 +68,7 @@ func (o *routeObserver) MissedRoutes() []admin.Problem {
 	return o.missed.Problems(o.node.table.Snapshot())
 }
 
-func (o *routeObserver) DesertedNames() []admin.Problem {
+func (o *routeObserver) AbsentWorkers() []admin.Problem {
 	return o.pools.Problems(o.node.table.Snapshot())
 }
 

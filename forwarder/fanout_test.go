@@ -321,7 +321,7 @@ func TestATopicsLastSubscriberMayLeaveAnotherMember(t *testing.T) {
 // wantMissed checks the reason of the only warning about a fan-out. An empty text wants no warning.
 func (r *router) wantMissed(text string) {
 	r.t.Helper()
-	all := append(r.observer().MissedRoutes(), r.observer().DesertedNames()...)
+	all := append(r.observer().MissedRoutes(), r.observer().AbsentWorkers()...)
 	if len(all) != min(len(text), 1) || (text != "" && !strings.Contains(all[0].Text(), text)) {
 		r.t.Errorf("got %+v, want %q", all, text)
 	}

@@ -96,8 +96,8 @@ type RouteObserver interface {
 	DownRoutes() []Problem
 	// MissedRoutes returns a warning for each route of a fan-out that messages skip, or wait for.
 	MissedRoutes() []Problem
-	// DesertedNames returns a warning for each name whose messages were accepted without its competing consumers.
-	DesertedNames() []Problem
+	// AbsentWorkers returns a warning for each name whose messages were accepted without its competing consumers.
+	AbsentWorkers() []Problem
 	// WarnOfUnprotected returns a warning for each edited route that could cause that.
 	WarnOfUnprotected(edited []*routetable.Route, after *routetable.Snapshot) []routetable.Warning
 	// UnroutedSenders returns the senders whose address has never had a route.

@@ -17,8 +17,8 @@ const (
 	// watchedFor is how long messages count after the last consumer has left, and how long the warning
 	// outlasts the last of them.
 	watchedFor = time.Minute
-	// maxDeserted bounds the names that each accepted message is compared with.
-	maxDeserted = 100
+	// maxAbsences bounds the names that each accepted message is compared with.
+	maxAbsences = 100
 
 	advice = "give that route --optional, or give the workers a name and a route of their own"
 )
@@ -26,15 +26,15 @@ const (
 // Watch follows the competing consumers of a table. The zero value is ready for use.
 type Watch struct {
 	// watched lists the names whose last consumer has lately left. It is nil if there are none.
-	watched atomic.Pointer[[]*desertion]
+	watched atomic.Pointer[[]*absence]
 
 	mu        sync.Mutex
 	consumers map[string]int // the number of their routes, by name
-	deserted  map[string]*desertion
+	absences  map[string]*absence
 }
 
-// desertion is the record of a name that has been without its consumers.
-type desertion struct {
+// absence is the record of a name that has been without its consumers.
+type absence struct {
 	name   string
 	leftAt time.Time // Watch.mu guards it
 
@@ -48,7 +48,7 @@ func (w *Watch) NoteChange(c *routetable.Change, table *routetable.Snapshot) {
 	defer w.mu.Unlock()
 	if w.consumers == nil {
 		w.consumers = map[string]int{}
-		w.deserted = map[string]*desertion{}
+		w.absences = map[string]*absence{}
 	}
 	for _, r := range c.Added {
 		if name, ok := consumedName(r); ok {
@@ -77,10 +77,10 @@ func (w *Watch) removeConsumer(name string, table *routetable.Snapshot) {
 		return
 	}
 	delete(w.consumers, name)
-	if w.deserted[name] == nil && len(w.deserted) < maxDeserted && len(copyingRoutes(table, name)) > 0 {
-		w.deserted[name] = &desertion{name: name}
+	if w.absences[name] == nil && len(w.absences) < maxAbsences && len(copyingRoutes(table, name)) > 0 {
+		w.absences[name] = &absence{name: name}
 	}
-	if x := w.deserted[name]; x != nil {
+	if x := w.absences[name]; x != nil {
 		x.leftAt = time.Now()
 	}
 }
@@ -93,12 +93,12 @@ func (w *Watch) Follow() {
 }
 
 func (w *Watch) publish() {
-	var watched []*desertion
-	for name, x := range w.deserted {
+	var watched []*absence
+	for name, x := range w.absences {
 		if w.consumers[name] == 0 && time.Since(x.leftAt) <= watchedFor {
 			watched = append(watched, x)
 		} else if time.Since(time.Unix(0, x.lastAt.Load())) > watchedFor {
-			delete(w.deserted, name)
+			delete(w.absences, name)
 		}
 	}
 	if len(watched) == 0 {
@@ -108,8 +108,8 @@ func (w *Watch) publish() {
 	}
 }
 
-// HasDeserted reports whether NoteAccepted has anything to do. It takes no lock.
-func (w *Watch) HasDeserted() bool { return w.watched.Load() != nil }
+// HasAbsences reports whether NoteAccepted has anything to do. It takes no lock.
+func (w *Watch) HasAbsences() bool { return w.watched.Load() != nil }
 
 // NoteAccepted counts an accepted message for each watched name that it was for. It takes no lock.
 func (w *Watch) NoteAccepted(wasFor func(name string) bool) {
@@ -129,8 +129,8 @@ func (w *Watch) NoteAccepted(wasFor func(name string) bool) {
 func (w *Watch) Problems(table *routetable.Snapshot) (all []admin.Problem) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, name := range slices.Sorted(maps.Keys(w.deserted)) {
-		accepted := w.deserted[name].accepted.Load()
+	for _, name := range slices.Sorted(maps.Keys(w.absences)) {
+		accepted := w.absences[name].accepted.Load()
 		routes := copyingRoutes(table, name)
 		if accepted == 0 || len(routes) == 0 {
 			continue

@@ -169,7 +169,7 @@ func (f *Finder) find(memberEntities []admin.Entity) []*cause {
 	others := slices.Concat(
 		judgeAll(admin.TypeFile, files, judgeFile), judgeAll(admin.TypeFile, files, judgeDrift), f.unwellHops(), f.passed.Problems(), f.waiting.Load().problems, *f.split.Load(),
 		judgeAll(admin.TypeSource, sources, judgeSource), f.judge(admin.TypeUnrouted, f.unroutedJudge()), f.unwellRoutes(), stalled(f.core.Table().Snapshot(), links),
-		f.routes.Detours(), f.routes.DesertedNames())
+		f.routes.Detours(), f.routes.AbsentWorkers())
 	f.locateReceivers(others, links)
 	others = withoutUnroutedOfDown(f.explainUnrouted(others))
 	members := foldMembers(judgeAll(admin.TypeMember, memberEntities, judgeMember))
