@@ -9,7 +9,7 @@ import (
 )
 
 // No sender learns that a fan-out has accepted its message without one of its receivers. These methods
-// tell the operator, through the packages missedroute and unprotected.
+// tell the operator, through the packages missedroute and absentworkers.
 
 // noteAccepted counts the receivers that an accepted message has missed. The caller holds the lock of d.conn.
 func (o *routeObserver) noteAccepted(d *delivery) {
@@ -24,7 +24,7 @@ func (o *routeObserver) noteAccepted(d *delivery) {
 		}
 	}
 	if p := d.plan; p != nil && !p.isMembers {
-		o.pools.NoteAccepted(func(name string) bool { return p.hasLookedUp(&d.Message, name) && !p.hasLostReceiver() })
+		o.absentWorkers.NoteAccepted(func(name string) bool { return p.hasLookedUp(&d.Message, name) && !p.hasLostReceiver() })
 	}
 }
 
@@ -69,9 +69,9 @@ func (o *routeObserver) MissedRoutes() []admin.Problem {
 }
 
 func (o *routeObserver) AbsentWorkers() []admin.Problem {
-	return o.pools.Problems(o.node.table.Snapshot())
+	return o.absentWorkers.Problems(o.node.table.Snapshot())
 }
 
-func (o *routeObserver) WarnOfUnprotected(edited []*routetable.Route, after *routetable.Snapshot) []routetable.Warning {
-	return o.pools.EditWarnings(edited, after)
+func (o *routeObserver) WarnOfAbsentWorkers(edited []*routetable.Route, after *routetable.Snapshot) []routetable.Warning {
+	return o.absentWorkers.EditWarnings(edited, after)
 }

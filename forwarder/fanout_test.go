@@ -383,7 +383,7 @@ func TestWorkersBesideACopyingRouteGetWarnings(t *testing.T) {
 			worker := r.recv("in.eu", asQueue).accepts()
 			table := r.table.Snapshot()
 			edited, _ := table.RowsOf(strings.Fields(route)[0], 2)
-			warnings := r.observer().WarnOfUnprotected(edited, table)
+			warnings := r.observer().WarnOfAbsentWorkers(edited, table)
 			if len(warnings) != min(len(want), 1) || (want != "" && !strings.Contains(warnings[0].What, `read "in.eu", and`)) {
 				t.Errorf("the edit warns: %v", warnings)
 			}

@@ -132,7 +132,7 @@ func New(core *Core, o Options) *Node {
 		n.stats.routes.update(c.Lists().Updated)
 		n.passing.links.NoteChange(c)
 		n.sources.noteChange(&c)
-		n.observer.pools.NoteChange(&c, n.table.Snapshot())
+		n.observer.absentWorkers.NoteChange(&c, n.table.Snapshot())
 		n.hops.noteDrains(c)
 		n.hops.noteRemovals(c.Lists())
 		n.clock.scheduleRecheck()

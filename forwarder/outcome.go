@@ -262,7 +262,7 @@ func (d *delivery) giveUp(why cause.Cause, o Outcome) {
 
 // accept ends a message that needs no copy, or whose copies were accepted.
 func (d *delivery) accept() {
-	if o := &d.conn.node.observer; d.extras().fanOut.plan != nil || o.pools.HasAbsences() {
+	if o := &d.conn.node.observer; d.extras().fanOut.plan != nil || o.absentWorkers.HasAbsences() {
 		o.noteAccepted(d)
 	}
 	d.settle(Outcome{Kind: wire.Accepted})

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/absentworkers"
 	"github.com/fingerpost/fingerpost/forwarder/internal/detour"
 	"github.com/fingerpost/fingerpost/forwarder/internal/downroute"
 	"github.com/fingerpost/fingerpost/forwarder/internal/missedroute"
 	"github.com/fingerpost/fingerpost/forwarder/internal/standby"
-	"github.com/fingerpost/fingerpost/forwarder/internal/unprotected"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/internal/pick/failshare"
@@ -19,13 +19,13 @@ import (
 // routeObserver joins the node to the packages that watch routes. It is the node's
 // admin.RouteObserver. The path of a message comes here only from noteDetour and fanout_report.go.
 type routeObserver struct {
-	node     *Node
-	failures failshare.Watch
-	standbys *standby.Watch
-	down     downroute.Watch
-	detours  detour.Watch
-	missed   missedroute.Watch
-	pools    unprotected.Watch
+	node          *Node
+	failures      failshare.Watch
+	standbys      *standby.Watch
+	down          downroute.Watch
+	detours       detour.Watch
+	missed        missedroute.Watch
+	absentWorkers absentworkers.Watch
 }
 
 func (o *routeObserver) init(n *Node) {
@@ -53,7 +53,7 @@ func (o *routeObserver) loop() {
 		o.standbys.Follow(v.table, v.roles, n.stats.routes.usedFirsts())
 		o.down.Follow(began, v.table, v.roles, n.stats.routes.activeTotals())
 		o.missed.Follow(v.table, n.log)
-		o.pools.Follow()
+		o.absentWorkers.Follow()
 		if began.Sub(failuresReadAt) >= readFailuresEvery {
 			failuresReadAt = began
 			v.lookAtFailures().Advance()

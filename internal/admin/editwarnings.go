@@ -57,7 +57,7 @@ func (c *Core) editWarnings(cmd Command, ch routetable.Change, after *routetable
 			edited = append(edited, new(*r))
 		}
 	}
-	warnings := c.observer.WarnOfUnprotected(edited, after)
+	warnings := c.observer.WarnOfAbsentWorkers(edited, after)
 	for _, w := range warnings[:min(len(warnings), maxChangeRows)] {
 		texts = append(texts, w.String())
 	}

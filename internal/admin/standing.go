@@ -98,8 +98,8 @@ type RouteObserver interface {
 	MissedRoutes() []Problem
 	// AbsentWorkers returns a warning for each name whose messages were accepted without its competing consumers.
 	AbsentWorkers() []Problem
-	// WarnOfUnprotected returns a warning for each edited route that could cause that.
-	WarnOfUnprotected(edited []*routetable.Route, after *routetable.Snapshot) []routetable.Warning
+	// WarnOfAbsentWorkers returns a warning for each edited route that could cause that.
+	WarnOfAbsentWorkers(edited []*routetable.Route, after *routetable.Snapshot) []routetable.Warning
 	// UnroutedSenders returns the senders whose address has never had a route.
 	UnroutedSenders() []UnroutedSender
 	// Detours returns a warning for each link target that a client's messages pass by.

@@ -96,7 +96,7 @@ func (w *world) Process() string                              { return w.process
 func (w *world) PausedSources(uint64) []string                { return nil }
 func (w *world) Probe(*routetable.Hop) error                  { return nil }
 
-func (w *world) WarnOfUnprotected([]*routetable.Route, *routetable.Snapshot) []routetable.Warning {
+func (w *world) WarnOfAbsentWorkers([]*routetable.Route, *routetable.Snapshot) []routetable.Warning {
 	return nil
 }
 

@@ -55,7 +55,7 @@ var packagesByLayer = [][]string{
 	},
 	5: {
 		"forwarder/internal/detour", "forwarder/internal/downroute", "forwarder/internal/standby",
-		"forwarder/internal/missedroute", "forwarder/internal/unprotected",
+		"forwarder/internal/missedroute", "forwarder/internal/absentworkers",
 		"internal/admin/backup", "internal/admin/tokenlogin", "internal/admin/users", "internal/amqp/oauthclient",
 		"internal/cluster", "internal/ctl/load", "internal/linkroute", "internal/move", "internal/move/backlog", "messenger",
 		"messenger/component", "messenger/event", "messenger/relay",

@@ -1,4 +1,4 @@
-package unprotected
+package absentworkers
 
 import (
 	"fmt"
