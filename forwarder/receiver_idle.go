@@ -77,8 +77,9 @@ func (c *Copy) wouldTakeSooner(t *planTarget, load int) bool {
 	return (hasCredit || mayCross) && t.copiesPerConsumer() <= load
 }
 
-// findCompetitor returns an idle target that competes by load with the copy's target, and has not released the
-// copy. If there is none, it returns the copy's own target. load counts the other copies of that target.
+// findCompetitor returns an idle target that competes by load with the copy's target, and has not released
+// the copy. If there is none, it returns the copy's own target. load counts the other copies of that
+// target.
 func (c *Copy) findCompetitor(why cause.Cause, load int) int32 {
 	g := &c.plan().groups[c.group]
 	if !g.rule.ByLoad() {
@@ -115,8 +116,8 @@ func (q *sendQueue) isIdle() bool {
 	return q.Present() && q.level.copies.Load() == 0 && !q.is(health.Dormant)
 }
 
-// moveToCompetitor moves a reassigned copy to an idle competitor. The copy returns to its own queue if the competitor
-// has become busy or already has a copy of the message. The caller holds the lock of d.conn.
+// moveToCompetitor moves a reassigned copy to an idle competitor. The copy returns to its own queue if the
+// competitor has become busy or already has a copy of the message. The caller holds the lock of d.conn.
 func (d *delivery) moveToCompetitor(c *Copy, competitor int32) {
 	c.ensureExtras().reassignedAt = now()
 	to := targetRef{c.group, competitor}

@@ -11,18 +11,19 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// A waiting copy finds its competitors in its plan (receiver_idle.go), which lacks the consumers that have attached
-// since. But a worker is often started, or restarted, while a backlog exists. So a copy also moves if the
-// table has an idle new consumer, and then changes to the present plan:
+// A waiting copy finds its competitors in its plan (receiver_idle.go), which lacks the consumers that have
+// attached since. But a worker is often started, or restarted, while a backlog exists. So a copy also moves
+// if the table has an idle new consumer, and then changes to the present plan:
 //
 //	under the queue's lock    findNewConsumer reads the pool's consumers that have credit (receiver_survey.go)
 //	under the sender's lock   renewPlan finds the copy's target in the new plan
 //
-// A worker that stops releases its prefetched copies, and leaves its waiting ones. Those look for a new consumer
-// too, in tryNewConsumers. The message's other copies keep their plan, since their outlets may be reading it.
+// A worker that stops releases its prefetched copies, and leaves its waiting ones. Those look for a new
+// consumer too, in tryNewConsumers. The message's other copies keep their plan, since their outlets may be
+// reading it.
 
-// findNewConsumer returns the route id of an idle competitor that the plan of a waiting copy lacks, or 0. The competitor
-// takes every message that this consumer does. The caller holds the lock.
+// findNewConsumer returns the route id of an idle competitor that the plan of a waiting copy lacks, or 0.
+// The competitor takes every message that this consumer does. The caller holds the lock.
 func (q *sendQueue) findNewConsumer(c *Copy, pool poolCredit) uint64 {
 	if len(pool.withCredit) == 0 {
 		return 0
@@ -50,7 +51,8 @@ func (q *sendQueue) findNewConsumer(c *Copy, pool poolCredit) uint64 {
 	return 0
 }
 
-// consumerAt returns as much of a target as shows the load of a receiver's route. It is empty for any other route.
+// consumerAt returns as much of a target as shows the load of a receiver's route. It is empty for any other
+// route.
 func (q *sendQueue) consumerAt(r *routetable.Route) planTarget {
 	name := strings.TrimPrefix(r.Address, "link:")
 	if competitor := q.node.receiver(name); competitor != nil {
@@ -83,12 +85,12 @@ func (d *delivery) renewPlan(c *Copy) {
 	}
 }
 
-// maxLateOffers bounds how often one copy goes to new consumers after a release. A rolling restart needs one or
-// two. Without a bound, workers that release a job and attach again would pass it around for ever.
+// maxLateOffers bounds how often one copy goes to new consumers after a release. A rolling restart needs
+// one or two. Without a bound, workers that release a job and attach again would pass it around for ever.
 const maxLateOffers = 3
 
-// tryNewConsumers moves a copy to a new consumer if its consumer has released it or has left, and reports whether
-// there was one. The caller holds the lock of d.conn.
+// tryNewConsumers moves a copy to a new consumer if its consumer has released it or has left, and reports
+// whether there was one. The caller holds the lock of d.conn.
 func (d *delivery) tryNewConsumers(c *Copy) bool {
 	wasSeen := c.cause == cause.Released
 	switch {
@@ -138,8 +140,8 @@ func (d *delivery) hasReleasedCopyBeside(c *Copy) bool {
 	return false
 }
 
-// splitNewConsumers divides the targets of a group of a newer plan. found is any of the new consumers, or -1, and
-// others are the targets that are not new consumers.
+// splitNewConsumers divides the targets of a group of a newer plan. found is any of the new consumers, or
+// -1, and others are the targets that are not new consumers.
 func (c *Copy) splitNewConsumers(g *planGroup) (found int, others pick.Tried) {
 	found = -1
 	for i := range g.targets {

@@ -62,8 +62,8 @@ func (l *inboundLink) screen(d *delivery) bool {
 }
 
 // screenMarks reads the annotations that routers have added to a message. isStamped reports whether
-// the message has a stampKey annotation. If ok is false, the message is in a loop or is a reply
-// without a way back, and already has its outcome.
+// the message has a stampKey annotation. If ok is false, the message is in a loop or came on a reply
+// link without a reply address, and already has its outcome.
 func (l *inboundLink) screenMarks(d *delivery) (isStamped, ok bool) {
 	if l.hasKnownMarks(d) {
 		d.annotated = true

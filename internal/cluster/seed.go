@@ -138,7 +138,8 @@ func (m *Member) surveyForReseed() ([]Report, error) {
 	}
 }
 
-// rosterOf lists the routers that report being members, so that a reseed by a joining router keeps their connections.
+// rosterOf lists the routers that report being members, so that a reseed by a joining router keeps their
+// connections.
 func rosterOf(reports []Report) (all roster) {
 	for _, r := range reports {
 		switch {

@@ -12,11 +12,11 @@ import (
 //
 // For example, the links X and Y send to one broker, whose window closes:
 //
-//	X's part cannot be written   blockLater      X waits in the order
-//	it is queued                 recordLastTurn  turns: X
+//	X's part cannot be written   blockLater         X waits in the order
+//	it is queued                 recordLastTurn     turns: X
 //	Y's part arrives             waitBehindEarlier  Y waits in the order, since X is ahead
-//	it is queued                 recordLastTurn  turns: X, Y
-//	the window opens             pump            X is sent, and then Y, by advanceOrders
+//	it is queued                 recordLastTurn     turns: X, Y
+//	the window opens             pump               X is sent, and then Y, by advanceOrders
 //
 // Joining takes two steps because a turn names a queued part, and link.pass runs before the part
 // is queued.

@@ -18,8 +18,8 @@ const Mechanism = wire.Symbol("X-FINGERPOST-MEMBER")
 const nonceBytes = 32
 
 // unlistedChallenge tells the dialler that the listener has no member with that name and key. The
-// dialler then closes the connection. A joining router is unlisted for a moment, and must not count as a failed
-// login, which would slow down the clients at its address.
+// dialler then closes the connection. A joining router is unlisted for a moment, and must not count as a
+// failed login, which would slow down the clients at its address.
 const unlistedChallenge = "unlisted"
 
 // ErrUnlisted ends the login of a dialler that the listener does not know.

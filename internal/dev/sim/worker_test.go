@@ -112,8 +112,9 @@ func (w *worker) explain(sc Scenario, r Result) string {
 	return describe(sc, r)
 }
 
-// lacksNeededStep reports whether a comparison has lost a step that it needs: the wait between two others, the last wait
-// before the faults end, or the route beside a closed hop. Its runs may then differ for that reason.
+// lacksNeededStep reports whether a comparison has lost a step that it needs: the wait between two others,
+// the last wait before the faults end, or the route beside a closed hop. Its runs may then differ for that
+// reason.
 func lacksNeededStep(sc Scenario) bool {
 	if len(sc) == 0 || sc[0][0] != "compare" {
 		return false
