@@ -117,8 +117,8 @@ const (
 	roleOptional                            // the route is optional, or the receiver is a tap
 	// roleFailed is an optional copy that its hop has not accepted. Its dead letter may be pending.
 	roleFailed
-	// roleDemoted is a pre-settled copy for a slow hop, or a copy whose receivers left before it
-	// arrived.
+	// roleDemoted is a pre-settled copy for a slow hop, or a copy whose receivers have left
+	// while others of their name remain.
 	roleDemoted
 	roleMerged // another copy for the same hop counts in its place
 )

@@ -237,6 +237,9 @@ func (q *sendQueue) leadsToMember() bool { return q.peer != nil && q.peer.member
 // The caller holds the lock of d.conn.
 func (d *delivery) handleMemberOutcome(c *Copy) {
 	c.addRemoteBusy(-1)
+	if d.hasOtherSubscriberFor(c) {
+		d.setRole(c, roleDemoted)
+	}
 	t := c.plannedTarget()
 	isHandedBack := t.member != nil && c.cause.Rule().Member != "" && c.outcome.Kind == wire.Released
 	if !isHandedBack || c.delivery.Settled {
@@ -250,6 +253,21 @@ func (d *delivery) handleMemberOutcome(c *Copy) {
 	if subscribersHaveLeft && c.counts() && d.canDoWithout(c) {
 		d.setRole(c, roleDemoted) // The other required copies decide the outcome.
 	}
+}
+
+// hasOtherSubscriberFor reports whether the receiver of a job from a member has left, and another receiver of
+// that interest counts. The source must not retry such a job, since it would send it to the whole interest.
+func (d *delivery) hasOtherSubscriberFor(c *Copy) bool {
+	hasLeft := c.cause == cause.Gone || c.cause == cause.Lost
+	if !hasLeft || !d.plan.isMembers || !c.counts() || !c.isJob() {
+		return false
+	}
+	for i := range d.copies {
+		if other := &d.copies[i]; other != c && other.counts() && other.group == c.group {
+			return true
+		}
+	}
+	return false
 }
 
 // needsAllLegs reports whether a copy for a member must fail if all interests of a leg have gone.

@@ -170,7 +170,7 @@ func (g *workloadGenerator) successor(old Step) {
 	g.running = append(g.running, g.add("worker", name(&g.receivers, "w"), g.node(), old[3:].String()))
 }
 
-// scale adds a worker, or retires one that has a colleague.
+// scale adds a worker or a second receiver of copies, or retires one that has a colleague.
 func (g *workloadGenerator) scale() {
 	s := g.anyWorker()
 	hasColleague := slices.ContainsFunc(g.running, func(x Step) bool { return x[3] == s[3] && x[1] != s[1] })
@@ -178,6 +178,8 @@ func (g *workloadGenerator) scale() {
 		g.retire(s)
 	} else if s[3] != auditName && len(g.running) < maxWorkers {
 		g.worker(s[3], true)
+	} else if s.has("copies") && !hasColleague {
+		g.successor(s)
 	}
 }
 
