@@ -34,6 +34,7 @@ type delivery struct {
 	isDiscarded bool
 	isComplete  bool // the last frame has been passed on
 	isSettled   bool // the sender settled the delivery after its first frame
+	isInDoubt   bool // the sender's link has ended while the delivery was unsettled
 	isAwaited   bool // addressService.awaited counts the delivery
 	outcome     wire.StateKind
 	sentAt      time.Duration // 0 unless its time to settle is measured
@@ -320,6 +321,7 @@ func (deliveryEvents) HandleReceiverState(out *engine.OutDelivery, state []byte,
 func (deliveryEvents) InDropped(in *engine.InDelivery) {
 	if d := deliveryOf(in); d != nil {
 		d.incoming = nil
+		d.isInDoubt = true
 		d.finishIfOver()
 	}
 }

@@ -41,8 +41,13 @@ func (l *link) awaitsBroker() bool {
 	return !l.queue.isEmpty() && l.detaches.toClient == nil && l.lacksRoutes()
 }
 
-// awaitBroker lets the message that p begins wait, and releases it after the delivery timeout.
+// awaitBroker lets the message that p begins wait, and releases it after the delivery timeout. If the
+// router has closed the client, an unsettled message ends at once: the client will send it again.
 func (l *link) awaitBroker(p *part) {
+	if p.delivery.isInDoubt && l.client.farewell.isDue() {
+		p.delivery.discard(nil)
+		return
+	}
 	deadline := cmp.Or(p.queuedAt, time.Now()).Add(l.client.router.DeliveryTimeout)
 	l.client.wakeAt(deadline)
 	if !isPast(deadline) {
