@@ -98,6 +98,9 @@ func (c *Conn) handleDisposition(ch uint16, body []byte) error {
 	if _, err := d.Parse(body); err != nil {
 		return decodeErr("disposition", err)
 	}
+	if c.cfg.HasLoginExpired != nil && c.showsExpiry(rejectionIn(d.State)) {
+		return ErrLoginExpired // This also holds if the session has ended.
+	}
 	s, err := c.known(ch, "disposition")
 	if s == nil {
 		return err
@@ -107,8 +110,6 @@ func (c *Conn) handleDisposition(ch uint16, body []byte) error {
 	}
 	kind := wire.PeekState(d.State)
 	switch {
-	case c.cfg.HasLoginExpired != nil && c.showsExpiry(rejectionIn(d.State)):
-		return ErrLoginExpired
 	case d.Role == RoleReceiver && (d.Settled || terminal(kind)):
 		s.unsettledOut.each(d.First, d.Last, func(id uint32, out *OutDelivery) {
 			s.lookAhead(id)
