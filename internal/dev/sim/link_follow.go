@@ -296,7 +296,8 @@ func (w *linkWorld) checkLed(p *parcel, x *landing) {
 // messageRoutes returns where message routes may send a message, up to the given time. Only the
 // tables in effect while it was in flight count. Message routing prefers the message's own address
 // to its link's target. It treats a link route as a message route, unless that link route has
-// claimed the link and hides the message routes.
+// claimed the link and hides the message routes. A copy that already waits for a silent hop follows
+// an edit to such a route too (docs/reference/failures.md).
 func (p *parcel) messageRoutes(until time.Duration) (places []linkPlace) {
 	for _, x := range p.link.visit.app.gateway.listings {
 		if !x.overlaps(span{p.sent.from, until}) {
@@ -305,8 +306,9 @@ func (p *parcel) messageRoutes(until time.Duration) (places []linkPlace) {
 		during := span{x.from, min(x.to, until)}
 		own := p.link.leads(p.to, during)
 		target := p.link.leads(p.address(), during)
+		followsEdit := p.link.visit.pathTo(places).hasSilence(during)
 		places = slices.Concat(places, own.routed, target.routed)
-		if p.to != p.address() || !x.routesMessages(p.to) {
+		if p.to != p.address() || !x.routesMessages(p.to) || followsEdit {
 			places = slices.Concat(places, own.places, own.drained, target.places, target.drained)
 			// A second node without a route leaves the message route's link where it is.
 			if own.isBlocked {

@@ -73,6 +73,10 @@ func (p linkPath) hasCut(during span) bool {
 	return slices.ContainsFunc(p.app.world.faults, func(f *fault) bool { return f.overlaps(during) && p.has(f.between) })
 }
 
+func (p linkPath) hasSilence(during span) bool {
+	return slices.ContainsFunc(p.app.world.silences, func(x *silence) bool { return x.overlaps(during) && p.has(x.between) })
+}
+
 // hasCrash reports whether a broker has died within a period. A broker that was dead before does
 // not count.
 func (p linkPath) hasCrash(during span) bool {
@@ -94,9 +98,8 @@ func (p linkPath) mayRefuse(during span) bool {
 func (p linkPath) mayBeDown(during span) bool {
 	w := p.app.world
 	during.from -= newsTakes
-	isSilent := slices.ContainsFunc(w.silences, func(x *silence) bool { return x.overlaps(during) && p.has(x.between) })
 	isMissing := slices.ContainsFunc(p.places, func(to linkPlace) bool { return w.actors[to.broker] == nil })
-	return isSilent || p.hasCut(during) || isMissing || p.hasOutage(during, dead)
+	return p.hasSilence(during) || p.hasCut(during) || isMissing || p.hasOutage(during, dead)
 }
 
 // mayHoldUp reports whether a fault may have delayed frames on the path.
