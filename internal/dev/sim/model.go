@@ -52,6 +52,8 @@ type fate struct {
 	ends int
 	// paths holds the paths to the places in copies and optional.
 	paths paths
+	// nulls holds the paths to the later nodes at which a required copy is discarded.
+	nulls paths
 }
 
 const inAll = ""
@@ -97,7 +99,7 @@ func (a fate) join(b fate, combine func(x, y int) int) fate {
 		hasOptionalChoice: a.hasOptionalChoice || b.hasOptionalChoice,
 		mayDecline:        a.mayDecline || b.mayDecline, dropsLetters: a.dropsLetters || b.dropsLetters,
 		copies: merge(a.copies, b.copies, combine), optional: merge(a.optional, b.optional, combine), paths: a.paths.with(b.paths),
-		ends: combine(a.ends, b.ends), discards: a.discards || b.discards,
+		ends: combine(a.ends, b.ends), discards: a.discards || b.discards, nulls: a.nulls.with(b.nulls),
 		mayBeHeld: a.mayBeHeld || b.mayBeHeld, missing: combine(a.missing, b.missing),
 	}
 }
@@ -546,6 +548,9 @@ func (f *flight) hop(at position, name string, r *route) fate {
 		result.remote = f.pulled && r.node != at.node // To a source, another member is one hop.
 	case address == "null":
 		result = fate{done: true, discards: true, dropsLetters: at.isLetter}
+		if at.last != nil {
+			result.nulls = paths{{address, at.last}}
+		}
 	case scheme == "route":
 		result = f.alias(at, r, name, rest)
 	case scheme == "topic":

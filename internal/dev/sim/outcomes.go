@@ -197,8 +197,10 @@ func (w *world) checkReleased(a *attempt) {
 // mayBeReleased reports whether a message lacks a route, or a copy on one of some paths may have been given up.
 // A link between routers also carries the messages for other receivers, and a large message takes their memory.
 func (w *world) mayBeReleased(a *attempt, f fate, ps paths) bool {
+	lately := span{a.from - recoveryTakes, a.to}
 	isHeldUp := func(p path) bool { return w.mayHoldUp(p, a.span) }
-	if f.mayFail() || w.isUnsteady(a.node, span{a.from - recoveryTakes, a.to}) || slices.ContainsFunc(ps, isHeldUp) {
+	isCutOff := func(p path) bool { return w.mayCutOff(p, lately) }
+	if f.mayFail() || w.isUnsteady(a.node, lately) || slices.ContainsFunc(ps, isHeldUp) || slices.ContainsFunc(f.nulls, isCutOff) {
 		w.noteCheck("the cause of a release, of released copies", a.message, false)
 		return true
 	}

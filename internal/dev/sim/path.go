@@ -151,6 +151,16 @@ func (w *world) mayHoldUp(p path, during span) bool {
 		slices.ContainsFunc(w.arrivals, isRefusal)
 }
 
+// mayCutOff reports whether the node at the end of a path may have been out of reach during a period.
+func (h *history) mayCutOff(p path, during span) bool {
+	for l := range p.legs {
+		if h.isUnsteady(l.first, during) || h.isUnsteady(l.second, during) {
+			return true
+		}
+	}
+	return h.isInterrupted(paths{p}, during)
+}
+
 // isUnsteady reports whether a node was stopped, or drained a hop, during a period. A member also depends on
 // its disk, and on reaching the others.
 func (h *history) isUnsteady(node string, during span) bool {
