@@ -113,7 +113,7 @@ func TestTokensOfServiceAccounts(t *testing.T) {
 			s := x.begin(w)
 			err := s.register(w)
 			if (err == nil) != c.ok {
-				t.Errorf("got %v", err)
+				t.Errorf("register: got %v, want success to be %v", err, c.ok)
 			}
 		})
 	}
@@ -153,7 +153,7 @@ func TestCertificatesOfComponents(t *testing.T) {
 			x.must(err)
 			me := &standin{t: t, id: proto.Component{Type: objects.TypeKubeFox, App: "hello", Name: "frontend", Hash: frontend.hash, ID: "x"}, stream: stream, ended: make(chan struct{})}
 			if err := me.register(who{}); (err == nil) != ok {
-				t.Errorf("got %v", err)
+				t.Errorf("register: got %v, want success to be %v", err, ok)
 			}
 			cancel()
 			<-me.ended

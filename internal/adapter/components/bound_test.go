@@ -56,8 +56,11 @@ func TestObjects(t *testing.T) {
 		t.Errorf("routes: %+v", b.routes)
 	}
 	r := releaseAll(o)
-	if len(r.problems) > 0 || len(r.rows) != 2 || r.rows[0].Pattern != "web://prod/hello" || r.rows[1].Pattern != "web://prod/%*" {
-		t.Errorf("released: %s, %+v", objects.ProblemsYAML(r.problems), r.rows)
+	if len(r.problems) > 0 {
+		t.Errorf("releasing all has the problems %s, want none", objects.ProblemsYAML(r.problems))
+	}
+	if len(r.rows) != 2 || r.rows[0].Pattern != "web://prod/hello" || r.rows[1].Pattern != "web://prod/%*" {
+		t.Errorf("releasing all gives the routes %+v, want web://prod/hello and web://prod/%%*", r.rows)
 	}
 	if text := fmt.Sprintf("%v %+v %#v", o.Environments["qa"], o.Environments["qa"], o.Components[0].Token); strings.Contains(text, "hidden") || strings.Contains(text, "-token") {
 		t.Errorf("a secret is shown: %s", text)

@@ -37,11 +37,22 @@ func TestHello(t *testing.T) {
 			x.broker.dialects.note("hello-backend-bbbbbbb", d)
 			x.hello(d)
 			code, body, h := x.do("GET", "/prod/hello", "")
-			if code != 201 || body != "Hello Universe!" || fmt.Sprint(h["X-Route"]) != "[0 twice]" || h.Get("Content-Type") != "text/plain" {
-				t.Errorf("a released route: %d %s %v", code, body, h)
+			if code != 201 || body != "Hello Universe!" {
+				t.Errorf("a released route answers %d %q, want 201 \"Hello Universe!\"", code, body)
 			}
-			if h.Get("Kubefox-Virtual-Environment") != "prod" || h.Get("Kubefox-App-Deployment") != "hello-main" || h.Get("Kubefox-Platform") != "lab" || h.Get("Kubefox-Event-Id") == "" || h.Get("Kubefox-Adapter") == "" {
-				t.Errorf("headers: %v", h)
+			if fmt.Sprint(h["X-Route"]) != "[0 twice]" {
+				t.Errorf("the answer has X-Route %v, want [0 twice]", h["X-Route"])
+			}
+			if h.Get("Content-Type") != "text/plain" {
+				t.Errorf("the answer has Content-Type %q, want text/plain", h.Get("Content-Type"))
+			}
+			for name, want := range map[string]string{"Kubefox-Virtual-Environment": "prod", "Kubefox-App-Deployment": "hello-main", "Kubefox-Platform": "lab"} {
+				if got := h.Get(name); got != want {
+					t.Errorf("the answer has %s %q, want %q", name, got, want)
+				}
+			}
+			if h.Get("Kubefox-Event-Id") == "" || h.Get("Kubefox-Adapter") == "" {
+				t.Errorf("the answer has the headers %v, want Kubefox-Event-Id and Kubefox-Adapter among them", h)
 			}
 			for _, c := range []struct{ path, headers, want string }{
 				{"/qa/hello", "", "404 route not found"},
@@ -75,8 +86,17 @@ func TestWhatAComponentGets(t *testing.T) {
 		done <- body
 	}()
 	r := f.takes(0)
-	if r.route != 1 || string(r.Content) != "body" || r.ContentType != "text/x" || r.Type != rules.TypeHTTP || r.Category != proto.Request || len(r.ID) != 36 {
-		t.Errorf("%+v", r)
+	if r.route != 1 {
+		t.Errorf("the request came by route %d, want 1", r.route)
+	}
+	if string(r.Content) != "body" || r.ContentType != "text/x" {
+		t.Errorf("the request has the content %q of type %q, want \"body\" of type text/x", r.Content, r.ContentType)
+	}
+	if r.Type != rules.TypeHTTP || r.Category != proto.Request {
+		t.Errorf("the request has the type %q and the category %v, want %q and %v", r.Type, r.Category, rules.TypeHTTP, proto.Request)
+	}
+	if len(r.ID) != 36 {
+		t.Errorf("the request has the id %q, want one of 36 bytes", r.ID)
 	}
 	for key, want := range map[string]string{
 		"url": `"http://Shop:1/prod/thing/a/b?kf-sample=1\u0026q=1"`, "host": `"shop:1"`, "path": `"/prod/thing/a/b"`, "method": `"POST"`, "pathSuffix": `"a/b"`, "queryParam": `{"kf-sample":["1"],"q":["1"]}`,
@@ -86,13 +106,25 @@ func TestWhatAComponentGets(t *testing.T) {
 		}
 	}
 	if header, _ := proto.Find(r.Values, "header"); !strings.Contains(string(header), `"X-A":["1","2"]`) || strings.Contains(string(header), "Host") {
-		t.Errorf("header: %s", header)
+		t.Errorf("the request has the header %s, want X-A with 1 and 2, and no Host", header)
 	}
-	if p, _ := proto.Find(r.Params, "x"); string(p) != `"thing"` || r.env["subPath"] != `"prod"` || len(r.env) != 1 {
-		t.Errorf("params %s, env %v", r.Params, r.env)
+	if p, _ := proto.Find(r.Params, "x"); string(p) != `"thing"` {
+		t.Errorf(`the request has the parameters %s, want x = "thing"`, r.Params)
 	}
-	if r.TTL <= 0 || r.TTL > int64(time.Minute) || !r.Source.IsComplete() || r.Target.Hash != "aaaaaaaaaaaa" || r.Target.ID != "" || !strings.Contains(string(r.Span), "kf=1") {
-		t.Errorf("%+v", r.Event)
+	if r.env["subPath"] != `"prod"` || len(r.env) != 1 {
+		t.Errorf(`the request has the environment %v, want only subPath = "prod"`, r.env)
+	}
+	if r.TTL <= 0 || r.TTL > int64(time.Minute) {
+		t.Errorf("the request has the TTL %v, want above 0 and at most a minute", time.Duration(r.TTL))
+	}
+	if !r.Source.IsComplete() {
+		t.Errorf("the request has the source %+v, want a complete one", r.Source)
+	}
+	if r.Target.Hash != "aaaaaaaaaaaa" || r.Target.ID != "" {
+		t.Errorf("the request has the target %+v, want the hash aaaaaaaaaaaa and no id", r.Target)
+	}
+	if !strings.Contains(string(r.Span), "kf=1") {
+		t.Errorf("the request has the span %q, want kf=1 in it", r.Span)
 	}
 	f.respond(r, 200, "done", nil)
 	if got := <-done; got != "done" {
@@ -170,8 +202,20 @@ func TestEventsOfComponents(t *testing.T) {
 			got := "ok " + string(answer.Content)
 			if answer.Type == proto.TypeError {
 				got = errorOf(answer)
-				if answer.ParentID != e.ID || answer.Source != x.broker.id || answer.Context != e.Context || answer.Target.ID != f.id.ID || answer.TTL <= 0 {
-					t.Errorf("the error event: %+v", answer)
+				if answer.ParentID != e.ID {
+					t.Errorf("the error event has the parent %q, want %q", answer.ParentID, e.ID)
+				}
+				if answer.Source != x.broker.id {
+					t.Errorf("the error event has the source %+v, want %+v", answer.Source, x.broker.id)
+				}
+				if answer.Context != e.Context {
+					t.Errorf("the error event has the context %+v, want %+v", answer.Context, e.Context)
+				}
+				if answer.Target.ID != f.id.ID {
+					t.Errorf("the error event has the target %q, want %q", answer.Target.ID, f.id.ID)
+				}
+				if answer.TTL <= 0 {
+					t.Errorf("the error event has the TTL %d, want above 0", answer.TTL)
 				}
 			}
 			if got != c.want {
@@ -190,10 +234,10 @@ func TestEventsOfComponents(t *testing.T) {
 		f.write(e)
 	}
 	if answer := f.request(f.child(base, "backend")); string(answer.Content) != "-1" {
-		t.Errorf("after quiet ones: %+v", answer)
+		t.Errorf("after the events without an answer, a request gets %+v, want the content -1", answer)
 	}
 	if f.mu.Lock(); len(f.got) > 0 {
-		t.Errorf("got %+v", f.got[0])
+		t.Errorf("the sender got %+v, want no answer to these events", f.got[0])
 	}
 	f.mu.Unlock()
 }
@@ -203,7 +247,7 @@ func TestNobodyServes(t *testing.T) {
 	x := startBroker(t, Options{})
 	start := time.Now()
 	if got := x.get("/prod/hello"); got != "502 component gone" || time.Since(start) > 10*time.Second {
-		t.Errorf("got %s after %v", got, time.Since(start))
+		t.Errorf("got %s after %v, want 502 component gone within 10s", got, time.Since(start))
 	}
 }
 
@@ -214,7 +258,7 @@ func TestExpired(t *testing.T) {
 		t.Errorf("got %s, want 503 time out", got)
 	}
 	if c := x.broker.Counters(); c["componentFailedTimeOut"] != 1 || c["componentStreams"] != 1 || c["componentConnects"] != 1 {
-		t.Errorf("counted %v", c)
+		t.Errorf("the counters are %v, want 1 each of componentFailedTimeOut, componentStreams and componentConnects", c)
 	}
 	y := startBroker(t, Options{TTL: 200 * time.Millisecond, ExpiredStatus: 504})
 	y.connect(frontend)
@@ -230,7 +274,7 @@ func TestExpired(t *testing.T) {
 	conn.SetReadDeadline(time.Now().Add(5 * time.Second))
 	answer, err := http.ReadResponse(bufio.NewReader(conn), nil)
 	if err != nil || answer.StatusCode != 503 {
-		t.Errorf("half a body: got %v, %v", answer, err)
+		t.Errorf("half a body: got %v, %v, want 503", answer, err)
 	}
 }
 
@@ -241,11 +285,11 @@ func TestLargeEvents(t *testing.T) {
 	for _, size := range []int{600 << 10, 5 << 20} {
 		large := strings.Repeat("x", size)
 		if code, body, _ := x.do("POST", "/prod/hello", large); code != 200 || body != large {
-			t.Errorf("%d bytes: %d, %d bytes", size, code, len(body))
+			t.Errorf("an echo of %d bytes: got %d with %d bytes, want 200 and the same body", size, code, len(body))
 		}
 	}
 	if code, body, _ := x.do("POST", "/prod/hello", strings.Repeat("x", 5<<20+1)); code != 413 || body != "content too large" {
-		t.Errorf("too large: %d %s", code, body)
+		t.Errorf("a body that is too large: got %d %s, want 413 content too large", code, body)
 	}
 }
 
@@ -289,10 +333,16 @@ func TestFieldsOfTheConnection(t *testing.T) {
 		}
 	}
 	if len(h["Kubefox-Event-Id"]) != 1 || h.Get("Kubefox-Event-Id") == "forged" || fmt.Sprint(h["Kubefox-Platform"]) != "[lab]" {
-		t.Errorf("what the router says of itself: %v", h)
+		t.Errorf("the answer has the headers %v, want the router's own Kubefox-Event-Id and Kubefox-Platform, once each", h)
 	}
-	if body != "body" || h.Get("Content-Length") != "4" || fmt.Sprintf("%q", h["X-A"]) != `["a  X-D: 1" "é"]` || h.Get("Connection") == "X-A" {
-		t.Errorf("%q %v", body, h)
+	if body != "body" || h.Get("Content-Length") != "4" {
+		t.Errorf("the answer has the body %q and Content-Length %q, want \"body\" and 4", body, h.Get("Content-Length"))
+	}
+	if got, want := fmt.Sprintf("%q", h["X-A"]), `["a  X-D: 1" "é"]`; got != want {
+		t.Errorf("the answer has X-A %s, want %s", got, want)
+	}
+	if h.Get("Connection") == "X-A" {
+		t.Error("the answer has the component's Connection: X-A, want it left out")
 	}
 }
 
@@ -369,11 +419,11 @@ func TestComponentThatNeverReads(t *testing.T) {
 	b.handler = func(r *received) { b.respond(r, 200, "well", nil) }
 	base := &proto.Event{ID: proto.NewID(), TTL: int64(10 * time.Second), Context: proto.Context{Platform: "lab", Environment: "qa", Deployment: "hello-main"}}
 	if answer := b.request(b.child(base, "backend")); string(answer.Content) != "well" {
-		t.Errorf("another component: %+v", answer)
+		t.Errorf("another component answers %+v, want the content well", answer)
 	}
 	for range 40 {
 		if code := <-answers; code != 502 && code != 503 {
-			t.Errorf("got %d", code)
+			t.Errorf("a request to the component that never reads: got %d, want 502 or 503", code)
 		}
 	}
 }
@@ -402,8 +452,11 @@ func TestHTTPAdapter(t *testing.T) {
 	}
 	answer := call("/sub/path?a=1")
 	header, _ := proto.Find(answer.Values, "header")
-	if statusOf(answer) != 202 || !strings.Contains(string(header), `"X-Seen":["World hidden POST /base/sub/path?a=1\u0026k=v"]`) {
-		t.Errorf("%d %s %+v", statusOf(answer), header, answer)
+	if statusOf(answer) != 202 {
+		t.Errorf("the adapter answers %d, want 202: %+v", statusOf(answer), answer)
+	}
+	if want := `"X-Seen":["World hidden POST /base/sub/path?a=1\u0026k=v"]`; !strings.Contains(string(header), want) {
+		t.Errorf("the adapter answers with the header %s, want %s in it", header, want)
 	}
 	for path, want := range map[string]string{"/../../x": "/base/x", "/a/../../%2e%2e/./x/": "/base/x/", "": "/base", "/a%2f..%2fx": "/base/a%2f..%2fx"} {
 		header, _ := proto.Find(call(path).Values, "header")
@@ -417,7 +470,7 @@ func TestHTTPAdapter(t *testing.T) {
 		t.Errorf("headers of another shape: %s", got)
 	}
 	if answer = call("/away"); statusOf(answer) != 302 {
-		t.Errorf("a redirect: %d", statusOf(answer))
+		t.Errorf("a redirect: got %d, want 302", statusOf(answer))
 	}
 	outside.Close()
 	if got := errorOf(call("/x")); !strings.HasPrefix(got, "500 unexpected error: http request failed: ") || strings.Contains(got, "base") {
@@ -495,7 +548,7 @@ func TestExternalAdapter(t *testing.T) {
 			e.HasTarget, e.Values = false, []proto.Entry{{Key: "path", Value: []byte(`"/prod/hello"`)}, {Key: "method", Value: []byte(`"GET"`)}}
 			f.awaitHandled()
 			if answer := a.request(e); string(answer.Content) != "0" || statusOf(answer) != 200 {
-				t.Errorf("got %+v", answer)
+				t.Errorf("the adapter's request gets %+v, want 200 from route 0", answer)
 			}
 		})
 	}
@@ -573,7 +626,7 @@ func TestWhoMayConnect(t *testing.T) {
 		})
 	}
 	if c := x.broker.Counters(); c["componentsRefused"] != 11 || c["componentConnects"] != 0 {
-		t.Errorf("counted %v", c)
+		t.Errorf("the counters are %v, want componentsRefused 11 and componentConnects 0", c)
 	}
 }
 
@@ -596,7 +649,7 @@ func TestSeveralTokens(t *testing.T) {
 		w.pod, w.token = c.pod, c.token
 		s := x.begin(w)
 		if err := s.register(w); (err == nil) != c.may {
-			t.Errorf("%s with %s: %v", c.pod, c.token, err)
+			t.Errorf("register %s with %s: got %v, want success to be %v", c.pod, c.token, err, c.may)
 		}
 	}
 }
@@ -615,7 +668,7 @@ func TestDialectThatWasNotUnderstood(t *testing.T) {
 		t.Errorf("got %s, want 200 ", got)
 	}
 	if r := <-g; !r.seen.D3 || r.seen.D4 {
-		t.Errorf("got %+v", r.seen)
+		t.Errorf("the request has values of the dialects %+v, want only D3", r.seen)
 	}
 }
 

@@ -63,8 +63,15 @@ deployments:
 
 func TestEdits(t *testing.T) {
 	x := startBroker(t, Options{})
-	if d := x.edit(second); d.Revision != 1 || len(d.Objects) != 1 || d.Objects[0].Name != "deployment/hello-next" || len(d.Added)+len(d.Removed) == 0 {
-		t.Errorf("got %+v", d)
+	d := x.edit(second)
+	if d.Revision != 1 {
+		t.Errorf("the first edit has revision %d, want 1", d.Revision)
+	}
+	if len(d.Objects) != 1 || d.Objects[0].Name != "deployment/hello-next" {
+		t.Errorf("the first edit changes %+v, want only deployment/hello-next", d.Objects)
+	}
+	if len(d.Added)+len(d.Removed) == 0 {
+		t.Error("the first edit adds and removes no route, want some")
 	}
 	if d := x.edit(second); d.Revision != 1 || d.Note != "deployment/hello-next is unchanged" {
 		t.Errorf("again: got %+v", d)
@@ -74,8 +81,17 @@ func TestEdits(t *testing.T) {
 	}
 	x.edit("releases: {qa: {hello: {appDeployment: hello-next}}}")
 	h := x.core.Table().History(0, 0)
-	if len(h) != 2 || h[0].Command != "component release qa hello=hello-next" || h[0].Objects != 1 || h[0].Added != 0 || h[0].User != "ada" || h[0].From != "10.0.0.1:4711" {
-		t.Errorf("history: %+v", h)
+	if len(h) != 2 {
+		t.Fatalf("the history is %+v, want 2 entries", h)
+	}
+	if want := "component release qa hello=hello-next"; h[0].Command != want {
+		t.Errorf("the last command is %q, want %q", h[0].Command, want)
+	}
+	if h[0].Objects != 1 || h[0].Added != 0 {
+		t.Errorf("the release changed %d objects and added %d routes, want 1 and 0", h[0].Objects, h[0].Added)
+	}
+	if h[0].User != "ada" || h[0].From != "10.0.0.1:4711" {
+		t.Errorf("the release is by %q from %q, want ada from 10.0.0.1:4711", h[0].User, h[0].From)
 	}
 	if got, want := x.list(), "deployment/hello-next over=false release/qa/hello over=false "; got != want {
 		t.Errorf("got %s, want %q", got, want)

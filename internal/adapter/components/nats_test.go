@@ -219,8 +219,19 @@ func takesPart(t *testing.T, d proto.Dialect) {
 		if err == nil && e.TTL <= 0 {
 			return
 		}
-		if err != nil || seen.D3 && d != proto.D3 || seen.D4 && d != proto.D4 || seen == (proto.Dialects{}) || m.Header("ce_id") != e.ID || e.Source.BrokerID != one.broker.id.ID || e.Target.ID != "" {
-			t.Errorf("%+v %v, header %s", e, err, m.Header("ce_id"))
+		switch {
+		case err != nil:
+			t.Errorf("parse the event from NATS: %v", err)
+		case seen.D3 && d != proto.D3:
+			t.Errorf("the event has values of D3, want only dialect %v", d)
+		case seen.D4 && d != proto.D4:
+			t.Errorf("the event has values of D4, want only dialect %v", d)
+		case seen == (proto.Dialects{}):
+			t.Errorf("the event has values of no dialect, want dialect %v", d)
+		case m.Header("ce_id") != e.ID:
+			t.Errorf("the header ce_id is %q, want the event's id %q", m.Header("ce_id"), e.ID)
+		case e.Source.BrokerID != one.broker.id.ID || e.Target.ID != "":
+			t.Errorf("the event is from the broker %q for the replica %q, want from %q for any", e.Source.BrokerID, e.Target.ID, one.broker.id.ID)
 		}
 		answer := proto.Event{
 			ID: proto.NewID(), ParentID: e.ID, Type: e.Type, Category: proto.Response, TTL: e.TTL, HasContext: true, Context: e.Context, HasTarget: true, Target: e.Source,

@@ -210,8 +210,14 @@ func (s *standin) register(w who) error {
 		close(s.ended)
 		return err
 	}
-	if first.Type != proto.TypeRegister || first.Category != proto.Response || first.Source.Type != objects.TypeBroker || first.Target != s.id || len(first.Content) > 0 {
-		s.t.Errorf("answer to the registration: %+v", first)
+	if first.Type != proto.TypeRegister || first.Category != proto.Response {
+		s.t.Errorf("the registration's answer has the type %q and the category %v, want %q and %v", first.Type, first.Category, proto.TypeRegister, proto.Response)
+	}
+	if first.Source.Type != objects.TypeBroker || first.Target != s.id {
+		s.t.Errorf("the registration's answer is from a %q to %+v, want from a %q to %+v", first.Source.Type, first.Target, objects.TypeBroker, s.id)
+	}
+	if len(first.Content) > 0 {
+		s.t.Errorf("the registration's answer has the content %q, want none", first.Content)
 	}
 	s.broker = first.Source
 	go s.loop()
@@ -252,8 +258,11 @@ func (s *standin) loop() {
 			s.mu.Unlock()
 			return
 		}
-		if r.seen.D3 && s.d != proto.D3 || r.seen.D4 && s.d != proto.D4 {
-			s.t.Errorf("%s got values of the other dialect: %+v", s.id.Name, r)
+		if r.seen.D3 && s.d != proto.D3 {
+			s.t.Errorf("%s got values of D3, want dialect %v: %+v", s.id.Name, s.d, r)
+		}
+		if r.seen.D4 && s.d != proto.D4 {
+			s.t.Errorf("%s got values of D4, want dialect %v: %+v", s.id.Name, s.d, r)
 		}
 		c := s.pending[r.ParentID]
 		handler := s.handler

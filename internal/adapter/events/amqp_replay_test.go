@@ -312,8 +312,11 @@ func TestAHopPastTheHardLimit(t *testing.T) {
 	say(c, `{"op":"event","id":"1","type":"Other","ref":1}`)
 	n.read(c)
 	got := n.forwarder.Missed()
-	if len(got) != 1 || got[0].Hop != hop || got[0].Count != 101 || n.forwarder.Counters()["eventsMissed"] != 101 {
-		t.Errorf("missed: %v, %d", got, n.forwarder.Counters()["eventsMissed"])
+	if len(got) != 1 || got[0].Hop != hop || got[0].Count != 101 {
+		t.Errorf("Missed returns %v, want only 101 events for %s", got, hop)
+	}
+	if n.forwarder.Counters()["eventsMissed"] != 101 {
+		t.Errorf("eventsMissed is %d, want 101", n.forwarder.Counters()["eventsMissed"])
 	}
 }
 

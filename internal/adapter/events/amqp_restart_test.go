@@ -160,8 +160,11 @@ func TestARestartHasNoGap(t *testing.T) {
 		for range 100 {
 			var e got
 			m, err := r.Receive(t.Context(), nil)
-			if err != nil || json.Unmarshal(m.GetData(), &e) != nil {
-				t.Fatal(err)
+			if err != nil {
+				t.Fatalf("round %d: receive: %v", round, err)
+			}
+			if err := json.Unmarshal(m.GetData(), &e); err != nil {
+				t.Fatalf("round %d: decode %q: %v", round, m.GetData(), err)
 			}
 			var id int
 			if fmt.Sscan(e.ID, &id); id > next {

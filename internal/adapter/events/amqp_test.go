@@ -179,8 +179,14 @@ func TestEventsCrossBetweenAMQPAndComponents(t *testing.T) {
 	if got := string(m.GetData()); !strings.HasPrefix(got, `{"type":"Order","time":"20`) || !strings.HasSuffix(got, `"id":"2","data":{"n":2}}`) {
 		t.Errorf("the receiver got %s", got)
 	}
-	if m.Properties.MessageID != "2" || *m.Properties.ContentType != "application/json" || *m.Properties.To != "event:req/Order" || m.Properties.CreationTime == nil {
-		t.Errorf("properties %+v", m.Properties)
+	if m.Properties.MessageID != "2" {
+		t.Errorf("the message has the id %v, want 2", m.Properties.MessageID)
+	}
+	if *m.Properties.ContentType != "application/json" || *m.Properties.To != "event:req/Order" {
+		t.Errorf("the message has the content type %q and the address %q, want application/json and event:req/Order", *m.Properties.ContentType, *m.Properties.To)
+	}
+	if m.Properties.CreationTime == nil {
+		t.Error("the message has no creation time, want one")
 	}
 }
 

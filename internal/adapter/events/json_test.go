@@ -43,8 +43,9 @@ func checkFrame(t *testing.T, b []byte) {
 		t.Fatalf("%q is taken, and is %v", b, want)
 	}
 	if err != nil {
-		if want == nil && all != nil && !strings.Contains(err.Error(), "duplicate key") && !deep(b) {
-			t.Fatalf("%q is refused: %v", b, err)
+		isObject := want == nil && all != nil
+		if isObject && !strings.Contains(err.Error(), "duplicate key") && !deep(b) {
+			t.Fatalf("parse %q: %v, want it accepted, as by encoding/json", b, err)
 		}
 		return
 	}
@@ -155,8 +156,15 @@ func TestAMQPMessagesOfEventsAllocateNothing(t *testing.T) {
 		t.Errorf("%v allocations", n)
 	}
 	var m wire.Message
-	if err := m.Parse(dst); err != nil || m.Properties.MessageID != "0192f3a1-7c11-7b3e-9d2e-5a6f00112233" || len(m.Data) != 1 || !strings.HasSuffix(string(m.Data[0]), `"x":0},"replay":true}`) {
-		t.Errorf("got %+v, %v", m, err)
+	err := m.Parse(dst)
+	if err != nil {
+		t.Fatalf("parse the message: %v", err)
+	}
+	if want := "0192f3a1-7c11-7b3e-9d2e-5a6f00112233"; m.Properties.MessageID != want {
+		t.Errorf("the message has the id %v, want %s", m.Properties.MessageID, want)
+	}
+	if want := `"x":0},"replay":true}`; len(m.Data) != 1 || !strings.HasSuffix(string(m.Data[0]), want) {
+		t.Errorf("the message has the data %q, want one section that ends in %s", m.Data, want)
 	}
 }
 

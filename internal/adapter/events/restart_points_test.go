@@ -28,8 +28,14 @@ func TestPoints(t *testing.T) {
 	for i := range 2 * maxPoints {
 		p.keep(strconv.Itoa(i), 50, 50)
 	}
-	if len(p.of) != maxPoints || len(p.order) != maxPoints || p.at("0", 50) != 0 || p.at(strconv.Itoa(2*maxPoints-1), 50) != 50 {
-		t.Errorf("%d are kept, %d departures", len(p.of), len(p.order))
+	if len(p.of) != maxPoints || len(p.order) != maxPoints {
+		t.Errorf("%d points and %d departures remain, want %d of each", len(p.of), len(p.order), maxPoints)
+	}
+	if p.at("0", 50) != 0 {
+		t.Errorf("the oldest point is at %d, want 0 for a forgotten one", p.at("0", 50))
+	}
+	if p.at(strconv.Itoa(2*maxPoints-1), 50) != 50 {
+		t.Errorf("the newest point is at %d, want 50", p.at(strconv.Itoa(2*maxPoints-1), 50))
 	}
 	if p.forget(81); len(p.of)+len(p.order) != 0 {
 		t.Errorf("%d are kept at the end", len(p.of))

@@ -482,8 +482,11 @@ func TestE13AnEventThatNobodyHasIsNotWired(t *testing.T) {
 		c := w.join("C")
 		c.say(request("1", "Lost"))
 		first := w.eventRouter.Unrouted()
-		if len(first) != 1 || first[0].Type != "Lost" || first[0].Direction != "request" || first[0].State != "NOT WIRED" || first[0].Drops != 1 {
-			t.Fatalf("unrouted: %+v", first)
+		if len(first) != 1 || first[0].Type != "Lost" || first[0].Direction != "request" {
+			t.Fatalf("the unrouted events are %+v, want only the request Lost", first)
+		}
+		if first[0].State != "NOT WIRED" || first[0].Drops != 1 {
+			t.Fatalf("Lost is %q with %d drops, want NOT WIRED with 1", first[0].State, first[0].Drops)
 		}
 		c.say(request("2", "Lost"))
 		second := w.eventRouter.Unrouted()
@@ -689,15 +692,25 @@ func TestE25ASlowComponentIsShownAndGetsEverything(t *testing.T) {
 		for i := range 1500 {
 			c.say(request(fmt.Sprint(i), "T"))
 		}
-		if x := w.component("A"); x.Health != "WARNING" || !x.Outbound.Slow || x.Outbound.Depth < 800 || !w.log.Has("slow component: its send queue is over events.soft") {
-			t.Errorf("with a backlog: %+v", x)
+		x := w.component("A")
+		if x.Health != "WARNING" || !x.Outbound.Slow {
+			t.Errorf("with a backlog, the health is %s and slow is %v, want WARNING and true", x.Health, x.Outbound.Slow)
+		}
+		if x.Outbound.Depth < 800 {
+			t.Errorf("with a backlog, the queue's depth is %d, want at least 800", x.Outbound.Depth)
+		}
+		if want := "slow component: its send queue is over events.soft"; !w.log.Has(want) {
+			t.Errorf("with a backlog, the log lacks %q", want)
 		}
 		a.resume()
 		if got := a.take(); len(got) != 1500 {
 			t.Errorf("%d of 1500 came", len(got))
 		}
-		if x := w.component("A"); x.Health != "OK" || x.Outbound.Slow || x.Outbound.Depth != 0 || x.Outbound.Sent != 1500 {
-			t.Errorf("after: %+v", x)
+		switch x := w.component("A"); {
+		case x.Health != "OK" || x.Outbound.Slow:
+			t.Errorf("after the backlog, the health is %s and slow is %v, want OK and false", x.Health, x.Outbound.Slow)
+		case x.Outbound.Depth != 0 || x.Outbound.Sent != 1500:
+			t.Errorf("after the backlog, %d events wait and %d are sent, want 0 and 1500", x.Outbound.Depth, x.Outbound.Sent)
 		}
 	})
 }
@@ -806,8 +819,14 @@ func TestE29SilenceIsShownAndNeverDisconnects(t *testing.T) {
 		}
 		a.say(`{"op":"health","check":"2","status":"OK","exceptions":[{"type":"T","data":{},"error":"boom","trace":"at 1"}],"vitals":{"rss":1}}`)
 		x := w.component("A")
-		if x.Health != "OK" || x.Raised != 1 || len(x.Exceptions) != 1 || string(x.Vitals) != `{"rss":1}` || !x.Connected {
-			t.Errorf("%+v", x)
+		if x.Health != "OK" || !x.Connected {
+			t.Errorf("after its reply, the health is %s and connected is %v, want OK and true", x.Health, x.Connected)
+		}
+		if x.Raised != 1 || len(x.Exceptions) != 1 {
+			t.Errorf("it has raised %d exceptions and shows %d, want 1 and 1", x.Raised, len(x.Exceptions))
+		}
+		if string(x.Vitals) != `{"rss":1}` {
+			t.Errorf("its vitals are %s, want {\"rss\":1}", x.Vitals)
 		}
 		a.say(`{"op":"health","check":"3","status":"WARNING","exceptions":[]}`)
 		if got := health(); got != "WARNING" {

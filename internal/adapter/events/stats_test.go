@@ -17,8 +17,17 @@ func TestStatsOfEvents(t *testing.T) {
 		}
 		c.say(request("2", "Nobody"))
 		s := w.eventRouter.Stats()
-		if s.Components != 3 || s.Connects != 3 || s.Events != 4 || s.Copies != 6 || s.Kept != 4 || s.KeptBytes == 0 || s.Waiting != 0 || s.Slow != 0 {
-			t.Errorf("stats %+v", s)
+		if s.Components != 3 || s.Connects != 3 {
+			t.Errorf("the stats count %d components and %d connects, want 3 and 3", s.Components, s.Connects)
+		}
+		if s.Events != 4 || s.Copies != 6 {
+			t.Errorf("the stats count %d events and %d copies, want 4 and 6", s.Events, s.Copies)
+		}
+		if s.Kept != 4 || s.KeptBytes == 0 {
+			t.Errorf("the stats count %d retained events of %d bytes, want 4 of more than 0", s.Kept, s.KeptBytes)
+		}
+		if s.Waiting != 0 || s.Slow != 0 {
+			t.Errorf("the stats count %d waiting and %d slow, want none", s.Waiting, s.Slow)
 		}
 		for _, x := range w.eventRouter.Connections() {
 			want := map[string][3]uint64{"event:A": {1, 0, 3}, "event:B": {1, 0, 3}, "event:C": {0, 4, 0}}[x.Name]

@@ -23,10 +23,14 @@ func TestEventsBetweenComponentsAreTraced(t *testing.T) {
 		t.Fatalf("got %d records, want 1", len(records))
 	}
 	m := records[0]
-	if m.Sender != "event:Shop" || m.Address != "event:req/T" || m.Outcome != "accepted" ||
-		!slices.Contains(m.Routes, admin.TracedRoute{Pattern: "event:req/T", Address: "event-conn:Mail"}) ||
-		!slices.Equal(m.Copies, []admin.TracedCopy{{Hop: "event-conn:Mail", Outcome: "accepted"}}) {
-		t.Errorf("got %+v", m)
+	if m.Sender != "event:Shop" || m.Address != "event:req/T" || m.Outcome != "accepted" {
+		t.Errorf("the trace shows %s to %s, %s; want event:Shop to event:req/T, accepted", m.Sender, m.Address, m.Outcome)
+	}
+	if want := (admin.TracedRoute{Pattern: "event:req/T", Address: "event-conn:Mail"}); !slices.Contains(m.Routes, want) {
+		t.Errorf("the trace shows the routes %+v, want %+v among them", m.Routes, want)
+	}
+	if want := []admin.TracedCopy{{Hop: "event-conn:Mail", Outcome: "accepted"}}; !slices.Equal(m.Copies, want) {
+		t.Errorf("the trace shows the copies %+v, want %+v", m.Copies, want)
 	}
 
 	// The node traces an event that also has an AMQP receiver, and there is no second record.
@@ -41,7 +45,10 @@ func TestEventsBetweenComponentsAreTraced(t *testing.T) {
 			t.Fatal("the event was not traced")
 		}
 	}
-	if len(records) != 1 || len(records[0].Copies) < 2 || records[0].Sender != m.Sender || records[0].Remote != m.Remote {
-		t.Errorf("got %d records, the first %+v", len(records), records[0])
+	if len(records) != 1 || len(records[0].Copies) < 2 {
+		t.Errorf("the trace has %+v, want one record with at least 2 copies", records)
+	}
+	if records[0].Sender != m.Sender || records[0].Remote != m.Remote {
+		t.Errorf("the trace shows the sender %s at %s, want %s at %s", records[0].Sender, records[0].Remote, m.Sender, m.Remote)
 	}
 }

@@ -65,8 +65,14 @@ func TestAMQPAsksRembus(t *testing.T) {
 			if a.Properties.ContentType != nil {
 				content = *a.Properties.ContentType
 			}
-			if got := fmt.Sprintf("%x", a.GetData()); got != c.want || content != c.content || a.Properties.CorrelationID != uint64(7) || a.ApplicationProperties[statusProperty] != uint32(c.status) {
-				t.Errorf("got %s %s, %+v, %v", got, content, a.Properties, a.ApplicationProperties)
+			if got := fmt.Sprintf("%x", a.GetData()); got != c.want || content != c.content {
+				t.Errorf("the answer is %s of type %q, want %s of type %q", got, content, c.want, c.content)
+			}
+			if a.Properties.CorrelationID != uint64(7) {
+				t.Errorf("the answer has the correlation id %#v, want uint64(7)", a.Properties.CorrelationID)
+			}
+			if a.ApplicationProperties[statusProperty] != uint32(c.status) {
+				t.Errorf("the answer has the status %#v, want %#v", a.ApplicationProperties[statusProperty], uint32(c.status))
 			}
 		})
 	}

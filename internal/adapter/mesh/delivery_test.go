@@ -123,8 +123,14 @@ func TestInboxIsBounded(t *testing.T) {
 			t.Fatalf("%d is not new", i)
 		}
 	}
-	if len(b.seen) > maxSeen || len(b.order) > maxSeen || b.add(number(3*maxSeen-1)) || !b.add(number(0)) {
-		t.Errorf("%d ids, %d in order", len(b.seen), len(b.order))
+	if len(b.seen) > maxSeen || len(b.order) > maxSeen {
+		t.Errorf("the inbox has %d ids, and %d in order, want at most %d", len(b.seen), len(b.order), maxSeen)
+	}
+	if b.add(number(3*maxSeen - 1)) {
+		t.Error("the newest id counts as new, want it remembered")
+	}
+	if !b.add(number(0)) {
+		t.Error("the oldest id is remembered, want it forgotten")
 	}
 }
 

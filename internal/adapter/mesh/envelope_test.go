@@ -30,9 +30,17 @@ func TestEnvelopes(t *testing.T) {
 	} {
 		b := appendEnvelope([]byte("before")[:0], "topic:", []byte("a/b"), &c.e)
 		var e envelope
-		if err := e.open(b); err != nil || e.raw != c.raw || string(e.to) != "topic:a/b" || string(e.subject) != string(c.e.subject) || e.flags != c.e.flags ||
-			!bytes.Equal(e.id, c.e.id) || e.hasID != c.e.hasID || !bytes.Equal(e.appendPayload(nil), c.e.data) {
-			t.Errorf("%s: got %+v, %v", c.name, e, err)
+		switch err := e.open(b); {
+		case err != nil:
+			t.Errorf("%s: open: %v", c.name, err)
+		case e.raw != c.raw || e.flags != c.e.flags:
+			t.Errorf("%s: raw is %v and the flags are %v, want %v and %v", c.name, e.raw, e.flags, c.raw, c.e.flags)
+		case string(e.to) != "topic:a/b" || string(e.subject) != string(c.e.subject):
+			t.Errorf("%s: the address is %q and the subject %q, want topic:a/b and %q", c.name, e.to, e.subject, c.e.subject)
+		case !bytes.Equal(e.id, c.e.id) || e.hasID != c.e.hasID:
+			t.Errorf("%s: the id is %x (present: %v), want %x (%v)", c.name, e.id, e.hasID, c.e.id, c.e.hasID)
+		case !bytes.Equal(e.appendPayload(nil), c.e.data):
+			t.Errorf("%s: the payload is %x, want %x", c.name, e.appendPayload(nil), c.e.data)
 		}
 		var m amqpwire.Message
 		if err := m.Parse(b); err != nil {

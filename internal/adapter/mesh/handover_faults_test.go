@@ -96,8 +96,11 @@ func TestNoFaultLosesAnAcknowledgedPublish(t *testing.T) {
 				return waiting == 0
 			})
 			for _, text := range slices.AppendSeq(slices.Collect(maps.Values(sent)), maps.Keys(foreign)) {
-				if n := arrived[text]; n == 0 && acked[text] || n > 1 && !mayRepeat && !foreign[text] {
-					t.Errorf("%s: the broker has %s %d times", kinds, text, n)
+				switch n := arrived[text]; {
+				case n == 0 && acked[text]:
+					t.Errorf("%s: the broker lacks %s, want it there since it was acknowledged", kinds, text)
+				case n > 1 && !mayRepeat && !foreign[text]:
+					t.Errorf("%s: the broker has %s %d times, want at most once", kinds, text, n)
 				}
 			}
 		})

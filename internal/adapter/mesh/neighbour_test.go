@@ -77,8 +77,14 @@ func amqpAcrossRouters(t *testing.T, scheme string, up bool) {
 		text := "text"
 		told := sent(t, snd, &amqp.Message{Value: text, ApplicationProperties: map[string]any{"k": "v"}, Properties: &amqp.MessageProperties{MessageID: "7"}})
 		m := next(t, rcv)
-		if m.Value != text || m.Properties.MessageID != "7" || m.ApplicationProperties["k"] != "v" || len(m.Annotations) > 0 {
-			t.Errorf("got %+v", m)
+		if m.Value != text || m.Properties.MessageID != "7" {
+			t.Errorf("the message has the value %v and the id %v, want %s and 7", m.Value, m.Properties.MessageID, text)
+		}
+		if m.ApplicationProperties["k"] != "v" {
+			t.Errorf("the message has the properties %v, want k=v", m.ApplicationProperties)
+		}
+		if len(m.Annotations) > 0 {
+			t.Errorf("the message has the annotations %v, want none", m.Annotations)
 		}
 		select {
 		case err := <-told:

@@ -126,8 +126,11 @@ func (a *apart) take(i int, f wire.Frame) {
 	}
 	from, err := wire.ReadHead(f.Data[1:])
 	number, err2 := wire.ReadHead(f.Data[1+from.Size:])
-	if err != nil || err2 != nil || f.Flags&wire.FlagReplayed != 0 || f.Flags == wire.FlagSlot {
-		a.t.Fatalf("%s gets %+v", c.name, f)
+	if err != nil || err2 != nil {
+		a.t.Fatalf("%s gets the data %x: read the sender: %v, read the number: %v", c.name, f.Data, err, err2)
+	}
+	if f.Flags&wire.FlagReplayed != 0 || f.Flags == wire.FlagSlot {
+		a.t.Fatalf("%s gets %+v, want flags that are neither replayed nor just the slot", c.name, f)
 	}
 	key := fmt.Sprintf("%d %s", from.Arg, f.Name)
 	odd := map[string]int{"a": 0, "b/c": 1}[string(f.Name)]

@@ -164,7 +164,7 @@ func (c *client) takes(got map[string]int) int {
 		select {
 		case b, ok := <-c.got:
 			if !ok {
-				c.t.Fatal(c.err)
+				c.t.Fatalf("%s waits for a frame, but its connection has ended: %v", c.name, c.err)
 			}
 			if n := c.wantNextOfTopic(got, b); n > 0 {
 				return n

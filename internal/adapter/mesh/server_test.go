@@ -75,7 +75,7 @@ func TestServer(t *testing.T) {
 	}
 	var refused *amqp.Error
 	if err := sender(t, s, "add").Send(within(t), &amqp.Message{Sequence: [][]any{{1}}}, nil); !errors.As(err, &refused) {
-		t.Errorf("got %v", err)
+		t.Errorf("send a sequence as a request: got %v, want a refusal", err)
 	}
 }
 

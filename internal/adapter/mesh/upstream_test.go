@@ -77,13 +77,23 @@ func TestUpstreamOfAnotherKind(t *testing.T) {
 		up.answer(f, wire.StatusOK, wire.AppendTexts(wire.AppendTexts([]byte{0x82}, []string{"theirs"}), []string{"news", "mine"}))
 		f = up.next()
 		cmd, err := parseCommand(f.Data)
-		if err != nil || *cmd.Cmd != "setup" || !slices.Contains(cmd.Subscribers, "mine") || slices.Contains(cmd.Subscribers, "news") && round == 0 || cmd.RouterID == 0 {
-			t.Fatalf("round %d: got %+v, %v", round, cmd, err)
+		if err != nil || *cmd.Cmd != "setup" {
+			t.Fatalf("round %d: got %+v, %v, want the command setup", round, cmd, err)
+		}
+		if !slices.Contains(cmd.Subscribers, "mine") || slices.Contains(cmd.Subscribers, "news") && round == 0 {
+			t.Fatalf("round %d: the setup has the subscribers %q, want mine, and not news in round 0", round, cmd.Subscribers)
+		}
+		if cmd.RouterID == 0 {
+			t.Fatalf("round %d: the setup has no router id, want one", round)
 		}
 		up.answer(f, wire.StatusOK, nil)
 		f = up.next()
-		if cmd, err = parseCommand(f.Data); err != nil || *cmd.Cmd != "reactive" || cmd.Status == nil || *cmd.Status != 1 {
-			t.Fatalf("round %d: got %+v, %v", round, cmd, err)
+		cmd, err = parseCommand(f.Data)
+		if err != nil || *cmd.Cmd != "reactive" {
+			t.Fatalf("round %d: got %+v, %v, want the command reactive", round, cmd, err)
+		}
+		if cmd.Status == nil || *cmd.Status != 1 {
+			t.Fatalf("round %d: the command reactive is %x, want the status 1", round, f.Data)
 		}
 		up.answer(f, wire.StatusOK, nil)
 		if f := up.next(); !strings.HasPrefix(string(f.Name), probePrefix) {
@@ -114,8 +124,13 @@ func TestUpstreamOfAnotherKind(t *testing.T) {
 		local.admin("x", "subscribe")
 		f = up.next()
 		cmd, err = parseCommand(f.Data)
-		if err != nil || *cmd.Cmd != "subscribe" || cmd.LookBack == nil || !slices.Equal(cmd.Marks, []routerMark{{low: r.mesh.floodMark}}) || !slices.Equal(cmd.Touched, []string{"us"}) {
-			t.Errorf("got %+v, %v", cmd, err)
+		switch {
+		case err != nil || *cmd.Cmd != "subscribe" || cmd.LookBack == nil:
+			t.Errorf("the upstream got %+v, %v, want the command subscribe with a look-back", cmd, err)
+		case !slices.Equal(cmd.Marks, []routerMark{{low: r.mesh.floodMark}}):
+			t.Errorf("the command has the marks %v, want only ours, %v", cmd.Marks, r.mesh.floodMark)
+		case !slices.Equal(cmd.Touched, []string{"us"}):
+			t.Errorf("the command has touched %q, want only us", cmd.Touched)
 		}
 		if !strings.Contains(string(f.Data), "\x1b") {
 			t.Errorf("the mark is not eight bytes wide: %x", f.Data)
@@ -262,8 +277,11 @@ func TestUpstreamThatChallengesFirst(t *testing.T) {
 		up.send(&wire.Frame{Type: wire.Response, ID: connectionID, Status: wire.StatusChallenge, Data: wire.AppendBytes(nil, []byte{1, 2, 3, round})})
 		f := up.next()
 		h := sha256.Sum256([]byte{0x82, 0x44, 1, 2, 3, round, 0x62, 's', '3'})
-		if f.Type != wire.Attestation || f.ID != connectionID || string(f.Name) != "us" || !bytes.Equal(f.Key, h[:]) {
-			t.Fatalf("round %d: got %+v", round, f)
+		if f.Type != wire.Attestation || f.ID != connectionID {
+			t.Fatalf("round %d: the challenge is answered with %+v, want an attestation with the connection's id", round, f)
+		}
+		if string(f.Name) != "us" || !bytes.Equal(f.Key, h[:]) {
+			t.Fatalf("round %d: the attestation has the name %q and the key %x, want us and %x", round, f.Name, f.Key, h)
 		}
 		up.answer(f, wire.StatusOK, nil)
 		if round > 0 { // it may say so or not

@@ -15,8 +15,17 @@ func TestKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	a, b := k.find("t1"), k.find("t2")
-	if a == nil || !a.Relay || !a.ask.has("x") || !a.serve.has("alpha") || a.serve.has("beta") || b == nil || b.Relay || b.ask.has("x") {
-		t.Errorf("read as %+v and %+v", a, b)
+	if a == nil || b == nil {
+		t.Fatalf("the tokens find %+v and %+v, want two keys", a, b)
+	}
+	if !a.Relay || !a.ask.has("x") {
+		t.Errorf("key a is %+v, want it to relay and to ask for anything", a)
+	}
+	if !a.serve.has("alpha") || a.serve.has("beta") {
+		t.Errorf("key a is %+v, want it to serve alpha and not beta", a)
+	}
+	if b.Relay || b.ask.has("x") {
+		t.Errorf("key b is %+v, want it neither to relay nor to ask", b)
 	}
 	if k.find("") != nil || k.find("T1") != nil || !k.domains["other"] {
 		t.Error("an unknown token has a key, or a domain has none")

@@ -25,7 +25,11 @@ func TestRequestsShowInTheNodesCounters(t *testing.T) {
 		}
 		return false
 	})
-	if s := node.Sample(); s.Copies != 2 || s.Accepted != 2 || s.Unrouted != 1 || len(node.Unrouted()) != 1 {
-		t.Errorf("got %+v and %+v", s, node.Unrouted())
+	s := node.Sample()
+	if s.Copies != 2 || s.Accepted != 2 {
+		t.Errorf("the node counts %d copies and %d accepted, want 2 and 2", s.Copies, s.Accepted)
+	}
+	if s.Unrouted != 1 || len(node.Unrouted()) != 1 {
+		t.Errorf("the node counts %d unrouted and lists %+v, want 1 and one address", s.Unrouted, node.Unrouted())
 	}
 }

@@ -178,8 +178,11 @@ func (v *vector) check(t *testing.T, rules []*Rule, set *RuleSet) {
 	if r.ID != v.Expect.RouteID || len(params)+len(v.Expect.Params) > 0 && !reflect.DeepEqual(params, v.Expect.Params) {
 		t.Errorf("got route %d with %v, want %d with %v", r.ID, params, v.Expect.RouteID, v.Expect.Params)
 	}
-	if want := v.Expect.PathSuffix; want != nil && (!f.HasSuffix || f.Suffix != *want) || want == nil && f.HasSuffix {
-		t.Errorf("suffix %q, %v, want %v", f.Suffix, f.HasSuffix, want)
+	switch want := v.Expect.PathSuffix; {
+	case want == nil && f.HasSuffix:
+		t.Errorf("got the suffix %q, want none", f.Suffix)
+	case want != nil && (!f.HasSuffix || f.Suffix != *want):
+		t.Errorf("got the suffix %q (present: %v), want %q", f.Suffix, f.HasSuffix, *want)
 	}
 }
 
@@ -246,8 +249,11 @@ func TestConflicts(t *testing.T) {
 		rules = append(rules, r)
 	}
 	set, err := NewRuleSet(rules)
-	if err != nil || len(set.Conflicts) != 1 || set.Conflicts[0].First.ID != 0 || set.Conflicts[0].Second.ID != 2 {
-		t.Errorf("got %+v, %v", set.Conflicts, err)
+	if err != nil {
+		t.Fatalf("NewRuleSet: %v", err)
+	}
+	if len(set.Conflicts) != 1 || set.Conflicts[0].First.ID != 0 || set.Conflicts[0].Second.ID != 2 {
+		t.Errorf("the conflicts are %+v, want one, of the rules 0 and 2", set.Conflicts)
 	}
 	q := (&vectorRequest{Method: "GET", URL: "http://h/x"}).event(t)
 	if r, _, ok := set.Match(&q.View); !ok || r.ID != 0 {

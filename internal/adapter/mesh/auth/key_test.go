@@ -79,8 +79,14 @@ func TestProofs(t *testing.T) {
 			if !k.verify(challenge, "foo", proof) {
 				t.Errorf("%s as %s: not proven", name, form)
 			}
-			if k.verify(challenge, "bar", proof) || k.verify([]byte{1, 2, 3, 5}, "foo", proof) || k.verify(challenge, "foo", nil) || k.verify(challenge, "foo", proof[1:]) {
-				t.Errorf("%s as %s: proven, and should not be", name, form)
+			if k.verify(challenge, "bar", proof) {
+				t.Errorf("%s as %s: the proof holds for another name, want it refused", name, form)
+			}
+			if k.verify([]byte{1, 2, 3, 5}, "foo", proof) {
+				t.Errorf("%s as %s: the proof holds for another challenge, want it refused", name, form)
+			}
+			if k.verify(challenge, "foo", nil) || k.verify(challenge, "foo", proof[1:]) {
+				t.Errorf("%s as %s: an empty or a cut proof holds, want both refused", name, form)
 			}
 		}
 		ring := NewKeyring(t.TempDir())

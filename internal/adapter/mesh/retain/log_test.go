@@ -182,11 +182,17 @@ func FuzzRecords(f *testing.F) {
 		}
 		text := appendRecord(nil, stamp, EscapeName(from), wire.ID{}, frame)
 		stamp2, from2, frame2, err := ParseRecord(text, nil, &again)
-		if err != nil || stamp2 != stamp || from2 != from || !bytes.Equal(frame, frame2) {
-			t.Fatalf("%q, then %q: %v", line, text, err)
+		if err != nil {
+			t.Fatalf("%q is written as %q, which does not parse: %v", line, text, err)
 		}
-		if id, ok := (&Log{}).IDOf(line); ok && p.HasID && line[bytes.IndexByte(line[stampDigits+1:], ' ')+stampDigits+2] >= 0x80 && id.Bare() != p.ID.Bare() {
-			t.Fatalf("%q: the id is %x, want %x", line, id.Bytes(), p.ID.Bytes())
+		if stamp2 != stamp || from2 != from || !bytes.Equal(frame, frame2) {
+			t.Fatalf("%q is written as %q, want the same stamp, sender and frame", line, text)
+		}
+		if id, ok := (&Log{}).IDOf(line); ok && p.HasID {
+			isBinary := line[bytes.IndexByte(line[stampDigits+1:], ' ')+stampDigits+2] >= 0x80
+			if isBinary && id.Bare() != p.ID.Bare() {
+				t.Fatalf("%q: the id is %x, want %x", line, id.Bytes(), p.ID.Bytes())
+			}
 		}
 	})
 }
