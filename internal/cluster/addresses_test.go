@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -30,10 +31,19 @@ func TestTheSurveyCoversAllMembersAndNamesASilentOne(t *testing.T) {
 
 	report, err := admin.Survey(all[0].core, admin.Caller{Role: admin.RoleViewer}, survey.Query{})
 	check(t, err)
-	got := fmt.Sprint(report.Members[:2], report.Members[2].Answered, len(report.Addresses), report.Addresses[0].Senders[0].Messages)
 	revision := all[0].shared.Revision()
-	if want := fmt.Sprintf("[{a true %d} {b true %d}] false %d 2", revision, revision, many+1); got != want {
-		t.Errorf("got %s, want %s", got, want)
+	want := []survey.Member{{Name: "a", Answered: true, Revision: revision}, {Name: "b", Answered: true, Revision: revision}}
+	if got := report.Members[:2]; !slices.Equal(got, want) {
+		t.Errorf("the survey has the running members %+v, want %+v", got, want)
+	}
+	if c := report.Members[2]; c.Answered {
+		t.Errorf("the survey has the stopped member %+v, want it silent", c)
+	}
+	if got := len(report.Addresses); got != many+1 {
+		t.Fatalf("the survey has %d addresses, want %d", got, many+1)
+	}
+	if got := report.Addresses[0].Senders[0].Messages; got != 2 {
+		t.Errorf("the survey counts %d messages to orders, want 2: one from each running member", got)
 	}
 }
 
@@ -52,9 +62,16 @@ func TestAllMembersForgetAndKnowWhoSteers(t *testing.T) {
 
 	report, err := admin.Survey(all[0].core, admin.Caller{Role: admin.RoleOperator}, survey.Query{Pattern: "ord*", Forgets: true})
 	check(t, err)
-	rest := admin.SurveyOf(all[1].core)
-	got := fmt.Sprint(report.Forgotten, report.Silent(), rest.Has("orders"), rest.Has("other"), report.Steerers().Of("other", "amqp://new").IsRunning())
-	if want := "[orders] [c] false true true"; got != want {
-		t.Errorf("got %s, want %s", got, want)
+	if got, want := report.Forgotten, []string{"orders"}; !slices.Equal(got, want) {
+		t.Errorf("the survey forgot %q, want %q", got, want)
+	}
+	if got, want := report.Silent(), []string{"c"}; !slices.Equal(got, want) {
+		t.Errorf("the silent members are %q, want %q", got, want)
+	}
+	if rest := admin.SurveyOf(all[1].core); rest.Has("orders") || !rest.Has("other") {
+		t.Errorf("b has orders: %v, and other: %v; want only other", rest.Has("orders"), rest.Has("other"))
+	}
+	if got := report.Steerers().Of("other", "amqp://new"); !got.IsRunning() {
+		t.Errorf("the move of other is steered by %+v, want a running command", got)
 	}
 }

@@ -55,7 +55,7 @@ func TestOneOfSeveralConditionalEditsWins(t *testing.T) {
 			if _, conflict := errors.AsType[*routetable.ConflictError](err); err == nil {
 				byRevision.Add(1)
 			} else if !conflict {
-				t.Error(err)
+				t.Errorf("an edit at revision 0: got %v, want success or a conflict", err)
 			}
 			_, err = r.edit(admin.SetObject{Name: "o", Text: r.options.Name, Check: func(s *routetable.Snapshot) error {
 				if s.Objects()["o"] != "" {
@@ -183,8 +183,13 @@ func TestAMemberWithADifferentTableIsRefused(t *testing.T) {
 	a := newRouter(t, conn, "a").editAlone("theirs").start().await(StateOK)
 	b := newRouter(t, conn, "b").editAlone("own").start().await(StateRefused)
 	b.expectRefusal("--discard-table")
-	if err := b.Join(false); err == nil || b.patterns() != "own" || a.patterns() != "theirs" || len(a.members()) != 1 {
-		t.Fatalf("%v: %q and %q", err, a.patterns(), b.patterns())
+	switch err := b.Join(false); {
+	case err == nil:
+		t.Fatal("a join with a different table succeeds, want it refused")
+	case b.patterns() != "own" || a.patterns() != "theirs":
+		t.Fatalf("after the refused join, b has %q and a has %q, want own and theirs", b.patterns(), a.patterns())
+	case len(a.members()) != 1:
+		t.Fatalf("after the refused join, a has the members %v, want one", a.members())
 	}
 	check(t, b.Join(true))
 	b.expect("theirs")

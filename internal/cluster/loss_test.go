@@ -17,9 +17,11 @@ func (r *router) expectNoReseed(loss, advice string) {
 	r.t.Helper()
 	err := r.Reseed(operator, false)
 	text := fmt.Sprint(err)
-	if statusOf(err) != admin.StatusConflict || !strings.Contains(text, loss) || !strings.Contains(text, advice) ||
-		strings.Contains(text, "reseed there") == strings.Contains(text, "of their own") {
-		r.t.Fatalf("a reseed at %s: %v; want %q and %q", r.options.Name, err, loss, advice)
+	if statusOf(err) != admin.StatusConflict || !strings.Contains(text, loss) || !strings.Contains(text, advice) {
+		r.t.Fatalf("a reseed at %s: %v; want a conflict with %q and %q", r.options.Name, err, loss, advice)
+	}
+	if strings.Contains(text, "reseed there") == strings.Contains(text, "of their own") {
+		r.t.Fatalf("a reseed at %s: %v; want exactly one of \"reseed there\" and \"of their own\"", r.options.Name, err)
 	}
 }
 

@@ -37,8 +37,11 @@ func TestAnEditInDoubtIsUnknownAndAppliedOnce(t *testing.T) {
 	a := startMembers(t, openNATS(t, nats.Options{URL: "nats://" + proxy.address}), "a")[0]
 	a.add("x", "y")
 	proxy.cutAnswersAfter("rollback")
-	if _, err := a.edit(admin.Rollback{To: 1}); statusOf(err) != admin.StatusUnknown || a.Status().Unknown != 1 {
-		t.Fatal(err)
+	if _, err := a.edit(admin.Rollback{To: 1}); statusOf(err) != admin.StatusUnknown {
+		t.Fatalf("a rollback whose answer is cut: got %v, want an unknown result", err)
+	}
+	if a.Status().Unknown != 1 {
+		t.Fatalf("the status counts %d unknown results, want 1", a.Status().Unknown)
 	}
 	b.expect("x")
 	b.add("z") // A second rollback would remove it.

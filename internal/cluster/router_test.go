@@ -177,8 +177,14 @@ func (r *router) expectRefusal(reason string) {
 	r.t.Helper()
 	before := r.patterns()
 	_, err := r.core.Do(operator, adding("refused"))
-	if statusOf(err) != admin.StatusUnavailable || !strings.Contains(err.Error(), reason) || r.patterns() != before || r.Status().Refused == 0 {
-		r.t.Fatalf("%s: %v; want a refusal with %q", r.options.Name, err, reason)
+	if statusOf(err) != admin.StatusUnavailable || !strings.Contains(err.Error(), reason) {
+		r.t.Fatalf("an edit at %s: %v; want a refusal with %q", r.options.Name, err, reason)
+	}
+	if r.patterns() != before {
+		r.t.Fatalf("after a refused edit, %s has %q, want %q", r.options.Name, r.patterns(), before)
+	}
+	if r.Status().Refused == 0 {
+		r.t.Fatalf("%s counts no refused edit, want at least 1", r.options.Name)
 	}
 }
 

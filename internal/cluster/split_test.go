@@ -43,8 +43,11 @@ func TestAnEditThatAWatchedFileWouldDefeatIsRefused(t *testing.T) {
 	} {
 		_, err := a.core.Do(operator, cmd)
 		_, dryErr := admin.DryRun(a.core, operator, cmd)
-		if err == nil || !strings.Contains(err.Error(), "a.routes") || dryErr == nil || dryErr.Error() != err.Error() {
-			t.Errorf("%T: got %v, and in a dry run %v", cmd, err, dryErr)
+		switch {
+		case err == nil || !strings.Contains(err.Error(), "a.routes"):
+			t.Errorf("%T: got %v, want a refusal that names a.routes", cmd, err)
+		case dryErr == nil || dryErr.Error() != err.Error():
+			t.Errorf("%T: a dry run got %v, want %v", cmd, dryErr, err)
 		}
 	}
 	if _, err := a.core.Do(operator, admin.Add{Route: canary}); err != nil {

@@ -44,7 +44,7 @@ func TestAWrongPasswordIsNotAMissingMajority(t *testing.T) {
 		"a login between the servers is refused": {Dir: t.TempDir(), Name: "b", Login: wrong, Cluster: Cluster{Listen: ports.Reserve(t), Routes: routes}},
 	} {
 		if err := awaitError(t, cause, stateOf(open(t, o).Log("test"))); !errors.Is(err, ErrUnavailable) || errors.Is(err, ErrNoMajority) {
-			t.Error(err)
+			t.Errorf("the log's state with a wrong password: got %v, want ErrUnavailable and not ErrNoMajority", err)
 		}
 	}
 }

@@ -229,7 +229,7 @@ func TestCluster(t *testing.T) {
 			return err == nil
 		}
 		if !poll.Until(time.Minute, 0, succeeds) {
-			t.Fatal(err)
+			t.Fatalf("a call on the bucket still fails after a minute: %v", err)
 		}
 	}
 	bucket(all[0], func(ctx context.Context, b *nats.Bucket) error { return b.Put(ctx, "k", []byte("v")) })

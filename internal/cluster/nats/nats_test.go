@@ -50,8 +50,11 @@ func TestStream(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := <-got
-	if string(m.Data) != "one" || m.Header("ce_id") != "1" || m.Tries != 1 || time.Since(m.At) > time.Minute {
-		t.Errorf("got %+v", m)
+	if string(m.Data) != "one" || m.Header("ce_id") != "1" {
+		t.Errorf("the message is %q with the id %q, want one and 1", m.Data, m.Header("ce_id"))
+	}
+	if m.Tries != 1 || time.Since(m.At) > time.Minute {
+		t.Errorf("the message has %d tries and the time %v, want 1 and the last minute", m.Tries, m.At)
 	}
 	m.Done(false)
 	if m = <-got; m.Tries != 2 {
@@ -119,7 +122,7 @@ func TestAServerWithoutJetStream(t *testing.T) {
 	s.ReadyForConnections(time.Minute)
 	_, err = open(t, Options{URL: s.ClientURL()}).EnsureStream(t.Context(), Stream{Names: []string{"S"}})
 	if !strings.Contains(fmt.Sprint(err), "nats-server -js") {
-		t.Errorf("got %v", err)
+		t.Errorf("EnsureStream: got %v, want the advice \"nats-server -js\"", err)
 	}
 }
 

@@ -12,8 +12,11 @@ func TestAMajorityIsOfTheServersThatRemain(t *testing.T) {
 	c := copiesOf(&jetstream.StreamInfo{Config: jetstream.StreamConfig{Replicas: 5}, Cluster: &jetstream.ClusterInfo{
 		Leader: "a", Replicas: []*jetstream.PeerInfo{{Name: "b", Current: true, Active: heard}, {Name: "never heard"}},
 	}})
-	if c.majority() != 2 || len(c.Current) != 2 || len(c.Behind) != 0 || c.Survives() != 0 {
-		t.Errorf("%+v", c)
+	if c.majority() != 2 || c.Survives() != 0 {
+		t.Errorf("the majority is %d and it survives %d losses, want 2 and 0", c.majority(), c.Survives())
+	}
+	if len(c.Current) != 2 || len(c.Behind) != 0 {
+		t.Errorf("%v are current and %v behind, want two and none", c.Current, c.Behind)
 	}
 }
 

@@ -136,6 +136,6 @@ func TestAStreamThatDoesNotFitNamesTheSetting(t *testing.T) {
 	t.Parallel()
 	_, err := open(t, Options{Dir: t.TempDir()}).EnsureStream(t.Context(), Stream{Names: []string{"S"}, Subject: "s", MaxBytes: 1 << 40})
 	if !strings.Contains(fmt.Sprint(err), "max_file_store") {
-		t.Errorf("got %v", err)
+		t.Errorf("EnsureStream: got %v, want it to name max_file_store", err)
 	}
 }
