@@ -13,8 +13,11 @@ func TestBenchOnARouter(t *testing.T) {
 	_, host := startRouter(t)
 	out, errs, status := routectl(t, "--url", "amqp://"+host, "bench", "--duration", "50ms", "--warmup", "1ms", "--window", "10", "-o", "json")
 	var x load.Result
-	if err := json.Unmarshal([]byte(out), &x); err != nil || status != exitDone || x.Peer.Accepted == 0 || x.Peer.Lost != 0 {
-		t.Errorf("status %d: %v: %s%s", status, err, out, errs)
+	if err := json.Unmarshal([]byte(out), &x); err != nil || status != exitDone {
+		t.Fatalf("bench: status %d, %v, want %d and JSON: %s%s", status, err, exitDone, out, errs)
+	}
+	if x.Peer.Accepted == 0 || x.Peer.Lost != 0 {
+		t.Errorf("bench has %d accepted and %d lost, want some and none", x.Peer.Accepted, x.Peer.Lost)
 	}
 	out, errs, status = routectl(t, "--url", "amqp://operator:secret@"+host, "bench", "--settled", "--duration", "50ms", "--warmup", "1ms", "--rate", "1000")
 	if status != exitDone || !strings.HasPrefix(out, "1 → 1, 1 address, 100 bytes, pre-settled, 1000 messages/s\nBY ") || !strings.Contains(out, "\nsent ") {

@@ -142,8 +142,14 @@ func TestCanaryRefusesWhatItCannotJudge(t *testing.T) {
 		{"dialled amqp://127.0.0.1:1/pay", 1, "is down"},
 	} {
 		out, errs, status := s.run(append([]string{"canary"}, strings.Fields(c.line)...)...)
-		if status != c.status || !strings.Contains(out+errs, c.want) || strings.Contains(out, "promoted") || s.core.Table().Revision() != revision {
-			t.Errorf("%s: got %d at revision %d, want %d and %q:\n%s%s", c.line, status, s.core.Table().Revision(), c.status, c.want, out, errs)
+		if status != c.status || !strings.Contains(out+errs, c.want) {
+			t.Errorf("%s: got status %d, want %d and %q:\n%s%s", c.line, status, c.status, c.want, out, errs)
+		}
+		if strings.Contains(out, "promoted") {
+			t.Errorf("%s: want nothing promoted:\n%s", c.line, out)
+		}
+		if s.core.Table().Revision() != revision {
+			t.Errorf("%s: the table is at revision %d, want %d", c.line, s.core.Table().Revision(), revision)
 		}
 	}
 }
@@ -229,7 +235,10 @@ func TestTheHistoryTellsEachRolloutAndUndoTakesBackTheLast(t *testing.T) {
 	}
 	out, errs, _ := s.run("undo", "pay")
 	routes, _ := s.core.Table().Snapshot().RowsOf("pay", 9)
-	if len(routes) != 1 || routes[0].Address != "route:v2" || routes[0].Note != "ours" || strings.Contains(out+errs, "warning") {
-		t.Errorf("the routes are %v after\n%s%s", routes, out, errs)
+	if len(routes) != 1 || routes[0].Address != "route:v2" || routes[0].Note != "ours" {
+		t.Errorf("after undo, the routes are %v, want only route:v2 with the note \"ours\"", routes)
+	}
+	if strings.Contains(out+errs, "warning") {
+		t.Errorf("undo warns, want no warning:\n%s%s", out, errs)
 	}
 }

@@ -81,8 +81,11 @@ func TestListNamesThePatternsThatMatchAnAddress(t *testing.T) {
 	t.Parallel()
 	file := writeTemporary(t, "t", "old.* --> a\nold.* --> b\n*.news --> a\nnew --> a\n")
 	out, errs, status := routectl(t, "--file", file, "list", "old.news", "-o", "json")
-	if status != 0 || out != "[]\n" || strings.Count(errs, "old.*") != 1 || !strings.Contains(errs, "*.news") {
-		t.Errorf("status %d: %s%s", status, out, errs)
+	if status != 0 || out != "[]\n" {
+		t.Errorf("list old.news: status %d and %q, want 0 and an empty list", status, out)
+	}
+	if strings.Count(errs, "old.*") != 1 || !strings.Contains(errs, "*.news") {
+		t.Errorf("list old.news says %q, want old.* once, and *.news", errs)
 	}
 	for _, address := range []string{"other", "new", "old.*"} {
 		if _, errs, _ := routectl(t, "--file", file, "list", address, "--origin", "link"); errs != "" {
@@ -110,8 +113,11 @@ func TestStoreWritesWhatTheNameSays(t *testing.T) {
 	} {
 		_, errs, status := routectl(t, "--file", c.from, "store", c.to)
 		text, _ := os.ReadFile(c.to)
-		if status != 0 || !strings.Contains(errs, c.warning) || (errs == "") != (c.warning == "") || json.Valid(text) != isJSON(c.to) {
-			t.Errorf("%s: status %d: %s%s", c.to, status, errs, text)
+		if status != 0 || !strings.Contains(errs, c.warning) || (errs == "") != (c.warning == "") {
+			t.Errorf("store %s: status %d and %q, want 0 and %q", c.to, status, errs, c.warning)
+		}
+		if json.Valid(text) != isJSON(c.to) {
+			t.Errorf("store %s: JSON is %v, want %v:\n%s", c.to, json.Valid(text), isJSON(c.to), text)
 		}
 		if c.from != marked {
 			wantParts(t, c.to, runOn(nil, "", "--file", c.from, "diff", c.to), "no difference")

@@ -86,8 +86,11 @@ func TestAnUnknownCommandGetsASuggestion(t *testing.T) {
 		"cluster stauts":               "status",
 	} {
 		out, errs, status := routectl(t, strings.Fields(line)...)
-		if status != exitUsage || out != "" || !strings.Contains(errs, "did you mean "+want+"?") || strings.Count(errs, "\n") != 1 {
-			t.Errorf("%s: status %d, want %s in: %s%s", line, status, want, out, errs)
+		if status != exitUsage || out != "" {
+			t.Errorf("%s: status %d and the output %q, want %d and none", line, status, out, exitUsage)
+		}
+		if !strings.Contains(errs, "did you mean "+want+"?") || strings.Count(errs, "\n") != 1 {
+			t.Errorf("%s: got %q, want one line that suggests %s", line, errs, want)
 		}
 	}
 }

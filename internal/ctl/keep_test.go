@@ -130,8 +130,11 @@ func TestReplaceFile(t *testing.T) {
 		t.Helper()
 		got, err := os.ReadFile(in(name))
 		info, err2 := os.Lstat(in(name))
-		if err != nil || err2 != nil || string(got) != want || info.Mode() != mode {
-			t.Errorf("%s: got %q, %v, %v, %v", name, got, info.Mode(), err, err2)
+		switch {
+		case err != nil || err2 != nil:
+			t.Errorf("%s: read: %v, stat: %v", name, err, err2)
+		case string(got) != want || info.Mode() != mode:
+			t.Errorf("%s holds %q with the mode %v, want %q and %v", name, got, info.Mode(), want, mode)
 		}
 	}
 	for _, mode := range []os.FileMode{0o600, 0o640, 0o664} {
@@ -182,7 +185,7 @@ func TestReplaceFile(t *testing.T) {
 	defer os.Chmod(in("sub"), 0o755)
 	os.WriteFile(in("sub/real"), []byte("old"), 0o644)
 	if err := replaceFile(in("sub/real"), 0, writerOf([]byte("new"))); err == nil || err.Error() != "write "+in("sub/real")+": permission denied" {
-		t.Errorf("got %v", err)
+		t.Errorf("replace a file in a read-only directory: got %v, want \"write %s: permission denied\"", err, in("sub/real"))
 	}
 	holds("sub/real", "old", 0o644)
 }

@@ -164,8 +164,14 @@ func TestReceiving(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			taken := 0
 			got, err := recvAll(context.Background(), &c.r, c.o, func(*amqp.Message) error { taken++; return nil })
-			if got != c.got || taken != c.got || c.r.accepted != c.got || err != c.err || !slices.Equal(c.r.credit, c.credit) {
-				t.Errorf("got %d (%d taken, %d accepted), credit %v, %v; want %d, %v, %v", got, taken, c.r.accepted, c.r.credit, err, c.got, c.credit, c.err)
+			if got != c.got || taken != c.got || c.r.accepted != c.got {
+				t.Errorf("recvAll counts %d, with %d taken and %d accepted, want %d of each", got, taken, c.r.accepted, c.got)
+			}
+			if err != c.err {
+				t.Errorf("recvAll returns the error %v, want %v", err, c.err)
+			}
+			if !slices.Equal(c.r.credit, c.credit) {
+				t.Errorf("recvAll grants the credit %v, want %v", c.r.credit, c.credit)
 			}
 		})
 	}

@@ -90,8 +90,11 @@ func TestATapOnAPassedAddressWarns(t *testing.T) {
 		t.Helper()
 		_, errs, _ := routectl(t, append(args, "--tap", "--count", "0", "--timeout", "1ms", "--url", host)...)
 		warning, _, isAttached := strings.Cut(errs, "attached to")
-		if !isAttached || !strings.Contains(warning, want) || want == "" && warning != "" {
-			t.Errorf("%s: got %q, want %q", args, errs, want)
+		switch {
+		case !isAttached:
+			t.Errorf("%s: got %q, want the tap attached", args, errs)
+		case !strings.Contains(warning, want) || want == "" && warning != "":
+			t.Errorf("%s: got the warning %q, want %q", args, warning, want)
 		}
 	}
 	expect("", "recv", "*", "--pattern")

@@ -142,8 +142,11 @@ func TestListPagesOverOneSnapshot(t *testing.T) {
 	}
 	last := ops[len(ops)-1].Route.Pattern
 	rows, err = (&remote{caller: d}).rows(context.Background(), filter{RouteFilter: admin.RouteFilter{OfPattern: true, Pattern: last}})
-	if err != nil || len(rows) != 1 || rows[0].Pattern != last || len(d.log) != 4 {
-		t.Errorf("of one pattern: got %d rows by %v, %v, want 1 by one query more", len(rows), d.log, err)
+	if err != nil || len(rows) != 1 || rows[0].Pattern != last {
+		t.Errorf("the routes of one pattern: got %d, %v, want only that of %s", len(rows), err, last)
+	}
+	if len(d.log) != 4 {
+		t.Errorf("the requests are %v, want 4: one more for the pattern", d.log)
 	}
 	for i, f := range []admin.RouteFilter{{Origin: "link"}, {Space: "topic"}} {
 		rows, err = (&remote{caller: d}).rows(context.Background(), filter{RouteFilter: f})
@@ -263,8 +266,11 @@ func TestInterruptedLoadChangesNothingOrAll(t *testing.T) {
 			if strings.Contains(said, "waiting for the result") != (c.at == "LOAD-COMMIT") {
 				t.Errorf("said %q", said)
 			}
-			if (err == nil) != (c.rows > 0) || err != nil && (statusOf(err) != exitNo || errorText(err) != "interrupted") {
-				t.Errorf("got error %v", err)
+			if (err == nil) != (c.rows > 0) {
+				t.Errorf("the interrupted load returns %v, want success to be %v", err, c.rows > 0)
+			}
+			if err != nil && (statusOf(err) != exitNo || errorText(err) != "interrupted") {
+				t.Errorf("the interrupted load returns %q with status %d, want \"interrupted\" and %d", errorText(err), statusOf(err), exitNo)
 			}
 			s := d.core.Table().Snapshot()
 			if s.Len() != c.rows || s.Revision() > 1 || fmt.Sprint(d.log) != c.log {
@@ -291,7 +297,7 @@ func TestALoadWhoseAnswerIsLostSaysSo(t *testing.T) {
 	f := &routetable.File{Routes: []routetable.Route{routetable.NewRoute("A", "amqp://h")}}
 	_, err := (&remote{caller: lostAt{newCoreCaller(t, admin.RoleAdmin), "LOAD-COMMIT"}}).load(context.Background(), f, loadOptions{})
 	if statusOf(err) != exitUnreachable || !strings.Contains(errorText(err), "the result of the load is unknown") {
-		t.Errorf("got %v", err)
+		t.Errorf("a load whose commit has no answer: got %v, want status %d and an unknown result", err, exitUnreachable)
 	}
 	_, err = (&remote{caller: lostAt{newCoreCaller(t, admin.RoleAdmin), "LOAD-CHUNK"}}).load(context.Background(), f, loadOptions{})
 	if statusOf(err) != exitUnreachable || strings.Contains(errorText(err), "is unknown") {
@@ -334,8 +340,11 @@ func TestHelpOfACommand(t *testing.T) {
 	for _, args := range [][]string{{"help", "add"}, {"add", "--help"}, {"help", "state", "check"}} {
 		var out strings.Builder
 		r := &run{env: Env{Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }}}
-		if status := r.run(context.Background(), args); status != 0 || strings.Contains(out.String(), "--ca ") || !strings.Contains(out.String(), "routectl --help tells") || strings.Contains(out.String(), `="true"`) {
-			t.Errorf("%v: got exit %d, %s", args, status, out.String())
+		if status := r.run(context.Background(), args); status != 0 || !strings.Contains(out.String(), "routectl --help tells") {
+			t.Errorf("%v: got exit %d, want 0 and a pointer to routectl --help:\n%s", args, status, out.String())
+		}
+		if strings.Contains(out.String(), "--ca ") || strings.Contains(out.String(), `="true"`) {
+			t.Errorf("%v: want neither the flag --ca nor =\"true\" in:\n%s", args, out.String())
 		}
 	}
 }

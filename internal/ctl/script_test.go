@@ -32,8 +32,8 @@ func TestSplitWords(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got, err := splitWords(c.line)
-			if err != nil && err.Error() != c.err || err == nil && c.err != "" {
-				t.Fatalf("got error %v, want %q", err, c.err)
+			if (err != nil) != (c.err != "") || err != nil && err.Error() != c.err {
+				t.Fatalf("splitWords(%q): got error %v, want %q", c.line, err, c.err)
 			}
 			if !slices.Equal(got, c.want) {
 				t.Errorf("got %q, want %q", got, c.want)

@@ -126,8 +126,10 @@ func TestATraceThatIsNotReadSamplesAndSaysSo(t *testing.T) {
 		lines := 0
 		for ; x.out.Scan(); lines++ {
 			var m admin.TracedMessage
-			if err := json.Unmarshal(x.out.Bytes(), &m); lines == 0 && (err != nil || m.Outcome != "accepted" || m.Copies == nil) {
-				t.Errorf("got %s", x.out.Text())
+			if err := json.Unmarshal(x.out.Bytes(), &m); lines == 0 {
+				if err != nil || m.Outcome != "accepted" || m.Copies == nil {
+					t.Errorf("the first line is %s (%v), want an accepted message with copies", x.out.Text(), err)
+				}
 			}
 		}
 		read <- lines

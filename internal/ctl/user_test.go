@@ -81,8 +81,10 @@ func TestCredentials(t *testing.T) {
 		switch {
 		case c.err != "" && (err == nil || !strings.Contains(err.Error(), c.err)):
 			t.Errorf("%s %s %s: got %v, want %s", c.url, c.user, c.secret, err, c.err)
-		case c.err == "" && (err != nil || e.user != c.wantUser || e.password != c.wantPassword):
-			t.Errorf("%s %s %s: got %q %q, %v", c.url, c.user, c.secret, e.user, e.password, err)
+		case c.err == "" && err != nil:
+			t.Errorf("%s %s %s: got %v, want no error", c.url, c.user, c.secret, err)
+		case c.err == "" && (e.user != c.wantUser || e.password != c.wantPassword):
+			t.Errorf("%s %s %s: got the login %q %q, want %q %q", c.url, c.user, c.secret, e.user, e.password, c.wantUser, c.wantPassword)
 		}
 	}
 }

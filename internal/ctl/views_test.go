@@ -89,8 +89,14 @@ func TestViews(t *testing.T) {
 	}
 	out, _, _ := runView(t, d, "unrouted", "-o", "json")
 	var got []map[string]any
-	if err := json.Unmarshal([]byte(out), &got); err != nil || len(got) != len(many) || got[len(many)-1]["address"] != fmt.Sprint("N", len(many)-1) || got[1]["count"] != 1.0 {
-		t.Errorf("%v, %d entities", err, len(got))
+	if err := json.Unmarshal([]byte(out), &got); err != nil || len(got) != len(many) {
+		t.Fatalf("unrouted -o json gives %d entities, %v, want %d", len(got), err, len(many))
+	}
+	if got[len(many)-1]["address"] != fmt.Sprint("N", len(many)-1) {
+		t.Errorf("the last address is %v, want %s", got[len(many)-1]["address"], fmt.Sprint("N", len(many)-1))
+	}
+	if got[1]["count"] != 1.0 {
+		t.Errorf("the second count is %v, want 1", got[1]["count"])
 	}
 	for _, args := range []string{"connections --close 2", "connections --close x"} {
 		if out, errs, status := runView(t, d, strings.Fields(args)...); status != exitNo || out != "" || strings.Count(errs, "\n") != 1 {
@@ -131,9 +137,17 @@ func TestTopIsWhatHappenedBetweenTwoLooks(t *testing.T) {
 	}
 	b.at = a.at.Add(2e9)
 	v := between(a, b)
-	if v.Rates["received"] != 500 || v.Rates["copies"] != 1000 || v.Rates["droppedBusy"] != 500 || len(v.Busiest) != 1 || v.Busiest[0].Received != 500 ||
-		len(v.Hops) != 1 || v.Hops[0].Copies != 500 || v.Hops[0].Waiting != 6 || len(v.NewUnrouted) != 1 || v.NewUnrouted[0]["count"] != uint64(1000) {
-		t.Errorf("got %+v", v)
+	if v.Rates["received"] != 500 || v.Rates["copies"] != 1000 || v.Rates["droppedBusy"] != 500 {
+		t.Errorf("the rates are %v, want received 500, copies 1000 and droppedBusy 500", v.Rates)
+	}
+	if len(v.Busiest) != 1 || v.Busiest[0].Received != 500 {
+		t.Errorf("the busiest are %+v, want one that receives 500", v.Busiest)
+	}
+	if len(v.Hops) != 1 || v.Hops[0].Copies != 500 || v.Hops[0].Waiting != 6 {
+		t.Errorf("the hops are %+v, want one with 500 copies and 6 waiting", v.Hops)
+	}
+	if len(v.NewUnrouted) != 1 || v.NewUnrouted[0]["count"] != uint64(1000) {
+		t.Errorf("the newly unrouted are %v, want one with the count 1000", v.NewUnrouted)
 	}
 	r := &run{env: Env{Screen: true}}
 	text := r.drawTop(v)
@@ -177,8 +191,14 @@ func TestStatusLeavesOutZeros(t *testing.T) {
 		return slices.ContainsFunc(strings.Split(out, "\n"), func(l string) bool { return strings.HasPrefix(l, name+" ") })
 	}
 	narrow, errs, status := runView(t, d, "status")
-	if status != 0 || !shown(narrow, "accepted") || !shown(narrow, "routes") || shown(narrow, "looped") || !strings.HasSuffix(narrow, "and 2 counters at 0, which -o wide shows\n") {
-		t.Errorf("got exit %d, %s%s", status, narrow, errs)
+	if status != 0 {
+		t.Errorf("status exits with %d, want 0: %s", status, errs)
+	}
+	if !shown(narrow, "accepted") || !shown(narrow, "routes") || shown(narrow, "looped") {
+		t.Errorf("status shows\n%swant accepted and routes, and not looped", narrow)
+	}
+	if want := "and 2 counters at 0, which -o wide shows\n"; !strings.HasSuffix(narrow, want) {
+		t.Errorf("status shows\n%swant it to end in %q", narrow, want)
 	}
 	wide, _, _ := runView(t, d, "status", "-o", "wide")
 	if !shown(wide, "looped") || strings.Contains(wide, "which -o wide shows") {

@@ -76,8 +76,14 @@ func TestEveryTimeHasItsBucket(t *testing.T) {
 		if b >= len(Histogram{}.count) {
 			t.Fatalf("%d is in bucket %d", d, b)
 		}
-		if d < 1<<maxBits && (top(b) < d || b > 0 && top(b-1) >= d) {
-			t.Fatalf("%d is in bucket %d, which ends at %d after %d", d, b, top(b), top(b-1))
+		if d >= 1<<maxBits {
+			continue
+		}
+		if top(b) < d {
+			t.Fatalf("%d is in bucket %d, which ends at %d, want a later bucket", d, b, top(b))
+		}
+		if b > 0 && top(b-1) >= d {
+			t.Fatalf("%d is in bucket %d, want an earlier one: the previous ends at %d", d, b, top(b-1))
 		}
 	}
 }
@@ -138,8 +144,14 @@ func TestUsageOfThisProcess(t *testing.T) {
 	}
 	a, errA := UsageOf(os.Getpid())
 	b, errB := UsageOf(os.Getpid())
-	if errA != nil || errB != nil || a.CPU <= 0 || b.CPU < a.CPU || a.RSS < 1<<20 {
-		t.Errorf("got %+v, %v and then %+v, %v", a, errA, b, errB)
+	if errA != nil || errB != nil {
+		t.Fatalf("UsageOf: %v, and then %v", errA, errB)
+	}
+	if a.CPU <= 0 || b.CPU < a.CPU {
+		t.Errorf("the CPU time is %v and then %v, want above 0 and not falling", a.CPU, b.CPU)
+	}
+	if a.RSS < 1<<20 {
+		t.Errorf("the RSS is %d, want at least 1 MiB", a.RSS)
 	}
 }
 

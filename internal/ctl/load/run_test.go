@@ -164,14 +164,23 @@ func TestRuns(t *testing.T) {
 				t.Fatal(err)
 			}
 			f := x.Peer
-			if f.Messages == 0 || f.Copies == 0 || f.Lost != 0 || f.Duplicates != 0 || f.Unexpected != 0 || f.Unanswered != 0 {
-				t.Errorf("got %+v", f)
+			if f.Messages == 0 || f.Copies == 0 {
+				t.Errorf("the run has %d messages and %d copies, want some of each", f.Messages, f.Copies)
+			}
+			if f.Lost != 0 || f.Duplicates != 0 {
+				t.Errorf("the run has %d lost and %d duplicates, want none", f.Lost, f.Duplicates)
+			}
+			if f.Unexpected != 0 || f.Unanswered != 0 {
+				t.Errorf("the run has %d unexpected and %d unanswered, want none", f.Unexpected, f.Unanswered)
 			}
 			if !o.Settled && f.Accepted != f.Sent {
 				t.Errorf("accepted %d of %d", f.Accepted, f.Sent)
 			}
-			if f.Latency == nil || f.Latency.P50 <= 0 || f.Latency.P50 > f.Latency.P99 || f.Latency.P99 > f.Latency.Max {
-				t.Errorf("latency %+v", f.Latency)
+			if f.Latency == nil {
+				t.Fatal("the run has no latency, want one")
+			}
+			if f.Latency.P50 <= 0 || f.Latency.P50 > f.Latency.P99 || f.Latency.P99 > f.Latency.Max {
+				t.Errorf("the latency is %+v, want 0 < P50 <= P99 <= Max", f.Latency)
 			}
 			if ratio := float64(f.Copies) / float64(f.Messages) / float64(c.fan); ratio < .5 || ratio > 2 {
 				t.Errorf("%d copies of %d messages, want %d of each", f.Copies, f.Messages, c.fan)
@@ -241,8 +250,11 @@ func TestARunThatIsInterruptedTellsWhatItHas(t *testing.T) {
 	o := b.options()
 	o.Duration = time.Hour
 	x, err := Run(ctx, o)
-	if err != nil || x.Peer == nil || x.Peer.Messages == 0 || x.Peer.Lost != 0 {
-		t.Errorf("got %+v, %v", x.Peer, err)
+	if err != nil || x.Peer == nil {
+		t.Fatalf("an interrupted run returns %+v, %v, want figures and no error", x.Peer, err)
+	}
+	if x.Peer.Messages == 0 || x.Peer.Lost != 0 {
+		t.Errorf("an interrupted run has %d messages and %d lost, want some and none", x.Peer.Messages, x.Peer.Lost)
 	}
 }
 
@@ -274,8 +286,13 @@ func TestTheRelayCarriesTheSame(t *testing.T) {
 			t.Fatal(err)
 		}
 		f := x.Relay
-		if f == nil || f.Messages == 0 || f.Lost != 0 || f.Duplicates != 0 || f.Unanswered != 0 || f.RSS == 0 || x.Ratio == nil {
-			t.Errorf("got %+v, %+v", f, x.Ratio)
+		switch {
+		case f == nil || x.Ratio == nil:
+			t.Errorf("settled %v: the relay has the figures %+v and the ratio %+v, want both", settled, f, x.Ratio)
+		case f.Messages == 0 || f.RSS == 0:
+			t.Errorf("settled %v: the relay has %d messages and the RSS %d, want both above 0", settled, f.Messages, f.RSS)
+		case f.Lost != 0 || f.Duplicates != 0 || f.Unanswered != 0:
+			t.Errorf("settled %v: the relay has %d lost, %d duplicates and %d unanswered, want none", settled, f.Lost, f.Duplicates, f.Unanswered)
 		}
 	}
 }
