@@ -73,8 +73,8 @@ func TestPlan(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			s := routetable.New().Snapshot()
 			got, err := admin.Plan(c.cmd, s)
-			if err != nil && err.Error() != c.err || err == nil && c.err != "" {
-				t.Fatalf("got error %v, want %q", err, c.err)
+			if (err != nil) != (c.err != "") || err != nil && err.Error() != c.err {
+				t.Fatalf("Plan: got error %v, want %q", err, c.err)
 			}
 			if !reflect.DeepEqual(got, c.want) {
 				t.Errorf("\n got %+v\nwant %+v", got, c.want)

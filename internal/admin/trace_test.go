@@ -34,8 +34,11 @@ func TestATraceThatIsNotReadSkipsAndCounts(t *testing.T) {
 			b := trace.Take()
 			taken, skipped = taken+len(b.Messages), skipped+b.Skipped
 		}
-		if taken == 0 || taken > maxTraceMessages || (taken-1)*size > maxTraceBytes || taken+int(skipped) != offered {
-			t.Errorf("records of %d bytes: %d taken and %d skipped", size, taken, skipped)
+		if taken == 0 || taken > maxTraceMessages || (taken-1)*size > maxTraceBytes {
+			t.Errorf("records of %d bytes: %d are taken, want at least 1, within %d records and %d bytes", size, taken, maxTraceMessages, maxTraceBytes)
+		}
+		if taken+int(skipped) != offered {
+			t.Errorf("records of %d bytes: %d are taken and %d skipped, want %d in all", size, taken, skipped, offered)
 		}
 		if len(s.Select("a/1")) != 1 || len(s.Select("b")) != 0 {
 			t.Error("after it was read, the trace does not select by its pattern")

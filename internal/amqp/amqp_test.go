@@ -148,7 +148,7 @@ func TestASilentPeerIsClosedAndASpeakingOneKept(t *testing.T) {
 	case err := <-ended:
 		var ce *engine.ConnectionError
 		if !errors.As(err, &ce) || ce.Condition != wire.CondResourceLimitExceeded {
-			t.Errorf("got %v", err)
+			t.Errorf("the silent connection ended with %v, want %s", err, wire.CondResourceLimitExceeded)
 		}
 	case <-time.After(20 * time.Second):
 		t.Fatal("the silent peer is still connected")

@@ -105,7 +105,7 @@ func TestAServerThatDoesNotKnowThePasswordIsNoServer(t *testing.T) {
 	address, _ := serve(t, engine.Config{Mechanisms: []engine.Mechanism{impostor}, RequireSASL: true})
 	_, err := dial(t, amqp.DialOptions{Address: address, PLAIN: true, User: "alice", Password: "s3crét"})
 	if !errors.Is(err, engine.ErrAuthentication) || !strings.Contains(err.Error(), "has not proven") {
-		t.Errorf("got %v", err)
+		t.Errorf("dial an impostor: got %v, want ErrAuthentication with \"has not proven\"", err)
 	}
 }
 
@@ -416,6 +416,6 @@ func TestARefusedConnectionIsToldWhy(t *testing.T) {
 	}
 	var ce *engine.ConnectionError
 	if !errors.As(err, &ce) || !ce.Remote || ce.Condition != wire.CondResourceLimitExceeded {
-		t.Errorf("got %v", err)
+		t.Errorf("the refused connection ended with %v, want %s from the peer", err, wire.CondResourceLimitExceeded)
 	}
 }

@@ -109,8 +109,11 @@ func TestBadFlagsAreNamed(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.set(&got)
-		if err := Check(got); err == nil || !strings.Contains(err.Error(), c.want) || strings.HasPrefix(c.want, "--") && !strings.HasPrefix(err.Error(), c.want) {
+		switch err := Check(got); {
+		case err == nil || !strings.Contains(err.Error(), c.want):
 			t.Errorf("%s: got %v, want %s", c.name, err, c.want)
+		case strings.HasPrefix(c.want, "--") && !strings.HasPrefix(err.Error(), c.want):
+			t.Errorf("%s: got %v, want it to start with %s", c.name, err, c.want)
 		}
 	}
 }

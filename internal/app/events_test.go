@@ -127,8 +127,14 @@ func TestTokensOfComponents(t *testing.T) {
 		}
 	}
 	a := tokens[0].account
-	if a.Names.Allow("Other") || !a.Names.Allow("Mail") || !a.Subscribe.Allow("event:req/MailSent") || a.Subscribe.Allow("event:res/MailSent") || a.Send != nil {
-		t.Errorf("%+v", a)
+	if a.Names.Allow("Other") || !a.Names.Allow("Mail") {
+		t.Errorf("the token has the names %+v, want Mail allowed and Other not", a.Names)
+	}
+	if !a.Subscribe.Allow("event:req/MailSent") || a.Subscribe.Allow("event:res/MailSent") {
+		t.Errorf("the token may subscribe to %+v, want the request MailSent and not its response", a.Subscribe)
+	}
+	if a.Send != nil {
+		t.Errorf("the token's grants to send are %+v, want nil", a.Send)
 	}
 }
 

@@ -140,8 +140,11 @@ func TestAFileThatChangesIsLoaded(t *testing.T) {
 			d.wantRows("D>null")
 			d.eventually("one row of the file", func() bool { return d.files.list()[0].rows == 1 })
 			f := d.files.list()[0]
-			if f.rows != 1 || f.err != nil || f.loaded.IsZero() || len(f.hash) != 32 {
-				t.Errorf("got %+v", f)
+			if f.rows != 1 || f.err != nil {
+				t.Errorf("the file has %d routes and the error %v, want 1 and none", f.rows, f.err)
+			}
+			if f.loaded.IsZero() || len(f.hash) != 32 {
+				t.Errorf("the file was loaded at %v with the hash %x, want a time and 32 bytes", f.loaded, f.hash)
 			}
 			for r := range d.table.Snapshot().Routes() {
 				if r.Origin != "file:a.routes" {
@@ -434,8 +437,11 @@ func TestARestartDoesNotUndoEdits(t *testing.T) {
 		}
 	}
 	again()
-	if f := d.files.list()[0]; d.rows() != "A>amqp://one" || f.rows != 1 || !f.loaded.IsZero() || f.err != nil {
-		t.Errorf("got %s, %+v", d.rows(), f)
+	switch f := d.files.list()[0]; {
+	case d.rows() != "A>amqp://one":
+		t.Errorf("after a restart, the routes are %s, want A>amqp://one", d.rows())
+	case f.rows != 1 || !f.loaded.IsZero() || f.err != nil:
+		t.Errorf("after a restart, the file is %+v, want 1 route, no load and no error", f)
 	}
 	d.write("a.routes", "C --> amqp://three\n")
 	again()
@@ -493,8 +499,13 @@ func TestFileEntities(t *testing.T) {
 				t.Errorf("no %s", name)
 			}
 		}
-		if x["name"] != "a.routes" || x["identity"] != "file/a.routes" || x["rows"] != uint64(1) || x["error"] != "" || len(x["hash"].(string)) != 64 {
-			t.Errorf("got %v", x)
+		for name, want := range map[string]any{"name": "a.routes", "identity": "file/a.routes", "rows": uint64(1), "error": ""} {
+			if x[name] != want {
+				t.Errorf("the file's %s is %#v, want %#v", name, x[name], want)
+			}
+		}
+		if len(x["hash"].(string)) != 64 {
+			t.Errorf("the file's hash is %q, want 64 digits", x["hash"])
 		}
 		if _, err := time.Parse(time.RFC3339, x["loaded"].(string)); err != nil {
 			t.Error(err)
@@ -505,8 +516,12 @@ func TestFileEntities(t *testing.T) {
 	if x := e.List()[0]; x["error"] != d.path("a.routes")+": the file no longer exists" {
 		t.Errorf("got %v", x)
 	}
-	if m := d.files.metrics(); len(m) != 1 || m[0].Good || m[0].Refused != 1 || m[0].Rows != 1 {
-		t.Errorf("got %+v", m)
+	m := d.files.metrics()
+	if len(m) != 1 {
+		t.Fatalf("the metrics are %+v, want those of one file", m)
+	}
+	if m[0].Good || m[0].Refused != 1 || m[0].Rows != 1 {
+		t.Errorf("the removed file has good %v, %d refusals and %d routes, want false, 1 and 1", m[0].Good, m[0].Refused, m[0].Rows)
 	}
 }
 

@@ -127,8 +127,11 @@ func TestReloadChangesTheAdminsOfTheMesh(t *testing.T) {
 			ws.Unlock()
 			for f = (rembus.Frame{}); f.Type != rembus.Response; {
 				m, _, err := ws.Next()
-				if err != nil || rembus.ParseFrame(m.Data, &f) != nil {
-					t.Fatal(err)
+				if err != nil {
+					t.Fatalf("read the answer to %s: %v", command, err)
+				}
+				if err := rembus.ParseFrame(m.Data, &f); err != nil {
+					t.Fatalf("parse the answer %x: %v", m.Data, err)
 				}
 			}
 		}

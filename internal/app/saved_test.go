@@ -88,8 +88,11 @@ func TestACommandReplacesOnlyAFileOfItsOwnKind(t *testing.T) {
 			status, printed := s.runWithInput("a password\n", append(argv, s.write(c.name, c.content))...)
 			mayWrite := slices.Contains(strings.Fields(c.writers), command)
 			isChanged := s.read(c.name) != c.content
-			if (status == 0) != mayWrite || (!mayWrite && (isChanged || !strings.Contains(printed, c.name))) {
-				t.Errorf("%s %s: status %d, changed %t: %s", command, c.name, status, isChanged, printed)
+			if (status == 0) != mayWrite {
+				t.Errorf("%s %s: status %d, want success to be %t: %s", command, c.name, status, mayWrite, printed)
+			}
+			if !mayWrite && (isChanged || !strings.Contains(printed, c.name)) {
+				t.Errorf("%s %s: changed is %t and it prints %q, want the file unchanged and named", command, c.name, isChanged, printed)
 			}
 		}
 	}

@@ -246,8 +246,15 @@ func TestWhichQueuesOfRabbitMQAreLeft(t *testing.T) {
 		w := newRabbit(t)
 		c.arrange(w)
 		x := w.plan()
-		if a := x.Queues[0]; a.Left != c.left || (a.Left != "" && a.IsCarried()) || blockingNames(x.Obstacles()) != c.obstacles {
-			t.Errorf("%s: it is %q, with %+v", c.name, a.Left, x.Obstacles())
+		a := x.Queues[0]
+		if a.Left != c.left {
+			t.Errorf("%s: the queue is left as %q, want %q", c.name, a.Left, c.left)
+		}
+		if a.Left != "" && a.IsCarried() {
+			t.Errorf("%s: the queue is both left and carried, want only left", c.name)
+		}
+		if blockingNames(x.Obstacles()) != c.obstacles {
+			t.Errorf("%s: the obstacles are %+v, want %q", c.name, x.Obstacles(), c.obstacles)
 		}
 	}
 }
@@ -316,8 +323,11 @@ func TestARetirementEndsOnlyIfNobodyMayHoldMessages(t *testing.T) {
 		c.arrange(w)
 		err := w.retire()
 		remains, _ := errors.AsType[*Remains](err)
-		if (err == nil) != (c.trouble == "") || (err != nil && (remains == nil || !strings.Contains(remains.Queues[0].Reason, c.trouble))) {
-			t.Errorf("%s: got %v, %+v", c.name, err, remains)
+		if (err == nil) != (c.trouble == "") {
+			t.Errorf("%s: the retirement returns %v, want the trouble %q", c.name, err, c.trouble)
+		}
+		if err != nil && (remains == nil || !strings.Contains(remains.Queues[0].Reason, c.trouble)) {
+			t.Errorf("%s: the retirement returns %v, %+v, want a queue that remains for %q", c.name, err, remains, c.trouble)
 		}
 		w.wantCarriers("")
 	}

@@ -210,8 +210,14 @@ func TestAMessageThatArrivesLateIsReported(t *testing.T) {
 	for range 2 { // The second run finds it too.
 		w.settle()
 		got := w.run.Leftovers()
-		if !w.run.IsOver() || len(got) != 1 || got[0].IsAccepted || got[0].Advice != "To fetch them: routectl source add rest-app-a amqp://old/app.a --to app.a --capabilities queue" {
-			t.Fatalf("got %+v", got)
+		if !w.run.IsOver() {
+			t.Fatal("the run goes on, want it over")
+		}
+		if len(got) != 1 || got[0].IsAccepted {
+			t.Fatalf("the leftovers are %+v, want one that is not accepted", got)
+		}
+		if want := "To fetch them: routectl source add rest-app-a amqp://old/app.a --to app.a --capabilities queue"; got[0].Advice != want {
+			t.Fatalf("the advice is %q, want %q", got[0].Advice, want)
 		}
 		w.start()
 	}

@@ -111,8 +111,14 @@ func TestE38OneURLForBrowsersAndPrograms(t *testing.T) {
 		} {
 			w := ask(h, path, c.accept)
 			isHTML := strings.HasPrefix(w.Header().Get("Content-Type"), "text/html")
-			if w.Code != http.StatusOK || isHTML != c.html || isHTML == json.Valid(w.Body.Bytes()) || w.Header().Get("Vary") != "Accept" {
-				t.Errorf("%s with %q: %d %v", path, c.accept, w.Code, w.Header())
+			if w.Code != http.StatusOK || w.Header().Get("Vary") != "Accept" {
+				t.Errorf("%s with %q: status %d and Vary %q, want 200 and Accept", path, c.accept, w.Code, w.Header().Get("Vary"))
+			}
+			if isHTML != c.html {
+				t.Errorf("%s with %q: the content type is %q, want HTML to be %v", path, c.accept, w.Header().Get("Content-Type"), c.html)
+			}
+			if isHTML == json.Valid(w.Body.Bytes()) {
+				t.Errorf("%s with %q: the body %.40q does not fit the content type %q", path, c.accept, w.Body, w.Header().Get("Content-Type"))
 			}
 		}
 	}
@@ -187,11 +193,17 @@ func TestTheTopologyAsJSON(t *testing.T) {
 	if err := json.Unmarshal(text.Bytes(), &v); err != nil {
 		t.Fatal(err)
 	}
-	if len(v.Components) != 1 || v.Components[0].Name != "Mail" || v.Components[0].Requests[0] != "SendMail" || v.Components[0].Health != "OK" || v.Components[0].Outbound.StalledSeconds != nil {
-		t.Errorf("components %+v", v.Components)
+	if len(v.Components) != 1 || v.Components[0].Name != "Mail" {
+		t.Fatalf("the components are %+v, want only Mail", v.Components)
 	}
-	if len(v.Unrouted) != 1 || v.Unrouted[0].Type != "Lost" || v.Unrouted[0].Drops != 2 || v.Unrouted[0].State != "NOT WIRED" || v.Unrouted[0].Direction != "request" {
-		t.Errorf("unrouted %+v", v.Unrouted)
+	if v.Components[0].Requests[0] != "SendMail" || v.Components[0].Health != "OK" || v.Components[0].Outbound.StalledSeconds != nil {
+		t.Errorf("Mail is %+v, want the request SendMail, the health OK and no stall", v.Components[0])
+	}
+	if len(v.Unrouted) != 1 || v.Unrouted[0].Type != "Lost" || v.Unrouted[0].Direction != "request" {
+		t.Fatalf("the unrouted events are %+v, want only the request Lost", v.Unrouted)
+	}
+	if v.Unrouted[0].Drops != 2 || v.Unrouted[0].State != "NOT WIRED" {
+		t.Errorf("Lost has %d drops and the state %q, want 2 and NOT WIRED", v.Unrouted[0].Drops, v.Unrouted[0].State)
 	}
 	if v.Connector.Connected || v.Router.Name != "east" || v.Router.Kept != 2 {
 		t.Errorf("%+v, %+v", v.Connector, v.Router)
@@ -232,8 +244,15 @@ func TestHealthAsJSON(t *testing.T) {
 	if err := json.Unmarshal(ask(h, "/edri/health", "").Body.Bytes(), &v); err != nil {
 		t.Fatal(err)
 	}
-	if s := v.Data.Statuses; v.Status != "OK" || len(s) != 1 || s[0].Name != "Mail" || s[0].Status != "OK" || s[0].LastReply == nil || string(s[0].Vitals) != `{"rss":5}` || s[0].Exceptions == nil {
-		t.Errorf("%+v", v)
+	s := v.Data.Statuses
+	if v.Status != "OK" {
+		t.Errorf("the status is %q, want OK", v.Status)
+	}
+	if len(s) != 1 || s[0].Name != "Mail" || s[0].Status != "OK" {
+		t.Fatalf("the statuses are %+v, want only Mail, OK", s)
+	}
+	if s[0].LastReply == nil || string(s[0].Vitals) != `{"rss":5}` || s[0].Exceptions == nil {
+		t.Errorf("Mail is %+v, want a last reply, the vitals {\"rss\":5} and a list of exceptions", s[0])
 	}
 }
 

@@ -123,8 +123,13 @@ func TestScopesComeFromTheNamedClaims(t *testing.T) {
 	} {
 		claims := i.Claims("ann", "router", time.Hour, "fingerpost.send:a/*") // The claim scope is not named.
 		maps.Copy(claims, shape)
-		if a, err := v.Verify(t.Context(), i.Sign(claims)); err != nil || !a.IsScoped() || a.Role.String() != "operator" || a.Send.Allow("a/1") {
-			t.Errorf("%s: got %+v, %v", name, a, err)
+		switch a, err := v.Verify(t.Context(), i.Sign(claims)); {
+		case err != nil:
+			t.Errorf("%s: Verify: %v", name, err)
+		case !a.IsScoped() || a.Role.String() != "operator":
+			t.Errorf("%s: scoped is %v and the role is %s, want true and operator", name, a.IsScoped(), a.Role)
+		case a.Send.Allow("a/1"):
+			t.Errorf("%s: the account may send to a/1, want the claim scope ignored", name)
 		}
 	}
 }

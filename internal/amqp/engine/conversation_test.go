@@ -237,8 +237,13 @@ func TestOpensThatCannotBeKeptUp(t *testing.T) {
 			continue
 		}
 		condition, text, _ := strings.Cut(c.want, ": ")
-		if err == nil || !bytes.Contains(said, []byte(condition)) || !bytes.Contains(said, []byte(text)) || !bytes.Contains(said, []byte("bob")) {
-			t.Errorf("%s: %v; said %q", c.name, err, said)
+		if err == nil {
+			t.Errorf("%s: the open succeeds, want %s", c.name, c.want)
+		}
+		for _, want := range []string{condition, text, "bob"} {
+			if !bytes.Contains(said, []byte(want)) {
+				t.Errorf("%s: the peer is told %q, want %q in it", c.name, said, want)
+			}
 		}
 	}
 }

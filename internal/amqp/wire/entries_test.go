@@ -20,8 +20,12 @@ func FuzzEntries(f *testing.F) {
 		n, seen := 0, map[string]bool{}
 		for e.Next() {
 			entry, key, value := e.Entry(), e.Key(), e.Value()
-			if raw, ok, err := LookupAnnotation(section, string(key)); len(key) > 0 && !seen[string(key)] && err == nil && (!ok || !bytes.Equal(raw, value)) {
-				t.Fatalf("%q is % x, and % x by lookup", key, value, raw)
+			raw, ok, err := LookupAnnotation(section, string(key))
+			isFirst := len(key) > 0 && !seen[string(key)]
+			if isFirst && err == nil {
+				if !ok || !bytes.Equal(raw, value) {
+					t.Fatalf("the lookup of %q gives % x (found: %v), want % x", key, raw, ok, value)
+				}
 			}
 			seen[string(key)], again, n = true, append(again, entry...), n+1
 		}
@@ -32,8 +36,11 @@ func FuzzEntries(f *testing.F) {
 			return
 		}
 		v, rest, err := ParseValue(EndSection(again, start, n), nil)
-		if e.IsMalformed() || err != nil || len(rest) > 0 || len(v.(Described).Value.(Map)) != len(want) {
-			t.Fatalf("%v became %v: %v", want, v, err)
+		if e.IsMalformed() {
+			t.Fatalf("the entries of %v count as malformed, want them read", want)
+		}
+		if err != nil || len(rest) > 0 || len(v.(Described).Value.(Map)) != len(want) {
+			t.Fatalf("%v is rebuilt as %v with %d bytes left, %v; want as many entries and nothing left", want, v, len(rest), err)
 		}
 	})
 }

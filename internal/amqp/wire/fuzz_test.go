@@ -12,8 +12,14 @@ import (
 func offset(t *testing.T, b []byte, err error) {
 	t.Helper()
 	var de *wire.DecodeError
-	if err != nil && (!errors.As(err, &de) || de.Offset < 0 || de.Offset > len(b) || de.What == "") {
-		t.Fatalf("error %#v for %d bytes", err, len(b))
+	if err == nil {
+		return
+	}
+	if !errors.As(err, &de) || de.What == "" {
+		t.Fatalf("got the error %#v, want a DecodeError that says what is wrong", err)
+	}
+	if de.Offset < 0 || de.Offset > len(b) {
+		t.Fatalf("%v: the offset is %d, want 0 to %d", err, de.Offset, len(b))
 	}
 }
 
@@ -120,9 +126,17 @@ func FuzzScanMessage(f *testing.F) {
 		offset(t, b, err)
 		headErr := wire.ScanHead(b, &h)
 		offset(t, b, headErr)
-		if err == nil && (headErr != nil || h.To != s.To || h.HasTo != s.HasTo || h.Properties != s.Properties || h.Bare != s.Bare ||
-			h.MessageAnnotations != s.MessageAnnotations || h.HeadComplete != s.HeadComplete) {
-			t.Fatalf("whole %+v, head %+v, %v", s, h, headErr)
+		if err == nil {
+			switch {
+			case headErr != nil:
+				t.Fatalf("ScanHead: %v, want no error, as from ScanMessage", headErr)
+			case h.To != s.To || h.HasTo != s.HasTo:
+				t.Fatalf("ScanHead finds %+v, want the address of %+v", h, s)
+			case h.Properties != s.Properties || h.MessageAnnotations != s.MessageAnnotations:
+				t.Fatalf("ScanHead finds %+v, want the properties and message annotations of %+v", h, s)
+			case h.Bare != s.Bare || h.HeadComplete != s.HeadComplete:
+				t.Fatalf("ScanHead finds %+v, want Bare and HeadComplete of %+v", h, s)
+			}
 		}
 		if headErr != nil {
 			return
@@ -134,8 +148,10 @@ func FuzzScanMessage(f *testing.F) {
 			if err != nil && (!errors.As(err, &de) || !de.Short) {
 				t.Fatalf("cut to %d: %v", n, err)
 			}
-			if err == nil && c.HeadComplete && (c.To != h.To || c.Bare != h.Bare || c.Properties != h.Properties) {
-				t.Fatalf("cut to %d: %+v, whole %+v", n, c, h)
+			if err == nil && c.HeadComplete {
+				if c.To != h.To || c.Bare != h.Bare || c.Properties != h.Properties {
+					t.Fatalf("cut to %d: ScanHead finds %+v, want To, Bare and Properties of %+v", n, c, h)
+				}
 			}
 		}
 		if p := h.Properties.Of(b); p != nil {
@@ -180,8 +196,12 @@ func checkAnnotations(t *testing.T, section []byte) {
 	if got, _ := after.Get(key); got != uint8(7) {
 		t.Fatalf("set to %v", got)
 	}
-	if !had && len(after) != len(before)+1 || had && len(after) != len(before) {
-		t.Fatalf("%d entries, then %d", len(before), len(after))
+	want := len(before)
+	if !had {
+		want++
+	}
+	if len(after) != want {
+		t.Fatalf("setting a key turns %d entries into %d, want %d", len(before), len(after), want)
 	}
 	gone, err := wire.AppendMapWithEntry(nil, set, wire.CodeMessageAnnotations, key, nil)
 	if err != nil {

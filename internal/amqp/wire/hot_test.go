@@ -43,8 +43,14 @@ func FuzzFastIsSlow(f *testing.F) {
 				rest, err = y.parseSlow(b)
 				fast, slow = x, y
 			}
-			if end != 0 && (err != nil || end != len(b)-len(rest) || !reflect.DeepEqual(fast, slow)) {
-				t.Fatalf("0x%x: fast %+v up to %d\nslow %+v up to %d, %v", code, fast, end, slow, len(b)-len(rest), err)
+			if end == 0 {
+				continue
+			}
+			if err != nil || end != len(b)-len(rest) {
+				t.Fatalf("0x%x: the fast parser ends at %d, want as the slow one: %d, %v", code, end, len(b)-len(rest), err)
+			}
+			if !reflect.DeepEqual(fast, slow) {
+				t.Fatalf("0x%x: the fast parser gives %+v, want %+v", code, fast, slow)
 			}
 		}
 	})

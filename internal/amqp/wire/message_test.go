@@ -53,17 +53,25 @@ func TestScanFindsTheSections(t *testing.T) {
 		if err := wire.ScanHead(b[:n], &h); err != nil {
 			t.Fatalf("cut to %d: %v", n, err)
 		}
-		if h.Header != s.Header || h.DeliveryAnnotations != s.DeliveryAnnotations || h.MessageAnnotations != s.MessageAnnotations ||
-			h.Properties != s.Properties || h.To != s.To || h.Bare != s.Bare || !h.HeadComplete {
-			t.Errorf("cut to %d: got %+v", n, h)
+		if h.Header != s.Header || h.DeliveryAnnotations != s.DeliveryAnnotations || h.MessageAnnotations != s.MessageAnnotations {
+			t.Errorf("cut to %d: ScanHead finds %+v, want the header and annotations of %+v", n, h, s)
+		}
+		if h.Properties != s.Properties || h.To != s.To || h.Bare != s.Bare {
+			t.Errorf("cut to %d: ScanHead finds %+v, want Properties, To and Bare of %+v", n, h, s)
+		}
+		if !h.HeadComplete {
+			t.Errorf("cut to %d: the head is incomplete, want it complete", n)
 		}
 	}
 	// Cut before that, it says that there is more to come.
 	for n := range s.Properties.End {
 		var h wire.Sections
 		err := wire.ScanHead(b[:n], &h)
-		if de, ok := err.(*wire.DecodeError); err == nil && h.HeadComplete || err != nil && (!ok || !de.Short) {
-			t.Errorf("cut to %d: got %+v, %v", n, h, err)
+		switch de, ok := err.(*wire.DecodeError); {
+		case err == nil && h.HeadComplete:
+			t.Errorf("cut to %d: the head is complete, want it incomplete: %+v", n, h)
+		case err != nil && (!ok || !de.Short):
+			t.Errorf("cut to %d: got %v, want a DecodeError that is Short", n, err)
 		}
 	}
 }
@@ -107,8 +115,11 @@ func TestScanTakesEveryLegalForm(t *testing.T) {
 			t.Errorf("%s: head: %v", c.name, err)
 		}
 		for _, s := range []wire.Sections{head, all} {
-			if want, ok := c.to.(string); s.HasTo != ok || string(s.ToText(b)) != want || s.Bare != c.bare || s.HeadComplete != c.complete {
-				t.Errorf("%s: got %q and %+v", c.name, s.ToText(b), s)
+			if want, ok := c.to.(string); s.HasTo != ok || string(s.ToText(b)) != want {
+				t.Errorf("%s: the address is %q (present: %v), want %q (%v)", c.name, s.ToText(b), s.HasTo, want, ok)
+			}
+			if s.Bare != c.bare || s.HeadComplete != c.complete {
+				t.Errorf("%s: Bare is %d and HeadComplete %v, want %d and %v", c.name, s.Bare, s.HeadComplete, c.bare, c.complete)
 			}
 		}
 	}

@@ -29,8 +29,14 @@ func FuzzSplitTransactional(f *testing.F) {
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		id, outcome, ok := SplitTransactional(raw)
 		var s State
-		if s.Parse(raw) == nil && (ok != (s.Kind == Transactional) || ok && !(bytes.Equal(id, s.TxnID) && bytes.Equal(outcome, s.Outcome))) {
-			t.Fatalf("got %q, %q, %v; want %+v", id, outcome, ok, s)
+		if s.Parse(raw) != nil {
+			return
+		}
+		if ok != (s.Kind == Transactional) {
+			t.Fatalf("SplitTransactional(%x) reports %v for a state of the kind %v", raw, ok, s.Kind)
+		}
+		if ok && !(bytes.Equal(id, s.TxnID) && bytes.Equal(outcome, s.Outcome)) {
+			t.Fatalf("SplitTransactional(%x) = %q, %q, want %q, %q", raw, id, outcome, s.TxnID, s.Outcome)
 		}
 	})
 }

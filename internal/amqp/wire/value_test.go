@@ -273,8 +273,14 @@ func TestDepthIsBounded(t *testing.T) {
 		}
 		var s wire.Sections
 		var m wire.Message
-		if wire.ScanMessage(b, &s) == nil || wire.ScanHead(b, &s) == nil && name != "described values" || m.Parse(b) == nil {
-			t.Errorf("%s: taken for a message", name)
+		if wire.ScanMessage(b, &s) == nil {
+			t.Errorf("%s: ScanMessage succeeds, want an error", name)
+		}
+		if wire.ScanHead(b, &s) == nil && name != "described values" {
+			t.Errorf("%s: ScanHead succeeds, want an error", name)
+		}
+		if m.Parse(b) == nil {
+			t.Errorf("%s: Parse succeeds, want an error", name)
 		}
 	}
 	nest := func(n int) []byte {

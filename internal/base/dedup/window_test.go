@@ -11,8 +11,11 @@ func TestWindowRemembersTheLastKeysAndForgetsOldOnes(t *testing.T) {
 		}
 		for old := range key + 1 {
 			_, seen := w.keys.Get(old)
-			if age := key - old; age < size && !seen || age >= 2*size && seen {
-				t.Fatalf("after key %d: key %d remembered = %v", key, old, seen)
+			switch age := key - old; {
+			case age < size && !seen:
+				t.Fatalf("after key %d: key %d is forgotten, want it remembered", key, old)
+			case age >= 2*size && seen:
+				t.Fatalf("after key %d: key %d is remembered, want it forgotten", key, old)
 			}
 		}
 		if w.Add(key) {

@@ -25,8 +25,11 @@ func TestToUTF8(t *testing.T) {
 		{name: "UTF-16 that is cut is refused", data: "\xff\xfea\x00b\x00c\x00d\x00e\x00f\x00g", err: "half a character"},
 	} {
 		got, err := ToUTF8([]byte(c.data))
-		if string(got) != c.want || (err == nil) != (c.err == "") || (err != nil && !strings.Contains(err.Error(), c.err)) {
-			t.Errorf("%s: got %q and %v, want %q and %q", c.name, got, err, c.want, c.err)
+		if string(got) != c.want {
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+		if (err == nil) != (c.err == "") || (err != nil && !strings.Contains(err.Error(), c.err)) {
+			t.Errorf("%s: got the error %v, want %q", c.name, err, c.err)
 		}
 	}
 }

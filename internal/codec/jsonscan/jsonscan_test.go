@@ -35,8 +35,11 @@ func check(t *testing.T, b []byte) {
 	for name, value, ok := o.Next(); ok; name, value, ok = o.Next() {
 		members[string(name)] = value
 	}
-	if isObject := end >= 0 && b[start] == '{'; isObject && o.End() != end || !isObject && o.End() >= 0 {
-		t.Fatalf("the object ends at %d and the value at %d: %q", o.End(), end, b)
+	switch isObject := end >= 0 && b[start] == '{'; {
+	case isObject && o.End() != end:
+		t.Fatalf("the object ends at %d, want %d, where the value does: %q", o.End(), end, b)
+	case !isObject && o.End() >= 0:
+		t.Fatalf("an object ends at %d, want none in %q", o.End(), b)
 	}
 	if !valid || !utf8.Valid(b) { // encoding/json replaces bad UTF-8
 		return
@@ -52,8 +55,11 @@ func check(t *testing.T, b []byte) {
 		var want string
 		err := json.Unmarshal(b, &want)
 		got, exact := Unescape(nil, b[start+1:end-1])
-		if err != nil || string(got) != want || !exact && !strings.ContainsRune(want, utf8.RuneError) {
-			t.Fatalf("got %q, exact %v, want %q (%v)", got, exact, want, err)
+		if err != nil || string(got) != want {
+			t.Fatalf("Unescape(%q) = %q, want %q (%v)", b, got, want, err)
+		}
+		if !exact && !strings.ContainsRune(want, utf8.RuneError) {
+			t.Fatalf("Unescape(%q) is inexact, want it exact since no character is replaced", b)
 		}
 		if text, ok := Text(b[start:end]); ok != exact || ok && string(text) != want {
 			t.Fatalf("Text gives %q, %v, want %q, %v", text, ok, want, exact)

@@ -36,7 +36,8 @@ func TestCoreNamesNoAdapterScheme(t *testing.T) {
 				case *ast.BasicLit:
 					text, _ := strconv.Unquote(n.Value)
 					scheme, reserved := routetable.ReservedScheme(text + ":")
-					if reserved && !slices.Contains(own, scheme) && !strings.Contains(text, " ") && !isLogKey(file, n) {
+					isOfAdapter := reserved && !slices.Contains(own, scheme)
+					if isOfAdapter && !strings.Contains(text, " ") && !isLogKey(file, n) {
 						t.Errorf("%s names the scheme %q of an adapter", files.Position(n.Pos()), scheme)
 					}
 				}

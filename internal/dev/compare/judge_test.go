@@ -91,7 +91,7 @@ func TestAPlayerWithoutAResultIsAnError(t *testing.T) {
 	crash := errors.New("crashed")
 	_, err := judge(workload.Workload{}, nil, func() (workload.Counts, error) { return workload.Counts{}, crash }, results{{}}.play())
 	if err != crash {
-		t.Errorf("got %v", err)
+		t.Errorf("judge: got %v, want the player's error %v", err, crash)
 	}
 }
 

@@ -121,7 +121,7 @@ func (s *site) await(script string) {
 		return err == nil
 	}
 	if !poll.Until(patience, 3*time.Second, succeeds) {
-		s.t.Fatal(err)
+		s.t.Fatalf("%s still fails after %v: %v", script, patience, err)
 	}
 }
 

@@ -102,7 +102,8 @@ func TestSeeds(t *testing.T) {
 		}
 	})
 	isDefault := *firstSeed == 1 && *stride == 1 && n == defaultSeeds
-	if c := s.tally[duplicateCheck]; (isDefault || n >= manySeeds) && 100*c.Off >= maxUncheckedPercent*c.All && c.Off > 0 {
+	isEnoughSeeds := isDefault || n >= manySeeds
+	if c := s.tally[duplicateCheck]; isEnoughSeeds && 100*c.Off >= maxUncheckedPercent*c.All && c.Off > 0 {
 		t.Errorf("%d of %d arrivals were not checked for duplicates, want less than %d %%: narrow the excuses", c.Off, c.All, maxUncheckedPercent)
 	}
 }

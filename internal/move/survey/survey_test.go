@@ -48,8 +48,11 @@ func TestAFullSurveyDropsAnAddressThatNoLinkHolds(t *testing.T) {
 	for i := range MaxAddresses + 9 {
 		s.Leave(s.Join(linkTo(fmt.Sprint(i), "old", true), at(1)))
 	}
-	if len(s.records) != MaxAddresses || s.dropped != 10 || s.records["held"] == nil || s.records[fmt.Sprint(MaxAddresses+8)] == nil {
-		t.Errorf("%d addresses, %d dropped, held: %v", len(s.records), s.dropped, s.records["held"])
+	if len(s.records) != MaxAddresses || s.dropped != 10 {
+		t.Errorf("the survey has %d addresses and has dropped %d, want %d and 10", len(s.records), s.dropped, MaxAddresses)
+	}
+	if s.records["held"] == nil || s.records[fmt.Sprint(MaxAddresses+8)] == nil {
+		t.Errorf("the held address has the record %v and the newest %v, want both to have one", s.records["held"], s.records[fmt.Sprint(MaxAddresses+8)])
 	}
 }
 

@@ -98,8 +98,11 @@ func TestMessages(t *testing.T) {
 				t.Errorf("%s, by %d: got %q, want %q", c.name, step, got, c.want)
 			}
 			var ce *CloseError
-			if !errors.As(err, &ce) || !ce.Remote || ce.Code != GoingAway || ce.Text != "bye" {
-				t.Errorf("%s: ends with %v", c.name, err)
+			switch {
+			case !errors.As(err, &ce):
+				t.Errorf("%s: ends with %v, want a CloseError", c.name, err)
+			case *ce != (CloseError{Code: GoingAway, Text: "bye", Remote: true}):
+				t.Errorf("%s: ends with %+v, want the peer's close %d \"bye\"", c.name, *ce, GoingAway)
 			}
 			conn.End(0, "")
 			var last ws.Frame
@@ -298,7 +301,10 @@ func TestACloseComesBehindWhatWasSaid(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%s: want %q: %v", end, want, err)
 			}
-			if want == "" && f.Header.OpCode != ws.OpClose || want != "" && string(f.Payload) != want {
+			if want == "" && f.Header.OpCode != ws.OpClose {
+				t.Fatalf("%s: got %q of kind %v, want the close", end, f.Payload, f.Header.OpCode)
+			}
+			if want != "" && string(f.Payload) != want {
 				t.Fatalf("%s: got %q of kind %v, want %q", end, f.Payload, f.Header.OpCode, want)
 			}
 		}
@@ -327,7 +333,10 @@ func TestALineIsToldWhatTheSocketTook(t *testing.T) {
 	conn.Flush()
 	wrote, taken := l.wrote, l.taken
 	conn.Unlock()
-	if wrote == 0 || wrote >= n*1004 || len(taken) != 1 || wrote+taken[0] > n*1004 || n*1004-wrote-taken[0] > 1004 {
+	if wrote == 0 || wrote >= n*1004 {
+		t.Fatalf("the socket took %d of %d bytes, want a part", wrote, n*1004)
+	}
+	if len(taken) != 1 || wrote+taken[0] > n*1004 || n*1004-wrote-taken[0] > 1004 {
 		t.Fatalf("wrote %d of %d, taken back %v: want all but the frame that was begun", wrote, n*1004, taken)
 	}
 	// A pong goes between the frames, and is no part of the count.
@@ -368,8 +377,15 @@ func TestFramesThatAreWritten(t *testing.T) {
 				if client {
 					f = ws.UnmaskFrameInPlace(f)
 				}
-				if err != nil || f.Header.OpCode != ws.OpText || !f.Header.Fin || f.Header.Masked && client || !bytes.Equal(f.Payload, p) || !bytes.HasPrefix(b, []byte("before")) {
-					t.Errorf("client %t, %d bytes: %+v, %v", client, n, f.Header, err)
+				switch {
+				case err != nil || f.Header.OpCode != ws.OpText || !f.Header.Fin:
+					t.Errorf("client %t, %d bytes: got %+v, %v, want a final text frame", client, n, f.Header, err)
+				case f.Header.Masked && client:
+					t.Errorf("client %t, %d bytes: the frame is still masked, want it unmasked", client, n)
+				case !bytes.Equal(f.Payload, p):
+					t.Errorf("client %t, %d bytes: the payload is %.20q, of %d bytes, want %.20q", client, n, f.Payload, len(f.Payload), p)
+				case !bytes.HasPrefix(b, []byte("before")):
+					t.Errorf("client %t, %d bytes: the buffer starts with %.6q, want \"before\"", client, n, b)
 				}
 			}
 			if len(whole) != len(inPlace) {

@@ -94,8 +94,11 @@ func TestDial(t *testing.T) {
 
 		_, err = websocket.Dial(t.Context(), address+"/?token=bad", o)
 		var refused *websocket.RefusedError
-		if !errors.As(err, &refused) || refused.Status != 401 || refused.Text != "no such token" || strings.Contains(err.Error(), "token=") {
-			t.Errorf("a refusal: %v", err)
+		if !errors.As(err, &refused) || refused.Status != 401 || refused.Text != "no such token" {
+			t.Errorf("a dial with a bad token: got %v, want a refusal with 401 \"no such token\"", err)
+		}
+		if err != nil && strings.Contains(err.Error(), "token=") {
+			t.Errorf("the refusal is %q, want it without the token", err)
 		}
 		if _, err = websocket.Dial(t.Context(), address+"/endless", o); !errors.As(err, &refused) || refused.Status != 418 {
 			t.Errorf("a refusal without end: %v", err)

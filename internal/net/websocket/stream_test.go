@@ -83,8 +83,11 @@ func TestFramesAreAStream(t *testing.T) {
 		text string
 	}{{ws.OpPong, "are you there?"}, {ws.OpClose, "\x03\xe8"}} {
 		f, err := readFrame(peer)
-		if err != nil || f.Header.OpCode != want.op || f.Header.Masked || string(f.Payload) != want.text {
+		if err != nil || f.Header.OpCode != want.op || string(f.Payload) != want.text {
 			t.Errorf("got %+v %q, %v, want %v %q", f.Header, f.Payload, err, want.op, want.text)
+		}
+		if f.Header.Masked {
+			t.Errorf("the frame of kind %v is masked, want no mask", want.op)
 		}
 	}
 	wantNothingMore(t, c, peer)
@@ -101,8 +104,11 @@ func TestNoFrameIsLongerThan65535Bytes(t *testing.T) {
 			for isFirst := true; isFirst || len(got) < n; isFirst = false {
 				want := min(n-len(got), 65535)
 				f, err := readFrame(peer)
-				if err != nil || f.Header.OpCode != ws.OpBinary || !f.Header.Fin || f.Header.Masked != client || len(f.Payload) != want {
-					t.Fatalf("client %v, %d bytes: got %+v, %v", client, n, f.Header, err)
+				if err != nil || f.Header.OpCode != ws.OpBinary || !f.Header.Fin {
+					t.Fatalf("client %v, %d bytes: got %+v, %v, want a final binary frame", client, n, f.Header, err)
+				}
+				if f.Header.Masked != client || len(f.Payload) != want {
+					t.Fatalf("client %v, %d bytes: masked is %v with %d bytes, want %v with %d", client, n, f.Header.Masked, len(f.Payload), client, want)
 				}
 				if client {
 					f = ws.UnmaskFrameInPlace(f)

@@ -44,7 +44,13 @@ func TestCarriersAreAProblemWhileTheirMemberIsDown(t *testing.T) {
 	}
 	sources = append(append(sources, carriers(3, "elsewhere", "down")...), carriers(1, "elsewhere", "removed")...)
 	got := orphanedCarriers(sources, members)
-	if len(got) != 2 || got[0].Name != "carry-down0 and 2 more" || got[1].Name != "carry-removed0" || !strings.Contains(got[0].Text(), "routectl move") {
-		t.Errorf("got %+v", got)
+	if len(got) != 2 {
+		t.Fatalf("the problems are %+v, want 2", got)
+	}
+	if got[0].Name != "carry-down0 and 2 more" || got[1].Name != "carry-removed0" {
+		t.Errorf("the problems are named %q and %q, want \"carry-down0 and 2 more\" and \"carry-removed0\"", got[0].Name, got[1].Name)
+	}
+	if !strings.Contains(got[0].Text(), "routectl move") {
+		t.Errorf("the first problem says %q, want it to name routectl move", got[0].Text())
 	}
 }

@@ -118,8 +118,11 @@ func TestRepeatsHideNoOtherCause(t *testing.T) {
 	}
 	list := worstOf(causesIn(t, append(problems, routeWarning("pay", "route:green", "down"))...), maxOfType, nil)
 	lines := admin.LinesOf(list)
-	if len(list) != maxOfType || len(lines) != 2 || lines[0].Summary != "svc has no receiver; 30 names affected" || lines[1].Pattern != "pay" {
-		t.Errorf("got %d entries, and the lines %+v", len(list), lines)
+	if len(list) != maxOfType {
+		t.Errorf("the list has %d entries, want %d", len(list), maxOfType)
+	}
+	if len(lines) != 2 || lines[0].Summary != "svc has no receiver; 30 names affected" || lines[1].Pattern != "pay" {
+		t.Errorf("the lines are %+v, want \"svc has no receiver; 30 names affected\" and one for pay", lines)
 	}
 }
 

@@ -219,8 +219,11 @@ func TestTwoRoutersDoNotShareADirectory(t *testing.T) {
 		t.Errorf("repair: %v", err)
 	}
 	report, err := journal.Check(dir, nil)
-	if err != nil || !report.OK || !report.Held || report.PID != os.Getpid() {
-		t.Errorf("check: %v\n%v", err, report)
+	if err != nil {
+		t.Fatalf("Check: %v", err)
+	}
+	if !report.OK || !report.Held || report.PID != os.Getpid() {
+		t.Errorf("Check reports OK %v, held %v, by process %d; want true, true and %d", report.OK, report.Held, report.PID, os.Getpid())
 	}
 	j.Close()
 	if report, err := journal.Check(dir, nil); err != nil || report.Held {
@@ -372,8 +375,11 @@ func TestADamagedDirectoryIsToldAndMended(t *testing.T) {
 	err = j.Recover(nil, func(uint64, []byte) error { return nil })
 	j.Close()
 	var damage *journal.DamageError
-	if !errors.As(err, &damage) || damage.File != "table.00000001.journal" || damage.Offset != 64 || damage.Dir != dir {
-		t.Errorf("recover: %v", err)
+	if !errors.As(err, &damage) {
+		t.Fatalf("Recover: got %v, want a DamageError", err)
+	}
+	if damage.File != "table.00000001.journal" || damage.Offset != 64 || damage.Dir != dir {
+		t.Errorf("the damage is in %s at %d, in %s; want table.00000001.journal at 64, in %s", damage.File, damage.Offset, damage.Dir, dir)
 	}
 	if report, err = journal.Repair(dir, nil); err != nil {
 		t.Fatal(err)

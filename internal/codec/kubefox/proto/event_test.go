@@ -113,8 +113,15 @@ func TestEventsOnTheWire(t *testing.T) {
 			}
 			var back Matched
 			var e Event
-			if err := back.Parse(again); err != nil || back.RouteID != -1 || len(back.Env) != 1 || string(back.Env[0].Value) != `"World"` {
-				t.Fatalf("%+v, %v", back, err)
+			err = back.Parse(again)
+			if err != nil {
+				t.Fatalf("parse what protobuf wrote: %v", err)
+			}
+			if back.RouteID != -1 {
+				t.Fatalf("the route id is %d, want -1", back.RouteID)
+			}
+			if len(back.Env) != 1 || string(back.Env[0].Value) != `"World"` {
+				t.Fatalf("the environment is %q, want only the value \"World\"", back.Env)
 			}
 			seen, err := e.Parse(back.Event)
 			if err != nil || seen != (Dialects{D3: d == D3, D4: d == D4}) {
@@ -265,8 +272,15 @@ func FuzzEvent(f *testing.F) {
 			t.Errorf("the head of %+v is %x", e, head)
 		}
 		if head != nil {
-			if _, err := again.Parse(head); err != nil || id != e.ID || again.Source != e.Source || again.Context != e.Context || again.ParentID != e.ParentID || len(again.Values)+len(again.Content) > 0 {
-				t.Errorf("the head of %+v is %+v, %v", e, again, err)
+			switch _, err := again.Parse(head); {
+			case err != nil:
+				t.Errorf("parse the head of %+v: %v", e, err)
+			case id != e.ID || again.ParentID != e.ParentID:
+				t.Errorf("the head has the id %q and the parent %q, want %q and %q", id, again.ParentID, e.ID, e.ParentID)
+			case again.Source != e.Source || again.Context != e.Context:
+				t.Errorf("the head has the source %+v and the context %+v, want %+v and %+v", again.Source, again.Context, e.Source, e.Context)
+			case len(again.Values)+len(again.Content) > 0:
+				t.Errorf("the head has the values %q and the content %q, want neither", again.Values, again.Content)
 			}
 		}
 		Age(m, 1)

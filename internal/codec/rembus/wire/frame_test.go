@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -195,8 +196,11 @@ func TestTCPHeaders(t *testing.T) {
 				t.Errorf("%d bytes, %d of the header: %d, %v, %v", n, short, size, ok, err)
 			}
 		}
-		if size, got, ok, err := ParseTCPHeader(b, 1<<20); !ok || err != nil || got != n || size != len(b) {
-			t.Errorf("%d bytes: %d, %d, %v, %v", n, size, got, ok, err)
+		switch size, got, ok, err := ParseTCPHeader(b, 1<<20); {
+		case !ok || err != nil:
+			t.Errorf("the header of %d bytes: ok is %v, %v; want it parsed", n, ok, err)
+		case got != n || size != len(b):
+			t.Errorf("the header gives the length %d and its own size %d, want %d and %d", got, size, n, len(b))
 		}
 	}
 	if _, _, _, err := ParseTCPHeader([]byte{tcpFour, 0xff, 0xff, 0xff, 0xff}, 1<<20); err == nil {
@@ -229,8 +233,9 @@ func FuzzFrame(f *testing.F) {
 		}
 		if text, err := AppendJSON(nil, &first, true); err == nil {
 			var third Frame
-			if err := ParseJSON(text, &third); err != nil && first.Type != Request && first.Type != Admin && first.Type != Publish {
-				t.Fatalf("%s: %v", text, err)
+			mayFail := slices.Contains([]Type{Request, Admin, Publish}, first.Type)
+			if err := ParseJSON(text, &third); err != nil && !mayFail {
+				t.Fatalf("ParseJSON(%s): %v", text, err)
 			}
 		}
 	})
