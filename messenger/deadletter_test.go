@@ -43,10 +43,13 @@ func TestForwardFromAQueueObeysDeadLetter(t *testing.T) {
 		subscribe(t, m, "@A/dead", nil)
 		letter := get(t, m).Message
 		notes := letter.Annotations
-		if notes["x-opt-dead-letter-reason"] != "rejected" || notes["x-opt-dead-letter-error"] != "app:invalid: no" ||
-			notes["x-opt-dead-letter-address"] != "q" || notes["x-opt-dead-letter-hop"] != expand("@B/q") ||
-			letter.TTL != 0 || letter.Subject != "bad" {
-			t.Errorf("the letter is %+v", letter)
+		for key, want := range map[string]string{"reason": "rejected", "error": "app:invalid: no", "address": "q", "hop": expand("@B/q")} {
+			if got := notes["x-opt-dead-letter-"+key]; got != want {
+				t.Errorf("the letter's x-opt-dead-letter-%s is %v, want %q", key, got, want)
+			}
+		}
+		if letter.TTL != 0 || letter.Subject != "bad" {
+			t.Errorf("the letter has the TTL %v and the subject %q, want 0 and bad", letter.TTL, letter.Subject)
 		}
 	})
 	inWorld(t, "each refused copy has its letter, and the others arrive once", func(t *testing.T, w *world) {

@@ -134,7 +134,7 @@ func TestPicks(t *testing.T) {
 			}
 			for range 40 {
 				if o, err := wait(t, put(t, alice, &messenger.Message{Address: "X", GroupID: "g"})); o.State != messenger.Accepted {
-					t.Fatal(err)
+					t.Fatalf("a message of the group is %v, %v, want accepted", o.State, err)
 				}
 			}
 			cancel()

@@ -48,8 +48,11 @@ func TestAMessageArrivesAsItWasPut(t *testing.T) {
 	if !reflect.DeepEqual(got, before) {
 		t.Errorf("got %+v, want %+v", got, before)
 	}
-	if d.LinkTarget() != "queue" || d.Listener() == nil || d.Subscription() != nil || d.IsReply() || d.Settled() {
-		t.Errorf("target %q, listener %v, subscription %v, reply %v, settled %v", d.LinkTarget(), d.Listener(), d.Subscription(), d.IsReply(), d.Settled())
+	if d.LinkTarget() != "queue" || d.Listener() == nil || d.Subscription() != nil {
+		t.Errorf("the delivery has the target %q, the listener %v and the subscription %v, want queue, a listener and none", d.LinkTarget(), d.Listener(), d.Subscription())
+	}
+	if d.IsReply() || d.Settled() {
+		t.Errorf("reply is %v and settled is %v, want neither", d.IsReply(), d.Settled())
 	}
 	if o := tr.Outcome(); o.State != messenger.Pending {
 		t.Errorf("outcome %v before it was given", o.State)
@@ -145,8 +148,11 @@ func TestFanOut(t *testing.T) {
 				t.Errorf("got %v %v, want %v", o.State, err, x.want)
 			}
 			copies := tr.Copies()
-			if len(copies) != 2 || copies[0].Hop != hop1 || copies[1].Hop != hop2 || copies[0].Outcome.State == messenger.Pending {
-				t.Errorf("copies %+v", copies)
+			if len(copies) != 2 || copies[0].Hop != hop1 || copies[1].Hop != hop2 {
+				t.Fatalf("the copies are %+v, want one for %s and one for %s", copies, hop1, hop2)
+			}
+			if copies[0].Outcome.State == messenger.Pending {
+				t.Error("the first copy is pending, want an outcome")
 			}
 		})
 	}
@@ -337,7 +343,7 @@ func TestManyMessagesStayInOrder(t *testing.T) {
 			return
 		}
 		if o, err := wait(t, tr); o.State != messenger.Accepted {
-			t.Fatal(err)
+			t.Fatalf("a message is %v, %v, want accepted", o.State, err)
 		}
 	}
 }

@@ -26,12 +26,15 @@ func TestRequestAndReplyBothWays(t *testing.T) {
 	// bob answers, and asks in turn: over the connection that alice opened.
 	tr := put(t, bob, &messenger.Message{Address: asked.Message.ReplyTo, CorrelationID: asked.Message.MessageID, ReplyTo: "~/x", Body: []byte("bob asks")})
 	answered := get(t, alice)
-	if !answered.IsReply() || answered.Message.CorrelationID != "1" || answered.Subscription() != nil || answered.Listener() != nil {
-		t.Errorf("reply %v, correlation %v", answered.IsReply(), answered.Message.CorrelationID)
+	if !answered.IsReply() || answered.Message.CorrelationID != "1" {
+		t.Errorf("reply is %v with the correlation id %v, want true and 1", answered.IsReply(), answered.Message.CorrelationID)
+	}
+	if answered.Subscription() != nil || answered.Listener() != nil {
+		t.Errorf("the reply has the subscription %v and the listener %v, want neither", answered.Subscription(), answered.Listener())
 	}
 	must(t, answered.Accept())
 	if o, err := wait(t, tr); o.State != messenger.Accepted {
-		t.Error(err)
+		t.Errorf("bob's answer is %v, %v, want accepted", o.State, err)
 	}
 	put(t, alice, &messenger.Message{Address: answered.Message.ReplyTo, Body: []byte("alice answers")})
 	last := get(t, bob)
@@ -138,7 +141,7 @@ func TestAReplyGoesBackToTheBrokerThatTheRequestCameFrom(t *testing.T) {
 		t.Errorf("reply changed the message: %+v", answer)
 	}
 	if o, err := wait(t, tr); o.State != messenger.Accepted {
-		t.Error(err)
+		t.Errorf("the reply is %v, %v, want accepted", o.State, err)
 	}
 	if d := get(t, alice); !d.IsReply() || d.Message.CorrelationID != "c" {
 		t.Errorf("reply %v, correlation %v", d.IsReply(), d.Message.CorrelationID)

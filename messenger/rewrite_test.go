@@ -55,8 +55,9 @@ func FuzzStripUserinfo(f *testing.F) {
 		if strings.Count(got, "@") > strings.Count(address, "@") || len(got) > len(address) {
 			t.Errorf("%q grew to %q", address, got)
 		}
-		if err == nil && strings.Contains(got, "://") && strings.HasPrefix(address, got[:strings.Index(got, "://")+3]) && again != got {
-			t.Errorf("%q: %q, then %q", address, got, again)
+		keepsScheme := strings.Contains(got, "://") && strings.HasPrefix(address, got[:strings.Index(got, "://")+3])
+		if err == nil && keepsScheme && again != got {
+			t.Errorf("%q stripped twice is %q, want %q, as after once", address, again, got)
 		}
 	})
 }
@@ -99,8 +100,14 @@ func TestTTLCountsDownWhileACopyWaits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if m.TTL != 6*time.Second || m.ReplyTo != "$reply/1/2" || string(m.Body) != "b" || m.Annotations["k"] != "v" || m.Address != "a" {
-		t.Errorf("got %+v", m)
+	if m.TTL != 6*time.Second {
+		t.Errorf("after 4s the TTL is %v, want 6s", m.TTL)
+	}
+	if m.ReplyTo != "$reply/1/2" || m.Address != "a" {
+		t.Errorf("the copy has the reply-to %q and the address %q, want $reply/1/2 and a", m.ReplyTo, m.Address)
+	}
+	if string(m.Body) != "b" || m.Annotations["k"] != "v" {
+		t.Errorf("the copy has the body %q and the annotation k=%v, want b and v", m.Body, m.Annotations["k"])
 	}
 }
 

@@ -2,6 +2,7 @@ package messenger_test
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -31,7 +32,7 @@ func TestSubscribe(t *testing.T) {
 	}
 	must(t, sub.Close(within(t)))
 	if !errors.Is(sub.Err(), messenger.ErrClosed) {
-		t.Errorf("err %v", sub.Err())
+		t.Errorf("the closed subscription has the error %v, want ErrClosed", sub.Err())
 	}
 }
 
@@ -147,7 +148,7 @@ func TestAPeerEndsASubscription(t *testing.T) {
 	}
 	var e *messenger.Error
 	if !errors.As(sub.Err(), &e) || e.Condition != "amqp:resource-deleted" {
-		t.Errorf("err %v", sub.Err())
+		t.Errorf("the subscription ended with %v, want amqp:resource-deleted", sub.Err())
 	}
 }
 
@@ -169,8 +170,8 @@ func TestLinksAreTargetedByTheHopsName(t *testing.T) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if got := b.targets; len(got) != 3 || got[0] != "x/y?z" || got[1] != "" || got[2] != "-" {
-		t.Errorf("targets %q", got)
+	if want := []string{"x/y?z", "", "-"}; !slices.Equal(b.targets, want) {
+		t.Errorf("the links have the targets %q, want %q", b.targets, want)
 	}
 	if len(b.conns) != 1 {
 		t.Errorf("%d connections to one endpoint", len(b.conns))

@@ -34,8 +34,11 @@ func TestFromReaderKeepsTextAsText(t *testing.T) {
 		var got bytes.Buffer
 		for p, err := range relay.FromReader(iotest.HalfReader(strings.NewReader(text))) {
 			b, _ := relay.ParseBytes(p)
-			if err != nil || len(b) > relay.PartSize || name == "text" && p[0] != '"' {
-				t.Errorf("%s: a part of %d bytes, %.20s, %v", name, len(b), p, err)
+			if err != nil || len(b) > relay.PartSize {
+				t.Fatalf("%s: a part has %d bytes, %v, want at most %d", name, len(b), err, relay.PartSize)
+			}
+			if name == "text" && p[0] != '"' {
+				t.Errorf("%s: a part is %.20s, want a JSON string", name, p)
 			}
 			got.Write(b)
 		}
