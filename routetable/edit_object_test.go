@@ -14,8 +14,14 @@ func TestObjects(t *testing.T) {
 	told := 0
 	table.OnChange(func(c Change) { told += len(c.Objects) })
 	c, err := table.ApplyAs(Author{User: "ada", Command: "put one"}, put("one", "1"), put("two", "2"), Op{Verb: VerbAdd, Route: NewRoute("A", "h1")})
-	if err != nil || c.Revision != 1 || len(c.Objects) != 2 || c.Objects[1] != (ObjectChange{"two", "", "2"}) || len(c.Added) != 1 {
-		t.Fatalf("got %+v, %v", c, err)
+	if err != nil {
+		t.Fatalf("ApplyAs: %v", err)
+	}
+	if c.Revision != 1 || len(c.Added) != 1 {
+		t.Fatalf("the change has revision %d and adds %d routes, want 1 and 1", c.Revision, len(c.Added))
+	}
+	if len(c.Objects) != 2 || c.Objects[1] != (ObjectChange{"two", "", "2"}) {
+		t.Fatalf("the change has the objects %+v, want two, the second \"two\" with the new text 2", c.Objects)
 	}
 	if c, err = table.Apply(put("one", "1")); err != nil || c.Changed() || c.Note != "one is unchanged" {
 		t.Errorf("again: got %+v, %v", c, err)

@@ -161,7 +161,7 @@ func TestStoredRoutes(t *testing.T) {
 		t.Errorf("got\n%s", b.String())
 	}
 	if f, err := ParseFile("", []byte(b.String())); err != nil || len(f.Routes) != 2 {
-		t.Errorf("got %v", err)
+		t.Errorf("parse the stored text: got %+v, %v, want 2 routes", f, err)
 	}
 }
 
@@ -360,8 +360,11 @@ func FuzzParseFile(f *testing.F) {
 			var fe *FileError
 			// YAML has more line breaks than one.
 			lines := strings.NewReplacer("\r", "\n", "\u0085", "\n", "\u2028", "\n", "\u2029", "\n").Replace(text)
-			if !errors.As(err, &fe) || fe.Line < 1 || fe.Column < 1 || fe.Line > strings.Count(lines, "\n")+1 {
-				t.Fatalf("an error without a place: %v", err)
+			if !errors.As(err, &fe) {
+				t.Fatalf("ParseFile: got %v, want a FileError", err)
+			}
+			if last := strings.Count(lines, "\n") + 1; fe.Line < 1 || fe.Column < 1 || fe.Line > last {
+				t.Fatalf("%v: the place is %d:%d, want a column in the lines 1 to %d", err, fe.Line, fe.Column, last)
 			}
 			return
 		}

@@ -26,16 +26,25 @@ func TestRollback(t *testing.T) {
 	}
 	c := ok(table.Rollback(Author{User: "alice"}, 5))
 	wantRoutes(t, table, "B --> h4 ; pick=first", "A --> h1 ; weight=3 ; note=one", "A --> H2:5672", "B --> h3", "L --> link:1 of link:1")
-	if table.Snapshot().Match() != MatchAll || c.Revision != 9 || !c.MatchSet || len(c.Added) != 3 || len(c.Removed) != 1 || len(c.Updated) != 0 {
-		t.Errorf("got %+v", c)
+	if table.Snapshot().Match() != MatchAll || !c.MatchSet {
+		t.Errorf("after the rollback, the match mode is %v and MatchSet is %v, want %v and true", table.Snapshot().Match(), c.MatchSet, MatchAll)
+	}
+	if c.Revision != 9 {
+		t.Errorf("the rollback has revision %d, want 9", c.Revision)
+	}
+	if len(c.Added) != 3 || len(c.Removed) != 1 || len(c.Updated) != 0 {
+		t.Errorf("the rollback adds %d routes, removes %d and updates %d, want 3, 1 and 0", len(c.Added), len(c.Removed), len(c.Updated))
 	}
 	for _, r := range c.Added {
 		if ids[r.ID] {
 			t.Errorf("%s came back with the id of another row", r.Pattern)
 		}
 	}
-	if r := table.History(0, 1)[0]; r.Command != "rollback 5" || r.User != "alice" || r.Added != 3 || r.Removed != 1 {
-		t.Errorf("got %+v", r)
+	switch r := table.History(0, 1)[0]; {
+	case r.Command != "rollback 5" || r.User != "alice":
+		t.Errorf("the history has %q by %q, want \"rollback 5\" by alice", r.Command, r.User)
+	case r.Added != 3 || r.Removed != 1:
+		t.Errorf("the history has %d added and %d removed, want 3 and 1", r.Added, r.Removed)
 	}
 	ok(table.Rollback(Author{}, 8)) // undoes it
 	wantRoutes(t, table, "B --> h5", "B --> h3", "L --> link:1 of link:1")

@@ -260,8 +260,12 @@ func TestOverlapsOfLinkRoutesCauseWarnings(t *testing.T) {
 	} {
 		table := tableOf(t, c.table)
 		added := must(t)(table.Add(c.pattern, "b", WithMode(c.mode))).Warnings
-		if lint := table.Snapshot().Lint(); (len(added)+len(lint) == 0) != (c.want == "") || c.want != "" && (len(lint) == 0 || !strings.Contains(fmt.Sprint(added), c.want)) {
+		lint := table.Snapshot().Lint()
+		if (len(added)+len(lint) == 0) != (c.want == "") {
 			t.Errorf("%s added to %q: got %v, and from lint %v; want %q", c.pattern, c.table, added, lint, c.want)
+		}
+		if c.want != "" && (len(lint) == 0 || !strings.Contains(fmt.Sprint(added), c.want)) {
+			t.Errorf("%s added to %q: got %v, and from lint %v; want %q, and a warning from lint too", c.pattern, c.table, added, lint, c.want)
 		}
 	}
 }

@@ -132,8 +132,11 @@ func (o *observer) check(s *Snapshot, routes []*Route, name string, property fun
 		}
 	}(slices.Clone(got.Keys))
 	hasRoutes := len(got.Keys) > len(o.matcher.fitting.renamings)
-	if got.Tested != want.Tested || got.Plain != want.Plain || got.Selective != want.Selective || hasRoutes != (applying.Len() > 0) {
-		o.t.Errorf("generation %d, %q: got %+v, want %+v with\n%s", s.generation, name, *got, want, &applying)
+	if got.Tested != want.Tested || got.Plain != want.Plain || got.Selective != want.Selective {
+		o.t.Errorf("generation %d, %q: got %+v, want Tested, Plain and Selective of %+v with\n%s", s.generation, name, *got, want, &applying)
+	}
+	if hasRoutes != (applying.Len() > 0) {
+		o.t.Errorf("generation %d, %q: the keys are %v, want those of the routes\n%s", s.generation, name, got.Keys, &applying)
 	}
 	key, meaning := fmt.Sprint(got.Mode, got.Keys), fmt.Sprintln(s.mode(name))+applying.String()
 	if before, ok := o.meaning[key]; ok && before != meaning {

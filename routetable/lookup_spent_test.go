@@ -126,7 +126,10 @@ func TestTheEditNamesTheFormAndLintOneThatJoinsWords(t *testing.T) {
 		names := func(w Warning) bool { return strings.Contains(w.What, "the form "+form+" counts as renamed") }
 		for who, warnings := range map[string][]Warning{"lint": s.Lint(), "the edit": change.Warnings} {
 			isWanted := form != "" && (who == "the edit" || strings.HasPrefix(form, "pay."))
-			if (!isWanted && len(warnings) > 0) || (isWanted && !slices.ContainsFunc(warnings, names)) {
+			if !isWanted && len(warnings) > 0 {
+				t.Errorf("%q: %s says %v, want no warning", routes, who, warnings)
+			}
+			if isWanted && !slices.ContainsFunc(warnings, names) {
 				t.Errorf("%q: %s says %v, want the form %q", routes, who, warnings, form)
 			}
 		}

@@ -90,8 +90,11 @@ func TestScopeHoldsAddresses(t *testing.T) {
 			}
 			for _, op := range []Op{{Verb: VerbAdd, Route: f.Routes[0]}, f.Op(LoadReplace)} {
 				_, err = editWithin(New(), sc, op)
-				if allowed := slices.Contains(c.allowed, line); allowed && err != nil || !allowed && !isScopeError(err) {
-					t.Errorf("%v: %s %s: %v", c.to, op.Verb, line, err)
+				switch allowed := slices.Contains(c.allowed, line); {
+				case allowed && err != nil:
+					t.Errorf("%v: %s %s: got %v, want it allowed", c.to, op.Verb, line, err)
+				case !allowed && !isScopeError(err):
+					t.Errorf("%v: %s %s: got %v, want a scope error", c.to, op.Verb, line, err)
 				}
 			}
 		}
@@ -283,8 +286,11 @@ func TestScopeHoldsEachNameThatABrokerReads(t *testing.T) {
 	}
 	for _, line := range slices.Concat(allowed, refused) {
 		_, err := editWithin(New(), sc, scanText(t, line+"\n").Op(LoadReplace))
-		if isAllowed := slices.Contains(allowed, line); isAllowed && err != nil || !isAllowed && !isScopeError(err) {
-			t.Errorf("%s: %v", line, err)
+		switch isAllowed := slices.Contains(allowed, line); {
+		case isAllowed && err != nil:
+			t.Errorf("%s: got %v, want it allowed", line, err)
+		case !isAllowed && !isScopeError(err):
+			t.Errorf("%s: got %v, want a scope error", line, err)
 		}
 	}
 }

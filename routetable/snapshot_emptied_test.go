@@ -14,8 +14,11 @@ func TestEmptiedPatternsAreRemembered(t *testing.T) {
 	want := func(addr, pattern string, revision uint64) {
 		t.Helper()
 		e, ok := table.Snapshot().Emptied(addr)
-		if ok != (pattern != "") || e.Pattern != pattern || e.Revision != revision || ok && e.At.IsZero() {
-			t.Errorf("%s: got %+v, want %q at %d", addr, e, pattern, revision)
+		if ok != (pattern != "") || e.Pattern != pattern || e.Revision != revision {
+			t.Errorf("Emptied(%s) = %+v, %v, want %q at %d", addr, e, ok, pattern, revision)
+		}
+		if ok && e.At.IsZero() {
+			t.Errorf("Emptied(%s) has no time, want one", addr)
 		}
 	}
 	want("A", "", 0)

@@ -26,8 +26,14 @@ func TestSkippedRevisionsKeepTheHistoryBeforeThem(t *testing.T) {
 	table = must2(Open(dir, nil))
 	defer table.Close()
 	history := table.History(0, 0)
-	if table.Revision() != 9 || old.Revision() != 2 || len(history) != 3 || history[0].Command != "reseed" || table.Snapshot().Checksum() != old.Snapshot().Checksum() {
-		t.Fatalf("revision %d, with the history %+v", table.Revision(), history)
+	if table.Revision() != 9 || old.Revision() != 2 {
+		t.Fatalf("the table is at revision %d and its source at %d, want 9 and 2", table.Revision(), old.Revision())
+	}
+	if len(history) != 3 || history[0].Command != "reseed" {
+		t.Fatalf("the history is %+v, want 3 entries, the newest a reseed", history)
+	}
+	if table.Snapshot().Checksum() != old.Snapshot().Checksum() {
+		t.Fatalf("the checksum is %v, want the source's %v", table.Snapshot().Checksum(), old.Snapshot().Checksum())
 	}
 	for _, dropped := range []uint64{3, 7} {
 		if _, err := table.Rollback(Author{}, dropped); err == nil || !strings.Contains(err.Error(), "dropped") {

@@ -142,7 +142,7 @@ func TestDiskFails(t *testing.T) {
 		_, err := table.Add("B", "h2")
 		var se *StateError
 		if !errors.As(err, &se) {
-			t.Fatalf("got %v", err)
+			t.Fatalf("Add on a failed disk: got %v, want a StateError", err)
 		}
 	}
 	if s := table.Snapshot(); kept(s) != kept(before) || s.Generation() != before.Generation() {
@@ -211,7 +211,7 @@ func TestLiveRoutesDoNotWaitForAFullDisk(t *testing.T) {
 	refused := func() {
 		_, err := table.Add(fmt.Sprintf("B/%d", rand.Int()), "h2")
 		if se := (*StateError)(nil); !errors.As(err, &se) {
-			t.Errorf("got %v", err)
+			t.Errorf("Add on a full disk: got %v, want a StateError", err)
 		}
 	}
 	in(refused)
@@ -413,8 +413,11 @@ func TestEditsOfOneBatch(t *testing.T) {
 				c, err := plain.Apply(ops...)
 				inLine(table, &waiting, func() {
 					got, gotErr := table.Plan(Author{}, func(s *Snapshot) ([]Op, error) { checkTable(t, s); return ops, nil })
-					if fmt.Sprint(gotErr) != fmt.Sprint(err) || got.Revision != c.Revision || len(got.Added) != len(c.Added) || len(got.Removed) != len(c.Removed) {
-						t.Errorf("got %v, %v, want %v, %v", got, gotErr, c, err)
+					if fmt.Sprint(gotErr) != fmt.Sprint(err) {
+						t.Errorf("an edit in a batch returns %v, want %v, as alone", gotErr, err)
+					}
+					if got.Revision != c.Revision || len(got.Added) != len(c.Added) || len(got.Removed) != len(c.Removed) {
+						t.Errorf("an edit in a batch gives %v, want the revision and the numbers of routes of %v", got, c)
 					}
 				})
 			}
@@ -450,7 +453,7 @@ func TestAStateDirectoryThatIsRemovedIsNoticedAtTheNextEdit(t *testing.T) {
 	}
 	_, err := table.Add("A", "h2")
 	if se := (*StateError)(nil); !errors.As(err, &se) || !strings.Contains(err.Error(), "was removed") {
-		t.Errorf("got %v", err)
+		t.Errorf("Add without the directory: got %v, want a StateError with \"was removed\"", err)
 	}
 	if got := kept(table.Snapshot()); got != before {
 		t.Errorf("got\n%s\nwant\n%s", got, before)

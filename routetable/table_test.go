@@ -60,7 +60,7 @@ func TestAddOfARouteThatIsThere(t *testing.T) {
 	_, err := table.Add("COLOSSUS", "amqp://5.6.7.8:1234", WithPick(PickAll), WithNote("other"))
 	var conflict *ConflictError
 	if !errors.As(err, &conflict) || !strings.Contains(err.Error(), "set") {
-		t.Errorf("got %v", err)
+		t.Errorf("Add with other columns: got %v, want a ConflictError that advises set", err)
 	}
 	// An absent name is not an empty one, and a learned route is another route.
 	do(table.Add("COLOSSUS", "5.6.7.8:1234/"))
@@ -225,8 +225,11 @@ func TestBalanceOfAGroup(t *testing.T) {
 		t.Error("a later row set the balance")
 	}
 	groups := table.Lookup("A")
-	if len(groups) != 2 || groups[0].Balance != Hash || groups[0].HashKey != "group-id" || len(groups[0].Matches) != 3 {
-		t.Errorf("got %+v", groups)
+	if len(groups) != 2 {
+		t.Fatalf("Lookup(A) = %+v, want 2 groups", groups)
+	}
+	if groups[0].Balance != Hash || groups[0].HashKey != "group-id" || len(groups[0].Matches) != 3 {
+		t.Errorf("the first group balances by %v on %q over %d routes, want %v on group-id over 3", groups[0].Balance, groups[0].HashKey, len(groups[0].Matches), Hash)
 	}
 	do(table.Set("A", "h1", WithBalance(RoundRobin)))
 	if g := table.Lookup("A")[0]; g.Balance != RoundRobin || g.HashKey != "" {
@@ -269,7 +272,7 @@ func TestRefusals(t *testing.T) {
 			}
 			var refused *RefusedError
 			if !errors.As(err, &refused) {
-				t.Errorf("got a %T", err)
+				t.Errorf("the refusal %v is a %T, want a RefusedError", err, err)
 			}
 			if table.Snapshot() != before {
 				t.Error("the table changed")
@@ -284,7 +287,7 @@ func TestCompareAndSet(t *testing.T) {
 	_, err := table.Add("B", "h", WithRevision(0))
 	var conflict *ConflictError
 	if !errors.As(err, &conflict) || conflict.Revision != 1 {
-		t.Errorf("got %v", err)
+		t.Errorf("Add at an old revision: got %v, want a ConflictError at revision 1", err)
 	}
 	do(table.Add("B", "h", WithRevision(1)))
 }
@@ -348,8 +351,11 @@ func TestLoadModes(t *testing.T) {
 	// All or nothing, with the line.
 	before := table.Snapshot()
 	_, err := table.Apply(Op{Verb: VerbLoad, Routes: []Route{NewRoute("G", "h"), NewRoute("H", "h:x")}})
-	if err == nil || table.Snapshot() != before {
-		t.Errorf("got %v", err)
+	if err == nil {
+		t.Error("a load with a bad route succeeds, want an error")
+	}
+	if table.Snapshot() != before {
+		t.Error("a load with a bad route changed the table, want it unchanged")
 	}
 }
 
@@ -421,8 +427,12 @@ func TestReadersSeeWholeBatches(t *testing.T) {
 				}
 				s := table.Snapshot()
 				a, b := s.LookupInto(nil, "A", nil), s.LookupInto(nil, "B/x", nil)
-				if len(a) != 1 || len(b) != 1 || a[0].Matches[0].Hop.Host != b[0].Matches[0].Hop.Host || s.Generation() < last {
-					t.Errorf("got %v and %v at generation %d", a, b, s.Generation())
+				if len(a) != 1 || len(b) != 1 || a[0].Matches[0].Hop.Host != b[0].Matches[0].Hop.Host {
+					t.Errorf("a snapshot at generation %d has %v and %v, want one group each, with the same host", s.Generation(), a, b)
+					return
+				}
+				if s.Generation() < last {
+					t.Errorf("a snapshot has generation %d, want at least %d", s.Generation(), last)
 					return
 				}
 				last = s.Generation()
@@ -494,8 +504,11 @@ func checkTable(t interface{ Errorf(string, ...any) }, s *Snapshot) {
 			t.Errorf("the routes of %q are not found", text)
 		}
 		for _, r := range routes {
-			if got := s.find(text, r.compiled.key, r.Origin); got == nil || got.Pattern != text || got.compiled.key != r.compiled.key || got.Origin != r.Origin && !(Configured(got.Origin) && Configured(r.Origin)) {
-				t.Errorf("the row %q --> %q of %s is not found", text, r.Address, r.Origin)
+			switch got := s.find(text, r.compiled.key, r.Origin); {
+			case got == nil || got.Pattern != text || got.compiled.key != r.compiled.key:
+				t.Errorf("find of %q --> %q gives %v, want that route", text, r.Address, got)
+			case got.Origin != r.Origin && !(Configured(got.Origin) && Configured(r.Origin)):
+				t.Errorf("find of %q --> %q gives the origin %q, want %q", text, r.Address, got.Origin, r.Origin)
 			}
 		}
 		if got := s.firstOf(text, func(record) bool { return true }); got == nil || got.ID != routes[0].ID {

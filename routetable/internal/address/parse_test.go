@@ -91,8 +91,14 @@ func FuzzParseHop(f *testing.F) {
 			return
 		}
 		again, err := ParseHop(h.Text)
-		if err != nil || again.Text != h.Text || again.Key != h.Key || again.Name != h.Name || again.Host != h.Host || again.Port != h.Port {
-			t.Fatalf("%q is %q, which is %+v: %v", text, h.Text, again, err)
+		if err != nil {
+			t.Fatalf("%q is shown as %q, which does not parse: %v", text, h.Text, err)
+		}
+		if again.Text != h.Text || again.Key != h.Key || again.Name != h.Name {
+			t.Fatalf("%q parsed again is %+v, want the text, key and name of %+v", text, again, h)
+		}
+		if again.Host != h.Host || again.Port != h.Port {
+			t.Fatalf("%q parsed again has the host %q and the port %v, want %q and %v", text, again.Host, again.Port, h.Host, h.Port)
 		}
 	})
 }

@@ -50,8 +50,11 @@ func TestMultimapKeepsEveryVersion(t *testing.T) {
 	const hashes = 300
 	hash := func(n uint32) uint32 { return n % hashes * 2654435761 }
 	checkVersions(t, func(m *Multimap, n uint32, add bool, o Owner) {
-		if add && !m.Add(hash(n), n, o) || !add && !m.Remove(hash(n), n, o) {
-			t.Fatalf("%d, add %v: no change", n, add)
+		if add && !m.Add(hash(n), n, o) {
+			t.Fatalf("Add(%d) reports no change, want one", n)
+		}
+		if !add && !m.Remove(hash(n), n, o) {
+			t.Fatalf("Remove(%d) reports no change, want one", n)
 		}
 	}, func(m *Multimap) (all []uint32) {
 		for n := range uint32(hashes) {
@@ -126,8 +129,11 @@ func TestMultimapDefersChangesToALongBucket(t *testing.T) {
 			if m.Has(hash, slot) != has[slot] {
 				t.Fatalf("Has of %d reports the wrong result", slot)
 			}
-			if other, ok := m.Other(hash, slot); ok && (other == slot || !has[other]) || !ok && len(has) > 1 {
-				t.Fatalf("Other than %d is %d, %v", slot, other, ok)
+			switch other, ok := m.Other(hash, slot); {
+			case ok && (other == slot || !has[other]):
+				t.Fatalf("Other than %d is %d, want another slot of the bucket", slot, other)
+			case !ok && len(has) > 1:
+				t.Fatalf("Other than %d finds nothing, want one of %d slots", slot, len(has))
 			}
 		}
 		if len(had) >= longBucket && !slices.Equal(m.Bucket(hash), old.Bucket(hash)) {

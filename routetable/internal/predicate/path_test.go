@@ -28,8 +28,11 @@ func TestTheBeginningOfAPatternIsItsParts(t *testing.T) {
 				}
 				took, rest := fast.capture(nil, text)
 				all, left := slow.capture(nil, text)
-				if rest != left || len(took) != len(all) || len(all) > 0 && took[0] != all[0] {
-					t.Fatalf("%s on %q, prefix %v: got %v and %q, want %v and %q", pattern, text, prefix, took, rest, all, left)
+				if rest != left {
+					t.Fatalf("%s on %q, prefix %v: the rest is %q, want %q", pattern, text, prefix, rest, left)
+				}
+				if len(took) != len(all) || len(all) > 0 && took[0] != all[0] {
+					t.Fatalf("%s on %q, prefix %v: the captures are %v, want %v", pattern, text, prefix, took, all)
 				}
 			}
 		}

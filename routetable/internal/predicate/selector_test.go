@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -209,8 +210,14 @@ func TestWhenKeepsItsCapturesBesideASelector(t *testing.T) {
 	for _, when := range []string{"Path(`/a/{id}`)", "Path(`/a/{id}`) || Path(`/a/{id}`) && All()"} {
 		w := mustCompile(t, when, "NOT (x = 1 AND n = 2)")
 		captures, _, _ := w.Capture(nil, property)
-		if cover := w.Cover("p/"); !w.Match(property) || len(captures) != 1 || captures[0] != (Capture{"id", "7"}) || len(cover) != 1 || cover[0] != "p/a/%" {
-			t.Errorf("%s: captures %v, cover %v", w, captures, cover)
+		if !w.Match(property) {
+			t.Errorf("%s does not match, want a match", w)
+		}
+		if want := []Capture{{"id", "7"}}; !slices.Equal(captures, want) {
+			t.Errorf("%s captures %v, want %v", w, captures, want)
+		}
+		if got, want := w.Cover("p/"), []string{"p/a/%"}; !slices.Equal(got, want) {
+			t.Errorf("%s has the cover %q, want %q", w, got, want)
 		}
 	}
 }

@@ -96,7 +96,7 @@ func FuzzWhen(f *testing.F) {
 		n, err := Compile("!(" + text + ")")
 		if err != nil {
 			if len(text) < maxWhenBytes-3 && !strings.Contains(err.Error(), "too deep") {
-				t.Fatal(err)
+				t.Fatalf("%q compiles, but its negation does not: %v", text, err)
 			}
 			return
 		}
