@@ -384,7 +384,7 @@ func TestManualRollingOut(t *testing.T) {
 	}
 	s.free["5672"] = portOf(b.addr)
 	writeTexts(t, s.dir, map[string]string{"rabbit-password": rabbitPassword})
-	script := strings.Join(shellBlocks(t, "rolling-out.md", ""), "")
+	script := strings.Join(shellBlocks(t, "rolling-out.md", "")[1:], "") // The first block needs router --example.
 	s.follow(strings.NewReplacer("user: fingerpost", "user: carrot", "python3 ", pythonProgram+" ").Replace(script))
 	if failed.length(t) == 0 {
 		t.Error("the rejected jobs are not in the queue failed")

@@ -85,9 +85,9 @@ func TestTheRembusLinesOfTheReadme(t *testing.T) {
 	}
 }
 
-func TestTheCanaryOfTheReadme(t *testing.T) {
+func TestManualCanaryWithoutABroker(t *testing.T) {
 	t.Parallel()
 	s := newStage(t)
 	s.free["5672"] = portOf(startExample(t, s.dir).addr)
-	s.follow(block(t, "../README.md", "## Canary releases", "sh"))
+	s.follow(block(t, "rolling-out.md", "## Try it without a broker", "sh"))
 }
