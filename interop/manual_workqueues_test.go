@@ -70,7 +70,7 @@ func TestManualWorkersLoseNoJob(t *testing.T) {
 // The notes on JMS recommend the options that the guide's worker is tested with.
 func TestManualSpringWorkerHasTheRecommendedURL(t *testing.T) {
 	t.Parallel()
-	_, recommended, _ := strings.Cut(strings.TrimSpace(block(t, "jms.md", "## Without a broker", "text")), "?")
+	_, recommended, _ := strings.Cut(strings.TrimSpace(block(t, "jms.md", jmsJobs, "text")), "?")
 	worker := strings.Join(strings.Fields(block(t, workQueuesGuide, "## Spring", "java")), "")
 	if !strings.Contains(strings.ReplaceAll(worker, `"+"`, ""), "?"+recommended+`"`) {
 		t.Errorf("the worker's options are not %s", recommended)
