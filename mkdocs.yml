@@ -52,16 +52,19 @@ nav:
       - concepts/outcomes.md
       - concepts/receivers.md
       - concepts/cluster.md
-  - "Guides: brokers and traffic":
+  - "Guides: traffic":
       - guides/recipes.md
       - guides/work-queues.md
       - guides/rolling-out.md
       - guides/queues.md
+      - guides/jms.md
+      - guides/edits-by-message.md
+  - Migration:
       - guides/fronting-a-broker.md
       - guides/moving-a-queue.md
       - guides/failing-back.md
-      - guides/jms.md
-      - guides/edits-by-message.md
+      - reference/survey.md
+      - reference/move-cases.md
   - "Guides: operations":
       - guides/production.md
       - guides/table-in-git.md
@@ -89,8 +92,6 @@ nav:
       - reference/failures.md
       - reference/amqp.md
       - reference/passed-links.md
-      - reference/survey.md
-      - reference/move-cases.md
       - reference/brokers.md
       - reference/sources.md
   - "Reference: operations":
