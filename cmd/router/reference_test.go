@@ -18,10 +18,8 @@ const commandsIntro = `# Command reference
 
 Every command and flag of the two programs, as their help prints them. See also the [configuration reference](configuration.md),
 and the [glossary](glossary.md) for terms such as *home* and *column*. The flags of a command also apply to
-the commands below it.
+the commands below it. A command that has arguments begins with its syntax, and with links to the flags that it shares with others.
 
-| command | what it does |
-|---|---|
 `
 
 const columnsIntro = `
@@ -34,6 +32,12 @@ const editIntro = `
 ## Edit flags
 
 Most commands that change the table take these.
+`
+
+const migrationIntro = `
+## Migration flags
+
+Both ` + "`move` and `retire`" + ` take these.
 `
 
 // flagGroup is a set of flags that many commands share. The page lists it once.
@@ -53,11 +57,16 @@ func TestCommandsReferencePage(t *testing.T) {
 	ofAdd := commandRows(t, routectl, "add")
 	columns := without(ofAdd, commandRows(t, routectl, "undo"))
 	edits := without(ofAdd, columns)
+	ofMove := commandRows(t, routectl, "move")
+	migration := without(ofMove, without(ofMove, commandRows(t, routectl, "retire")))
 	groups := []flagGroup{
-		{"the [column flags](#column-flags)", columns},
-		{"the [edit flags](#edit-flags)", edits},
+		{"[column flags](#column-flags)", columns},
+		{"[edit flags](#edit-flags)", edits},
+		{"[migration flags](#migration-flags)", migration},
 	}
-	var index, sections strings.Builder
+	var index []string
+	var sections strings.Builder
+	described := flagDescriptions{}
 	for _, c := range slices.Concat(withSubcommands(router), withSubcommands(routectl)) {
 		path := c.CommandPath()
 		if c.Short == "" {
@@ -68,13 +77,14 @@ func TestCommandsReferencePage(t *testing.T) {
 			fmt.Fprintf(&sections, "\n- `%s [--no-descriptions]`\n", path)
 			continue
 		}
-		if !c.HasParent() || c.Parent() == routectl { // as in routectl --help
-			fmt.Fprintf(&index, "| [`%s`](#%s) | %s |\n", path, strings.ReplaceAll(path, " ", "-"), c.Short)
+		if c.Parent() == routectl { // as in routectl --help
+			index = append(index, linkTo(c))
 		}
-		writeCommand(t, &sections, c, groups)
+		writeCommand(t, &sections, c, groups, described)
 	}
-	shared := columnsIntro + flagTable(columns) + editIntro + flagTable(edits)
-	refpage.Check(t, "../../docs/reference/commands.md", commandsIntro+index.String()+sections.String()+shared)
+	shared := columnsIntro + flagList(columns) + editIntro + flagList(edits) + migrationIntro + flagList(migration)
+	contents := "The programs are [`router`](#router) and [`routectl`](#routectl), which has these commands:\n" + strings.Join(index, ", ") + ".\n"
+	refpage.Check(t, "../../docs/reference/commands.md", commandsIntro+contents+sections.String()+shared)
 }
 
 // commandRows returns the rows of the flags of a command of routectl.
@@ -101,13 +111,26 @@ func withSubcommands(c *cobra.Command) []*cobra.Command {
 	return all
 }
 
-func writeCommand(t *testing.T, w *strings.Builder, c *cobra.Command, groups []flagGroup) {
+func writeCommand(t *testing.T, w *strings.Builder, c *cobra.Command, groups []flagGroup, described flagDescriptions) {
 	level := "##"
 	if c.HasParent() {
 		level = "###"
 	}
-	rows := flagRows(t, c) // before UseLine, which then knows of the persistent ones
-	fmt.Fprintf(w, "\n%s %s\n\n```text\n%s\n```\n", level, c.CommandPath(), c.UseLine())
+	rows := flagRows(t, c)
+	fmt.Fprintf(w, "\n%s %s\n", level, c.CommandPath())
+	var syntax []string
+	if use := strings.TrimSuffix(c.UseLine(), " [flags]"); use != c.CommandPath() {
+		syntax = append(syntax, "`"+use+"`")
+	}
+	for _, group := range groups {
+		if len(without(group.rows, rows)) == 0 {
+			syntax = append(syntax, group.link)
+			rows = without(rows, group.rows)
+		}
+	}
+	if len(syntax) > 0 {
+		fmt.Fprintf(w, "\n%s\n", strings.Join(syntax, ", "))
+	}
 	text := strings.TrimSpace(c.Long)
 	if text == "" && c.Short != "" {
 		text = strings.ToUpper(c.Short[:1]) + c.Short[1:] + "."
@@ -122,24 +145,38 @@ func writeCommand(t *testing.T, w *strings.Builder, c *cobra.Command, groups []f
 	if c.Example != "" {
 		fmt.Fprintf(w, "\n```sh\n%s\n```\n", unindent(c.Example))
 	}
-	var links []string
-	for _, group := range groups {
-		if len(without(group.rows, rows)) == 0 {
-			links = append(links, group.link)
-			rows = without(rows, group.rows)
-		}
-	}
-	if len(links) > 0 {
-		fmt.Fprintf(w, "\nIt takes %s.\n", strings.Join(links, " and "))
-	}
-	w.WriteString(flagTable(rows))
+	w.WriteString(flagList(described.withoutRepeats(c, rows)))
 }
 
-func flagTable(rows []string) string {
+func linkTo(c *cobra.Command) string {
+	return fmt.Sprintf("[`%s`](#%s)", c.Name(), strings.ReplaceAll(c.CommandPath(), " ", "-"))
+}
+
+// flagDescriptions has the first command that has listed each row.
+type flagDescriptions map[string]*cobra.Command
+
+// withoutRepeats returns a command's rows. One that an earlier command has listed refers to that command,
+// unless it is about as short as the reference.
+func (first flagDescriptions) withoutRepeats(c *cobra.Command, rows []string) (listed []string) {
+	const shortMeaning = 5 // words
+	for _, row := range rows {
+		flag, meaning, _ := strings.Cut(row, "`: ")
+		if earlier := first[row]; earlier == nil {
+			first[row] = c
+		} else if len(strings.Fields(meaning)) > shortMeaning {
+			row = flag + "`: as for " + linkTo(earlier) + "\n"
+		}
+		listed = append(listed, row)
+	}
+	return listed
+}
+
+// flagList is a list and not a table, whose head would be repeated for each command.
+func flagList(rows []string) string {
 	if len(rows) == 0 {
 		return ""
 	}
-	return "\n| flag | default | meaning |\n|---|---|---|\n" + strings.Join(rows, "")
+	return "\n" + strings.Join(rows, "")
 }
 
 func flagRows(t *testing.T, c *cobra.Command) (rows []string) {
@@ -168,8 +205,10 @@ func flagRow(f *pflag.Flag) string {
 	} else if hasDefault(f) {
 		value = "`" + f.DefValue + "`"
 	}
-	escape := strings.NewReplacer("|", `\|`).Replace
-	return fmt.Sprintf("| `%s` | %s | %s |\n", escape(name), value, escape(markCode(meaning)))
+	if value != "" {
+		value = " (default: " + value + ")"
+	}
+	return fmt.Sprintf("- `%s`: %s%s\n", name, markCode(meaning), value)
 }
 
 func hasDefault(f *pflag.Flag) bool {
