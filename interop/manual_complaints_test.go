@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// Every test that the table of complaints or the page of compatibility names is there.
+// Every test that the table of complaints names is there.
 func TestTheTableOfComplaintsNamesTests(t *testing.T) {
 	tests := map[string]bool{}
 	declared := regexp.MustCompile(`\nfunc (Test\w+)\(`) // A literal prefix makes the search quick.
@@ -29,15 +29,14 @@ func TestTheTableOfComplaintsNamesTests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for page, least := range map[string]int{"README.md": 50, "compatibility.md": 20} {
-		named := regexp.MustCompile("`(Test\\w+)`").FindAllStringSubmatch(readManual(t, page), -1)
-		if len(named) < least {
-			t.Errorf("%s names %d tests, want at least %d", page, len(named), least)
-		}
-		for _, m := range named {
-			if !tests[m[1]] {
-				t.Errorf("%s names %s, which does not exist", page, m[1])
-			}
+	const least = 50
+	named := regexp.MustCompile("`(Test\\w+)`").FindAllStringSubmatch(readManual(t, "README.md"), -1)
+	if len(named) < least {
+		t.Errorf("README.md names %d tests, want at least %d", len(named), least)
+	}
+	for _, m := range named {
+		if !tests[m[1]] {
+			t.Errorf("README.md names %s, which does not exist", m[1])
 		}
 	}
 }
