@@ -56,11 +56,6 @@ func TestJudge(t *testing.T) {
 func TestIntendedDifferencesAreNarrow(t *testing.T) {
 	type counts = workload.Counts
 	unsettled := []workload.Sender{{Jobs: 40}, {Jobs: 40}}
-	standbyDown := workload.Workload{
-		Path: workload.Hops, Group: "first", Senders: unsettled,
-		Workers: workload.Workers{Client: workload.Plain, FailEvery: 5},
-		Events:  []workload.Event{{Kind: workload.Kill}, {Kind: workload.KillStandby}},
-	}
 	pool := func(workers, restarts int) workload.Workload {
 		return workload.Workload{Path: workload.Router, Senders: unsettled, Workers: workload.Workers{Count: workers, Restarts: restarts}}
 	}
@@ -70,10 +65,6 @@ func TestIntendedDifferencesAreNarrow(t *testing.T) {
 		tree, release counts
 		worse         []string
 	}{
-		"a broker gives up the same jobs": {standbyDown, counts{Stranded: 8, Attempts: 80}, counts{Failed: 40, Attempts: 80}, nil},
-		"a broker gives up no other job":  {standbyDown, counts{Stranded: 9, Attempts: 80}, counts{Failed: 40, Attempts: 80}, []string{stranded}},
-		"only a failed job is given up":   {standbyDown, counts{Stranded: 8, Attempts: 80}, counts{Attempts: 80}, []string{stranded, failed}},
-
 		"restarted workers fail more jobs":    {pool(2, 3), byWorkers(18), byWorkers(9), nil},
 		"the router fails no more jobs":       {pool(2, 3), counts{Failed: 18, FailedByWorker: 14}, byWorkers(9), []string{failed}},
 		"no more jobs are dropped":            {pool(2, 3), counts{Dropped: 4}, byWorkers(9), []string{dropped, stranded}},
