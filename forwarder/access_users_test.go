@@ -210,7 +210,7 @@ func TestALinkTooManyIsRefusedAlone(t *testing.T) {
 	keeps := mustSender(t, one, "a")
 	goes := mustSender(t, two, "a")
 	if _, err := two.NewSender(within(t), "a", nil); conditionOf(err) != "amqp:resource-limit-exceeded" {
-		t.Errorf("got %v", err)
+		t.Errorf("a link too many: got %v, want amqp:resource-limit-exceeded", err)
 	}
 	if err := goes.Close(within(t)); err != nil {
 		t.Fatal(err)
@@ -448,7 +448,7 @@ func TestAMessageThatIsTooLargeEndsItsLink(t *testing.T) {
 	case err := <-g.ended:
 		var le *engine.LinkError
 		if !errors.As(err, &le) || le.Condition != wire.CondMessageSizeExceeded {
-			t.Errorf("got %v", err)
+			t.Errorf("the link ended with %v, want %s", err, wire.CondMessageSizeExceeded)
 		}
 	case <-within(t).Done():
 		t.Fatal("the link lives")

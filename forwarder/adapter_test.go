@@ -110,8 +110,14 @@ func TestOutletOfAnotherProtocol(t *testing.T) {
 	x := s.put(m, false)
 	c := a.take(t, 0)
 	data, kind, ok := c.Message().Data()
-	if !ok || kind != "application/json" || len(data) != 10 || c.Hop().Text != "peer:a" || c.Message().Source() != nil {
-		t.Errorf("got %q, %q, %v, %s, %v", data, kind, ok, c.Hop().Text, c.Message().Source())
+	if !ok || kind != "application/json" || len(data) != 10 {
+		t.Errorf("Data returns %q of type %q, %v; want 10 bytes of application/json", data, kind, ok)
+	}
+	if c.Hop().Text != "peer:a" {
+		t.Errorf("the copy is for the hop %s, want peer:a", c.Hop().Text)
+	}
+	if c.Message().Source() != nil {
+		t.Errorf("the message has the source %v, want none", c.Message().Source())
 	}
 	if v, ok := c.Message().Property("k"); !ok || v != "v" {
 		t.Errorf("property k: got %q, %v", v, ok)

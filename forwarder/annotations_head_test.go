@@ -90,8 +90,10 @@ func TestReplyNode(t *testing.T) {
 		"$reply/00112233445566fg/x": "", "$reply/00112233445566FF/x": "", "$REPLY/00112233445566ff/x": "", "": "", "$reply//x": "",
 		"$reply/00112233445566ff/*": "00112233445566ff",
 	} {
-		if id, _ := replyNode([]byte(address)); string(id) != want && !(want == "" && id != nil && !isNodeID(id)) {
-			t.Errorf("%s: got %q, want %q", address, id, want)
+		id, _ := replyNode([]byte(address))
+		isBadID := id != nil && !isNodeID(id)
+		if string(id) != want && !(want == "" && isBadID) {
+			t.Errorf("replyNode(%q) = %q, want %q", address, id, want)
 		}
 	}
 }

@@ -254,8 +254,14 @@ func TestALoopHasOneDeadLetterAtTheFirstRouter(t *testing.T) {
 		}
 	}
 	got := &dlq.message(0).message
-	if why(got) != "rejected X amqp" || !strings.HasPrefix(deadError(got), "fingerpost:loop") || dlq.arrived() != 1 || b.counter("deadLettersRejected") != 0 {
-		t.Errorf("got %d, the first with %v", dlq.arrived(), got.MessageAnnotations)
+	if why(got) != "rejected X amqp" || !strings.HasPrefix(deadError(got), "fingerpost:loop") {
+		t.Errorf("the dead letter has the annotations %v, want rejected X amqp, with fingerpost:loop", got.MessageAnnotations)
+	}
+	if dlq.arrived() != 1 {
+		t.Errorf("%d dead letters arrived, want 1", dlq.arrived())
+	}
+	if b.counter("deadLettersRejected") != 0 {
+		t.Errorf("the second router has rejected %d dead letters, want none", b.counter("deadLettersRejected"))
 	}
 }
 

@@ -74,8 +74,11 @@ func TestTTLGoesDown(t *testing.T) {
 	last.until("some time is over", func() bool { return time.Since(began) > 20*time.Millisecond })
 	h.credit(10)
 	got := h.message(0).message.Header
-	if got.TTL > 59_980 || got.TTL < 40_000 || got.Priority != 9 || !got.Durable || got.DeliveryCount != 0 {
-		t.Errorf("got %+v", got)
+	if got.TTL > 59_980 || got.TTL < 40_000 {
+		t.Errorf("the TTL is %d ms after the wait, want 40000 to 59980", got.TTL)
+	}
+	if got.Priority != 9 || !got.Durable || got.DeliveryCount != 0 {
+		t.Errorf("the header is %+v, want priority 9, durable, and no failed delivery", got)
 	}
 	if h.message(1).message.Header != nil {
 		t.Error("a message without a header got one")

@@ -48,9 +48,23 @@ func TestANodeTellsWhatIsConnected(t *testing.T) {
 	}
 
 	cs := r.node.Connections()
-	if len(cs) != 2 || cs[0].Class != "client" || cs[0].Container != "alice" || cs[0].Links != 3 || cs[0].Received != 7 || cs[0].Mechanism != "ANONYMOUS" ||
-		cs[0].Role != "admin" || cs[0].Transport != "tcp" || cs[1].Class != "hop" || cs[1].Container != "far" || cs[1].Sent != 3 || cs[1].NodeID != far.node.ID() {
-		t.Errorf("connections %+v", cs)
+	if len(cs) != 2 {
+		t.Fatalf("the connections are %+v, want 2", cs)
+	}
+	if cs[0].Class != "client" || cs[0].Container != "alice" {
+		t.Errorf("the first connection is the %s %q, want the client alice", cs[0].Class, cs[0].Container)
+	}
+	if cs[0].Links != 3 || cs[0].Received != 7 {
+		t.Errorf("alice has %d links and has sent %d messages, want 3 and 7", cs[0].Links, cs[0].Received)
+	}
+	if cs[0].Mechanism != "ANONYMOUS" || cs[0].Role != "admin" || cs[0].Transport != "tcp" {
+		t.Errorf("alice has the mechanism %s, the role %s and the transport %s, want ANONYMOUS, admin and tcp", cs[0].Mechanism, cs[0].Role, cs[0].Transport)
+	}
+	if cs[1].Class != "hop" || cs[1].Container != "far" || cs[1].NodeID != far.node.ID() {
+		t.Errorf("the second connection is the %s %q with the node id %s, want the hop far with %s", cs[1].Class, cs[1].Container, cs[1].NodeID, far.node.ID())
+	}
+	if cs[1].Sent != 3 {
+		t.Errorf("far was sent %d messages, want 3", cs[1].Sent)
 	}
 	if cs := far.node.Connections(); len(cs) != 1 || cs[0].Class != "router" || cs[0].Received != 3 {
 		t.Errorf("connections of the other %+v", cs)
@@ -68,27 +82,50 @@ func TestANodeTellsWhatIsConnected(t *testing.T) {
 	if got := strings.Join(links, ", "); got != "any anonymous  4, r receiver IN 0, s sender A 3,  hop B 3, replies anonymous  0" {
 		t.Errorf("links %s", got)
 	}
-	if hs := r.node.Hops(); len(hs) != 1 || hs[0].Hop != "amqp://"+far.hop || hs[0].State != "connected" || hs[0].Copies != 3 || hs[0].Links != 1 || hs[0].Waiting != 0 {
-		t.Errorf("hops %+v", hs)
+	switch hs := r.node.Hops(); {
+	case len(hs) != 1 || hs[0].Hop != "amqp://"+far.hop || hs[0].State != "connected":
+		t.Errorf("the hops are %+v, want only amqp://%s, connected", hs, far.hop)
+	case hs[0].Copies != 3 || hs[0].Links != 1 || hs[0].Waiting != 0:
+		t.Errorf("the hop has %d copies, %d links and %d waiting, want 3, 1 and 0", hs[0].Copies, hs[0].Links, hs[0].Waiting)
 	}
 	us := r.node.Unrouted()
-	if len(us) != 2 || us[0].Address != "NOWHERE" || us[0].Count != 3 || us[0].Reason != "not wired" || us[1].Address != "ELSEWHERE" || us[0].Last.Before(us[0].First) {
-		t.Errorf("unrouted %+v", us)
+	if len(us) != 2 || us[0].Address != "NOWHERE" || us[1].Address != "ELSEWHERE" {
+		t.Fatalf("the unrouted addresses are %+v, want NOWHERE and ELSEWHERE", us)
+	}
+	if us[0].Count != 3 || us[0].Reason != "not wired" {
+		t.Errorf("NOWHERE has the count %d and the reason %q, want 3 and \"not wired\"", us[0].Count, us[0].Reason)
+	}
+	if us[0].Last.Before(us[0].First) {
+		t.Errorf("NOWHERE was last seen at %v, want not before the first time, %v", us[0].Last, us[0].First)
 	}
 
 	s := r.node.Stats()
-	if s.Connections["client"] != 1 || s.Connections["hop"] != 1 || s.Links["receiver"] != 1 || s.Links["sender"] != 1 || s.Links["anonymous"] != 1 ||
-		s.Received["sender"] != 3 || s.Received["anonymous"] != 4 || s.Copies["hop"] != 3 {
-		t.Errorf("stats %+v", s)
+	if s.Connections["client"] != 1 || s.Connections["hop"] != 1 {
+		t.Errorf("the stats have the connections %v, want 1 client and 1 hop", s.Connections)
+	}
+	if s.Links["receiver"] != 1 || s.Links["sender"] != 1 || s.Links["anonymous"] != 1 {
+		t.Errorf("the stats have the links %v, want 1 each of receiver, sender and anonymous", s.Links)
+	}
+	if s.Received["sender"] != 3 || s.Received["anonymous"] != 4 {
+		t.Errorf("the stats have received %v, want 3 by sender and 4 by anonymous", s.Received)
+	}
+	if s.Copies["hop"] != 3 {
+		t.Errorf("the stats have the copies %v, want 3 for hop", s.Copies)
 	}
 	if c := r.node.Counters(); c["received"] != 7 || c["copies"] != 3 {
 		t.Errorf("counters %v", c)
 	}
-	if len(s.Routes) != 2 || s.Routes[0].Pattern != "A" || s.Routes[0].Matched != 3 || s.Routes[0].Delivered != 3 || s.Routes[1].Pattern != "other" {
-		t.Errorf("routes %+v", s.Routes)
+	switch {
+	case len(s.Routes) != 2 || s.Routes[0].Pattern != "A" || s.Routes[1].Pattern != "other":
+		t.Errorf("the stats have the routes %+v, want A and other", s.Routes)
+	case s.Routes[0].Matched != 3 || s.Routes[0].Delivered != 3:
+		t.Errorf("the route A has matched %d and delivered %d, want 3 and 3", s.Routes[0].Matched, s.Routes[0].Delivered)
 	}
-	if len(s.Hops) != 2 || s.Hops[0].Copies != 3 || s.Hops[0].Connected != 1 || s.Hops[1].Hop != "other" {
-		t.Errorf("hops %+v", s.Hops)
+	switch {
+	case len(s.Hops) != 2 || s.Hops[1].Hop != "other":
+		t.Errorf("the stats have the hops %+v, want one and then other", s.Hops)
+	case s.Hops[0].Copies != 3 || s.Hops[0].Connected != 1:
+		t.Errorf("the first hop has %d copies and %d connections, want 3 and 1", s.Hops[0].Copies, s.Hops[0].Connected)
 	}
 
 	if !r.node.CloseConnection(fmt.Sprint(cs[0].ID)) || r.node.CloseConnection("999999") || r.node.CloseConnection("x") {

@@ -216,8 +216,13 @@ func TestAFailedRequestWithoutReplyToIsRejected(t *testing.T) {
 			Value:                 map[string]any{"pattern": "a", "address": c.address, "note": "x"},
 		}, nil)
 		got, _ := errors.AsType[*amqp.Error](err)
-		if c.want == "" && err != nil || c.want != "" && (got == nil || got.Condition != c.want || !strings.Contains(got.Description, c.says)) {
-			t.Errorf("%s %s: got %v, want %q", c.operation, c.address, err, c.want)
+		switch {
+		case c.want == "" && err != nil:
+			t.Errorf("%s %s: got %v, want it accepted", c.operation, c.address, err)
+		case c.want != "" && (got == nil || got.Condition != c.want):
+			t.Errorf("%s %s: got %v, want %s", c.operation, c.address, err, c.want)
+		case c.want != "" && !strings.Contains(got.Description, c.says):
+			t.Errorf("%s %s: got %v, want %q in it", c.operation, c.address, err, c.says)
 		}
 	}
 }

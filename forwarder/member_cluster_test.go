@@ -41,8 +41,14 @@ func TestFanOutSendsOneCopyToEachMember(t *testing.T) {
 	for _, h := range all {
 		for i := range 20 {
 			m := h.message(i).message
-			if string(m.Data[0]) != fmt.Sprint(i) || len(m.MessageAnnotations) != 1 || len(m.DeliveryAnnotations) != 1-i%2 || h.message(i).settled != (i < 10) {
-				t.Fatalf("message %d is %q, with %v and %v", i, m.Data[0], m.DeliveryAnnotations, m.MessageAnnotations)
+			if string(m.Data[0]) != fmt.Sprint(i) {
+				t.Fatalf("message %d is %q, want its number", i, m.Data[0])
+			}
+			if len(m.MessageAnnotations) != 1 || len(m.DeliveryAnnotations) != 1-i%2 {
+				t.Fatalf("message %d has the message annotations %v and the delivery annotations %v, want 1 and %d", i, m.MessageAnnotations, m.DeliveryAnnotations, 1-i%2)
+			}
+			if h.message(i).settled != (i < 10) {
+				t.Fatalf("message %d has settled %v, want %v", i, h.message(i).settled, i < 10)
 			}
 		}
 		if got := h.arrived(); got != 21 {

@@ -261,8 +261,14 @@ func TestAMemberThatHasNotJoinedAcceptsNothingForWantOfAReceiver(t *testing.T) {
 			t.Fatalf("joined is %v, and the message has ended %s", a.node.Joined(), x)
 		}
 		p.network.isSplit.Store(false)
-		if got := s.outcome(x); got != "accepted" || subscriber.arrived() != 1 || !a.node.Joined() || subscriber.ending() != "" {
-			t.Errorf("got %s, %d messages, and %q", got, subscriber.arrived(), subscriber.ending())
+		if got := s.outcome(x); got != "accepted" {
+			t.Errorf("after the split, the message is %s, want accepted", got)
+		}
+		if !a.node.Joined() {
+			t.Error("after the split, the member has not joined, want it joined")
+		}
+		if subscriber.arrived() != 1 || subscriber.ending() != "" {
+			t.Errorf("the subscriber has %d messages and the ending %q, want 1 and none", subscriber.arrived(), subscriber.ending())
 		}
 
 		p.network.isSplit.Store(true)

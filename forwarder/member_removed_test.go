@@ -31,8 +31,15 @@ func TestARemovedRouterAcceptsNothingAndSendsItsClientsAway(t *testing.T) {
 			}
 			p.give(0, p.list()[:1])
 			c.learn(p)
-			if pass(c.within); !subscriber.isToldOfGap() || !subscriber.isToldOfRemoval() || !worker.isToldOfRemoval() || worker.isToldOfGap() || !sender.isToldOfRemoval() {
-				t.Fatalf("the subscriber has %q, the worker %q and the sender %q", subscriber.ending(), worker.ending(), sender.ending())
+			pass(c.within)
+			if !subscriber.isToldOfGap() || !subscriber.isToldOfRemoval() {
+				t.Fatalf("the subscriber ends with %q, want a gap and the removal", subscriber.ending())
+			}
+			if !worker.isToldOfRemoval() || worker.isToldOfGap() {
+				t.Fatalf("the worker ends with %q, want the removal and no gap", worker.ending())
+			}
+			if !sender.isToldOfRemoval() {
+				t.Fatalf("the sender ends with %q, want the removal", sender.ending())
 			}
 
 			pass(time.Minute + 300*time.Millisecond) // This is between two heartbeats.
@@ -45,8 +52,15 @@ func TestARemovedRouterAcceptsNothingAndSendsItsClientsAway(t *testing.T) {
 			late, s := b.accepting("topic:t"), b.send("")
 			s.mustSend(body("topic:t", 1), "released")
 			s.mustSend(body("event:discarded", 1), "released")
-			if pass(time.Second); b.node.Joined() || late.arrived() != 0 || !late.isToldOfGap() || operator.ending() != "" {
-				t.Fatalf("joined is %v, a late receiver has %q, and the operator %q", b.node.Joined(), late.ending(), operator.ending())
+			pass(time.Second)
+			if b.node.Joined() {
+				t.Fatal("the removed router counts as joined, want it not to")
+			}
+			if late.arrived() != 0 || !late.isToldOfGap() {
+				t.Fatalf("a late receiver has %d messages and ends with %q, want none and a gap", late.arrived(), late.ending())
+			}
+			if operator.ending() != "" {
+				t.Fatalf("the operator's link ends with %q, want it open", operator.ending())
 			}
 
 			publishesWait := func() bool { return b.node.MayHaveToWait() && b.publisher().in.MustWait("topic:t", nil) }

@@ -30,7 +30,7 @@ func TestARetainedMessageTakesTheRoutesThatTheRetainerWasShown(t *testing.T) {
 	p := &publisher{t: t, in: r.node.NewInlet(forwarder.InletOptions{Account: &admin.Account{Send: admin.GrantsOfSchemes("topic")}})}
 	receipt, err := p.in.SendDurable("topic:T", p.payload("1"), forwarder.RetryAll)
 	if p.in.Flush(); receipt == nil {
-		t.Fatal(err)
+		t.Fatalf("SendDurable returns no receipt and the error %v, want a receipt", err)
 	}
 	pass(time.Second)
 	b.wantBodies("1")

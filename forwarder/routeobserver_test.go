@@ -173,8 +173,11 @@ func TestTheNextStandbyIsCheckedOnceItsGroupIsInUse(t *testing.T) {
 			restore := powerLoss.hit(t, b.url)
 			pass(15 * time.Second)
 			all := r.observer().DownStandbys()
-			if len(all) != 1 || all[0].Name != b.url || all[0].Pattern != "p" || r.hopNamed(b.url).Reason != all[0].Reason {
-				t.Errorf("got %+v, and the hops %+v", all, r.node.Hops())
+			switch {
+			case len(all) != 1 || all[0].Name != b.url || all[0].Pattern != "p":
+				t.Errorf("the standbys that are down are %+v, want only %s of the pattern p", all, b.url)
+			case r.hopNamed(b.url).Reason != all[0].Reason:
+				t.Errorf("the hop has the reason %q, want the standby's %q", r.hopNamed(b.url).Reason, all[0].Reason)
 			}
 			r.wantRoles("q", "active, down:unreachable, standby")
 			restore()

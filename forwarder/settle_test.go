@@ -151,8 +151,11 @@ func TestReleasedCopiesAreTriedAgain(t *testing.T) {
 			t.Errorf("first: %+v", got)
 		}
 		h.answer(h.message(0), isReleased)
-		if got := h.message(1).message.Header; got.FirstAcquirer || got.DeliveryCount != 0 || !got.Durable || got.Priority != 7 {
-			t.Errorf("again: %+v", got)
+		switch got := h.message(1).message.Header; {
+		case got.FirstAcquirer || got.DeliveryCount != 0:
+			t.Errorf("the second try has the header %+v, want no first acquirer and no failed delivery", got)
+		case !got.Durable || got.Priority != 7:
+			t.Errorf("the second try has the header %+v, want it still durable, with priority 7", got)
 		}
 	})
 }

@@ -77,8 +77,13 @@ func TestACarrierHasALinkOnlyWhileItsNameLeadsToAnotherBroker(t *testing.T) {
 			old.put(text("", "second"))
 			pass(time.Second)
 			r.awaitSource("detached", c.waitingFor)
-			if s := old.state(); old.attached() != 0 || len(s.ready) != 1 || s.accepted != 1 || len(next.messages()) != 1 {
-				t.Errorf("the old broker has %+v, and the new one %d messages", s, len(next.messages()))
+			switch s := old.state(); {
+			case old.attached() != 0:
+				t.Errorf("the old broker has %d links, want none", old.attached())
+			case len(s.ready) != 1 || s.accepted != 1:
+				t.Errorf("the old broker has %d messages ready and %d accepted, want 1 and 1", len(s.ready), s.accepted)
+			case len(next.messages()) != 1:
+				t.Errorf("the new broker has %d messages, want 1", len(next.messages()))
 			}
 			if unrouted := r.node.Unrouted(); len(unrouted) > 0 {
 				t.Errorf("got the unrouted addresses %+v", unrouted)
@@ -184,8 +189,14 @@ func TestWhatACarrierChangesInAMessage(t *testing.T) {
 			r.carry(old)
 			r.awaitAccepted(old, 1)
 			got := next.messages()[0]
-			if !reflect.DeepEqual(got.MessageAnnotations, c.want) || got.Header.TTL != c.wantTTL || !got.Header.Durable || !reflect.DeepEqual(got.Properties, m.Properties) {
-				t.Errorf("got the header %+v, the annotations %v and the properties %+v", got.Header, got.MessageAnnotations, got.Properties)
+			if !reflect.DeepEqual(got.MessageAnnotations, c.want) {
+				t.Errorf("the carried message has the annotations %v, want %v", got.MessageAnnotations, c.want)
+			}
+			if got.Header.TTL != c.wantTTL || !got.Header.Durable {
+				t.Errorf("the carried message has the header %+v, want it durable, with the TTL %d", got.Header, c.wantTTL)
+			}
+			if !reflect.DeepEqual(got.Properties, m.Properties) {
+				t.Errorf("the carried message has the properties %+v, want %+v", got.Properties, m.Properties)
 			}
 		})
 	}

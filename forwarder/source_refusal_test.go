@@ -147,8 +147,11 @@ func TestASourceWarnsOfWhatMayLoseMessages(t *testing.T) {
 			r.pull(forwarder.Source{URL: b.url, To: "NAME"})
 			r.awaitAccepted(b, 2)
 			got, warnings := r.source().Warning, strings.Count(log.String(), "level=WARN")
-			if warnings != min(len(c.want), 1) || (got == "") != (c.want == "") || !strings.Contains(got, c.want) || !strings.Contains(log.String(), c.want) {
-				t.Errorf("got %q, and the log\n%s", got, log.String())
+			if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+				t.Errorf("the source has the warning %q, want %q", got, c.want)
+			}
+			if warnings != min(len(c.want), 1) || !strings.Contains(log.String(), c.want) {
+				t.Errorf("the log has %d warnings, want %d with %q:\n%s", warnings, min(len(c.want), 1), c.want, log.String())
 			}
 		})
 	}

@@ -31,8 +31,11 @@ func TestASourceAcceptsOnlyWhatItsReceiverHasAccepted(t *testing.T) {
 	}
 	h.accept(a)
 	r.awaitAccepted(b, 1)
-	if s := r.source(); s.State != "running" || s.Received != 1 || s.Accepted != 1 || s.Held+s.InFlight != 0 {
-		t.Errorf("got %+v", s)
+	switch s := r.source(); {
+	case s.State != "running":
+		t.Errorf("the source is %s, want running", s.State)
+	case s.Received != 1 || s.Accepted != 1 || s.Held+s.InFlight != 0:
+		t.Errorf("the source has received %d, accepted %d and still has %d, want 1, 1 and 0", s.Received, s.Accepted, s.Held+s.InFlight)
 	}
 }
 
@@ -357,8 +360,11 @@ func TestARemovedSourceFinishesWhatIsInFlight(t *testing.T) {
 	b.put(text("", "too late"))
 	h.accept(a)
 	r.until("the connection has ended", func() bool { return len(r.node.Connections()) == 1 && b.state().unsettled == 0 })
-	if s := b.state(); s.accepted != 1 || len(s.ready) != 1 || s.attaches != 1 || h.arrived() != 1 {
-		t.Errorf("the receiver got %d messages, and the broker has %+v", h.arrived(), s)
+	switch s := b.state(); {
+	case s.accepted != 1 || len(s.ready) != 1 || s.attaches != 1:
+		t.Errorf("the broker has %d accepted, %d ready and %d attaches, want 1 of each", s.accepted, len(s.ready), s.attaches)
+	case h.arrived() != 1:
+		t.Errorf("the receiver got %d messages, want 1", h.arrived())
 	}
 }
 

@@ -44,8 +44,11 @@ func TestSourcesFollowTheObjectsOfTheTable(t *testing.T) {
 
 	store(valid)
 	r.pull(forwarder.Source{URL: b.url, To: "OTHER"})
-	if all := r.node.Sources(); len(all) != 2 || all[0].Origin != "config" || all[0].To != "OTHER" || all[1].State != "unused" {
-		t.Errorf("with a configured source of the same name: got %+v", all)
+	switch all := r.node.Sources(); {
+	case len(all) != 2 || all[0].Origin != "config" || all[0].To != "OTHER":
+		t.Errorf("the sources are %+v, want two, the first from the config and to OTHER", all)
+	case all[1].State != "unused":
+		t.Errorf("the stored source of the same name is %s, want unused", all[1].State)
 	}
 }
 

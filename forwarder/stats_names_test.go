@@ -51,8 +51,11 @@ func (c cluster) wantCaused(pattern string, want ...admin.Caused) {
 func (r *router) wantCanary(failedShare float64, isOutlier bool) {
 	r.t.Helper()
 	all := r.standings("pay")
-	if all[0].FailedShare != 0 || all[0].Outlier || all[1].FailedShare != failedShare || all[1].Outlier != isOutlier {
-		r.t.Errorf("got %+v, want the failed share %v and outlier %v", all, failedShare, isOutlier)
+	if all[0].FailedShare != 0 || all[0].Outlier {
+		r.t.Errorf("the stable route has the failed share %v and outlier %v, want 0 and false", all[0].FailedShare, all[0].Outlier)
+	}
+	if all[1].FailedShare != failedShare || all[1].Outlier != isOutlier {
+		r.t.Errorf("the canary has the failed share %v and outlier %v, want %v and %v", all[1].FailedShare, all[1].Outlier, failedShare, isOutlier)
 	}
 	if problems := r.observer().Outliers(); (len(problems) == 1) != isOutlier {
 		r.t.Errorf("the outliers are %+v", problems)

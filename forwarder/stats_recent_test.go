@@ -27,8 +27,13 @@ func TestRecentAddressesAreSampledWithinAFixedMemory(t *testing.T) {
 	send("dev/rare")
 	send("unrouted")
 	send(replyPrefix + "1")
-	if got := n.stats.recent.list(); len(got) != 3 || !has("dev/busy") || !has("dev/rare") || !has("unrouted") {
-		t.Errorf("repeats have used up the burst, or a shared plan has hidden an address: %v", got)
+	if got := n.stats.recent.list(); len(got) != 3 {
+		t.Errorf("the recent addresses are %v, want 3", got)
+	}
+	for _, address := range []string{"dev/busy", "dev/rare", "unrouted"} {
+		if !has(address) {
+			t.Errorf("%s is not among the recent addresses: repeats have used up the burst, or a shared plan hides it", address)
+		}
 	}
 	for i := range noteBurst {
 		send("dev/" + strconv.Itoa(i))

@@ -31,13 +31,22 @@ func TestACanaryThatRejectsIsSeenToFailAndToRecover(t *testing.T) {
 	r.sendFor("pay", 10*time.Second)
 
 	good, bad := r.traffic("pay", a), r.traffic("pay", b)
-	if good.Outcomes != (forwarder.Outcomes{Accepted: 180}) || good.Failing || good.Rate < 17 || good.Rate > 19 {
-		t.Errorf("the stable route has %+v", good)
+	if good.Outcomes != (forwarder.Outcomes{Accepted: 180}) || good.Failing {
+		t.Errorf("the stable route has the outcomes %+v and failing %v, want 180 accepted and false", good.Outcomes, good.Failing)
+	}
+	if good.Rate < 17 || good.Rate > 19 {
+		t.Errorf("the stable route has the rate %v, want 17 to 19", good.Rate)
 	}
 	const lastError = "rejected app:schema: no currency"
 	for _, x := range []forwarder.Traffic{bad, r.hopNamed(b).Traffic} {
-		if x.Outcomes != (forwarder.Outcomes{Rejected: 20}) || !x.Failing || x.LastError != lastError || x.Rate < 1.5 || x.Rate > 2.5 || x.FailureRate != x.Rate {
-			t.Errorf("the canary has %+v", x)
+		if x.Outcomes != (forwarder.Outcomes{Rejected: 20}) || !x.Failing {
+			t.Errorf("the canary has the outcomes %+v and failing %v, want 20 rejected and true", x.Outcomes, x.Failing)
+		}
+		if x.LastError != lastError {
+			t.Errorf("the canary's last error is %q, want %q", x.LastError, lastError)
+		}
+		if x.Rate < 1.5 || x.Rate > 2.5 || x.FailureRate != x.Rate {
+			t.Errorf("the canary has the rate %v and the failure rate %v, want them equal, from 1.5 to 2.5", x.Rate, x.FailureRate)
 		}
 	}
 	if h := r.hopNamed(b); h.State != "connected" || !strings.HasSuffix(h.Reason, lastError) {
@@ -55,8 +64,11 @@ func TestACanaryThatRejectsIsSeenToFailAndToRecover(t *testing.T) {
 	rejects.close()
 	canary.quick("pay")
 	r.sendFor("pay", 15*time.Second)
-	if h, route := r.hopNamed(b), r.traffic("pay", b); h.Failing || h.Reason != "" || route.Failing || route.FailureRate != 0 {
-		t.Errorf("after its repair, the canary has %+v, and its route %+v", h, route)
+	if h := r.hopNamed(b); h.Failing || h.Reason != "" {
+		t.Errorf("after its repair, the canary has failing %v and the reason %q, want false and none", h.Failing, h.Reason)
+	}
+	if route := r.traffic("pay", b); route.Failing || route.FailureRate != 0 {
+		t.Errorf("after its repair, the route has failing %v and the failure rate %v, want false and 0", route.Failing, route.FailureRate)
 	}
 	pass(20 * time.Second)
 	if active := r.node.ActiveRoutes(); len(active) != 1 || active[0].Failed != 20 || active[0].Rate != 0 {
@@ -122,8 +134,14 @@ func TestTheTimeToSettleIsSampled(t *testing.T) {
 	}
 	pass(time.Millisecond)
 	h := r.node.Stats().Hops[0].SettleTime
-	if h.Count < 105 || h.Count > 112 || h.Buckets[1] != h.Count-1 || h.Buckets[2.5] != h.Count || h.Sum < 1.9 || h.Sum > 2.5 {
-		t.Errorf("the histogram is %+v", h)
+	if h.Count < 105 || h.Count > 112 {
+		t.Errorf("the histogram has %d samples, want 105 to 112", h.Count)
+	}
+	if h.Buckets[1] != h.Count-1 || h.Buckets[2.5] != h.Count {
+		t.Errorf("the buckets are %v, want all but one of %d samples within 1s, and all within 2.5s", h.Buckets, h.Count)
+	}
+	if h.Sum < 1.9 || h.Sum > 2.5 {
+		t.Errorf("the samples add up to %vs, want 1.9 to 2.5", h.Sum)
 	}
 }
 
@@ -137,8 +155,17 @@ func TestSamplesCoverAnHour(t *testing.T) {
 	pass(55 * time.Minute)
 	all := r.node.Samples()
 	first, last := all[0], all[len(all)-1]
-	if last.Time.Sub(first.Time) != time.Hour || first.Received != 0 || last.Received != 20 || last.Accepted != 20 || last.ProcessMemory == 0 {
-		t.Errorf("%d samples, from %+v to %+v", len(all), first, last)
+	if last.Time.Sub(first.Time) != time.Hour {
+		t.Errorf("the samples cover %v, want an hour", last.Time.Sub(first.Time))
+	}
+	if first.Received != 0 {
+		t.Errorf("the first sample has received %d, want 0", first.Received)
+	}
+	if last.Received != 20 || last.Accepted != 20 {
+		t.Errorf("the last sample has received %d and accepted %d, want 20 and 20", last.Received, last.Accepted)
+	}
+	if last.ProcessMemory == 0 {
+		t.Error("the last sample has no process memory, want some")
 	}
 }
 

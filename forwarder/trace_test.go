@@ -70,8 +70,11 @@ func TestATraceShowsRoutesCopiesAndOutcomes(t *testing.T) {
 
 	s.put(text("eu/1", "x"), false)
 	m := trace.expect("hand | eu/1 | [{eu/* route:GOOD} {GOOD link}] | link accepted | accepted")
-	if m.Time.IsZero() || m.Remote == "" || m.Copies[0].Millis <= 0 || m.Millis < m.Copies[0].Millis {
-		t.Errorf("got %+v", m)
+	if m.Time.IsZero() || m.Remote == "" {
+		t.Errorf("the trace has the time %v and the remote address %q, want both", m.Time, m.Remote)
+	}
+	if m.Copies[0].Millis <= 0 || m.Millis < m.Copies[0].Millis {
+		t.Errorf("the copy took %v ms and the message %v ms, want 0 < copy <= message", m.Copies[0].Millis, m.Millis)
 	}
 	x := s.put(text("eu/bad", "x"), false)
 	m = trace.expect("hand | eu/bad | [{eu/* route:GOOD} {GOOD link} {eu/bad route:BAD} {BAD link}] | link accepted | link rejected | rejected")

@@ -61,8 +61,15 @@ func TestALongListComesInParts(t *testing.T) {
 	}
 	f := s.Subscribe(func() {})
 	for id := uint64(1); id <= 3; id++ {
-		if a, err := Decode(f.Next().Encode()); err != nil || len(a.Added) != 1 || a.Added[0].ID != id || a.More != (id < 3) {
-			t.Fatalf("part %d is wrong: %v", id, err)
+		a, err := Decode(f.Next().Encode())
+		if err != nil {
+			t.Fatalf("decode part %d: %v", id, err)
+		}
+		if len(a.Added) != 1 || a.Added[0].ID != id {
+			t.Fatalf("part %d adds %d interests, want only the one with the id %d", id, len(a.Added), id)
+		}
+		if a.More != (id < 3) {
+			t.Fatalf("part %d has More %v, want %v", id, a.More, id < 3)
 		}
 	}
 }
