@@ -322,8 +322,11 @@ func longNameInSmallFrames(t *testing.T, o *oddity) {
 	c := o.greetWith(t, 512)
 	c.write(0, composite(attach, str(strings.Repeat("n", 600)), uint32v(0), boolean(true), null, null, composite(source, str("x")), composite(target)))
 	f, err := c.read(patience)
-	if err != nil || f.code != end || f.size > 512 || condition(f.at(0)) != "amqp:frame-size-too-small" {
+	if err != nil || f.code != end {
 		t.Fatalf("got %v, %v, want the end of the session", f, err)
+	}
+	if f.size > 512 || condition(f.at(0)) != "amqp:frame-size-too-small" {
+		t.Fatalf("the end has %d bytes and the condition %v, want at most 512 and amqp:frame-size-too-small", f.size, condition(f.at(0)))
 	}
 	c.write(0, composite(end))
 	if err := c.session(0); err != nil {
@@ -453,8 +456,14 @@ func sourceThatWantsMore(t *testing.T, o *oddity) {
 	binary.BigEndian.PutUint32(outcomes[1:], uint32(len(outcomes)-5))
 	asked := composite(source, str("wishes"), uint32v(2), sym("never"), uint32v(3600), null, null, sym("copy"), null, composite(released), outcomes, sym("shared"))
 	answer := sourceOf(receiving(t, c, "wishes", asked))
-	if got := answer.fields; answer.text(0) != "wishes" || answer.number(1) != 0 || answer.at(2) != symbol("link-detach") || answer.number(3) != 0 || answer.at(10) != nil {
-		t.Errorf("the answer's source is %v", got)
+	if answer.text(0) != "wishes" {
+		t.Errorf("the answer's source has the address %q, want wishes", answer.text(0))
+	}
+	if answer.number(1) != 0 || answer.at(2) != symbol("link-detach") || answer.number(3) != 0 {
+		t.Errorf("the answer's source has durable %d, the expiry policy %v and the timeout %d, want 0, link-detach and 0", answer.number(1), answer.at(2), answer.number(3))
+	}
+	if answer.at(10) != nil {
+		t.Errorf("the answer's source has the capabilities %v, want none", answer.at(10))
 	}
 	credit(c, 1)
 	s := newRawSender(t, o.addr, []byte("wishes"))
@@ -486,8 +495,11 @@ func lifetimes(t *testing.T, o *oddity) {
 		properties := mapv(sym("lifetime-policy"), composite(policy), sym("supported-dist-modes"), sym("copy"))
 		answer := sourceOf(receiving(t, c, "dynamic", composite(source, null, null, null, null, boolean(true), properties)))
 		address := answer.text(0)
-		if want := (pairs{symbol("lifetime-policy"), tagged{uint64(0x2b), []any{}}}); address == "" || seen[address] || !answer.flag(4) || !reflect.DeepEqual(answer.at(5), want) {
-			t.Errorf("policy %#x: the answer's source is %v", policy, answer.fields)
+		if address == "" || seen[address] || !answer.flag(4) {
+			t.Errorf("policy %#x: the answer's source has the address %q and dynamic %v, want a new address and true", policy, address, answer.flag(4))
+		}
+		if want := (pairs{symbol("lifetime-policy"), tagged{uint64(0x2b), []any{}}}); !reflect.DeepEqual(answer.at(5), want) {
+			t.Errorf("policy %#x: the answer's source has the properties %v, want %v", policy, answer.at(5), want)
 		}
 		seen[address] = true
 		credit(c, 1)

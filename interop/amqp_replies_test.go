@@ -119,8 +119,10 @@ func askBy(t *testing.T, kind string, r *router, name string, count int) {
 		if size := []int{0, 100, 70000}[n%3]; e.text("correlation_id") != fmt.Sprintf("r-%d", n) || e.text("sha") != shaOf(bodyOf(n, size)) {
 			t.Errorf("reply %v: want r-%d with %d bytes", e, n, size)
 		}
-		if e["message_annotations"] != nil && len(e["message_annotations"].(map[string]any)) > 0 || e["delivery_annotations"] != nil && len(e["delivery_annotations"].(map[string]any)) > 0 {
-			t.Errorf("reply %v has annotations", e)
+		for _, section := range []string{"message_annotations", "delivery_annotations"} {
+			if e[section] != nil && len(e[section].(map[string]any)) > 0 {
+				t.Errorf("reply %d has the %s %v, want none", n, section, e[section])
+			}
 		}
 		seen[e.text("correlation_id")] = true
 	}

@@ -104,8 +104,11 @@ func TestSentAgainAfterACut(t *testing.T) {
 			t.Fatalf("message %d: %v", i, err)
 		}
 		v, _, _ := decode(all[0].raw)
-		if first, count := tree(v, 3), tree(v, 4); first != want.first || count != want.count || tree(v, 0) != true || tree(v, 1) != uint64(7) {
-			t.Errorf("message %d: header %v", i, v)
+		if first, count := tree(v, 3), tree(v, 4); first != want.first || count != want.count {
+			t.Errorf("message %d has first-acquirer %v and delivery-count %v, want %v and %v", i, first, count, want.first, want.count)
+		}
+		if tree(v, 0) != true || tree(v, 1) != uint64(7) {
+			t.Errorf("message %d has durable %v and priority %v, want true and 7", i, tree(v, 0), tree(v, 1))
 		}
 	}
 }
@@ -165,8 +168,11 @@ func TestModeSecondOfARawReceiver(t *testing.T) {
 	d := uint32(f.number(1))
 	c.write(0, composite(disposition, boolean(true), uint32v(d), uint32v(d), boolean(false), composite(accepted)))
 	f, err = c.await(disposition)
-	if err != nil || f.flag(0) || f.number(1) != uint64(d) || !f.flag(3) {
-		t.Errorf("the router's answer: %v %v", f, err)
+	switch {
+	case err != nil:
+		t.Errorf("await the router's disposition: %v", err)
+	case f.flag(0) || f.number(1) != uint64(d) || !f.flag(3):
+		t.Errorf("the router answers %v, want it to settle delivery %d as the sender", f, d)
 	}
 	if o, err := s.outcome(id); err != nil || o.state != "accepted" || !o.settled {
 		t.Errorf("the sender's outcome: %v %v", o, err)

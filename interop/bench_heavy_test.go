@@ -21,11 +21,19 @@ func TestBenchThroughARouter(t *testing.T) {
 	} {
 		args = append([]string{"bench", "-o", "json", "--pid", pid, "--warmup", "50ms", "--duration", "1s"}, args...)
 		f := readBench(t, r.ctl(t, args...))
-		if p := f.Peer; p.Messages == 0 || p.Copies == 0 || p.Lost != 0 || p.Duplicates != 0 || p.RSS == 0 || p.Latency == nil {
-			t.Errorf("%q: got %+v", args, p)
+		switch p := f.Peer; {
+		case p.Messages == 0 || p.Copies == 0:
+			t.Errorf("%q: got %d messages and %d copies, want some of each", args, p.Messages, p.Copies)
+		case p.Lost != 0 || p.Duplicates != 0:
+			t.Errorf("%q: got %d lost and %d duplicates, want none", args, p.Lost, p.Duplicates)
+		case p.RSS == 0 || p.Latency == nil:
+			t.Errorf("%q: got the RSS %d and the latency %+v, want both", args, p.RSS, p.Latency)
 		}
-		if isRelayed := args[len(args)-1] == "--relay"; isRelayed != (f.Relay != nil) || isRelayed && (f.Relay.Lost != 0 || f.Relay.Messages == 0) {
-			t.Errorf("%q: relay %+v", args, f.Relay)
+		switch isRelayed := args[len(args)-1] == "--relay"; {
+		case isRelayed != (f.Relay != nil):
+			t.Errorf("%q: the relay has the figures %+v, want them only with --relay", args, f.Relay)
+		case isRelayed && (f.Relay.Lost != 0 || f.Relay.Messages == 0):
+			t.Errorf("%q: the relay has %d messages and %d lost, want some and none", args, f.Relay.Messages, f.Relay.Lost)
 		}
 	}
 }
@@ -43,8 +51,11 @@ func TestBenchStartsARouterAndCtrlCEndsBoth(t *testing.T) {
 	for l := range p.lines {
 		text += l + "\n"
 	}
-	if f := readBench(t, text).Peer; f.Messages == 0 || f.Lost != 0 || f.Seconds <= 0 || f.Accepted != f.Sent {
-		t.Errorf("got %+v", f)
+	switch f := readBench(t, text).Peer; {
+	case f.Messages == 0 || f.Seconds <= 0:
+		t.Errorf("the interrupted run has %d messages in %v seconds, want both above 0", f.Messages, f.Seconds)
+	case f.Lost != 0 || f.Accepted != f.Sent:
+		t.Errorf("the interrupted run has %d lost and %d accepted, want 0 and all %d", f.Lost, f.Accepted, f.Sent)
 	}
 	if status := p.wait(); status != 0 {
 		t.Errorf("exit status %d", status)

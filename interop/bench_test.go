@@ -37,8 +37,11 @@ func TestBenchMeasuresWhatIsIdle(t *testing.T) {
 	r := startRouter(t, "idle", "")
 	out := r.ctl(t, "bench", "-o", "json", "--pid", strconv.Itoa(r.cmd.Process.Pid), "--idle-connections", "20", "--idle-links", "200")
 	var x map[string]float64
-	if err := json.Unmarshal([]byte(out), &x); err != nil || x["connections"] != 20 || x["links"] != 200 || x["attach_seconds"] <= 0 {
-		t.Errorf("%v: %s", err, out)
+	if err := json.Unmarshal([]byte(out), &x); err != nil {
+		t.Fatalf("decode the output of bench: %v: %s", err, out)
+	}
+	if x["connections"] != 20 || x["links"] != 200 || x["attach_seconds"] <= 0 {
+		t.Errorf("bench reports %v connections and %v links in %v seconds, want 20 and 200 in more than 0", x["connections"], x["links"], x["attach_seconds"])
 	}
 }
 

@@ -43,7 +43,13 @@ func TestAnInterruptedWorkloadLeavesNothingBehind(t *testing.T) {
 	for range p.lines {
 	}
 	status := p.wait()
-	if left, err := os.ReadDir(dir); status == 0 || exists(router) || len(left) > 0 || err != nil {
-		t.Errorf("exit status %d; the router exists: %v; files left: %v, %v", status, exists(router), left, err)
+	if status == 0 {
+		t.Error("the interrupted workload exits with 0, want a failure")
+	}
+	if exists(router) {
+		t.Errorf("the router's process %s still exists, want it ended", router)
+	}
+	if left, err := os.ReadDir(dir); len(left) > 0 || err != nil {
+		t.Errorf("the directory holds %v, %v, want it empty", left, err)
 	}
 }

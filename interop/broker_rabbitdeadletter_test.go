@@ -35,8 +35,11 @@ func rabbitKeepsDeadLetters(t *testing.T, b *rabbit, dead *rabbitQueue) {
 	}
 	for i, want := range [][2]string{{"expired", "WORK"}, {"rejected", "CIRCLE"}} {
 		why := held[i].Annotations
-		if why["x-opt-dead-letter-reason"] != want[0] || why["x-opt-dead-letter-address"] != want[1] || held[i].Header.TTL != 0 || !held[i].Header.Durable {
-			t.Errorf("letter %d: got %v and %+v", i, why, held[i].Header)
+		if why["x-opt-dead-letter-reason"] != want[0] || why["x-opt-dead-letter-address"] != want[1] {
+			t.Errorf("letter %d has the reason %v and the address %v, want %s and %s", i, why["x-opt-dead-letter-reason"], why["x-opt-dead-letter-address"], want[0], want[1])
+		}
+		if held[i].Header.TTL != 0 || !held[i].Header.Durable {
+			t.Errorf("letter %d has the header %+v, want it durable, without a TTL", i, held[i].Header)
 		}
 	}
 }

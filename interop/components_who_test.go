@@ -38,9 +38,14 @@ func kubernetesAPI(t *testing.T, known map[string]string) *httptest.Server {
 			APIVersion, Kind string
 			Spec             struct{ Token string }
 		}
-		if r.Method != "POST" || r.URL.Path != "/apis/authentication.k8s.io/v1/tokenreviews" || r.Header.Get("Authorization") != "Bearer router" ||
-			json.NewDecoder(r.Body).Decode(&review) != nil || review.Kind != "TokenReview" {
-			t.Errorf("the API was asked %s %s", r.Method, r.URL)
+		const path = "/apis/authentication.k8s.io/v1/tokenreviews"
+		if authorization := r.Header.Get("Authorization"); r.Method != "POST" || r.URL.Path != path || authorization != "Bearer router" {
+			t.Errorf("the API was asked %s %s as %q, want POST %s as Bearer router", r.Method, r.URL, authorization, path)
+			http.Error(w, "bad", http.StatusBadRequest)
+			return
+		}
+		if err := json.NewDecoder(r.Body).Decode(&review); err != nil || review.Kind != "TokenReview" {
+			t.Errorf("the API was sent the kind %q, %v, want a TokenReview", review.Kind, err)
 			http.Error(w, "bad", http.StatusBadRequest)
 			return
 		}
@@ -136,7 +141,7 @@ func TestComponentsThatMayConnect(t *testing.T) {
 			case x.ok && err != nil:
 				t.Errorf("refused: %v\n%s", err, b.log)
 			case !x.ok && (s.Code() != codes.PermissionDenied || s.Message() != "component unauthorized"):
-				t.Errorf("got %v", err)
+				t.Errorf("register: got %v, want PermissionDenied, component unauthorized", err)
 			}
 		})
 	}

@@ -2,6 +2,7 @@ package interop
 
 import (
 	"encoding/json"
+	"slices"
 	"testing"
 	"time"
 )
@@ -30,8 +31,9 @@ func (f *flowing) check(t *testing.T, places map[string]map[int]int) {
 		t.Errorf("got outcomes %v, want most accepted", states)
 	}
 	for state := range states {
-		if state != "accepted" && state != "modified" && state != "released" && (state != "no outcome" || f.err == nil) {
-			t.Errorf("got outcome %q %d times", state, states[state])
+		isCutOff := state == "no outcome" && f.err != nil
+		if want := []string{"accepted", "modified", "released"}; !slices.Contains(want, state) && !isCutOff {
+			t.Errorf("got outcome %q %d times, want one of %q", state, states[state], want)
 		}
 	}
 }

@@ -429,7 +429,10 @@ func (h hardMoves) testThousands(t *testing.T) {
 		t.Errorf("the plan has %d queues and %d carriers:\n%s", listed, carried, plan[max(0, len(plan)-3000):])
 	}
 	_, errs, status := r.tryCtl(t, moveOf("many.*", h.next.url()+"/missing.$1", "-o", "json")...)
-	if status != 1 || !strings.Contains(errs, "amqp:not-found") || strings.Count(errs, "\n") > 20 || strings.Contains(r.ctl(t, "list"), "many") {
-		t.Errorf("a check that must fail has the status %d:\n%.3000s", status, errs)
+	if status != 1 || !strings.Contains(errs, "amqp:not-found") || strings.Count(errs, "\n") > 20 {
+		t.Errorf("a move to missing queues has the status %d, want 1 and amqp:not-found in at most 20 lines:\n%.3000s", status, errs)
+	}
+	if list := r.ctl(t, "list"); strings.Contains(list, "many") {
+		t.Errorf("after the failed move, want no route for many in:\n%.3000s", list)
 	}
 }

@@ -41,8 +41,11 @@ func TestViewsOfARouter(t *testing.T) {
 	if hops := list("hops"); len(hops) != 1 || hops[0]["state"] != "connected" || hops[0]["copies"] != 1.0 {
 		t.Errorf("hops %v", hops)
 	}
-	if lost := list("unrouted"); len(lost) != 1 || lost[0]["address"] != "GONE" || lost[0]["count"] != 2.0 || lost[0]["reason"] != "not wired" {
-		t.Errorf("unrouted %v", lost)
+	switch lost := list("unrouted"); {
+	case len(lost) != 1 || lost[0]["address"] != "GONE":
+		t.Errorf("the unrouted addresses are %v, want only GONE", lost)
+	case lost[0]["count"] != 2.0 || lost[0]["reason"] != "not wired":
+		t.Errorf("GONE has the count %v and the reason %q, want 2 and \"not wired\"", lost[0]["count"], lost[0]["reason"])
 	}
 	var v map[string]any
 	if err := json.Unmarshal([]byte(r.ctl(t, "top", "--count", "1", "--interval", "100ms", "-o", "json")), &v); err != nil || v["router"] != "seen" {

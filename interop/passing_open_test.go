@@ -80,8 +80,11 @@ func wantSameSilence(t *testing.T, direct, front, hostname string) {
 	want, wantTime := staySilent(t, direct, hostname)
 	got, gotTime := staySilent(t, front, hostname)
 	t.Logf("directly: %+v for %v; through the router: %+v for %v", want, wantTime, got, gotTime)
-	if got.ContainerID != want.ContainerID || got.IdleTimeout != want.IdleTimeout || got.MaxFrameSize > want.MaxFrameSize || got.ChannelMax > want.ChannelMax {
-		t.Error("the opens differ")
+	if got.ContainerID != want.ContainerID || got.IdleTimeout != want.IdleTimeout {
+		t.Errorf("the open through the router has the container %q and the idle timeout %v, want %q and %v", got.ContainerID, got.IdleTimeout, want.ContainerID, want.IdleTimeout)
+	}
+	if got.MaxFrameSize > want.MaxFrameSize || got.ChannelMax > want.ChannelMax {
+		t.Errorf("the open through the router has the frame size %d and the channel maximum %d, want at most %d and %d", got.MaxFrameSize, got.ChannelMax, want.MaxFrameSize, want.ChannelMax)
 	}
 	if (gotTime - wantTime).Abs() > 2*time.Second {
 		t.Error("the connections end at different times")

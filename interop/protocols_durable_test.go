@@ -63,8 +63,11 @@ func wantReadings(t *testing.T, hop *rawServer, count int) {
 		if err := m.UnmarshalBinary(d.payload); err != nil {
 			t.Fatal(err)
 		}
-		if d.settled || m.Header == nil || !m.Header.Durable || !bytes.Contains(m.GetData(), fmt.Append(nil, "reading ", i)) {
-			t.Fatalf("message %d: settled %v, header %+v, data %q", i, d.settled, m.Header, m.GetData())
+		if d.settled || m.Header == nil || !m.Header.Durable {
+			t.Fatalf("message %d has settled %v and the header %+v, want it unsettled and durable", i, d.settled, m.Header)
+		}
+		if !bytes.Contains(m.GetData(), fmt.Append(nil, "reading ", i)) {
+			t.Fatalf("message %d is %q, want \"reading %d\" in it", i, m.GetData(), i)
 		}
 	}
 }

@@ -238,8 +238,11 @@ func TestEventRoutesWithWhenFire(t *testing.T) {
 	x.send("event:req/U", "2", nil)
 	x.route("V", "event-conn:absent", "") // So is one whose component is not connected.
 	x.send("event:req/V", "3", nil)
-	if got := x.ctl(t, "unrouted"); !strings.Contains(got, "event:req/V") || !strings.Contains(got, "event:req/U") || !strings.Contains(got, "topic:t") || strings.Contains(got, "event:req/T") {
-		t.Errorf("unrouted:\n%s", got)
+	unrouted := x.ctl(t, "unrouted")
+	for address, want := range map[string]bool{"event:req/V": true, "event:req/U": true, "topic:t": true, "event:req/T": false} {
+		if got := strings.Contains(unrouted, address); got != want {
+			t.Errorf("unrouted lists %s: %v, want %v:\n%s", address, got, want, unrouted)
+		}
 	}
 }
 

@@ -66,8 +66,14 @@ func TestAMessageIsARequestOfTheRelay(t *testing.T) {
 		Data                json.RawMessage
 		Done                bool
 	}
-	if err := json.Unmarshal(m.Data, &ops); err != nil || len(ops) != 1 || ops[0].Op != "head" || ops[0].Topic != "echo" || string(ops[0].Data) != data || !ops[0].Done {
-		t.Fatalf("%v: %s", err, m.Data)
+	if err := json.Unmarshal(m.Data, &ops); err != nil || len(ops) != 1 {
+		t.Fatalf("the server got %s, %v, want one operation", m.Data, err)
+	}
+	if ops[0].Op != "head" || ops[0].Topic != "echo" || !ops[0].Done {
+		t.Fatalf("the server got %s, want a head for echo that is done", m.Data)
+	}
+	if string(ops[0].Data) != data {
+		t.Fatalf("the request has the data %s, want %s", ops[0].Data, data)
 	}
 	s.send(fmt.Sprintf(`[{"op":"head","topic":"echo","id":%q,"to":%q,"data":{"ok" :1},"done":true,"ref":"a"}]`, ops[0].ID, ops[0].From))
 	s.expect(`"head:ok"`, `"ref":"a"`)
@@ -77,8 +83,13 @@ func TestAMessageIsARequestOfTheRelay(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p := answer.Properties; string(answer.GetData()) != `{"ok" :1}` || p == nil || p.CorrelationID != "m-7" || p.ContentType == nil || *p.ContentType != json1 {
-		t.Errorf("the response: %s %+v", answer.GetData(), p)
+	switch p := answer.Properties; {
+	case string(answer.GetData()) != `{"ok" :1}`:
+		t.Errorf("the response is %s, want {\"ok\" :1}", answer.GetData())
+	case p == nil || p.CorrelationID != "m-7":
+		t.Errorf("the response has the properties %+v, want the correlation id m-7", p)
+	case p.ContentType == nil || *p.ContentType != json1:
+		t.Errorf("the response has the properties %+v, want the content type %s", p, json1)
 	}
 }
 

@@ -64,8 +64,14 @@ func TestRoutectlRelay(t *testing.T) {
 		{"no router", "", []string{"request", "cat", "--url", "ws://127.0.0.1:1"}, "", 3, "--url says where"},
 	} {
 		stdout, stderr, status := r.relayCtl(t, c.stdin, c.args...)
-		if stdout != c.want || status != c.status || !strings.Contains(stderr, c.says) || c.status != 0 && strings.Count(stderr, "\n") != 1 {
-			t.Errorf("%s: status %d, %d bytes %.100q, want %d bytes; %s", c.name, status, len(stdout), stdout, len(c.want), stderr)
+		if stdout != c.want {
+			t.Errorf("%s: the output is %d bytes, %.100q, want %d bytes, %.100q", c.name, len(stdout), stdout, len(c.want), c.want)
+		}
+		if status != c.status || !strings.Contains(stderr, c.says) {
+			t.Errorf("%s: got status %d and %q, want %d and %q", c.name, status, stderr, c.status, c.says)
+		}
+		if c.status != 0 && strings.Count(stderr, "\n") != 1 {
+			t.Errorf("%s: the failure says %q, want one line", c.name, stderr)
 		}
 	}
 }

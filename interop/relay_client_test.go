@@ -48,7 +48,7 @@ func TestTheRelayClient(t *testing.T) {
 	r := startRelay(t)
 	server, client := r.client(t, "server", relay.Options{}), r.client(t, "client", relay.Options{})
 	if role, err := server.Serve(within(t), "echo", echoParts); role != relay.Active || err != nil {
-		t.Fatal(role, err)
+		t.Fatalf("the first Serve: got %v, %v, want %v", role, err, relay.Active)
 	}
 	var all sync.WaitGroup
 	for i := range 50 {
@@ -79,13 +79,13 @@ func TestTheRelayClient(t *testing.T) {
 	}
 	all.Wait()
 	if _, err := client.Request(within(t), "nobody", nil, nil); relay.CodeOf(err) != relay.Unavailable {
-		t.Error(err)
+		t.Errorf("a request that nobody serves: got %v, want the code %s", err, relay.Unavailable)
 	}
 	if _, err := client.Serve(within(t), "echo", echoParts); relay.CodeOf(err) != relay.Forbidden {
-		t.Error(err)
+		t.Errorf("Serve with a client's key: got %v, want the code %s", err, relay.Forbidden)
 	}
 	if _, err := relay.Connect(within(t), relay.Options{URL: r.web, Domain: "acme", Token: "wrong"}); relay.CodeOf(err) != relay.Forbidden {
-		t.Error(err)
+		t.Errorf("Connect with a wrong token: got %v, want the code %s", err, relay.Forbidden)
 	}
 }
 
@@ -106,7 +106,7 @@ func TestTheRelayClientTakesOver(t *testing.T) {
 	roles := make(chan relay.Role, 10)
 	second.OnRole(func(_ string, role relay.Role) { roles <- role })
 	if role, err := second.Serve(within(t), "t", echoParts); role != relay.Standby || err != nil {
-		t.Fatal(role, err)
+		t.Fatalf("the second Serve: got %v, %v, want %v", role, err, relay.Standby)
 	}
 	ctx, cancel := context.WithCancel(within(t))
 	answered := make(chan error, 1)
@@ -114,10 +114,10 @@ func TestTheRelayClientTakesOver(t *testing.T) {
 	<-began
 	cancel()
 	if err := <-answered; relay.CodeOf(err) != relay.Cancelled {
-		t.Error(err)
+		t.Errorf("a cancelled request: got %v, want the code %s", err, relay.Cancelled)
 	}
 	if err := <-ended; relay.CodeOf(err) != relay.Cancelled {
-		t.Errorf("the handler ended by %v", err)
+		t.Errorf("the handler ended by %v, want the code %s", err, relay.Cancelled)
 	}
 	if err := first.Unserve(within(t), "t"); err != nil {
 		t.Error(err)
@@ -126,8 +126,11 @@ func TestTheRelayClientTakesOver(t *testing.T) {
 		t.Errorf("got %v, want %v", role, relay.Active)
 	}
 	response, err := client.Request(within(t), "t", relay.String("x"), nil)
-	if err != nil || string(response.Head) != `"x"` {
-		t.Error(err)
+	if err != nil {
+		t.Fatalf("a request after the takeover: %v", err)
+	}
+	if string(response.Head) != `"x"` {
+		t.Errorf("after the takeover, the response is %s, want \"x\"", response.Head)
 	}
 }
 
@@ -143,7 +146,7 @@ func TestTheRelayClientComesBack(t *testing.T) {
 	}
 	r.stop()
 	if _, err := server.Request(within(t), "t", nil, nil); relay.CodeOf(err) != relay.Closed {
-		t.Error(err)
+		t.Errorf("a request while the router is down: got %v, want the code %s", err, relay.Closed)
 	}
 	_, addr, _ := strings.Cut(r.web, "://")
 	startRelay(t, "--http", addr)
@@ -156,8 +159,11 @@ func TestTheRelayClientComesBack(t *testing.T) {
 		t.Fatal("the topic is not served again")
 	}
 	response, err := server.Request(within(t), "t", relay.String("x"), nil)
-	if err != nil || string(response.Head) != `"x"` {
-		t.Error(err)
+	if err != nil {
+		t.Fatalf("a request after the restart: %v", err)
+	}
+	if string(response.Head) != `"x"` {
+		t.Errorf("after the restart, the response is %s, want \"x\"", response.Head)
 	}
 }
 

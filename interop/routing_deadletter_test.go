@@ -39,15 +39,21 @@ func TestForeignClientsGetDeadLettersAcrossRouters(t *testing.T) {
 		sameMessages(t, proton, []got{{e.text("id"), e.text("to"), e.number("size"), e.text("sha")}}, b.want())
 		why, _ := e["message_annotations"].(map[string]any)
 		const key = "x-opt-dead-letter-"
-		if why[key+"reason"] != c.reason || why[key+"address"] != c.to || why[key+"error"] != c.err || why["x-opt-via"] != nil || e["delivery_annotations"] != nil {
-			t.Errorf("got %v", e)
+		if why[key+"reason"] != c.reason || why[key+"address"] != c.to || why[key+"error"] != c.err {
+			t.Errorf("the letter of %s has the reason %v, the address %v and the error %v, want %v, %v and %v", c.to, why[key+"reason"], why[key+"address"], why[key+"error"], c.reason, c.to, c.err)
+		}
+		if why["x-opt-via"] != nil || e["delivery_annotations"] != nil {
+			t.Errorf("the letter of %s has x-opt-via %v and the delivery annotations %v, want neither", c.to, why["x-opt-via"], e["delivery_annotations"])
 		}
 	}
 
 	e := trace.next()
 	copies, _ := e["copies"].([]any)
-	if e.text("address") != "WORK" || e.text("outcome") != "accepted" || len(copies) != 1 || trace.wait() != 0 {
-		t.Fatalf("the trace: got %v", e)
+	if e.text("address") != "WORK" || e.text("outcome") != "accepted" || len(copies) != 1 {
+		t.Fatalf("the trace shows %v, want WORK accepted, with one copy", e)
+	}
+	if status := trace.wait(); status != 0 {
+		t.Fatalf("the trace exits with %d, want 0", status)
 	}
 	if c := event(copies[0].(map[string]any)); !strings.HasPrefix(c.text("hop"), "link:") || c.text("outcome") != "rejected" ||
 		fmt.Sprint(c["deadLetter"]) != "map[accepted:true name:DLQ reason:rejected]" {

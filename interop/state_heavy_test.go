@@ -35,8 +35,13 @@ func TestAFullDisk(t *testing.T) {
 		fillDisk(t, filler)
 		history := r.ctl(t, "history")
 		_, stderr, status := r.tryCtl(t, "add", "REFUSED", "amqp://two.example", "--note", tooLong)
-		if status != 1 || !strings.Contains(stderr, "nothing was changed") || !strings.Contains(stderr, "write "+dir) || !strings.Contains(stderr, "no space left on device") {
-			t.Errorf("exit status %d: %s", status, stderr)
+		if status != 1 {
+			t.Errorf("an edit on a full disk exits with %d, want 1: %s", status, stderr)
+		}
+		for _, text := range []string{"nothing was changed", "write " + dir, "no space left on device"} {
+			if !strings.Contains(stderr, text) {
+				t.Errorf("an edit on a full disk says %q, want %q in it", stderr, text)
+			}
 		}
 		goOnWithAFullDisk(t, r)
 		wantAllOutcomes(t, "STAYS", sendBy(t, goAMQP, r.url(), batchOf{to: "STAYS", id: "m", count: 1, sizes: []int{100}}), "accepted")
