@@ -93,7 +93,7 @@ func TestANodeTellsWhatIsConnected(t *testing.T) {
 		t.Fatalf("the unrouted addresses are %+v, want NOWHERE and ELSEWHERE", us)
 	}
 	if us[0].Count != 3 || us[0].Reason != "not wired" {
-		t.Errorf("NOWHERE has the count %d and the reason %q, want 3 and \"not wired\"", us[0].Count, us[0].Reason)
+		t.Errorf(`NOWHERE has the count %d and the reason %q, want 3 and "not wired"`, us[0].Count, us[0].Reason)
 	}
 	if us[0].Last.Before(us[0].First) {
 		t.Errorf("NOWHERE was last seen at %v, want not before the first time, %v", us[0].Last, us[0].First)

@@ -125,6 +125,6 @@ func TestRouteByTargetHoldsAtTheNextRouterAndNotForIt(t *testing.T) {
 func TestAListenerRefusesAnUnknownRouteBy(t *testing.T) {
 	_, err := start(t, forwarder.Options{}).node.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", RouteBy: "link"})
 	if err == nil || !strings.Contains(err.Error(), `"target"`) {
-		t.Errorf("listen with RouteBy \"link\": got %v, want an error that offers \"target\"", err)
+		t.Errorf(`listen with RouteBy "link": got %v, want an error that offers "target"`, err)
 	}
 }

@@ -28,7 +28,7 @@ func TestAForeignWebSocketClient(t *testing.T) {
 	var ce *websocket.CloseError
 	want := websocket.CloseError{Code: 4000, Text: "bye", Remote: true}
 	if err := <-over; !errors.As(err, &ce) || *ce != want {
-		t.Errorf("the connection ended with %v, want the peer's close 4000 \"bye\"", err)
+		t.Errorf(`the connection ended with %v, want the peer's close 4000 "bye"`, err)
 	}
 	if status := p.wait(); status != 0 {
 		t.Errorf("status %d: %s", status, p.log)
@@ -76,7 +76,7 @@ func TestAForeignWebSocketServer(t *testing.T) {
 	say("close")
 	_, _, err = c.Next()
 	if ce := new(websocket.CloseError); !errors.As(err, &ce) || ce.Code != websocket.GoingAway || ce.Text != "as you like" {
-		t.Errorf("the connection ended with %v, want the close %d \"as you like\"", err, websocket.GoingAway)
+		t.Errorf(`the connection ended with %v, want the close %d "as you like"`, err, websocket.GoingAway)
 	}
 	c.End(0, "")
 	if status := p.wait(); status != 0 {

@@ -45,7 +45,7 @@ func TestViewsOfARouter(t *testing.T) {
 	case len(lost) != 1 || lost[0]["address"] != "GONE":
 		t.Errorf("the unrouted addresses are %v, want only GONE", lost)
 	case lost[0]["count"] != 2.0 || lost[0]["reason"] != "not wired":
-		t.Errorf("GONE has the count %v and the reason %q, want 2 and \"not wired\"", lost[0]["count"], lost[0]["reason"])
+		t.Errorf(`GONE has the count %v and the reason %q, want 2 and "not wired"`, lost[0]["count"], lost[0]["reason"])
 	}
 	var v map[string]any
 	if err := json.Unmarshal([]byte(r.ctl(t, "top", "--count", "1", "--interval", "100ms", "-o", "json")), &v); err != nil || v["router"] != "seen" {

@@ -67,7 +67,7 @@ func wantReadings(t *testing.T, hop *rawServer, count int) {
 			t.Fatalf("message %d has settled %v and the header %+v, want it unsettled and durable", i, d.settled, m.Header)
 		}
 		if !bytes.Contains(m.GetData(), fmt.Append(nil, "reading ", i)) {
-			t.Fatalf("message %d is %q, want \"reading %d\" in it", i, m.GetData(), i)
+			t.Fatalf(`message %d is %q, want "reading %d" in it`, i, m.GetData(), i)
 		}
 	}
 }

@@ -85,7 +85,7 @@ func TestAMessageIsARequestOfTheRelay(t *testing.T) {
 	}
 	switch p := answer.Properties; {
 	case string(answer.GetData()) != `{"ok" :1}`:
-		t.Errorf("the response is %s, want {\"ok\" :1}", answer.GetData())
+		t.Errorf(`the response is %s, want {"ok" :1}`, answer.GetData())
 	case p == nil || p.CorrelationID != "m-7":
 		t.Errorf("the response has the properties %+v, want the correlation id m-7", p)
 	case p.ContentType == nil || *p.ContentType != json1:

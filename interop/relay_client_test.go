@@ -130,7 +130,7 @@ func TestTheRelayClientTakesOver(t *testing.T) {
 		t.Fatalf("a request after the takeover: %v", err)
 	}
 	if string(response.Head) != `"x"` {
-		t.Errorf("after the takeover, the response is %s, want \"x\"", response.Head)
+		t.Errorf(`after the takeover, the response is %s, want "x"`, response.Head)
 	}
 }
 
@@ -163,7 +163,7 @@ func TestTheRelayClientComesBack(t *testing.T) {
 		t.Fatalf("a request after the restart: %v", err)
 	}
 	if string(response.Head) != `"x"` {
-		t.Errorf("after the restart, the response is %s, want \"x\"", response.Head)
+		t.Errorf(`after the restart, the response is %s, want "x"`, response.Head)
 	}
 }
 

@@ -89,7 +89,7 @@ func TestOneLinksFailureEndsNoOther(t *testing.T) {
 				subscribe(t, m, fmt.Sprint("q", i), nil)
 			}
 			if _, err := m.Subscribe(within(t), "forbidden", nil); !strings.Contains(fmt.Sprint(err), "unauthorized") {
-				t.Fatalf("subscribe to a forbidden address: got %v, want \"unauthorized\"", err)
+				t.Fatalf(`subscribe to a forbidden address: got %v, want "unauthorized"`, err)
 			}
 			var trackers []*messenger.Tracker
 			for i := range 300 {

@@ -21,7 +21,7 @@ func TestObjects(t *testing.T) {
 		t.Fatalf("the change has revision %d and adds %d routes, want 1 and 1", c.Revision, len(c.Added))
 	}
 	if len(c.Objects) != 2 || c.Objects[1] != (ObjectChange{"two", "", "2"}) {
-		t.Fatalf("the change has the objects %+v, want two, the second \"two\" with the new text 2", c.Objects)
+		t.Fatalf(`the change has the objects %+v, want two, the second "two" with the new text 2`, c.Objects)
 	}
 	if c, err = table.Apply(put("one", "1")); err != nil || c.Changed() || c.Note != "one is unchanged" {
 		t.Errorf("again: got %+v, %v", c, err)

@@ -176,7 +176,7 @@ func TestFileLimits(t *testing.T) {
 		t.Skip(err)
 	}
 	if _, err := ReadFile(name); err == nil || !strings.HasSuffix(err.Error(), "a table file is at most 512 MiB") {
-		t.Errorf("read a file above the limit: got %v, want \"a table file is at most 512 MiB\"", err)
+		t.Errorf(`read a file above the limit: got %v, want "a table file is at most 512 MiB"`, err)
 	}
 	f, err := ReadTable("t", strings.NewReader("a --> h"))
 	if err != nil || len(f.Routes) != 1 {

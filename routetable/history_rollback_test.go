@@ -42,7 +42,7 @@ func TestRollback(t *testing.T) {
 	}
 	switch r := table.History(0, 1)[0]; {
 	case r.Command != "rollback 5" || r.User != "alice":
-		t.Errorf("the history has %q by %q, want \"rollback 5\" by alice", r.Command, r.User)
+		t.Errorf(`the history has %q by %q, want "rollback 5" by alice`, r.Command, r.User)
 	case r.Added != 3 || r.Removed != 1:
 		t.Errorf("the history has %d added and %d removed, want 3 and 1", r.Added, r.Removed)
 	}

@@ -453,7 +453,7 @@ func TestAStateDirectoryThatIsRemovedIsNoticedAtTheNextEdit(t *testing.T) {
 	}
 	_, err := table.Add("A", "h2")
 	if se := (*StateError)(nil); !errors.As(err, &se) || !strings.Contains(err.Error(), "was removed") {
-		t.Errorf("Add without the directory: got %v, want a StateError with \"was removed\"", err)
+		t.Errorf(`Add without the directory: got %v, want a StateError with "was removed"`, err)
 	}
 	if got := kept(table.Snapshot()); got != before {
 		t.Errorf("got\n%s\nwant\n%s", got, before)

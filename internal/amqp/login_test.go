@@ -105,7 +105,7 @@ func TestAServerThatDoesNotKnowThePasswordIsNoServer(t *testing.T) {
 	address, _ := serve(t, engine.Config{Mechanisms: []engine.Mechanism{impostor}, RequireSASL: true})
 	_, err := dial(t, amqp.DialOptions{Address: address, PLAIN: true, User: "alice", Password: "s3crét"})
 	if !errors.Is(err, engine.ErrAuthentication) || !strings.Contains(err.Error(), "has not proven") {
-		t.Errorf("dial an impostor: got %v, want ErrAuthentication with \"has not proven\"", err)
+		t.Errorf(`dial an impostor: got %v, want ErrAuthentication with "has not proven"`, err)
 	}
 }
 

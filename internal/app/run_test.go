@@ -177,7 +177,7 @@ func TestAPortThatIsTakenIsTold(t *testing.T) {
 			}
 			var bad *ConfigError
 			if !strings.Contains(err.Error(), taken+": the port is in use") || !strings.Contains(err.Error(), c.want) {
-				t.Errorf("Start: got %v, want \"%s: the port is in use\" and %q", err, taken, c.want)
+				t.Errorf(`Start: got %v, want "%s: the port is in use" and %q`, err, taken, c.want)
 			}
 			if errors.As(err, &bad) {
 				t.Errorf("Start: got the ConfigError %v, want another kind of error", err)

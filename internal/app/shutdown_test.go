@@ -60,6 +60,6 @@ func TestANegativeSpreadIsRefused(t *testing.T) {
 		err = Check(c)
 	}
 	if err == nil || !strings.Contains(err.Error(), "shutdownSpread") || !strings.Contains(err.Error(), "negative") {
-		t.Errorf("check a spread of -1s: got %v, want \"shutdownSpread\" and \"negative\" in it", err)
+		t.Errorf(`check a spread of -1s: got %v, want "shutdownSpread" and "negative" in it`, err)
 	}
 }

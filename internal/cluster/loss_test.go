@@ -21,7 +21,7 @@ func (r *router) expectNoReseed(loss, advice string) {
 		r.t.Fatalf("a reseed at %s: %v; want a conflict with %q and %q", r.options.Name, err, loss, advice)
 	}
 	if strings.Contains(text, "reseed there") == strings.Contains(text, "of their own") {
-		r.t.Fatalf("a reseed at %s: %v; want exactly one of \"reseed there\" and \"of their own\"", r.options.Name, err)
+		r.t.Fatalf(`a reseed at %s: %v; want exactly one of "reseed there" and "of their own"`, r.options.Name, err)
 	}
 }
 

@@ -236,7 +236,7 @@ func TestTheHistoryTellsEachRolloutAndUndoTakesBackTheLast(t *testing.T) {
 	out, errs, _ := s.run("undo", "pay")
 	routes, _ := s.core.Table().Snapshot().RowsOf("pay", 9)
 	if len(routes) != 1 || routes[0].Address != "route:v2" || routes[0].Note != "ours" {
-		t.Errorf("after undo, the routes are %v, want only route:v2 with the note \"ours\"", routes)
+		t.Errorf(`after undo, the routes are %v, want only route:v2 with the note "ours"`, routes)
 	}
 	if strings.Contains(out+errs, "warning") {
 		t.Errorf("undo warns, want no warning:\n%s%s", out, errs)

@@ -185,7 +185,7 @@ func TestReplaceFile(t *testing.T) {
 	defer os.Chmod(in("sub"), 0o755)
 	os.WriteFile(in("sub/real"), []byte("old"), 0o644)
 	if err := replaceFile(in("sub/real"), 0, writerOf([]byte("new"))); err == nil || err.Error() != "write "+in("sub/real")+": permission denied" {
-		t.Errorf("replace a file in a read-only directory: got %v, want \"write %s: permission denied\"", err, in("sub/real"))
+		t.Errorf(`replace a file in a read-only directory: got %v, want "write %s: permission denied"`, err, in("sub/real"))
 	}
 	holds("sub/real", "old", 0o644)
 }

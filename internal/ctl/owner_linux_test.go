@@ -119,7 +119,7 @@ func TestAFileWhoseOwnerCannotBeKeptStays(t *testing.T) {
 		result <- replaceFile(file, 0, writerOf([]byte("new")))
 	}()
 	if err := <-result; err == nil || !strings.Contains(err.Error(), file+": cannot give it the owner 0") {
-		t.Errorf("replace another user's file: got %v, want \"%s: cannot give it the owner 0\"", err, file)
+		t.Errorf(`replace another user's file: got %v, want "%s: cannot give it the owner 0"`, err, file)
 	}
 	left, _ := os.ReadDir(dir)
 	if text, _ := os.ReadFile(file); string(text) != "old" || len(left) != 1 {

@@ -270,7 +270,7 @@ func TestInterruptedLoadChangesNothingOrAll(t *testing.T) {
 				t.Errorf("the interrupted load returns %v, want success to be %v", err, c.rows > 0)
 			}
 			if err != nil && (statusOf(err) != exitNo || errorText(err) != "interrupted") {
-				t.Errorf("the interrupted load returns %q with status %d, want \"interrupted\" and %d", errorText(err), statusOf(err), exitNo)
+				t.Errorf(`the interrupted load returns %q with status %d, want "interrupted" and %d`, errorText(err), statusOf(err), exitNo)
 			}
 			s := d.core.Table().Snapshot()
 			if s.Len() != c.rows || s.Revision() > 1 || fmt.Sprint(d.log) != c.log {

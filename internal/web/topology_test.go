@@ -252,7 +252,7 @@ func TestHealthAsJSON(t *testing.T) {
 		t.Fatalf("the statuses are %+v, want only Mail, OK", s)
 	}
 	if s[0].LastReply == nil || string(s[0].Vitals) != `{"rss":5}` || s[0].Exceptions == nil {
-		t.Errorf("Mail is %+v, want a last reply, the vitals {\"rss\":5} and a list of exceptions", s[0])
+		t.Errorf(`Mail is %+v, want a last reply, the vitals {"rss":5} and a list of exceptions`, s[0])
 	}
 }
 

@@ -151,10 +151,10 @@ func TestARequestIsAnswered(t *testing.T) {
 	}
 	a := got(t, answers)
 	if a.ID != "7" || string(a.Data) != `"ada"` || string(a.Context) != `{"key":1}` {
-		t.Errorf("the answer has the id %q, the data %s and the context %s, want 7, \"ada\" and {\"key\":1}", a.ID, a.Data, a.Context)
+		t.Errorf(`the answer has the id %q, the data %s and the context %s, want 7, "ada" and {"key":1}`, a.ID, a.Data, a.Context)
 	}
 	if a.Response.Status != "OK" || string(a.Response.Data) != `{"to":"ada"}` {
-		t.Errorf("the response is %s %s, want OK {\"to\":\"ada\"}", a.Response.Status, a.Response.Data)
+		t.Errorf(`the response is %s %s, want OK {"to":"ada"}`, a.Response.Status, a.Response.Data)
 	}
 	if !a.Time.After(at) {
 		t.Errorf("the answer has the time %v, want one after %v", a.Time, at)

@@ -496,7 +496,7 @@ func TestHandlersThatFail(t *testing.T) {
 	f.say(`[{"op":"head","topic":"t","id":"y","from":"A","data":2,"done":true}]`)
 	b.awaitMessage(`[{"op":"head","topic":"t","id":"y","to":"A","ref":"#","data":{"error":{"code":"internal","message":"the server failed"}},"done":true}]`)
 	if err := <-errs; !strings.Contains(err.Error(), "a secret of ours") {
-		t.Errorf("the server is told %v, want the handler's \"a secret of ours\"", err)
+		t.Errorf(`the server is told %v, want the handler's "a secret of ours"`, err)
 	}
 	f.say(`[{"op":"head","topic":"t","id":"z","from":"A","data":3,"done":true}]`)
 	b.awaitMessage(`[{"op":"head","topic":"t","id":"z","to":"A","ref":"#"}]`)
@@ -708,7 +708,7 @@ func TestConnectIsRefused(t *testing.T) {
 	_, err := relay.Connect(t.Context(), relay.Options{URL: s.url, Domain: "acme", Token: "bad"})
 	wantCode(t, err, relay.Forbidden)
 	if strings.Contains(err.Error(), "token") || strings.Count(err.Error(), "no such key") != 1 {
-		t.Errorf("Connect: got %v, want \"no such key\" once, and no \"token\"", err)
+		t.Errorf(`Connect: got %v, want "no such key" once, and no "token"`, err)
 	}
 	_, err = relay.Connect(t.Context(), relay.Options{URL: s.url, Domain: "nope", Token: "good"})
 	wantCode(t, err, relay.Forbidden)
@@ -727,7 +727,7 @@ func TestServeIsRefused(t *testing.T) {
 	err := <-done
 	wantCode(t, err, relay.Forbidden)
 	if !strings.Contains(err.Error(), "Missing S") {
-		t.Errorf("Serve: got %v, want \"Missing S\" in it", err)
+		t.Errorf(`Serve: got %v, want "Missing S" in it`, err)
 	}
 }
 

@@ -38,7 +38,7 @@ func TestHello(t *testing.T) {
 			x.hello(d)
 			code, body, h := x.do("GET", "/prod/hello", "")
 			if code != 201 || body != "Hello Universe!" {
-				t.Errorf("a released route answers %d %q, want 201 \"Hello Universe!\"", code, body)
+				t.Errorf(`a released route answers %d %q, want 201 "Hello Universe!"`, code, body)
 			}
 			if fmt.Sprint(h["X-Route"]) != "[0 twice]" {
 				t.Errorf("the answer has X-Route %v, want [0 twice]", h["X-Route"])
@@ -90,7 +90,7 @@ func TestWhatAComponentGets(t *testing.T) {
 		t.Errorf("the request came by route %d, want 1", r.route)
 	}
 	if string(r.Content) != "body" || r.ContentType != "text/x" {
-		t.Errorf("the request has the content %q of type %q, want \"body\" of type text/x", r.Content, r.ContentType)
+		t.Errorf(`the request has the content %q of type %q, want "body" of type text/x`, r.Content, r.ContentType)
 	}
 	if r.Type != rules.TypeHTTP || r.Category != proto.Request {
 		t.Errorf("the request has the type %q and the category %v, want %q and %v", r.Type, r.Category, rules.TypeHTTP, proto.Request)
@@ -336,7 +336,7 @@ func TestFieldsOfTheConnection(t *testing.T) {
 		t.Errorf("the answer has the headers %v, want the router's own Kubefox-Event-Id and Kubefox-Platform, once each", h)
 	}
 	if body != "body" || h.Get("Content-Length") != "4" {
-		t.Errorf("the answer has the body %q and Content-Length %q, want \"body\" and 4", body, h.Get("Content-Length"))
+		t.Errorf(`the answer has the body %q and Content-Length %q, want "body" and 4`, body, h.Get("Content-Length"))
 	}
 	if got, want := fmt.Sprintf("%q", h["X-A"]), `["a  X-D: 1" "é"]`; got != want {
 		t.Errorf("the answer has X-A %s, want %s", got, want)

@@ -826,7 +826,7 @@ func TestE29SilenceIsShownAndNeverDisconnects(t *testing.T) {
 			t.Errorf("it has raised %d exceptions and shows %d, want 1 and 1", x.Raised, len(x.Exceptions))
 		}
 		if string(x.Vitals) != `{"rss":1}` {
-			t.Errorf("its vitals are %s, want {\"rss\":1}", x.Vitals)
+			t.Errorf(`its vitals are %s, want {"rss":1}`, x.Vitals)
 		}
 		a.say(`{"op":"health","check":"3","status":"WARNING","exceptions":[]}`)
 		if got := health(); got != "WARNING" {

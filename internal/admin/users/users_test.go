@@ -193,7 +193,7 @@ func FuzzUsersFile(f *testing.F) {
 // What is no regular file is refused: to open a pipe would wait for whoever writes to it.
 func TestReadRefusesWhatIsNoRegularFile(t *testing.T) {
 	if _, err := Read(t.TempDir()); err == nil || !strings.HasSuffix(err.Error(), "not a regular file") {
-		t.Errorf("Read of a directory: got %v, want \"not a regular file\"", err)
+		t.Errorf(`Read of a directory: got %v, want "not a regular file"`, err)
 	}
 }
 

@@ -122,7 +122,7 @@ func TestAServerWithoutJetStream(t *testing.T) {
 	s.ReadyForConnections(time.Minute)
 	_, err = open(t, Options{URL: s.ClientURL()}).EnsureStream(t.Context(), Stream{Names: []string{"S"}})
 	if !strings.Contains(fmt.Sprint(err), "nats-server -js") {
-		t.Errorf("EnsureStream: got %v, want the advice \"nats-server -js\"", err)
+		t.Errorf(`EnsureStream: got %v, want the advice "nats-server -js"`, err)
 	}
 }
 

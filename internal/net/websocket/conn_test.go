@@ -102,7 +102,7 @@ func TestMessages(t *testing.T) {
 			case !errors.As(err, &ce):
 				t.Errorf("%s: ends with %v, want a CloseError", c.name, err)
 			case *ce != (CloseError{Code: GoingAway, Text: "bye", Remote: true}):
-				t.Errorf("%s: ends with %+v, want the peer's close %d \"bye\"", c.name, *ce, GoingAway)
+				t.Errorf(`%s: ends with %+v, want the peer's close %d "bye"`, c.name, *ce, GoingAway)
 			}
 			conn.End(0, "")
 			var last ws.Frame
@@ -385,7 +385,7 @@ func TestFramesThatAreWritten(t *testing.T) {
 				case !bytes.Equal(f.Payload, p):
 					t.Errorf("client %t, %d bytes: the payload is %.20q, of %d bytes, want %.20q", client, n, f.Payload, len(f.Payload), p)
 				case !bytes.HasPrefix(b, []byte("before")):
-					t.Errorf("client %t, %d bytes: the buffer starts with %.6q, want \"before\"", client, n, b)
+					t.Errorf(`client %t, %d bytes: the buffer starts with %.6q, want "before"`, client, n, b)
 				}
 			}
 			if len(whole) != len(inPlace) {

@@ -95,7 +95,7 @@ func TestDial(t *testing.T) {
 		_, err = websocket.Dial(t.Context(), address+"/?token=bad", o)
 		var refused *websocket.RefusedError
 		if !errors.As(err, &refused) || refused.Status != 401 || refused.Text != "no such token" {
-			t.Errorf("a dial with a bad token: got %v, want a refusal with 401 \"no such token\"", err)
+			t.Errorf(`a dial with a bad token: got %v, want a refusal with 401 "no such token"`, err)
 		}
 		if err != nil && strings.Contains(err.Error(), "token=") {
 			t.Errorf("the refusal is %q, want it without the token", err)

@@ -48,7 +48,7 @@ func TestCarriersAreAProblemWhileTheirMemberIsDown(t *testing.T) {
 		t.Fatalf("the problems are %+v, want 2", got)
 	}
 	if got[0].Name != "carry-down0 and 2 more" || got[1].Name != "carry-removed0" {
-		t.Errorf("the problems are named %q and %q, want \"carry-down0 and 2 more\" and \"carry-removed0\"", got[0].Name, got[1].Name)
+		t.Errorf(`the problems are named %q and %q, want "carry-down0 and 2 more" and "carry-removed0"`, got[0].Name, got[1].Name)
 	}
 	if !strings.Contains(got[0].Text(), "routectl move") {
 		t.Errorf("the first problem says %q, want it to name routectl move", got[0].Text())

@@ -122,7 +122,7 @@ func TestRepeatsHideNoOtherCause(t *testing.T) {
 		t.Errorf("the list has %d entries, want %d", len(list), maxOfType)
 	}
 	if len(lines) != 2 || lines[0].Summary != "svc has no receiver; 30 names affected" || lines[1].Pattern != "pay" {
-		t.Errorf("the lines are %+v, want \"svc has no receiver; 30 names affected\" and one for pay", lines)
+		t.Errorf(`the lines are %+v, want "svc has no receiver; 30 names affected" and one for pay`, lines)
 	}
 }
 

@@ -121,7 +121,7 @@ func TestEventsOnTheWire(t *testing.T) {
 				t.Fatalf("the route id is %d, want -1", back.RouteID)
 			}
 			if len(back.Env) != 1 || string(back.Env[0].Value) != `"World"` {
-				t.Fatalf("the environment is %q, want only the value \"World\"", back.Env)
+				t.Fatalf(`the environment is %q, want only the value "World"`, back.Env)
 			}
 			seen, err := e.Parse(back.Event)
 			if err != nil || seen != (Dialects{D3: d == D3, D4: d == D4}) {
