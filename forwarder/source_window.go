@@ -162,7 +162,8 @@ func (s *source) freeBesideHeld(free int) int {
 		overestimate += int64(credit.meanSize) - h.delivery.bufferBytes()
 	}
 	byCount := s.node.options.LinkCredit - credit.inFlight
-	return max(free, min(free+int(overestimate/mean), byCount))
+	freed := int((overestimate + mean/2) / mean) // Rounded down, one small message would free nothing.
+	return max(free, min(free+freed, byCount))
 }
 
 // wantedCredit returns the credit that the broker should have, and the most that it may keep. The two
