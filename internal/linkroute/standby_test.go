@@ -79,6 +79,16 @@ func TestAStandbySaysWhyItIsNotReadyAndTriesAgain(t *testing.T) {
 	})
 }
 
+func TestADurableSubscriptionHasNoStandbyAtItsOwnBroker(t *testing.T) {
+	scene(t, func(w *world) {
+		client, old := w.atHome()
+		passed(client, old, 0, newsReader("audit", true))
+		w.add("news", w.old.url+"/news.v2", asStandby)
+		w.wantContains("the standby", w.link("audit").Standby, "cannot have two addresses at one broker")
+		old.wantSilence()
+	})
+}
+
 func TestASubscriberSwitchesToItsStandbyWhenTheOldSubscriptionIsEmpty(t *testing.T) {
 	for name, a := range map[string]*wire.Attach{
 		"plain":          newsReader("receiver-1", false),
