@@ -30,8 +30,9 @@
 //     in its [Group]. [Snapshot.Explain] says why, in an [Explanation] with [Explained] and [Capture].
 //   - Read it: [Table.Snapshot], and then [Snapshot.Routes], [Snapshot.Len], [Snapshot.Match],
 //     [Snapshot.Revision] and [Snapshot.Lint].
-//   - Use files: [Table.Store] writes one. [ReadFile], [ParseFile] and [Snapshot.File] return a [File], which
-//     [Table.LoadFile] applies in a [LoadMode]. An [Expect] that does not hold is an [ExpectFailure].
+//   - Use files: [Table.Store] writes one. [ReadFile], [ReadTable], [ParseFile] and [Snapshot.File] return a
+//     [File], which [Table.LoadFile] applies in a [LoadMode].
+//     An [Expect] that does not hold is an [ExpectFailure].
 //   - Follow changes: [Table.OnChange], [Table.Revision], [Table.History] for each [Revision], [Table.Diff]
 //     for a [Diff] with each [Difference], and [Table.Rollback].
 //   - Tell errors apart: [RefusedError], [OpError], [ConflictError], [FileError], [StateError],

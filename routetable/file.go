@@ -137,8 +137,6 @@ func openRegular(name string) (r *os.File, size int64, err error) {
 }
 
 // ReadTable is like [ReadFile], but reads from r until the end or until a size limit is exceeded.
-//
-// It serves the router itself.
 func ReadTable(name string, r io.Reader) (*File, error) { return readFile(name, r, 0, MaxFileBytes) }
 
 // readFile reads a table of about size bytes, and refuses more than limit bytes.
