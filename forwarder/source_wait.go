@@ -69,7 +69,8 @@ func (c *Copy) hasIdleAlternative() bool {
 	for at := range c.enclosingGroups() {
 		g := &p.groups[at.group]
 		for i := 0; g.rule.Competing() && !g.rule.ByKey() && i < len(g.targets); i++ {
-			if g.rule.SameTier(i, int(at.target)) && !p.eachHop(&g.targets[i], isBusy) {
+			isOther := i != int(at.target) // The copy's own member may seem idle between two jobs.
+			if isOther && g.rule.SameTier(i, int(at.target)) && !p.eachHop(&g.targets[i], isBusy) {
 				return true
 			}
 		}
