@@ -3,7 +3,6 @@ package cluster
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"encoding/gob"
 	"slices"
 	"time"
@@ -14,15 +13,10 @@ import (
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
-// A member's survey of addresses can be larger than a NATS message, and slow to build. The member
-// therefore answers at once with an empty piece, and sends the survey in further pieces.
+const topicAddresses = "addresses"
 
-const (
-	topicAddresses = "addresses"
-
-	pieceBytes    = 512 << 10        // half of a NATS server's default message limit
-	piecesTimeout = 10 * time.Second // the wait for the rest of an answer that has begun
-)
+// addressesTimeout is the wait for a member's survey of addresses, which can be large and slow to build.
+const addressesTimeout = 10 * time.Second
 
 // piece is a part of a member's survey.Report. The report is encoded with gob, which includes the
 // fields that JSON leaves out.
@@ -40,6 +34,8 @@ type addressQuestion struct {
 	Forgets bool   `cbor:"4,keyasint,omitempty"`
 }
 
+// answerAddresses serves members of 0.10.0, which ask on a topic of their own. The first piece is empty,
+// and makes them wait for the rest.
 func (m *Member) answerAddresses(data []byte, reply func([]byte)) {
 	var q addressQuestion
 	if cbor.Unmarshal(data, &q) != nil || q.Asker == m.instance {
@@ -62,9 +58,21 @@ func (m *Member) localSurvey(q addressQuestion) *survey.Report {
 // Surveys implements admin.SurveyLog.
 func (m *Member) Surveys(q survey.Query, own *survey.Report) []*survey.Report {
 	parts := []*survey.Report{own}
-	others := m.others()
 	own.Members[0].Name = m.Name()
-	answers := m.collectPieces(q, others)
+	others := m.others()
+	if len(others) == 0 {
+		return parts
+	}
+	// Only the members that answer at once get the long wait, or one that is down would delay each survey.
+	reports := m.survey(question{}, false)
+	reachable := slices.DeleteFunc(slices.Clone(others), func(p Peer) bool {
+		return !slices.ContainsFunc(reports, func(r Report) bool { return r.NodeID == p.NodeID })
+	})
+	data := admin.EncodeGob(addressQuestion{Pattern: []byte(q.Pattern), After: []byte(q.After), Forgets: q.Forgets})
+	answers := map[string][]byte{}
+	for _, x := range m.ask(reachable, topicAddresses, data, addressesTimeout) {
+		answers[x.NodeID] = x.Answer
+	}
 	for _, p := range others {
 		part := &survey.Report{}
 		err := gob.NewDecoder(bytes.NewReader(answers[p.NodeID])).Decode(part)
@@ -76,39 +84,4 @@ func (m *Member) Surveys(q survey.Query, own *survey.Report) []*survey.Report {
 		parts = append(parts, part)
 	}
 	return parts
-}
-
-// collectPieces returns what each member has answered, by its node id. An answer may be incomplete.
-func (m *Member) collectPieces(q survey.Query, members []Peer) map[string][]byte {
-	answers := map[string][]byte{}
-	unfinished := map[string]bool{}
-	if len(members) == 0 {
-		return answers
-	}
-	ctx, cancel := context.WithCancel(m.ctx)
-	defer cancel()
-	silentAt := time.Now().Add(surveyTimeout)
-	end := time.AfterFunc(surveyTimeout, cancel)
-	defer end.Stop()
-	question := addressQuestion{Asker: m.instance, Pattern: []byte(q.Pattern), After: []byte(q.After), Forgets: q.Forgets}
-	m.log.Ask(ctx, topicAddresses, marshal(question), func(data []byte) {
-		var x piece
-		if cbor.Unmarshal(data, &x) != nil || !slices.ContainsFunc(members, func(p Peer) bool { return p.NodeID == x.NodeID }) {
-			return
-		}
-		answers[x.NodeID] = append(answers[x.NodeID], x.Data...)
-		unfinished[x.NodeID] = true
-		if x.IsLast {
-			delete(unfinished, x.NodeID)
-		}
-		switch {
-		case len(unfinished) > 0:
-			end.Reset(piecesTimeout)
-		case len(answers) < len(members):
-			end.Reset(time.Until(silentAt))
-		default:
-			cancel()
-		}
-	})
-	return answers
 }

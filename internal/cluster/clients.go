@@ -1,9 +1,6 @@
 package cluster
 
 import (
-	"context"
-	"slices"
-
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -25,6 +22,7 @@ type clientsAnswer struct {
 	Clients survey.Clients `cbor:"2,keyasint"`
 }
 
+// answerClients serves members of 0.10.0, which ask on a topic of their own.
 func (m *Member) answerClients(data []byte) []byte {
 	var q clientsQuestion
 	if cbor.Unmarshal(data, &q) != nil || q.Asker == m.instance {
@@ -39,25 +37,11 @@ func (m *Member) localClients(q clientsQuestion) survey.Clients {
 
 // Clients implements admin.ClientsLog.
 func (m *Member) Clients(hop string, closing survey.Closing) (all survey.Clients) {
-	silent := m.others()
-	if len(silent) == 0 {
-		return all
-	}
-	ctx, cancel := context.WithTimeout(m.ctx, surveyTimeout)
-	defer cancel()
-	m.log.Ask(ctx, topicClients, marshal(clientsQuestion{m.instance, hop, closing}), func(data []byte) {
-		var x clientsAnswer
-		if cbor.Unmarshal(data, &x) != nil {
-			return
+	for _, x := range admin.AskMembers[clientsQuestion, survey.Clients](m.core, topicClients, clientsQuestion{Hop: hop, Closing: closing}) {
+		all.Add(x.Answer)
+		if x.Absence != "" {
+			all.Silent = append(all.Silent, x.Member)
 		}
-		all.Add(x.Clients)
-		silent = slices.DeleteFunc(silent, func(p Peer) bool { return p.NodeID == x.NodeID })
-		if len(silent) == 0 {
-			cancel()
-		}
-	})
-	for _, p := range silent {
-		all.Silent = append(all.Silent, p.Name)
 	}
 	return all
 }

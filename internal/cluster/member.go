@@ -162,12 +162,11 @@ func (m *Member) Start(conn *nats.Conn, advertise string, setMembers func(key ed
 		default: // The next entry or poll reveals the gap.
 		}
 	}))
-	// 0.9.0 answers these two only on their own topics. Once it may no longer share a cluster, they can be
-	// asked with admin.AskMembers, given the survey's longer wait.
 	admin.AnswerMembers(m.core, topicAddresses, m.localSurvey)
 	admin.AnswerMembers(m.core, topicClients, m.localClients)
 	keep(m.log.Listen(topicReport, m.answerReport))
-	keep(m.log.ListenInPieces(topicReport, m.answerQuestion))
+	keep(m.log.ListenInPieces(topicReport, m.answerQuestions(true)))
+	keep(m.log.ListenInPieces(topicReport, m.answerQuestions(false)))
 	keep(m.log.ListenInPieces(topicAddresses, m.answerAddresses))
 	keep(m.log.Listen(topicClients, m.answerClients))
 	keep(m.log.Listen(topicClaim, m.noteClaim))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/fxamacker/cbor/v2"
 
@@ -13,6 +14,8 @@ import (
 // The questions of admin.AskMembers are sent on the topic of reports. A release that does not know them
 // answers with its report, so it is told from a silent member without a wait.
 
+const pieceBytes = 512 << 10 // half of a NATS server's default message limit
+
 // answerPiece is a part of a member's answer. A Report can be read as an answerPiece that has only Peer.
 type answerPiece struct {
 	Peer    Peer   `cbor:"1,keyasint"`
@@ -20,19 +23,22 @@ type answerPiece struct {
 	HasMore bool   `cbor:"101,keyasint,omitempty"`
 }
 
-// answerQuestion has a subscription of its own, so that a long answer delays no report.
-func (m *Member) answerQuestion(data []byte, reply func([]byte)) {
-	var q question
-	if cbor.Unmarshal(data, &q) != nil || q.Subject == "" || q.Asker == m.instance {
-		return
+// answerQuestions returns the handler of a subscription. Surveys of addresses have one, and the other
+// questions another, so that a slow answer delays no report, and a survey no other question.
+func (m *Member) answerQuestions(takesSurveys bool) func(data []byte, reply func([]byte)) {
+	return func(data []byte, reply func([]byte)) {
+		var q question
+		if cbor.Unmarshal(data, &q) != nil || q.Subject == "" || q.Asker == m.instance || (q.Subject == topicAddresses) != takesSurveys {
+			return
+		}
+		m.awaitPosition(q.Applied)
+		rest := admin.LocalAnswer(m.core, q.Subject, q.Data)
+		for len(rest) > pieceBytes {
+			reply(marshal(answerPiece{Peer: m.self, Data: rest[:pieceBytes], HasMore: true}))
+			rest = rest[pieceBytes:]
+		}
+		reply(marshal(answerPiece{Peer: m.self, Data: rest}))
 	}
-	m.awaitPosition(q.Applied)
-	rest := admin.LocalAnswer(m.core, q.Subject, q.Data)
-	for len(rest) > pieceBytes {
-		reply(marshal(answerPiece{Peer: m.self, Data: rest[:pieceBytes], HasMore: true}))
-		rest = rest[pieceBytes:]
-	}
-	reply(marshal(answerPiece{Peer: m.self, Data: rest}))
 }
 
 // Name implements admin.QuestionLog.
@@ -50,7 +56,10 @@ func (m *Member) others() []Peer {
 
 // AskOthers implements admin.QuestionLog.
 func (m *Member) AskOthers(subject string, data []byte) []admin.MemberAnswer[[]byte] {
-	others := m.others()
+	return m.ask(m.others(), subject, data, surveyTimeout)
+}
+
+func (m *Member) ask(others []Peer, subject string, data []byte, timeout time.Duration) []admin.MemberAnswer[[]byte] {
 	if len(others) == 0 {
 		return nil
 	}
@@ -59,7 +68,7 @@ func (m *Member) AskOthers(subject string, data []byte) []admin.MemberAnswer[[]b
 	for i, p := range others {
 		answers[i] = admin.MemberAnswer[[]byte]{Member: p.Name, NodeID: p.NodeID, Absence: admin.AbsenceSilent}
 	}
-	ctx, cancel := context.WithTimeout(m.ctx, surveyTimeout)
+	ctx, cancel := context.WithTimeout(m.ctx, timeout)
 	defer cancel()
 	q := question{Applied: m.Status().Applied, Asker: m.instance, Subject: subject, Data: data}
 	m.log.Ask(ctx, topicReport, marshal(q), func(data []byte) {

@@ -1,9 +1,15 @@
 package cluster
 
 import (
+	"bytes"
+	"context"
+	"encoding/gob"
 	"fmt"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/fxamacker/cbor/v2"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
@@ -34,4 +40,57 @@ func TestTheSurveyAndTheClientsAreAnsweredAsQuestionsToo(t *testing.T) {
 		clients := admin.AskMembers[clientsQuestion, survey.Clients](all[0].core, topicClients, clientsQuestion{Hop: "amqp://h:1"})
 		return len(surveys[0].Answer.Members) == 1 && clients[0].Absence == ""
 	})
+}
+
+func TestASlowSurveyIsAwaitedAndDelaysNoOtherQuestion(t *testing.T) {
+	t.Parallel()
+	all := startMembers(t, newNATS(t), "a", "b")
+	all[0].expectPeers("a", "b")
+	admin.AnswerMembers(all[1].core, topicAddresses, func(q addressQuestion) *survey.Report {
+		if silent := all[0].Clients("amqp://h:1", survey.CloseNone).Silent; silent != nil {
+			t.Errorf("asking for clients during a survey: %v are silent, want none", silent)
+		}
+		time.Sleep(surveyTimeout + surveyTimeout/10)
+		return all[1].localSurvey(q)
+	})
+	report, err := admin.Survey(all[0].core, admin.Caller{Role: admin.RoleViewer}, survey.Query{})
+	check(t, err)
+	if silent := report.Silent(); len(silent) > 0 {
+		t.Errorf("the survey calls %v silent, want none", silent)
+	}
+}
+
+func TestTheTopicsOfRelease0_10AreAnswered(t *testing.T) {
+	t.Parallel()
+	m := startMembers(t, newNATS(t), "a")[0].Member
+	ask := func(topic string, question any, isLast func(answer []byte) bool) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		m.log.Ask(ctx, topic, marshal(question), func(data []byte) {
+			if isLast(data) {
+				cancel()
+			}
+		})
+	}
+
+	var clients clientsAnswer
+	ask(topicClients, clientsQuestion{Asker: "older", Hop: "amqp://h:1"}, func(data []byte) bool {
+		return cbor.Unmarshal(data, &clients) == nil
+	})
+	if clients.NodeID != m.self.NodeID {
+		t.Errorf("the clients are those of node %q, want %q", clients.NodeID, m.self.NodeID)
+	}
+
+	var encoded bytes.Buffer
+	ask(topicAddresses, addressQuestion{Asker: "older"}, func(data []byte) bool {
+		var x piece
+		check(t, cbor.Unmarshal(data, &x))
+		encoded.Write(x.Data)
+		return x.IsLast
+	})
+	var report survey.Report
+	check(t, gob.NewDecoder(&encoded).Decode(&report))
+	if len(report.Members) != 1 {
+		t.Errorf("the survey names the members %v, want one", report.Members)
+	}
 }
