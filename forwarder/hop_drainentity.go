@@ -120,7 +120,7 @@ func (e drainEntity) dryRun(caller admin.Caller, command admin.SetObject, hop pi
 	return body, nil
 }
 
-// previewDrains is the node's admin.DrainPreview.
+// previewDrains returns a function that reports whether a table drains the hop with an address.
 func previewDrains(s *routetable.Snapshot) func(address string) bool {
 	drains := pick.DrainsOf(s)
 	return func(address string) bool {

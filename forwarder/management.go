@@ -195,22 +195,17 @@ func (n *Node) registerEntities() {
 	n.core.Register(admin.Connections(n.connectionEntities, n.CloseConnection))
 	n.core.Register(sourceEntity{&n.sources})
 	n.core.Register(drainEntity{n})
-	admin.SetTraffic(n.core, n)
-	admin.SetRouteObserver(n.core, &n.observer)
-	admin.SetCanaryNode(n.core, canaryNode{n})
-	admin.SetRecent(n.core, n.stats.recent.list)
-	admin.SetLinkPreview(n.core, n.passing.previewLinks)
-	admin.SetPassedLinks(n.core, n.passing.links)
-	admin.SetCensus(n.core, n.passing.takeCensus)
-	admin.SetFeatureSource(n.core, n.passing.links.FeaturesAt)
-	admin.SetBrokers(n.core, brokerbacklog.Brokers{Context: n.ctx, Dial: n.passing.links.DialOwn})
-	admin.SetClientSource(n.core, func(hop string, closing survey.Closing) survey.Clients {
-		return n.passing.links.ClientsAt(hop, closing, n.passing.others.Server)
+	admin.SetNode(n.core, admin.Node{
+		Traffic: n, Observer: &n.observer, Canary: canaryNode{n}, Passed: n.passing.links,
+		Brokers: brokerbacklog.Brokers{Context: n.ctx, Dial: n.passing.links.DialOwn},
+		Recent:  n.stats.recent.list, Census: n.passing.takeCensus, FeaturesAt: n.passing.links.FeaturesAt,
+		ClientsAt: func(hop string, closing survey.Closing) survey.Clients {
+			return n.passing.links.ClientsAt(hop, closing, n.passing.others.Server)
+		},
+		PreviewLinks: n.passing.previewLinks, PreviewDrains: previewDrains,
+		CheckTable: n.passing.checkOtherProtocols, WarnOfLinkHop: n.passing.warnOfLinkHop,
 	})
-	admin.SetTableCheck(n.core, n.passing.checkOtherProtocols)
-	admin.SetLinkHopWarning(n.core, n.passing.warnOfLinkHop)
 	admin.SetLoginCheck(n.core, func(hop *routetable.Hop) string { return n.hops.settings.Load().LoginWarning(hop) })
-	admin.SetDrainPreview(n.core, previewDrains)
 	n.core.Register(admin.Peers(n.peerEntities))
 	n.core.Register(admin.UnroutedAddresses(n.stats.unroutedEntities))
 	n.core.Register(admin.Listing("link", n.linkEntities,

@@ -121,7 +121,7 @@ func (pa *passing) followLinks() {
 	}
 }
 
-// previewLinks is the node's admin.LinkPreview.
+// previewLinks says how many passed links have yet to move for an edit, and what the edit breaks.
 func (pa *passing) previewLinks(edit admin.LinkEdit) (links int, warnings []string) {
 	p := pa.links.Preview(edit)
 	claims := pa.links.ClaimsOf(edit.After)

@@ -13,10 +13,6 @@ import (
 // first link, and at an old broker after a restart of the router. The operations in this file take
 // the argument nodes, a JSON list of survey.Node, and return a JSON list of answers.
 
-// SetFeatureSource sets the function that reports which features a broker lacks. The function must
-// return in a bounded time.
-func SetFeatureSource(c *Core, find func(survey.Node) survey.Features) { c.features.Store(&find) }
-
 // handleCaller tells the caller what it may do, and which member of a cluster it has reached.
 func (c *Core) handleCaller(caller Caller, _ args) (answer, error) {
 	body := map[string]any{"role": caller.Role.String(), "scoped": caller.Scope != nil, "member": "", "describesQueues": true}
@@ -116,14 +112,12 @@ func (c *Core) handleFeatures(caller Caller, a args) (answer, error) {
 		return answer{}, refuse(StatusTooLarge, "nodes: %d: ask for at most %d at once", len(nodes), maxFeatureNodes)
 	}
 	features := make([]survey.Features, len(nodes))
-	if find := c.features.Load(); find != nil {
-		for i, n := range nodes {
-			features[i] = (*find)(n)
-			if caller.masksLogins() { // Such a caller may not see the configured addresses.
-				features[i].DownAddresses = nil
-			} else {
-				features[i].Server, features[i].Neighbours = c.findNeighbours(n.Hop)
-			}
+	for i, n := range nodes {
+		features[i] = c.node().FeaturesAt(n)
+		if caller.masksLogins() { // Such a caller may not see the configured addresses.
+			features[i].DownAddresses = nil
+		} else {
+			features[i].Server, features[i].Neighbours = c.findNeighbours(n.Hop)
 		}
 	}
 	return answerWithJSON("answers", features)

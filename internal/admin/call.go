@@ -82,7 +82,7 @@ func Routes(c *Core, caller Caller, q RouteQuery) (page []CountedRoute, total in
 			return q.Takes(pattern, cmp.Or(origin, routetable.OriginOperator))
 		}
 	}
-	if q.Order != "" && c.traffic != nil {
+	if q.Order != "" && c.node().Traffic != nil {
 		search.First = q.Order.Rank(ActiveRoutes(c, q.Gathered))
 	}
 	table := c.table.Snapshot()
@@ -105,8 +105,8 @@ func (c *Core) countRoutes(caller Caller, standings standings, routes []*routeta
 		if c.options.RowCounters != nil {
 			page[i].Counters = c.options.RowCounters(r)
 		}
-		if c.traffic != nil {
-			page[i].Traffic = c.traffic.RouteTraffic(r.ID)
+		if c.node().Traffic != nil {
+			page[i].Traffic = c.node().Traffic.RouteTraffic(r.ID)
 			page[i].Traffic.LastError = caller.ShownText(page[i].Traffic.LastError)
 		}
 		if figures := c.clusterFiguresOf(standings, r); figures != nil {

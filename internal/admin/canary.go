@@ -58,12 +58,6 @@ type CanaryNode interface {
 
 const canarySubject = "canary"
 
-// SetCanaryNode must be called before the Core serves requests.
-func SetCanaryNode(c *Core, node CanaryNode) {
-	c.canary = node
-	AnswerMembers(c, canarySubject, c.readCanaryHere)
-}
-
 // canaryQuestion names the new route by its address, since its id differs between members.
 type canaryQuestion struct{ Pattern, Address string }
 
@@ -82,7 +76,7 @@ func (c *Core) handleCanary(caller Caller, a args) (answer, error) {
 	switch {
 	case err != nil:
 		return answer{}, err
-	case c.canary == nil:
+	case c.node().Canary == nil:
 		return answer{}, unsupported("CANARY", tableType)
 	case caller.Scope != nil && !caller.Scope.Covers(pattern):
 		return answer{}, refuse(StatusForbidden, "the pattern %.200q is not on this user's edit list", pattern)
@@ -132,13 +126,13 @@ func (c *Core) readCanary(q canaryQuestion) ([]CanaryMember, error) {
 func (c *Core) readCanaryHere(q canaryQuestion) CanaryMember {
 	table := c.table.Snapshot()
 	name := findCanaryRoutes(table, q.Pattern, q.Address)
-	m := CanaryMember{Name: MemberName(c), Process: c.canary.Process(), Refusals: name.localRefusals()}
+	m := CanaryMember{Name: MemberName(c), Process: c.node().Canary.Process(), Refusals: name.localRefusals()}
 	for _, r := range name.required { // This comes first, so that the counts have the failure behind a pause.
-		m.Paused = append(m.Paused, c.canary.PausedSources(r.ID)...)
+		m.Paused = append(m.Paused, c.node().Canary.PausedSources(r.ID)...)
 	}
 	slices.Sort(m.Paused)
 	m.Paused = slices.Compact(m.Paused)
-	view := c.observer.Observe(table)
+	view := c.node().Observer.Observe(table)
 	if name.old != nil {
 		m.Old = c.readCanaryRoute(view, name.old)
 	}
@@ -150,10 +144,10 @@ func (c *Core) readCanaryHere(q canaryQuestion) CanaryMember {
 
 func (c *Core) readCanaryRoute(view RouteView, r *routetable.Route) CanaryRoute {
 	// A copy that fails between these two reads is then in both, and not in neither.
-	unanswered := c.canary.Unanswered(r.ID)
+	unanswered := c.node().Canary.Unanswered(r.ID)
 	caused := view.Caused(r)
-	rejected, recalled := c.canary.Failures(r.ID)
-	traffic := c.traffic.RouteTraffic(r.ID)
+	rejected, recalled := c.node().Canary.Failures(r.ID)
+	traffic := c.node().Traffic.RouteTraffic(r.ID)
 	return CanaryRoute{caused, rejected, recalled, unanswered, view.Roles().Of(r).DownReason, traffic.LastError, traffic.LastErrorAt}
 }
 

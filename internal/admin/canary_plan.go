@@ -75,13 +75,13 @@ func (c *Core) planCanary(caller Caller, table *routetable.Snapshot, name canary
 
 // findDownReason returns why a route is down, or "". It probes a dialled hop that counts as up.
 func (c *Core) findDownReason(table *routetable.Snapshot, route *routetable.Route) string {
-	reason := c.observer.Observe(table).Roles().Of(route).DownReason
+	reason := c.node().Observer.Observe(table).Roles().Of(route).DownReason
 	if reason != "" || route.HasCaptures() {
 		return reason
 	}
 	hop, err := routetable.ParseHop(route.Address)
 	if err == nil && !hop.IsName() {
-		err = c.canary.Probe(hop)
+		err = c.node().Canary.Probe(hop)
 	}
 	switch {
 	case err == nil:

@@ -12,21 +12,8 @@ import (
 
 // ClientsLog is a Log that can ask the members for the clients of a hop.
 type ClientsLog interface {
-	// Clients returns the sum of the other members' LocalClients.
+	// Clients returns the sum of the other members' Node.ClientsAt.
 	Clients(hop string, closing survey.Closing) survey.Clients
-}
-
-// SetClientSource tells the core how to find and close the clients that use a hop.
-func SetClientSource(c *Core, find func(hop string, closing survey.Closing) survey.Clients) {
-	c.clients.Store(&find)
-}
-
-// LocalClients returns this router's clients of a hop, and closes the ones that closing selects.
-func LocalClients(c *Core, hop string, closing survey.Closing) survey.Clients {
-	if find := c.clients.Load(); find != nil {
-		return (*find)(hop, closing)
-	}
-	return survey.Clients{}
 }
 
 // handleClients answers with the survey.Clients of all members. It takes the arguments hop and close.
@@ -54,7 +41,7 @@ func (c *Core) handleClients(caller Caller, a args) (answer, error) {
 		all.Add(others)
 		all.Silent = others.Silent
 	}
-	all.Add(LocalClients(c, hop, closing))
+	all.Add(c.node().ClientsAt(hop, closing))
 	hasClosedAll := closing == survey.CloseAll && all.Count > 0
 	hasClosedBound := closing == survey.CloseBound && all.Bound > 0
 	if hasClosedAll || hasClosedBound {

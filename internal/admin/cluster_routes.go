@@ -95,7 +95,7 @@ func (p Problem) Holder() string { return HolderOf(p.Address) }
 func (c *Core) figuresOf(x standings, r *routetable.Route) routeFigures {
 	role := x.roles.Of(r)
 	return routeFigures{
-		Traffic:    c.traffic.RouteTraffic(r.ID),
+		Traffic:    c.node().Traffic.RouteTraffic(r.ID),
 		Role:       role.String(),
 		DownReason: role.DownReason,
 		Caused:     x.view.Caused(r),
@@ -107,13 +107,13 @@ func (c *Core) figuresOf(x standings, r *routetable.Route) routeFigures {
 // answerRoutes returns the figures of this member's active routes.
 func (c *Core) answerRoutes(g Gathering) []routeFigures {
 	return c.ownFigures.Get(g.MaxAge, func() (all []routeFigures) {
-		if c.traffic == nil || c.observer == nil {
+		if c.node().Traffic == nil || c.node().Observer == nil {
 			return nil
 		}
 		self := MemberName(c)
 		table := c.table.Snapshot()
 		standings := c.standingsIn(table)
-		for _, active := range c.traffic.ActiveRoutes() {
+		for _, active := range c.node().Traffic.ActiveRoutes() {
 			r := table.Row(active.ID)
 			if r == nil {
 				continue
@@ -143,7 +143,7 @@ type GatheredRoutes struct {
 // gathering is local.
 func GatherRoutes(c *Core, g Gathering) *GatheredRoutes {
 	self := MemberName(c)
-	if g.IsLocal || self == "" || c.traffic == nil || c.observer == nil {
+	if g.IsLocal || self == "" || c.node().Traffic == nil || c.node().Observer == nil {
 		return nil
 	}
 	return c.gathered.Get(g.MaxAge, func() *GatheredRoutes {
@@ -229,10 +229,10 @@ func ClusterFiguresIn(c *Core, table *routetable.Snapshot, gathered *GatheredRou
 // ActiveRoutes returns the routes that are active at any member, with their summed rates. If x is nil,
 // they are this router's.
 func ActiveRoutes(c *Core, x *GatheredRoutes) []ActiveRoute {
-	if c.traffic == nil {
+	if c.node().Traffic == nil {
 		return nil
 	}
-	own := c.traffic.ActiveRoutes()
+	own := c.node().Traffic.ActiveRoutes()
 	if x == nil {
 		return own
 	}

@@ -14,12 +14,9 @@ import (
 
 // Core is the management endpoint of one table. Its methods are safe for concurrent use.
 type Core struct {
-	traffic  TrafficSource // nil without a node
-	observer RouteObserver // nil without a node
-	canary   CanaryNode    // nil without a node
-
 	table   *routetable.Table
 	options Options
+	managed atomic.Pointer[Node] // never nil
 	unwatch func()
 
 	// shared is the table that holds the operator's routes. It is the same as table, except in a
@@ -28,19 +25,10 @@ type Core struct {
 	log    Log
 
 	batches    sync.Pool // holds *batch values
-	recent     atomic.Pointer[func() []SeenAddress]
-	moves      atomic.Pointer[LinkPreview]
-	hopWarning atomic.Pointer[func(*routetable.Hop) string] // see SetLinkHopWarning
 	loginCheck atomic.Pointer[LoginCheck]
-	tableCheck atomic.Pointer[TableCheck]
-	drains     atomic.Pointer[DrainPreview]
 	survey     *survey.Survey
-	census     atomic.Pointer[func() *survey.Census]
-	passed     atomic.Pointer[PassedLinks]
-	backlogs   brokerSource
+	backlogs   atomic.Int32                               // the requests that wait for brokers
 	dialled    atomic.Pointer[map[string]*routetable.Hop] // see SetDialled
-	features   atomic.Pointer[func(survey.Node) survey.Features]
-	clients    atomic.Pointer[func(string, survey.Closing) survey.Clients]
 	traces     Traces
 	audit      atomic.Pointer[slog.Logger]
 	diskError  atomic.Pointer[func(error)] // see OnDiskError
@@ -94,6 +82,7 @@ func New(t *routetable.Table, o Options) *Core {
 		o.Now = time.Now
 	}
 	c := &Core{table: t, shared: t, options: o, survey: survey.New(o.Now())}
+	SetNode(c, noNode())
 	c.batches.New = func() any { return new(batch) }
 	c.answerers = map[string]func([]byte) []byte{}
 	AnswerMembers(c, subjectRoutes, c.answerRoutes)

@@ -18,7 +18,7 @@
 // Every other change joins at step 3, through Core.Do or Core.DoAll. An attach becomes Subscribe, a
 // detach becomes Withdraw, a changed table file becomes LoadFiles, and an edit of component objects
 // becomes Renew. Requests that are not plain edits go from step 2 to Core.handle (handle.go). Other
-// packages add entity types with Core.Register (provider.go).
+// packages add entity types with Core.Register (provider.go). node.go lists what a Core asks of the node.
 //
 // Every edit of a client, made or refused, writes one line to the audit log (audit.go).
 //

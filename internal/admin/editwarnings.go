@@ -48,7 +48,7 @@ func EditWarnings(cmd Command, ch routetable.Change, after *routetable.Snapshot)
 func (c *Core) editWarnings(cmd Command, ch routetable.Change, after *routetable.Snapshot) []string {
 	texts := EditWarnings(cmd, ch, after)
 	l := ch.Lists()
-	if c.observer == nil || l.Added.Len()+l.Updated.Len() > maxComparedChange {
+	if c.node().Observer == nil || l.Added.Len()+l.Updated.Len() > maxComparedChange {
 		return texts
 	}
 	var edited []*routetable.Route
@@ -57,7 +57,7 @@ func (c *Core) editWarnings(cmd Command, ch routetable.Change, after *routetable
 			edited = append(edited, new(*r))
 		}
 	}
-	warnings := c.observer.WarnOfAbsentWorkers(edited, after)
+	warnings := c.node().Observer.WarnOfAbsentWorkers(edited, after)
 	for _, w := range warnings[:min(len(warnings), maxChangeRows)] {
 		texts = append(texts, w.String())
 	}

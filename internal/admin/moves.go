@@ -16,12 +16,6 @@ type LinkEdit struct {
 	Survey *survey.Report
 }
 
-// LinkPreview says how many passed links have yet to move for an edit, and what the edit breaks.
-type LinkPreview func(LinkEdit) (links int, warnings []string)
-
-// SetLinkPreview tells edits and their dry runs how to ask about passed links.
-func SetLinkPreview(c *Core, preview LinkPreview) { c.moves.Store(&preview) }
-
 // linkReview finds what consecutive changes do to passed links. It asks for the survey at most once.
 type linkReview struct {
 	core   *Core
@@ -61,10 +55,6 @@ func LinkWarnings(c *Core, before *routetable.Snapshot, ch routetable.Change) []
 }
 
 func (r *linkReview) preview(ch routetable.Change, after *routetable.Snapshot, needsSurvey bool) (links int, warnings []string) {
-	preview := r.core.moves.Load()
-	if preview == nil {
-		return 0, nil
-	}
 	edit := LinkEdit{Before: r.before, After: after}
 	if needsSurvey {
 		edit.Survey, _ = r.survey() // Only a query with a pattern can fail.
@@ -80,7 +70,7 @@ func (r *linkReview) preview(ch routetable.Change, after *routetable.Snapshot, n
 		}
 	}
 	r.before = after
-	return (*preview)(edit)
+	return r.core.node().PreviewLinks(edit)
 }
 
 // concerns reports whether a change may move passed links. Most edits of message routes do not, and

@@ -16,11 +16,8 @@ type PassedLinks interface {
 	Retell(isForgotten func(*survey.Tally) bool)
 }
 
-// SetPassedLinks stores the value that PassedLinksOf returns.
-func SetPassedLinks(c *Core, links PassedLinks) { c.passed.Store(&links) }
-
 // PassedLinksOf returns the passed links of the core's node, which must have been started.
-func PassedLinksOf(c *Core) PassedLinks { return *c.passed.Load() }
+func PassedLinksOf(c *Core) PassedLinks { return c.node().Passed }
 
 // StandbyInUse is the state in the problem of a hop whose clients stay at a standby.
 const StandbyInUse = "standby"

@@ -20,17 +20,6 @@ type SeenAddress struct {
 	At      time.Time
 }
 
-// SetRecent sets the function from which dry runs get the recent addresses.
-func SetRecent(c *Core, list func() []SeenAddress) { c.recent.Store(&list) }
-
-// Recent returns the addresses of this router's recent messages, in no particular order.
-func Recent(c *Core) []SeenAddress {
-	if list := c.recent.Load(); list != nil {
-		return (*list)()
-	}
-	return nil
-}
-
 // These bound the lists in the answer to a dry run.
 const (
 	maxRerouted     = 1000
@@ -163,7 +152,7 @@ func sameColumns(a, b *routetable.Route) bool {
 // addRerouted adds to an answer the recent addresses that the tables before and after route
 // differently.
 func (c *Core) addRerouted(body map[string]any, before, after tableView) {
-	seen := Recent(c)
+	seen := c.node().Recent()
 	slices.SortFunc(seen, func(a, b SeenAddress) int { return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.Address, b.Address)) })
 	rerouted := []any{}
 	total := uint64(0)

@@ -146,11 +146,11 @@ func (k routeKind) reader(caller Caller, r *routetable.Route, position func() in
 				return c.LastUsed.UTC().Format(time.RFC3339Nano)
 			})
 		}
-		if k.core.traffic == nil || k.core.options.RowCounters == nil {
+		if k.core.node().Traffic == nil || k.core.options.RowCounters == nil {
 			return nil
 		}
 		if traffic == nil {
-			traffic = new(k.core.traffic.RouteTraffic(r.ID))
+			traffic = new(k.core.node().Traffic.RouteTraffic(r.ID))
 		}
 		return traffic.Attribute(name)
 	}

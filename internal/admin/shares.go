@@ -7,12 +7,6 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// DrainPreview returns a function that reports whether a table drains the hop with an address.
-type DrainPreview func(*routetable.Snapshot) func(address string) bool
-
-// SetDrainPreview tells dry runs how to ask about drains.
-func SetDrainPreview(c *Core, preview DrainPreview) { c.drains.Store(&preview) }
-
 // tableView is a table as a dry run looks at it.
 type tableView struct {
 	*routetable.Snapshot
@@ -20,10 +14,7 @@ type tableView struct {
 }
 
 func (c *Core) viewOf(s *routetable.Snapshot) tableView {
-	if preview := c.drains.Load(); preview != nil {
-		return tableView{s, (*preview)(s)}
-	}
-	return tableView{s, func(string) bool { return false }}
+	return tableView{s, c.node().PreviewDrains(s)}
 }
 
 // member is a route of a group, and whether its hop is drained.

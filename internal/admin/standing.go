@@ -134,11 +134,8 @@ type RouteView interface {
 	OutcomeTime(*routetable.Hop) time.Duration // 0 if it is not known
 }
 
-// SetRouteObserver must be called before the Core serves requests.
-func SetRouteObserver(c *Core, observer RouteObserver) { c.observer = observer }
-
-// RouteObserverOf returns the observer that SetRouteObserver has set, or nil.
-func RouteObserverOf(c *Core) RouteObserver { return c.observer }
+// RouteObserverOf returns the observer of the core's node, or nil.
+func RouteObserverOf(c *Core) RouteObserver { return c.node().Observer }
 
 // standings finds the standings of a table's routes, for one listing.
 type standings struct {
@@ -149,10 +146,10 @@ type standings struct {
 }
 
 func (c *Core) standingsIn(table *routetable.Snapshot) standings {
-	if c.observer == nil {
+	if c.node().Observer == nil {
 		return standings{roles: pick.NewRoles(table, nil)}
 	}
-	view := c.observer.Observe(table)
+	view := c.node().Observer.Observe(table)
 	return standings{roles: view.Roles(), view: view}
 }
 
@@ -221,13 +218,13 @@ func (c *Core) addStandings(matches []any, x *routetable.Explanation, gathered *
 				one[a.name] = value
 			}
 		}
-		if c.traffic == nil {
+		if c.node().Traffic == nil {
 			continue
 		}
 		if figures := c.clusterFiguresOf(all, m.Route); figures != nil {
 			one[ClusterAttribute] = figures.attribute()
 		}
-		t := c.traffic.RouteTraffic(m.Route.ID)
+		t := c.node().Traffic.RouteTraffic(m.Route.ID)
 		if t.Rate > 0 {
 			one["rate"] = t.Rate
 		}

@@ -19,9 +19,6 @@ type SurveyLog interface {
 // SurveyOf returns the survey that the node's links feed.
 func SurveyOf(c *Core) *survey.Survey { return c.survey }
 
-// SetCensus tells the survey how to count what the links are doing.
-func SetCensus(c *Core, census func() *survey.Census) { c.census.Store(&census) }
-
 // LocalSurvey returns this router's part of the survey.
 func LocalSurvey(c *Core, q survey.Query) (*survey.Report, error) {
 	matches := func(string) bool { return true }
@@ -37,11 +34,7 @@ func LocalSurvey(c *Core, q survey.Query) (*survey.Report, error) {
 	}
 	// Read the revision before counting the links, so that they reflect at least this revision.
 	revision := c.table.Revision()
-	now := survey.NewCensus()
-	if census := c.census.Load(); census != nil {
-		now = (*census)()
-	}
-	part := c.survey.Report(now, q.After, matches)
+	part := c.survey.Report(c.node().Census(), q.After, matches)
 	part.Forgotten = forgotten
 	part.HasForgotten = q.Forgets
 	part.Steerings = c.survey.Steerings(c.options.Now())

@@ -41,7 +41,7 @@ func (c *Core) handleForgetSurvey(caller Caller, a args) (answer, error) {
 // retell has the passed links, if there are any, report themselves to the survey again. It is the
 // callback of survey.Survey.Forget.
 func (c *Core) retell(isForgotten func(*survey.Tally) bool) {
-	if links := c.passed.Load(); links != nil {
-		(*links).Retell(isForgotten)
+	if links := c.node().Passed; links != nil {
+		links.Retell(isForgotten)
 	}
 }

@@ -7,13 +7,7 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// TableCheck returns a warning for each way in which a table does not fit the router's configuration.
-type TableCheck func(*routetable.Snapshot) []string
-
-// SetTableCheck sets a check whose new warnings are added to the answers of edits and dry runs.
-func SetTableCheck(c *Core, check TableCheck) { c.tableCheck.Store(&check) }
-
-// checkTable returns the warnings about the homes, followed by the TableCheck's warnings.
+// checkTable returns the warnings about the homes, followed by those of Node.CheckTable.
 func (c *Core) checkTable(table *routetable.Snapshot) (warnings []string) {
 	for _, p := range HomeProblems(c, table) {
 		warnings = append(warnings, p.Text())
@@ -24,10 +18,7 @@ func (c *Core) checkTable(table *routetable.Snapshot) (warnings []string) {
 			warnings = append(warnings, guard.WholeText(w))
 		}
 	}
-	if check := c.tableCheck.Load(); check != nil {
-		warnings = append(warnings, (*check)(table)...)
-	}
-	return warnings
+	return append(warnings, c.node().CheckTable(table)...)
 }
 
 // addNewWarnings adds to an answer the warnings that hold after a change, and did not before.

@@ -101,10 +101,6 @@ type TrafficSource interface {
 	ActiveRoutes() []ActiveRoute
 }
 
-// SetTraffic sets the source of the routes' traffic. It must be called before the Core serves
-// requests.
-func SetTraffic(c *Core, source TrafficSource) { c.traffic = source }
-
 // RouteOrder says which routes a listing begins with. The others follow in table order.
 type RouteOrder string
 

@@ -43,16 +43,9 @@ func warningTexts(list []routetable.Warning, others int) []any {
 	return texts
 }
 
-// SetLinkHopWarning tells edits how to ask about the hop of a link route. warn returns a warning, or "".
-func SetLinkHopWarning(c *Core, warn func(*routetable.Hop) string) { c.hopWarning.Store(&warn) }
-
 // warnOfHops adds to an answer the warnings for the hops of the routes that a change adds or updates.
 func (c *Core) warnOfHops(a answer, ch routetable.Change) {
-	warn := c.hopWarning.Load()
 	lists := ch.Lists()
-	if warn == nil {
-		return
-	}
 	for _, list := range []routetable.RouteList{lists.Added, lists.Updated} {
 		for _, w := range UnusableLogins(c, list.All()) {
 			addWarnings(a.body.(map[string]any), w.String())
@@ -62,7 +55,7 @@ func (c *Core) warnOfHops(a answer, ch routetable.Change) {
 				continue
 			}
 			if hop, err := routetable.ParseHop(r.Address); err == nil {
-				addWarnings(a.body.(map[string]any), (*warn)(hop))
+				addWarnings(a.body.(map[string]any), c.node().WarnOfLinkHop(hop))
 			}
 		}
 	}

@@ -32,7 +32,7 @@ func (m *Member) answerClients(data []byte) []byte {
 }
 
 func (m *Member) localClients(q clientsQuestion) survey.Clients {
-	return admin.LocalClients(m.core, q.Hop, q.Closing)
+	return admin.NodeOf(m.core).ClientsAt(q.Hop, q.Closing)
 }
 
 // Clients implements admin.ClientsLog.

@@ -34,7 +34,9 @@ func newMovingRouter(t *testing.T) *movingRouter {
 		tally.Add(1, time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC))
 	}
 	admin.AddHome(m.core, "MAIN")
-	admin.SetBrokers(m.core, m)
+	managed := admin.NodeOf(m.core)
+	managed.Brokers = m
+	admin.SetNode(m.core, managed)
 	m.core.Register(admin.Listing("source", func() []admin.Entity { return nil }))
 	return m
 }

@@ -12,12 +12,14 @@ import (
 func TestADryRunPrintsTheDiffAndTheReroutedAddresses(t *testing.T) {
 	t.Parallel()
 	router := newCoreCaller(t, admin.RoleAdmin)
-	admin.SetRecent(router.core, func() (seen []admin.SeenAddress) {
+	managed := admin.NodeOf(router.core)
+	managed.Recent = func() (seen []admin.SeenAddress) {
 		for _, address := range []string{"eu/1", "eu/2", "new", "pair", "same"} {
 			seen = append(seen, admin.SeenAddress{Address: address, At: time.Unix(1e9, 0)})
 		}
 		return append(seen, admin.SeenAddress{Address: "own", Target: "same", At: time.Unix(1e9, 0)})
-	})
+	}
+	admin.SetNode(router.core, managed)
 	const table = "eu/% --> route:out/$1\nout/* --> amqp://a/$1\nsame --> null\npair --> amqp://a ; pick=first\npair --> amqp://b ; pick=first\n"
 	runOn(router, table, "load", "-")
 	for _, c := range []struct {
@@ -73,12 +75,14 @@ func TestADryRunPrintsTheDiffAndTheReroutedAddresses(t *testing.T) {
 func TestADryRunOfAVerbSaysHowManyLinksWouldMove(t *testing.T) {
 	t.Parallel()
 	router := newCoreCaller(t, admin.RoleAdmin)
-	admin.SetLinkPreview(router.core, func(edit admin.LinkEdit) (int, []string) {
+	managed := admin.NodeOf(router.core)
+	managed.PreviewLinks = func(edit admin.LinkEdit) (int, []string) {
 		if _, claim := edit.After.LookupLink("q", false); claim != routetable.ClaimLink {
 			return 0, nil
 		}
 		return 2, []string{"a backlog stays behind"}
-	})
+	}
+	admin.SetNode(router.core, managed)
 	got := runOn(router, "", "add", "q", "amqp://b", "--mode", "link", "--dry-run")
 	if want := "warning: a backlog stays behind\nto make just this change, give --if-revision 0\n+ q --> amqp://b ; mode=link\n2 links would move\ndry run: 1 added\n"; !strings.Contains(got, want) {
 		t.Errorf("got %q, want %q", got, want)

@@ -84,7 +84,9 @@ func TestADryRunShowsShares(t *testing.T) {
 	router := newCoreCaller(t, admin.RoleOperator)
 	runOn(router, "split p a=95 b=5\nsplit outer route:p=1 c=1", "apply", "-")
 	wantParts(t, "without traffic", runOn(router, "", "split", "p", "a=1", "b=99", "--dry-run"), "p a 95% 1% p b 5% 99% dry run: 2 changed")
-	admin.SetRecent(router.core, func() []admin.SeenAddress { return []admin.SeenAddress{{Address: "outer", At: time.Unix(1e9, 0)}} })
+	managed := admin.NodeOf(router.core)
+	managed.Recent = func() []admin.SeenAddress { return []admin.SeenAddress{{Address: "outer", At: time.Unix(1e9, 0)}} }
+	admin.SetNode(router.core, managed)
 	wantParts(t, "behind a name", runOn(router, "", "set", "p", "a", "--weight", "5", "--dry-run"),
 		"outer amqp://a (47.5%), amqp://b (2.5%), amqp://c (50%) amqp://a (25%), amqp://b (25%), amqp://c (50%)")
 	wantParts(t, "the same shares", runOn(router, "", "split", "p", "a=19", "b=1", "--dry-run"), "no recently seen address would go elsewhere")

@@ -53,8 +53,10 @@ func TestADryRunOfADrainChangesNothing(t *testing.T) {
 		return stdout + stderr
 	}
 	run("split", "p", "amqp://127.0.0.1:1=9", "null=1")
-	admin.SetRecent(core, func() []admin.SeenAddress { return []admin.SeenAddress{{Address: "p"}} })
-	admin.SetLinkPreview(core, func(admin.LinkEdit) (int, []string) { return 3, nil })
+	managed := admin.NodeOf(core)
+	managed.Recent = func() []admin.SeenAddress { return []admin.SeenAddress{{Address: "p"}} }
+	managed.PreviewLinks = func(admin.LinkEdit) (int, []string) { return 3, nil }
+	admin.SetNode(core, managed)
 	wantParts(t, "drain", run("drain", "amqp://127.0.0.1:1", "--dry-run"), "3 links would move | amqp://127.0.0.1:1 (drained), null | dry run: | would be drained")
 	wantParts(t, "undrain", run("undrain", "amqp://127.0.0.1:1", "--dry-run"), "dry run: nothing changed")
 	wantParts(t, "rollback", run("rollback", "0", "--dry-run"), "3 links would move | dry run: 2 removed")

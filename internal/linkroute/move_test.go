@@ -462,7 +462,7 @@ func TestTheReaderOfAStreamStaysUntilADrainClosesIt(t *testing.T) {
 		w.stall(time.Minute)
 		w.new.isNotDialled()
 		carry(far, near, "goes on")
-		w.wantEqual("the reason", admin.LocalClients(w.core, w.old.url, survey.CloseBound).Some[0].Reason, "a stream")
+		w.wantEqual("the reason", admin.NodeOf(w.core).ClientsAt(w.old.url, survey.CloseBound).Some[0].Reason, "a stream")
 		w.wantContains("the close", client.closed().Description, "drained")
 	})
 }

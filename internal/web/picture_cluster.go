@@ -104,7 +104,7 @@ func (t *Topology) ownPicture(f focus) *picture {
 
 func (t *Topology) sentNames(member string, f focus) []sentName {
 	all := []sentName{}
-	for _, seen := range admin.Recent(t.Core) {
+	for _, seen := range admin.NodeOf(t.Core).Recent() {
 		isName := !strings.HasPrefix(seen.Address, "$") && !strings.Contains(seen.Address+seen.Target, "://") // A URL may have a login.
 		if isName && time.Since(seen.At) < sentWithin {
 			all = append(all, sentName{Name: seen.Address, Member: member, Target: seen.Target})

@@ -58,9 +58,11 @@ func newWorld(t *testing.T, routes ...string) *world {
 	w := &world{t: t, core: admin.New(table, admin.Options{}), began: time.Now(), counts: map[uint64]admin.Caused{}}
 	w.steps = []float64{0.5, 25, 50}
 	w.copies = 100
-	admin.SetRouteObserver(w.core, w)
-	admin.SetTraffic(w.core, w)
-	admin.SetCanaryNode(w.core, node{w})
+	managed := admin.NodeOf(w.core)
+	managed.Observer = w
+	managed.Traffic = w
+	managed.Canary = node{w}
+	admin.SetNode(w.core, managed)
 	w.load(append(routes, "old --> amqp://a", "new --> amqp://b")...)
 	return w
 }

@@ -23,9 +23,11 @@ func TestAViewerGetsTheSurveyWithoutReplyAddresses(t *testing.T) {
 func TestTheBrokersAreAskedForBacklogsOnlyOnRequest(t *testing.T) {
 	r := newRouter(t)
 	admin.SurveyOf(r.api.core).Join(survey.Link{Way: survey.Way{Address: "orders", Name: "orders"}, Hop: "amqp://old"}, time.Now())
-	admin.SetBrokers(r.api.core, counter{fill: func(addresses []*survey.Address) {
+	managed := admin.NodeOf(r.api.core)
+	managed.Brokers = counter{fill: func(addresses []*survey.Address) {
 		addresses[0].SetBacklogs([]survey.HopBacklog{{Hop: "amqp://old", Backlog: new(uint64(12))}})
-	}})
+	}}
+	admin.SetNode(r.api.core, managed)
 	r.want(200, "GET survey?backlog", "", as("viewer")).wantContains(`"backlog":12,"backlogs":[{"hop":"amqp://old","backlog":12,`)
 	r.want(200, "GET survey?backlog=false", "").wantContains(`"backlog":null`)
 	r.want(400, "GET survey?backlog=soon", "")
@@ -36,11 +38,13 @@ func TestAddressesHaveTheirMovesAndOnlyTheseAreCounted(t *testing.T) {
 	for _, name := range []string{"done", "orders", "other"} {
 		admin.SurveyOf(r.api.core).Join(survey.Link{Way: survey.Way{Address: name, Name: name}, Hop: "amqp://old:5672"}, time.Now())
 	}
-	admin.SetBrokers(r.api.core, counter{fill: func(addresses []*survey.Address) {
+	managed := admin.NodeOf(r.api.core)
+	managed.Brokers = counter{fill: func(addresses []*survey.Address) {
 		for _, a := range addresses {
 			a.SetBacklogs([]survey.HopBacklog{{Hop: a.Sites()[0].Hop, Backlog: new(uint64(12))}})
 		}
-	}})
+	}}
+	admin.SetNode(r.api.core, managed)
 	r.want(201, "POST routes", `[
 		{"pattern": "orders", "address": "amqp://ann:secret@new:5672", "mode": "link-senders", "note": "move {\"from\":\"amqp://old:5672\",\"kind\":\"queue\"}"},
 		{"pattern": "done", "address": "amqp://ann:secret@new:5672", "mode": "link", "note": "moved from amqp://old:5672"}]`)

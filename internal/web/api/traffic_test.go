@@ -24,9 +24,11 @@ func TestSortedRoutesBeginWithTheActiveOnes(t *testing.T) {
 	r := newRouter(t)
 	r.want(200, "PUT table", "a --> null\nb --> null\nbc --> null\nd --> null\nbe --> null\n", "Content-Type: text/vnd.fingerpost.routes")
 	id := func(pattern string) uint64 { return r.table.Snapshot().Find(pattern, "null", "operator").ID }
-	admin.SetTraffic(r.api.core, someTraffic{r.node, []admin.ActiveRoute{
+	managed := admin.NodeOf(r.api.core)
+	managed.Traffic = someTraffic{r.node, []admin.ActiveRoute{
 		{ID: id("bc"), Rate: 1, FailureRate: 1, Failed: 2}, {ID: id("be"), Rate: 9}, {ID: id("d"), Failed: 50}, {ID: 1 << 40, Rate: 99}, // The last is deleted.
-	}})
+	}}
+	admin.SetNode(r.api.core, managed)
 	for query, want := range map[string]string{
 		"sort=rate": "be bc a b d of 5", "sort=failures": "bc d a b be of 5", "sort=rate&offset=1&limit=2": "bc a of 5", "sort=rate&search=b": "be bc b of 3",
 	} {
@@ -51,7 +53,9 @@ func (receivingTraffic) RouteTraffic(uint64) admin.Traffic {
 func TestRoutesHaveTheirReceiveRateOnlyOnRequest(t *testing.T) {
 	r := newRouter(t)
 	r.want(201, "POST routes", `{"pattern": "a", "address": "null", "receiveRate": 4}`)
-	admin.SetTraffic(r.api.core, receivingTraffic{r.node})
+	managed := admin.NodeOf(r.api.core)
+	managed.Traffic = receivingTraffic{r.node}
+	admin.SetNode(r.api.core, managed)
 	r.want(200, "GET routes?pattern=a", "").wantContains(`"rate":9`).wantAbsent("receiveRate")
 	r.want(200, "GET routes?pattern=a&receiveRate", "").wantContains(`"rate":9`, `"receiveRate":4`)
 	r.want(400, "GET routes?receiveRate=soon", "")
