@@ -34,55 +34,56 @@ type layers map[string]int
 
 // packagesByLayer orders the packages more finely than the floors of ARCHITECTURE.md.
 var packagesByLayer = [][]string{
-	11: {
+	12: {
 		"cmd/routectl", "cmd/router", "examples",
 	},
-	10: {
+	11: {
 		"internal/app", "internal/ctl",
 	},
-	9: {
+	10: {
 		"internal/web",
 	},
-	8: {
+	9: {
 		"internal/adapter/components", "internal/adapter/events", "internal/adapter/mesh", "internal/adapter/relay",
 		"internal/ctl/canary", "internal/web/namepath", "internal/web/problem",
 	},
-	7: {
+	8: {
 		"internal/adapter/handover", "internal/adapter/memberlinks",
 	},
-	6: {
+	7: {
 		"forwarder", "internal/example",
 	},
-	5: {
+	6: {
 		"forwarder/internal/detour", "forwarder/internal/downroute", "forwarder/internal/standby",
 		"forwarder/internal/missedroute", "forwarder/internal/absentworkers",
 		"internal/admin/backup", "internal/admin/tokenlogin", "internal/admin/users", "internal/amqp/oauthclient",
 		"internal/cluster", "internal/ctl/load", "internal/linkroute", "internal/move", "internal/move/backlog", "messenger",
 		"messenger/component", "messenger/event", "messenger/relay",
 	},
-	4: {
+	5: {
 		"forwarder/internal/interest", "forwarder/internal/quarantine", "internal/admin", "internal/amqp",
 		"internal/cluster/nats",
 	},
-	3: {"internal/move/guard", "internal/move/survey", "internal/pick/failshare"},
-	2: {"forwarder/internal/cause", "internal/net/websocket", "internal/pick"},
-	1: {
+	4: {"internal/move/guard", "internal/move/survey", "internal/pick/failshare"},
+	3: {"forwarder/internal/cause", "internal/net/websocket", "internal/pick"},
+	2: {
 		"forwarder/internal/memberlogin", "internal/amqp/brokername/inframe",
 		"internal/amqp/deadletter", "internal/amqp/engine", "internal/amqp/product", "internal/base/store/statefile", "internal/codec/convert",
-		"internal/base/smallfile", "internal/linkroute/passthrough",
+		"internal/linkroute/passthrough",
 		"internal/net/balancer", "internal/net/silence", "routetable",
 	},
-	0: {
+	1: {
 		"forwarder/internal/health", "internal/amqp/brokername", "internal/amqp/loopmark",
 		"internal/amqp/routeby", "internal/amqp/wire", "internal/base/dedup",
 		"internal/base/duration", "internal/base/jwks", "internal/base/memory", "internal/base/owner", "internal/base/prefetch", "internal/base/recent",
 		"internal/base/keyfile", "internal/base/logqueue", "internal/base/seriesset", "internal/base/shellword", "internal/base/shownurl",
 		"internal/base/smallmap", "internal/base/stack", "internal/base/store/journal",
-		"internal/base/store/atomicfile", "internal/base/store/spool", "internal/base/textfile", "internal/base/trust",
+		"internal/base/smallfile", "internal/base/store/spool", "internal/base/trust",
 		"internal/base/version", "internal/base/yamlsyntax", "internal/codec/jsonscan",
 		"internal/codec/kubefox/proto", "internal/codec/rembus/wire", "internal/net/backoff",
 		"internal/net/httpproxy", "internal/net/listen", "internal/net/socket", "messenger/component/brokerpb",
 	},
+	0: {"internal/base/store/atomicfile", "internal/base/textfile"},
 }
 
 func packageLayers() layers {

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/base/store/atomicfile"
 )
 
 // disk is the file system as this package uses it. Tests substitute a disk that fails or crashes at
@@ -99,7 +101,7 @@ func (system) list(dir string) ([]string, error) {
 
 func (system) rename(from, to string) error { return os.Rename(from, to) }
 func (system) remove(name string) error     { return os.Remove(name) }
-func (system) syncDir(dir string) error     { return syncDir(dir) }
+func (system) syncDir(dir string) error     { return atomicfile.SyncDir(dir) }
 
 func (s system) mkdir(dir string) error {
 	dir = filepath.Clean(dir)
@@ -111,7 +113,7 @@ func (s system) mkdir(dir string) error {
 		// An earlier start may have been killed between creating the directory and syncing its
 		// parent. An error is ignored, because a parent that we cannot open is not our
 		// responsibility.
-		_ = syncDir(parent)
+		_ = atomicfile.SyncDir(parent)
 		return nil
 	case !errors.Is(err, os.ErrNotExist):
 		return err
@@ -124,7 +126,7 @@ func (s system) mkdir(dir string) error {
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
 	}
-	return syncDir(parent)
+	return atomicfile.SyncDir(parent)
 }
 
 func (system) lock(name string) (held, error) {

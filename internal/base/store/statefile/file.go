@@ -3,13 +3,13 @@ package statefile
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"fmt"
 	"net/url"
 	"os"
 	"path/filepath"
 	"runtime"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/base/smallfile"
 	"github.com/fingerpost/fingerpost/internal/base/store/atomicfile"
 )
 
@@ -45,13 +45,4 @@ func Write(name string, text []byte) error {
 }
 
 // Read returns the content of a regular file of at most limit bytes.
-func Read(name string, limit int) ([]byte, error) {
-	info, err := os.Stat(name)
-	if err != nil {
-		return nil, err
-	}
-	if !info.Mode().IsRegular() || info.Size() > int64(limit) {
-		return nil, fmt.Errorf("%s is not a regular file of at most %d bytes", name, limit)
-	}
-	return os.ReadFile(name)
-}
+func Read(name string, limit int) ([]byte, error) { return smallfile.Read(name, int64(limit)) }
