@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sort"
 	"unsafe"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/ascending"
 )
 
 // Difference describes a configured route that is in only one of two tables, or whose columns,
@@ -422,30 +424,7 @@ func (c *comparison) order(x, y *pair) int {
 	return 1
 }
 
-// longestRun returns the longest subsequence of pairs in which the spots b ascend.
+// longestRun returns the longest subsequence of pairs in which the second spots ascend.
 func longestRun(pairs []*pair) []*pair {
-	// ends[n] is the index of the pair with the lowest second spot that ends a run of length n+1.
-	ends := make([]int, 0, len(pairs))
-	back := make([]int, len(pairs))
-	for i, p := range pairs {
-		n := sort.Search(len(ends), func(n int) bool { return pairs[ends[n]].second.compare(p.second) >= 0 })
-		back[i] = -1
-		if n > 0 {
-			back[i] = ends[n-1]
-		}
-		if n == len(ends) {
-			ends = append(ends, i)
-		} else {
-			ends[n] = i
-		}
-	}
-	run := make([]*pair, len(ends))
-	if len(ends) == 0 {
-		return run
-	}
-	for i, n := ends[len(ends)-1], len(ends)-1; n >= 0; n-- {
-		run[n] = pairs[i]
-		i = back[i]
-	}
-	return run
+	return ascending.LongestRun(pairs, func(a, b *pair) int { return a.second.compare(b.second) })
 }

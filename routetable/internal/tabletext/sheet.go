@@ -3,8 +3,9 @@ package tabletext
 import (
 	"maps"
 	"slices"
-	"sort"
 	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/ascending"
 )
 
 // sheet is the text of a table file, split at its routes, so that an edit of one route leaves every
@@ -118,7 +119,7 @@ func (s *sheet) plan(wanted []Row) []slot {
 		for end < len(slots) && slots[end].route.Order == slots[at].route.Order {
 			end++
 		}
-		stayers(slots[at:end])
+		markStaying(slots[at:end])
 		at = end
 	}
 	for j := range replaced {
@@ -163,28 +164,16 @@ func (s *sheet) repeated(slots []slot, pieceOf map[rowKey]int) []slot {
 	return list
 }
 
-// stayers sets stay on a longest sequence of slots whose pieces ascend.
-func stayers(slots []slot) {
-	var tails []int // tails[n] is the slot with the lowest piece that ends a sequence of length n+1
-	prev := make([]int, len(slots))
+// markStaying sets stay on a longest sequence of slots whose pieces ascend.
+func markStaying(slots []slot) {
+	var old []*slot
 	for j := range slots {
-		if slots[j].was < 0 {
-			continue
+		if slots[j].was >= 0 {
+			old = append(old, &slots[j])
 		}
-		n := sort.Search(len(tails), func(n int) bool { return slots[tails[n]].was >= slots[j].was })
-		prev[j] = -1
-		if n > 0 {
-			prev[j] = tails[n-1]
-		}
-		if n == len(tails) {
-			tails = append(tails, j)
-		}
-		tails[n] = j
 	}
-	if len(tails) > 0 {
-		for j := tails[len(tails)-1]; j >= 0; j = prev[j] {
-			slots[j].stay = true
-		}
+	for _, s := range ascending.LongestRun(old, func(a, b *slot) int { return a.was - b.was }) {
+		s.stay = true
 	}
 }
 
