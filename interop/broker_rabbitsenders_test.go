@@ -1,3 +1,0 @@
-//go:build heavy
-
-package interop
