@@ -95,26 +95,42 @@ func (c *cause) soleExplanation(others []*cause) (sole *cause) {
 	return sole
 }
 
-// speakingOrder is lowest for the problem that tells an operator most about its cause. It is the index of
-// the first condition that holds. In short: members, hops and other errors come first, then routes, then
-// other warnings, and the totals last. A receiver's own member comes before those that send to it.
+// These are the values of speakingOrder. Members exchange them in episode.Order, so a number never changes.
+const (
+	orderUnreachableMember = 0
+	orderMemberError       = 1
+	orderHopError          = 2
+	orderOtherError        = 3
+	orderOutlier           = 4
+	orderOwnRouteError     = 5
+	orderRouteError        = 6
+	orderRouteWarning      = 7
+	orderOtherWarning      = 8
+	orderDegraded          = 9
+	orderOwnRest           = 10
+	orderRest              = 11
+	orderTotals            = 12
+)
+
+// speakingOrder is lowest for the problem that tells an operator most about its cause. It is the lowest
+// number whose condition holds. A receiver's own member comes before those that send to it.
 func speakingOrder(p admin.Problem) int {
 	isError := p.Severity == admin.SeverityError
 	isWayToMember := p.Type == admin.TypeHop && strings.HasPrefix(p.Name, routetable.OriginMember)
 	return slices.Index([]bool{
-		p.Type == admin.TypeMember && p.State == string(cluster.StateUnreachable),
-		p.Type == admin.TypeMember && isError,
-		p.Type == admin.TypeHop && isError && !isWayToMember,
-		p.Type != admin.TypeRoute && isError && !isWayToMember,
-		p.State == admin.StateOutlier,
-		p.Type == admin.TypeRoute && isError && p.Holder() == "",
-		p.Type == admin.TypeRoute && isError,
-		p.Type == admin.TypeRoute && p.State != admin.StateDegraded,
-		p.Type != admin.TypeUnrouted && p.Type != admin.TypeMessages && p.State != admin.StateDegraded && !isWayToMember,
-		p.State == admin.StateDegraded && !isOfReceivers(p),
-		p.Type != admin.TypeMessages && p.Holder() == "" && !isWayToMember,
-		p.Type != admin.TypeMessages,
-		true,
+		orderUnreachableMember: p.Type == admin.TypeMember && p.State == string(cluster.StateUnreachable),
+		orderMemberError:       p.Type == admin.TypeMember && isError,
+		orderHopError:          p.Type == admin.TypeHop && isError && !isWayToMember,
+		orderOtherError:        p.Type != admin.TypeRoute && isError && !isWayToMember,
+		orderOutlier:           p.State == admin.StateOutlier,
+		orderOwnRouteError:     p.Type == admin.TypeRoute && isError && p.Holder() == "",
+		orderRouteError:        p.Type == admin.TypeRoute && isError,
+		orderRouteWarning:      p.Type == admin.TypeRoute && p.State != admin.StateDegraded,
+		orderOtherWarning:      p.Type != admin.TypeUnrouted && p.Type != admin.TypeMessages && p.State != admin.StateDegraded && !isWayToMember,
+		orderDegraded:          p.State == admin.StateDegraded && !isOfReceivers(p),
+		orderOwnRest:           p.Type != admin.TypeMessages && p.Holder() == "" && !isWayToMember,
+		orderRest:              p.Type != admin.TypeMessages,
+		orderTotals:            true,
 	}, true)
 }
 
