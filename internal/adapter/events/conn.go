@@ -373,7 +373,7 @@ func (c *conn) parse(m websocket.Message) error {
 // join gives the component its name, unless a live connection already has it. The welcome is the
 // first frame in its send queue.
 func (c *conn) join(name string, again bool) bool {
-	if !c.claim(name, keyOf(name), "component") {
+	if !c.claimAndLock(name, keyOf(name), "component") {
 		return false
 	}
 	c.again = again
@@ -385,10 +385,10 @@ func (c *conn) join(name string, again bool) bool {
 	return true
 }
 
-// claim registers the connection under a name and key. It returns false if another connection has
-// the key and answers a ping. kind is the log attribute for the name. On success, claim returns
+// claimAndLock registers the connection under a name and key. It returns false if another connection has
+// the key and answers a ping. kind is the log attribute for the name. On success, it returns
 // with Router.mu locked.
-func (c *conn) claim(name, key, kind string) bool {
+func (c *conn) claimAndLock(name, key, kind string) bool {
 	r := c.router
 	for {
 		r.mu.Lock()
@@ -422,7 +422,7 @@ func (c *conn) claim(name, key, kind string) bool {
 	return true
 }
 
-// unclaim undoes claim, and removes the connection's routes. The caller holds Router.mu.
+// unclaim undoes claimAndLock, and removes the connection's routes. The caller holds Router.mu.
 func (c *conn) unclaim() {
 	r := c.router
 	r.withdraw(c)

@@ -1,16 +1,11 @@
 package events
 
 import (
-	"cmp"
 	"encoding/json"
-	"errors"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
 // The health of a component.
@@ -29,16 +24,16 @@ const (
 
 // record holds what is known about a component. It outlives the connection. Router.mu guards it.
 type record struct {
-	name        string
-	conn        *conn // nil while it is disconnected
-	since       int64 // when it last connected or disconnected
-	replied     int64 // when it last answered a health check; 0 if never on this connection
-	status      string
-	exceptions  []json.RawMessage // the most recent exceptions
-	raised      uint64            // the total number of exceptions
-	vitals      json.RawMessage
-	shown       string // the health that was logged last
-	unstartable bool   // the restart command is missing or has failed
+	name         string
+	conn         *conn // nil while it is disconnected
+	since        int64 // when it last connected or disconnected
+	replied      int64 // when it last answered a health check; 0 if never on this connection
+	status       string
+	exceptions   []json.RawMessage // the most recent exceptions
+	raised       uint64            // the total number of exceptions
+	vitals       json.RawMessage
+	loggedHealth string // the health that was logged last
+	unstartable  bool   // the restart command is missing or has failed
 }
 
 // recordOf returns the record of a component that is connecting. The caller holds r.mu.
@@ -46,7 +41,7 @@ func (r *Router) recordOf(c *conn) *record {
 	rec := r.records[c.key]
 	if rec == nil {
 		r.makeRoom()
-		rec = &record{name: c.name, shown: healthWarning}
+		rec = &record{name: c.name, loggedHealth: healthWarning}
 		r.records[c.key] = rec
 	}
 	rec.conn = c
@@ -69,51 +64,6 @@ func (r *Router) makeRoom() {
 		}
 	}
 	delete(r.records, oldest)
-}
-
-// leave cleans up after a component has disconnected. It removes the subscriptions at once, stores
-// the restart point for one window, and runs the restart command if the component asked for that.
-func (c *conn) leave(why error) {
-	r := c.router
-	c.mu.Lock()
-	c.over = true
-	unread := c.out.unread.oldest()
-	c.mu.Unlock()
-	ce, _ := errors.AsType[*websocket.CloseError](why)
-	onPurpose := ce != nil && ce.Code == websocket.Normal
-	r.mu.Lock()
-	had := c.subscriptions
-	rec := c.record
-	now := r.now()
-	rec.conn = nil
-	rec.since = now
-	point := cmp.Or(earlier(unread, c.missed), max(now, r.last+1))
-	stopping := r.stopping
-	r.leaveMailbox(c, point, now)
-	r.tellMailbox(c.key, &c.dirty)
-	c.unclaim()
-	if had > 0 {
-		r.restartPoints.keep(c.key, point, now)
-	} else if before := r.restartPoints.at(c.key, now); before != 0 { // without subscriptions it keeps its previous restart point
-		point = before
-	}
-	r.mu.Unlock()
-	c.dirty.flush()
-	if onPurpose || stopping {
-		c.log.Info("component disconnected", "reason", words(why))
-		return
-	}
-	c.log.Warn("component connection lost", "reason", words(why))
-	if c.again {
-		r.startAgain(c, point)
-	}
-}
-
-func words(err error) string {
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return "it closed the connection without a close frame"
-	}
-	return err.Error()
 }
 
 // replied handles the answer to a health check.
@@ -145,7 +95,7 @@ func (r *Router) replied(c *conn, f *frame) {
 	if len(f.vitals) <= maxKeptBytes && !isNull(f.vitals) {
 		rec.vitals = slices.Clone(f.vitals)
 	}
-	r.show(rec, rec.replied)
+	r.logHealthChange(rec, rec.replied)
 }
 
 // confirm handles the answer to a health check. It moves the restart point past the events that
@@ -184,91 +134,18 @@ func (c *conn) isSlow() bool {
 	return c.slow
 }
 
-// show logs a component whose health has changed. The caller holds r.mu.
-func (r *Router) show(rec *record, now int64) {
-	was, is := rec.shown, r.health(rec, now)
+// logHealthChange logs a component whose health has changed. The caller holds r.mu.
+func (r *Router) logHealthChange(rec *record, now int64) {
+	was, is := rec.loggedHealth, r.health(rec, now)
 	if was == is {
 		return
 	}
-	rec.shown = is
+	rec.loggedHealth = is
 	log := r.log.Info
 	if is != healthOK {
 		log = r.log.Warn
 	}
 	log("component health changed", "component", rec.name, "was", was, "is", is)
-}
-
-// loop is the router's clock.
-func (r *Router) loop() {
-	t := time.NewTicker(max(min(time.Second, r.options.Window/2, r.options.HealthEvery), time.Millisecond))
-	defer t.Stop()
-	check := r.now() + int64(r.options.HealthEvery)
-	info := r.now() + int64(r.options.InfoEvery)
-	var told window
-	for n := uint64(1); ; {
-		select {
-		case <-r.stop:
-			r.saveTakers()
-			return
-		case <-r.demandsDue:
-			r.tellAllDemands()
-			r.saveTakers()
-			continue
-		case <-t.C:
-		}
-		now := r.now()
-		r.sweep(now)
-		r.sweepTakers(time.Now())
-		r.saveTakers()
-		r.trim()
-		if now >= check {
-			check += int64(r.options.HealthEvery)
-			r.checkHealth(n)
-			n++
-		}
-		if now >= info {
-			info += int64(r.options.InfoEvery)
-			told = r.logWindow(told)
-		}
-	}
-}
-
-// sweep drops what is older than the window, and re-evaluates the health of all components.
-func (r *Router) sweep(now int64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.countAll()
-	r.sweepDemanders(now)
-	r.ring.evict(now)
-	r.sweepMail(now)
-	r.restartPoints.forget(now)
-	r.clearUnrouted()
-	r.recheckFull()
-	for _, s := range r.seen[1:] {
-		s.forget(now - 2*r.ring.window) // longer than any event can be replayed
-	}
-	for _, rec := range r.records {
-		r.show(rec, now)
-	}
-}
-
-// window holds the ring's statistics as they are logged.
-type window struct {
-	count, bytes     int
-	evicted, dropped uint64
-}
-
-// logWindow logs the ring's statistics if they differ from told, and returns them. An idle router
-// therefore logs nothing.
-func (r *Router) logWindow(told window) window {
-	r.mu.Lock()
-	w := window{r.ring.count, r.ring.bytes, r.ring.evicted, r.ring.dropped}
-	r.mu.Unlock()
-	if w != told {
-		r.log.Info("events are retained for replay",
-			"events", w.count, "bytes", w.bytes, "evicted", w.evicted, "dropped because memory is low", w.dropped)
-	}
-	return w
 }
 
 // checkHealth sends a health check to every component. The write also detects dead connections.

@@ -218,11 +218,11 @@ func (c *conn) joinLink() error {
 		l.router = id
 		r.mu.Unlock()
 	}
-	if !c.claim(id, linkPrefix+keyOf(id), "router") {
+	if !c.claimAndLock(id, linkPrefix+keyOf(id), "router") {
 		c.ws.Abort(&websocket.CloseError{Code: websocket.BadPolicy, Text: "the routers are already linked"})
 		return nil
 	}
-	defer r.mu.Unlock() // claim has returned with the lock.
+	defer r.mu.Unlock()
 	c.link.join(id)
 	r.links.Add(1)
 	c.log.Info("router link established", "remote", c.remote)
@@ -255,7 +255,7 @@ func (c *conn) unlink(why error) {
 	r.updateTakers(&c.dirty)
 	r.mu.Unlock()
 	c.dirty.flush()
-	c.log.Log(context.Background(), level, "router link lost", "reason", words(why))
+	c.log.Log(context.Background(), level, "router link lost", "reason", disconnectReason(why))
 	r.scheduleDemands()
 }
 

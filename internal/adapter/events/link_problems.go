@@ -30,7 +30,7 @@ func (r *Router) Problems() (all []admin.Problem) {
 		}
 		all = append(all, admin.Problem{
 			Severity: admin.SeverityError, Type: admin.TypeEventLink, Name: l.shownURL(), State: "down",
-			Reason: fmt.Sprintf("%s; when it returns, only the events of the last %v cross it", words(l.failure), r.options.Window),
+			Reason: fmt.Sprintf("%s; when it returns, only the events of the last %v cross it", disconnectReason(l.failure), r.options.Window),
 		})
 	}
 	return all
