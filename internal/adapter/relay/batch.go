@@ -126,8 +126,8 @@ func (x *answerList) add(to *Conn, k kind, tail []byte, bytes int, c code) {
 	x.answers = append(x.answers, answer{to, begin, len(x.text), bytes})
 }
 
-// note records the answer to an op of the connection's send queue. The caller holds the lock.
-func (c *Conn) note(w *waiting, reason code) {
+// recordAnswer records the answer to an op of the connection's send queue. The caller holds the lock.
+func (c *Conn) recordAnswer(w *waiting, reason code) {
 	if w.from == nil && w.settle == nil {
 		return
 	}
@@ -176,7 +176,7 @@ func (b *batch) write(c *Conn) {
 // run delivers the batch's own answers and flushes the dirty connections. A flush may produce more
 // answers and flushes, so run continues until none are left.
 func (b *batch) run() {
-	b.bring(&b.own)
+	b.deliverAnswers(&b.own)
 	b.own.clear()
 	for b.done < len(b.dirty) {
 		b.done++
@@ -188,16 +188,16 @@ func (b *batch) run() {
 	b.broker.stats.add(&b.counts)
 }
 
-// bring delivers answers to their connections. Consecutive answers for one connection share a
-// message.
-func (b *batch) bring(x *answerList) {
+// deliverAnswers delivers answers to their connections. Consecutive answers for one connection
+// share a message.
+func (b *batch) deliverAnswers(x *answerList) {
 	for i := 0; i < len(x.answers); {
 		to := x.answers[i].to
 		j := i + 1
 		for j < len(x.answers) && x.answers[j].to == to {
 			j++
 		}
-		if to.answered(x, x.answers[i:j]) {
+		if to.queueAnswers(x, x.answers[i:j]) {
 			b.write(to)
 		}
 		i = j
@@ -208,8 +208,8 @@ func (b *batch) bring(x *answerList) {
 	b.broker.stats.add(&x.counts)
 }
 
-// answered queues answers on their connection as one message, and reports whether it needs a flush.
-func (c *Conn) answered(x *answerList, list []answer) bool {
+// queueAnswers queues answers on their connection as one message, and reports whether it needs a flush.
+func (c *Conn) queueAnswers(x *answerList, list []answer) bool {
 	bytes := 0
 	c.mu.Lock()
 	isOpen := !c.over
@@ -252,7 +252,7 @@ func (c *Conn) unlock(b *batch) {
 		c.answers = nil
 		c.answering = true
 		c.mu.Unlock()
-		b.bring(x)
+		b.deliverAnswers(x)
 		x.free()
 		c.mu.Lock()
 		c.answering = false

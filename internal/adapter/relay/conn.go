@@ -75,13 +75,13 @@ func (c *Conn) Output(spare []byte) []byte {
 	out := c.sendQueue.output(spare)
 	c.meter.Set(c.sendQueue.size())
 	if c.sendQueue.layered {
-		c.sendQueue.confirmWritten(len(out), func(w *waiting) { c.note(w, codeNone) })
+		c.sendQueue.confirmWritten(len(out), func(w *waiting) { c.recordAnswer(w, codeNone) })
 	}
 	return out
 }
 
 func (c *Conn) Wrote(n int) {
-	c.sendQueue.wrote(n, func(w *waiting) { c.note(w, codeNone) })
+	c.sendQueue.wrote(n, func(w *waiting) { c.recordAnswer(w, codeNone) })
 	c.signalRoom()
 }
 
@@ -303,7 +303,7 @@ func (c *Conn) end(err error) {
 		if w.response {
 			reason = clientGone
 		}
-		c.note(w, reason)
+		c.recordAnswer(w, reason)
 	}
 	c.sendQueue = sendQueue{}
 	c.meter.Close()
@@ -362,7 +362,7 @@ func (c *Conn) expire(before int64) (more bool) {
 	if q.first < len(q.ops) && q.ops[q.first].at <= before {
 		q.drop(func(w *waiting) bool {
 			return w.at <= before && (w.from != nil || w.settle != nil || w.kind == kindCancel)
-		}, func(w *waiting) { c.note(w, busy) })
+		}, func(w *waiting) { c.recordAnswer(w, busy) })
 		c.meter.Set(q.size())
 	}
 	more = !c.over && q.first < len(q.ops)
