@@ -19,9 +19,9 @@ func (b *planner) isClosed(m *routetable.Match) bool {
 	return only != "" && only != b.from.inlet.inside
 }
 
-// givesWay reports whether a route's hop rejects this sender, while another required route of the
-// same lookup does not.
-func (b *planner) givesWay(m *routetable.Match, groups []routetable.Group) bool {
+// rejectsWhileOthersAccept reports whether a route's hop rejects this sender, while another
+// required route of the same lookup does not.
+func (b *planner) rejectsWhileOthersAccept(m *routetable.Match, groups []routetable.Group) bool {
 	carries := func(o routetable.Match) bool { return o.Hop != nil && !o.Route.Optional && !b.isClosed(&o) }
 	return b.isClosed(m) && slices.ContainsFunc(groups, func(g routetable.Group) bool { return slices.ContainsFunc(g.Matches, carries) })
 }
@@ -31,9 +31,9 @@ func (b *planner) givesWay(m *routetable.Match, groups []routetable.Group) bool 
 // without a lookup, and the adapter consults the table itself. The adapter sends the copies for
 // other outlets through an inlet that has InletOptions.Inside set.
 
-// owned returns the outlet of the name's scheme. It returns nil if there is none, or if the message
+// schemeOutlet returns the outlet of the name's scheme. It returns nil if there is none, or if the message
 // comes from that outlet's own inlet.
-func (n *Node) owned(name string, inside string) (Outlet, *routetable.Hop) {
+func (n *Node) schemeOutlet(name string, inside string) (Outlet, *routetable.Hop) {
 	scheme, ok := routetable.ReservedScheme(name)
 	if !ok || scheme == inside {
 		return nil, nil
@@ -49,10 +49,10 @@ func (n *Node) owned(name string, inside string) (Outlet, *routetable.Hop) {
 	return comparableOutlet(s.Outlet(hop, nil, name), hop, nil), hop
 }
 
-// ownedPlan reports whether the address's scheme has its own outlet, and if so fills in the plan.
-func (ps *planSet) ownedPlan(x *inquiry, p *plan, l *inboundLink, to string, hasTo bool) bool {
+// planForSchemeOutlet reports whether the address's scheme has its own outlet, and if so fills in the plan.
+func (ps *planSet) planForSchemeOutlet(x *inquiry, p *plan, l *inboundLink, to string, hasTo bool) bool {
 	name := to
-	outlet, hop := ps.node.owned(to, l.inlet.inside)
+	outlet, hop := ps.node.schemeOutlet(to, l.inlet.inside)
 	if outlet != nil && l.hasTarget && l.target != to {
 		p.deps.add(to)
 		p.deps.add(l.target)
@@ -63,7 +63,7 @@ func (ps *planSet) ownedPlan(x *inquiry, p *plan, l *inboundLink, to string, has
 	}
 	if outlet == nil && !hasTo && l.hasTarget {
 		name = l.target
-		outlet, hop = ps.node.owned(name, l.inlet.inside)
+		outlet, hop = ps.node.schemeOutlet(name, l.inlet.inside)
 	}
 	if outlet == nil {
 		return false
@@ -83,6 +83,6 @@ func (l *inboundLink) targetOutranks(x *inquiry, to string) bool {
 		_, _, ok := x.snapshot.Route(nil, "", false, name, true, nil)
 		return ok || x.askFirst(l, name, true).Selective != 0
 	}
-	outlet, _ := l.conn.node.owned(l.target, l.inlet.inside)
+	outlet, _ := l.conn.node.schemeOutlet(l.target, l.inlet.inside)
 	return !hasRoute(to) && (outlet != nil || hasRoute(l.target))
 }

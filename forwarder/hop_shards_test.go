@@ -17,7 +17,7 @@ func TestALargeMessageHoldsUpNoOtherSenderAlongAChain(t *testing.T) {
 		to := last.recv("large")
 		to.credit(1)
 		a, b := first.send(targets[0]), first.send(targets[1])
-		a.outcome(a.put(body("small", 10), false)) // the other has its plan, and is not to have its lane
+		a.outcome(a.put(body("small", 10), false)) // the other has its plan, and is not to have its shard
 		x := a.begin(large("large", 3*mib), false, 2*mib)
 		to.awaitBytes(mib)
 		if got := b.outcome(b.put(body("small", 10), false)); got != "accepted" {
@@ -44,16 +44,19 @@ func TestTheOutboundLinksOfAHopHaveOneHardLimit(t *testing.T) {
 	if rerunSimulated(t, TestTheOutboundLinksOfAHopHaveOneHardLimit) {
 		return
 	}
-	r := start(t, forwarder.Options{SoftQueue: 10, HardQueue: 20}, "* --> null")
+	const senders, each, hardLimit = 5, 25, 20
+	r := start(t, forwarder.Options{SoftQueue: 10, HardQueue: hardLimit}, "* --> null")
 	away := "amqp://" + ports.Reserve(t)
 	r.rows(row{"*", away, []routetable.Column{routetable.WithOptional(true)}})
-	for i := range 5 {
+	for i := range senders {
 		s := r.send(fmt.Sprint("t", i))
-		for range 25 { // more than fit: the last copy may come after the first of the next sender
+		for range each { // more than fit: the last copy may come after the first of the next sender
 			s.outcome(s.put(body("A", 1), false))
 		}
 	}
-	r.awaitCounts("*", away, "matched 125 copied 125 delivered 0 released 0 dropped 101") // a lane that is empty takes one in any case
+	// The first sender fills the hard limit. Each later one's shard is empty, and takes one copy in any case.
+	const sent, queued = senders * each, hardLimit + senders - 1
+	r.awaitCounts("*", away, fmt.Sprintf("matched %d copied %[1]d delivered 0 released 0 dropped %d", sent, sent-queued))
 }
 
 func TestLeastBusyCountsAllOutboundLinksOfAHop(t *testing.T) {
@@ -141,8 +144,8 @@ func TestSendersInDifferentOutboundLinksShareAPlan(t *testing.T) {
 	for range 5 {
 		r.verdict(r.sender(""), message("A", "x"))
 	}
-	if plans, lanes := r.node.Plans(), r.node.SendQueues(); plans > 2 || lanes != 5 {
-		t.Errorf("got %d plans and %d lanes, want 1 or 2, and 5", plans, lanes)
+	if plans, shards := r.node.Plans(), r.node.SendQueues(); plans > 2 || shards != 5 {
+		t.Errorf("got %d plans and %d shards, want 1 or 2, and 5", plans, shards)
 	}
 }
 
@@ -156,7 +159,7 @@ func TestAHopThatHasFewLinksIsStillTheFirst(t *testing.T) {
 	a, b := r.send(""), r.send("")
 	a.outcome(a.put(body("A", 1), false))
 	b.put(body("A", 1), false)
-	r.until("its lane is refused", func() bool { return first.counter("linksRefused") > 0 })
+	r.until("its shard is refused", func() bool { return first.counter("linksRefused") > 0 })
 	a.outcome(a.put(body("A", 1), false)) // behind the refusal
 	if got := b.outcome(b.put(body("A", 1), false)); got != "accepted" || second.counter("received") > 0 {
 		t.Errorf("got %s, and the second has %d", got, second.counter("received"))

@@ -108,7 +108,7 @@ func (n *Node) describe(hop *routetable.Hop, space, address string) pick.Hop {
 	case hop.Scheme == routetable.NullAddress:
 		outlet = discard{n}
 	case hop.IsName():
-		outlet, _ = n.owned(hop.Text, space)
+		outlet, _ = n.schemeOutlet(hop.Text, space)
 		if outlet == nil {
 			return pick.Hop{Status: pick.Name}
 		}

@@ -56,7 +56,7 @@ func (ps *planSet) makePlan(x *inquiry, l *inboundLink, to string, hasTo bool) (
 // address.
 func (ps *planSet) planRoutes(x *inquiry, l *inboundLink, to string, hasTo, skipsOptional bool) (*plan, dependence) {
 	p := ps.newPlan(to, x.snapshot)
-	if ps.ownedPlan(x, p, l, to, hasTo) { // An adapter takes the address without a lookup.
+	if ps.planForSchemeOutlet(x, p, l, to, hasTo) { // An adapter takes the address without a lookup.
 		return p, dependence{plan: p}
 	}
 

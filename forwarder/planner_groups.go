@@ -105,7 +105,7 @@ func (b *planner) applies(m *routetable.Match, siblings []routetable.Group) bool
 	case !b.follows(m):
 		return false
 	}
-	return !b.givesWay(m, siblings) // Its hop would reject this sender, and another route would not.
+	return !b.rejectsWhileOthersAccept(m, siblings)
 }
 
 // follows reports whether the link's RouteFilter, if it has one, lets a route apply.

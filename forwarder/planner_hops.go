@@ -30,7 +30,7 @@ func (b *planner) resolve(t *planTarget, m *routetable.Match, from *lookupContex
 	case scheme == "amqp" || scheme == "amqps":
 		b.resolveDialled(t, m, &from.outer)
 	case m.Hop.IsName():
-		t.outlet, _ = b.node.owned(m.Hop.Text, b.from.inlet.inside)
+		t.outlet, _ = b.node.schemeOutlet(m.Hop.Text, b.from.inlet.inside)
 		if t.outlet == nil {
 			return b.followName(t, m.Route, from)
 		}

@@ -135,7 +135,7 @@ const encodedTrue = "\x41"
 // noLocalSelector returns the selector for a receiver of the connection. It returns "" for an address
 // whose adapter passes messages on as its own, so that their connection is not known.
 func (c *conn) noLocalSelector(address string) string {
-	if outlet, _ := c.node.owned(address, ""); outlet != nil {
+	if outlet, _ := c.node.schemeOutlet(address, ""); outlet != nil {
 		return ""
 	}
 	return `"` + sentOnPrefix + c.node.id + "/" + strconv.FormatUint(c.id, 10) + `" IS NULL`

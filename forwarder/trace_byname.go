@@ -41,7 +41,7 @@ func (d *delivery) followTracedNames(x *inquiry, groups []routetable.Group, addr
 			if m.Hop == nil || !m.Hop.IsName() {
 				continue
 			}
-			if outlet, _ := d.conn.node.owned(m.Hop.Text, d.link.inlet.inside); outlet != nil {
+			if outlet, _ := d.conn.node.schemeOutlet(m.Hop.Text, d.link.inlet.inside); outlet != nil {
 				continue // Its adapter makes a record under that name.
 			}
 			names = append(names, m)

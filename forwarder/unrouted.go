@@ -244,7 +244,7 @@ func (p *plan) hasLostReceiver() bool {
 // holds the lock.
 func (l *inboundLink) targetHasRoute() bool {
 	n := l.conn.node
-	if o, _ := n.owned(l.target, l.inlet.inside); o != nil || n.dynamicTargets.isTemporary(l.target, capTemporaryQueue) {
+	if o, _ := n.schemeOutlet(l.target, l.inlet.inside); o != nil || n.dynamicTargets.isTemporary(l.target, capTemporaryQueue) {
 		return true
 	}
 	s := n.table.Snapshot()
