@@ -15,25 +15,25 @@ import (
 
 func TestReleasedStateOpens(t *testing.T) {
 	t.Parallel()
-	dir := first.copyStored(t)
+	dir := v0_1_0.copyStored(t)
 	// The second start reads whatever the first one wrote or migrated.
 	for _, start := range []string{"first start", "second start"} {
 		t.Run(start, func(t *testing.T) {
 			r := startRouter(t, dir)
-			first.expect(t, "node.json", r.query("status"))
-			first.expect(t, "list.json", r.query("list"))
-			first.expect(t, "history.json", r.query("history"))
+			v0_1_0.expect(t, "node.json", r.query("status"))
+			v0_1_0.expect(t, "list.json", r.query("list"))
+			v0_1_0.expect(t, "history.json", r.query("history"))
 			objects := r.query("component", "list")
-			first.expect(t, "objects.json", objects)
+			v0_1_0.expect(t, "objects.json", objects)
 			bodies := map[string]any{}
 			for _, o := range objects.([]any) {
 				kind, name := field(o, "kind"), field(o, "name")
 				bodies[kind+"/"+name] = r.query("component", "get", kind, name)
 			}
-			first.expect(t, "object-bodies.json", bodies)
+			v0_1_0.expect(t, "object-bodies.json", bodies)
 			if start == "second start" {
 				r.query("rollback", "12")
-				first.expect(t, "rolled-back.json", arrows(r.query("list", "--origin", "operator")))
+				v0_1_0.expect(t, "rolled-back.json", arrows(r.query("list", "--origin", "operator")))
 			}
 		})
 	}
@@ -42,12 +42,12 @@ func TestReleasedStateOpens(t *testing.T) {
 func TestReleasedCompactedStateOpens(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	unpack(t, first.stored("compacted.tar.gz"), dir)
+	unpack(t, v0_1_0.stored("compacted.tar.gz"), dir)
 	r := startConfigured(t, dir, `{state: compacted, listeners: [{url: "amqp://127.0.0.1:0"}]}`)
-	first.expect(t, "compacted-list.json", r.query("list"))
-	first.expect(t, "compacted-history.json", r.query("history"))
+	v0_1_0.expect(t, "compacted-list.json", r.query("list"))
+	v0_1_0.expect(t, "compacted-history.json", r.query("history"))
 	r.query("rollback", "1")
-	first.expect(t, "compacted-rolled-back.json", arrows(r.query("list")))
+	v0_1_0.expect(t, "compacted-rolled-back.json", arrows(r.query("list")))
 }
 
 func TestStateOfVersion2Opens(t *testing.T) {
@@ -154,23 +154,23 @@ func checkStates(t *testing.T, fixtures []string, describe func(*routetable.Rout
 
 func TestReleasedTableFilesOpen(t *testing.T) {
 	t.Parallel()
-	tables := filepath.Join(first.copyStored(t), "tables")
-	first.expect(t, "stored-routes.json", query(t, "list", "--file", filepath.Join(tables, "stored.routes")))
-	first.expect(t, "stored-yaml.json", query(t, "list", "--file", filepath.Join(tables, "stored.yaml")))
+	tables := filepath.Join(v0_1_0.copyStored(t), "tables")
+	v0_1_0.expect(t, "stored-routes.json", query(t, "list", "--file", filepath.Join(tables, "stored.routes")))
+	v0_1_0.expect(t, "stored-yaml.json", query(t, "list", "--file", filepath.Join(tables, "stored.yaml")))
 	for _, name := range []string{"added", "mixed"} {
 		for _, form := range []string{".routes", ".yaml"} {
-			first.expect(t, "edited-"+name+".json", query(t, "list", "--file", first.stored("edited/"+name+form)))
+			v0_1_0.expect(t, "edited-"+name+".json", query(t, "list", "--file", v0_1_0.stored("edited/"+name+form)))
 		}
 	}
 }
 
 func TestReleasedUsersLogIn(t *testing.T) {
 	t.Parallel()
-	dir := first.copyStored(t)
-	first.expect(t, "users.json", query(t, "user", "list", "--users", filepath.Join(dir, "users.yaml")))
+	dir := v0_1_0.copyStored(t)
+	v0_1_0.expect(t, "users.json", query(t, "user", "list", "--users", filepath.Join(dir, "users.yaml")))
 	r := startRouter(t, dir)
 	const password = "fixture-password"
-	first.expect(t, "logins.json", map[string]int{
+	v0_1_0.expect(t, "logins.json", map[string]int{
 		"alice sends orders":  r.statusAs("alice", password, "send", "orders", "x"),
 		"alice sends HAL9000": r.statusAs("alice", password, "send", "HAL9000", "x"),
 		"vera lists":          r.statusAs("vera", password, "list"),

@@ -20,20 +20,20 @@ import (
 type release string
 
 const (
-	first    release = "0.1.0"
-	second   release = "0.1.1"
-	third    release = "0.2.0"
-	fourth   release = "0.3.0"
-	fifth    release = "0.4.0"
-	sixth    release = "0.5.0"
-	seventh  release = "0.6.0"
-	eighth   release = "0.7.0"
-	ninth    release = "0.8.0"
-	tenth    release = "0.9.0"
-	eleventh release = "0.10.0"
+	v0_1_0  release = "0.1.0"
+	v0_1_1  release = "0.1.1"
+	v0_2_0  release = "0.2.0"
+	v0_3_0  release = "0.3.0"
+	v0_4_0  release = "0.4.0"
+	v0_5_0  release = "0.5.0"
+	v0_6_0  release = "0.6.0"
+	v0_7_0  release = "0.7.0"
+	v0_8_0  release = "0.8.0"
+	v0_9_0  release = "0.9.0"
+	v0_10_0 release = "0.10.0"
 )
 
-var releases = []release{first, second, third, fourth, fifth, sixth, seventh, eighth, ninth, tenth, eleventh}
+var releases = []release{v0_1_0, v0_1_1, v0_2_0, v0_3_0, v0_4_0, v0_5_0, v0_6_0, v0_7_0, v0_8_0, v0_9_0, v0_10_0}
 
 // stored returns the path of something that the release stored.
 func (r release) stored(name string) string {

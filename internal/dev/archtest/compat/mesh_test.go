@@ -33,7 +33,7 @@ const (
 
 func TestReleasedMeshDataOpens(t *testing.T) {
 	t.Parallel()
-	r := startRouter(t, first.copyStored(t))
+	r := startRouter(t, v0_1_0.copyStored(t))
 	verdict := map[bool]string{true: "taken", false: "refused"}
 	got := map[string]any{}
 
@@ -59,8 +59,8 @@ func TestReleasedMeshDataOpens(t *testing.T) {
 	got["not granted"] = verdict[writer.subscribe("vault")]
 
 	// A second router has no connection under that name, so only the key can be the reason.
-	got["another key"] = verdict[startRouter(t, first.copyStored(t)).connect().attest("keyed", 7)]
-	first.expect(t, "mesh.json", got)
+	got["another key"] = verdict[startRouter(t, v0_1_0.copyStored(t)).connect().attest("keyed", 7)]
+	v0_1_0.expect(t, "mesh.json", got)
 }
 
 // component is a minimal Rembus client.

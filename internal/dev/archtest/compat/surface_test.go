@@ -133,7 +133,7 @@ func (r *router) metrics() string {
 // status and the media type of its answer.
 func TestReleasedHTTPRoutesAreStillThere(t *testing.T) {
 	t.Parallel()
-	r := startRouter(t, first.copyStored(t))
+	r := startRouter(t, v0_1_0.copyStored(t))
 	var got []string
 	for _, release := range releases {
 		for _, line := range release.listed(t, "http.txt") {
@@ -194,12 +194,12 @@ func TestReleasedMetricsAreStillThere(t *testing.T) {
 	t.Parallel()
 	// Some series appear only after a table file was loaded, after traffic, with a source, with a
 	// certificate, or in a cluster.
-	dir := first.copyStored(t)
+	dir := v0_1_0.copyStored(t)
 	must(t, os.WriteFile(filepath.Join(dir, "tables", "followed.routes"), []byte("changed --> null"), 0o600))
 	r := startRouter(t, dir)
 	routectl(t, "relay", "request", "echo", "--no-body", "--url", r.urls["http"], "--domain", "acme", "--token", "fixture-token")
 	dir = t.TempDir()
-	unpack(t, second.stored("single.tar.gz"), dir)
+	unpack(t, v0_1_1.stored("single.tar.gz"), dir)
 	cert, key := certs.New(t).Issue(t, "hop")
 	must(t, os.WriteFile(filepath.Join(dir, "tls.crt"), cert, 0o600))
 	must(t, os.WriteFile(filepath.Join(dir, "tls.key"), key, 0o600))
