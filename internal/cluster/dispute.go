@@ -92,26 +92,29 @@ func (m *Member) checkDisputes() error {
 	slices.SortFunc(all, func(a, b dispute) int { return strings.Compare(a.Name, b.Name) })
 	own := m.replica.roster
 	for _, d := range all {
-		if time.Since(d.heard) > disputeTime || own.hasRemoved(d.NodeID) || (own.Forced && d.Roster.Epoch < own.Epoch) {
+		isStale := time.Since(d.heard) > disputeTime
+		isOverruled := own.Forced && d.Roster.Epoch < own.Epoch // by a forced reseed
+		if isStale || isOverruled || own.hasRemoved(d.NodeID) {
 			continue
 		}
 		lost := own.missedChanges(d.Roster)
 		if has, known := hasEdit(m.shared, d.Revision, d.EditedAt); known && !has {
 			lost = slices.Insert(lost, 0, editsUpTo(d.Revision))
 		}
-		if len(lost) == 0 && d.Roster.Log != own.Log && d.Roster.Epoch >= own.Epoch {
+		followsOtherLog := d.Roster.Log != own.Log && d.Roster.Epoch >= own.Epoch
+		if len(lost) == 0 && followsOtherLog {
 			lost = []string{"the entries of another log"}
 		}
 		if len(lost) == 0 {
 			continue
 		}
-		without := "stop it"
+		howToExclude := "stop it"
 		if own.lists(d.NodeID) {
-			without += ", or run `routectl cluster remove " + d.Name + "`"
+			howToExclude += ", or run `routectl cluster remove " + d.Name + "`"
 		}
 		return &stateError{state: StateDiverged, disputed: true, reason: fmt.Sprintf("the log lacks what member %s has applied (%s): "+
 			"run `routectl cluster reseed` at %[1]s, which refuses if it would drop an edit; to leave that member and its edits out of the cluster, %[3]s",
-			d.Name, strings.Join(lost, " and "), without)}
+			d.Name, strings.Join(lost, " and "), howToExclude)}
 	}
 	return nil
 }
