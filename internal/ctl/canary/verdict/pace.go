@@ -9,10 +9,19 @@ import (
 // A source pulls only what its workers take. So a version that cannot keep up fails nothing, and no copy
 // waits very long. Instead the whole name slows down, and the messages pile up at the broker. Where
 // there is much credit, as between members, they first pile up at the new route.
+//
+// For example, the old version answers 100 messages a second, and is busy half of the time, so it could do
+// 200. The new one can do 20. At a share of 50 % the name then gets only 40 answers a second. That is clearly
+// less than 100, the new route's 20 are clearly less than 200, and its copies wait longer. So it falls behind.
 
 const (
 	clearlyLess = 0.75                   // a rate below this part of another one is no noise
 	ageNoise    = 100 * time.Millisecond // ages that differ by less count as equal
+
+	// The new route's oldest copy waits clearly longer if it is this many times as old as the old route's
+	// oldest, or as its own was on average in the first step.
+	olderThanOld   = 2
+	olderThanStart = 3
 )
 
 // samples adds up what readings have shown of the unanswered copies.
@@ -94,13 +103,13 @@ func fallsBehind(v Verdict, first, last Reading) bool {
 		now.oldAge = first.periodBefore().oldAge
 	}
 	_, newRoute := last.Routes()
-	if newRoute.Unanswered <= 2*now.oldAge+ageNoise {
+	if newRoute.Unanswered <= olderThanOld*now.oldAge+ageNoise {
 		return false
 	}
 
 	// Or they take longer by nature, and did so from the start, when a reading found a lone copy half
 	// done on average. But a route that was at its limit even then still has the same rate.
-	waitsLonger := newRoute.Unanswered > 3*start.newAge+ageNoise
+	waitsLonger := newRoute.Unanswered > olderThanStart*start.newAge+ageNoise
 	hasSameRate := min(now.newRate, start.newRate) >= clearlyLess*max(now.newRate, start.newRate)
 	return waitsLonger || hasSameRate
 }
