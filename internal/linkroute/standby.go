@@ -29,7 +29,7 @@ import (
 type standbyState uint8
 
 const (
-	standbyUntried   standbyState = iota // no attach is tried: the route leads nowhere that the link may use
+	standbyUntried   standbyState = iota // no attach is tried: the route leads nowhere that the client may use
 	standbyAttaching                     // the broker has not answered
 	standbyChecking                      // the broker has attached the link; a coordinator may be outstanding
 	standbyReady                         // the broker has accepted the link, or the link is there already
@@ -165,14 +165,11 @@ func (l *link) placeStandby() {
 
 // begin makes the first try of a new standby. refusal says why ch is empty, if it is.
 func (x *standby) begin(ch choice, refusal *wire.Error) {
-	isAtOwnBroker := func(d destination) bool { return d.key == x.link.far.place.key }
 	switch {
 	case refusal != nil:
 		x.retry = retry{problem: describe(refusal)}
 	case indexOf(ch.all, x.link.far.place) >= 0: // The link is there already.
 		x.isReady = true
-	case x.link.isDurable() && slices.ContainsFunc(ch.all, isAtOwnBroker): // Its name is taken there.
-		x.retry = retry{problem: "a durable subscription cannot have two addresses at one broker: subscribe to the new one under another name"}
 	default:
 		x.attach(x.link.client.order(ch))
 	}

@@ -84,7 +84,7 @@ func TestADurableSubscriptionHasNoStandbyAtItsOwnBroker(t *testing.T) {
 		client, old := w.atHome()
 		passed(client, old, 0, newsReader("audit", true))
 		w.add("news", w.old.url+"/news.v2", asStandby)
-		w.wantContains("the standby", w.link("audit").Standby, "cannot have two addresses at one broker")
+		w.wantContains("the standby", w.link("audit").Standby, "name is in use at that broker")
 		old.wantSilence()
 	})
 }
