@@ -66,13 +66,15 @@ func (q *ownQueues) awaitLength(t *testing.T, queue string, want int) {
 	eventually(t, fmt.Sprintf("%s has %d messages", queue, want), func() bool { return counters.length(t) == want })
 }
 
-// attachWorker attaches a competing consumer that has no credit yet.
+// attachWorker attaches a receiver that has no credit yet. The guide's configuration must make it compete.
 func (q *ownQueues) attachWorker(t *testing.T, name string) *amqp.Receiver {
 	t.Helper()
-	options := &amqp.ReceiverOptions{Credit: -1, SourceCapabilities: []string{"queue"}}
-	worker, err := dialGo(t, q.url()).NewReceiver(within(t), name, options)
+	worker, err := dialGo(t, q.url()).NewReceiver(within(t), name, &amqp.ReceiverOptions{Credit: -1})
 	if err != nil {
 		t.Fatal(err)
+	}
+	if routes := q.ctl(t, "list", name); !slices.Contains(strings.Fields(routes), "any") {
+		t.Fatalf("the receiver of %s has this route, want one with the pick any:\n%s", name, routes)
 	}
 	return worker
 }
@@ -107,7 +109,7 @@ func aHashGroupKeepsEachKeysOrder(t *testing.T, q *ownQueues) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer workers.Wait()
 	defer stop()
-	for name, pause := range map[string]time.Duration{"shard-1": 30 * time.Millisecond, "shard-2": 0} {
+	for name, pause := range map[string]time.Duration{"workers-1": 30 * time.Millisecond, "workers-2": 0} {
 		worker := q.attachWorker(t, name)
 		workers.Go(func() {
 			for m, err := takeJob(ctx, worker); err == nil; m, err = takeJob(ctx, worker) {
