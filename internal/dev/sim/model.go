@@ -155,7 +155,7 @@ type flight struct {
 	pulled          bool
 	isExempt        bool          // no fan-out is strict for the message
 	mayReturn       bool          // the message may have passed any node before it entered its queue
-	mayExpire       bool          // the source may have found the message expired before another try
+	mayExpire       bool          // the message may have expired while it had no copies
 	routedBy        time.Duration // later changes at its first node do not affect it, except by mayTakeOver
 	accepted        string        // ",PLACE," for each place that has accepted it by the end of the period
 	released        string        // the same for the places that have released it
@@ -194,6 +194,8 @@ func (h *history) fateIfRoutedBy(a *attempt, routedBy, until time.Duration) fate
 	at := position{node: a.node, name: a.message.to, target: a.target}
 	if f.pulled {
 		at.name = cmp.Or(a.target, a.message.to)
+	}
+	if f.pulled || a.hasExpiredWithoutCopies() {
 		f.mayExpire = a.message.expires() && until-f.from >= a.message.ttl
 	}
 	for _, x := range a.message.arrivals {
