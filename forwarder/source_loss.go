@@ -97,7 +97,7 @@ func (s *source) noteEnd(why quarantine.Refusal) {
 	if s.earlyEnds < maxEarlyEnds || s.pause.is(pausedUntilResumed) {
 		return
 	}
-	reason := fmt.Sprintf("the broker has ended the link %d times in a row as soon as it was asked for messages, and may be unable to send one: "+
+	reason := fmt.Sprintf("the broker has ended the link %d times in a row, and may be unable to send a message: "+
 		"take that out of the queue with the broker's tools, and run routectl source resume (%s)",
 		s.earlyEnds, cmp.Or(why.Reason, "the broker gave no reason"))
 	s.pauseUntilResumed(reason)
