@@ -200,7 +200,7 @@ func (h *history) fateIfRoutedBy(a *attempt, routedBy, until time.Duration) fate
 	}
 	for _, x := range a.message.arrivals {
 		if x.answer == accept && x.to <= until {
-			f.accepted += x.place + ","
+			f.accepted += x.place + "," + h.laterConsumers(a, x)
 		}
 		if h.isReleased(x) && x.to <= until {
 			f.released += x.place + ","
@@ -212,6 +212,21 @@ func (h *history) fateIfRoutedBy(a *attempt, routedBy, until time.Duration) fate
 		}
 	}
 	return f.enter(at)
+}
+
+// laterConsumers returns "PLACE," for each competing consumer that has joined a pool after the pool got a
+// source's message. A pool does a job once, so its acceptance holds for them too (docs/reference/sources.md).
+func (h *history) laterConsumers(a *attempt, x *arrival) (places string) {
+	own := h.routeOf(x.place)
+	if a.pull == nil || x.isLetter() || own == nil || !competes(own) || !h.hasRoute(a.node, own) {
+		return ""
+	}
+	for _, r := range h.routes {
+		if competes(r) && r.pattern == own.pattern && h.hasRoute(a.node, r) && r.added.to >= x.from {
+			places += r.address + ","
+		}
+	}
+	return places
 }
 
 // enter is the fate of a message that arrives at a node.
