@@ -458,3 +458,17 @@ func TestAHopCountsWhatItHasSentApart(t *testing.T) {
 		w.wantEqual("copies, received and accepted", []uint64{h.Copies, h.Received, h.Outcomes.Accepted}, []uint64{3, 2, 1})
 	})
 }
+
+// Azure's Python SDKs do this.
+func TestAMessageThatIsSentBeforeTheBrokersFirstFlowWaitsForIt(t *testing.T) {
+	scene(t, func(w *world) {
+		client, old := w.atHome()
+		near, far := passed(client, old, 0, sender("s", "orders"))
+		id := near.say("early")
+		old.wantSilence()
+		far.grant(10)
+		far.settle(far.awaitMessage("early").DeliveryID, accepted)
+		near.hasCredit(9)
+		w.wantEqual("the outcome", near.outcome(id).Kind, wire.Accepted)
+	})
+}

@@ -106,6 +106,11 @@ func (l *Link) AnswerRelayed(a *wire.Attach) bool {
 	l.decided = true
 	l.answered = true
 	l.peer = nil
+	if l.role == RoleReceiver {
+		// Azure's Python SDKs send as soon as their attach is answered. A broker has given credit by
+		// then, but its flow may not have reached us. So the first delivery needs no credit.
+		l.granted = l.deliveryCount + max(l.credit, 1)
+	}
 	return true
 }
 
