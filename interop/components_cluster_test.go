@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
@@ -87,7 +86,7 @@ func TestRequestsLeaveTheDisksOfACluster(t *testing.T) {
 	eventually(t, "the answered request is gone", func() bool { return !stateHolds(list, "ANSWERED") })
 
 	// A router that hangs takes no request out of the stream.
-	list[2].cmd.Process.Signal(syscall.SIGSTOP)
+	list[2].freeze()
 	defer list[2].kill()
 	if status, text, err := list[0].get("/hello/b", "Authorization", "Bearer EXPIRED"); status < 500 {
 		t.Fatalf("got %d %s, %v", status, text, err)

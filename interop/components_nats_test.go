@@ -65,7 +65,7 @@ func TestTheOnlyRouterOfAGroupHangs(t *testing.T) {
 			k.respond(e, 200, "ok")
 		}})
 		server.until("/hello/first", "200 ok")
-		only.cmd.Process.Signal(syscall.SIGSTOP)
+		only.freeze()
 		server.until("/hello/meanwhile", "502 component gone")
 		only.cmd.Process.Signal(syscall.SIGCONT)
 		server.until("/hello/after", "200 ok")

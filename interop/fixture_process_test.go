@@ -135,6 +135,18 @@ func (p *process) kill() {
 	<-p.ended
 }
 
+// freeze stops the program, and waits until all its threads have stopped. The signal alone takes effect later.
+func (p *process) freeze() {
+	p.t.Helper()
+	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
+		p.t.Fatal(err)
+	}
+	var status syscall.WaitStatus
+	if _, err := syscall.Wait4(p.cmd.Process.Pid, &status, syscall.WUNTRACED, nil); err != nil || !status.Stopped() {
+		p.t.Fatalf("waiting after SIGSTOP gave the status %#x and the error %v, want a stopped process", status, err)
+	}
+}
+
 // line gives the next line of standard output.
 func (p *process) line() string {
 	p.t.Helper()
