@@ -56,8 +56,9 @@ var (
 const (
 	readEvery = time.Second
 
-	// opening is the start of a step, in which a source has not yet slowed down for a slow version.
-	opening = 3 * time.Second
+	// opening is the start of a step, in which a source has not yet slowed down for a slow version. A
+	// source takes only a few messages ahead, so a longer opening would hardly differ from the rest.
+	opening = readEvery
 
 	// RetryFor covers the restart of a router, and an election in its cluster.
 	RetryFor = time.Minute

@@ -40,6 +40,7 @@ type world struct {
 	process    string
 	isBad      bool // the new route fails from now on
 	hangsSince time.Time
+	newBacklog time.Duration // the age of the new route's oldest copy, unless it hangs
 	isAway     bool
 	losesReply bool
 	absent     admin.Absence
@@ -103,8 +104,11 @@ func (w *world) WarnOfAbsentWorkers([]*routetable.Route, *routetable.Snapshot) [
 }
 
 func (w *world) Unanswered(id uint64) time.Duration {
-	if w.hangsSince.IsZero() || w.core.Table().Snapshot().Row(id).Address != "route:new" {
+	switch {
+	case w.core.Table().Snapshot().Row(id).Address != "route:new":
 		return 0
+	case w.hangsSince.IsZero():
+		return w.newBacklog
 	}
 	return time.Since(w.hangsSince)
 }
@@ -246,6 +250,29 @@ func TestRuns(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The source pulls 15 jobs ahead for each route in the first second. From then on, the slow version sets the pace.
+func TestAnOnlyStepWaitsForASlowVersionBehindASmallWindow(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, "pay --> route:old ; pick=first")
+		w.steps = []float64{50}
+		w.at = map[int]func(){1: func() {
+			w.newBacklog = 1500 * time.Millisecond
+			for id, c := range w.counts {
+				c.Accepted -= 10 // The world has counted these at the reading that followed the edit at once.
+				c.Made += 15 - 10
+				if w.core.Table().Snapshot().Row(id).Address == "route:old" {
+					c.Accepted += 15
+				}
+				w.counts[id] = c
+			}
+		}}
+		_, err := w.run(t.Context(), nil)
+		if out := strings.Join(w.lines, "\n"); !errors.Is(err, ErrTakenBack) || !strings.Contains(out, "does not keep up") {
+			t.Errorf("the run has ended with %v, want it taken back since the new route does not keep up:\n%s", err, out)
+		}
+	})
 }
 
 // The second run has only the table and its history.
