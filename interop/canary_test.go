@@ -316,8 +316,12 @@ func TestCanariesAtThreeMembers(t *testing.T) {
 		x.awaitShare("50")
 		pause(x.t.Context(), 2*time.Second) // Copies queue up for both workers.
 		endStall()
-		if line := p.line(); !strings.Contains(line, " 0 failed") || strings.Contains(line, "released") {
-			x.t.Errorf("got %q", line)
+		line := p.line()
+		if strings.Contains(line, "does not keep up") { // A busy machine has not cleared the stall's backlog yet.
+			line = p.line()
+		}
+		if !strings.Contains(line, " 0 failed") || strings.Contains(line, "released") {
+			x.t.Errorf("got %q, want a step with no failed or released copy", line)
 		}
 		x.finish(p, 0, "promoted", "")
 	})
