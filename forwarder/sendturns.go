@@ -11,8 +11,8 @@ import (
 )
 
 // In a slow send queue the senders take turns, so that one sender's batch does not starve the others.
-// A sender is a client's session, whose order JMS promises, or any other inbound link. The clock
-// reorders the queue, which keeps that work off a message's path:
+// A sender is a client's session, whose order JMS promises, a source, or any other inbound link. The
+// clock reorders the queue, which keeps that work off a message's path:
 //
 //	as they came:  a1 a2 a3 a4 b1 b2
 //	in turns:      a1 b1 a2 b2 a3 a4
@@ -135,11 +135,15 @@ func (t turn) compare(other turn) int {
 // turnTaker identifies a sender. At most one of its fields is set.
 type turnTaker struct {
 	session *engine.Session
+	source  *source // its copies for a tap may outlast its link, as when a token is renewed
 	link    *inboundLink
 }
 
 func turnTakerOf(c *Copy) turnTaker {
 	l := c.delivery.link
+	if s := l.source(); s != nil {
+		return turnTaker{source: s}
+	}
 	if l != nil && l.clientSession != nil {
 		return turnTaker{session: l.clientSession}
 	}
