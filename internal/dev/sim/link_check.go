@@ -425,9 +425,14 @@ func (w *linkWorld) checkHiddenRoutes(p *parcel) {
 	}
 }
 
-// mayCarry reports whether a sender's far end may have been given a message.
+// mayCarry reports whether a message may have been meant for a sender's far end. The client learns that the
+// far end has gone a little later, or after a silence of its own connection that began before then.
 func (l *storeLink) mayCarry(p *parcel) bool {
-	return l.goneAt >= p.sent.from-newsTakes && (l.queue == "" || l.isLedBy(p.leads(never)))
+	app := p.link.visit.app
+	isUnheard := slices.ContainsFunc(app.world.silences, func(x *silence) bool {
+		return x.covers(app.name, app.gateway.name) && x.from <= l.goneAt && x.to >= p.sent.from
+	})
+	return (l.goneAt >= p.sent.from-newsTakes || isUnheard) && (l.queue == "" || l.isLedBy(p.leads(never)))
 }
 
 // mayBeLost reports whether a break lies on the path of a message. A break can only have lost the
