@@ -255,8 +255,8 @@ func (d *delivery) handleMemberOutcome(c *Copy) {
 	}
 }
 
-// hasOtherSubscriberFor reports whether the receiver of a job from a member has left, and another receiver of
-// that interest counts. The source must not retry such a job, since it would send it to the whole interest.
+// hasOtherSubscriberFor reports whether a job's receiver has left, and another receiver of its interest has a
+// required copy. The job must not fail then, or the other member's source would send it to both again.
 func (d *delivery) hasOtherSubscriberFor(c *Copy) bool {
 	hasLeft := c.cause == cause.Gone || c.cause == cause.Lost
 	if !hasLeft || !d.plan.isMembers || !c.counts() || !c.isJob() {

@@ -162,7 +162,7 @@ func (s *source) freeBesideHeld(free int) int {
 		overestimate += int64(credit.meanSize) - h.delivery.bufferBytes()
 	}
 	byCount := s.node.options.LinkCredit - credit.inFlight
-	freed := int((overestimate + mean/2) / mean) // Rounded down, one small message would free nothing.
+	freed := int((overestimate + mean/2) / mean) // Round to nearest, or one small message would fill a window of 1.
 	return max(free, min(free+freed, byCount))
 }
 
