@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"os"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/Azure/go-amqp"
@@ -28,8 +27,8 @@ func TestClusterReportsAGapThatAFullDiskCouldNotRecord(t *testing.T) {
 
 	filler := c.mounts.outside("filler")
 	fillDisk(t, filler)
-	a.cmd.Process.Signal(syscall.SIGSTOP)
-	defer a.cmd.Process.Signal(syscall.SIGCONT)
+	a.freeze()
+	defer a.thaw()
 	c.awaitRoutesTo(a, 0)
 	fillDisk(t, filler+"2") // NATS may have freed some space.
 	if got := outcomeAt(t, c, "topic:news"); got != "accepted" {
@@ -40,7 +39,7 @@ func TestClusterReportsAGapThatAFullDiskCouldNotRecord(t *testing.T) {
 	if err := os.Remove(filler); err != nil {
 		t.Fatal(err)
 	}
-	a.cmd.Process.Signal(syscall.SIGCONT)
+	a.thaw()
 	c.run()
 	if _, err := subscriber.Receive(within(t), nil); !isGap(err) || !strings.Contains(err.Error(), "the member c ") {
 		t.Errorf("the receiver got %v", err)

@@ -15,7 +15,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -220,8 +219,8 @@ func TestHAProxyClosesTheSessionsOfFrozenMembers(t *testing.T) {
 	}
 	defer amqps.Close()
 	for _, m := range x.members {
-		m.cmd.Process.Signal(syscall.SIGSTOP)
-		defer m.cmd.Process.Signal(syscall.SIGCONT)
+		m.freeze()
+		defer m.thaw()
 	}
 	for protocol, nc := range map[string]net.Conn{"AMQP": amqps, "Rembus": rembus, "EDRI": edri} {
 		nc.SetDeadline(time.Now().Add(patience))

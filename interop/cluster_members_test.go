@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -49,13 +48,13 @@ func TestAPausedMemberIsForgottenAndFoundAgain(t *testing.T) {
 	waitReady(client(t, rhea, "recv", "--url", x.urls[2], "--address", "at-c", "--quiet"))
 	x.awaitRoutes(0, 2)
 
-	paused := x.routers[1].cmd.Process
-	paused.Signal(syscall.SIGSTOP)
-	defer paused.Signal(syscall.SIGCONT)
+	paused := x.routers[1]
+	paused.freeze()
+	defer paused.thaw()
 	began := time.Now()
 	x.awaitRoutes(0, 1)
 	t.Logf("forgotten after %v", time.Since(began))
-	paused.Signal(syscall.SIGCONT)
+	paused.thaw()
 	x.awaitRoutes(0, 2)
 
 	x.routers[2].kill() // NATS still has a majority.

@@ -108,7 +108,7 @@ func TestTheStatusShowsWhatAMemberLacks(t *testing.T) {
 	awaitHealth()
 	awaitPage("/metrics", `fingerpost_cluster_survivable_failures{store="chunks"} 1`, `fingerpost_cluster_store_degraded{store="log"} 0`)
 
-	x.routers[c].cmd.Process.Signal(syscall.SIGSTOP)
+	x.routers[c].freeze()
 	defer x.routers[c].kill()
 	if took := await("a warns of the paused c", func(s []memberHealth) bool {
 		return strings.Contains(s[a].Warning, "no AMQP connection to c")

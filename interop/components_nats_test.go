@@ -2,7 +2,6 @@ package interop
 
 import (
 	"sync"
-	"syscall"
 	"testing"
 )
 
@@ -67,7 +66,7 @@ func TestTheOnlyRouterOfAGroupHangs(t *testing.T) {
 		server.until("/hello/first", "200 ok")
 		only.freeze()
 		server.until("/hello/meanwhile", "502 component gone")
-		only.cmd.Process.Signal(syscall.SIGCONT)
+		only.thaw()
 		server.until("/hello/after", "200 ok")
 	})
 }

@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
 
 	"gopkg.in/yaml.v3"
@@ -265,7 +264,7 @@ func TestDeployedClusterIsMonitored(t *testing.T) {
 			p.awaitSeries(t, query)
 		}
 	}
-	broker.cmd.Process.Signal(syscall.SIGSTOP)
-	defer broker.cmd.Process.Signal(syscall.SIGCONT)
+	broker.freeze()
+	defer broker.thaw()
 	p.awaitSeries(t, silence)
 }

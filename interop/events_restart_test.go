@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
-	"syscall"
 	"testing"
 
 	events "github.com/fingerpost/fingerpost/messenger/event"
@@ -19,9 +18,7 @@ func TestRestartBringsWhatLayInTheSocketOfAKilledComponent(t *testing.T) {
 	mail.heard() // it has subscribed
 	shop := newManager(t, page, "Shop")
 	runManager(t, shop)
-	if err := mail.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	mail.freeze()
 	const n = 100
 	data := json.RawMessage(`"` + strings.Repeat("x", 60_000) + `"`)
 	for i := range n {

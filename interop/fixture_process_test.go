@@ -147,6 +147,9 @@ func (p *process) freeze() {
 	}
 }
 
+// thaw lets a frozen program run again.
+func (p *process) thaw() { p.cmd.Process.Signal(syscall.SIGCONT) }
+
 // line gives the next line of standard output.
 func (p *process) line() string {
 	p.t.Helper()

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -104,7 +103,7 @@ func TestManualArtemisClusterIsLeft(t *testing.T) {
 			send(t, old, "remote")
 			return outgoing.counter(t, "queue."+outgoing.name, "messagesAdded") > 0 && second.queue(t, "remote").length(t) > 0
 		})
-		second.cmd.Process.Signal(syscall.SIGSTOP)
+		second.freeze()
 		send(t, old, "remote")
 		second.kill()
 		r, retire := frontFirst(t, first, outside), retireOf(old.url(), next.url(), "--accept", "clustered")

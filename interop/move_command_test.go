@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -80,11 +79,11 @@ func TestAnEstateMovesByOneCommand(t *testing.T) {
 		startMove(first).finish(t)
 	})
 	moveWith("with a frozen member", first, second, func() {
-		m, frozen := startMove(second), members[1].cmd.Process
+		m, frozen := startMove(second), members[1]
 		m.await(t, "app.q0", move.Senders)
-		frozen.Signal(syscall.SIGSTOP)
-		defer time.AfterFunc(15*time.Second, func() { frozen.Signal(syscall.SIGCONT) }).Stop()
-		defer frozen.Signal(syscall.SIGCONT)
+		frozen.freeze()
+		defer time.AfterFunc(15*time.Second, frozen.thaw).Stop()
+		defer frozen.thaw()
 		app.tell(t, "fast")
 		m.finish(t)
 	})

@@ -5,7 +5,6 @@ package interop
 import (
 	"fmt"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/Azure/go-amqp"
@@ -381,8 +380,8 @@ func (h hardMoves) testFaults(t *testing.T) {
 	t.Run("the old broker does not answer", func(t *testing.T) {
 		r := h.front(t)
 		r.clients().send(t, "queue", "frozen", numberedMessages(5)...)
-		h.first.cmd.Process.Signal(syscall.SIGSTOP)
-		defer h.first.cmd.Process.Signal(syscall.SIGCONT)
+		h.first.freeze()
+		defer h.first.thaw()
 		r.wantRefusal(t, moveOf("frozen", h.next.url(), "--timeout", "2s"), "--timeout 2s has passed")
 		r.wantRefusal(t, moveOf("frozen", h.next.url(), "--no-carry"), "--accept no-count", "try again")
 	})
