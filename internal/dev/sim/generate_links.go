@@ -24,6 +24,7 @@ func (g *generator) links() {
 	for _, action := range []func(){
 		x.task, x.edit, x.edit, x.moveHome, x.moveHome, x.threeCommands, x.rollBack, x.drain, x.quit,
 		x.flood, x.slowMove, x.subscribe, x.standBy, x.moveTopic, x.joinLate, x.workApart, x.veto, x.suspend, x.halt, x.decline, x.holdUp, x.holdUp, x.silence,
+		x.sendEarly,
 	} {
 		if g.Float64() < g.share+0.1 {
 			actions = append(actions, action)
@@ -230,6 +231,18 @@ func (g *linkGenerator) outage() {
 	g.add("produce", task, g.one(g.apps...), "session=s4", g.one("", "target="+address))
 	g.add("publish", task, "n=3 to="+address, g.maybe("settled"), g.maybe("then", "link", "session"))
 	g.add("wait", g.one("1100ms", "3s", "33s"))
+}
+
+// sendEarly attaches a sender whose first message is ahead of its broker's credit.
+func (g *linkGenerator) sendEarly() {
+	address := g.one(linkAddresses...)
+	task := name(&g.tasks, "s")
+	for _, b := range g.brokers {
+		g.add("starve", b, g.one("for=100ms", "for=1s", "for=3s"))
+	}
+	g.add("edit n1 replace", address, g.hop("n1")+"/"+address, "mode=link")
+	g.add("produce", task, g.one(g.apps...), "session=s5 eager target="+address)
+	g.add("publish", task, "n=3 to="+address, g.maybe("settled"), g.maybe("then", "link", "session"))
 }
 
 // subscribe attaches a subscriber of a topic, and publishes there for a while.

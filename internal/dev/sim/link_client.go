@@ -203,6 +203,7 @@ func (w *linkWorld) addTask(s Step, t *task) {
 }
 
 // addProducer attaches a sender in a "session". It is anonymous unless it has a "target".
+// With "eager" it sends a link's first message without waiting for credit, as Azure's Python SDKs do.
 func (w *linkWorld) addProducer(s Step) { w.addTask(s, &task{sends: true}) }
 
 // addConsumer attaches a receiver in a "session". It prefetches "credit" messages, or polls for
@@ -387,7 +388,7 @@ func declaredSource(address string) *wire.Source {
 }
 
 func (t *task) canPublish() bool {
-	return len(t.backlog) > 0 && t.sendPause.isOver(t.world) && t.out.canSend()
+	return len(t.backlog) > 0 && t.sendPause.isOver(t.world) && (t.out.canSend() || t.out.sendsEarly())
 }
 
 func (t *task) publishNext() {
@@ -524,6 +525,11 @@ func (t *task) newLink(address string, a *wire.Attach) *appLink {
 }
 
 func (l *appLink) isLive() bool { return l.link.IsUsable() && l.attached.to != never }
+
+// sendsEarly reports whether an eager sender lacks only the credit for its first message.
+func (l *appLink) sendsEarly() bool {
+	return l.task.options.has("eager") && l.serial == 0 && l.isLive() && l.link.Obstacle() == engine.NoCredit
+}
 
 func (l *appLink) attachedEnds() []*storeLink {
 	return slices.DeleteFunc(slices.Clone(l.ends), func(end *storeLink) bool { return !end.link.IsUsable() })

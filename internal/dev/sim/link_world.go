@@ -42,7 +42,7 @@ func linkVerbs() map[string]verb {
 		"gateway": {"NODE", "home memory frame", inLinks((*linkWorld).addGateway)},
 		"store":   {"BROKER", "credit delay gap frame window lag no-transactions no-echo", inLinks((*linkWorld).addStore)},
 		"app":     {"APP NODE", "frame window lag", inLinks((*linkWorld).addApp)},
-		"produce": {"TASK APP", "session target", inLinks((*linkWorld).addProducer)},
+		"produce": {"TASK APP", "session target eager", inLinks((*linkWorld).addProducer)},
 		"consume": {"TASK APP ADDRESS", consumerOptions + " session settled second hoard release reject durable dynamic stream", inLinks((*linkWorld).addConsumer)},
 		"bridge":  {"TASK APP ADDRESS", consumerOptions + " session target", inLinks((*linkWorld).addBridge)},
 		"listen":  {"TASK APP", consumerOptions + " from target to batch linger rollback lazy pipelined answer-first late apart", inLinks((*linkWorld).addListener)},
