@@ -97,7 +97,7 @@ func (d *delivery) combineOutcomes() (cause.Cause, *wire.State) {
 		return cause.Accepted, nil
 	case !isRead:
 		return cause.Lost, nil
-	case counted == count[wire.Released] && d.hasLoopInDoubt(): // Released would promise too much.
+	case counted == count[wire.Released] && d.leavesOutCopyInDoubt(): // Released would promise too much.
 		return cause.Lost, nil
 	case counted == 1, counted == count[wire.Released]:
 		return worst.cause, worst.outcome.State
@@ -158,11 +158,13 @@ func (d *delivery) countedCopies(yield func(*Copy) bool) {
 	}
 }
 
-// hasLoopInDoubt reports whether a copy that is left out as a loop may have been delivered by an
-// earlier attempt.
-func (d *delivery) hasLoopInDoubt() bool {
+// leavesOutCopyInDoubt reports whether a copy that is left out, as a loop or because it was merged, may
+// have been delivered by an earlier attempt.
+func (d *delivery) leavesOutCopyInDoubt() bool {
 	for i := range d.copies {
-		if c := &d.copies[i]; c.counts() && c.cause == cause.LoopAhead && c.extras().inDoubt {
+		c := &d.copies[i]
+		isLeftOut := c.role == roleMerged || (c.counts() && c.cause == cause.LoopAhead)
+		if isLeftOut && c.extras().inDoubt {
 			return true
 		}
 	}
