@@ -56,9 +56,8 @@ var (
 const (
 	readEvery = time.Second
 
-	// opening is the start of a step, in which a source has not yet slowed down for a slow version. A
-	// source takes only a few messages ahead, so a longer opening would hardly differ from the rest.
-	opening = readEvery
+	// maxOpening is how long a step's opening waits for the new route's first answer: see noteOpening.
+	maxOpening = 3 * time.Second
 
 	// RetryFor covers the restart of a router, and an election in its cluster.
 	RetryFor = time.Minute
@@ -280,9 +279,13 @@ func (r *Run) judge() (isOver bool) {
 }
 
 // noteOpening lets a run's only step be compared with its own opening, since it has no earlier step.
+// The opening must be short, because a source soon slows down for a slow version. But it should
+// include an answer of the new route, or long jobs after a burst would look like such a slowdown.
 func (r *Run) noteOpening() {
 	s := &r.step
-	if len(s.first.Earlier) == 0 && r.NextShare() == 100 && !s.first.IsFullShare && r.last.At.Sub(s.first.At) >= opening {
+	length := r.last.At.Sub(s.first.At)
+	isOver := length >= maxOpening || (length >= readEvery && s.verdict.New.Answered() > 0)
+	if len(s.first.Earlier) == 0 && r.NextShare() == 100 && !s.first.IsFullShare && isOver {
 		r.earlier = []verdict.Period{verdict.PeriodOf(s.verdict, s.first, r.last)}
 		s.first.Earlier = r.earlier
 	}

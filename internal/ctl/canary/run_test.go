@@ -275,6 +275,39 @@ func TestAnOnlyStepWaitsForASlowVersionBehindASmallWindow(t *testing.T) {
 	})
 }
 
+// A burst arrives in the first second. The new version takes 2.5 s for each job, but does many at a time.
+func TestAnOnlyStepPromotesAVersionWithLongJobsAfterABurst(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, "pay --> route:old ; pick=first")
+		w.steps = []float64{50}
+		correctAnswers := func(atOld, atNew int) {
+			for id, c := range w.counts {
+				change := atNew
+				if w.core.Table().Snapshot().Row(id).Address == "route:old" {
+					change = atOld
+				}
+				c.Accepted += uint64(change)
+				w.counts[id] = c
+			}
+		}
+		w.at = map[int]func(){
+			1: func() { // The old version has answered 30 jobs, and the new one none.
+				w.newBacklog = 500 * time.Millisecond
+				correctAnswers(10, -20)
+			},
+			2: func() { // Neither has answered more.
+				w.newBacklog = 1500 * time.Millisecond
+				correctAnswers(-10, -10)
+			},
+			3: func() { w.newBacklog = 2500 * time.Millisecond },
+			4: func() { correctAnswers(0, 30) },
+		}
+		if _, err := w.run(t.Context(), nil); err != nil {
+			t.Errorf("the run has ended with %v, want the new route promoted:\n%s", err, strings.Join(w.lines, "\n"))
+		}
+	})
+}
+
 // The second run has only the table and its history.
 func TestASecondRunGoesOnAndRestoresEveryColumn(t *testing.T) {
 	for _, routes := range [][]string{
