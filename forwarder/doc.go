@@ -36,7 +36,7 @@
 // # Names for the router itself
 //
 // The other types and functions are exported for the router's own packages, and their comments say so.
-// They stay compatible, but a program that only embeds a node can skip them. Their main groups are:
+// Any release may change them. Their main groups are:
 //
 //   - An adapter for another system sends through an [Inlet] or by [Node.Send], and receives as an
 //     [Outlet].

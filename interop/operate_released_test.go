@@ -21,10 +21,11 @@ var releaseCommits = map[string]string{
 	"0.8.0":  "4c935acc",
 	"0.9.0":  "6093405f",
 	"0.10.0": "607ad260",
+	"0.11.0": "6c91db41",
 }
 
 // lastRelease is the release with which this version may share a cluster.
-const lastRelease = "0.10.0"
+const lastRelease = "0.11.0"
 
 // This test needs the built program. The other tests of the releases are in internal/dev/archtest/compat.
 func TestReleasedFlagsOfTheRouterAreStillThere(t *testing.T) {
@@ -43,15 +44,13 @@ func TestReleasedFlagsOfTheRouterAreStillThere(t *testing.T) {
 			got = append(got, strings.TrimSuffix(word, ","))
 		}
 	}
-	for release := range releaseCommits {
-		released, err := os.ReadFile("../testdata/compat/surface-" + release + "/router.txt")
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, flag := range strings.Fields(string(released)) {
-			if !slices.Contains(got, flag) {
-				t.Errorf("release %s has the flag %s, and this version does not", release, flag)
-			}
+	released, err := os.ReadFile("../testdata/compat/surface-" + lastRelease + "/router.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, flag := range strings.Fields(string(released)) {
+		if !slices.Contains(got, flag) {
+			t.Errorf("release %s has the flag %s, and this version does not", lastRelease, flag)
 		}
 	}
 }

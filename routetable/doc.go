@@ -47,7 +47,7 @@
 // # Names for the router itself
 //
 // The other types and functions are exported for the router's own packages, and their comments say so.
-// They stay compatible, but a program that only uses a table can skip them. Their main groups are:
+// Any release may change them. Their main groups are:
 //
 //   - The packed forms, such as [PackedDiff], [Snapshot.PackedFile] and [Table.OnPackedChange], save
 //     memory when a very large table is loaded or compared.

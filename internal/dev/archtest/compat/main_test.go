@@ -31,9 +31,11 @@ const (
 	v0_8_0  release = "0.8.0"
 	v0_9_0  release = "0.9.0"
 	v0_10_0 release = "0.10.0"
+	v0_11_0 release = "0.11.0"
 )
 
-var releases = []release{v0_1_0, v0_1_1, v0_2_0, v0_3_0, v0_4_0, v0_5_0, v0_6_0, v0_7_0, v0_8_0, v0_9_0, v0_10_0}
+// lastRelease is the release whose commands, keys, HTTP routes and metrics are recorded.
+const lastRelease = v0_11_0
 
 // stored returns the path of something that the release stored.
 func (r release) stored(name string) string {

@@ -19,7 +19,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 )
 
-var record = flag.String("record", "", "write the lists of the `release`; run it once, in that release's source")
+var record = flag.Bool("record", false, "write the lists of lastRelease; run it once, in that release's source")
 
 // listed returns the lines of a list that was recorded from the release.
 func (r release) listed(t *testing.T, name string) []string {
@@ -29,12 +29,12 @@ func (r release) listed(t *testing.T, name string) []string {
 	return strings.Split(strings.TrimSpace(string(text)), "\n")
 }
 
-// recordList writes a list of the release that -record names, if there is one.
+// recordList writes a list of the last release, if -record is given.
 func recordList(t *testing.T, name string, lines []string) {
 	t.Helper()
-	if *record != "" {
+	if *record {
 		lines = slices.Compact(slices.Sorted(slices.Values(lines)))
-		must(t, os.WriteFile(release(*record).surface(name), []byte(strings.Join(lines, "\n")+"\n"), 0o644))
+		must(t, os.WriteFile(lastRelease.surface(name), []byte(strings.Join(lines, "\n")+"\n"), 0o644))
 	}
 }
 
@@ -44,14 +44,12 @@ func (r release) missing(t *testing.T, name string, got []string) []string {
 	return slices.DeleteFunc(r.listed(t, name), func(line string) bool { return slices.Contains(got, line) })
 }
 
-// expectListed fails for each line of any release's list that is not among got.
+// expectListed fails for each line of the last release's list that is not among got.
 func expectListed(t *testing.T, name string, got []string) {
 	t.Helper()
 	recordList(t, name, got)
-	for _, r := range releases {
-		for _, want := range r.missing(t, name, got) {
-			t.Errorf("%s: release %s has %q, and this version does not", name, r, want)
-		}
+	for _, want := range lastRelease.missing(t, name, got) {
+		t.Errorf("%s: release %s has %q, and this version does not", name, lastRelease, want)
 	}
 }
 
@@ -135,14 +133,12 @@ func TestReleasedHTTPRoutesAreStillThere(t *testing.T) {
 	t.Parallel()
 	r := startRouter(t, v0_1_0.copyStored(t))
 	var got []string
-	for _, release := range releases {
-		for _, line := range release.listed(t, "http.txt") {
-			words := strings.Fields(line)
-			response := r.fetch(words[0], words[1])
-			response.Body.Close()
-			media, _, _ := strings.Cut(response.Header.Get("Content-Type"), ";")
-			got = append(got, strings.TrimSpace(fmt.Sprintln(words[0], words[1], response.StatusCode, media)))
-		}
+	for _, line := range lastRelease.listed(t, "http.txt") {
+		words := strings.Fields(line)
+		response := r.fetch(words[0], words[1])
+		response.Body.Close()
+		media, _, _ := strings.Cut(response.Header.Get("Content-Type"), ";")
+		got = append(got, strings.TrimSpace(fmt.Sprintln(words[0], words[1], response.StatusCode, media)))
 	}
 	expectListed(t, "http.txt", got)
 }
@@ -166,19 +162,19 @@ func metricNames(page string) (names []string) {
 	return names
 }
 
-// awaitMetrics waits until the router has every metric of a release's list. A member learns the
-// state of its cluster some time after it has joined.
-func (r *router) awaitMetrics(of release, list string) {
+// awaitMetrics waits until the router has every metric of the last release's list. A member learns
+// the state of its cluster some time after it has joined.
+func (r *router) awaitMetrics(list string) {
 	r.t.Helper()
 	var missing []string
 	hasAll := func() bool {
 		got := metricNames(r.metrics())
 		recordList(r.t, list, got)
-		missing = of.missing(r.t, list, got)
+		missing = lastRelease.missing(r.t, list, got)
 		return len(missing) == 0
 	}
 	if !poll.Until(time.Minute, 100*time.Millisecond, hasAll) {
-		r.t.Fatalf("%s: release %s has %q, and this version does not", list, of, missing)
+		r.t.Fatalf("%s: release %s has %q, and this version does not", list, lastRelease, missing)
 	}
 }
 
