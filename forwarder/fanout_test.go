@@ -387,6 +387,11 @@ func TestWorkersBesideACopyingRouteGetWarnings(t *testing.T) {
 			if len(warnings) != min(len(want), 1) || (want != "" && !strings.Contains(warnings[0].What, `read "in.eu", and`)) {
 				t.Errorf("the edit warns: %v", warnings)
 			}
+			if want != "" {
+				r.wantMissed("while its competing consumers restart, the route")
+			} else {
+				r.wantMissed("")
+			}
 			s := r.send("")
 			s.mustSend(body("in.eu", 1), "accepted")
 			worker.close()

@@ -197,6 +197,7 @@ func (n *Node) registerEntities() {
 	n.core.Register(drainEntity{n})
 	admin.SetNode(n.core, admin.Node{
 		Traffic: n, Observer: &n.observer, Canary: canaryNode{n}, Passed: n.passing.links,
+		Workers: &n.observer.absentWorkers,
 		Brokers: brokerbacklog.Brokers{Context: n.ctx, Dial: n.passing.links.DialOwn},
 		Recent:  n.stats.recent.list, Census: n.passing.takeCensus, FeaturesAt: n.passing.links.FeaturesAt,
 		ClientsAt: func(hop string, closing survey.Closing) survey.Clients {

@@ -33,6 +33,9 @@ func TestAnOperatorLearnsOfASkippedRouteAndMakesItWait(t *testing.T) {
 	worker := start(t, "routectl recv", routectlProgram, "--url", r.url(), "recv", "jobs", "--share", "--count", "0")
 	eventually(t, "the worker is attached", func() bool { return strings.Contains(worker.log.String(), "attached") })
 	wantOutput("accepted", "send", "WORK", "x")
-	wantOutput(`competing consumers read "jobs"`, "add", "job*", "route:audit", "--dry-run")
-	wantOutput(`competing consumers read "jobs"`, "add", "jobs", "route:audit")
+	for _, edit := range [][]string{{"add", "job*", "route:audit", "--dry-run"}, {"add", "jobs", "route:audit"}} {
+		if _, stderr, status := r.tryCtl(t, edit...); status == 0 || !strings.Contains(stderr, `competing consumers read "jobs"`) {
+			t.Errorf("routectl %q: status %d and %q, want a refusal", edit, status, stderr)
+		}
+	}
 }

@@ -13,6 +13,7 @@ type Node struct {
 	Canary   CanaryNode
 	Passed   PassedLinks
 	Brokers  Brokers
+	Workers  Workers
 
 	Recent     func() []SeenAddress                                    // of recent messages, in no order
 	Census     func() *survey.Census                                   // what the passed links are doing

@@ -7,8 +7,8 @@ import (
 )
 
 // plan returns the ops by which a caller's command changes the table s. Edits, proposals to a cluster
-// and dry runs all get their ops here, so that none of them can leave the caller's scope or
-// undo a move.
+// and dry runs all get their ops here, so that none of them can leave the caller's scope, undo
+// a move, or give the workers' jobs to a copying route.
 func (c *Core) plan(caller Caller, cmd Command, s *routetable.Snapshot) ([]routetable.Op, error) {
 	ops, err := unmask(cmd, caller.Scope, s).plan(s)
 	if err != nil || len(ops) == 0 {
@@ -17,6 +17,9 @@ func (c *Core) plan(caller Caller, cmd Command, s *routetable.Snapshot) ([]route
 	ops, err = caller.Scope.Confine(c.tableOf(cmd), s, ops)
 	if err == nil && isGuarded(cmd) {
 		err = c.checkMoves(cmd, s, ops)
+	}
+	if err == nil {
+		err = c.checkWorkers(cmd, s, ops)
 	}
 	if err != nil {
 		return nil, err

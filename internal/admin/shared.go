@@ -184,7 +184,7 @@ func (c *Core) proposalOf(caller Caller, cmd Command) Proposal {
 	if p.Err == nil && isGuarded(cmd) {
 		c.guardProposal(&p)
 	}
-	p.ReadsTable = p.ReadsTable || caller.Scope != nil || len(splits(cmd)) > 0
+	p.ReadsTable = p.ReadsTable || caller.Scope != nil || len(splits(cmd)) > 0 || len(c.namesOfWorkers(cmd)) > 0
 	p.Plan = func(s *routetable.Snapshot) ([]routetable.Op, error) { return c.plan(caller, cmd, s) }
 	return p
 }

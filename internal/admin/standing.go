@@ -96,7 +96,7 @@ type RouteObserver interface {
 	DownRoutes() []Problem
 	// MissedRoutes returns a warning for each route of a fan-out that messages skip, or wait for.
 	MissedRoutes() []Problem
-	// AbsentWorkers returns a warning for each name whose messages were accepted without its competing consumers.
+	// AbsentWorkers returns a warning for each name whose messages were or may be accepted without its competing consumers.
 	AbsentWorkers() []Problem
 	// WarnOfAbsentWorkers returns a warning for each edited route that could cause that.
 	WarnOfAbsentWorkers(edited []*routetable.Route, after *routetable.Snapshot) []routetable.Warning

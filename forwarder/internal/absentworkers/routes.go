@@ -1,8 +1,11 @@
 package absentworkers
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -37,6 +40,37 @@ func copyingRoutes(table *routetable.Snapshot, name string) (routes []*routetabl
 		}
 	}
 	return routes
+}
+
+// countCopies returns how many copies some routes make. A failover or a split makes one.
+func countCopies(routes []*routetable.Route) int {
+	type group struct {
+		pattern string
+		pick    routetable.Pick
+		address string // only with PickAll
+	}
+	groups := map[group]bool{}
+	for _, r := range routes {
+		g := group{pattern: r.Pattern, pick: r.Pick}
+		if r.Pick == routetable.PickAll {
+			g.address = r.Address
+		}
+		groups[g] = true
+	}
+	return len(groups)
+}
+
+func nameOf(r *routetable.Route) string { return admin.RouteProblem(r.Pattern, r.Address).Name }
+
+// safeForms says how a name's workers and its copying routes can both have the messages. It offers the
+// alias only if no such route has a wildcard, which might match the alias's name too.
+func safeForms(name string, routes []*routetable.Route) string {
+	own, _ := routetable.QuotePattern(name)
+	hasWildcard := slices.ContainsFunc(routes, func(r *routetable.Route) bool { return r.Pattern != own })
+	if hasWildcard || own != name || strings.Contains(name, ":") {
+		return advice
+	}
+	return fmt.Sprintf("%s, or add the route %s --> route:queue://%[2]s, which holds their jobs", advice, name)
 }
 
 func isRequired(r *routetable.Route) bool {

@@ -20,7 +20,7 @@ const (
 	// maxAbsences bounds the names that each accepted message is compared with.
 	maxAbsences = 100
 
-	advice = "give that route --optional, or give the workers a name and a route of their own"
+	advice = "make that route optional, or give the workers a name that no other route matches"
 )
 
 // Watch follows the competing consumers of a table. The zero value is ready for use.
@@ -67,6 +67,9 @@ func (w *Watch) NoteChange(c *routetable.Change, table *routetable.Snapshot) {
 func consumedName(r *routetable.Route) (name string, ok bool) {
 	if r.Pick != routetable.PickAny || r.Optional || routetable.Configured(r.Origin) || !strings.HasPrefix(r.Address, "link:") {
 		return "", false
+	}
+	if scheme, _ := routetable.ReservedScheme(r.Pattern); routetable.AllowsNoSubscriber(scheme) {
+		return "", false // A topic keeps nothing for absent subscribers, whatever its routes.
 	}
 	return routetable.LiteralOf(r.Pattern)
 }
@@ -125,58 +128,43 @@ func (w *Watch) NoteAccepted(wasFor func(name string) bool) {
 	}
 }
 
-// Problems returns a warning for each name whose consumers have missed messages, sorted by name.
+// Problems returns a warning for each name whose consumers have missed messages, or would miss them
+// during a restart. They are sorted by name.
 func (w *Watch) Problems(table *routetable.Snapshot) (all []admin.Problem) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, name := range slices.Sorted(maps.Keys(w.absences)) {
-		accepted := w.absences[name].accepted.Load()
+	missed := w.countMissed()
+	for _, name := range slices.Sorted(maps.Keys(missed)) {
 		routes := copyingRoutes(table, name)
-		if accepted == 0 || len(routes) == 0 {
+		if len(routes) == 0 {
 			continue
 		}
-		all = append(all, admin.Problem{
-			Severity: admin.SeverityWarning, Type: admin.TypeAddress, Name: routetable.MaskUserinfo(name), State: admin.StateSkipped,
-			Reason: fmt.Sprintf("its last competing consumer left; no worker got %s, which the route %s took",
-				admin.CountAccepted(accepted), admin.RouteProblem(routes[0].Pattern, routes[0].Address).Name),
-			Advice: "if the name has not moved, " + advice,
-		})
+		p := admin.Problem{
+			Severity: admin.SeverityWarning, Type: admin.TypeAddress, Name: routetable.MaskUserinfo(name), State: admin.StateCopied,
+			Reason: fmt.Sprintf("while its competing consumers restart, the route %s takes their jobs", nameOf(routes[0])),
+			Advice: safeForms(name, routes),
+		}
+		if missed[name] > 0 {
+			p.State = admin.StateSkipped
+			p.Reason = fmt.Sprintf("its last competing consumer left; no worker got %s, which the route %s took",
+				admin.CountAccepted(missed[name]), nameOf(routes[0]))
+			p.Advice = "if the name has not moved, " + p.Advice
+		}
+		all = append(all, p)
 	}
 	return all
 }
 
-// EditWarnings returns a warning for each edited route that copies the messages of competing consumers.
-func (w *Watch) EditWarnings(edited []*routetable.Route, after *routetable.Snapshot) (all []routetable.Warning) {
-	type routeKey struct{ pattern, address string }
-	names := map[routeKey][]string{}
-	for _, name := range w.namesUnder(edited) {
-		for _, r := range copyingRoutes(after, name) {
-			key := routeKey{r.Pattern, r.Address}
-			names[key] = append(names[key], fmt.Sprintf("%q", routetable.MaskUserinfo(name)))
-		}
-	}
-	for _, r := range edited {
-		if copied := names[routeKey{r.Pattern, r.Address}]; len(copied) > 0 {
-			all = append(all, routetable.Warning{Pattern: r.Pattern, Address: r.Address, What: fmt.Sprintf(
-				"competing consumers read %s, and will miss the messages that the route accepts while they restart: %s",
-				admin.ListSome(copied), advice)})
-		}
-	}
-	return all
-}
-
-// namesUnder returns the names with competing consumers that some routes may match.
-func (w *Watch) namesUnder(routes []*routetable.Route) (names []string) {
+// countMissed returns the number of missed messages for each name that has consumers, or has missed some.
+func (w *Watch) countMissed() map[string]uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, r := range routes {
-		name, isLiteral := routetable.LiteralOf(r.Pattern)
-		if !isLiteral {
-			return slices.Collect(maps.Keys(w.consumers))
-		}
-		if w.consumers[name] > 0 {
-			names = append(names, name)
+	missed := map[string]uint64{}
+	for name := range w.consumers {
+		missed[name] = 0
+	}
+	for name, x := range w.absences {
+		if accepted := x.accepted.Load(); accepted > 0 {
+			missed[name] = accepted
 		}
 	}
-	return names
+	return missed
 }
