@@ -95,7 +95,7 @@ func (c *conn) attachContainerLink(address, name string, hasName bool) error {
 	r.isContainerReply = true
 	l, err := x.session.Attach(engine.AttachOptions{
 		Name: fmt.Sprintf("%s/%d", c.node.name, r.id), Role: engine.RoleSender,
-		Source:     &wire.Source{Address: name, HasAddress: hasName},
+		Source:     wire.SendersSource(name, hasName),
 		Target:     &wire.Target{Address: name, HasAddress: hasName},
 		SenderMode: engine.SenderMixed, ReceiverMode: engine.ReceiverFirst, Context: r,
 	})

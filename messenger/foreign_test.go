@@ -3,10 +3,13 @@ package messenger_test
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/Azure/go-amqp"
 
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 	"github.com/fingerpost/fingerpost/messenger"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // TestAForeignClient sends to a listener, and asks for replies, with another library.
@@ -47,5 +50,33 @@ func TestAForeignClient(t *testing.T) {
 	must(t, r.ReleaseMessage(within(t), m))
 	if o, err := wait(t, tr); o.State != messenger.Released {
 		t.Errorf("outcome %v %v", o.State, err)
+	}
+}
+
+func TestSendOfGoAMQPFailsIfAListenerDoesNotTakeTheMessage(t *testing.T) {
+	bob := newMessenger(t, messenger.Options{})
+	_, err := bob.Routes().Add("COLOSSUS", "amqp://"+ports.Reserve(t), routetable.WithTimeout(50*time.Millisecond))
+	must(t, err)
+	c, err := amqp.Dial(within(t), listen(t, bob), nil)
+	must(t, err)
+	defer c.Close()
+	s, err := c.NewSession(within(t), nil)
+	must(t, err)
+	sender, err := s.NewSender(within(t), "COLOSSUS", nil)
+	must(t, err)
+	for _, c := range []struct {
+		fail func(*messenger.Delivery) error
+		want amqp.ErrCond
+	}{
+		{func(d *messenger.Delivery) error { return bob.Forward(within(t), d) }, "fingerpost:released"},
+		{(*messenger.Delivery).Release, "fingerpost:released"},
+		{func(d *messenger.Delivery) error { return d.Modify(messenger.Modification{}) }, "fingerpost:modified"},
+	} {
+		sent := make(chan error, 1)
+		go func() { sent <- sender.Send(within(t), amqp.NewMessage([]byte("hello")), nil) }()
+		must(t, c.fail(get(t, bob)))
+		if got, _ := errors.AsType[*amqp.Error](<-sent); got == nil || got.Condition != c.want {
+			t.Errorf("got %v, want %s", got, c.want)
+		}
 	}
 }

@@ -21,7 +21,8 @@ import (
 //
 // The message is routed by its own address, or else by the target or source of its link. Changes to
 // d.Message have no effect: the bare message is sent as it arrived. Only the table is used, so an
-// address without a route is rejected with amqp:not-found even if it names a host. A message in a
+// address without a route is rejected with amqp:not-found even if it names a host. So is a fan-out
+// of which one required name has no route, and the other names then get no copy. A message in a
 // loop is rejected with fingerpost:loop. One whose hop stays down is released.
 //
 // A queue would discard a message after such outcomes. So Forward keeps a queue's delivery unsettled
@@ -127,12 +128,38 @@ func (x *lookup) routeOnward(d *Delivery, served servedHops) (_ []destination, r
 		}
 		found, _ = x.resolve(resolver)
 	}
+	missing, lacksName := x.missingName(table, found)
 	found = slices.DeleteFunc(found, func(to destination) bool { return to.err == ErrNoRoute })
-	if !slices.ContainsFunc(found, destination.isRequired) {
-		text := fmt.Sprintf("no route matches %.200q", routetable.MaskUserinfo(x.address))
-		return found, &Error{Condition: wire.CondNotFound, Description: text}
+	switch {
+	case !slices.ContainsFunc(found, destination.isRequired):
+		return found, notFound(x.address)
+	case lacksName && !e.settled: // Nobody would send a pre-settled message again.
+		return slices.DeleteFunc(found, destination.isRequired), notFound(missing)
 	}
 	return found, nil
+}
+
+func notFound(name string) *Error {
+	return &Error{Condition: wire.CondNotFound, Description: fmt.Sprintf("no route matches %.200q", routetable.MaskUserinfo(name))}
+}
+
+// missingName returns a required name of a fan-out that has no route. As at a router, a topic needs no
+// subscriber, and a name is not missing if the predicates of its routes decline the message.
+func (x *lookup) missingName(table *routetable.Snapshot, found []destination) (name string, ok bool) {
+	isTopic := func(name string) bool {
+		scheme, _ := routetable.ReservedScheme(name)
+		return routetable.AllowsNoSubscriber(scheme)
+	}
+	for _, to := range found {
+		if to.err != ErrNoRoute || to.optional || isTopic(to.text) || isTopic(to.route.Pattern) || isTopic(x.address) {
+			continue
+		}
+		var matcher routetable.Matcher
+		if matcher.Match(table, to.text, x.property).Selective == 0 {
+			return to.text, true
+		}
+	}
+	return "", false
 }
 
 // onwardAddress returns the address that a router would route the message by.

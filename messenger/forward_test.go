@@ -61,10 +61,17 @@ func TestForwardGivesARoutersOutcome(t *testing.T) {
 	add(t, node, "glob:{loop,echo}", url)
 	add(t, node, "old", dead)
 	add(t, node, "discarded", "null")
+	add(t, node, "glob:{skips,declined,published}", living)
+	add(t, node, "skips", "route:nobody")
+	add(t, node, "declined", "route:picky")
+	add(t, node, "published", "topic:nobody")
+	_, err := node.Routes().Add("picky", dead, routetable.WithSelector("n = 1"))
+	must(t, err)
 	for address, want := range map[string]string{
 		"good": "accepted", "amqp://node/good": "accepted", "discarded": "accepted", "echo": "accepted",
 		"later": "released", "down": "released", "half": "modified", "bad": "app:bad",
 		"nowhere": "amqp:not-found", living + "/x": "amqp:not-found", "loop": "fingerpost:loop",
+		"skips": `amqp:not-found: no route matches "nobody"`, "declined": "accepted", "published": "accepted",
 	} {
 		if o, _ := wait(t, putTo(t, sender, address)); !strings.Contains(o.String(), want) {
 			t.Errorf("%s: got %v, want %s", address, o, want)

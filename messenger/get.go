@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/deadletter"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -196,6 +197,9 @@ func (d *Delivery) settleLocked(s *wire.State) error {
 	in := d.incoming
 	d.incoming = nil
 	in.Context = nil
+	if d.link.rejectsFailures && (s.Kind == wire.Released || s.Kind == wire.Modified) {
+		s = deadletter.AsRejection(s.Kind, "its receiver did not take it")
+	}
 	if s.Kind == wire.Accepted || s.Kind == wire.Released {
 		in.SettleAs(s.Kind)
 	} else {
@@ -294,6 +298,8 @@ type inlink struct {
 	target   string    // the target address that the peer attached with
 	replies  replyKind
 	asked    *wire.Source // what a subscription has asked for
+
+	rejectsFailures bool // the peer of a listener may take released and modified for success
 
 	// Set when the peer accepts a subscription's link.
 	readsInPlace bool // the source is a stream, or is browsed

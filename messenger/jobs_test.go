@@ -56,6 +56,17 @@ func TestForwardKeepsAQueuesMessage(t *testing.T) {
 		w.want("A=120", outcomes("accepted"))
 		w.takeMessages("B=120 C=120")
 	})
+	inWorld(t, "until each name of its fan-out has a route", func(t *testing.T, w *world) {
+		node := w.messenger("q --> route:jobs\nq --> route:audit\naudit --> @C/q")
+		consume(t, w.filled(20), 1, node.Forward)
+		w.pass(60 * time.Second)
+		w.want("", allOutcomes)
+		w.want("", func(b *broker) int { return len(b.queue("q").waiting) })
+		add(t, node, "jobs", expand("@B/q"))
+		w.pass(6 * time.Second)
+		w.want("A=20", outcomes("accepted"))
+		w.takeMessages("B=20 C=20")
+	})
 	for name, routes := range map[string]string{
 		"a hop that has accepted gets no second copy": "q --> @B/q\nq --> @C/q",
 		"nor does another hop of its group":           "q --> @B/q ; pick=any\nq --> @B/other ; pick=any\nq* --> @C/q",

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -26,6 +27,9 @@ type ListenOptions struct {
 
 // Listener accepts connections from peers. A peer may send to any target, but may receive only from
 // a dynamic source.
+//
+// Some clients, such as go-amqp, report the outcomes released and modified as success. So a sender
+// that has not listed them in its link's source gets a rejection in their place, as at a router.
 type Listener struct {
 	messenger *Messenger
 	listener  *amqp.Listener
@@ -159,6 +163,7 @@ func (c *conn) attachSender(l *engine.Link) {
 		return
 	}
 	in := &inlink{conn: c, prefetch: c.messenger.options.Prefetch, window: c.messenger.options.Prefetch, by: c.by, target: t.Address, link: l}
+	in.rejectsFailures = !product.ReadsFailures(c.transport.Engine.Remote(), l.Remote().Source)
 	l.Context = in
 	answer := *t
 	l.Accept(l.Remote().Source, &answer, 0, engine.AttachOptions{})

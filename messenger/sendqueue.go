@@ -327,7 +327,7 @@ func (q *sendQueue) attach() {
 	if q.isAttaching {
 		return
 	}
-	source := &wire.Source{Address: q.target, HasAddress: !q.noName}
+	source := wire.SendersSource(q.target, !q.noName)
 	q.conn.attach(engine.AttachOptions{Role: engine.RoleSender, Source: source, Target: q.wireTarget()}, q)
 	q.isAttaching = true
 	q.since = time.Time{}

@@ -1,6 +1,7 @@
 package deadletter
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -44,12 +45,23 @@ func (n Note) Annotate(section []byte) (_ []byte, err error) {
 	return section, nil
 }
 
-// A listener with rejectFailures reports the outcomes released and modified as rejections with these
-// conditions. Such a rejection does not say that the message is at fault.
+// A sender that may not understand the outcomes released and modified gets a rejection with one of
+// these conditions instead. Such a rejection does not say that the message is at fault.
 const (
 	CondReleased = wire.Symbol("fingerpost:released")
 	CondModified = wire.Symbol("fingerpost:modified")
 )
+
+// AsRejection returns the rejection that stands for the outcome released or modified. why may be empty.
+func AsRejection(kind wire.StateKind, why string) *wire.State {
+	why = cmp.Or(why, "the next hop did not accept it")
+	e := &wire.Error{Condition: CondReleased, Description: "the message was not delivered: " + why + "; send it again later"}
+	if kind != wire.Released {
+		e.Condition = CondModified
+		e.Description = "delivery failed or is in doubt: " + why + "; a receiver may have the message, and would get it twice if it is sent again"
+	}
+	return &wire.State{Kind: wire.Rejected, Error: e}
+}
 
 // IsBackPressure reports whether the error of a rejection says that the hop is full or busy, so that
 // the message is not at fault. RabbitMQ gives no error for that before release 4.3.

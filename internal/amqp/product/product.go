@@ -1,7 +1,6 @@
 package product
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -19,8 +18,7 @@ const (
 
 // Of returns the broker product that has sent an open.
 func Of(open *wire.Open) Name {
-	property, _ := open.Properties.Get("product")
-	switch name := fmt.Sprint(property); {
+	switch name := nameOf(open); {
 	case name == "RabbitMQ":
 		return RabbitMQ
 	case strings.Contains(strings.ToLower(name), "artemis"):
@@ -33,6 +31,5 @@ func Of(open *wire.Open) Name {
 
 // IsBroker reports whether a peer is known to be a broker or a router, and not an application.
 func IsBroker(open *wire.Open) bool {
-	property, _ := open.Properties.Get("product")
-	return property == "fingerpost" || Of(open) != ""
+	return nameOf(open) == "fingerpost" || Of(open) != ""
 }

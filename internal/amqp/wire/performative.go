@@ -90,6 +90,22 @@ type Source struct {
 	Capabilities          []Symbol
 }
 
+// These symbols name the outcomes in [Source.Outcomes].
+const (
+	OutcomeAccepted Symbol = "amqp:accepted:list"
+	OutcomeRejected Symbol = "amqp:rejected:list"
+	OutcomeReleased Symbol = "amqp:released:list"
+	OutcomeModified Symbol = "amqp:modified:list"
+)
+
+// SendersSource returns the source of a sending link that understands all four outcomes. If a link
+// lists none, Qpid Broker-J ends it in place of a rejection. The source has no default outcome, since
+// that broker leaves out a state which equals it.
+func SendersSource(address string, hasAddress bool) *Source {
+	outcomes := []Symbol{OutcomeAccepted, OutcomeRejected, OutcomeReleased, OutcomeModified}
+	return &Source{Address: address, HasAddress: hasAddress, Outcomes: outcomes}
+}
+
 // Target is where a link puts messages (AMQP 1.0 part 3, 3.5.4).
 type Target struct {
 	Address               string

@@ -71,7 +71,7 @@ func (s *sender) plan(session *engine.Session, attach func(engine.AttachOptions,
 			Name:       s.runner.linkName("s", s.index, 0),
 			Role:       engine.RoleSender,
 			SenderMode: mode,
-			Source:     &wire.Source{},
+			Source:     wire.SendersSource("", false),
 			Target:     &wire.Target{},
 			Context:    s,
 		}, session)
@@ -92,7 +92,7 @@ func (s *sender) plan(session *engine.Session, attach func(engine.AttachOptions,
 			continue
 		}
 		l, err := attach(engine.AttachOptions{
-			Name: s.runner.linkName("s", s.index, k), Role: engine.RoleSender, SenderMode: mode, Source: &wire.Source{},
+			Name: s.runner.linkName("s", s.index, k), Role: engine.RoleSender, SenderMode: mode, Source: wire.SendersSource("", false),
 			Target: &wire.Target{Address: s.runner.address(k), HasAddress: true}, Context: s,
 		}, session)
 		if err != nil {

@@ -15,7 +15,7 @@ import (
 // the connection.
 func attachArtemis(ctx context.Context, c *client) error {
 	return c.attach(ctx,
-		engine.AttachOptions{Name: "requests", Source: &wire.Source{}, Target: &wire.Target{Address: "activemq.management"}},
+		engine.AttachOptions{Name: "requests", Source: wire.SendersSource("", false), Target: &wire.Target{Address: "activemq.management"}},
 		engine.AttachOptions{
 			Name:       "replies",
 			Source:     &wire.Source{Dynamic: true},

@@ -1,0 +1,42 @@
+package product
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// ReadsFailures reports whether a sender is known to take the outcomes released and modified for
+// failures. Other senders, such as go-amqp's, may report them as success.
+//
+// A sender says so by listing them in its link's source (AMQP 1.0 part 3, 3.5.3), which may be nil.
+func ReadsFailures(open *wire.Open, source *wire.Source) bool {
+	listsBoth := source != nil && slices.Contains(source.Outcomes, wire.OutcomeReleased) && slices.Contains(source.Outcomes, wire.OutcomeModified)
+	return listsBoth || isFingerpost(open) || hasStore(open)
+}
+
+// isFingerpost reports whether a peer is one of our own programs. routectl is built on go-amqp,
+// which cannot list outcomes.
+func isFingerpost(open *wire.Open) bool {
+	name := nameOf(open)
+	return name == "fingerpost" || name == "fingerpost messenger" || strings.HasPrefix(open.ContainerID, "routectl-")
+}
+
+// hasStore reports whether a sender forwards messages from a store of its own, or for other senders.
+// It lists no outcomes, but keeps a released message, and would discard a rejected one.
+func hasStore(open *wire.Open) bool {
+	switch nameOf(open) {
+	case "AMQP 1.0 client": // RabbitMQ's shovel. The name "RabbitMQ" is also that of its Java client.
+		return true
+	case "qpid-dispatch-router", "skupper-router":
+		return true
+	}
+	return Of(open) == Artemis || strings.HasPrefix(open.ContainerID, "rsyslogd")
+}
+
+func nameOf(open *wire.Open) string {
+	property, _ := open.Properties.Get("product")
+	return fmt.Sprint(property)
+}
