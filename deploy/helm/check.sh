@@ -24,6 +24,9 @@ refuses members=2 members
 refuses resources.limits.memory=1G memory
 refuses home.url=broker:5671 url
 refuses home.ca=/ca.pem home.url
+refuses home.url=amqps://broker:5671 'in clear'
+refuses home.url=amqp://broker:5672,tls.secretName=tls 'in clear'
+refuses 'home.url=amqp://broker:5672,config.hops[0].url=amqp://other,config.hops[0].allowInsecurePlain=true' 'in clear'
 refuses relay.secretName=keys,tls.secretName=tls 'speaks no TLS'
 refuses enabled=yes enabled
 refuses tolerations=all tolerations
@@ -34,8 +37,8 @@ for repository in f:1 r.example/f:0.8.0 r.example:5000/f:latest r.example/f@sha2
 done
 
 # The notes have a command to paste, from which a shell must read home.url unchanged.
-url="amqp://a\$(false)'b;c"
-command=$(helm install east $chart --dry-run=client --set-literal "home.url=$url" | grep '^  routectl add')
+url="amqps://a\$(false)'b;c"
+command=$(helm install east $chart --dry-run=client --set tls.secretName=tls --set-literal "home.url=$url" | grep '^  routectl add')
 if [ "$(bash -c "echo $command")" != "routectl add MAIN $url --mode link" ]; then
 	echo "the chart's notes do not quote home.url: $command" >&2
 	exit 1

@@ -206,7 +206,7 @@ func TestTheFirstChartsValuesStillUpgrade(t *testing.T) {
 	sameTag := writeFile(t, dir, "tag.yaml", "image: {tag: same}")
 	for _, values := range []string{
 		"{}",
-		output(t, "cat", dir+"/testdata/home.yaml"),
+		output(t, "cat", chartDir+"/../testdata/home.yaml"), // The first chart did not ask before it sent passwords in clear.
 		output(t, "cat", dir+"/testdata/relay.yaml"),
 		output(t, "cat", dir+"/testdata/secure.yaml"),
 		`image: {repository: "localhost:5000/f", tag: "1@sha256:0123"}`,

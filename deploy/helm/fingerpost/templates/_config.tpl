@@ -30,6 +30,15 @@
 {{- if and $home.ca (not (hasPrefix "amqps:" $home.url)) }}
 {{- fail "home.ca verifies a broker with TLS: set home.url to amqps://HOST:PORT, or remove home.ca" }}
 {{- end }}
+{{- if and $home.url (or (not $tls) (hasPrefix "amqp:" $home.url)) }}
+{{- $isChosen := false }}
+{{- range (.Values.config | default dict).hops }}
+{{- $isChosen = or $isChosen (and (eq .url $home.url) .allowInsecurePlain) }}
+{{- end }}
+{{- if not $isChosen }}
+{{- fail "the passwords for home.url would cross the network in clear: set tls.secretName and an amqps:// home.url, or accept that with an entry in config.hops that has the home's url and allowInsecurePlain: true" }}
+{{- end }}
+{{- end }}
 {{- $certificate := "cert: /etc/fingerpost-tls/tls.crt, key: /etc/fingerpost-tls/tls.key" }}
 {{- $logins := ternary "[SCRAM-SHA-256]" "[SCRAM-SHA-256, PLAIN]" (empty $tls) -}}
 # The StatefulSet gives each pod its name and advertised address in the environment.
@@ -92,9 +101,6 @@ hops:
     login: client
     {{- with $home.ca }}
     ca: {{ . }}
-    {{- end }}
-    {{- if hasPrefix "amqp:" $home.url }}
-    allowInsecurePlain: true
     {{- end }}
 {{- end }}
 state: /var/lib/fingerpost/state
