@@ -27,7 +27,7 @@ func accountToken(key ed25519.PrivateKey, kid, account string, expires time.Time
 		text, _ := json.Marshal(o)
 		return base64.RawURLEncoding.EncodeToString(text)
 	}
-	text := part(object{"alg": "EdDSA", "kid": kid}) + "." + part(object{"exp": expires.Unix(), "kubernetes.io": object{"serviceaccount": object{"name": account}}})
+	text := part(object{"alg": "EdDSA", "kid": kid}) + "." + part(object{"exp": expires.Unix(), "kubernetes.io": object{"namespace": "lab", "serviceaccount": object{"name": account}}})
 	return text + "." + base64.RawURLEncoding.EncodeToString(ed25519.Sign(key, []byte(text)))
 }
 
@@ -78,7 +78,7 @@ func TestComponentsThatMayConnect(t *testing.T) {
 	}
 	in := func(name string) string { return filepath.Join(dir, name) }
 	b := startBroker(t, "who", "D4 D3", fmt.Sprintf("components: {file: components.yaml, grpc: \"127.0.0.1:0\", genesis: \"127.0.0.1:0\", "+
-		"tls: {cert: %q, key: %q, clientCA: %q}, jwks: %q, tokenReview: {url: %q, tokenFile: %q}}\nnats: off", in("cert.pem"), in("key.pem"), in("ca.pem"), in("keys.json"), api.URL, in("token")))
+		"tls: {cert: %q, key: %q, clientCA: %q}, jwks: %q, tokenReview: {url: %q, tokenFile: %q, namespace: lab}}\nnats: off", in("cert.pem"), in("key.pem"), in("ca.pem"), in("keys.json"), api.URL, in("token")))
 	own := kitOptions{app: "hello", name: "own", hash: "cccccccccccc"}
 	plain := &tls.Config{RootCAs: authority.Pool, ServerName: "127.0.0.1"}
 	with := func(token string, change func(o *kitOptions)) kitOptions {

@@ -56,7 +56,7 @@ func TestAReloadTakesOtherKeysOfComponents(t *testing.T) {
 	const old, next issuer = 1, 2
 	d := newDesk(t)
 	d.write("keys.json", old.jwks())
-	a, _ := d.start(d.writeBroker("jwks: keys.json"))
+	a, _ := d.start(d.writeBroker("jwks: {file: keys.json, namespace: lab}"))
 	for _, file := range []string{next.jwks(), "broken"} {
 		d.write("keys.json", file)
 		if err := a.Reload(); (err != nil) != (file == "broken") {
@@ -90,6 +90,9 @@ func TestNamespaceAndAudienceOfSignedTokens(t *testing.T) {
 		{narrow, "other", `"router"`, false},
 		{both, "lab", `null`, true},
 		{both, "other", `null`, false},
+		{"jwks: keys.json", "lab", `null`, false},
+		{"jwks: keys.json", "", `null`, false},
+		{"jwks: {file: keys.json, namespace: '*'}", "other", `null`, true},
 	} {
 		d.writeBroker(c.settings)
 		if err := a.Reload(); err != nil {
@@ -111,12 +114,19 @@ func TestTokenReviewIsAskedForTheAudience(t *testing.T) {
 			bytes.Contains(question, []byte(`"audiences":["fp"]`)))
 	}))
 	defer api.Close()
-	for _, settings := range []string{"jwks: {file: keys.json, audience: fp}, tokenReview: {url: %q}", "jwks: keys.json, tokenReview: {url: %q, audience: fp}"} {
+	for _, settings := range []string{
+		"jwks: {file: keys.json, namespace: lab, audience: fp}, tokenReview: {url: %q}",
+		"jwks: keys.json, tokenReview: {url: %q, namespace: lab, audience: fp}",
+	} {
 		d := newDesk(t)
 		d.write("keys.json", known.jwks())
 		a, _ := d.start(d.writeBroker(fmt.Sprintf(settings, api.URL)))
 		if !admits(t, a, rotated.token("lab", `"fp"`)) || admits(t, a, known.token("lab", `"api"`)) {
 			t.Errorf("%s: the audience does not hold for both", settings)
+		}
+		d.writeBroker(fmt.Sprintf(strings.Replace(settings, "namespace: lab, ", "", 1), api.URL))
+		if err := a.Reload(); err != nil || admits(t, a, rotated.token("lab", `"fp"`)) {
+			t.Errorf("%s: without the namespace, a reviewed token is admitted, or the reload fails: %v", settings, err)
 		}
 	}
 }

@@ -58,8 +58,8 @@ type Components struct {
 type JWKS struct {
 	// File is a JSON Web Key Set with RSA, EC or Ed25519 keys.
 	File string `yaml:"file"`
-	// Namespace is the namespace that a token must name. Default: `tokenReview.namespace`, else
-	// any.
+	// Namespace is the namespace that a token must name, or `*` for any. Without one, no token is
+	// accepted. Default: `tokenReview.namespace`.
 	Namespace string `yaml:"namespace"`
 	// Audience is the audience that a token must name. Default: `tokenReview.audience`, else any.
 	Audience string `yaml:"audience"`
@@ -86,7 +86,8 @@ type TokenReview struct {
 	Token Secret `yaml:"token"`
 	// TokenFile is short for `token: {file: PATH}`.
 	TokenFile string `yaml:"tokenFile"`
-	// Namespace is the namespace of the components' service accounts. Default: any.
+	// Namespace is the namespace of the components' service accounts, or `*` for any. Without one, no
+	// token is accepted. Default: `jwks.namespace`.
 	Namespace string `yaml:"namespace"`
 	// Audience is the audience that a token must name. Default: `jwks.audience`, else the API
 	// server's audience.
@@ -196,7 +197,8 @@ func (c *Components) options() (o components.Options, key string, err error) {
 	}
 	if r := c.TokenReview; r.URL != "" {
 		options := auth.TokenReviewOptions{
-			URL: r.URL, CA: r.CA, TokenFile: r.TokenFile, Namespace: r.Namespace, Audience: cmp.Or(r.Audience, c.JWKS.Audience),
+			URL: r.URL, CA: r.CA, TokenFile: r.TokenFile,
+			Namespace: cmp.Or(r.Namespace, c.JWKS.Namespace), Audience: cmp.Or(r.Audience, c.JWKS.Audience),
 		}
 		if isVariable(r.TokenFile) {
 			if options.Token, err = readPassword(r.TokenFile); err != nil {

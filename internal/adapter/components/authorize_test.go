@@ -54,6 +54,7 @@ func (s issuer) keySet(t *testing.T) *auth.KeySet {
 	if err != nil {
 		t.Fatal(err)
 	}
+	set.Namespace = "*"
 	return set
 }
 

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,8 +24,8 @@ type claims struct {
 
 // KeySet verifies tokens with the public keys of a file.
 type KeySet struct {
-	// Namespace and Audience are what a token must name; empty accepts any. A cluster signs the
-	// tokens of all namespaces and audiences with the same keys. Set them before the first use.
+	// Namespace and Audience are what a token must name: see checkNamespace. An empty Audience accepts
+	// any. A cluster signs all its tokens with the same keys. Set them before the first use.
 	Namespace, Audience string
 
 	// Ignored has one error for each key of the file that cannot verify tokens.
@@ -75,13 +76,23 @@ func (s *KeySet) Verify(_ context.Context, text string) (account string, err err
 
 // checkClaims checks a token's times, namespace and audience.
 func (s *KeySet) checkClaims(c *claims) error {
-	switch err := c.CheckTimes(s.now()); {
-	case err != nil:
+	if err := cmp.Or(c.CheckTimes(s.now()), checkNamespace(c.Kubernetes.Namespace, s.Namespace)); err != nil {
 		return err
-	case s.Namespace != "" && c.Kubernetes.Namespace != s.Namespace:
-		return fmt.Errorf("the token is of namespace %q, not of %q", c.Kubernetes.Namespace, s.Namespace)
-	case s.Audience != "":
+	}
+	if s.Audience != "" {
 		return c.CheckAudience(s.Audience)
+	}
+	return nil
+}
+
+// checkNamespace refuses a token's namespace unless it is the wanted one, or that is "*". Whoever can
+// create a service account in an accepted namespace can pose as any component, so there is no default.
+func checkNamespace(got, wanted string) error {
+	switch {
+	case wanted == "":
+		return fmt.Errorf("the token is of namespace %q, and none is configured: set namespace in components.jwks or components.tokenReview", got)
+	case wanted != "*" && got != wanted:
+		return fmt.Errorf("the token is of namespace %q, not of %q", got, wanted)
 	}
 	return nil
 }

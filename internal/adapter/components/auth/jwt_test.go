@@ -45,6 +45,7 @@ func TestTimesHeadersAndKeysOfTokens(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		set.Namespace = "*"
 		set.now = func() time.Time { return now }
 		return set
 	}
@@ -191,6 +192,7 @@ func keySetText(t *testing.T, list []signer) *KeySet {
 	if err != nil {
 		t.Fatal(err)
 	}
+	set.Namespace = "*"
 	return set
 }
 

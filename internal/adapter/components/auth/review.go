@@ -26,7 +26,7 @@ type TokenReviewOptions struct {
 	CA        string // file of the server's authority; empty: the system's, or the cluster's
 	TokenFile string // the router's own token, read for each request; empty: none, or the pod's
 	Token     string // if not empty, it is used in place of TokenFile
-	Namespace string // the namespace of the components' accounts; empty: any
+	Namespace string // the namespace of the components' accounts; see checkNamespace
 	Audience  string // the audience that a token must name; empty: the API server's own
 }
 
@@ -115,8 +115,11 @@ func (r *TokenReview) Verify(ctx context.Context, text string) (account string, 
 		return "", fmt.Errorf("token review: not authenticated: %s", status.Error)
 	case r.audience != "" && !slices.Contains(status.Audiences, r.audience):
 		return "", fmt.Errorf("token review: the token is not for the audience %q", r.audience)
-	case !isAccount || account == "" || (r.namespace != "" && namespace != r.namespace):
+	case !isAccount || account == "":
 		return "", fmt.Errorf("token review: the token belongs to %q", status.User.Username)
+	}
+	if err := checkNamespace(namespace, r.namespace); err != nil {
+		return "", fmt.Errorf("token review: %w", err)
 	}
 	return account, nil
 }
