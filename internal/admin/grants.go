@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -35,6 +36,18 @@ type EditLists struct {
 	EditTo []string
 }
 
+// Names returns the patterns that stand for a missing send or receive list. They are the entries
+// of Edit without a scheme, since only a list of its own gives an account a scheme.
+func (l *EditLists) Names() []string {
+	names := []string{}
+	for _, entry := range l.Edit {
+		if _, hasScheme := routetable.ReservedScheme(entry); !hasScheme && routetable.ValidatePattern(entry) == nil {
+			names = append(names, entry)
+		}
+	}
+	return names
+}
+
 // CheckEdit returns why a text cannot be an entry of EditLists.Edit, or nil.
 func CheckEdit(entry string) error { return routetable.CheckScopeName(entry) }
 
@@ -49,6 +62,19 @@ func (a *Account) Caller(remote string) Caller {
 
 // IsScoped reports whether the account has an edit or an edit-to list.
 func (a *Account) IsScoped() bool { return a.Edits != nil }
+
+// WithDefaults returns the account with EditLists.Names in place of each missing list, if it is
+// scoped. It does not change a.
+func (a *Account) WithDefaults() *Account {
+	if !a.IsScoped() || (a.Send != nil && a.Receive != nil) {
+		return a
+	}
+	own, _ := NewGrants(a.Edits.Names()) // The names are valid patterns.
+	limited := *a
+	limited.Send = cmp.Or(a.Send, own)
+	limited.Receive = cmp.Or(a.Receive, own)
+	return &limited
+}
 
 // Scope returns what the account may edit, or nil if it is not scoped. With an invalid entry it may
 // edit nothing.

@@ -22,16 +22,12 @@ func LimitOf(g *Grants, name string) brokername.Limit {
 }
 
 // SendLimitOf is like LimitOf for message routes, where an account without a list may send to any
-// name. A scoped operator without a send list is limited to its edit list, or else the captures in
-// its routes could lead anywhere.
+// name.
 func SendLimitOf(a *Account) brokername.Limit {
-	switch {
-	case a.Send != nil && a.Send.table != nil:
-		return LimitOf(a.Send, "send")
-	case a.IsScoped():
-		return brokername.Limit{List: (*entries)(&a.Edits.Edit), Name: "send"}
+	if a.Send == nil || a.Send.table == nil {
+		return brokername.Limit{}
 	}
-	return brokername.Limit{}
+	return LimitOf(a.Send, "send")
 }
 
 // listedGrants is the brokername.List of grants that were made of patterns.

@@ -160,7 +160,7 @@ func TestScopedOperatorTapsWithinItsList(t *testing.T) {
 		address, capability string
 		allowed             bool
 	}{
-		{"b", "topic", true}, {"a/x", "fingerpost:tap", true}, {"b", "fingerpost:tap", false},
+		{"a/x", "topic", true}, {"b", "topic", false}, {"a/x", "fingerpost:tap", true}, {"b", "fingerpost:tap", false},
 		{"a/%", "fingerpost:pattern", true}, {"a*", "fingerpost:pattern", false},
 	} {
 		if _, err := attach(x.address, x.capability); (err == nil) != x.allowed {

@@ -209,7 +209,7 @@ func (r *run) userList(file string) error {
 		for i := range editTo {
 			editTo[i] = routetable.MaskUserinfo(editTo[i])
 		}
-		views = append(views, userView{u.Name, u.Role.String(), u.Send, u.Receive, len(u.Verifiers) > 0, u.Edit, editTo})
+		views = append(views, userView{u.Name, u.Role.String(), u.OrDefault(u.Send), u.OrDefault(u.Receive), len(u.Verifiers) > 0, u.Edit, editTo})
 	}
 	return r.print(views, func(p *printer) {
 		header := []string{"NAME", "ROLE", "PASSWORD", "SEND", "RECEIVE"}

@@ -42,10 +42,10 @@ func (f *File) Directory() (*Directory, error) {
 			d.hasScoped = true
 		}
 		var err error
-		if a.Send, err = grants(u.Send); err != nil {
+		if a.Send, err = grants(u.OrDefault(u.Send)); err != nil {
 			return nil, err
 		}
-		if a.Receive, err = grants(u.Receive); err != nil {
+		if a.Receive, err = grants(u.OrDefault(u.Receive)); err != nil {
 			return nil, err
 		}
 		d.accounts[u.Name] = a

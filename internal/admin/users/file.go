@@ -23,14 +23,22 @@ import (
 type User struct {
 	Name         string
 	Role         admin.Role
-	Send         []string // patterns; nil allows every plain name, and empty allows nothing
+	Send         []string // patterns; empty allows nothing, and for nil see OrDefault
 	Receive      []string
 	Edit, EditTo []string        // see admin.EditLists
 	Verifiers    []amqp.Verifier // empty if the user logs in only by certificate
 }
 
-// Warning returns a warning if an entry of the user's lists begins or ends with a space, or else if
-// the user's edits are limited and its messages are not. Otherwise it returns "".
+// OrDefault returns the user's send or receive list as it is in force. The edit list stands for a
+// missing one. Nil allows every plain name.
+func (u *User) OrDefault(list []string) []string {
+	if list == nil && u.Edit != nil {
+		return (&admin.EditLists{Edit: u.Edit}).Names()
+	}
+	return list
+}
+
+// Warning returns a warning if an entry of the user's lists begins or ends with a space, or else "".
 func (u *User) Warning() string {
 	for _, entry := range slices.Concat(u.Send, u.Receive, u.Edit, u.EditTo) {
 		if strings.TrimSpace(entry) != entry {
@@ -38,20 +46,7 @@ func (u *User) Warning() string {
 				entry, u.Name)
 		}
 	}
-	var flags, rights []string
-	if u.Send == nil {
-		flags = append(flags, "--send")
-		rights = append(rights, "send to")
-	}
-	if u.Receive == nil {
-		flags = append(flags, "--receive")
-		rights = append(rights, "read and reject the messages of")
-	}
-	if u.Edit == nil || flags == nil {
-		return ""
-	}
-	return fmt.Sprintf("the user %q has an edit list, but can %s every team: limit it with routectl user add %s",
-		u.Name, strings.Join(rights, ", and "), strings.Join(flags, " and "))
+	return ""
 }
 
 // File is a users file.
@@ -101,7 +96,7 @@ func Read(path string) (*File, error) {
 //	users:
 //	  - name: alice              # as it is given at a login; or the common name of a certificate
 //	    role: operator           # none (default), viewer, operator, admin: at $management
-//	    send: [orders, "topic:orders.#"]      # patterns of a table; left out: every plain name
+//	    send: [orders, "topic:orders.#"]      # patterns of a table; left out: edit, or every plain name
 //	    receive: []                           # nothing
 //	    edit: ["team-a/*"]                    # limits an operator to the routes of these names
 //	    edit-to: ["amqp://broker/team-a/*"]   # and to these addresses; left out: null, and route: with each of edit
