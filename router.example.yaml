@@ -34,7 +34,7 @@ listeners:
   - url: "amqp://127.0.0.1:5672"
     tls: {cert: "", key: "", clientCA: "", requireCert: false}   # PEM files, for the schemes with TLS
     proxyProtocol: {from: null}   # load balancers that send a PROXY header, such as [10.0.0.0/24]
-    sasl: []                      # login mechanisms; leave out ANONYMOUS to require a login
+    sasl: []                      # login mechanisms; with users, oauth or clientCA, ANONYMOUS only if it is named
     allowInsecurePlain: false     # offer PLAIN without TLS to clients that are not local
     direct: false                 # dial an address that is an AMQP URL and matches no route
     shared: false                 # receivers on one name compete instead of each getting a copy
@@ -146,7 +146,7 @@ mesh:
   tenants: {}                     # the registration PIN of each tenant
   keys: ""                        # public keys and secrets; default: mesh/keys in state
   server: false                   # true: forward nothing between Rembus peers
-  authenticated: false            # true: every connection must prove its name
+  authenticated: null             # every connection must prove its name; default: true with users or oauth
   overwrite: false                # true: a second connection of a name replaces the first
   reactive: asked                 # always: deliver without waiting for the command "reactive"
   allowShutdown: false            # true: the command "shutdown" stops the whole router

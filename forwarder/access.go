@@ -14,7 +14,7 @@ import (
 )
 
 // Access says who may connect and what they may do. [Node.SetAccess] changes it while the node
-// runs. Users and tokens do not keep anonymous clients out: [ListenOptions.SASL] does.
+// runs. With Users or Tokens every client has to log in, unless [ListenOptions.SASL] names ANONYMOUS.
 type Access struct {
 	// Users holds the users who may log in. If it is nil, only a certificate or a token gives a
 	// client a name.
@@ -81,20 +81,20 @@ var (
 )
 
 // account returns what a client may do, or why it is refused. An empty user is ANONYMOUS.
-func (a *access) account(user string, from trust.Peer, listener *ListenOptions) (*admin.Account, error) {
+func (a *access) account(user string, client *clientOrigin) (*admin.Account, error) {
 	if user != "" {
 		if account := a.user(user); account != nil {
-			return account, nil
+			return account.WithDefaults(), nil
 		}
 		return nil, errUserGone
 	}
-	if !slices.Contains(a.options(listener).mechanisms(), "ANONYMOUS") {
+	if !a.admitsAnonymous(client) {
 		return nil, errLoginRequired
 	}
-	if err := a.trust.CheckHost(from); err != nil {
+	if err := a.trust.CheckHost(client.from); err != nil {
 		return nil, err
 	}
-	if a.trust.Local(from) {
+	if a.trust.Local(client.from) {
 		return a.local, nil
 	}
 	return a.remote, nil
@@ -104,12 +104,24 @@ func (a *access) account(user string, from trust.Peer, listener *ListenOptions) 
 // broker.
 func (a *access) accountOf(user string, client *clientOrigin) (*admin.Account, error) {
 	if client.isDelegated {
+		if !client.hasBrokerLogin && !a.admitsAnonymous(client) {
+			return nil, errLoginRequired
+		}
 		return client.listener.delegated, nil
 	}
 	if client.token != nil {
 		return client.token.accountUnder(a)
 	}
-	return a.account(user, client.from, client.listener)
+	return a.account(user, client)
+}
+
+// admitsAnonymous reports whether a client may stay without a login. Where somebody can log in, it
+// may only if the listener names ANONYMOUS.
+func (a *access) admitsAnonymous(client *clientOrigin) bool {
+	if named := a.options(client.listener).SASL; len(named) > 0 {
+		return slices.Contains(named, "ANONYMOUS")
+	}
+	return !a.hasLogins() && !client.isAskedForCertificate
 }
 
 // user returns the account of a user who has logged in, or nil if there is no such user.
@@ -122,8 +134,7 @@ func (a *access) user(name string) *admin.Account {
 
 // mechanisms returns the mechanisms that a client is offered, and whether it has to use one.
 func (a *access) mechanisms(c *conn, nc net.Conn, o *ListenOptions) (list []engine.Mechanism, required bool) {
-	names := o.mechanisms()
-	for _, name := range names {
+	for _, name := range a.mechanismNames(&c.client) {
 		switch name {
 		case "ANONYMOUS":
 			list = append(list, amqp.Anonymous())
@@ -144,7 +155,13 @@ func (a *access) mechanisms(c *conn, nc net.Conn, o *ListenOptions) (list []engi
 			}
 		}
 	}
-	return list, !slices.Contains(names, "ANONYMOUS")
+	return list, !a.admitsAnonymous(&c.client)
+}
+
+// mechanismNames returns the names of the SASL mechanisms that a client may be offered.
+func (a *access) mechanismNames(client *clientOrigin) []string {
+	names := slices.Clone(a.options(client.listener).mechanisms())
+	return slices.DeleteFunc(names, func(name string) bool { return name == "ANONYMOUS" && !a.admitsAnonymous(client) })
 }
 
 // allowsPlain reports whether a client may show its password.
@@ -158,7 +175,6 @@ func (a *access) allowsPlain(nc net.Conn, o *ListenOptions) bool {
 func (n *Node) SetAccess(a Access) {
 	now := newAccess(a)
 	n.access.Store(now)
-	n.embedding.warnOfAnonymous()
 	for _, c := range n.connections() {
 		c.transport.Do(func() {
 			if c.client.accepted && c.member == nil && c.transport.Engine.IsOpen() {

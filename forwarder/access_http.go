@@ -15,7 +15,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/base/trust"
 )
 
-// HTTPAccess is the part of [Access] that concerns HTTP. The zero value allows ANONYMOUS.
+// HTTPAccess is the part of [Access] that concerns HTTP.
 //
 // It serves the router itself.
 type HTTPAccess struct {
@@ -47,7 +47,7 @@ func (n *Node) Trust() TrustPolicy { return n.access.Load().trust }
 //
 // It serves the router itself.
 func (n *Node) Anonymous(r *http.Request) *Account {
-	account, _ := n.access.Load().account("", trust.RequestPeer(r), nil)
+	account, _ := n.access.Load().account("", &clientOrigin{from: trust.RequestPeer(r)})
 	return account
 }
 
@@ -56,7 +56,7 @@ var (
 	errNoToken       = errors.New("a login is required: send a token (Authorization: Bearer TOKEN)")
 	errNoLogin       = errors.New("a login is required: send the name and password of a user (HTTP Basic), or a token that has not expired (Authorization: Bearer TOKEN)")
 	errNoCertificate = errors.New("a login is required: show the client certificate of a user")
-	errNoUsers       = errors.New("a login is required, and this listener takes none: give the router users, or set anonymousRole")
+	errNoUsers       = errors.New("a login is required, and this listener takes none: give the router users, or name ANONYMOUS in http.sasl and set anonymousRole")
 	errWrongPassword = errors.New("wrong user name or password")
 )
 

@@ -48,7 +48,7 @@ func (t *tokenLogin) accountUnder(a *access) (*admin.Account, error) {
 	case !time.Now().Before(account.Expires):
 		return nil, errTokenExpired
 	}
-	return account, nil
+	return account.WithDefaults(), nil
 }
 
 // hasLogins reports whether a client could log in with a password or a token.

@@ -75,8 +75,10 @@ type clientOrigin struct {
 	direct, shared, wholeOnly bool
 	routeBy                   string
 
-	isDelegated bool       // the home's broker checked its login, so it is not a user of the router
-	front       *frontConn // nil unless conn.DialSelf made the connection
+	isAskedForCertificate bool       // see ListenOptions.verifiesCertificate
+	isDelegated           bool       // the home's broker checked its login, so it is not a user of the router
+	hasBrokerLogin        bool       // that login was not ANONYMOUS
+	front                 *frontConn // nil unless conn.DialSelf made the connection
 
 	// token is nil unless the client logged in with a token. It is set before the connection opens.
 	token *tokenLogin

@@ -55,9 +55,6 @@ func NewNode(table *routetable.Table, o Options) (*Node, error) {
 type embedding struct {
 	node      *Node
 	atOutlets atomic.Int64 // copies that the program's outlets have taken and not settled
-
-	hasDefaultSASL atomic.Bool // a listener offers ANONYMOUS, although the program has not named it
-	hasWarned      atomic.Bool
 }
 
 // countOwn returns how many of the copies are for outlets of the program.
@@ -128,23 +125,5 @@ func (e *embedding) releaseIfStopped() {
 	if len(ended) > 0 {
 		e.node.settle(ended)
 		e.releaseIfStopped() // Their dead letters may be queued now.
-	}
-}
-
-func (e *embedding) noteListener(o *ListenOptions) {
-	if e != nil && len(o.SASL) == 0 {
-		e.hasDefaultSASL.Store(true)
-		e.warnOfAnonymous()
-	}
-}
-
-// warnOfAnonymous logs once that the node's users do not keep strangers out.
-func (e *embedding) warnOfAnonymous() {
-	if e == nil || !e.hasDefaultSASL.Load() || !e.node.access.Load().hasLogins() {
-		return
-	}
-	if e.hasWarned.CompareAndSwap(false, true) {
-		e.node.log.Warn("the node has users or tokens, but a listener also lets clients in as ANONYMOUS: " +
-			"set ListenOptions.SASL, and list ANONYMOUS only where you want that")
 	}
 }

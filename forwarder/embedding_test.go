@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -156,18 +155,6 @@ func TestEmbeddedLoginsDoNotPanic(t *testing.T) {
 		_, err := h.client(messenger.Options{User: "a", Password: token}).Subscribe(h.ctx, h.listen(x.mechanism)+"/q", nil)
 		if !errors.Is(err, x.want) {
 			t.Errorf("%s, by %s: got %v, want %v", x.name, x.mechanism, err, x.want)
-		}
-	}
-}
-
-func TestEmbeddedNodeWarnsOfAnonymousClients(t *testing.T) {
-	for mechanisms, want := range map[string]bool{"": true, "PLAIN": false, "PLAIN ANONYMOUS": false} {
-		var log strings.Builder
-		h := newHostProgram(t, forwarder.Options{Access: forwarder.Access{Users: staff{}}, Log: slog.New(slog.NewTextHandler(&log, nil))}, "")
-		h.listen(strings.Fields(mechanisms)...)
-		h.node.Stop(h.ctx)
-		if strings.Contains(log.String(), "ANONYMOUS") != want {
-			t.Errorf("with the mechanisms %q, the log is %q", mechanisms, log.String())
 		}
 	}
 }

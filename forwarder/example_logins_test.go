@@ -47,8 +47,7 @@ func ExampleAccess() {
 		log.Fatal(err)
 	}
 	defer node.Stop(ctx)
-	// ANONYMOUS is not offered, so every client has to log in.
-	addr, err := node.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", SASL: []string{"SCRAM-SHA-256"}})
+	addr, err := node.Listen("127.0.0.1:0") // The node has users, so every client has to log in.
 	if err != nil {
 		log.Fatal(err)
 	}

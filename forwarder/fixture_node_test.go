@@ -43,7 +43,7 @@ func start(t testing.TB, o forwarder.Options, rows ...string) *router {
 		o.Network = networkOf(t)
 	}
 	n := forwarder.New(admin.New(table, admin.Options{}), o)
-	addr, err := n.Listen("127.0.0.1:0")
+	addr, err := n.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", SASL: forwarder.Mechanisms()}) // ANONYMOUS, also beside users
 	if err != nil {
 		t.Fatal(err)
 	}

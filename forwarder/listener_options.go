@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"time"
@@ -21,7 +22,8 @@ import (
 type ListenOptions struct {
 	// Address is the host:port to listen on. Port 0 picks a free port.
 	Address string
-	// TLS configures the server side of TLS. Nil means plain TCP.
+	// TLS configures the server side of TLS. Nil means plain TCP. If SASL is empty, its
+	// GetConfigForClient is called again after a handshake, with only ServerName and Conn.
 	TLS *tls.Config
 
 	// WebSocket, if not nil, makes the listener serve AMQP over WebSocket. See [WebSocketOptions].
@@ -31,10 +33,10 @@ type ListenOptions struct {
 	// which gives the client's address, and are never local.
 	ProxyFrom []netip.Prefix
 
-	// SASL names the mechanisms to offer. Empty offers ANONYMOUS, plus SCRAM and PLAIN if there are
-	// users, plus PLAIN if there are tokens, plus EXTERNAL if the client has shown a certificate. Without
-	// ANONYMOUS every client has to log in. XOAUTH2 and MSSBCBS are offered only if they are named, and
-	// the home's hop has ClientLogin.
+	// SASL names the mechanisms to offer. Without ANONYMOUS every client has to log in. Empty offers
+	// SCRAM and PLAIN if there are users, PLAIN if there are tokens, and EXTERNAL if TLS verifies the
+	// certificates of clients. It offers ANONYMOUS only if there is none of the three. XOAUTH2 and
+	// MSSBCBS are offered only if they are named, and the home's hop has ClientLogin.
 	SASL []string
 
 	// IdleTimeout is announced to clients, whose connections are closed after twice that time
@@ -104,6 +106,24 @@ func (o *ListenOptions) mechanisms() []string {
 		return Mechanisms()
 	}
 	return o.SASL
+}
+
+// verifiesCertificate reports whether a listener without SASL lets a client log in with a
+// certificate. The state of a connection does not show that if the client has sent none.
+func (o *ListenOptions) verifiesCertificate(nc net.Conn) bool {
+	config := o.TLS
+	secured := amqp.Secured(nc)
+	if config == nil || secured == nil || len(o.SASL) > 0 {
+		return false
+	}
+	if config.GetConfigForClient != nil {
+		chosen, err := config.GetConfigForClient(&tls.ClientHelloInfo{ServerName: secured.ConnectionState().ServerName, Conn: secured.NetConn()})
+		if err != nil {
+			return true // In doubt, the client has to log in.
+		}
+		config = cmp.Or(chosen, config)
+	}
+	return config.ClientAuth >= tls.VerifyClientCertIfGiven
 }
 
 // Mechanisms returns the names of all SASL mechanisms, the most preferred first.

@@ -61,7 +61,6 @@ func (n *Node) ListenWith(o ListenOptions) (net.Addr, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.embedding.noteListener(&o)
 	n.passing.addListener(&o)
 	port = balancer.Listen(port, o.ProxyFrom, n.log)
 	ln := amqp.ListenOn(port, amqp.ListenOptions{
@@ -92,7 +91,7 @@ func (ls *listenerSet) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 	a := ls.node.access.Load()
 	o := a.options(listener)
 	owner := &conn{node: ls.node, id: ls.node.nextID.Add(1), client: clientOrigin{
-		accepted: true, from: amqp.PeerOf(nc), listener: listener,
+		accepted: true, from: amqp.PeerOf(nc), listener: listener, isAskedForCertificate: o.verifiesCertificate(nc),
 		direct: o.Direct, shared: o.Shared, wholeOnly: o.WholeOnly, routeBy: o.RouteBy,
 	}}
 	cfg := ls.node.engineConfig()

@@ -28,8 +28,12 @@ func (c *conn) setHome(cfg *engine.Config, a *access, nc net.Conn) {
 	}
 	c.client.isDelegated = true
 	cfg.Mechanisms = nil
-	for _, name := range o.mechanisms() {
-		m, ok := amqp.Delegated(name, c.passed.Verify)
+	verify := func(who amqp.Credentials) error {
+		c.client.hasBrokerLogin = !who.IsAnonymous()
+		return c.passed.Verify(who)
+	}
+	for _, name := range a.mechanismNames(&c.client) {
+		m, ok := amqp.Delegated(name, verify)
 		if ok && (!amqp.ShowsSecret(name) || a.allowsPlain(nc, o)) {
 			cfg.Mechanisms = append(cfg.Mechanisms, m)
 		}

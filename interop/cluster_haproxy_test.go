@@ -66,10 +66,11 @@ func startBalancedCluster(t *testing.T, sendOption string) *balancedCluster {
 		config := scratchFile(t, "router.yaml", fmt.Sprintf(`
 name: %s
 state: state
-listeners: [{url: 'amqp://%s'}, {url: 'amqps://%s', %s, sasl: [PLAIN]}, {url: 'rembus+wss://%[10]s', %[4]s}]
+listeners: [{url: 'amqp://%s', sasl: [PLAIN, ANONYMOUS]}, {url: 'amqps://%s', %s, sasl: [PLAIN]}, {url: 'rembus+wss://%[10]s', %[4]s}]
 http: {listen: '%[5]s', %[4]s, sasl: [PLAIN]}
 events: {tokens: %[11]q}
 oauth: {issuer: %[6]q, audience: fingerpost}
+mesh: {authenticated: false}
 cluster: {name: east}
 nats: {cluster: %q, routes: ['nats://%s'], tokenFile: %q}
 `, name, direct, amqps, balanced, web, x.issuer.URL, nats[i], strings.Join(nats, "', 'nats://"), natsToken, rembus, eventTokens))

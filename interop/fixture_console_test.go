@@ -25,7 +25,11 @@ func (b browser) resume(answer string) { fmt.Fprintln(b.stdin, answer) }
 // startConsole runs a router with a table and further configuration, and returns the console's URL.
 func startConsole(t testing.TB, f *fortress, program, table, config string) string {
 	f.write(t, "main.routes", []byte(table))
-	f.write(t, "router.yaml", []byte("listeners: [{url: 'amqp://127.0.0.1:0'}]\ntables: [main.routes]\n"+config))
+	sasl := "ANONYMOUS"
+	if strings.Contains(config, "users:") {
+		sasl = "SCRAM-SHA-256, ANONYMOUS"
+	}
+	f.write(t, "router.yaml", []byte("listeners: [{url: 'amqp://127.0.0.1:0', sasl: ["+sasl+"]}]\ntables: [main.routes]\n"+config))
 	p := start(t, "router", program, "--config", f.path("router.yaml"))
 	f.router = &router{process: p, addr: strings.TrimPrefix(p.line(), "ready amqp://")}
 	return strings.TrimPrefix(p.line(), "ready ")

@@ -27,7 +27,7 @@ func startTeamsRouter(t *testing.T, broker, user, password string) teamsRouter {
 	f.userAdd(t, "s3cret", "a", "--send", "a.*", "--send", "via/a.*", "--send", "/queues/a*", "--send", "via//queues/a*", "--receive", "a.*", "--receive", "*.public")
 	f.userAdd(t, "s3cret", "jms", "--send", "%", "--receive", "%")
 	writeTexts(t, dir, map[string]string{"password": password, "router.yaml": fmt.Sprintf(`
-listeners: [{url: "amqp://%s", home: MAIN, sasl: [PLAIN]}, {url: "amqp://%s"}]
+listeners: [{url: "amqp://%s", home: MAIN, sasl: [PLAIN]}, {url: "amqp://%s", sasl: [ANONYMOUS]}]
 users: users.yaml
 hops: [{url: "amqp://%s", user: %s, passwordFile: password}]`, front, control, broker, user)})
 	r := startRouterIn(t, dir, control)

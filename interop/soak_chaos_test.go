@@ -168,7 +168,7 @@ func (x *chaos) startEdge(program string) {
 	x.write("edge.routes", rows("secure", "null"))
 	config := x.write("edge.yaml", `name: edge
 listeners:
-  - {url: "amqp://127.0.0.1:0"}
+  - {url: "amqp://127.0.0.1:0", sasl: [ANONYMOUS]}
   - {url: "amqps://127.0.0.1:0", tls: {cert: edge.crt, key: edge.key}, sasl: [SCRAM-SHA-256, PLAIN]}
 users: users.yaml
 http: {listen: "127.0.0.1:0"}

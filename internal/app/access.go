@@ -16,8 +16,14 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/routeby"
 )
 
-// allowsAnonymous reports whether a sasl setting admits clients that do not log in.
-func allowsAnonymous(sasl []string) bool { return len(sasl) == 0 || slices.Contains(sasl, "ANONYMOUS") }
+// allowsAnonymous reports whether an AMQP listener admits clients that do not log in. Where somebody
+// can log in, it does so only if its sasl names ANONYMOUS.
+func (c *Config) allowsAnonymous(l Listener) bool {
+	isOpenByDefault := len(l.SASL) == 0 && !c.hasLogins() && l.TLS.ClientCA == ""
+	return !isRembus(l.URL) && (isOpenByDefault || l.namesAnonymous())
+}
+
+func (l Listener) namesAnonymous() bool { return slices.Contains(l.SASL, "ANONYMOUS") }
 
 // mayDelegateLogins reports whether a home's broker may check logins. The table decides which hop
 // is a home, so any hop with login: client counts.
@@ -28,21 +34,35 @@ func (c *Config) mayDelegateLogins() bool {
 // admitsAnybody reports whether an AMQP listener admits clients without a login at the router or a broker.
 func (c *Config) admitsAnybody(l Listener) bool {
 	isDelegated := l.Home != "" && c.mayDelegateLogins()
-	return !isRembus(l.URL) && allowsAnonymous(l.SASL) && !isDelegated
+	return c.allowsAnonymous(l) && !isDelegated
 }
 
 // hasAnonymousListener reports whether an AMQP listener allows ANONYMOUS.
 func (c *Config) hasAnonymousListener() bool {
-	return slices.ContainsFunc(c.Listeners, func(l Listener) bool { return !isRembus(l.URL) && allowsAnonymous(l.SASL) })
+	return slices.ContainsFunc(c.Listeners, c.allowsAnonymous)
 }
 
-// httpSASL returns the mechanisms of the HTTP listener. By default it requires a login if there
-// are users or tokens, and every AMQP listener requires one.
+// httpAllowsAnonymous reports whether the HTTP listener admits clients that do not log in. Without a
+// sasl of its own it follows the AMQP listeners, so that it is no way around them.
+func (c *Config) httpAllowsAnonymous() bool {
+	switch {
+	case len(c.HTTP.SASL) > 0:
+		return slices.Contains(c.HTTP.SASL, "ANONYMOUS")
+	case slices.ContainsFunc(c.Listeners, Listener.namesAnonymous):
+		return true
+	case c.hasLogins() || c.HTTP.TLS.ClientCA != "":
+		return false
+	}
+	takesCertificates := func(l Listener) bool { return !isRembus(l.URL) && l.TLS.ClientCA != "" }
+	return c.hasAnonymousListener() || !slices.ContainsFunc(c.Listeners, takesCertificates)
+}
+
+// httpSASL returns the mechanisms of the HTTP listener.
 func (c *Config) httpSASL() []string {
-	if len(c.HTTP.SASL) > 0 || !c.hasLogins() || c.hasAnonymousListener() {
+	if len(c.HTTP.SASL) > 0 {
 		return c.HTTP.SASL
 	}
-	return slices.DeleteFunc(forwarder.Mechanisms(), func(m string) bool { return m == "ANONYMOUS" })
+	return slices.DeleteFunc(forwarder.Mechanisms(), func(m string) bool { return m == "ANONYMOUS" && !c.httpAllowsAnonymous() })
 }
 
 func (c *Config) httpAccess() *forwarder.HTTPAccess {
@@ -127,8 +147,7 @@ func IsLoopbackAddress(address string) bool {
 	return strings.EqualFold(host, "localhost") || (ip != nil && ip.IsLoopback())
 }
 
-// warnOfUsers logs the users who can do more than their lists suggest. An unreadable file is
-// reported elsewhere.
+// warnOfUsers logs the likely mistakes in the users' lists. An unreadable file is reported elsewhere.
 func (c *Config) warnOfUsers(log *slog.Logger) {
 	if c.Users == "" {
 		return

@@ -24,9 +24,11 @@ import (
 )
 
 const (
-	withHTTP   = "http: {listen: '127.0.0.1:0'}\n"
-	scramOnly  = "users: users.yaml\nlisteners: [{url: 'amqp://127.0.0.1:0', sasl: [SCRAM-SHA-256]}]\n"
-	everyPort  = "listeners: [{url: 'amqp://127.0.0.1:0'}, {url: 'ws://127.0.0.1:0'}, {url: 'rembus+ws://127.0.0.1:0'}]\n"
+	withHTTP  = "http: {listen: '127.0.0.1:0'}\n"
+	scramOnly = "users: users.yaml\nlisteners: [{url: 'amqp://127.0.0.1:0', sasl: [SCRAM-SHA-256]}]\n"
+	everyPort = "listeners: [{url: 'amqp://127.0.0.1:0'}, {url: 'ws://127.0.0.1:0'}, {url: 'rembus+ws://127.0.0.1:0'}]\n"
+	openToAll = "users: users.yaml\nmesh: {authenticated: false}\nlisteners: [{url: 'amqp://127.0.0.1:0', sasl: [PLAIN, ANONYMOUS]}, " +
+		"{url: 'ws://127.0.0.1:0', sasl: [PLAIN, ANONYMOUS]}, {url: 'rembus+ws://127.0.0.1:0'}]\n"
 	proxied    = "X-Forwarded-For: 192.0.2.1"
 	otherHost  = "Host: other.example"
 	asUpgrade  = "Upgrade: websocket"
@@ -221,7 +223,7 @@ func TestHTTPRequiresLoginsWhereAMQPDoes(t *testing.T) {
 }
 
 func TestAReloadChangesTheHTTPPolicy(t *testing.T) {
-	const base = "users: users.yaml\n" + everyPort
+	const base = openToAll
 	s := newSite(t, base+withHTTP)
 	s.want(200, "/", basic("a proxy's own", "login"))
 	anonymous, err := s.dial("http", "")
@@ -294,7 +296,7 @@ func TestACertificateOpensThePages(t *testing.T) {
 }
 
 func TestClientsOfAProxyAreNotLocal(t *testing.T) {
-	s := newSite(t, "users: users.yaml\n"+everyPort+withHTTP)
+	s := newSite(t, openToAll+withHTTP)
 	for _, scheme := range []string{"http", "ws"} {
 		if !s.isLocal(scheme) || s.isLocal(scheme, proxied) {
 			t.Errorf("%s: a client is not local exactly without a proxy", scheme)
@@ -376,8 +378,8 @@ func TestCredentialsExemptFromTheHostCheck(t *testing.T) {
 	d.write("tokens.yaml", "[{token: event-secret, name: e}]")
 	d.write("keys.json", `{"keys": {"a": {"token": "relay-secret", "domain": "d", "relay": true, "P": ["*"], "S": []}}}`)
 	d.write("sensor", "mesh-secret\n")
-	s := d.open(everyPort + "users: users.yaml\nevents: {tokens: tokens.yaml}\nrelay: {keys: keys.json}\nmesh: {keys: .}\n" +
-		"http: {listen: '127.0.0.1:0', allowInsecurePlain: true}")
+	s := d.open(everyPort + "users: users.yaml\nevents: {tokens: tokens.yaml}\nrelay: {keys: keys.json}\nmesh: {keys: ., authenticated: false}\n" +
+		"http: {listen: '127.0.0.1:0', sasl: [PLAIN, ANONYMOUS], allowInsecurePlain: true}")
 	s.want(200, "/", otherHost, basic("alice", "secret"))
 	s.want(403, "/", otherHost, basic("alice", "wrong"))
 	s.want(101, "/router/manager?token=event-secret", otherHost, asUpgrade)
@@ -397,19 +399,20 @@ func TestCredentialsExemptFromTheHostCheck(t *testing.T) {
 func TestWarningsOfOpenPorts(t *testing.T) {
 	const scram = "{url: 'amqp://0.0.0.0:1', sasl: [SCRAM-SHA-256]}"
 	for config, want := range map[string][]string{
-		everyPort + withHTTP:                          nil,
-		"listeners: [{url: 'amqp://0.0.0.0:1'}]":      {"amqp://0.0.0.0:1 can send to and receive"},
-		"listeners: [{url: 'rembus+tcp://[::]:1'}]":   {"mesh.authenticated"},
-		everyPort + "http: {listen: ':1'}":            {"see routes and clients"},
-		scramOnly + withHTTP:                          {"events.tokens"},
-		scramOnly + withHTTP + "trustLoopback: false": nil,
+		everyPort + withHTTP:                        nil,
+		"listeners: [{url: 'amqp://0.0.0.0:1'}]":    {"amqp://0.0.0.0:1 can send to and receive"},
+		"listeners: [{url: 'rembus+tcp://[::]:1'}]": {"mesh.authenticated"},
+		everyPort + "http: {listen: ':1'}":          {"see routes and clients"},
+		scramOnly + withHTTP:                        nil,
+		openToAll + withHTTP:                        nil,
+		"users: u\nlisteners: [" + scram + ", {url: 'amqp://localhost', sasl: [ANONYMOUS]}]\n" + withHTTP: {"events.tokens"},
 
-		"anonymousRole: operator\nlisteners: [{url: 'ws://router.example:1'}]":                              {"change the routing table"},
-		scramOnly + "events: {tokens: t}\nhttp: {listen: ':1'}":                                             {"unencrypted"},
-		scramOnly + "events: {tokens: t}\nhttp: {listen: 'localhost:1', sasl: [ANONYMOUS]}":                 {"http.sasl"},
-		scramOnly + "components: {file: c}\nnats: {listen: 'localhost:1'}":                                  {"nats.user"},
-		"users: u\nlisteners: [" + scram + ", {url: 'rembus+ws://localhost'}]":                              {"mesh.authenticated"},
-		"users: u\nlisteners: [" + scram + ", {url: 'rembus+ws://localhost'}]\nmesh: {authenticated: true}": nil,
+		"anonymousRole: operator\nlisteners: [{url: 'ws://router.example:1'}]":                               {"change the routing table"},
+		scramOnly + "events: {tokens: t}\nhttp: {listen: ':1'}":                                              {"unencrypted"},
+		scramOnly + "events: {tokens: t}\nhttp: {listen: 'localhost:1', sasl: [ANONYMOUS]}":                  {"http.sasl"},
+		scramOnly + "components: {file: c}\nnats: {listen: 'localhost:1'}":                                   {"nats.user"},
+		"users: u\nlisteners: [" + scram + ", {url: 'rembus+ws://localhost'}]":                               nil,
+		"users: u\nlisteners: [" + scram + ", {url: 'rembus+ws://localhost'}]\nmesh: {authenticated: false}": {"mesh.authenticated"},
 	} {
 		c, err := parseConfig([]byte(config))
 		if err != nil {

@@ -54,7 +54,7 @@ func (c *Config) advertiseMistakes() (all []mistake) {
 	if c.hasLogins() && slices.ContainsFunc(serving, c.admitsAnybody) {
 		all = append(all, mistake{
 			c.loginKey() + " is set, but the advertised address " + advertised + " takes anonymous clients: they can send to and receive from the whole cluster",
-			"list it under listeners with a sasl list without ANONYMOUS; members need no user",
+			"take ANONYMOUS out of its sasl; members need no user",
 		})
 	}
 	return all

@@ -59,11 +59,11 @@ func TestTheMistakesOfAMemberAreNamed(t *testing.T) {
 		{"only IPv4", "amqp://[2001:db8::1]", listens("amqp://0.0.0.0"), deaf},
 		{"loopback is advertised to other hosts", "", listens("amqp://127.0.0.1"), "is on loopback"},
 
-		{"users alone", at, joinsNATS + "users: u", anonymous},
+		{"users alone", at, joinsNATS + "users: u", ""},
 		{"ANONYMOUS is listed", at, joinsNATS + "users: u\nlisteners: [{url: 'amqp://0.0.0.0', sasl: [SCRAM-SHA-256, ANONYMOUS]}]", anonymous},
-		{"a home's broker checks the logins", at, joinsNATS + "users: u\nlisteners: [{url: 'amqp://0.0.0.0', home: MAIN}]\nhops: [{url: 'amqps://b', login: client}]", ""},
-		{"no broker checks them", at, joinsNATS + "users: u\nlisteners: [{url: 'amqp://0.0.0.0', home: MAIN}]", anonymous},
-		{"only another port is open", at, joinsNATS + "users: u\nlisteners: [{url: 'amqp://127.0.0.1'}, {url: '" + at + "', sasl: [SCRAM-SHA-256]}]", ""},
+		{"a home's broker checks the logins", at, joinsNATS + "users: u\nlisteners: [{url: 'amqp://0.0.0.0', home: MAIN, sasl: [ANONYMOUS]}]\nhops: [{url: 'amqps://b', login: client}]", ""},
+		{"no broker checks them", at, joinsNATS + "users: u\nlisteners: [{url: 'amqp://0.0.0.0', home: MAIN, sasl: [ANONYMOUS]}]", anonymous},
+		{"only another port is open", at, joinsNATS + "users: u\nlisteners: [{url: 'amqp://127.0.0.1', sasl: [ANONYMOUS]}, {url: '" + at + "', sasl: [SCRAM-SHA-256]}]", ""},
 
 		{"members have no certificate", "amqps://10.0.0.1", joinsNATS + requiresCert, "members that show no certificate"},
 		{"members have one", "amqps://10.0.0.1", joinsNATS + requiresCert + "hops: [{url: 'amqps://10.0.0.2', cert: c, key: k}]", ""},

@@ -31,8 +31,8 @@ type Config struct {
 	// AnonymousRole is the role at `$management` of ANONYMOUS clients that are not local: `none`,
 	// `viewer`, `operator` or `admin`. Default: `none`.
 	AnonymousRole string `yaml:"anonymousRole"`
-	// TrustLoopback treats clients on loopback as local, which gives them administrator rights
-	// without a login. Turn it off behind a proxy that does not add `Forwarded` or a similar
+	// TrustLoopback treats clients on loopback as local, which makes them administrators where
+	// they need no login. Turn it off behind a proxy that does not add `Forwarded` or a similar
 	// header. Default: `true`.
 	TrustLoopback *bool `yaml:"trustLoopback"`
 	// Addresses say whether the receivers of an address share its messages or each get a copy,
@@ -59,6 +59,7 @@ type Config struct {
 	// Default: `0s`.
 	ShutdownSpread Duration `yaml:"shutdownSpread"`
 	// Users is the users file, as `routectl user add` writes it. It is read again when it changes.
+	// With it every client must log in, unless `sasl` names `ANONYMOUS`.
 	Users string `yaml:"users"`
 	// OAuth lets clients log in with a JWT of up to 16 KiB: as the `PLAIN` password with any user name, or
 	// over HTTP as a Bearer token. The token's `sub` is the user name, and its
@@ -117,9 +118,9 @@ type Listener struct {
 	// ProxyProtocol takes the clients' addresses from the load balancers in front of the listener.
 	ProxyProtocol ProxyProtocol `yaml:"proxyProtocol"`
 	// SASL lists the login mechanisms to offer (AMQP only). Without `ANONYMOUS` every client must
-	// log in. Default: `ANONYMOUS`; with `users` also `SCRAM-SHA-256`, `SCRAM-SHA-512`,
-	// `SCRAM-SHA-1` and `PLAIN`; with `oauth` also `PLAIN`; with `tls.clientCA` also `EXTERNAL`. If the
-	// home's hop has `login: client`, the list may have `XOAUTH2` and `MSSBCBS`.
+	// log in. If the home's hop has `login: client`, the list may have `XOAUTH2` and `MSSBCBS`.
+	// Default: with `users`, `SCRAM-SHA-256`, `SCRAM-SHA-512`, `SCRAM-SHA-1` and `PLAIN`; with `oauth`,
+	// `PLAIN`; with `tls.clientCA`, `EXTERNAL`; and `ANONYMOUS` only with none of the three.
 	SASL []string `yaml:"sasl"`
 	// AllowInsecurePlain offers `PLAIN` and `XOAUTH2` without TLS to clients that are not local (AMQP only).
 	AllowInsecurePlain bool `yaml:"allowInsecurePlain"`
@@ -181,8 +182,8 @@ type HTTP struct {
 	// addresses and `localhost` are always accepted.
 	Hosts []string `yaml:"hosts"`
 	// SASL lists the login mechanisms of `/amqp`. Without `ANONYMOUS` the console needs a login
-	// too. Default: as for a listener, but without `ANONYMOUS` if `users` or `oauth` is set and no AMQP
-	// listener allows it.
+	// too. Default: as for a listener. It has `ANONYMOUS` if a listener's `sasl` names that, and lacks it
+	// if `clientCA` closes every AMQP listener.
 	SASL []string `yaml:"sasl"`
 	// AllowInsecurePlain offers `PLAIN` at `/amqp` without TLS to clients that are not local.
 	AllowInsecurePlain bool `yaml:"allowInsecurePlain"`

@@ -17,6 +17,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/duration"
@@ -54,7 +55,7 @@ type Events struct {
 	// Tokens is a YAML file that lists bearer tokens. An entry has a `token`; a `name` for the log;
 	// the pattern lists `names` (of components), `subscribe`, `send` and `shareable`, which allow
 	// everything if left out; and `link: true` for a router. Without the file only local clients
-	// may connect.
+	// may connect, and only while the HTTP listener allows ANONYMOUS.
 	Tokens string `yaml:"tokens" form:"secret"`
 	// Restart lists the commands that restart lost components. A command is run only if its
 	// component asked for `restart: router`.
@@ -356,7 +357,7 @@ func (a *App) startEvents(core *admin.Core, id string) error {
 	a.events = events.New(core, events.Options{
 		ID: id, Window: time.Duration(c.Window), WindowBytes: int(c.WindowBytes), Soft: c.Soft, Hard: c.Hard, Stall: time.Duration(c.Stall),
 		HealthEvery: time.Duration(c.HealthEvery), HealthLimit: c.HealthLimit, InfoEvery: time.Duration(c.InfoEvery),
-		Restart: restart, Origins: a.config.HTTP.Origins, Authorize: authorizer(tokens), Trust: a.node.Trust, Log: a.log,
+		Restart: restart, Origins: a.config.HTTP.Origins, Authorize: authorizer(tokens), Trust: a.eventsTrust, Log: a.log,
 		Memory: a.Budget().Account("events"), Name: name, TakersFile: takers, Mailbox: time.Duration(c.Mailbox),
 		InCluster: a.config.inCluster(),
 	})
@@ -390,4 +391,11 @@ func (a *App) topology() *web.Topology {
 		t.Broker = a.components.Broker
 	}
 	return t
+}
+
+// eventsTrust says who may connect for events without a token: nobody, if HTTP needs a login.
+func (a *App) eventsTrust() forwarder.TrustPolicy {
+	policy := a.node.Trust()
+	policy.DistrustLoopback = policy.DistrustLoopback || a.secret.httpLogin.Load()
+	return policy
 }

@@ -27,7 +27,7 @@ func (a *App) warnOfExposures() {
 		}
 	}
 	h := &c.HTTP
-	takesLogins := !allowsAnonymous(c.httpSASL()) || h.Metrics == "login"
+	takesLogins := (c.hasLogins() && !c.httpAllowsAnonymous()) || h.Metrics == "login"
 	if h.on() && takesLogins && h.TLS == (TLS{}) && !h.AllowInsecurePlain && isPublic(h.Listen, h.ProxyProtocol) {
 		a.log.Warn("passwords for the pages of "+h.url()+" cross the network unencrypted", "do",
 			"set http.tls, or http.allowInsecurePlain behind a TLS proxy")
@@ -36,12 +36,12 @@ func (a *App) warnOfExposures() {
 
 // requiresLogins reports whether any port of AMQP refuses ANONYMOUS.
 func (c *Config) requiresLogins() bool {
-	return (c.HTTP.on() && !allowsAnonymous(c.httpSASL())) ||
-		slices.ContainsFunc(c.Listeners, func(l Listener) bool { return !allowsAnonymous(l.SASL) })
+	return (c.HTTP.on() && !c.httpAllowsAnonymous()) ||
+		slices.ContainsFunc(c.Listeners, func(l Listener) bool { return !isRembus(l.URL) && !c.allowsAnonymous(l) })
 }
 
 func (c *Config) exposures() (all []exposure) {
-	const requireLogins = "set users, and a sasl list without ANONYMOUS"
+	const requireLogins = "set users, and leave ANONYMOUS out of sasl"
 	hasRembus := false
 	for _, l := range c.Listeners {
 		address, _ := listenAddress(l.URL) // The URL has been validated.
@@ -49,7 +49,7 @@ func (c *Config) exposures() (all []exposure) {
 		switch {
 		case isRembus(l.URL):
 			hasRembus = true
-			if c.Mesh.Authenticated {
+			if c.meshIsAuthenticated() {
 				continue
 			}
 			e.allows = "publish, subscribe, and call and expose methods over Rembus"
@@ -93,10 +93,10 @@ func (c *Config) httpExposures(hasRembus bool) (all []exposure) {
 		allows = append(allows, what)
 		remedies = append(remedies, remedy)
 	}
-	if allowsAnonymous(c.httpSASL()) && (public || !c.hasAnonymousListener()) {
-		add("see routes and clients, and at /amqp "+c.anonymousRights(false), "set users, and http.sasl without ANONYMOUS")
+	if c.httpAllowsAnonymous() && (public || !c.hasAnonymousListener()) {
+		add("see routes and clients, and at /amqp "+c.anonymousRights(false), "set users, and leave ANONYMOUS out of http.sasl")
 	}
-	if hasRembus && !c.Mesh.Authenticated {
+	if hasRembus && !c.meshIsAuthenticated() {
 		add("publish and call methods through the Rembus gateway", "set mesh.authenticated")
 	}
 	if c.Mesh.HTTPSubscribe {
@@ -105,7 +105,7 @@ func (c *Config) httpExposures(hasRembus bool) (all []exposure) {
 	if len(allows) > 0 {
 		all = append(all, exposure{listener: url, allows: strings.Join(allows, "; "), remedy: strings.Join(remedies, "; "), public: public})
 	}
-	if c.Events.Tokens == "" && !isOff(c.TrustLoopback) {
+	if c.Events.Tokens == "" && !isOff(c.TrustLoopback) && c.httpAllowsAnonymous() {
 		all = append(all, exposure{
 			listener: url + "/router/manager", allows: "send and receive events from this machine", remedy: "set events.tokens, or trustLoopback: false",
 		})

@@ -56,8 +56,8 @@ func (c *Config) unused() (all []string) {
 	if n := &c.NATS; !c.usesNATS() && (n.Listen != "" || strings.Contains(n.URL, "://")) {
 		all = append(all, "nats has no effect without components: give components.file, or cluster.name for a cluster")
 	}
-	if c.hasLogins() && slices.ContainsFunc(c.Listeners, func(l Listener) bool { return len(l.SASL) == 0 && c.admitsAnybody(l) }) {
-		all = append(all, c.loginKey()+" is set, but a listener without sasl also lets clients in as ANONYMOUS: set sasl on each listener, and list ANONYMOUS only where you want that")
+	if x := &c.Components; (x.JWKS.File != "" || x.TokenReview.URL != "") && x.JWKS.Namespace+x.TokenReview.Namespace == "" {
+		all = append(all, `components.jwks and components.tokenReview admit nobody without a namespace: give that of the components, or "*" for any`)
 	}
 	for _, l := range c.Listeners {
 		if l.ProxyProtocol.From != nil && slices.Contains(l.SASL, "PLAIN") && l.TLS == (TLS{}) && !l.AllowInsecurePlain {

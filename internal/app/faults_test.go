@@ -60,11 +60,11 @@ tables: [bad.yaml, unexpected.yaml, nowhere.yaml]`, []string{
 func TestSettingsWithoutEffectAreNamed(t *testing.T) {
 	var c Config
 	c.Relay.Keys, c.NATS.URL = "keys.json", "embedded://127.0.0.1:4222"
-	c.Users, c.Listeners = "users.yaml", []Listener{{URL: "amqp://127.0.0.1:5672"}}
+	c.Components.JWKS.File = "keys.json"
 	if got := c.unused(); len(got) != 3 {
-		t.Errorf("got %q, want the relay, NATS and the users", got)
+		t.Errorf("got %q, want the relay, NATS and the namespace", got)
 	}
-	c.Listeners[0].SASL = []string{"PLAIN"}
+	c.Components.JWKS.Namespace = "lab"
 	c.HTTP.Listen, c.Components.File = "127.0.0.1:8080", "components.yaml"
 	if got := c.unused(); got != nil {
 		t.Errorf("with a listener and components: got %q, want nothing", got)

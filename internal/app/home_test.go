@@ -86,14 +86,14 @@ hops:
 }
 
 func TestAHomeWhoseBrokerChecksLoginsIsNotCalledOpen(t *testing.T) {
-	const listener = "listeners: [{url: 'amqp://0.0.0.0', home: MAIN}]\nusers: u\n"
+	const listener = "listeners: [{url: 'amqp://0.0.0.0', home: MAIN, sasl: [ANONYMOUS]}]\nusers: u\n"
 	for hops, want := range map[string]int{"": 1, "hops: [{url: 'amqps://b', login: client}]": 0} {
 		c, err := parseConfig([]byte(listener + hops))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(c.unused()) != want || len(c.exposures()) != want {
-			t.Errorf("%q: got %q and %v, want %d of each", hops, c.unused(), c.exposures(), want)
+		if len(c.exposures()) != want {
+			t.Errorf("%q: got %v, want %d", hops, c.exposures(), want)
 		}
 	}
 }

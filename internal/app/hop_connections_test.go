@@ -33,7 +33,7 @@ type watchedBroker struct {
 }
 
 func newWatchedBroker(t *testing.T, ca *certs.Authority) *watchedBroker {
-	inner := newDesk(t).open("users: users.yaml\nlisteners: [{url: 'amqp://127.0.0.1:0'}]").at["amqp"]
+	inner := newDesk(t).open("users: users.yaml\nlisteners: [{url: 'amqp://127.0.0.1:0', sasl: [PLAIN, ANONYMOUS]}]").at["amqp"]
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

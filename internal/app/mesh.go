@@ -46,8 +46,9 @@ type Mesh struct {
 	// exchange messages with AMQP clients and the other systems.
 	Server bool `yaml:"server"`
 	// Authenticated requires every connection to prove its name within 3 s. Until it has done so, a
-	// connection is served only if it is local.
-	Authenticated bool `yaml:"authenticated"`
+	// connection is served only if it is local. A reload that turns it on closes the connections.
+	// Default: `true` with `users` or `oauth`.
+	Authenticated *bool `yaml:"authenticated"`
 	// Overwrite lets a second connection with the same name replace the first. If false, the second
 	// is refused.
 	Overwrite bool `yaml:"overwrite"`
@@ -105,6 +106,14 @@ type MeshPeer struct {
 	SecretFile string `yaml:"secretFile"`
 	// CA is the PEM file of the CAs that verify a `wss` or `tls` peer. Default: the system's CAs.
 	CA string `yaml:"ca"`
+}
+
+// meshIsAuthenticated returns mesh.authenticated, or its default.
+func (c *Config) meshIsAuthenticated() bool {
+	if c.Mesh.Authenticated == nil {
+		return c.hasLogins()
+	}
+	return *c.Mesh.Authenticated
 }
 
 var policies = []string{"", "first_up", "round_robin", "less_busy"}
@@ -369,7 +378,7 @@ func (a *App) startMesh(core *admin.Core, name string) (err error) {
 		takers = filepath.Join(dir, "routers")
 	}
 	o := mesh.Options{
-		Name: name, Version: Version, EID: eid, Policy: c.Policy, Tenants: c.Tenants, Server: c.Server, Authenticated: c.Authenticated, Overwrite: c.Overwrite, AllowShutdown: c.AllowShutdown,
+		Name: name, Version: Version, EID: eid, Policy: c.Policy, Tenants: c.Tenants, Server: c.Server, Authenticated: a.config.meshIsAuthenticated(), Overwrite: c.Overwrite, AllowShutdown: c.AllowShutdown,
 		Shutdown: sync.OnceFunc(func() { close(a.shutdown) }), Keys: keys, Acks: acks, RetentionDir: rest, Grants: a.grants, AckTimeout: time.Duration(c.AckTimeout), SendRetries: c.SendRetries,
 		MaxMessage: int(c.MaxMessage), Retention: time.Duration(c.Retention), RetentionBytes: int(c.RetentionBytes), Names: c.Names, Topics: c.Topics,
 		RequestTimeout: time.Duration(c.RequestTimeout), Connections: a.config.Limits.Connections, Origins: a.config.HTTP.Origins, Log: a.log,

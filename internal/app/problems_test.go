@@ -15,7 +15,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/web/problem"
 )
 
-const oneListener = "listeners: [{url: 'amqp://127.0.0.1:0'}]\n" + withHTTP
+const oneListener = "listeners: [{url: 'amqp://127.0.0.1:0', sasl: [ANONYMOUS]}]\n" + withHTTP
 
 // problemsFor returns the problems as a role sees them, one in a line.
 func (s *site) problemsFor(role admin.Role) (lines []string) {
@@ -99,7 +99,7 @@ func TestAFileThatIsNotInForceIsAProblem(t *testing.T) {
 	d.write("keys.json", `{"keys": {"a": {"token": "a-long-enough-token", "domain": "d", "relay": true}}}`)
 	d.write("tokens.yaml", "[{token: a-long-token}]")
 	s := d.open(withHTTP + `
-listeners: [{url: 'amqps://127.0.0.1:0', tls: {cert: cert.pem, key: key.pem}}]
+listeners: [{url: 'amqps://127.0.0.1:0', tls: {cert: cert.pem, key: key.pem}, sasl: [ANONYMOUS]}]
 users: users.yaml
 hops: [{url: 'amqp://127.0.0.1:1', user: u, passwordFile: password}]
 relay: {keys: keys.json}

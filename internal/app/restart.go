@@ -26,11 +26,11 @@ func needRestart(old, now *Config) (keys []string) {
 	add("relay", before, after)
 	mesh := old.Mesh
 	wanted := now.Mesh
-	// Admins and tenants change without a restart.
-	mesh.Admins = nil
-	mesh.Tenants = nil
-	wanted.Admins = nil
-	wanted.Tenants = nil
+	for _, m := range []*Mesh{&mesh, &wanted} { // These change without a restart.
+		m.Admins = nil
+		m.Tenants = nil
+		m.Authenticated = nil
+	}
 	add("mesh", mesh, wanted)
 	add("events", old.Events, now.Events)
 	x := old.Components

@@ -33,6 +33,7 @@ type secrets struct {
 	refusedUsers, refusedCertificates, refusedHops, refusedKeys atomic.Uint64
 
 	metricsLogin   atomic.Bool // http.metrics is login
+	httpLogin      atomic.Bool // the HTTP listener refuses ANONYMOUS
 	servesProfiles atomic.Bool // http.profiles
 
 	mu     sync.Mutex // guards the fields below
@@ -84,6 +85,7 @@ func (s *secrets) use(c Config, now *secured) {
 	s.access = now.access
 	s.hops = now.hops
 	s.metricsLogin.Store(c.HTTP.Metrics == "login")
+	s.httpLogin.Store(!c.httpAllowsAnonymous())
 	s.servesProfiles.Store(c.HTTP.Profiles)
 	for path, t := range now.listeners {
 		if s.tls[path] == nil {

@@ -266,6 +266,9 @@ func (e endpoint) explain(ctx context.Context, err error) error {
 		return unreachable("%s: the port does not use TLS: use amqp:// or another port", e.addr)
 	case errors.Is(err, transport.ErrInsecurePlain):
 		return unreachable("%s: the password would be sent unencrypted: use amqps:// or wss://, or --allow-insecure-plain", e.addr)
+	case errors.Is(err, engine.ErrNoMechanism) && !e.hasUser && e.password == "":
+		return unreachable("%s: the router requires a login, also on its own machine: %s, or --cert and --key; "+
+			"routectl user add NAME --role admin makes a user", e.addr, e.credentialHint())
 	case errors.Is(err, engine.ErrNoMechanism):
 		return unreachable("%s: %s: %s", e.addr, text, e.credentialHint())
 	case errors.Is(err, engine.ErrAuthentication) && transport.IsJWT(e.password): // SASL carries no reason.

@@ -32,7 +32,7 @@ func startNode(t *testing.T) (core *admin.Core, n *forwarder.Node, host string) 
 		DeliveryTimeout: time.Second,
 		Access:          forwarder.Access{Users: roleUsers(t)},
 	})
-	addr, err := n.Listen("127.0.0.1:0")
+	addr, err := n.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", SASL: forwarder.Mechanisms()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -249,7 +249,7 @@ func TestLoginsAndPorts(t *testing.T) {
 	}{
 		{"amqp://viewer:secret@" + host, exitDone, ""},
 		{"amqp://viewer:wrong@" + host, exitUnreachable, "authentication failed: check the user and the password"},
-		{"amqp://" + host, exitUnreachable, "it has [SCRAM-SHA-512]: give a user"},
+		{"amqp://" + host, exitUnreachable, "the router requires a login, also on its own machine: give a user"},
 		{"amqp://" + mute.Addr().String(), exitUnreachable, "the peer hung up: is that an AMQP 1.0 port, and one without TLS (amqps://)?"},
 		{"ws://" + mute.Addr().String(), exitUnreachable, "the peer hung up: is that a port with WebSocket, and one without TLS (wss://)?"},
 		{"ws://" + host, exitUnreachable, "the peer hung up: is that a port with WebSocket"},

@@ -56,7 +56,11 @@ func scene(t *testing.T, test func(w *world), setUp ...func(*world, *forwarder.O
 				t.Errorf("%d bytes are still counted", used)
 			}
 		})
-		w.plain, w.home = must(w.node.Listen("127.0.0.1:0")).String(), must(w.node.ListenWith(home)).String()
+		if home.SASL == nil {
+			home.SASL = forwarder.Mechanisms() // ANONYMOUS, also beside users
+		}
+		w.plain = must(w.node.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", SASL: forwarder.Mechanisms()})).String()
+		w.home = must(w.node.ListenWith(home)).String()
 		test(w)
 	})
 }

@@ -109,7 +109,7 @@ func (c *conn) serve() error {
 		if err := dialled.identify(c); err != nil {
 			return err
 		}
-	case m.opts.Authenticated && c.member == nil:
+	case m.isAuthenticated.Load() && c.member == nil:
 		c.requireLogin()
 	}
 	c.assumeReactive()

@@ -140,7 +140,8 @@ func TestPermitted(t *testing.T) {
 	for _, c := range []struct{ strict, attested, loopback, want bool }{
 		{false, false, false, true}, {true, false, false, false}, {true, true, false, true}, {true, false, true, true},
 	} {
-		peer := &conn{mesh: &Mesh{node: node, opts: Options{Authenticated: c.strict}}, login: auth.Login{Attested: c.attested}}
+		peer := &conn{mesh: &Mesh{node: node}, login: auth.Login{Attested: c.attested}}
+		peer.mesh.isAuthenticated.Store(c.strict)
 		if c.loopback {
 			peer.arrival = trust.SocketPeer(&net.TCPAddr{IP: net.IPv6loopback})
 		}

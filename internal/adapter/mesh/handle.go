@@ -45,7 +45,7 @@ func (c *conn) handle(f *wire.Frame) error {
 
 // permitted reports whether the peer may do more than log in.
 func (c *conn) permitted() bool {
-	return !c.mesh.opts.Authenticated || c.login.Attested || c.isLocal() || c.isTrustedLink()
+	return !c.mesh.isAuthenticated.Load() || c.login.Attested || c.isLocal() || c.isTrustedLink()
 }
 
 func (c *conn) isTrustedLink() bool { return c.dialled != nil || c.member != nil }

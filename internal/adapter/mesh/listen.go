@@ -163,7 +163,7 @@ func (l *listener) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	arrival := trust.RequestPeer(r)
 	// With Authenticated, a peer under an unknown host name is not local and has to log in.
-	if err := l.mesh.node.Trust().CheckHost(arrival); err != nil && !l.mesh.opts.Authenticated {
+	if err := l.mesh.node.Trust().CheckHost(arrival); err != nil && !l.mesh.isAuthenticated.Load() {
 		http.Error(w, err.Error(), http.StatusForbidden)
 		return
 	}

@@ -2,6 +2,8 @@ package mesh
 
 import (
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/auth"
@@ -114,7 +116,7 @@ func (m *Mesh) findKey(name string) (*auth.Key, error) {
 // only if it has no key and Options.Authenticated is off.
 func (m *Mesh) authenticate(header string) (name string, attested bool, refusal string) {
 	if header == "" {
-		if m.opts.Authenticated {
+		if m.isAuthenticated.Load() {
 			return "", false, "authentication failed"
 		}
 		return "", false, ""
@@ -125,7 +127,7 @@ func (m *Mesh) authenticate(header string) (name string, attested bool, refusal 
 		return "", false, "authentication failed"
 	}
 	key, err := m.findKey(name)
-	needsProof := key != nil || m.opts.Authenticated
+	needsProof := key != nil || m.isAuthenticated.Load()
 	if err != nil || (secret == "" && needsProof) || (secret != "" && !key.HasSecret(secret)) {
 		return "", false, "authentication failed"
 	}
@@ -231,6 +233,22 @@ func (m *Mesh) sessionDisconnected(s *session, c *conn) {
 func (c *conn) publishComponentInfo(event string, s *session) {
 	data := wire.AppendText(wire.AppendText([]byte{wire.MajorArray<<5 | 1, wire.MajorMap<<5 | 2}, "event"), event)
 	c.publishNotice(s, "component_info", wire.AppendText(wire.AppendText(data, "cid"), s.name))
+}
+
+// SetAuthenticated replaces Options.Authenticated. Turning it on closes the connections that were
+// accepted before, since their peers were not asked for a proof.
+func (m *Mesh) SetAuthenticated(on bool) {
+	if was := m.isAuthenticated.Swap(on); was || !on {
+		return
+	}
+	m.mu.Lock()
+	open := slices.Collect(maps.Keys(m.conns))
+	m.mu.Unlock()
+	for _, c := range open {
+		if !c.isTrustedLink() {
+			c.transport.close(goingAway, "a login is required now")
+		}
+	}
 }
 
 // requireLogin gives the peer a limited time to authenticate. Rembus.jl waits for an unsolicited

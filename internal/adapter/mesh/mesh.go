@@ -64,6 +64,7 @@ type Mesh struct {
 // access says who may log in, give privileged commands and use private topics.
 type access struct {
 	keys             *auth.Keyring
+	isAuthenticated  atomic.Bool // replaces opts.Authenticated
 	admins           atomic.Pointer[map[string]bool]
 	tenants          atomic.Pointer[map[string]string] // PIN by tenant
 	grants           *admin.Core                       // changes Options.Grants
@@ -131,6 +132,7 @@ func New(node *forwarder.Node, core *admin.Core, o Options) *Mesh {
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.hasPrivateTopics.Store(m.opts.Grants.Snapshot().Len() > 0)
 	m.SetAdmins(m.opts.Admins, m.opts.Tenants)
+	m.isAuthenticated.Store(m.opts.Authenticated)
 	m.takers = m.newTakers()
 	m.handoversDue = make(chan struct{}, 1)
 	m.translations.originals.Size = maxRecent

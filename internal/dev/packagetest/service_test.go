@@ -84,7 +84,7 @@ func TestUserRemovedByRootCannotLogIn(t *testing.T) {
 	m.shell(`
 		umask 077
 		echo a-long-password >password
-		routectl user add alice --users ` + users + ` <password
+		routectl user add alice --role viewer --users ` + users + ` <password
 		routectl user add bob --users ` + users + ` <password
 		echo 'users: ` + users + `' >>/etc/fingerpost/router.yaml
 		systemctl restart fingerpost`)
@@ -93,7 +93,7 @@ func TestUserRemovedByRootCannotLogIn(t *testing.T) {
 	m.run("routectl", "user", "remove", "bob", "--users", users)
 	m.await("authentication failed", sendAs("bob")...)
 	m.want("accepted", sendAs("alice")...)
-	m.want("no problems", "routectl", "status")
+	m.want("no problems", "env", "ROUTECTL_USER=alice", "ROUTECTL_PASSWORD_FILE=password", "routectl", "status")
 	m.want("fingerpost:fingerpost 600", "stat", "--format", "%U:%G %a", users)
 }
 

@@ -38,7 +38,7 @@ func TestEveryEndpointChecksRoleOriginAndContentType(t *testing.T) {
 
 func TestOnlyTheRoutersOwnPagesAndListedOnesAreServed(t *testing.T) {
 	r := newRouter(t, "https://ops.example")
-	r.node.SetAccess(forwarder.Access{Users: r.users("secret"), AnonymousRole: admin.RoleOperator, HTTP: &forwarder.HTTPAccess{Hosts: []string{"*"}}})
+	r.node.SetAccess(forwarder.Access{Users: r.users("secret"), AnonymousRole: admin.RoleOperator, HTTP: &forwarder.HTTPAccess{Hosts: []string{"*"}, SASL: forwarder.Mechanisms()}})
 	byName := []string{"Host: router.example", "Origin: http://router.example"}
 	r.want(403, "GET routes", "", "Origin: https://other.example")
 	r.want(200, "GET routes", "", byName...)

@@ -38,7 +38,7 @@ func newRouter(t *testing.T, origins ...string) *router {
 		Name: "east", Counters: func() map[string]uint64 { return r.node.Counters() },
 		RowCounters: func(route *routetable.Route) admin.RowCounters { return r.node.RowCounters(route) },
 	})
-	r.node = forwarder.New(core, forwarder.Options{Access: forwarder.Access{Users: r.users("secret")}})
+	r.node = forwarder.New(core, forwarder.Options{Access: forwarder.Access{Users: r.users("secret"), HTTP: &forwarder.HTTPAccess{SASL: forwarder.Mechanisms()}}})
 	r.check(r.node.SetSources(nil))
 	problem.Register(core, r.node)
 	r.api = New(core, r.node, origins)

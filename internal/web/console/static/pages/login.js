@@ -23,9 +23,9 @@ export function Login({ session, role, onDone }) {
                 <button type="submit" class="primary" aria-disabled=${busy}>Log in</button>
               </form>`
             : html`<p class="padded">
-                This listener does not accept passwords. Open the console on the router's own machine, or give the router a users
-                file with <code>routectl user add</code>. A router in a container takes no browser as local. To let everybody read the
-                console, set <code>anonymousRole: viewer</code> in its configuration.
+                This listener does not accept passwords. Give the router a users file with <code>routectl user add</code>. If it takes
+                no certificates either, you can open the console on its own machine, but not if it runs in a container. To let everybody
+                read the console, set <code>anonymousRole: viewer</code>, and name ANONYMOUS in <code>http.sasl</code>.
               </p>`
         }
       <//>
