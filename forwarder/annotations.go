@@ -94,14 +94,15 @@ func hasAnnotation(section []byte, key string) bool {
 
 // appendUnmarked appends the message annotations other than marks, and reads the marks into x. It
 // returns the number of entries, or -1 if the section cannot be parsed.
-func (m *Message) appendUnmarked(dst []byte, x *marks) (_ []byte, n int) {
+func (m *Message) appendUnmarked(dst []byte, x *marks, kind kindEdit) (_ []byte, n int) {
 	if !m.scan.MessageAnnotations.Present() {
 		return dst, 0
 	}
 	var entries wire.Entries
 	entries.Reset(m.scan.MessageAnnotations.Of(m.Payload))
 	for entries.Next() {
-		isDropped := string(entries.Key()) == ccKey && m.isCarried()
+		key := view(entries.Key())
+		isDropped := (key == ccKey && m.isCarried()) || (kind == dropKind && (key == jmsDestKey || key == routingTypeKey))
 		if !isDropped && !x.take(entries.Key(), entries.Value()) {
 			dst = append(dst, entries.Entry()...)
 			n++
@@ -117,7 +118,7 @@ func (m *Message) appendUnmarked(dst []byte, x *marks) (_ []byte, n int) {
 // cannot be parsed is appended unchanged.
 func (m *Message) appendPlainMessage(dst []byte) []byte {
 	dst, start := wire.BeginSection(dst, wire.CodeMessageAnnotations)
-	dst, n := m.appendUnmarked(dst, &marks{})
+	dst, n := m.appendUnmarked(dst, &marks{}, keepKind)
 	if n < 0 {
 		return append(dst[:start], m.scan.MessageAnnotations.Of(m.Payload)...)
 	}
@@ -125,12 +126,16 @@ func (m *Message) appendPlainMessage(dst []byte) []byte {
 }
 
 // appendMarked appends the message annotations, and adds to the marks a pass through node.
-func (d *delivery) appendMarked(dst []byte, node *marker) []byte {
+func (d *delivery) appendMarked(dst []byte, node *marker, kind kindEdit) []byte {
 	var before marks
 	dst, start := wire.BeginSection(dst, wire.CodeMessageAnnotations)
-	dst, n := d.appendUnmarked(dst, &before)
+	dst, n := d.appendUnmarked(dst, &before, kind)
 	if n < 0 {
 		return append(dst[:start], d.scan.MessageAnnotations.Of(d.Payload)...)
+	}
+	if kind == markAsTopic {
+		dst = append(wire.AppendKey(dst, routingTypeKey), multicast...)
+		n++
 	}
 	x := d.extras()
 	if x.loop.forgetsPasses {
@@ -150,11 +155,11 @@ func (d *delivery) appendMarked(dst []byte, node *marker) []byte {
 	return wire.EndSection(dst, start, n+2)
 }
 
-// onward holds the delivery annotations that are sent to a dialled router. Other hops get the zero
-// value.
+// onward says how the annotations for a dialled hop differ from those of the message, besides the marks.
 type onward struct {
-	name string // see routeBy
-	need need
+	name string   // only for a router: see routeBy
+	need need     // only for a router
+	kind kindEdit // only for Artemis
 }
 
 // appendDeliveryAnnotations appends the delivery annotations, replacing the entries that routers
@@ -222,7 +227,7 @@ func (d *delivery) appendAnnotations(dst []byte, node *marker, o onward) []byte 
 			toward = address
 		}
 	}
-	return d.appendMarked(d.appendDeliveryAnnotations(dst, o, toward, false), node)
+	return d.appendMarked(d.appendDeliveryAnnotations(dst, o, toward, false), node, o.kind)
 }
 
 // appendWith appends a section in which a key has a new encoded value; nil removes the key. A section

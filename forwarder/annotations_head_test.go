@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -50,7 +51,7 @@ func FuzzHeads(f *testing.F) {
 			}
 		}
 		plain := m.appendPlain(append([]byte(nil), m.scan.Header.Of(payload)...))
-		toward := m.appendAnnotations(append([]byte(nil), m.scan.Header.Of(payload)...), new(markerOf("00000000000000dd")), onward{"name", needReceiver})
+		toward := m.appendAnnotations(append([]byte(nil), m.scan.Header.Of(payload)...), new(markerOf("00000000000000dd")), onward{name: "name", need: needReceiver})
 		for _, head := range [][]byte{plain, toward} {
 			whole := append(head[:len(head):len(head)], payload[m.scan.Bare:]...)
 			var got wire.Sections
@@ -107,7 +108,13 @@ func TestAHeadCostsNoAllocation(t *testing.T) {
 	d.readMarks()
 	const node = "00000000000000dd"
 	head := make([]byte, 0, 1024)
-	if n := testing.AllocsPerRun(100, func() { head = d.appendAnnotations(head[:0], new(markerOf(node)), onward{"given", needReceiver}) }); n != 0 {
+	q := &sendQueue{peer: &peer{product: product.Artemis}, outboundLink: &outboundLink{queueKey: queueKey{anonymous: true}}}
+	if n := testing.AllocsPerRun(100, func() {
+		q.kindEditFor(d)
+		head = d.appendAnnotations(head[:0], new(markerOf(node)), onward{kind: dropKind})
+		head = d.appendAnnotations(head[:0], new(markerOf(node)), onward{kind: markAsTopic})
+		head = d.appendAnnotations(head[:0], new(markerOf(node)), onward{name: "given", need: needReceiver})
+	}); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 	var m wire.Message

@@ -12,6 +12,7 @@ import (
 //	*inboundLink    messages arrive on it
 //	*receiver       a client or a router receives on it
 //	*sendQueue      the node has attached it to send to a dialled hop
+//	*kindAnswer     the node has attached it to learn whether an address at Artemis is a topic
 //	announcer, *memberConn, gapReport    members tell each other of their receivers and gaps
 //
 // The Context of a transfer is its *delivery if it arrives, and its *Copy or *replayed if it leaves.
@@ -56,6 +57,8 @@ func (c *conn) handleAttachReply(l *engine.Link) {
 		x.sendWaiting()
 	case *inboundLink:
 		x.owner.handleAttached(l)
+	case *kindAnswer:
+		l.Detach(nil)
 	case gapReport:
 		signal(x)
 	}
@@ -80,6 +83,9 @@ func (c *conn) Detached(l *engine.Link, err error) {
 		x.close()
 	case *sendQueue:
 		x.handleDetached(err)
+	case *kindAnswer:
+		x.noteAnswer(err)
+		c.dialled.recovery.attachDue = true
 	case announcer:
 		c.links--
 		signal(x)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // Not every failure gets a dead letter. The cause must call for one (cause.Rule.Letter), the message
@@ -18,8 +19,8 @@ import (
 // copies have failed gets no further letter as a whole, whatever became of theirs. The exception is a
 // message all of whose copies have looped.
 //
-// There is no letter either if somebody else keeps the message and will try again: a source, the outbox,
-// or an adapter that waits for the outcome.
+// There is no letter either if somebody else keeps the message and will try again: a source, here
+// or at an earlier router, the outbox, or an adapter that waits for the outcome.
 
 // deadLetterName returns a route's dead-letter name or, if that is empty, the node's.
 func (n *Node) deadLetterName(ofRoute string) string { return cmp.Or(ofRoute, *n.deadLetter.Load()) }
@@ -56,6 +57,8 @@ func (d *delivery) letterForMessage(why cause.Cause, o Outcome) *deadLetter {
 	switch {
 	case name == "":
 		return nil
+	case d.isPulled() && why.Rule().Outage && p.declined&routetable.SelectiveCompeting == 0:
+		return nil // It only waits for a receiver, as it would at its source: see waitsForSelector.
 	case hasNoCopies && !c.mayUse(l, d, p), d.hasUncheckedNames():
 		return nil // The letter would take the message where its sender may not send.
 	}
@@ -102,11 +105,8 @@ func (d *delivery) isHandledElsewhere(c *Copy) bool {
 		return true // A member or an adapter waits for the outcome.
 	case c.isRetriedByOutbox(), d.isCarried():
 		return true
-	case l.kind == sourceLink && !d.Settled && c.counts() && c.isOutage():
-		return true // The source or its broker keeps the message.
 	}
-	// A source at an earlier router retries a message that has met back-pressure.
-	return d.isPulled() && c.counts() && c.cause == cause.BackPressure
+	return d.isPulled() && c.counts() && c.isOutage() // The source or its broker keeps the message.
 }
 
 // mayBecomeLetter reports whether the message and the copy's cause allow a dead letter.

@@ -91,6 +91,9 @@ func (d *delivery) reviseCopies(b *batch) (moved int) {
 	if d.extra.pull.history != nil { // A source retries the message.
 		d.dropServedCopies()
 	}
+	if d.extra.pull.attempt.needsOneTaker && len(d.copies) > 1 {
+		d.relaxNeed()
+	}
 	if d.extra.hasMeshID() { // The mesh may bring the message by several paths.
 		d.dropRepeatedTranslations()
 		d.dropRepeatedCopies()

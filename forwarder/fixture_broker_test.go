@@ -22,16 +22,17 @@ type broker struct {
 
 	frozen atomic.Pointer[chan struct{}] // closed when the broker goes on; nil before whileFrozen
 
-	mu      sync.Mutex // also the lock of its connections
-	script  brokerScript
-	stored  []stored
-	targets []wire.Target
-	hosts   []string      // of the open frames
-	open    int           // connections
-	ids     []string      // the container ids of the open frames
-	links   []grant       // those that it has taken
-	partial int           // bytes of the last message that is not whole
-	fail    func(failure) // ends the link of that message
+	mu        sync.Mutex // also the lock of its connections
+	script    brokerScript
+	stored    []stored
+	targets   []wire.Target
+	questions int           // the browsers that have asked for the kind of an address
+	hosts     []string      // of the open frames
+	open      int           // connections
+	ids       []string      // the container ids of the open frames
+	links     []grant       // those that it has taken
+	partial   int           // bytes of the last message that is not whole
+	fail      func(failure) // ends the link of that message
 }
 
 type brokerScript struct {
@@ -39,6 +40,7 @@ type brokerScript struct {
 	connections int                                  // that it takes at once; 0 is any number
 	refuses     func(*wire.Target) *engine.LinkError // nil or a nil result takes the link
 	fails       func(*wire.Message) failure          // nil or a nil result stores the message
+	kinds       map[string]wire.Symbol               // it refuses a browser that asks for the other kind, as Artemis does
 	mute        bool                                 // it confirms nothing
 	releases    bool                                 // it releases a message before it fails
 	starves     string                               // the links to this target get no credit
@@ -180,6 +182,15 @@ func (c *brokerConn) Opened() {
 
 func (c *brokerConn) Attached(l *engine.Link) {
 	target := l.Remote().Target
+	if source := l.Remote().Source; l.IsSender() && source.DistributionMode == "copy" {
+		c.b.questions++
+		if kind, exists := c.b.script.kinds[source.Address]; exists && !slices.Contains(source.Capabilities, kind) {
+			l.Refuse(&engine.LinkError{Condition: wire.CondIllegalState})
+		} else {
+			l.Accept(source, target, 0, engine.AttachOptions{})
+		}
+		return
+	}
 	c.b.targets = append(c.b.targets, *target)
 	if refuses := c.b.script.refuses; refuses != nil && refuses(target) != nil {
 		if e := refuses(target); c.b.script.endsSession {

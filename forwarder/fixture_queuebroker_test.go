@@ -39,6 +39,7 @@ type queueState struct {
 	producer      *amqp.Conn
 
 	missing       bool // an attach is refused
+	isTopic       bool // a consumer that asks for a queue is refused, as at Artemis
 	echoesFilters bool
 	attaches      int
 	terminus      wire.Source // of the latest consumer
@@ -138,6 +139,10 @@ func (c *queueConn) Attached(l *engine.Link) {
 	b.attaches, b.terminus = b.attaches+1, source
 	if b.missing || source.Address != "q" {
 		l.Refuse(&engine.LinkError{Condition: wire.CondNotFound, Text: "no such queue"})
+		return
+	}
+	if b.isTopic && slices.Contains(source.Capabilities, "queue") {
+		l.Refuse(&engine.LinkError{Condition: wire.CondIllegalState})
 		return
 	}
 	if !b.echoesFilters {

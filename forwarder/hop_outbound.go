@@ -32,6 +32,7 @@ type outboundLink struct {
 	// refused is set from when the peer refuses the link, or breaks it repeatedly, until it gives
 	// credit on a new one.
 	refused    atomic.Bool
+	wantsTopic atomic.Bool     // set by the planner if a new address is to be a topic: see hop_artemis.go
 	drain      atomic.Uint64   // identifies the drain in force, or is 0; written under Node.mu
 	session    *engine.Session // the link's own session, if the peer needs one for each link
 	attachment attachment
@@ -185,6 +186,9 @@ func (q *sendQueue) attach() {
 		return
 	}
 	q.conn = c
+	if x, ok := q.linkQuestion(); ok && !q.peer.askKind(x) {
+		return
+	}
 	q.sendAttach(s)
 }
 
@@ -218,7 +222,7 @@ func (q *sendQueue) attachOptions() engine.AttachOptions {
 	if q.anonymous { // A member's shard has a target only to distinguish it from other shards.
 		address = ""
 	}
-	target := &wire.Target{Address: address, HasAddress: !q.anonymous, Durable: uint32(q.durability)}
+	target := &wire.Target{Address: address, HasAddress: !q.anonymous, Durable: uint32(q.durability), Capabilities: q.impliedCapabilities()}
 	for name := range strings.FieldsFuncSeq(q.capabilities, func(r rune) bool { return r == ',' }) {
 		target.Capabilities = append(target.Capabilities, wire.Symbol(name))
 	}
@@ -242,9 +246,9 @@ func (p *peer) attachHeld() {
 	}
 }
 
-// attachLost replaces the links that were lost since the last flush. It cannot be done when the
-// engine reports the loss, as the answer to the peer's detach or end has to go out first. The caller
-// holds the lock.
+// attachLost replaces the links that were lost since the last flush, and resumes the queues that waited
+// for a kindAnswer. It cannot be done when the engine reports the loss, as the answer to the peer's
+// detach or end has to go out first. The caller holds the lock.
 func (p *peer) attachLost(c *conn) {
 	p.recovery.attachDue = false
 	if p.recovery.rerouteDue {
@@ -253,6 +257,9 @@ func (p *peer) attachLost(c *conn) {
 	for _, q := range p.allQueues() {
 		if q.Busy() > 0 {
 			q.attach()
+		}
+		if q.anonymous && q.link != nil && q.impliesKind() {
+			q.sendWaiting()
 		}
 	}
 }

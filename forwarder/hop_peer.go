@@ -11,8 +11,8 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/internal/net/silence"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -54,7 +54,8 @@ type peer struct {
 	// served is set if the peer began a session on the last connection. An open frame proves
 	// nothing, since even a refusal sends one.
 	served      bool
-	isArtemis   bool // according to the open frame of its last connection
+	product     product.Name                 // according to the open frame of its last connection
+	kinds       map[kindQuestion]*kindAnswer // what Artemis was asked on this connection
 	nodeID      string
 	containerID string             // the id that its connections use; empty until it is first dialled
 	running     bool               // the goroutine that dials it is running
@@ -234,7 +235,8 @@ func (p *peer) use(c *conn, s *engine.Session) {
 	p.session = s
 	p.nodeID = c.peerID
 	p.isRouter.Store(c.claimsRouter())
-	p.isArtemis = survey.ReadOpen(c.transport.Engine.Remote()).Product == survey.Artemis
+	p.product = product.Of(c.transport.Engine.Remote())
+	p.kinds = nil
 	p.failure = quarantine.Refusal{}
 	p.silence.verdict = silence.Verdict{}
 	if p.offersRelay() && p.noRelay.Swap(false) {
@@ -286,6 +288,9 @@ func (p *peer) forgetConnection() {
 		q.refused.Store(false)
 	}
 }
+
+// isArtemis reports whether the peer was an Artemis at its last connection. The caller holds the lock.
+func (p *peer) isArtemis() bool { return p.product == product.Artemis }
 
 // isHop reports whether the peer is neither a mesh neighbour nor a member of the cluster.
 func (p *peer) isHop() bool { return p.neighbour == nil && p.member == nil }

@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"slices"
 	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
@@ -11,13 +12,14 @@ import (
 // inboundLink is a link on which messages arrive. The lock of its connection guards it, except for
 // the atomics.
 type inboundLink struct {
-	conn      *conn
-	link      *engine.Link // nil for an inlet, and after the detach
-	kind      linkKind
-	hasTarget bool // false for an anonymous link, where each message has its own address
-	isDynamic bool // the node generated the target
-	target    string
-	gone      atomic.Bool // set by the detach
+	conn       *conn
+	link       *engine.Link // nil for an inlet, and after the detach
+	kind       linkKind
+	hasTarget  bool // false for an anonymous link, where each message has its own address
+	isDynamic  bool // the node generated the target
+	wantsTopic bool // the sender's target has the capability topic
+	target     string
+	gone       atomic.Bool // set by the detach
 
 	asked      askedAttach
 	attachedAt uint64 // the table's revision at the attach
@@ -67,11 +69,12 @@ func (c *conn) handleSenderAttach(l *engine.Link) *engine.LinkError {
 		answer.DynamicNodeProperties = deleteOnClose()
 	}
 	in := &inboundLink{
-		conn:      c,
-		link:      l,
-		kind:      c.kindOfSender(answer.Address),
-		target:    answer.Address,
-		hasTarget: answer.HasAddress && answer.Address != "",
+		conn:       c,
+		link:       l,
+		kind:       c.kindOfSender(answer.Address),
+		target:     answer.Address,
+		hasTarget:  answer.HasAddress && answer.Address != "",
+		wantsTopic: slices.Contains(t.Capabilities, capTopic),
 	}
 	if in.kind == neighbourLink {
 		in.inlet.filter = c.dialled.neighbour.Filter

@@ -12,8 +12,8 @@ type need uint8
 
 const (
 	needNothing  need = iota
-	needReceiver      // the address has a receiver, whose selector may decline the message
-	needDelivery      // a receiver takes it; an earlier copy failed, and its receiver may return
+	needReceiver      // the topic has a subscriber, whose selector may decline the message
+	needDelivery      // a receiver takes it: it is a queue's job, or an earlier copy has failed
 )
 
 // needKey is the delivery annotation that holds the need.
@@ -44,6 +44,18 @@ func (l *inboundLink) readNeed(d *delivery) {
 	}
 }
 
+// relaxNeed lets the subscribers at later routers decline a job, if one of its required copies goes to a
+// hop that surely takes what it accepts. The caller holds the lock, and no outlet has the copies yet.
+func (d *delivery) relaxNeed() {
+	for i := range d.copies {
+		c := &d.copies[i]
+		mayBeRouter := c.isDialled() && (!c.queue.peer.up.Load() || c.leadsToRouter())
+		if c.counts() && !mayBeRouter {
+			d.extra.need.set(needReceiver)
+		}
+	}
+}
+
 // hasFailedBefore reports whether the copy was sent before, or has come back from another route.
 func (c *Copy) hasFailedBefore() bool {
 	return c.extras().acquired || c.extras().hasMoved
@@ -52,8 +64,12 @@ func (c *Copy) hasFailedBefore() bool {
 // onwardOf returns the delivery annotations that a dialled router gets with a copy.
 func onwardOf(c *Copy) onward {
 	x := c.delivery.extras()
-	if x.need >= needReceiver && c.hasFailedBefore() {
-		return onward{x.naming.onward, needDelivery}
+	o := onward{name: x.naming.onward, need: x.need}
+	switch {
+	case c.plannedTarget().optional: // The message does not wait in its queue for this copy.
+		o.need = min(x.need, needReceiver)
+	case x.need >= needReceiver && c.hasFailedBefore():
+		o.need = needDelivery
 	}
-	return onward{x.naming.onward, x.need}
+	return o
 }

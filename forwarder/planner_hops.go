@@ -134,7 +134,7 @@ func (b *planner) dialled(m *routetable.Match) *sendQueue {
 	key.terminus, seen = b.termini[target]
 	if !seen {
 		key.terminus = terminus{m.Route.Capabilities, m.Route.Durability}
-		if key.capabilities == "" && b.from.isCarrier() { // Artemis would make a topic of a new address, and drop the messages.
+		if key.capabilities == "" && b.from.isCarrier() { // A carrier's destination is a queue, whatever the broker has there.
 			key.capabilities = "queue"
 		}
 		if b.termini == nil {
@@ -142,7 +142,11 @@ func (b *planner) dialled(m *routetable.Match) *sendQueue {
 		}
 		b.termini[target] = key.terminus
 	}
-	return b.node.hops.queueFor(m.Hop, key)
+	q := b.node.hops.queueFor(m.Hop, key)
+	if isTopicName(b.under.text) || (!m.Hop.HasName && b.from.wantsTopic) {
+		q.wantsTopic.Store(true)
+	}
+	return q
 }
 
 // resolveAtAdapter leaves the target without an outlet if no adapter is enabled for the scheme, or if

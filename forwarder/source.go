@@ -10,10 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -32,6 +32,7 @@ import (
 //	source_crash.go      a job that kills its workers lets the others pass
 //	source_pause.go      the source pauses after a final failure, or after lost links (source_loss.go)
 //	source_withdraw.go   unsent copies end when the broker has the message back (also source_takenback.go)
+//	source_log.go        a stream is refused, since the source keeps no position in it
 //	source_carry.go      a carrier has special rules
 //
 // A source has its own connection. A broker counts a redelivery for every unsettled message when a
@@ -52,13 +53,14 @@ type source struct {
 	strandedAt atomic.Int64
 
 	// The peer's lock guards the rest.
-	link     *inboundLink       // nil from a detach until the next attach is sent
-	attached bool               // the broker has accepted link
-	askedAt  int64              // when the attach was sent
-	hangUp   context.CancelFunc // ends the current connection
-	linkErr  error              // why the link ended, if the connection outlived it
-	warned   bool               // the current outage has been logged
-	selects  bool               // the broker does not apply the selector, so the node tests each message
+	link       *inboundLink       // nil from a detach until the next attach is sent
+	attached   bool               // the broker has accepted link
+	askedAt    int64              // when the attach was sent
+	hangUp     context.CancelFunc // ends the current connection
+	linkErr    error              // why the link ended, if the connection outlived it
+	warned     bool               // the current outage has been logged
+	foundTopic bool               // Artemis has said that the address is a topic
+	selects    bool               // the broker does not apply the selector, so the node tests each message
 
 	idleLink  *inboundLink // the link while detached for lack of a receiver or a route
 	flowedAt  int64        // when the source was last attached and lacked nothing, or 0
@@ -137,7 +139,7 @@ func (s *source) run() {
 }
 
 // errReattach ends a link that the node replaces on purpose.
-var errReattach = errors.New("reattached, so that the broker redelivers a large message")
+var errReattach = errors.New("the source attaches again")
 
 // noteDisconnect records why an attempt ended, and logs one warning per outage. It reports whether
 // the next attempt should follow promptly, which it should if a message was accepted or if the link
@@ -209,13 +211,31 @@ func (s *source) terminus() *wire.Source {
 	for _, name := range s.config.Capabilities {
 		from.Capabilities = append(from.Capabilities, wire.Symbol(name))
 	}
+	if s.impliesQueue() {
+		from.Capabilities = kindCapability(false)
+	}
 	if s.selector != nil {
 		from.Filter = wire.Map{{
 			Key:   wire.Symbol("jms-selector"),
 			Value: wire.Described{Descriptor: wire.CodeSelectorFilter, Value: s.config.Selector},
 		}}
 	}
+	if s.refusesStream() { // A stream then shows itself by its oldest message. Queues ignore the filter.
+		from.Filter = append(from.Filter, wire.KV{Key: streamOffsetFilter, Value: wire.Described{Descriptor: streamOffsetFilter, Value: "first"}})
+	}
 	return from
+}
+
+// impliesQueue reports whether the source asks for a queue although it has no capabilities. Artemis
+// would make a topic of a new address, which keeps no messages while the source is detached.
+func (s *source) impliesQueue() bool {
+	x, ok := newKindQuestion(s.peer.endpoint.Name, false)
+	return ok && !x.wantsTopic && s.peer.isArtemis() && len(s.config.Capabilities) == 0 && !s.foundTopic
+}
+
+// readsTopic reports whether the source's messages are not the jobs of a queue, so that it may miss some.
+func (s *source) readsTopic() bool {
+	return s.foundTopic || slices.Contains(s.config.Capabilities, string(capTopic))
 }
 
 // disconnect starts closing the connection. The caller holds the lock.
@@ -235,8 +255,10 @@ func (s *source) handleAttached(l *engine.Link) {
 		_, ok := wire.SelectorValue(filter)
 		return ok
 	})
-	// The queue is a RabbitMQ stream.
-	if answer.DistributionMode == modeCopy && brokerKind(s.link.conn.transport.Engine) == cause.RabbitMQ {
+	switch isStream := answer.DistributionMode == modeCopy && s.peer.product == product.RabbitMQ; {
+	case isStream && s.refusesStream():
+		s.pauseForLog()
+	case isStream:
 		s.noteLog()
 	}
 	s.node.log.Info("source attached", "source", s.config.Name, "url", s.config.URL)
@@ -249,6 +271,10 @@ func (s *source) handleDetached(err error) {
 	isIdle := s.idleLink != nil
 	if s.isRetired() { // A retired source must not reconnect while it waits for the clock's next tick.
 		s.cancel()
+	}
+	if !s.attached && s.impliesQueue() && product.IsWrongKindAtArtemis(err) {
+		s.foundTopic = true
+		err = errReattach
 	}
 	if s.ctx.Err() == nil && !isIdle {
 		s.noteLoss(quarantine.RefusalOf(err), l.credit.inFlight+s.abandoned)

@@ -86,7 +86,7 @@ func (q *sendQueue) appendCarried(dst []byte, m *Message) []byte {
 	if hasAnnotation(annotations, ccKey) {
 		annotations = appendWith(nil, annotations, wire.CodeMessageAnnotations, ccKey, nil)
 	}
-	if !q.peer.isArtemis {
+	if !q.peer.isArtemis() {
 		return append(dst, annotations...)
 	}
 	routingType := anycast

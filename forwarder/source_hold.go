@@ -57,6 +57,11 @@ func (s *source) admit(d *delivery) bool {
 		s.hold(heldMessage{delivery: d, why: heldRefused})
 		return false
 	}
+	if s.refusesStream() && hasAnnotation(d.scan.MessageAnnotations.Of(d.Payload), streamOffsetKey) {
+		s.pauseForLog()
+		s.hold(heldMessage{delivery: d, why: heldRefused})
+		return false
+	}
 	// The broker gets the message back when the link ends.
 	if s.isRetired() || (s.node.draining.Load() && isRetry) {
 		s.hold(heldMessage{delivery: d, why: heldRefused})

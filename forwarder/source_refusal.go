@@ -73,7 +73,8 @@ func (c *Copy) isBarred() bool {
 // isOutage reports whether a copy has failed because no receiver was available, and not because a
 // receiver refused it. A pulled message then gets no dead letter, since its queue is the better
 // place to wait. Brokers and routers release what they cannot route, so their release is a refusal
-// only under a retry limit.
+// only under a retry limit. The same holds for any release at a later router, which cannot tell a worker
+// that stops from one that fails.
 func (c *Copy) isOutage() bool {
 	switch t := c.plannedTarget(); {
 	case c.cause != cause.Released:
@@ -81,7 +82,7 @@ func (c *Copy) isOutage() bool {
 	case c.isJob():
 		return c.delivery.ensureHistory().releases < t.releaseLimit()
 	default:
-		return t.retry < 0 && c.queue.peer != nil
+		return t.retry < 0 && (c.queue.peer != nil || c.delivery.link.kind != sourceLink)
 	}
 }
 

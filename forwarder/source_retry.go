@@ -14,7 +14,7 @@ import (
 // accepted the message get no second copy; dropServedCopies has the exception for routers. Second,
 // once a required copy has failed, the message is marked as "owed".
 // An owed message is accepted only when a receiver really gets it, and not merely because no
-// remaining receiver's selector matches it.
+// remaining receiver's selector matches it. Some receiver must get a queue's job in any case (need.go).
 //
 // For example, a message goes to the brokers x and y. x accepts it and y is down, so x is served and
 // the message is owed. The retries make a copy for y alone. If the source's link ends meanwhile, the
@@ -91,7 +91,8 @@ type pullAttempt struct {
 	pullMark   string   // see source.pullMark
 	isCarried  bool     // the source is a carrier
 
-	hasSpentTTL bool // see source.isTTLSpent
+	hasSpentTTL   bool // see source.isTTLSpent
+	needsOneTaker bool // it needs delivery only because it is a queue's job: see relaxNeed
 }
 
 // owedMessages outlives the link and the messages' histories, so that the source recognises an owed
@@ -142,18 +143,20 @@ func (m *Message) fingerprint() uint64 {
 // beginAttempt records in a message the source's state for this attempt. The caller holds the lock.
 func (s *source) beginAttempt(d *delivery) {
 	x := d.ensureExtras()
+	isOwed := s.config.Carry || (x.pull.history != nil && x.pull.history.owed) || s.owed.has(&d.Message)
+	isJob := !s.readsTopic() && !isTopicName(view(d.link.wholeAddress(d)))
 	x.pull.begin(pullAttempt{
-		beganAt:     d.conn.clock(),
-		generation:  s.node.table.Snapshot().Generation(),
-		inFlight:    d.link.credit.inFlight - len(s.held()),
-		pullMark:    s.pullMark(),
-		isCarried:   s.config.Carry,
-		hasSpentTTL: s.config.Carry && s.isTTLSpent(&d.Message),
+		beganAt:       d.conn.clock(),
+		generation:    s.node.table.Snapshot().Generation(),
+		inFlight:      d.link.credit.inFlight - len(s.held()),
+		pullMark:      s.pullMark(),
+		isCarried:     s.config.Carry,
+		hasSpentTTL:   s.config.Carry && s.isTTLSpent(&d.Message),
+		needsOneTaker: isJob && !isOwed,
 	})
-	switch {
-	case s.config.Carry, x.pull.history != nil && x.pull.history.owed, s.owed.has(&d.Message):
+	if isJob || isOwed {
 		x.need.set(needDelivery)
-	case !d.link.hasTarget: // With a target, routeBy has already set this.
+	} else {
 		x.need.set(needReceiver)
 	}
 }

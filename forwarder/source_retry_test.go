@@ -28,6 +28,9 @@ func (r *router) subscribe(selector string) *manualClient {
 
 func (r *router) unselected() uint64 { return r.counter("unselected") }
 
+// ofTopic lets a source's message go if all selectors decline it, unless it is owed.
+var ofTopic = []string{"topic"}
+
 func TestAPulledMessageWaitsForTheReceiverThatSelectedIt(t *testing.T) {
 	for routers := 1; routers <= 3; routers++ {
 		for _, to := range []string{"NAME", ""} {
@@ -40,7 +43,7 @@ func TestAPulledMessageWaitsForTheReceiverThatSelectedIt(t *testing.T) {
 					last.subscribe("k = 0").accepts()
 					leaving := last.subscribe("k = 1")
 					leaving.credit(credit)
-					r.pull(forwarder.Source{URL: b.url, To: to})
+					r.pull(forwarder.Source{URL: b.url, To: to, Capabilities: ofTopic})
 					r.awaitAccepted(b, 1)
 					if credit > 0 {
 						leaving.message(0)
@@ -84,7 +87,7 @@ func TestAMessageThatTheBrokerSendsAgainIsStillOwed(t *testing.T) {
 	r.subscribe("k = 0").accepts()
 	leaving := r.subscribe("k = 1")
 	leaving.credit(1)
-	r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+	r.pull(forwarder.Source{URL: b.url, To: "NAME", Capabilities: ofTopic})
 	leaving.message(0)
 	leaving.cut()
 	r.awaitSource("waiting", "whose selector")
@@ -105,7 +108,7 @@ func TestAStreamedMessageIsStillOwed(t *testing.T) {
 	r.subscribe("k = 0").accepts()
 	leaving := r.subscribe("k = 1")
 	leaving.credit(1)
-	r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+	r.pull(forwarder.Source{URL: b.url, To: "NAME", Capabilities: ofTopic})
 	leaving.answer(leaving.message(0), isRejected)
 	r.awaitSource("paused", "x:no")
 	leaving.close()

@@ -18,29 +18,18 @@ import (
 // warnAtDeliveryCount is half of what a RabbitMQ quorum queue allows by default.
 const warnAtDeliveryCount = 10
 
-// logWarning is the warning for a source whose messages have offsets.
-const logWarning = "it reads a log (a stream or a partition) and keeps no position: after each reconnect, messages are skipped or repeated"
-
 // noteWarnings logs a warning if a new message shows that its queue is a log, or has redelivered it
 // often. The caller holds the lock.
 func (s *source) noteWarnings(d *delivery) {
 	annotations := d.scan.MessageAnnotations.Of(d.Payload)
 	if !s.readsLog && bytes.Contains(annotations, []byte("-offset")) &&
-		(hasAnnotation(annotations, "x-stream-offset") || hasAnnotation(annotations, "x-opt-offset")) {
+		(hasAnnotation(annotations, streamOffsetKey) || hasAnnotation(annotations, "x-opt-offset")) {
 		s.noteLog()
 	}
 	if count := d.deliveryCount(); count > max(warnAtDeliveryCount, s.redelivered) {
 		s.redelivered = count
 		s.node.log.Warn("a source's message has a high delivery count: the broker may soon discard it",
 			"source", s.config.Name, "deliveryCount", count)
-	}
-}
-
-// noteLog warns, once, that the source reads a log. The caller holds the lock.
-func (s *source) noteLog() {
-	if !s.readsLog {
-		s.readsLog = true
-		s.node.log.Warn("a source cannot deliver every message: "+logWarning, "source", s.config.Name, "url", s.config.URL)
 	}
 }
 

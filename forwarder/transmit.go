@@ -89,6 +89,8 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 		return false // The connection is about to be replaced.
 	case q.is(health.Doubted) && cp.hasAlternative():
 		return false // The peer is silent, and an unsent copy can still take another route.
+	case q.isShard() && q.awaitsKind(cp.delivery):
+		return false
 	}
 
 	m := &cp.delivery.Message

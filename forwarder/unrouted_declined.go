@@ -45,7 +45,7 @@ func (c *conn) countDeclined(l *inboundLink, d *delivery) {
 //	only other routes       rejected
 //
 // A message that was queued for a receiver that has left is released, since that receiver did want
-// it. A pulled message with a failed copy is released where it would otherwise be accepted.
+// it. A message that needs delivery, such as a queue's job, is released where another would be accepted.
 func (d *delivery) declinedOutcome(p *plan) (cause.Cause, *wire.State) {
 	switch {
 	case d.isUnreadableFor(p): // No predicate has declined the message.

@@ -22,11 +22,17 @@ func TestArtemis(t *testing.T) {
 	run("route/messages of every client arrive", artemisTakesFromAll)
 	run("route/capabilities choose the kind of address", artemisCapabilities)
 	run("route/a hop without a name", artemisAnonymousLink)
+	run("route/a new address is a queue", artemisMakesQueues)
+	run("route/a topic stays a topic", artemisKeepsTopics)
+	run("route/a JmsTemplate's jobs are stored", artemisStoresFromJMS)
+	run("route/dead letters are stored", artemisStoresDeadLetters)
 	run("route/refusals", artemisRefusals)
 	run("route/a wrong password", artemisWrongPassword)
 	run("route/a sender dies in a large message", artemisSenderDies)
 	run("source/delivers in order", artemisSourceDelivers)
 	run("source/without the capability", artemisSourceWithoutCapability)
+	run("source/a topic", artemisSourceReadsATopic)
+	run("source/a job that nobody takes stays", artemisKeepsUntakenJobs)
 	run("source/a selector", artemisSourceSelector)
 	run("source/a missing queue", artemisSourceIsRefused)
 	run("source/the router is killed", artemisSourceSurvivesAKill)
@@ -76,7 +82,7 @@ func (b *artemis) wantHeld(t *testing.T, queue string, want ...string) {
 }
 
 func artemisTakesFromAll(t *testing.T, b *artemis) {
-	r := b.router(t, "JOBS", b.url("all")+" ; capabilities=queue")
+	r := b.router(t, "JOBS", b.url("all"))
 	var want, have []got
 	for _, kind := range allClients {
 		batch := batchOf{address: "JOBS", to: "JOBS", id: kind, count: 10, sizes: []int{0, 10, 5_000, 200_000, 2 << 20}}
@@ -91,13 +97,13 @@ func artemisTakesFromAll(t *testing.T, b *artemis) {
 
 func artemisCapabilities(t *testing.T, b *artemis) {
 	r := b.router(t, "QUEUE", b.url("anycast")+" ; capabilities=queue", "TOPIC", b.url("multicast")+" ; capabilities=topic",
-		"NEW", b.url("unknown"), "DEFINED", b.url("orders"))
+		"topic:new", b.url("unknown"), "DEFINED", b.url("orders"))
 	wantOutcome(t, senderTo(t, r, "QUEUE"), messageWithID("kept"), "accepted")
 	b.wantHeld(t, "anycast", "kept")
 	wantOutcome(t, senderTo(t, r, "DEFINED"), messageWithID("kept"), "accepted")
 	b.wantHeld(t, "orders", "kept")
 
-	for name, address := range map[string]string{"TOPIC": "multicast", "NEW": "unknown"} {
+	for name, address := range map[string]string{"TOPIC": "multicast", "topic:new": "unknown"} {
 		sender := senderTo(t, r, name)
 		wantOutcome(t, sender, messageWithID("lost"), "accepted")
 		subscribers := []*amqp.Receiver{b.consumer(t, "topic", address), b.consumer(t, "topic", address)}
@@ -122,13 +128,13 @@ func artemisAnonymousLink(t *testing.T, b *artemis) {
 }
 
 func artemisRefusals(t *testing.T, b *artemis) {
-	r := b.router(t, "SMALL", b.url("small.queue")+" ; capabilities=queue")
+	r := b.router(t, "SMALL", b.url("small.queue"))
 	small := senderTo(t, r, "SMALL")
 	wantOutcome(t, small, messageWithID("fits"), "accepted")
 	wantRejected(t, sendAll(t, small, messageWithID("too many"))()[0], "amqp:resource-limit-exceeded", "is full")
 
 	for name, reason := range map[string]string{"missing.queue": "amqp:not-found", "secret.plans": "amqp:unauthorized-access"} {
-		r := b.router(t, "JOBS", b.url(name)+" ; capabilities=queue ; timeout=2s")
+		r := b.router(t, "JOBS", b.url(name)+" ; timeout=2s")
 		wantOutcome(t, senderTo(t, r, "JOBS"), messageWithID("job"), "released")
 		r.awaitHops(t, reason)
 	}
@@ -150,7 +156,7 @@ func artemisWrongPassword(t *testing.T, b *artemis) {
 // The bytes before the cut are a valid message, and the broker must not store them.
 func artemisSenderDies(t *testing.T, b *artemis) {
 	c := layCable(t, b.addr)
-	r := startBrokerRouter(t, rows("JOBS", "amqp://"+c.addr+"/cut ; capabilities=queue"), rabbitHop(c.addr, brokers.User))
+	r := startBrokerRouter(t, rows("JOBS", "amqp://"+c.addr+"/cut"), rabbitHop(c.addr, brokers.User))
 	parts := watchForParts(c)
 	message, boundary := largeMessage("cut")
 	dying := newRawSender(t, r.addr, []byte("JOBS"))
@@ -166,7 +172,7 @@ func artemisSourceDelivers(t *testing.T, b *artemis) {
 	messages[700].Data[0] = bodyOf(0, 3<<20)
 	b.put(t, "pulled", messages...)
 	r := b.router(t)
-	r.ctl(t, "source", "add", "in", b.url("pulled"), "--to", "JOBS", "--capabilities", "queue")
+	r.ctl(t, "source", "add", "in", b.url("pulled"), "--to", "JOBS")
 	receiver := attachReceiver(t, dialGo(t, r.url()), "JOBS")
 	for i, want := range messages {
 		if m := acceptNext(t, receiver); gotOf(m) != gotOf(want) {
@@ -183,14 +189,14 @@ func artemisSourceWithoutCapability(t *testing.T, b *artemis) {
 	r.ctl(t, "source", "add", "in", b.url("existing"), "--to", "JOBS")
 	acceptNext(t, attachReceiver(t, dialGo(t, r.url()), "JOBS"))
 
-	// The broker makes an unknown address a topic, which then refuses the consumers of a queue.
+	// A new address is a queue, which keeps its jobs when the source has gone.
 	r.ctl(t, "source", "delete", "in")
 	r.ctl(t, "source", "add", "in", b.url("absent"), "--to", "JOBS")
 	r.awaitSource(t, "running", "")
-	_, err := b.session(t).NewReceiver(within(t), "absent", &amqp.ReceiverOptions{SourceCapabilities: []string{"queue"}})
-	if err == nil || !strings.Contains(err.Error(), "not configured for queue support") {
-		t.Errorf("a consumer of the queue: got %v", err)
-	}
+	r.ctl(t, "source", "delete", "in")
+	b.put(t, "absent", messageWithID("job"))
+	b.wantHeld(t, "absent", "job")
+	b.wantKinds(t, "absent", "ANYCAST")
 }
 
 func artemisSourceSelector(t *testing.T, b *artemis) {
@@ -200,7 +206,7 @@ func artemisSourceSelector(t *testing.T, b *artemis) {
 	}
 	b.put(t, "selected", messages...)
 	r := b.router(t, "JOBS", "null")
-	r.ctl(t, "source", "add", "in", b.url("selected"), "--to", "JOBS", "--capabilities", "queue", "--selector", "odd = TRUE")
+	r.ctl(t, "source", "add", "in", b.url("selected"), "--to", "JOBS", "--selector", "odd = TRUE")
 	q := b.queue(t, "selected")
 	eventually(t, "two messages are taken", func() bool { return q.length(t) == 2 })
 	r.awaitSource(t, "running", "")
@@ -209,7 +215,7 @@ func artemisSourceSelector(t *testing.T, b *artemis) {
 
 func artemisSourceIsRefused(t *testing.T, b *artemis) {
 	r := b.router(t, "JOBS", "null")
-	r.ctl(t, "source", "add", "in", b.url("missing.queue"), "--to", "JOBS", "--capabilities", "queue")
+	r.ctl(t, "source", "add", "in", b.url("missing.queue"), "--to", "JOBS")
 	r.awaitSource(t, "refused", "amqp:not-found")
 }
 
@@ -217,7 +223,7 @@ func artemisSourceSurvivesAKill(t *testing.T, b *artemis) {
 	const n = 300
 	b.put(t, "killed", numberedMessages(n)...)
 	r := b.router(t)
-	r.ctl(t, "source", "add", "in", b.url("killed"), "--to", "JOBS", "--capabilities", "queue")
+	r.ctl(t, "source", "add", "in", b.url("killed"), "--to", "JOBS")
 	if _, err := attachReceiver(t, dialGo(t, r.url()), "JOBS").Receive(within(t), nil); err != nil {
 		t.Fatal(err)
 	}
@@ -230,7 +236,7 @@ func artemisSourceRestarts(t *testing.T, b *artemis) {
 	b.put(t, "held", messageWithID("job"))
 	for range 3 {
 		r := b.router(t)
-		r.ctl(t, "source", "add", "in", b.url("held"), "--to", "JOBS", "--capabilities", "queue")
+		r.ctl(t, "source", "add", "in", b.url("held"), "--to", "JOBS")
 		m, err := attachReceiver(t, dialGo(t, r.url()), "JOBS").Receive(within(t), nil)
 		if err != nil {
 			t.Fatal(err)
@@ -244,8 +250,8 @@ func artemisSourceRestarts(t *testing.T, b *artemis) {
 
 // A route writes to a queue and a source reads it. Every accepted message must come out.
 func artemisRestarts(t *testing.T, b *artemis) {
-	r := b.router(t, "IN", b.url("restarted")+" ; capabilities=queue")
-	r.ctl(t, "source", "add", "in", b.url("restarted"), "--to", "OUT", "--capabilities", "queue")
+	r := b.router(t, "IN", b.url("restarted"))
+	r.ctl(t, "source", "add", "in", b.url("restarted"), "--to", "OUT")
 	s := startSteady(t, r, "IN")
 	for _, end := range []func(*process){(*process).stop, (*process).kill} {
 		end(b.process)

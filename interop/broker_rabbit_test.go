@@ -69,6 +69,7 @@ func TestRabbitMQ4(t *testing.T) {
 	runOnQueues("pull/into a full queue", rabbitSourceMeetsAFullQueue)
 	run("pull/a consumer answers modified", rabbitSourceMeetsModified)
 	run("pull/a single active consumer", rabbitSourceStandsByForAnotherConsumer)
+	runOnQueues("pull/a job that nobody takes stays", rabbitKeepsUntakenJobs)
 	run("pull/a stream", rabbitSourceOnAStream)
 	run("pull/there and back again", rabbitQueueMovesBackAndForth)
 

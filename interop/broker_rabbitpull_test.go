@@ -156,12 +156,28 @@ func rabbitSourceStandsByForAnotherConsumer(t *testing.T, b *rabbit) {
 
 func rabbitSourceOnAStream(t *testing.T, b *rabbit) {
 	q := b.queue(t, "stream")
+	q.put(t, messageWithID("backlog"))
 	r := b.routerWith(t, sourceConfig(q, ""))
+	r.ctl(t, "add", "JOBS", "null")
+	r.awaitSource(t, "paused", q.name+`" is a stream`)
+	if status := r.ctl(t, "source", "list"); r.source(t).Accepted != 0 {
+		t.Errorf("a message of the stream was routed: %s", status)
+	}
+
+	r = b.routerWith(t, sourceConfig(q, "capabilities: [topic]"))
 	r.ctl(t, "add", "JOBS", "null")
 	eventually(t, "the warning", func() bool {
 		q.put(t, messageWithID("x"))
 		return strings.Contains(r.ctl(t, "source", "list"), "keeps no position")
 	})
+}
+
+func rabbitKeepsUntakenJobs(t *testing.T, b *rabbit, q *rabbitQueue) {
+	for _, m := range regionalJobs() {
+		q.put(t, m)
+	}
+	leaveUntakenJobs(t, b.routerWith(t, ""), q.url())
+	q.wantHeld(t, "1", "3")
 }
 
 func rabbitQueueMovesBackAndForth(t *testing.T, b *rabbit) {

@@ -65,10 +65,10 @@ var packagesByLayer = [][]string{
 		"internal/cluster/nats",
 	},
 	4: {"internal/move/guard", "internal/move/survey", "internal/pick/failshare"},
-	3: {"forwarder/internal/cause", "internal/net/websocket", "internal/pick"},
+	3: {"forwarder/internal/cause", "internal/amqp/product", "internal/net/websocket", "internal/pick"},
 	2: {
 		"forwarder/internal/memberlogin", "internal/amqp/brokername/inframe",
-		"internal/amqp/deadletter", "internal/amqp/engine", "internal/amqp/product", "internal/base/store/statefile", "internal/codec/convert",
+		"internal/amqp/deadletter", "internal/amqp/engine", "internal/base/store/statefile", "internal/codec/convert",
 		"internal/linkroute/passthrough",
 		"internal/net/balancer", "internal/net/silence", "routetable",
 	},

@@ -1,0 +1,160 @@
+//go:build heavy
+
+package interop
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/Azure/go-amqp"
+)
+
+// wantKinds checks the routing types of an address.
+func (b *artemis) wantKinds(t *testing.T, address string, want ...string) {
+	t.Helper()
+	if got := artemisAttribute[[]string](t, b.queue(t, address), "address."+address, "routingTypes"); !slices.Equal(got, want) {
+		t.Errorf("the address %s is %v, want %v", address, got, want)
+	}
+}
+
+// waysToArtemis send a message by a router with the routes of routerOfAllWays.
+var waysToArtemis = map[string]func(t *testing.T, r *router, address string){
+	"named": func(t *testing.T, r *router, address string) {
+		wantOutcome(t, senderTo(t, r, "to/"+address), messageWithID("x"), "accepted")
+	},
+	"named-jms-queue": func(t *testing.T, r *router, address string) { sendWithJMSKind(t, r, address, 0) },
+	"named-jms-topic": func(t *testing.T, r *router, address string) { sendWithJMSKind(t, r, address, 1) },
+	"bare-target": func(t *testing.T, r *router, address string) {
+		wantOutcome(t, senderTo(t, r, address), messageWithID("x"), "accepted")
+	},
+	"bare-to": func(t *testing.T, r *router, address string) {
+		m := messageWithID("x")
+		m.Properties.To = &address
+		wantOutcome(t, senderTo(t, r, ""), m, "accepted")
+	},
+}
+
+func sendWithJMSKind(t *testing.T, r *router, address string, kind int8) {
+	m := messageWithID("x")
+	m.Annotations = amqp.Annotations{"x-opt-jms-dest": kind}
+	wantOutcome(t, senderTo(t, r, "to/"+address), m, "accepted")
+}
+
+func (b *artemis) routerOfAllWays(t *testing.T) *router {
+	return b.router(t, "to/*", b.url("$1"), "way.*", "amqp://"+b.addr)
+}
+
+func artemisMakesQueues(t *testing.T, b *artemis) {
+	r := b.routerOfAllWays(t)
+	for way, send := range waysToArtemis {
+		address := "way.new." + way
+		send(t, r, address)
+		b.wantKinds(t, address, "ANYCAST")
+		b.wantHeld(t, address, "x")
+	}
+}
+
+func artemisKeepsTopics(t *testing.T, b *artemis) {
+	r := b.routerOfAllWays(t)
+	asksForTopic := &amqp.SenderOptions{TargetCapabilities: []string{"topic"}}
+	for way, send := range waysToArtemis {
+		address := "way.topic." + way
+		if _, err := b.session(t).NewSender(within(t), address, asksForTopic); err != nil {
+			t.Fatal(err)
+		}
+		send(t, r, address) // The topic has no subscriber yet.
+		subscriber := attachReceiver(t, b.session(t), address)
+		send(t, r, address)
+		acceptNext(t, subscriber)
+		b.wantKinds(t, address, "MULTICAST")
+	}
+
+	// A sender by a bare host may ask for a topic that does not exist yet.
+	for address, to := range map[string]*string{"way.asked": nil, "way.asked.to": new("way.asked.to")} {
+		sender, err := dialGo(t, r.url()).NewSender(within(t), address, asksForTopic)
+		if err != nil {
+			t.Fatal(err)
+		}
+		m := messageWithID("x")
+		m.Properties.To = to
+		wantOutcome(t, sender, m, "accepted")
+		b.consumer(t, "topic", address) // Artemis drops a topic that it has created when its last subscriber leaves.
+		b.wantKinds(t, address, "MULTICAST")
+	}
+}
+
+func artemisStoresFromJMS(t *testing.T, b *artemis) {
+	r := b.routerOfAllWays(t)
+	for _, client := range []string{"plain", "anonymous-pool"} {
+		named, bare := "jms."+client, "way.jms."+client
+		sender := startJMSGuide(t, r, jmsJobs, client, "to/"+named, bare)
+		for _, queue := range []string{named, bare} {
+			sender.wantLine("returned")
+			if n := b.queue(t, queue).length(t); n != 1 {
+				t.Errorf("the queue %s holds %d messages, want 1", queue, n)
+			}
+		}
+	}
+}
+
+func artemisStoresDeadLetters(t *testing.T, b *artemis) {
+	for name, address := range map[string]string{"letters.named": b.url("letters.named"), "letters.bare": "amqp://" + b.addr} {
+		r := b.router(t, name, address)
+		r.ctl(t, "add", "JOBS", b.url("missing.queue"), "--timeout", "1s", "--dead-letter", name)
+		m := messageWithID("failed")
+		m.Properties.To = new("JOBS")
+		m.Annotations = amqp.Annotations{"x-opt-jms-dest": int8(1)}
+		wantOutcome(t, senderTo(t, r, "JOBS"), m, "accepted")
+		b.wantHeld(t, name, "failed")
+	}
+}
+
+func artemisSourceReadsATopic(t *testing.T, b *artemis) {
+	subscriber := b.consumer(t, "topic", "news")
+	r := b.router(t, "IN", b.url("news"))
+	receiver := attachReceiver(t, dialGo(t, r.url()), "OUT")
+	wantOutcome(t, senderTo(t, r, "IN"), messageWithID("before"), "accepted")
+	r.ctl(t, "source", "add", "in", b.url("news"), "--to", "OUT")
+	r.awaitSource(t, "running", "")
+	wantOutcome(t, senderTo(t, r, "IN"), messageWithID("after"), "accepted")
+	if id := gotOf(acceptNext(t, receiver)).id; id != "after" {
+		t.Errorf("the source got %s first", id)
+	}
+	acceptAll(t, subscriber, 2)
+	b.wantKinds(t, "news", "MULTICAST")
+}
+
+func artemisKeepsUntakenJobs(t *testing.T, b *artemis) {
+	b.put(t, "untaken", regionalJobs()...)
+	leaveUntakenJobs(t, b.router(t), b.url("untaken"))
+	b.wantHeld(t, "untaken", "1", "3")
+}
+
+// regionalJobs returns four jobs, of which the even ones are for the region eu.
+func regionalJobs() []*amqp.Message {
+	jobs := numberedMessages(4)
+	for i, m := range jobs {
+		m.ApplicationProperties = map[string]any{"region": []string{"eu", "us"}[i%2]}
+	}
+	return jobs
+}
+
+// leaveUntakenJobs pulls regionalJobs twice, and stops r. First only a subscriber of the region eu is
+// attached. Then the jobs go to a second router, which has a dead letter and no route for them.
+func leaveUntakenJobs(t *testing.T, r *router, queueURL string) {
+	options := &amqp.ReceiverOptions{Credit: 10, Filters: []amqp.LinkFilter{amqp.NewSelectorFilter("region = 'eu'")}}
+	receiver, err := dialGo(t, r.url()).NewReceiver(within(t), "JOBS", options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.ctl(t, "source", "add", "in", queueURL, "--to", "JOBS")
+	acceptAll(t, receiver, 2)
+	r.awaitSource(t, "waiting", "whose selector")
+	eventually(t, "two jobs have left the queue", func() bool { return r.source(t).Accepted == 2 })
+
+	second := startConfigured(t, t.TempDir(), "deadLetter: DEAD\nlimits: {routeWait: 100ms}")
+	second.ctl(t, "add", "DEAD", "null")
+	r.ctl(t, "add", "JOBS", second.url())
+	r.awaitSource(t, "waiting", "a receiver of \"JOBS\" at")
+	r.stop()
+}
