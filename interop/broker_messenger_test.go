@@ -17,7 +17,7 @@ func TestMessengerAtBrokers(t *testing.T) {
 	rabbit := startRabbit(t)
 	artemis := startArtemis(t)
 	atArtemis := func(queue string) string {
-		return "q --> amqp://" + artemis.addr + "/" + queue + " ; capabilities=queue"
+		return "q --> amqp://" + artemis.addr + "/" + queue
 	}
 	t.Run("a request at RabbitMQ", func(t *testing.T) { messengerRequests(t, "q --> "+rabbit.queue(t, "classic").url()) })
 	t.Run("a request at Artemis", func(t *testing.T) { messengerRequests(t, atArtemis("service")) })
@@ -40,6 +40,17 @@ func TestMessengerAtBrokers(t *testing.T) {
 				t.Fatalf("got job %v, want %d", got, i)
 			}
 		}
+	})
+	t.Run("Artemis makes a queue, and keeps a topic", func(t *testing.T) {
+		subscriber := artemis.consumer(t, "topic", "news")
+		c := newGoClient(t, brokers.User, "* --> "+artemis.url("$1"))
+		c.wantAccepted(c.put(messenger.Message{Address: "new", MessageID: "job"}))
+		artemis.wantHeld(t, "new", "job")
+		c.subscribe("news")
+		c.wantAccepted(c.put(messenger.Message{Address: "news"}))
+		c.must(c.get().Accept())
+		acceptNext(t, subscriber)
+		artemis.wantKinds(t, "news", "MULTICAST")
 	})
 	t.Run("producer and consumer fail over together", func(t *testing.T) {
 		const columns = " ; pick=first ; retry=3\n"

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -35,6 +36,7 @@ type broker struct {
 	source      wire.Source                      // the source that the latest receiver asked for
 	releases    int                              // how many more messages are released
 	rejects     func(message []byte) *wire.State // nil accepts
+	topic       string                           // a receiver that asks for a queue there is refused, as at Artemis
 	fatalSource string                           // a receiver of this source has its session ended
 	stored      logBuffer                        // all messages that were accepted
 }
@@ -146,6 +148,10 @@ func (c *brokerConn) Attached(l *engine.Link) {
 		}
 		if err := c.b.refuse[source.Address]; err != nil {
 			l.Refuse(err)
+			return
+		}
+		if source.Address == c.b.topic && slices.Contains(source.Capabilities, "queue") {
+			l.Refuse(&engine.LinkError{Condition: wire.CondIllegalState})
 			return
 		}
 		if source.Dynamic {

@@ -23,6 +23,7 @@ type conn struct {
 	address   string    // the host and port that we dialled
 
 	isAtRabbitMQ bool // set when the connection opens
+	isAtArtemis  bool // likewise
 
 	// Guarded by the connection's lock.
 	replyLinks map[replyKind]*inlink   // the links to the dynamic sources that replace reply-to "~"
@@ -93,6 +94,7 @@ func (c *conn) Opened() {
 	c.openedAt = time.Now()
 	c.replyLinks = map[replyKind]*inlink{}
 	c.isAtRabbitMQ = product.Of(c.transport.Engine.Remote()) == product.RabbitMQ
+	c.isAtArtemis = product.Of(c.transport.Engine.Remote()) == product.Artemis
 	c.endsSessions = c.isAtRabbitMQ
 	if c.endpoint != nil {
 		c.endpoint.opened(c)
@@ -156,7 +158,7 @@ func (c *conn) Detached(l *engine.Link, err error) {
 			delete(c.queues, x)
 			c.after(func() { c.messenger.dropLink(x) })
 		}
-	case *inlink:
+	case linkUser:
 		x.detached(err, isBystander)
 	}
 }

@@ -327,11 +327,19 @@ func (q *sendQueue) attach() {
 	if q.isAttaching {
 		return
 	}
-	source := wire.SendersSource(q.target, !q.noName)
-	q.conn.attach(engine.AttachOptions{Role: engine.RoleSender, Source: source, Target: q.wireTarget()}, q)
+	if q.capabilities == "" && q.conn.impliesQueue(q.target) {
+		kindProbe{q}.attach()
+	} else {
+		q.attachTo(q.wireTarget())
+	}
 	q.isAttaching = true
 	q.since = time.Time{}
 	q.used = false
+}
+
+func (q *sendQueue) attachTo(target *wire.Target) {
+	source := wire.SendersSource(q.target, !q.noName)
+	q.conn.attach(engine.AttachOptions{Role: engine.RoleSender, Source: source, Target: target}, q)
 }
 
 // attached handles the peer's acceptance of the link.

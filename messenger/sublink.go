@@ -7,6 +7,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -19,8 +20,10 @@ type subLink struct {
 	source   string
 
 	// Guarded by the endpoint's lock.
-	receiver *inlink // nil unless the link is attached
-	err      error   // why the link has ended for good
+	receiver   *inlink // nil unless the link is attached
+	err        error   // why the link has ended for good
+	triesQueue bool    // the latest attach has asked for a queue unbidden: see artemis.go
+	foundTopic bool    // Artemis has refused such an attach
 
 	// Guarded by Subscription.following.
 	seen       linkState
@@ -135,6 +138,10 @@ func (l *subLink) attach(c *conn) {
 	if o.Durable != "" {
 		makeDurable(source)
 	}
+	l.triesQueue = len(source.Capabilities) == 0 && !l.foundTopic && c.impliesQueue(source.Address)
+	if l.triesQueue {
+		source.Capabilities = []wire.Symbol{"queue"}
+	}
 	receiver := &inlink{conn: c, prefetch: o.Prefetch, window: cmp.Or(l.sub.firstWindow, o.Prefetch), sub: l, asked: source}
 	receiver.leastWindow = l.sub.firstWindow
 	attach := engine.AttachOptions{Name: o.Durable, Role: engine.RoleReceiver, Source: source, Target: target}
@@ -199,6 +206,9 @@ func (l *subLink) detached(c *conn, err error, isBystander bool) {
 	switch {
 	case l.err != nil || !c.transport.Engine.IsOpen():
 	case isBystander:
+		l.attach(c)
+	case l.triesQueue && product.IsWrongKindAtArtemis(err):
+		l.foundTopic = true
 		l.attach(c)
 	default:
 		l.fail(public(err))
