@@ -19,7 +19,8 @@ import (
 // The copies keep the original address without its user and password, so that the next node can
 // route them again. Each copy is sent on a link whose target is the name in its hop (QUEUE in
 // amqp://host/QUEUE). If the hop has no name, the copy is sent on an anonymous link. The target has
-// the capabilities and the durability of the first route that names the hop.
+// the capabilities and the durability of the first route that names the hop. At ActiveMQ Artemis, a
+// target without capabilities is a queue, unless it exists as a topic.
 //
 // Copies for the same target are sent in the order of the puts. A copy waits for a connection, a
 // link and credit until its TTL or its delivery timeout expires. The timeout comes from its route,

@@ -26,7 +26,8 @@ type SubscribeOptions struct {
 	Move, Browse bool
 
 	// Capabilities lists the capabilities to request for the source, such as "queue" or "topic".
-	// If it is empty, those of the route are used.
+	// If it is empty, those of the route are used. At ActiveMQ Artemis, a source without any is
+	// a queue, unless it exists as a topic.
 	Capabilities []string
 
 	// Selector is a JMS selector, such as "amount > 1000". The peer then sends only the messages that

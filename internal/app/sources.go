@@ -21,8 +21,8 @@ type Source struct {
 	To string `yaml:"to"`
 	// Selector is a JMS selector that the broker is asked to apply.
 	Selector string `yaml:"selector" form:"verbatim"`
-	// Capabilities are the capabilities of the link's source, such as `[queue]` for ActiveMQ
-	// Artemis.
+	// Capabilities are the capabilities of the link's source, such as `[topic]` for a topic at
+	// ActiveMQ Artemis.
 	Capabilities nameList `yaml:"capabilities"`
 	// Member is the `name` of the only router that runs the source, so that the members of a
 	// cluster can share this list. Default: every router that has the source.
