@@ -32,6 +32,10 @@ type memberTarget struct {
 
 	names     map[*remoteInterest]nameCounts // the routes to names that need each interest
 	servesLeg bool                           // a leg of a fan-out may have no other receivers than these: see planner_fanout.go
+
+	// lacksRoutes is set if some routes were hidden from a lookup that has led here. The way to another
+	// target may then pass the same names, and yet not serve them.
+	lacksRoutes bool
 }
 
 // memberTarget makes t lead to a remote interest, and reports whether its member is still connected.
@@ -53,6 +57,7 @@ func (b *planner) memberTarget(t *planTarget, in *remoteInterest, r *routetable.
 	t.isShard = true
 	t.member = &memberTarget{first: in, entries: map[*remoteInterest]receiversEntry{in: e}}
 	t.member.names = map[*remoteInterest]nameCounts{}
+	t.member.lacksRoutes = !b.seesWholeTable()
 	if !b.isBehindTopic || b.hasFallbackFor(r.Pattern) { // A topic may lose its last subscriber.
 		t.member.names[in] = t.names
 	}
@@ -85,6 +90,7 @@ func (t *planTarget) join(other *planTarget) {
 	}
 	t.member.entries[in] = e
 	t.member.names[in] = t.member.names[in].with(other.member.names[in]...)
+	t.member.lacksRoutes = t.member.lacksRoutes || other.member.lacksRoutes
 	t.timeout = max(t.timeout, other.timeout)
 }
 
@@ -149,6 +155,7 @@ func (b *planner) shareCopy(t *planTarget) {
 		e.optional = e.optional && t.optional
 		shared.member.entries[in] = e
 		shared.member.names[in] = shared.member.names[in].with(t.member.names[in]...)
+		shared.member.lacksRoutes = shared.member.lacksRoutes || t.member.lacksRoutes
 		t.outlet = shared.outlet
 	}
 }
@@ -294,5 +301,5 @@ func (d *delivery) canDoWithout(c *Copy) bool {
 // standsFor reports whether t serves every route that has led to a member's only interest.
 func (t *planTarget) standsFor(gone *planTarget) bool {
 	isUnserved := func(r *routeCount) bool { return !slices.Contains(t.names, r) }
-	return len(gone.member.entries) == 1 && len(gone.names) > 0 && !slices.ContainsFunc(gone.names, isUnserved)
+	return !gone.member.lacksRoutes && len(gone.member.entries) == 1 && len(gone.names) > 0 && !slices.ContainsFunc(gone.names, isUnserved)
 }
