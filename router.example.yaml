@@ -11,7 +11,7 @@ anonymousRole: none               # management role of anonymous clients that ar
 trustLoopback: true               # loopback clients are admins; set false behind a TCP proxy
 tableCredentials: false           # use logins that are written in the addresses of routes
 deadLetter: ""                    # the name that failed messages are sent to, such as DLQ
-fanOut: lenient                   # strict: no route gets a message while a required one has no receiver
+fanOut: strict                    # lenient: a fan-out skips a required name that has no receiver
 shutdownGrace: 10s                # time for messages in flight to settle after SIGTERM
 shutdownSpread: 0s                # time over which the clients of brokers are closed
 log: {level: info, format: text}  # debug, info, warn or error; text or json
@@ -40,7 +40,7 @@ listeners:
     shared: false                 # receivers on one name compete instead of each getting a copy
     streaming: true               # forward messages over 1 MiB while they are still arriving
     routeWait: 30s                # how long a message waits for a route; default: limits.routeWait
-    rejectFailures: false         # report released and modified as rejected, for go-amqp's Send
+    rejectFailures: null          # true: no sender is told released or modified; false: all are
     routeBy: ""                   # target or to: which decides if a link's target and a message's to differ
     idleTimeout:                  # heartbeat interval; any value turns the early close off; a home has its own
     home: ""                      # a link route that takes all unclaimed links; routectl needs a listener without one
@@ -60,7 +60,7 @@ http:
   sasl: []                        # for /amqp; without ANONYMOUS the console needs a login too
   allowInsecurePlain: false
   streaming: true
-  rejectFailures: false
+  rejectFailures: null
   routeBy: ""
   metrics: open                   # or login
   profiles: false                 # true: admins get Go's profiles at /debug/pprof/

@@ -64,7 +64,7 @@ func newAccess(a Access) *access {
 		trust:    trust.Policy{DistrustLoopback: a.DistrustLoopback, Hosts: h.Hosts},
 		http: ListenOptions{
 			SASL: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, WholeOnly: h.WholeOnly,
-			RejectFailures: h.RejectFailures, RouteBy: h.RouteBy,
+			RejectFailures: h.RejectFailures, PassFailures: h.PassFailures, RouteBy: h.RouteBy,
 		},
 		local:  &admin.Account{Role: admin.RoleAdmin, Send: admin.GrantsOfPubSub(), Receive: admin.GrantsOfPubSub()},
 		remote: &admin.Account{Role: a.AnonymousRole},

@@ -32,6 +32,8 @@ type HTTPAccess struct {
 	WholeOnly bool
 	// RejectFailures is [ListenOptions.RejectFailures] for the handler of [Node.WebSocket].
 	RejectFailures bool
+	// PassFailures is [ListenOptions.PassFailures] for the handler of [Node.WebSocket].
+	PassFailures bool
 	// RouteBy is [ListenOptions.RouteBy] for the handler of [Node.WebSocket].
 	RouteBy string
 }

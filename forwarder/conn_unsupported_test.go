@@ -62,15 +62,6 @@ func TestAListenerRejectsFailuresForItsClientsOnly(t *testing.T) {
 	}
 }
 
-func TestSendOfGoAMQPFailsWhenNobodyTakesTheMessage(t *testing.T) {
-	r := start(t, forwarder.Options{})
-	r.recv("NAME", asQueue, selecting("n = 1"))
-	err := r.rejectingFailures().sender("NAME").Send(within(t), message("", "x"), nil)
-	if condition(err) != "fingerpost:released" || !strings.Contains(err.Error(), "send it again") {
-		t.Errorf("got %v, want fingerpost:released with advice", err)
-	}
-}
-
 func TestARejectedMixtureListsItsCopies(t *testing.T) {
 	r := start(t, forwarder.Options{})
 	r.recv("NAME").accepts()

@@ -24,7 +24,7 @@
 //   - Dial brokers: [Hops] has a [Hop] for each [HopKey], and [Node.SetHops] replaces them. A
 //     [TokenSource] supplies a [Token] in place of a password.
 //   - Pull from a queue: [Source] and [Node.SetSources].
-//   - Decide what becomes of messages: [Node.SetDeadLetter], [Node.SetStrictFanOut], and
+//   - Decide what becomes of messages: [Node.SetDeadLetter], [Node.SetLenientFanOut], and
 //     [Node.SetAddressRules] with an [AddressRule] from [NewAddressRule].
 //   - Count traffic: [Node.Counters]; [Node.RouteTraffic] for [Traffic]; and [Node.Stats] for [Stats],
 //     which has [RouteStats], [HopStats], [Outcomes] and a [Histogram].

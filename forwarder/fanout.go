@@ -16,11 +16,11 @@ import (
 // without a receiver does (unrouted.go, source_hold.go), and audit gets no copy meanwhile. If the missing
 // routes get dead letters, the message is routed again for the others (fanout_letters.go).
 //
-// The rule holds for a source's messages, and with Options.StrictFanOut for a sender's. Any other message
+// The rule holds for a source's messages, and without Options.LenientFanOut for a sender's. Any other message
 // skips the missing routes, which is counted when it is accepted. planner_fanout.go finds those routes.
 
-// SetStrictFanOut changes [Options.StrictFanOut] for the messages that are routed from now on.
-func (n *Node) SetStrictFanOut(isStrict bool) { n.strictFanOut.Store(isStrict) }
+// SetLenientFanOut changes [Options.LenientFanOut] for the messages that are routed from now on.
+func (n *Node) SetLenientFanOut(isLenient bool) { n.lenientFanOut.Store(isLenient) }
 
 // fanOutState is what a message notes about the missing routes of its latest plan.
 type fanOutState struct {
@@ -129,7 +129,9 @@ func (d *delivery) needsEveryRoute() bool {
 	}
 }
 
-func (l *inboundLink) isStrict() bool { return l.kind == senderLink && l.conn.node.strictFanOut.Load() }
+func (l *inboundLink) isStrict() bool {
+	return l.kind == senderLink && !l.conn.node.lenientFanOut.Load()
+}
 
 // letsOthersPass reports whether a message without a receiver must not hold up its link. An earlier router
 // sends the messages of its sources and its senders on one link, and a lenient fan-out takes the latter.

@@ -32,7 +32,7 @@ func (d *delivery) whySkipped(m missingRoute) missedroute.Reason {
 	switch {
 	case m.isExcused:
 		return missedroute.OwnReceivers
-	case d.Settled, d.conn.node.strictFanOut.Load():
+	case d.Settled, !d.conn.node.lenientFanOut.Load():
 		return missedroute.Exempt
 	}
 	return missedroute.Lenient

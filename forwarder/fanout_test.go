@@ -15,7 +15,7 @@ import (
 const jobsAndAudit = "WORK --> route:jobs\nWORK --> route:audit\n"
 
 func startFanOut(t *testing.T, isStrict bool, routes string) *router {
-	r := start(t, forwarder.Options{StrictFanOut: isStrict, RouteWait: 5 * time.Second})
+	r := start(t, forwarder.Options{LenientFanOut: !isStrict, RouteWait: 5 * time.Second})
 	r.mergeLines(routes)
 	return r
 }
@@ -203,7 +203,7 @@ func TestACopyDoesNotFailOverToHalfAFanOut(t *testing.T) {
 		r.answering("first", isReleased)
 		r.accepting("audit")
 		r.send("in").mustSend(body("", 1), "released")
-		r.node.SetStrictFanOut(false)
+		r.node.SetLenientFanOut(true)
 		r.send("in").mustSend(body("", 1), "accepted")
 		r.wantMissed("missed 1 accepted message,")
 	})
@@ -330,11 +330,11 @@ func (r *router) wantMissed(text string) {
 func TestALenientRouterReportsEachSkippedMessage(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		var log hopLog
-		r := start(t, forwarder.Options{Log: slog.New(slog.NewTextHandler(&log, nil))}, "WORK --> route:jobs", "WORK --> route:audit")
+		r := start(t, forwarder.Options{LenientFanOut: true, Log: slog.New(slog.NewTextHandler(&log, nil))}, "WORK --> route:jobs", "WORK --> route:audit")
 		r.accepting("audit")
 		s := r.send("WORK")
 		s.wantAcceptedAtOnce(s.putAll(3)...)
-		r.wantMissed(`missed 3 accepted messages, because "jobs" had no receiver: set --optional if the route may miss messages, or fanOut: strict`)
+		r.wantMissed(`missed 3 accepted messages, because "jobs" had no receiver: set --optional if the route may miss messages, or remove fanOut: lenient`)
 		r.accepting("jobs")
 		s.wantAccepted(s.putAll(1)...)
 		pass(59 * time.Second)

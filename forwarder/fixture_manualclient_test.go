@@ -207,7 +207,7 @@ func (r *router) recv(address string, adjust ...func(*engine.AttachOptions)) *ma
 func (r *router) send(address string, adjust ...func(*engine.AttachOptions)) *manualClient {
 	r.t.Helper()
 	o := engine.AttachOptions{Role: engine.RoleSender, SenderMode: engine.SenderMixed,
-		Source: &wire.Source{}, Target: &wire.Target{Address: address, HasAddress: address != ""}}
+		Source: wire.SendersSource("", false), Target: &wire.Target{Address: address, HasAddress: address != ""}}
 	for _, f := range adjust {
 		f(&o)
 	}

@@ -43,7 +43,12 @@ func start(t testing.TB, o forwarder.Options, rows ...string) *router {
 		o.Network = networkOf(t)
 	}
 	n := forwarder.New(admin.New(table, admin.Options{}), o)
-	addr, err := n.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", SASL: forwarder.Mechanisms()}) // ANONYMOUS, also beside users
+	addr, err := n.ListenWith(forwarder.ListenOptions{
+		Address: "127.0.0.1:0",
+		SASL:    forwarder.Mechanisms(), // ANONYMOUS, also beside users
+		// go-amqp cannot list the outcomes, and most tests want the true one. settle_rejection_test.go tests the default.
+		PassFailures: true,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -228,7 +228,7 @@ func (q *sendQueue) attachOptions() engine.AttachOptions {
 	}
 	return engine.AttachOptions{
 		Name: fmt.Sprintf("%s/%d", q.node.name, q.node.nextID.Add(1)), Role: engine.RoleSender,
-		Source: &wire.Source{Address: address, HasAddress: !q.anonymous}, Target: target,
+		Source: wire.SendersSource(address, !q.anonymous), Target: target,
 		SenderMode: engine.SenderMixed, ReceiverMode: engine.ReceiverFirst,
 		Context: q,
 	}

@@ -21,6 +21,8 @@ type inboundLink struct {
 	target     string
 	gone       atomic.Bool // set by the detach
 
+	readsFailures bool // its sender takes released and modified for failures: see settle_rejection.go
+
 	asked      askedAttach
 	attachedAt uint64 // the table's revision at the attach
 	// unclaimedAt is 1 plus the table's revision when the link's latest message was found to need
@@ -76,6 +78,7 @@ func (c *conn) handleSenderAttach(l *engine.Link) *engine.LinkError {
 		hasTarget:  answer.HasAddress && answer.Address != "",
 		wantsTopic: slices.Contains(t.Capabilities, capTopic),
 	}
+	in.readsFailures = c.readsFailures(l.Remote().Source)
 	if in.kind == neighbourLink {
 		in.inlet.filter = c.dialled.neighbour.Filter
 	}

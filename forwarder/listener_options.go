@@ -10,12 +10,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
-	"github.com/fingerpost/fingerpost/internal/amqp/deadletter"
 	"github.com/fingerpost/fingerpost/internal/amqp/routeby"
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // ListenOptions configures a listener. Only Address is required.
@@ -53,9 +50,12 @@ type ListenOptions struct {
 	// WholeOnly keeps a large message in the spool until all of it has arrived.
 	WholeOnly bool
 
-	// RejectFailures gives senders the outcome rejected instead of released or modified, for client
-	// libraries that treat those two as success. Other routers still get the true outcomes.
+	// Some client libraries treat the outcomes released and modified as success. So a sender gets a
+	// rejection in their place, unless it lists both in its link's source or is known to read them.
+	// RejectFailures gives that rejection to all senders but other routers.
 	RejectFailures bool
+	// PassFailures gives it to none. It cannot be combined with RejectFailures.
+	PassFailures bool
 
 	// RouteBy says which address decides if a client's message has a "to", and its link another target.
 	// With "target", the target does, if it has a route. With "to", the message's own address does, if
@@ -85,6 +85,9 @@ type ListenOptions struct {
 func (o *ListenOptions) validate() error {
 	if o.OtherProtocols && (o.Home == "" || o.WebSocket != nil) {
 		return errors.New("OtherProtocols needs Home, and does not go with WebSocket")
+	}
+	if o.RejectFailures && o.PassFailures {
+		return errors.New("RejectFailures and PassFailures contradict each other: set at most one")
 	}
 	if !routeby.IsValid(o.RouteBy) {
 		return fmt.Errorf("RouteBy is %q: choose %q or %q", o.RouteBy, routeby.To, routeby.Target)
@@ -131,27 +134,4 @@ func (o *ListenOptions) verifiesCertificate(nc net.Conn) bool {
 // It serves the router itself.
 func Mechanisms() []string {
 	return []string{"SCRAM-SHA-256", "SCRAM-SHA-512", "SCRAM-SHA-1", "EXTERNAL", "PLAIN", "ANONYMOUS"}
-}
-
-// Some client libraries report only rejected as an error. A listener with RejectFailures therefore
-// translates released and modified when it sends the disposition. Retries, dead letters, counters
-// and traces all see the true outcome.
-
-// rejectsFailures reports whether the other end is a client that gets every failure as a rejection.
-// A router never does, since it would treat a rejection as final and not try its other routes.
-func (c *conn) rejectsFailures() bool {
-	return c.client.accepted && !c.claimsRouter() && c.member == nil && c.node.access.Load().options(c.client.listener).RejectFailures
-}
-
-// asRejection returns the rejection that replaces a released or a modified outcome.
-func (d *delivery) asRejection(o Outcome) *wire.State {
-	why := ": " + cmp.Or(d.extra.failure.cause.Rule().Text, "the next hop did not accept it")
-	if o.Kind == wire.Released {
-		return cause.Rejection(deadletter.CondReleased, "the message was not delivered"+why+"; send it again later")
-	}
-	r := cause.Rejection(deadletter.CondModified, "delivery failed or is in doubt"+why+"; a receiver may have the message, and would get it twice if it is sent again")
-	if list, ok := o.State.Annotations.Get(copiesKey); ok {
-		r.Error.Info = wire.Map{{Key: wire.Symbol("copies"), Value: list}}
-	}
-	return r
 }

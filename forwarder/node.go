@@ -66,10 +66,10 @@ type Node struct {
 	embedding      *embedding // nil unless NewNode has made the node
 
 	// These settings may change while the node runs.
-	access       atomic.Pointer[access]
-	addressRules atomic.Pointer[[]AddressRule]
-	deadLetter   atomic.Pointer[string]
-	strictFanOut atomic.Bool
+	access        atomic.Pointer[access]
+	addressRules  atomic.Pointer[[]AddressRule]
+	deadLetter    atomic.Pointer[string]
+	lenientFanOut atomic.Bool
 
 	nextID        atomic.Uint64
 	stamps        atomic.Uint64             // numbers the messages that enter the mesh here
@@ -108,7 +108,7 @@ func New(core *Core, o Options) *Node {
 	n.spool.Limit = o.Spool
 	n.access.Store(newAccess(o.Access))
 	n.deadLetter.Store(&o.DeadLetter)
-	n.strictFanOut.Store(o.StrictFanOut)
+	n.lenientFanOut.Store(o.LenientFanOut)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.self = &conn{node: n}
 

@@ -82,10 +82,10 @@ type Options struct {
 	// DeadLetter is the name that failed messages are sent to. Empty means none.
 	// [Node.SetDeadLetter] changes it.
 	DeadLetter string
-	// StrictFanOut makes an unsettled message wait, and then fail, while a required route of its
-	// fan-out leads to a name without a receiver. By default the other routes get the message, and
-	// decide its outcome. A source's messages always wait. [Node.SetStrictFanOut] changes it.
-	StrictFanOut bool
+	// LenientFanOut lets a fan-out skip a required route that leads to a name without a receiver, so
+	// that the other routes decide the message's outcome. Without it, an unsettled message waits for
+	// that receiver, and then fails. A source's messages always wait. [Node.SetLenientFanOut] changes it.
+	LenientFanOut bool
 	// Access says who may connect. [Node.SetAccess] changes it.
 	Access Access
 	// Hops says how hops are dialled. [Node.SetHops] changes it.

@@ -255,6 +255,7 @@ func (d *delivery) giveUp(why cause.Cause, o Outcome) {
 	hadCopies := len(d.copies) > 0 && !d.plan.hasOnlyTaps()
 	if d.Settled && !hadCopies && !d.extras().letter.isLetter { // The failed message is counted for its letter.
 		d.conn.node.stats.count.dropped[why.Rule().Drop].Add(1)
+		d.conn.node.stats.count.countLost(d, why.Rule().Drop)
 	}
 	if !d.Settled || d.extra != nil { // The queue of a demoted copy may be reading that pointer.
 		d.ensureExtras().failure.note(why)

@@ -57,7 +57,7 @@ func (n *Node) Choose(x *routetable.Explanation) {
 		status := r.Hop(&m).Status
 		*explained[m.Route.ID].Chosen = status == pick.Up || status == pick.Name
 	}
-	if isStrict := n.strictFanOut.Load(); isStrict || len(n.Sources()) > 0 {
+	if isStrict := !n.lenientFanOut.Load(); isStrict || len(n.Sources()) > 0 {
 		n.plans.explainWait(x, isStrict)
 	}
 }
@@ -85,7 +85,7 @@ func (ps *planSet) explainWait(x *routetable.Explanation, isStrict bool) {
 	}
 	consequence := "a source's messages wait"
 	if isStrict {
-		consequence = "with fanOut: strict, messages wait, fail or get a dead letter"
+		consequence = "messages wait, fail or get a dead letter"
 		x.Next = nil
 		for i := range x.Matches {
 			*x.Matches[i].Chosen = false

@@ -22,7 +22,7 @@ func TestARouteThatMissesMessagesGetsAWarning(t *testing.T) {
 		"an idle route":        {"n --> route:up\nother --> route:up\nother --> route:gone", ""},
 	} {
 		runSimulated(t, name, func(t *testing.T) {
-			r := start(t, forwarder.Options{})
+			r := start(t, forwarder.Options{LenientFanOut: true})
 			r.accepting("up")
 			dead := startBroker(t, brokerScript{}).url
 			powerLoss.hit(t, dead)
@@ -63,7 +63,7 @@ func TestAFallbackIsNotSaidToGetTheMessagesOfARouteThatIsDown(t *testing.T) {
 
 func TestTheWarningOfADownRouteEndsWhenItIsBack(t *testing.T) {
 	runSimulated(t, "a receiver returns", func(t *testing.T) {
-		r := start(t, forwarder.Options{}, "n --> route:blue", "n --> route:green")
+		r := start(t, forwarder.Options{LenientFanOut: true}, "n --> route:blue", "n --> route:green")
 		r.accepting("blue")
 		r.sendFor("n", 13*time.Second)
 		if all := r.observer().DownRoutes(); len(all) != 1 || all[0].Name != "n --> route:green" {

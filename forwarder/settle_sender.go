@@ -88,8 +88,7 @@ func (d *delivery) sendDisposition(o Outcome) (keepsCredit bool) {
 	case o.Kind == wire.Released && d.link.kind == memberLink && d.unseenCondition() != "":
 		// A member must learn why, and released cannot carry a reason.
 		d.incoming.Settle(cause.Rejection(d.unseenCondition(), ""))
-	case o.Kind != wire.Rejected && d.conn.rejectsFailures():
-		// The client's listener reports every failure as a rejection.
+	case o.Kind != wire.Rejected && d.conn.rejectsFailures(d.link.readsFailures):
 		d.incoming.Settle(d.asRejection(o))
 	case o.Kind == wire.Released:
 		d.incoming.SettleAs(o.Kind)

@@ -47,6 +47,9 @@ type counters struct {
 	byCause [cause.Count]atomic.Uint64 // failed messages and copies, and unauthorized links
 	dropped [cause.Drops]dropCounter   // failures that are not reported to any sender
 
+	// preSettledLost counts those drops that an AMQP sender would have been told of, had it asked.
+	preSettledLost atomic.Uint64
+
 	behind       atomic.Uint64 // receivers that were detached because too many events waited for them
 	eventsMissed atomic.Uint64 // copies of events lost to a hop that cannot be notified
 
@@ -69,6 +72,17 @@ func (c *counters) ended(cp *Copy) {
 	isUntold := (cp.delivery.Settled && !(cp.counts() && cp.delivery.extras().letter.isLetter)) || (!cp.counts() && drop != cause.DropRefused)
 	if isUntold && !cp.isDeadLettered() {
 		c.dropped[drop].addCopy(cp)
+		if !cp.plannedTarget().optional {
+			c.countLost(cp.delivery, drop)
+		}
+	}
+}
+
+// countLost counts the drop of a message, or of a required copy, if an AMQP sender has sent it
+// pre-settled. A message that has expired is not lost.
+func (c *counters) countLost(d *delivery, drop cause.Drop) {
+	if d.Settled && d.conn.transport != nil && drop != cause.DropExpired {
+		c.preSettledLost.Add(1)
 	}
 }
 
@@ -121,7 +135,7 @@ func (n *Node) Counters() map[string]uint64 {
 		"unauthorized": c.byCause[cause.Unauthorized].Load(), "linksRefused": c.linksRefused.Load(), "tooLarge": c.tooLarge.Load(),
 		"droppedLate": c.dropped[cause.DropLate].Load(), "droppedRefused": c.dropped[cause.DropRefused].Load(),
 		"handlerGone": c.handlerGone.Load(), "notWired": c.notWired.Load(), "unselected": c.unselected.Load(),
-		"handedBack": c.handedBack.Load(),
+		"handedBack": c.handedBack.Load(), "preSettledLost": c.preSettledLost.Load(),
 		"management": c.management.Load(), "managementAnswers": c.managementAnswers.Load(), "managementUnanswered": c.managementUnanswered.Load(),
 		"behind": c.behind.Load(), "eventsMissed": c.eventsMissed.Load(), "replayed": c.replayed.Load(), "expired": c.byCause[cause.Expired].Load(), "overdue": c.byCause[cause.Overdue].Load(),
 		"deadLettersNoRoute": c.deadLetters[cause.LetterNoRoute].Load(), "deadLettersExpired": c.deadLetters[cause.LetterExpired].Load(),

@@ -206,7 +206,7 @@ func TestWhichRoutesCountACopy(t *testing.T) {
 			gone := start(t, forwarder.Options{})
 			gone.node.Stop(t.Context())
 			hops := strings.NewReplacer("$GOOD", hop.url+"/good", "$BAD", hop.url+"/bad", "$BUSY", "route:busy", "$GONE", gone.url)
-			r := startWithTable(t, forwarder.Options{}, hops.Replace(strings.Join(c.routes, "\n")))
+			r := startWithTable(t, forwarder.Options{LenientFanOut: true}, hops.Replace(strings.Join(c.routes, "\n")))
 			r.answering("busy", &wire.State{Kind: wire.Released})
 			s := r.send("q")
 			s.outcome(s.put(body("", 1), false))

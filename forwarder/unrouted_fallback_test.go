@@ -16,11 +16,11 @@ var fallback = []routetable.Column{routetable.WithFallback(true)}
 func TestAFallbackWithoutAConsumerIsNoRoute(t *testing.T) {
 	for name, c := range map[string]struct {
 		addresses []string
-		consumer  string
+		consumers []string
 	}{
-		"one name":          {[]string{"route:dlq"}, "dlq"},
-		"two names":         {[]string{"route:dlq", "route:audit"}, "dlq"},
-		"a name by capture": {[]string{"route:dlq/$1"}, "dlq/lost"},
+		"one name":          {[]string{"route:dlq"}, []string{"dlq"}},
+		"two names":         {[]string{"route:dlq", "route:audit"}, []string{"dlq", "audit"}},
+		"a name by capture": {[]string{"route:dlq/$1"}, []string{"dlq/lost"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := start(t, forwarder.Options{}, "ALIAS --> route:lost")
@@ -43,7 +43,9 @@ func TestAFallbackWithoutAConsumerIsNoRoute(t *testing.T) {
 					t.Errorf("%s resolves to %+v", to, ends)
 				}
 			}
-			r.quick(c.consumer)
+			for _, name := range c.consumers {
+				r.quick(name)
+			}
 			for _, to := range []string{"lost", "ALIAS"} {
 				if got := s.outcome(s.put(body(to, 1), false)); got != "accepted" {
 					t.Errorf("%s, with a consumer: got %s", to, got)

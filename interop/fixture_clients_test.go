@@ -174,13 +174,15 @@ func sendOne(t testing.TB, sender *amqp.Sender, m *amqp.Message) string {
 	return stateInWords(state)
 }
 
+// stateInWords returns an outcome in words. go-amqp lists no outcomes, so a router tells it released
+// and modified as rejections. Those are named for what they stand for.
 func stateInWords(state amqp.DeliveryState) string {
 	switch s := state.(type) {
 	case *amqp.StateAccepted:
 		return "accepted"
 	case *amqp.StateRejected:
 		if s.Error != nil {
-			return "rejected " + string(s.Error.Condition)
+			return rejectionInWords(string(s.Error.Condition))
 		}
 		return "rejected"
 	case *amqp.StateReleased:
@@ -189,6 +191,13 @@ func stateInWords(state amqp.DeliveryState) string {
 		return "modified"
 	}
 	return fmt.Sprintf("%T", state)
+}
+
+func rejectionInWords(condition string) string {
+	if condition == "fingerpost:released" || condition == "fingerpost:modified" {
+		return strings.TrimPrefix(condition, "fingerpost:")
+	}
+	return "rejected " + condition
 }
 
 // receiveBy attaches a client as receiver and gives a function that waits for count messages.

@@ -21,7 +21,7 @@ func wantJobsAndAudit(t *testing.T, book *ledger, want int) {
 	}
 }
 
-// A source does not empty its queue into the audit while the worker is away. That needs no fanOut: strict.
+// A source does not empty its queue into the audit while the worker is away.
 func TestAQueuesJobsWaitForTheWorkerOfAFanOut(t *testing.T) {
 	t.Parallel()
 	const jobs = 2000
@@ -47,10 +47,10 @@ func TestAQueuesJobsWaitForTheWorkerOfAFanOut(t *testing.T) {
 }
 
 // At a strict router, Qpid JMS sees no error while the worker is away, and loses nothing.
-func TestJMSWaitsForTheWorkerOfAStrictFanOut(t *testing.T) {
+func TestJMSWaitsForTheWorkerOfAFanOut(t *testing.T) {
 	t.Parallel()
 	java := compileJMS(t)
-	site := startLedgerRouters(t, 1, auditedJobs, "fanOut: strict\n")
+	site := startLedgerRouters(t, 1, auditedJobs, "")
 	book := newLedger()
 	site.startWorker(book, workerPlan{name: "audit", credit: 100})
 	worker := site.startWorker(book, workerPlan{name: "jobs", competes: true, credit: 10})

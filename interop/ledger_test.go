@@ -60,7 +60,7 @@ func playLedger(t *testing.T, b *artemis, seed uint64) {
 	}()
 	input := prefix + "in"
 	b.put(t, input)
-	settings := fmt.Sprintf("fanOut: strict\nlimits: {routeWait: %v}\n", plan.routeWait)
+	settings := fmt.Sprintf("limits: {routeWait: %v}\n", plan.routeWait)
 	r.site = startLedgerRouters(t, plan.members, plan.table(), settings+ledgerSource(b, input))
 	for _, worker := range plan.workers {
 		r.workers = append(r.workers, r.site.startWorker(r.book, worker))

@@ -20,7 +20,7 @@ func TestAnOperatorLearnsOfASkippedRouteAndMakesItWait(t *testing.T) {
 	r.ctl(t, "send", "WORK", "x", "--count", "2")
 	wantOutput("it has missed 2 accepted messages", "status")
 
-	writeConfig(t, config, "fanOut: strict\n")
+	writeConfig(t, config, "")
 	if err := r.cmd.Process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}

@@ -72,7 +72,8 @@ func newComparison(w *world, routes string, mode routetable.MatchMode) *comparis
 		must(w.t, err)
 	}
 	var err error
-	c.node, err = forwarder.NewNode(c.table, forwarder.Options{Network: &w.network, Log: slog.New(slog.DiscardHandler)})
+	// Put sends to the names that have a route, and reports the others. A strict router would send to none.
+	c.node, err = forwarder.NewNode(c.table, forwarder.Options{LenientFanOut: true, Network: &w.network, Log: slog.New(slog.DiscardHandler)})
 	must(w.t, err)
 	w.t.Cleanup(func() { c.node.Stop(within(w.t)) })
 	address, err := c.node.Listen("127.0.0.1:0")

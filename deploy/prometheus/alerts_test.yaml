@@ -58,6 +58,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'fingerpost_presettled_lost_total{job="fingerpost", instance="good"}', values: 7x30}
+      - {series: 'fingerpost_presettled_lost_total{job="fingerpost", instance="bad"}', values: 0x23 1x6}
+    alert_rule_test:
+      - alertname: FingerpostMessagesLost
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad has lost pre-settled messages, and their senders were not told."
+              runbook: docs/guides/troubleshooting.md#messages-are-missing-or-arrive-twice
+
+  - interval: 1m
+    input_series:
       - {series: 'fingerpost_dropped_total{job="fingerpost", instance="good", reason="busy"}', values: 7x30}
       - {series: 'fingerpost_dropped_total{job="fingerpost", instance="bad", reason="busy"}', values: 0+1x30}
     alert_rule_test:
@@ -581,11 +594,11 @@ tests:
         exp_alerts:
           - exp_labels: {instance: bad, pattern: WORK, address: "route:jobs", severity: warning}
             exp_annotations:
-              summary: "At bad, the route from WORK to route:jobs had no receiver, and has missed accepted messages. Set fanOut: strict, or make it --optional."
+              summary: "At bad, the route from WORK to route:jobs had no receiver, and has missed accepted messages. routectl status says why."
               runbook: docs/guides/troubleshooting.md#a-route-is-skipped
           - exp_labels: {instance: new, pattern: WORK, address: "route:jobs", severity: warning}
             exp_annotations:
-              summary: "At new, the route from WORK to route:jobs had no receiver, and has missed accepted messages. Set fanOut: strict, or make it --optional."
+              summary: "At new, the route from WORK to route:jobs had no receiver, and has missed accepted messages. routectl status says why."
               runbook: docs/guides/troubleshooting.md#a-route-is-skipped
 
   - interval: 1m

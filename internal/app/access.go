@@ -72,7 +72,8 @@ func (c *Config) httpAccess() *forwarder.HTTPAccess {
 		SASL:               c.httpSASL(),
 		AllowInsecurePlain: h.AllowInsecurePlain,
 		WholeOnly:          isOff(h.Streaming),
-		RejectFailures:     h.RejectFailures,
+		RejectFailures:     isTrue(h.RejectFailures),
+		PassFailures:       isOff(h.RejectFailures),
 		RouteBy:            h.RouteBy,
 	}
 }

@@ -493,7 +493,7 @@ func TestAListenerTurnsTheWaitForARouteOff(t *testing.T) {
 
 func TestRejectFailuresAppliesToItsListenerAndFollowsAReload(t *testing.T) {
 	const listeners = "listeners: [{url: 'amqp://127.0.0.1:0', rejectFailures: true}]\n"
-	s := newSite(t, listeners+"http: {listen: '127.0.0.1:0'}\n")
+	s := newSite(t, listeners+"http: {listen: '127.0.0.1:0', rejectFailures: false}\n")
 	senders := map[string]*amqp.Sender{}
 	for _, scheme := range []string{"amqp", "http"} {
 		c, err := s.dial(scheme, "")
@@ -521,6 +521,6 @@ func TestRejectFailuresAppliesToItsListenerAndFollowsAReload(t *testing.T) {
 	}
 	check("amqp", true)
 	check("http", false)
-	s.reload(listeners + "http: {listen: '127.0.0.1:0', rejectFailures: true}\n")
+	s.reload(listeners + "http: {listen: '127.0.0.1:0'}\n")
 	check("http", true)
 }

@@ -47,7 +47,7 @@ type Config struct {
 	// FanOut says what becomes of a sender's message if a required route of its fan-out leads to a
 	// name without a receiver. With `strict`, the message waits and fails as it would for that
 	// route alone. With `lenient`, the other routes get it, and decide its outcome. A source's
-	// messages always wait. Default: `lenient`.
+	// messages always wait. Default: `strict`.
 	FanOut string `yaml:"fanOut"`
 	// Limits are the bounds on the router's memory, queues, connections and waiting times.
 	Limits Limits `yaml:"limits"`
@@ -133,9 +133,10 @@ type Listener struct {
 	// Streaming forwards a message over 1 MiB to AMQP receivers while it is still arriving. If
 	// false, the message waits in the spool until it is complete. Default: `true`.
 	Streaming *bool `yaml:"streaming"`
-	// RejectFailures gives AMQP senders the outcome `rejected` instead of `released` and `modified`, for
-	// [clients that hide those](delivery.md#rejectfailures). Other routers still get the true outcomes.
-	RejectFailures bool `yaml:"rejectFailures"`
+	// RejectFailures says which AMQP senders get [a rejection](delivery.md#rejectfailures) instead of
+	// `released` and `modified`: with `true` all but other routers, and with `false` none.
+	// Without it, those that do not list both outcomes. Default: not set.
+	RejectFailures *bool `yaml:"rejectFailures"`
 	// RouteBy says which address decides if a client's message has a `to`, and its link another
 	// target: `target` or `to`. The other is used if that one has no route. Set `target` for workers
 	// that [send received messages on](amqp.md#sending-a-received-message-on). Default: as with
@@ -189,8 +190,8 @@ type HTTP struct {
 	AllowInsecurePlain bool `yaml:"allowInsecurePlain"`
 	// Streaming is the same as `listeners[].streaming`, for `/amqp`. Default: `true`.
 	Streaming *bool `yaml:"streaming"`
-	// RejectFailures is the same as `listeners[].rejectFailures`, for `/amqp`.
-	RejectFailures bool `yaml:"rejectFailures"`
+	// RejectFailures is the same as `listeners[].rejectFailures`, for `/amqp`. Default: not set.
+	RejectFailures *bool `yaml:"rejectFailures"`
 	// RouteBy is the same as `listeners[].routeBy`, for `/amqp`.
 	RouteBy string `yaml:"routeBy"`
 	// Metrics is `open`, or `login` to require the role `viewer` for `/metrics`. Default: `open`.

@@ -38,6 +38,9 @@ type TLS struct {
 // isOff reports whether a setting that is on by default was set to false.
 func isOff(setting *bool) bool { return setting != nil && !*setting }
 
+// isTrue reports whether a setting is given as true.
+func isTrue(setting *bool) bool { return setting != nil && *setting }
+
 // secured holds the login and TLS settings of a configuration, with all files read.
 type secured struct {
 	access    forwarder.Access
@@ -333,7 +336,7 @@ func (c *Config) checkListener(l *Listener) (key string, err error) {
 	if isRembus(l.URL) && l.Streaming != nil {
 		return ".streaming", fmt.Errorf("%s: streaming is for AMQP", l.URL)
 	}
-	if isRembus(l.URL) && l.RejectFailures {
+	if isRembus(l.URL) && isTrue(l.RejectFailures) {
 		return ".rejectFailures", fmt.Errorf("%s: rejectFailures is for AMQP", l.URL)
 	}
 	if isRembus(l.URL) && l.RouteBy != "" {

@@ -14,7 +14,7 @@ func (c *Config) SetFanOut(mode string) {
 	c.given("fanOut", "--fan-out")
 }
 
-func (c *Config) hasStrictFanOut() bool { return c.FanOut == FanOutStrict }
+func (c *Config) hasStrictFanOut() bool { return c.FanOut != FanOutLenient }
 
 func checkFanOut(mode string) error {
 	if mode != "" && mode != FanOutLenient && mode != FanOutStrict {

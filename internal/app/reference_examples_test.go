@@ -7,7 +7,6 @@ import "testing"
 var sectionExamples = map[string]string{
 	"General": `
 state: state
-fanOut: strict
 `,
 	"listeners": `
 listeners:

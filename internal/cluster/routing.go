@@ -99,8 +99,7 @@ func explainStopping(reports []Report) {
 	}
 }
 
-// SettingFanOut is a key of Routing.Settings. A router that does not report it is lenient, as all are
-// up to release 0.9.0.
+// SettingFanOut is a key of Routing.Settings. A router that does not report it is lenient.
 const SettingFanOut = "fanOut"
 
 // comparedSettings returns the settings that the router has reported, and those that it implies.

@@ -116,7 +116,11 @@ func (c *Client) addressesOf(b *Broker) ([]amqp.DialOptions, *wire.Error) {
 		if err != nil {
 			return nil, newError(wire.CondDetachForced, "%v", err)
 		}
-		config := engine.Config{ContainerID: c.conn.Engine.Remote().ContainerID, IdleTimeout: -1}
+		theirs := c.conn.Engine.Remote()
+		config := engine.Config{ContainerID: theirs.ContainerID, IdleTimeout: -1}
+		if name, ok := theirs.Properties.Get("product"); ok { // It decides which outcomes the client is told.
+			config.Properties = wire.Map{{Key: wire.Symbol("product"), Value: name}}
+		}
 		return []amqp.DialOptions{{LoggedIn: nc, Lock: c.conn.Mutex(), Engine: config}}, nil
 	}
 	if c.login.early != nil && c.login.earlyKey == b.Key {

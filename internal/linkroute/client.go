@@ -10,6 +10,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/base/smallmap"
 )
@@ -28,6 +29,10 @@ type Host interface {
 
 	// IsBusy reports whether the links that the node serves itself have messages in flight.
 	IsBusy() bool
+
+	// RejectsFailures reports whether a sender with this source must get a rejection in place of a
+	// release that the router itself decides on.
+	RejectsFailures(*wire.Source) bool
 }
 
 type clientPhase uint8

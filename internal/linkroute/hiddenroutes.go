@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/deadletter"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -53,10 +54,15 @@ func (l *link) awaitBroker(p *part) {
 	if !isPast(deadline) {
 		return
 	}
+	const why = "its new broker has not attached the link"
 	if p.delivery.incoming == nil {
-		l.client.warnOfDrop("its new broker has not attached the link")
+		l.client.warnOfDrop(why)
 	}
-	p.delivery.discard((&wire.State{Kind: wire.Released}).Append(nil))
+	failure := &wire.State{Kind: wire.Released}
+	if l.client.host.RejectsFailures(l.asked.Source) {
+		failure = deadletter.AsRejection(wire.Released, why)
+	}
+	p.delivery.discard(failure.Append(nil))
 }
 
 // NoteChange records which routes became link routes in a table change. It may be called under any

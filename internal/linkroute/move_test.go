@@ -342,7 +342,9 @@ func TestASenderWithoutHiddenRoutesWaitsForItsNewBroker(t *testing.T) {
 					late := near.transfer(wire.Transfer{}, message("orders", "too late"))
 					w.stall(20 * time.Second)
 					client.wantSilence()
-					w.wantEqual("the outcome after the delivery timeout", client.outcome(late).Kind, wire.Released)
+					failure := client.outcome(late) // The client lists no outcomes.
+					w.wantEqual("the outcome after the delivery timeout", failure.Kind, wire.Rejected)
+					w.wantEqual("its condition", string(failure.Error.Condition), "fingerpost:released")
 				}
 				id := near.transfer(wire.Transfer{}, message("orders", "in time"))
 				w.stall(20 * time.Second)

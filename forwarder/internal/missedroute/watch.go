@@ -31,11 +31,11 @@ func (r Reason) advice() string {
 	const optional = "set --optional if the route may miss messages"
 	switch r {
 	case Exempt:
-		return optional + "; even with fanOut: strict, pre-settled messages, carried ones, dead letters and those for a topic do not wait"
+		return optional + "; pre-settled messages, carried ones, dead letters and those for a topic do not wait"
 	case OwnReceivers:
-		return optional + "; to make them wait, give the address's own receivers a name and a route too, and use fanOut: strict"
+		return optional + "; to make them wait, give the address's own receivers a name and a route too"
 	}
-	return optional + ", or fanOut: strict to make them wait"
+	return optional + ", or remove fanOut: lenient to make them wait"
 }
 
 // Watch has the routes that messages have lately missed. The zero value is ready for use.

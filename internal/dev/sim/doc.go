@@ -61,7 +61,7 @@
 // as one router.
 //
 // Every eighth seed has a fan-out to names whose receivers restart: at one node, at the second of two, or in a cluster.
-// Splits, failovers and fallbacks lie above and below it. Half of the nodes are strict, so members often differ.
+// Splits, failovers and fallbacks lie above and below it. A quarter of the nodes are lenient, so members often differ.
 //
 // Every fourth seed plays link routes: one node or a chain of two, brokers with queues and transactions, and clients
 // with several sessions. Edits, rollbacks, drains and renewals of tokens move their links. Brokers refuse links,
@@ -77,6 +77,7 @@
 //     does not answer.
 //   - Accepted is true: every required receiver accepted the message, or a dead letter was accepted for each that
 //     did not, or it was discarded on purpose. A receiver that has left without an answer has not accepted.
+//     A sender that lists no outcomes is told each failure as a rejection.
 //   - Every match gets its copy: for a source's messages, and for the senders of a strict node, a configured, required
 //     route fares as it would alone. While it has no receiver, no other required route gets the message, unless
 //     each such route has its dead letter. A source's message waits instead. Otherwise a fan-out skips the route and

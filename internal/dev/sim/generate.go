@@ -20,8 +20,8 @@ type generator struct {
 	share    float64         // the fraction of features that are enabled
 	steps    Scenario
 
-	isCluster   bool   // the nodes are members, which share their table
-	strictNodes uint64 // has one bit for each node, which makes it strict
+	isCluster    bool   // the nodes are members, which share their table
+	lenientNodes uint64 // has one bit for each node, which makes it lenient
 
 	nodes, brokers, senders, receivers, addresses []string
 	targets                                       map[string]string // the target of each sender
@@ -38,7 +38,7 @@ type generator struct {
 func Generate(seed uint64) Scenario {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), features: map[string]bool{}, targets: map[string]string{}}
 	g.share = oneOf(g, 0.15, 0.3, 0.5, 0.7)
-	g.strictNodes = rand.NewPCG(seed, 1).Uint64()
+	g.lenientNodes = rand.NewPCG(seed, 2).Uint64() &^ rand.NewPCG(seed, 1).Uint64()
 	g.isCluster = seed%4 == 0
 	if seed%16 == 4 || seed%32 == 17 || seed%32 == 27 {
 		g.fanOut()
@@ -153,12 +153,12 @@ func (g *generator) addRoute(node string, words ...string) {
 	g.routes = append(g.routes, g.edit("route", node, words...))
 }
 
-// strictness returns the option that makes the latest node strict, or "".
-func (g *generator) strictness() string {
-	if g.strictNodes>>len(g.nodes)&1 == 0 {
+// leniency returns the option that makes the latest node lenient, or "".
+func (g *generator) leniency() string {
+	if g.lenientNodes>>len(g.nodes)&1 == 0 {
 		return ""
 	}
-	return "strict"
+	return "lenient"
 }
 
 // name adds a name such as r3 to a list.
@@ -196,7 +196,7 @@ func (g *generator) setUp() {
 func (g *generator) addNode() {
 	g.add("node", name(&g.nodes, "n"), oneOf(g, "", "credit=4", "credit=16", "credit=16"), g.maybe("queue", "4", "20"),
 		g.when("memory", "memory=16", ""), g.maybe("frame", "512", "4096"), g.maybe("timeout", "2s", "10s"),
-		g.maybe("routeWait", "0s", "1s"), g.maybe("deadLetter", "DLQ"), g.strictness())
+		g.maybe("routeWait", "0s", "1s"), g.maybe("deadLetter", "DLQ"), g.leniency())
 }
 
 // setUpLetters gives the names of dead letters a receiver or a route.

@@ -49,7 +49,7 @@ func (g *generator) addMembers() {
 	options := fmt.Sprint(oneOf(g, "forgetAfter=0s", "forgetAfter=4s", "forgetAfter=4s", ""), " ", oneOf(g, "", "credit=16"), " ",
 		g.maybe("timeout", "2s", "10s"), " ", g.maybe("routeWait", "0s", "1s"), " ", g.maybe("deadLetter", "DLQ"))
 	for range 3 {
-		g.add("member", name(&g.nodes, "n"), options, g.strictness())
+		g.add("member", name(&g.nodes, "n"), options, g.leniency())
 	}
 }
 

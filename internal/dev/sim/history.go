@@ -56,7 +56,7 @@ type settings struct {
 	deletions          map[string][]time.Duration // when each source was deleted
 	stops              []span                     // each runs from a stop or crash to the next start
 	jams               []span                     // periods in which the record of gaps cannot be written
-	isStrict           bool                       // Options.StrictFanOut
+	isStrict           bool                       // the node lacks Options.LenientFanOut
 	isMember           bool
 	forgetAfter        time.Duration
 }

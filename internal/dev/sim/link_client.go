@@ -377,7 +377,7 @@ func (t *task) attach() {
 
 func (t *task) attachSender() {
 	target := t.options.text("target")
-	t.out = t.newLink(target, &wire.Attach{SndSettleMode: wire.SenderMixed, Source: &wire.Source{}, Target: &wire.Target{Address: target}})
+	t.out = t.newLink(target, &wire.Attach{SndSettleMode: wire.SenderMixed, Source: wire.SendersSource("", false), Target: &wire.Target{Address: target}})
 }
 
 func declaredSource(address string) *wire.Source {

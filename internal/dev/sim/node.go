@@ -47,7 +47,7 @@ type node struct {
 const fanOutTimeout = 20 * time.Second
 
 // addNode starts a node. "credit" is the link credit, "queue" the soft limit of a send queue,
-// "memory" the memory limit in MiB, and "frame" the maximum frame size. "strict" is "fanOut: strict".
+// "memory" the memory limit in MiB, and "frame" the maximum frame size. "lenient" is "fanOut: lenient".
 // The other options are as in the configuration.
 func (w *world) addNode(s Step) {
 	if n := w.newNode(s); n != nil {
@@ -62,7 +62,7 @@ func (w *world) newNode(s Step) *node {
 		world: w, name: s[1], table: routetable.New(), known: map[string]forwarder.Source{},
 		settings: &settings{
 			deadLetter: s.text("deadLetter"), routeBy: s.text("routeBy"), timeout: timeout, routeWait: s.duration("routeWait", timeout),
-			credit: s.number("credit", 0), isStrict: s.has("strict"),
+			credit: s.number("credit", 0), isStrict: !s.has("lenient"),
 		},
 	}
 	if !w.enrol(n.name, n) {
@@ -73,7 +73,7 @@ func (w *world) newNode(s Step) *node {
 	n.options = forwarder.Options{
 		Name: n.name, ID: fmt.Sprintf("%016x", len(w.nodes)+1), LinkCredit: n.credit, SoftQueue: queue, HardQueue: 6 * queue,
 		Memory: int64(s.number("memory", 1024)) << 20, MaxFrame: uint32(s.number("frame", 0)), DeadLetter: n.deadLetter,
-		DeliveryTimeout: timeout, RouteWait: cmp.Or(n.routeWait, -1), FanOutTimeout: fanOutTimeout, StrictFanOut: n.isStrict,
+		DeliveryTimeout: timeout, RouteWait: cmp.Or(n.routeWait, -1), FanOutTimeout: fanOutTimeout, LenientFanOut: !n.isStrict,
 		Log: slog.New(slog.NewTextHandler(n, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}
 	if len(w.nodes)%2 == 1 { // Every second node has the wait on its listener, where it must win over the node's.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/deadletter"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -14,16 +15,19 @@ import (
 type sender struct {
 	client
 	target   string
+	isPlain  bool // it lists no outcomes, as go-amqp does, and so takes only a rejection for a failure
 	attached bool
 	leaves   bool // disconnect once the backlog is empty
 	backlog  []*message
 	answered map[uint32]bool // keyed by delivery id
 }
 
-// addSender connects a sender. Its link is anonymous unless it has a "target".
+// addSender connects a sender. Its link is anonymous unless it has a "target". The senders whose names
+// end in an odd digit are plain ones.
 func (w *world) addSender(s Step) {
 	x := &sender{client: client{world: w, name: s[1], node: s[2]}, target: s.text("target")}
 	x.role = x
+	x.isPlain = strings.ContainsAny(x.name[len(x.name)-1:], "13579")
 	if w.settings[x.node] != nil && w.enrol(x.name, x) {
 		w.senders = append(w.senders, x)
 		x.connect()
@@ -74,9 +78,13 @@ func (x *sender) attachOptions() engine.AttachOptions {
 	x.attached = false
 	x.answered = map[uint32]bool{}
 	x.conn.watch = x.checkDispositions
+	source := wire.SendersSource("", false)
+	if x.isPlain {
+		source.Outcomes = nil
+	}
 	return engine.AttachOptions{
 		Name: x.name, Role: engine.RoleSender, SenderMode: engine.SenderMixed,
-		Source: &wire.Source{}, Target: &wire.Target{Address: x.target, HasAddress: x.target != ""},
+		Source: source, Target: &wire.Target{Address: x.target, HasAddress: x.target != ""},
 	}
 }
 
@@ -97,7 +105,28 @@ func (x *sender) Flow(l *engine.Link) {
 }
 
 func (x *sender) Settled(d *engine.OutDelivery, kind wire.StateKind, state []byte) {
-	x.world.noteOutcome(d.Context.(*attempt), kind, state)
+	a := d.Context.(*attempt)
+	if x.isPlain {
+		kind, state = x.readPlainly(a, kind, state)
+	}
+	x.world.noteOutcome(a, kind, state)
+}
+
+// readPlainly checks that a plain sender sees a failure, and returns the outcome for which a rejection stands.
+func (x *sender) readPlainly(a *attempt, kind wire.StateKind, encoded []byte) (wire.StateKind, []byte) {
+	if kind == wire.Released || kind == wire.Modified {
+		x.world.violate(acceptedIsTrue, "hidden", a.message, "%s takes the outcome %v of %s for success", x.name, kind, a.message.id)
+	}
+	var state wire.State
+	if state.Parse(encoded) == nil && state.Error != nil {
+		switch state.Error.Condition {
+		case deadletter.CondReleased:
+			return wire.Released, nil
+		case deadletter.CondModified:
+			return wire.Modified, nil
+		}
+	}
+	return kind, encoded
 }
 
 // checkDispositions looks for a second outcome of a delivery, which the engine would ignore.

@@ -36,8 +36,8 @@ func init() {
 		"got":      {"CLIENT", "least most", on((*receiver).expectShare)},
 
 		// Who takes part.
-		"node":     {"NODE", "credit queue memory frame timeout routeWait routeBy deadLetter strict", (*world).addNode},
-		"member":   {"NODE", "credit queue memory frame timeout routeWait routeBy deadLetter strict forgetAfter", (*world).addMember},
+		"node":     {"NODE", "credit queue memory frame timeout routeWait routeBy deadLetter lenient", (*world).addNode},
+		"member":   {"NODE", "credit queue memory frame timeout routeWait routeBy deadLetter lenient forgetAfter", (*world).addMember},
 		"broker":   {"BROKER", "credit delay limit relay known", (*world).addBroker},
 		"sender":   {"CLIENT NODE", "target", (*world).addSender},
 		"receiver": {"CLIENT NODE ADDRESS", "share tap selector credit delay default-released", (*world).addReceiver},

@@ -42,6 +42,7 @@ var CounterRules = []struct {
 		"repair the program that reads the router's standard error, or free the disk that it goes to"},
 	{"loops", 0, admin.TypeMessages, "loops", "refused", "messages refused in a routing loop", "follow the circle with routectl explain"},
 	{"deadLettersFailed", 0, admin.TypeMessages, "deadLetter", "failing", "dead letters not delivered", "run routectl explain on the dead letter's name"},
+	{"preSettledLost", 0, admin.TypeMessages, "pre-settled", "lost", "pre-settled messages lost", "the log says why; a sender that sends unsettled is told of each failure"},
 	{"eventGaps", 0, admin.TypeMessages, "events", "missed", "linked routers that returned too late for a replay", "they may have missed events; a longer events.window covers longer outages"},
 }
 

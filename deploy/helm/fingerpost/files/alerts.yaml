@@ -62,6 +62,13 @@ groups:
           summary: "A router that is linked to {{ $labels.instance }} may have missed events."
           runbook: docs/guides/troubleshooting.md#messages-are-missing-or-arrive-twice
 
+      - alert: FingerpostMessagesLost
+        expr: increase(fingerpost_presettled_lost_total[5m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has lost pre-settled messages, and their senders were not told."
+          runbook: docs/guides/troubleshooting.md#messages-are-missing-or-arrive-twice
+
       - alert: FingerpostMessagesDropped
         expr: rate(fingerpost_dropped_total[5m]) > 0
         for: 10m
@@ -167,7 +174,7 @@ groups:
           or (fingerpost_route_skipped_total > 0 unless last_over_time(fingerpost_route_skipped_total[1h] offset 10m))
         labels: {severity: warning}
         annotations:
-          summary: "At {{ $labels.instance }}, the route from {{ $labels.pattern }} to {{ $labels.address }} had no receiver, and has missed accepted messages. Set fanOut: strict, or make it --optional."
+          summary: "At {{ $labels.instance }}, the route from {{ $labels.pattern }} to {{ $labels.address }} had no receiver, and has missed accepted messages. routectl status says why."
           runbook: docs/guides/troubleshooting.md#a-route-is-skipped
 
       - alert: FingerpostStandbyDown

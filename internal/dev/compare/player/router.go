@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -107,7 +108,13 @@ func (r *router) start() {
 }
 
 func (w *world) startNode(table *routetable.Table, listener forwarder.ListenOptions) *forwarder.Node {
-	node, err := forwarder.NewNode(table, forwarder.Options{DeliveryTimeout: w.Timeout, Network: &w.network, Log: w.log})
+	options := forwarder.Options{DeliveryTimeout: w.Timeout, Network: &w.network, Log: w.log}
+	if strict := reflect.ValueOf(&options).Elem().FieldByName("StrictFanOut"); strict.IsValid() {
+		// A side with that option needs two settings for what are now the defaults.
+		strict.SetBool(true)
+		listener.RejectFailures = true
+	}
+	node, err := forwarder.NewNode(table, options)
 	must(err)
 	_, err = node.ListenWith(listener)
 	must(err)
