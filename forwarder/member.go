@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/interest"
 	"github.com/fingerpost/fingerpost/forwarder/internal/memberlogin"
 	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -46,6 +47,8 @@ type member struct {
 	reason       string // why it is not connected
 	awaitedUntil int64  // until when the node delays joining for this member: see member_join.go
 	isStale      bool   // the node was paused since the connection began
+
+	claims interest.Claims // see member_sources.go; nil until the member announces them, and once it is forgotten
 
 	nextID        uint64 // the node knows the member's interests below this id: see member_catchup.go
 	cannotCatchUp bool   // the member runs release 0.9.0 or an earlier one
@@ -161,6 +164,7 @@ func (m *member) forget() {
 		}
 		x.mu.Unlock()
 		r.close()
+		m.setClaims(nil)
 	}
 	m.routes = nil
 	m.forgetAt = 0

@@ -71,6 +71,7 @@ func (x *cluster) init(n *Node) {
 //	member_join.go      this router learns the others' receivers when it starts
 //	member_hold.go      messages wait while this router is unfit to route them
 //	member_gap.go       receivers are told that they have missed messages
+//	member_sources.go   one member runs a source of the table
 //	member_leave.go     this router shuts down
 //	member_listing.go   this router is removed while it runs
 //	member_stream.go    the adapters of two members get their links

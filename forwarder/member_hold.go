@@ -24,13 +24,14 @@ const (
 
 // updateFastPath sets the time until which messages may skip holdForMembers, because it would not
 // hold them. Each heartbeat extends that time, so the first message after a pause of the process
-// finds it expired. The caller holds x.mu.
+// finds it expired. Where sources run depends on the same facts. The caller holds x.mu.
 func (x *cluster) updateFastPath() {
 	until := fastPathOff
 	if x.hasJoined(now()) && x.hasNotedRouting() {
 		until = x.beatAt + int64(shortestPause)
 	}
 	x.fastPathUntil.Store(until)
+	x.node.sources.reviewPlacements()
 }
 
 // hasFastPath reports whether a message may skip holdForMembers. Any goroutine may call it.

@@ -63,6 +63,7 @@ func (x *localInterests) start(n *Node) {
 	context.AfterFunc(n.ctx, n.table.OnPackedChange(func(c routetable.Change) { x.noteChange(n, c) }))
 	s := n.table.Snapshot()
 	x.set = interest.NewSet[interested]()
+	x.set.SetClaims(*n.sources.claims.Load())
 	x.generation = s.Generation()
 	_, routes := s.Where(func(_, origin string) bool { return strings.HasPrefix(origin, "link:") })
 	for r := range routes(0) {

@@ -155,6 +155,9 @@ func (x *memberConn) follow(all *membership) (wasUp bool, err error) {
 				isFirst = false
 			}
 			n.passing.links.LearnTemporaries(x.name, a.Temporaries)
+			if a.Claims != nil {
+				x.setClaims(a.Claims)
+			}
 			isComplete := !wasUp && !a.More
 			if isComplete {
 				a.Removed = slices.AppendSeq(a.Removed, maps.Keys(unconfirmed))

@@ -34,8 +34,9 @@ type Source struct {
 	// Capabilities lists the capabilities of the link's source, such as "queue".
 	Capabilities []string `json:"capabilities,omitempty"`
 
-	// Member is the name of the one router of a cluster that runs the source. If it is empty, every
-	// member runs it.
+	// Member is the name of the one router of a cluster that runs the source. If it is empty, a source
+	// of [Node.SetSources] runs at each node that is given it, and the members choose one for a source
+	// of the table.
 	Member string `json:"member,omitempty"`
 
 	// Prefetch limits the messages that the node has unsettled, including held messages. Zero means

@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"strings"
@@ -31,7 +32,7 @@ func (sourceEntity) Attributes() []string {
 	return []string{
 		"url", "to", "selector", "capabilities", "member", "origin", "state", "waitingFor", "lastError", "lastErrorAt",
 		"received", "accepted", "deadLettered", "expired", "retries", "inFlight", "held", "prefetch", "detachWhenIdle", "warning", "carry", "silentSeconds",
-		"waitingForName", "waitingForHop", "crashingJobs", "waitingSeconds", "mayBeRestart",
+		"waitingForName", "waitingForHop", "crashingJobs", "waitingSeconds", "mayBeRestart", "runsAt",
 	}
 }
 
@@ -54,6 +55,7 @@ func (e sourceEntity) List() (list []Entity) {
 			"prefetch": uint64(max(s.Prefetch, 0)), "detachWhenIdle": s.DetachWhenIdle, "warning": s.Warning, "carry": s.Carry,
 			"silentSeconds": uint64(s.Silent.Seconds()), "waitingForName": s.lack.name, "waitingForHop": s.lack.hop,
 			"crashingJobs": uint64(s.lack.suspects), "waitingSeconds": uint64(waited.Seconds()), "mayBeRestart": mayBeRestart,
+			"runsAt": strings.Join(s.RunsAt, ","),
 		})
 	}
 	return list
@@ -182,17 +184,37 @@ func errNoSource(name string) error {
 	return admin.Refuse(admin.StatusNotFound, "there is no source %.80q: routectl source list shows them", name)
 }
 
-// resume ends the pause of a source, if it has one.
-func (x *sourceSet) resume(name string) (map[string]any, error) {
+// subjectResume is the question by which a member has the others resume a source.
+const subjectResume = "resume-source"
+
+// resumeAnswer is what one router has done to resume a source.
+type resumeAnswer struct{ Runs, WasPaused bool }
+
+func (x *sourceSet) resumeHere(name string) resumeAnswer {
 	x.sync()
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	s := x.active[name]
-	switch {
-	case s != nil:
-		return map[string]any{"resumed": s.resumeByOperator()}, nil
-	case slices.ContainsFunc(x.unused, func(u SourceState) bool { return u.Name == name }):
-		return nil, admin.Refuse(admin.StatusConflict, "the source %s does not run at this router: routectl source list says why", name)
+	return resumeAnswer{Runs: s != nil, WasPaused: s != nil && s.resumeByOperator()}
+}
+
+// resume ends the pause of a source, if it has one. If the source does not run here, the other members are asked.
+func (x *sourceSet) resume(name string) (map[string]any, error) {
+	if here := x.resumeHere(name); here.Runs {
+		return map[string]any{"resumed": here.WasPaused}, nil
 	}
-	return nil, errNoSource(name)
+	all := x.node.Sources()
+	i := slices.IndexFunc(all, func(s SourceState) bool { return s.Name == name })
+	if i < 0 {
+		return nil, errNoSource(name)
+	}
+	for _, other := range admin.AskMembers[string, resumeAnswer](x.node.core, subjectResume, name) {
+		if other.Answer.Runs {
+			return map[string]any{"resumed": other.Answer.WasPaused}, nil
+		}
+	}
+	if at := cmp.Or(all[i].Member, strings.Join(all[i].RunsAt, ", ")); at != "" {
+		return nil, admin.Refuse(admin.StatusConflict, "the source %s does not run at this router: resume it at the member %s", name, at)
+	}
+	return nil, admin.Refuse(admin.StatusConflict, "the source %s does not run at this router: routectl source list says why", name)
 }

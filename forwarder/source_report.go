@@ -17,6 +17,10 @@ type SourceState struct {
 	// "unused" or "elsewhere".
 	State string
 
+	// RunsAt names the members of a cluster that run a source of the table without a Member. That is one,
+	// and each member of release 0.11.0. It is empty for any other source.
+	RunsAt []string
+
 	// WaitingFor says what is missing, if State is "waiting" or "detached".
 	WaitingFor string
 	// Warning describes a risk of losing messages although the source runs. It is usually empty.

@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -9,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/interest"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -18,21 +20,28 @@ import (
 type sourceSet struct {
 	node *Node
 
-	stale   atomic.Bool   // the table's objects have changed since the last sync
+	stale   atomic.Bool   // the table's objects or the cluster have changed since the last sync
 	changes atomic.Uint32 // incremented for each source that is started; begins at a random value
 	// running lists every source that has a goroutine, even if retired. It is written under mu.
 	running atomic.Pointer[[]*source]
 
+	hasPlacements atomic.Bool                     // placements is not empty
+	claims        atomic.Pointer[interest.Claims] // those of placements; not nil
+
 	mu         sync.Mutex // guards the fields below; a source's lock may be taken under it
 	started    bool       // SetSources was called
 	configured []Source
-	active     map[string]*source // keyed by name
-	unused     []SourceState      // sources that do not run here
+	active     map[string]*source    // keyed by name
+	unused     []SourceState         // sources that do not run here
+	placements map[string]*placement // of the table's sources that name no member, keyed by name
+	view       *claimView            // what the latest sync went by
 }
 
 func (x *sourceSet) init(n *Node) {
 	x.node = n
 	x.changes.Store(rand.Uint32())
+	x.claims.Store(&interest.Claims{})
+	admin.AnswerMembers(n.core, subjectResume, x.resumeHere)
 }
 
 // originConfig is the origin of the sources that SetSources names.
@@ -68,6 +77,13 @@ func (x *sourceSet) noteChange(c *routetable.Change) {
 	}
 }
 
+// reviewPlacements has the next recheck decide again where the sources run. It takes no lock.
+func (x *sourceSet) reviewPlacements() {
+	if x.hasPlacements.Load() {
+		x.stale.Store(true)
+	}
+}
+
 // sync starts the sources that are new or changed, and retires the sources that are gone or
 // changed.
 func (x *sourceSet) sync() {
@@ -77,9 +93,10 @@ func (x *sourceSet) sync() {
 	if !x.started {
 		return
 	}
+	wanted := x.wanted()
 	previous := x.active
 	x.active = map[string]*source{}
-	for _, w := range x.wanted() {
+	for _, w := range wanted {
 		s := previous[w.Name]
 		if s != nil && s.config.equals(&w.Source) {
 			delete(previous, w.Name)
@@ -92,16 +109,37 @@ func (x *sourceSet) sync() {
 	for _, s := range previous {
 		s.retire()
 	}
+	x.announceClaims()
 }
 
-// wanted returns the sources that should run, and fills unused. The caller holds x.mu.
+// announceClaims tells the other members of the placements. The caller holds x.mu.
+func (x *sourceSet) announceClaims() {
+	claims := interest.Claims{}
+	for name, p := range x.placements {
+		if p.claim != interest.NoClaim {
+			claims[name] = p.claim
+		}
+	}
+	x.hasPlacements.Store(len(x.placements) > 0)
+	x.claims.Store(&claims)
+	x.node.cluster.local.with(func(s *interestSet) { s.SetClaims(claims) })
+}
+
+// wanted returns the sources that should run, and fills unused and placements. The caller holds x.mu.
 func (x *sourceSet) wanted() (all []SourceState) {
 	x.unused = nil
+	x.view = x.node.cluster.viewClaims()
+	earlier := x.placements
+	x.placements = map[string]*placement{}
 	add := func(w SourceState) {
-		if x.runsHere(w.Source) && !x.node.cluster.isRemoved.Load() {
+		w.State = string(admin.SourceElsewhere)
+		runs := x.runsHere(w.Source) && !x.node.cluster.isRemoved.Load()
+		if runs && w.Member == "" && w.Origin != originConfig {
+			runs = x.place(&w, cmp.Or(earlier[w.Name], &placement{since: now()}))
+		}
+		if runs {
 			all = append(all, w)
 		} else {
-			w.State = string(admin.SourceElsewhere)
 			x.unused = append(x.unused, w)
 		}
 	}
@@ -130,7 +168,27 @@ func (x *sourceSet) wanted() (all []SourceState) {
 	return all
 }
 
-// runsHere reports whether a source runs on this node, because it names no member or names this
+// place updates a source's placement, and reports whether the source runs here. If not, it completes
+// the state w. The caller holds x.mu.
+func (x *sourceSet) place(w *SourceState, p *placement) bool {
+	ranHere := p.claim.Runs()
+	p.update(x.view, w.Name, x.active[w.Name], now())
+	x.placements[w.Name] = p
+	if x.view.isInCluster && p.claim.Runs() != ranHere {
+		x.node.log.Info("source placed", "source", w.Name, "member", p.runner)
+	}
+	switch {
+	case p.failure != nil:
+		w.State = p.failure.State
+		w.LastError = p.failure.LastError
+		w.LastErrorAt = p.failure.LastErrorAt
+	case p.runner == x.view.self:
+		w.State = string(admin.SourceConnecting)
+	}
+	return p.claim.Runs()
+}
+
+// runsHere reports whether a source may run on this node, because it names no member or names this
 // one.
 func (x *sourceSet) runsHere(s Source) bool { return s.Member == "" || s.Member == x.node.options.Name }
 
@@ -190,6 +248,11 @@ func (n *Node) Sources() []SourceState {
 		all = append(all, s.describe())
 	}
 	all = append(all, x.unused...)
+	for i, s := range all {
+		if p := x.placements[s.Name]; p != nil && x.view.isInCluster {
+			all[i].RunsAt = slices.Sorted(slices.Values(append([]string{p.runner}, x.view.older...)))
+		}
+	}
 	slices.SortStableFunc(all, func(a, b SourceState) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }

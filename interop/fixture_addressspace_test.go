@@ -26,6 +26,16 @@ func startAddressSpace(t *testing.T) *addressSpace { return startAddressSpaceWit
 
 // startAddressSpaceWith adds some lines to each member's configuration.
 func startAddressSpaceWith(t *testing.T, more string) *addressSpace {
+	x := prepareAddressSpace(t, more)
+	for i := range x.routers {
+		x.start(i)
+	}
+	x.awaitConnections()
+	return x
+}
+
+// prepareAddressSpace writes the members' configurations, and starts none.
+func prepareAddressSpace(t *testing.T, more string) *addressSpace {
 	x, dir := &addressSpace{t: t}, t.TempDir()
 	write := func(name, text string) string {
 		path := filepath.Join(dir, name)
@@ -40,14 +50,14 @@ func startAddressSpaceWith(t *testing.T, more string) *addressSpace {
 		x.configs[i] = write(name+".yaml", fmt.Sprintf(
 			"name: %s\nstate: %q\nlisteners: [{url: %q}]\ncluster: {name: east, forgetAfter: 2s}\nnats: {cluster: %q, routes: ['nats://%s'], tokenFile: %q}\n",
 			name, filepath.Join(dir, name), x.urls[i], nats[i], strings.Join(nats, "', 'nats://"), token)+more)
-		x.start(i)
 	}
-	x.awaitConnections()
 	return x
 }
 
-func (x *addressSpace) start(i int) {
-	p := start(x.t, fmt.Sprint("router ", i), routerProgram, "--config", x.configs[i], "--http", "off")
+func (x *addressSpace) start(i int) { x.startProgram(i, routerProgram) }
+
+func (x *addressSpace) startProgram(i int, program string) {
+	p := start(x.t, fmt.Sprint("router ", i), program, "--config", x.configs[i], "--http", "off")
 	addr, ok := strings.CutPrefix(p.line(), "ready amqp://")
 	if !ok {
 		x.t.Fatalf("router %d is not ready: it printed %q", i, addr)
@@ -55,10 +65,11 @@ func (x *addressSpace) start(i int) {
 	x.routers[i] = &router{process: p, addr: addr}
 }
 
+var connectedMember = regexp.MustCompile(`member:\S+ +connected `)
+
 func (x *addressSpace) awaitConnections() {
-	connected := regexp.MustCompile(`member:\S+ +connected `)
 	for _, r := range x.routers {
-		eventually(x.t, "a router is connected to the others", func() bool { return len(connected.FindAllString(r.ctl(x.t, "hops"), -1)) == 2 })
+		eventually(x.t, "a router is connected to the others", func() bool { return len(connectedMember.FindAllString(r.ctl(x.t, "hops"), -1)) == 2 })
 	}
 }
 

@@ -100,6 +100,7 @@ func (d *door) call(ctx context.Context, operation string, arguments map[string]
 // listedSource is an entry of routectl source list.
 type listedSource struct {
 	Name, Origin, State, To, WaitingFor, LastError string
+	RunsAt                                         string
 	Received, Accepted, Retries, InFlight, Held    int
 }
 

@@ -55,7 +55,7 @@ func sourceAddCommand(r *run) *cobra.Command {
 	}
 	c.Flags().StringVar(&to, "to", "", "route the messages by this `NAME` (default: by each message's to)")
 	c.Flags().StringVar(&selector, "selector", "", "ask the broker only for messages that match this JMS `SELECTOR`")
-	c.Flags().StringVar(&member, "member", "", "in a cluster, run it only at the router with this `NAME` (default: at every member)")
+	c.Flags().StringVar(&member, "member", "", "in a cluster, run it only at the router with this `NAME` (default: at one member, and another takes over)")
 	c.Flags().StringSliceVar(&capabilities, "capabilities", nil, "capabilities of the link's source: `NAMES` with commas, such as queue")
 	c.Flags().IntVar(&prefetch, "prefetch", 0, "have at most `N` messages unsettled (default: as many as the receivers can take)")
 	c.Flags().BoolVar(&detachWhenIdle, "detach-when-idle", false,
@@ -69,14 +69,15 @@ func sourceListCommand(r *run) *cobra.Command {
 		verb: "list", kind: "source", short: "list the sources, with state, counts and last error",
 		columns: []viewColumn{
 			{"NAME", "name", false}, {"STATE", "state", false}, {"URL", "url", false}, {"TO", "to", false},
-			{"SELECTOR", "selector", true}, {"CAPABILITIES", "capabilities", true}, {"MEMBER", "member", false}, {"ORIGIN", "origin", true},
+			{"SELECTOR", "selector", true}, {"CAPABILITIES", "capabilities", true}, {"MEMBER", "member", false},
+			{"RUNS-AT", "runsAt", false}, {"ORIGIN", "origin", true},
 			{"PREFETCH", "prefetch", true}, {"DETACH-WHEN-IDLE", "detachWhenIdle", true}, {"CARRY", "carry", true},
 			{"RECEIVED", "received", false}, {"ACCEPTED", "accepted", false}, {"HELD", "held", false},
 			{"IN-FLIGHT", "inFlight", true}, {"RETRIES", "retries", true}, {"DEAD-LETTERED", "deadLettered", true}, {"EXPIRED", "expired", true},
 			{"WAITING-FOR", "waitingFor", false}, {"LAST-ERROR-AT", "lastErrorAt", true}, {"LAST-ERROR", "lastError", false},
 			{"WARNING", "warning", false},
 		},
-		sparse: []string{"member"},
+		sparse: []string{"member", "runsAt"},
 	})
 }
 

@@ -50,6 +50,8 @@ type Facts struct {
 type Source struct {
 	Name, URL, To, Member, Capabilities string
 
+	RunsAt []string // the members that run it, if they have chosen among themselves
+
 	IsCarrier bool
 	IsStored  bool // an operator has added it, and may delete it
 

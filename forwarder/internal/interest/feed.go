@@ -31,6 +31,10 @@ type Announcement struct {
 	// Temporaries holds the changes made by Set.SetTemporaries. It maps each temporary address to
 	// its hop, or to "" if the address was removed. Releases up to 0.2.0 ignore it.
 	Temporaries map[string]string `json:"temporaries,omitempty"`
+
+	// Claims replaces the member's claims, unless it is nil. A feed's first announcement has them.
+	// Releases up to 0.11.0 neither send nor read them.
+	Claims Claims `json:"claims,omitzero"`
 }
 
 // Added is a new group.
@@ -70,11 +74,12 @@ type Feed[R any] struct {
 	nextID   uint64 // the latest Announcement.NextID
 
 	temporaries map[string]string // the next Announcement.Temporaries
+	claims      Claims            // the next Announcement.Claims
 }
 
 // Subscribe returns a feed that begins with all groups. The set calls changed when it adds to the feed.
 func (s *Set[R]) Subscribe(changed func()) *Feed[R] {
-	f := &Feed[R]{pending: map[*Group[R]]bool{}, changed: changed, set: s}
+	f := &Feed[R]{pending: map[*Group[R]]bool{}, changed: changed, set: s, claims: s.claims}
 	s.feeds[f] = true
 	f.temporaries = maps.Clone(s.temporaries)
 	for _, g := range s.Groups {
@@ -105,10 +110,11 @@ func (s *Set[R]) announce(g *Group[R], isNew bool) {
 // nil if the member is up to date. A member that waits for the end of the list gets an announcement
 // even if it is empty.
 func (f *Feed[R]) Next() *Announcement {
-	if f.upToDate && len(f.pending) == 0 && len(f.temporaries) == 0 {
+	if f.upToDate && len(f.pending) == 0 && len(f.temporaries) == 0 && f.claims == nil {
 		return nil
 	}
-	a := &Announcement{}
+	a := &Announcement{Claims: f.claims}
+	f.claims = nil
 	size := 0
 	for _, g := range slices.SortedFunc(maps.Keys(f.pending), func(a, b *Group[R]) int { return cmp.Compare(a.ID, b.ID) }) {
 		a.More = size >= announcementBytes

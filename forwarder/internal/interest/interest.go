@@ -59,6 +59,7 @@ type Set[R any] struct {
 	leaving    bool
 
 	temporaries map[string]string // see SetTemporaries
+	claims      Claims            // nil before the first SetClaims
 }
 
 // NewSet returns an empty set.

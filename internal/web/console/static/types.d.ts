@@ -104,7 +104,7 @@ interface HopAddress { address: string; state: string; reason: string; connectio
 interface Hop extends Entity, Traffic { addresses?: HopAddress[]; state: string; health: string; blocked: boolean; reason: string; links: number; passedLinks?: number; passedConnections?: number; waiting: number; copies: number; received?: number }
 interface Source extends Entity {
   url: string; to: string; origin: string; state: string; waitingFor: string; lastError: string; warning: string;
-  received: number; inFlight: number; held: number; carry: boolean;
+  received: number; inFlight: number; held: number; carry: boolean; member: string; runsAt: string;
 }
 interface Connection extends Entity {
   class: string; container: string; remote: string; transport: string; user: string; since: string; links: number; received: number; sent: number;

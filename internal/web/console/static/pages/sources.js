@@ -42,7 +42,7 @@ export function Sources({ can }) {
       ${table(sources.data, (s) => s.identity, "No source is listed.", [
         ["Name", (s) => html`<b>${s.name}</b>${s.carry && html` ${soft("carrier")}`}`],
         ["Queue", (s) => html`${code(s.url)}${s.to && html` → ${code(s.to)}`}`, "wide"],
-        ["State", (s) => chip(s.state)],
+        ["State", (s) => html`${chip(s.state)}${(s.runsAt || s.member) && html` ${soft(`at ${s.runsAt || s.member}`)}`}`],
         ["Reason", (s) => soft(s.state === "running" ? s.warning : s.waitingFor || s.lastError), "wide"],
         ["Rate", (s) => rate(rates.get(s.identity)), "number"],
         ["Received", (s) => count(s.received), "number"],
