@@ -129,7 +129,7 @@
 //
 //   - The rejected and the deadly jobs are the dead letters. All others are done, reach the audit, and leave the queue.
 //   - A job is begun again only if its worker failed it or died with it. That holds for a competing audit too.
-//   - An only worker gets the queue's order, if one member runs the source, until a job fails or a receiver comes
+//   - An only worker gets the queue's order, also in a cluster, until a job fails or a receiver comes
 //     or goes. So does each key of a hash group whose names have one worker each.
 //
 // # Adding a feature

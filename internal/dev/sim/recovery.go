@@ -129,6 +129,7 @@ func (w *world) checkLeftovers() {
 	}
 	for _, n := range w.nodes {
 		n.sources = nil
+		must(n.table.Apply(routetable.Op{Verb: routetable.VerbObject, Object: storedSource}))
 		n.applySources()
 		must(n.table.Apply(routetable.Op{Verb: routetable.VerbClear}))
 		if n.publisher.acks != nil { // Publishes would wait for a new route.

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/deadletter"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // A workload plays workers behind a source, with the table of docs/guides/work-queues.md. It has no
@@ -93,7 +95,7 @@ func workloadVerbs() map[string]verb {
 }
 
 // addWorkload starts a broker, and one router or a "cluster", with default settings. The "source" runs at
-// the member of that name, or else at all. WORK leads to so many "pools". Those are a hash group by the key
+// the member of that name, or else is in the table. WORK leads to so many "pools". Those are a hash group by the key
 // "hash", or else a split, and the first has the "weight". The "audit" is a "name" or a broker's "queue".
 // With "log", the events include all that the routers log.
 func (w *world) addWorkload(s Step) {
@@ -146,10 +148,26 @@ func (w *world) addWorkload(s Step) {
 	}
 	w.wait(4 * time.Second) // The members meet.
 	for _, n := range w.nodes {
-		if !s.has("cluster") || cmp.Or(s.text("source"), n.name) == n.name {
+		switch {
+		case s.has("cluster") && !s.has("source"):
+			storeSource(n)
+		case cmp.Or(s.text("source"), n.name) == n.name:
 			do("source", n.name, "b1 jobs to=WORK declared")
 		}
 	}
+}
+
+// storedSource is the object of the table that holds the source of a cluster's workload.
+const storedSource = "source/b1.jobs"
+
+// storeSource adds the workload's source to a member's table, as the cluster's log would.
+func storeSource(n *node) {
+	source := forwarder.Source{
+		Name: "b1.jobs", URL: "amqp://b1/jobs", To: "WORK", Capabilities: []string{string(declaredSource("jobs").Capabilities[0])},
+	}
+	n.known["b1/jobs"] = source
+	must(n.table.Apply(routetable.Op{Verb: routetable.VerbObject, Object: storedSource, Text: string(must(json.Marshal(source)))}))
+	n.noteEdit()
 }
 
 // configure gives a node the default settings, in place of the short timeouts of other scenarios.
@@ -248,12 +266,12 @@ func (l *workload) checkOrder(p *process, j *job) {
 	}
 }
 
-// owesOrder reports whether one router runs the source, each name has one worker, there is no split, and
+// owesOrder reports whether each name has one worker, there is no split, and
 // since the first job no job has failed and no receiver has come or gone.
 func (l *workload) owesOrder() bool {
 	s := l.step
 	isShared := func(name string) bool { return name != auditName && len(l.workersOf(name)) != 1 }
-	return (!s.has("cluster") || s.has("source")) && (s.number("pools", 1) == 1 || s.has("hash")) &&
+	return (s.number("pools", 1) == 1 || s.has("hash")) &&
 		!slices.ContainsFunc(l.names, isShared) && l.changedAt+knownAfter <= l.jobs[0].queuedAt
 }
 
