@@ -57,6 +57,7 @@ func (w *world) check() {
 			w.checkHeld(x)
 			w.checkRepeated(x, m.arrivals[:i])
 			w.checkWithdrawn(x)
+			w.checkPulledLetter(x)
 		}
 	}
 	w.checkOrder()

@@ -153,6 +153,7 @@ type flight struct {
 	span
 	address, colour string // the message's to and its property
 	pulled          bool
+	isJob           bool          // it is pulled, and neither its source nor its name is a topic's
 	isExempt        bool          // no fan-out is strict for the message
 	mayReturn       bool          // the message may have passed any node before it entered its queue
 	mayExpire       bool          // the message may have expired while it had no copies
@@ -194,6 +195,7 @@ func (h *history) fateIfRoutedBy(a *attempt, routedBy, until time.Duration) fate
 	at := position{node: a.node, name: a.message.to, target: a.target}
 	if f.pulled {
 		at.name = cmp.Or(a.target, a.message.to)
+		f.isJob = !slices.Contains(a.pull.source.Capabilities, "topic") && !strings.HasPrefix(at.name, "topic:")
 	}
 	if f.pulled || a.hasExpiredWithoutCopies() {
 		f.mayExpire = a.message.expires() && until-f.from >= a.message.ttl
@@ -384,12 +386,16 @@ func (f *flight) holds(r *route) bool {
 func (f *flight) untaken(at position, name string, routes []*route) fate {
 	subscribes := func(r *route) bool { return r.receiver != "" && !r.optional }
 	isTopic := strings.HasPrefix(name, "topic:")
+	unwanted := fate{done: true, mayMiss: true}
+	if f.isJob { // It leaves its queue only if another route takes it.
+		unwanted = filtered
+	}
 	switch {
 	case at.isLetter, slices.ContainsFunc(routes, competes):
 	case slices.ContainsFunc(routes, subscribes), isTopic && (!f.pulled || slices.ContainsFunc(routes, isRequired)):
-		return fate{done: true, mayMiss: true}
+		return unwanted
 	case strings.HasPrefix(at.aliases, "topic:") && slices.ContainsFunc(routes, isRequired): // These are the topic's routes.
-		return fate{done: true, mayMiss: true}
+		return unwanted
 	case at.aliases != "" && slices.ContainsFunc(routes, isRequired): // The name's own routes do not want it.
 		return filtered
 	}

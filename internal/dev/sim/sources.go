@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp/deadletter"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // These checks verify the promises of sources.
@@ -176,6 +178,36 @@ func (w *world) mayPause(p *pull, m *message) bool {
 	f := w.fateUntil(m, w.now())
 	hasNoAddress := m.to == "" && p.source.To == ""
 	return modified >= 10 || hasNoAddress || f.mayLoop || f.mayDecline || (f.remote && f.mayFail())
+}
+
+// checkPulledLetter checks that no router has made a dead letter of a source's message that only waits for a
+// receiver or a hop.
+func (w *world) checkPulledLetter(x *arrival) {
+	m := x.message
+	if !x.isLetter() || !m.isPulled() || m.forebears > 0 {
+		return
+	}
+	var head wire.Message
+	must(head, head.Parse(x.head))
+	f := w.fateUntil(m, x.from)
+	isRefused := true
+	switch reason, _ := head.MessageAnnotations.Get(deadletter.ReasonKey); reason {
+	case "no-route":
+		isRefused = f.mayDecline || f.mayLoop || cmp.Or(m.to, m.attempts[0].target) == ""
+	case "timeout":
+		isRefused = slices.ContainsFunc(m.arrivals, w.isReleased) || slices.ContainsFunc(w.routes, (*route).limitsRetries)
+	}
+	if !isRefused {
+		w.violate(queuesAreSafe, "letter", m, "arrived at %s, although it only had to wait", x.place)
+	}
+}
+
+func (r *route) limitsRetries() bool {
+	var op routetable.Op
+	for _, column := range r.columns {
+		column(&op)
+	}
+	return op.Columns&routetable.ColRetry != 0
 }
 
 // checkNewReceivers checks that a message that a source holds after a rejection is offered to the receivers
