@@ -90,7 +90,8 @@
 //     gets one copy, and one more for each break on the way to it, or failed transfer to a router before it.
 //     Changes of order have a documented cause.
 //   - Queues are safe: a source takes only what its receivers can take, and ends its link only for a reason. A message
-//     leaves its queue only if it was accepted, or has expired. A carrier's message leaves it only for another broker,
+//     leaves its queue only if it was accepted, or has expired. No router accepts a job that every selector declines, or
+//     makes a dead letter of one that only waits. A carrier's message leaves it only for another broker,
 //     without a loop mark, and the carrier has no link while its name leads to none.
 //     A source stops asking a broker that has ended three links in a row at their first credit.
 //     Restarts of the broker do not stop it.
