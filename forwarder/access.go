@@ -155,6 +155,9 @@ func (a *access) mechanisms(c *conn, nc net.Conn, o *ListenOptions) (list []engi
 			}
 		}
 	}
+	if len(list) == 0 { // A list must not be empty, and a hang-up would not tell the client that it lacks a login.
+		list = append(list, amqp.External("", func() bool { return false }))
+	}
 	return list, !a.admitsAnonymous(&c.client)
 }
 

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"net"
+	"strings"
 	"testing"
 
 	"github.com/Azure/go-amqp"
@@ -25,6 +26,8 @@ func admitsStrangers(t *testing.T, dial func() (net.Conn, error)) bool {
 		c, err := amqp.NewConn(within(t), nc, o)
 		if err == nil {
 			_, err = c.NewSession(within(t), nil)
+		} else if o != nil && !strings.Contains(err.Error(), "no supported auth mechanism") {
+			t.Errorf("the refusal does not say that a login is needed: %v", err)
 		}
 		return err == nil
 	}
