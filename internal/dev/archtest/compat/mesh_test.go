@@ -8,6 +8,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"math/big"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -33,7 +35,7 @@ const (
 
 func TestReleasedMeshDataOpens(t *testing.T) {
 	t.Parallel()
-	r := startRouter(t, v0_1_0.copyStored(t))
+	r := startWithOpenMesh(t, v0_1_0.copyStored(t))
 	verdict := map[bool]string{true: "taken", false: "refused"}
 	got := map[string]any{}
 
@@ -59,7 +61,7 @@ func TestReleasedMeshDataOpens(t *testing.T) {
 	got["not granted"] = verdict[writer.subscribe("vault")]
 
 	// A second router has no connection under that name, so only the key can be the reason.
-	got["another key"] = verdict[startRouter(t, v0_1_0.copyStored(t)).connect().attest("keyed", 7)]
+	got["another key"] = verdict[startWithOpenMesh(t, v0_1_0.copyStored(t)).connect().attest("keyed", 7)]
 	v0_1_0.expect(t, "mesh.json", got)
 }
 
@@ -137,4 +139,12 @@ func (c *component) attest(name string, private int64) bool {
 	must(c.t, err)
 	status, _ = c.request(frameAttestation, name, proof)
 	return status == statusOK
+}
+
+// startWithOpenMesh takes the upgrade step for a router with users whose components have no keys, and runs it.
+func startWithOpenMesh(t *testing.T, dir string) *router {
+	t.Helper()
+	config, err := os.ReadFile(filepath.Join(dir, "router.yaml"))
+	must(t, err)
+	return startConfigured(t, dir, strings.Replace(string(config), "\nmesh:\n", "\nmesh:\n  authenticated: false\n", 1))
 }
