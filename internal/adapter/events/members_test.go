@@ -193,9 +193,9 @@ func TestARestartedMemberReplaysItsOwnEarlierEvents(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	receipt, _ := s.SendWithReceipt(t.Context(), amqp.NewMessage([]byte(`{"id":"late"}`)), nil)
-	if state, _ := receipt.Wait(t.Context()); fmt.Sprintf("%T", state) != fmt.Sprintf("%T", &amqp.StateReleased{}) {
-		t.Errorf("a member that has no links any more answers an event with %T", state)
+	err = s.Send(t.Context(), amqp.NewMessage([]byte(`{"id":"late"}`)), nil)
+	if !strings.Contains(fmt.Sprint(err), "fingerpost:released") {
+		t.Errorf("a member that has no links any more answers an event with %v", err)
 	}
 	old.forwarder.Stop(t.Context())
 	x.start(0)

@@ -165,9 +165,15 @@ func TestSentAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	state, err := receipt.Wait(within(t))
-	if _, ok := state.(*amqp.StateModified); err != nil || !ok {
+	if err != nil || !isInDoubt(state) {
 		t.Errorf("got %T, %v, and nobody has acknowledged", state, err)
 	}
+}
+
+// isInDoubt reports whether go-amqp has got the rejection that stands for modified.
+func isInDoubt(state amqp.DeliveryState) bool {
+	rejected, ok := state.(*amqp.StateRejected)
+	return ok && rejected.Error.Condition == "fingerpost:modified"
 }
 
 // A method that does not answer in time is forgotten; who is asked next is asked all the same, and a late answer is nobody's.

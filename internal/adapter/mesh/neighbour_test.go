@@ -332,7 +332,7 @@ func TestALinkThatIsCutWithMessagesOnIt(t *testing.T) {
 	next(t, rcv)
 	routers[1].stopNow()
 	state, err := receipt.Wait(within(t))
-	if _, ok := state.(*amqp.StateModified); !ok || err != nil {
+	if err != nil || !isInDoubt(state) {
 		t.Errorf("got %T, %v, and nobody has accepted it", state, err)
 	}
 }
