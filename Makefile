@@ -176,7 +176,7 @@ lint-clients: artemis jms vertx rabbitmq-java embedded-brokers ## the client pro
 	go vet -C testdata/sdk ./...
 	go run -C testdata/sdk $(STATICCHECK) ./...
 
-PYTHON_CLIENTS = examples testdata/interop/azure testdata/interop/celery testdata/interop/pika testdata/interop/proton/sessions.py testdata/interop/rabbitmq testdata/interop/reconnecting testdata/interop/rembus/silent.py
+PYTHON_CLIENTS = examples testdata/interop/azure testdata/interop/defaults testdata/interop/celery testdata/interop/pika testdata/interop/proton/sessions.py testdata/interop/rabbitmq testdata/interop/reconnecting testdata/interop/rembus/silent.py
 
 lint-python: edri-tools ## ruff on the Python clients of brokers and on examples/, and mypy on the latter, with the rules of fingerpost-edri
 	"$(EDRI_VENV)/bin/ruff" check --no-cache --config fingerpost-edri/pyproject.toml $(PYTHON_CLIENTS)
