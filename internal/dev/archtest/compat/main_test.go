@@ -60,6 +60,11 @@ func (r release) copyStored(t *testing.T) string {
 		}
 		return os.Chmod(path, 0o700)
 	}))
+	// The configuration has users, and Rembus components without keys. Upgrading gives this step for that.
+	file := filepath.Join(dir, "router.yaml")
+	config, err := os.ReadFile(file)
+	must(t, err)
+	must(t, os.WriteFile(file, bytes.Replace(config, []byte("\nmesh:\n"), []byte("\nmesh:\n  authenticated: false\n"), 1), 0o600))
 	return dir
 }
 
