@@ -436,6 +436,10 @@ func (l *linter) warnNames(dst []Warning, r *Route) []Warning {
 	what := ""
 	if name, ok := nextName(r); ok {
 		what = l.checkName(r, name)
+		// An alias holds the place of the receivers of its own pattern, so its name needs no route.
+		if name == "queue://"+r.Pattern && strings.HasPrefix(what, noRouteForName) {
+			return dst
+		}
 	} else if r.compiled.template.name {
 		what = l.checkCapturedName(r)
 	}

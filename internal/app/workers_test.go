@@ -93,7 +93,11 @@ func checkWorkersAreGuarded(s, ofWorkers *router) {
 	// The safe forms pass, and no later edit takes their safety away.
 	run("add other* null", "add topic:news null", "add jobs null --fallback", "delete jobs null", "add jobs route:audit --optional")
 	s.wantRefusal("set jobs route:audit --optional=false", refusal)
-	run("delete jobs route:audit", "add jobs route:queue://jobs", "add jobs route:audit")
+	run("delete jobs route:audit")
+	if out := s.ctl("add", "jobs", "route:queue://jobs"); strings.Contains(out, "warning") {
+		s.Errorf("the alias that the refusal suggests gets a warning: %s", out)
+	}
+	run("add jobs route:audit")
 	s.wantRefusal("delete jobs route:queue://jobs", refusal)
 	wantNoWarning()
 
