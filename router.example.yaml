@@ -4,7 +4,7 @@
 # this file.
 
 name: east-1                      # the router's name in logs and status pages
-state: ./state                    # persists the route table and its history
+state: ./state                    # persists the route table and its history; or off
 tables: [tables/default.yaml]     # table files; loaded again when they change
 users: ""                         # the users file that "routectl user add" writes
 anonymousRole: none               # management role of anonymous clients that are not local

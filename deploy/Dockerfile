@@ -21,7 +21,8 @@ RUN mv /image/usr/bin/router /image/usr/bin/fingerpost-router \
 
 FROM scratch
 COPY --from=build /image/ /
-ENV PATH=/usr/bin
+# A configuration without "state", or arguments without a configuration, keep the state in the volume too.
+ENV PATH=/usr/bin STATE_DIRECTORY=/var/lib/fingerpost
 USER 65532:65532
 VOLUME /var/lib/fingerpost
 EXPOSE 5672 8080

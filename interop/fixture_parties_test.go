@@ -343,7 +343,7 @@ func startDaemon(t testing.TB, program, name, file string, more ...string) *daem
 
 // start runs the program and waits until it is ready: on the port that it had before.
 func (d *daemon) start() error {
-	d.cmd = exec.Command(d.program, append([]string{"--listen", "amqp://" + d.addr}, d.args...)...)
+	d.cmd = exec.Command(d.program, append([]string{"--listen", "amqp://" + d.addr}, withoutStateHere(d.args)...)...)
 	d.cmd.Stderr = &d.log
 	out, err := d.cmd.StdoutPipe()
 	if err != nil {

@@ -226,7 +226,7 @@ func startRouterOn(t testing.TB, name, addr, table string, args ...string) *rout
 	if err := os.WriteFile(file, []byte(table), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	args = append([]string{"--listen", "amqp://" + addr, "--table", file, "--name", name}, args...)
+	args = append([]string{"--listen", "amqp://" + addr, "--table", file, "--name", name}, withoutStateHere(args)...)
 	r := &router{process: start(t, "router "+name, routerProgram, args...)}
 	ready, ok := strings.CutPrefix(r.line(), "ready amqp://")
 	if !ok {
@@ -234,6 +234,15 @@ func startRouterOn(t testing.TB, name, addr, table string, args ...string) *rout
 	}
 	r.addr = ready
 	return r
+}
+
+// withoutStateHere keeps a router's default state out of the working directory, which all tests share.
+// With a configuration file the state lies beside that, and a --state among args comes later, and wins.
+func withoutStateHere(args []string) []string {
+	if slices.Contains(args, "--config") {
+		return args
+	}
+	return append([]string{"--state", "off"}, args...)
 }
 
 // ctl runs routectl on a router, which must succeed, and gives its standard output.

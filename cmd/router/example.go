@@ -19,7 +19,8 @@ const defaultURL = "amqp://127.0.0.1:5672"
 // checkExampleFlags refuses the flags with which the example would read or write files.
 func checkExampleFlags(flags *pflag.FlagSet) error {
 	for _, name := range []string{"config", "table", "state", "relay-keys", "advertise"} {
-		if flags.Changed(name) {
+		isStateOff := name == "state" && flags.Lookup(name).Value.String() == app.StateOff
+		if flags.Changed(name) && !isStateOff {
 			return fmt.Errorf("--example has its own configuration and table, and stores nothing: leave out --%s, and unset %s",
 				name, variableOf(name))
 		}

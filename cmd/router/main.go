@@ -46,6 +46,9 @@ Without flags it listens on amqp://127.0.0.1:5672 and http://127.0.0.1:8080. Wit
 --table it loads tables/default.yaml, if that file exists. SIGHUP reloads the configuration. SIGTERM
 or Ctrl-C shuts the router down gracefully.
 
+Edits outlast a restart. Without --state they are stored in fingerpost-state/PORT, beside the
+configuration file or else in the working directory. PORT is that of the first listener.
+
 To see what it does, run it with --example. It then has a small table with a fan-out, a canary and a
 failover, and senders and hops of its own. The example listens on loopback only, and stores nothing.
 
@@ -114,7 +117,8 @@ func command(name string, status *int) *cobra.Command {
 	fl.StringVar(&f.http, "http", "",
 		"`HOST:PORT` of the HTTP listener (console, /metrics, WebSockets), or off (default: 127.0.0.1:8080, but off with --listen or --config)")
 	fl.StringArrayVar(&f.tables, "table", nil, "load this table `FILE`, and again when it changes; may be repeated")
-	fl.StringVar(&f.state, "state", "", "persist the route table, its history and the node id in `DIR` (default: nothing is persisted)")
+	fl.StringVar(&f.state, "state", "",
+		"persist the route table, its history and the node id in `DIR`, or off (default: fingerpost-state/PORT)")
 	fl.StringVar(&f.advertise, "advertise", "",
 		"the `URL` at which the other members of the cluster reach this router, in place of cluster.advertise")
 	fl.StringVar(&f.fanOut, "fan-out", "",
@@ -143,7 +147,7 @@ func badFlag(cmd *cobra.Command, err error) error {
 }
 
 // noneEmpty rejects a flag with an empty value. Such a value usually comes from an unset variable
-// in a script, and would otherwise go unnoticed: an empty --state would silently persist nothing.
+// in a script, and would otherwise go unnoticed: an empty --state would silently use another directory.
 func noneEmpty(flags *pflag.FlagSet) (err error) {
 	flags.Visit(func(f *pflag.Flag) {
 		values := []string{f.Value.String()}
@@ -213,7 +217,7 @@ func (f *flags) override(c *app.Config) {
 		c.Tables = f.tables
 	}
 	if f.state != "" {
-		c.State = f.state
+		c.SetState(f.state)
 	}
 	if f.http != "" {
 		c.ListenHTTP(f.http)
@@ -245,11 +249,21 @@ func (f *flags) defaults(c *app.Config) {
 	if len(c.Listeners) == 0 {
 		c.ListenByDefault()
 	}
+	c.KeepStateByDefault(f.stateParent())
 	if f.config == "" && len(f.tables) == 0 {
 		if _, err := os.Stat(defaultTable); err == nil {
 			c.Tables = []string{defaultTable}
 		}
 	}
+}
+
+// stateParent returns where the default state directory goes. systemd and the image name the only
+// directory that the router can write to in STATE_DIRECTORY, which may be a list.
+func (f *flags) stateParent() string {
+	if named := filepath.SplitList(os.Getenv("STATE_DIRECTORY")); len(named) > 0 {
+		return named[0]
+	}
+	return filepath.Dir(f.config) // That of "" is the working directory.
 }
 
 func run(f *flags) (int, error) {

@@ -113,6 +113,9 @@ func (e *edit) prepare(c *Core, caller Caller, cmd Command, now time.Time) (err 
 	if err := caller.may(cmd.role(), cmd.operation()); err != nil {
 		return err
 	}
+	if err := c.refuseEdit(cmd); err != nil {
+		return err
+	}
 	e.Author = c.authorOf(caller, cmd, now)
 	if cmd, ok := cmd.(singleOp); ok && caller.Scope == nil {
 		e.op[0], err = cmd.op()
@@ -129,6 +132,15 @@ func (e *edit) prepare(c *Core, caller Caller, cmd Command, now time.Time) (err 
 		return ops, err
 	}
 	return nil
+}
+
+// refuseEdit returns Options.EditRefusal if a command is an operator's edit.
+func (c *Core) refuseEdit(cmd Command) error {
+	renew, _ := cmd.(Renew) // The component broker has checked the role of who edits its objects.
+	if cmd.role() < RoleOperator && len(renew.Objects) == 0 {
+		return nil
+	}
+	return c.options.EditRefusal
 }
 
 func (c *Core) authorOf(caller Caller, cmd Command, now time.Time) routetable.Author {

@@ -59,6 +59,10 @@ type Options struct {
 	Version string           // the product's version
 	Now     func() time.Time // nil means time.Now
 
+	// EditRefusal, if not nil, is the answer to every edit of an operator. Table files and learned
+	// routes still change the table.
+	EditRefusal error
+
 	// Counters returns the counters of the router entity, by camel-case name. It may be nil.
 	Counters func() map[string]uint64
 

@@ -39,6 +39,9 @@ const (
 //	reroutedTotal  their number, of which rerouted lists at most maxRerouted
 //	movingLinks    the number of passed links that would move, if any; warnings says what that would break
 func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer, error) {
+	if err := c.refuseEdit(cmd); err != nil {
+		return answer{}, err
+	}
 	if seen := revisionSeen(cmd); seen != nil && *seen > c.table.Revision() { // Another member may have acknowledged it.
 		if err := c.Sync(); err != nil {
 			return answer{}, err

@@ -88,7 +88,7 @@ func (c *Config) checkCluster() (path string, err error) {
 	case !clusterName.MatchString(c.Cluster.Name):
 		return "cluster.name", fmt.Errorf("%q: write up to 64 letters, digits, - and _", c.Cluster.Name)
 	case c.State == "":
-		return "cluster", errors.New("a member needs a state directory, for its copy of the table: set state")
+		return "cluster", errors.New("a member needs a state directory, for its copy of the table: set state to a directory")
 	case c.Name != "" && !memberName.MatchString(c.Name):
 		return "name", fmt.Errorf("%q: the name of a member is up to 128 letters, digits, -, _ and dots", c.Name)
 	case c.Cluster.ForgetAfter != nil && *c.Cluster.ForgetAfter < 0:

@@ -16,8 +16,9 @@ type Config struct {
 	// ids. Default: `fingerpost-` and the start of the node id.
 	Name string `yaml:"name"`
 	// State is the directory that persists the route table, its history and the node id, and
-	// the acknowledged Rembus publishes and events that wait for an AMQP hop. Without it
-	// nothing survives a restart.
+	// the acknowledged Rembus publishes and events that wait for an AMQP hop. With `off`
+	// nothing survives a restart. Default: [`fingerpost-state/PORT`](operating.md#the-state-directory)
+	// beside this file.
 	State string `yaml:"state"`
 	// Listeners are the ports on which AMQP and Rembus clients connect. Default: one listener,
 	// `amqp://127.0.0.1:5672`. A member of a cluster also listens on an `amqp://` address in
@@ -88,7 +89,7 @@ type Config struct {
 	// requests become their events.
 	Components Components `yaml:"components"`
 	// Cluster makes the router a member of a [cluster](../concepts/cluster.md): routers with one table and one
-	// address space. It needs `state`.
+	// address space. It needs a state directory.
 	Cluster Cluster `yaml:"cluster"`
 	// NATS configures the NATS that holds a cluster's log and connects component brokers. It is used
 	// only with `cluster` or `components.file`. A plain string is short for `{url: STRING}`.
@@ -101,7 +102,8 @@ type Config struct {
 	where map[string]pos    // positions of keys, by path: listeners[0].tls.cert
 	flags map[string]string // flags that override the file, by path
 
-	shellPaths []string // paths, as written, that match shellSyntax
+	stateChoice stateChoice
+	shellPaths  []string // paths, as written, that match shellSyntax
 }
 
 // pos is a place in a file.

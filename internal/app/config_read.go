@@ -53,6 +53,7 @@ func parseConfigIn(dir string, text []byte) (Config, error) {
 	c.where = map[string]pos{}
 	places(doc.Content[0], "", c.where)
 	c.normalizeNames()
+	c.SetState(c.State)
 	err = c.mergeSecretKeys()
 	return c, err
 }

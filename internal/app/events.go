@@ -344,10 +344,8 @@ func (a *App) startEvents(core *admin.Core, id string) error {
 	if err != nil {
 		return &ConfigError{a.config.at("events.tokens", err)}
 	}
-	name := a.config.Name
 	takers := ""
 	if a.config.State != "" {
-		name = id
 		takers = filepath.Join(a.config.State, "event-routers")
 	}
 	restart := map[string][]string{}
@@ -358,7 +356,7 @@ func (a *App) startEvents(core *admin.Core, id string) error {
 		ID: id, Window: time.Duration(c.Window), WindowBytes: int(c.WindowBytes), Soft: c.Soft, Hard: c.Hard, Stall: time.Duration(c.Stall),
 		HealthEvery: time.Duration(c.HealthEvery), HealthLimit: c.HealthLimit, InfoEvery: time.Duration(c.InfoEvery),
 		Restart: restart, Origins: a.config.HTTP.Origins, Authorize: authorizer(tokens), Trust: a.eventsTrust, Log: a.log,
-		Memory: a.Budget().Account("events"), Name: name, TakersFile: takers, Mailbox: time.Duration(c.Mailbox),
+		Memory: a.Budget().Account("events"), Name: a.config.lastingName(id), TakersFile: takers, Mailbox: time.Duration(c.Mailbox),
 		InCluster: a.config.inCluster(),
 	})
 	return a.events.Attach(a.node)

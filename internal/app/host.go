@@ -39,5 +39,9 @@ func (a *App) watchedCounters() map[string]uint64 {
 
 // hostProblems lists the problems of certificates, of the disk, and of the last minute.
 func (a *App) hostProblems() []admin.Problem {
-	return slices.Concat(certificateProblems(a.certificates(), time.Now()), a.disk.problems(), a.recent.Problems(a.watchedCounters()))
+	all := slices.Concat(certificateProblems(a.certificates(), time.Now()), a.disk.problems(), a.recent.Problems(a.watchedCounters()))
+	if a.unstored != nil {
+		all = append(all, *a.unstored)
+	}
+	return all
 }

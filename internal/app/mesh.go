@@ -40,7 +40,7 @@ type Mesh struct {
 	// secret.
 	Tenants map[string]string `yaml:"tenants" form:"value"`
 	// Keys is the directory of the components' public keys and secrets. Default: `mesh/keys` in
-	// `state`; without `state`, memory.
+	// `state`; with `state: off`, memory.
 	Keys string `yaml:"keys"`
 	// Server stops the router from forwarding between Rembus components and routers. They can still
 	// exchange messages with AMQP clients and the other systems.
@@ -72,7 +72,7 @@ type Mesh struct {
 	// later. `-1s` retains nothing.
 	Retention Duration `yaml:"retention"`
 	// RetentionBytes limits the retained publishes; each byte of a message counts twice. At least
-	// `4MiB`. Without `state` at most 16 MiB are retained.
+	// `4MiB`. With `state: off` at most 16 MiB are retained.
 	RetentionBytes Size `yaml:"retentionBytes"`
 	// Names limits the component names for which the router keeps state. `routectl clear --origin
 	// peer:NAME/` forgets a name. Default: twice `limits.connections`.
@@ -384,11 +384,9 @@ func (a *App) startMesh(core *admin.Core, name string) (err error) {
 		RequestTimeout: time.Duration(c.RequestTimeout), Connections: a.config.Limits.Connections, Origins: a.config.HTTP.Origins, Log: a.log,
 	}
 	o.TakersFile = takers
-	o.LastingName = a.config.Name
+	o.LastingName = a.config.lastingName(a.node.ID())
 	if a.config.Cluster.Name != "" {
 		o.LastingName = "cluster/" + a.config.Cluster.Name
-	} else if a.config.State != "" {
-		o.LastingName = a.node.ID()
 	}
 	o.AlwaysReactive = c.Reactive == "always"
 	o.InCluster = a.config.inCluster()

@@ -34,7 +34,7 @@ type NATS struct {
 	// cluster of three or more routers, else 1; the log has 5 in a cluster of five or more members.
 	Replicas int `yaml:"replicas"`
 	// ServerName identifies the embedded server in its cluster. Default: the router's name if it is a
-	// member of a [cluster](../concepts/cluster.md); else derived from the node id, or without `state`
+	// member of a [cluster](../concepts/cluster.md); else derived from the node id, or, if `state` names no directory,
 	// from `cluster`.
 	ServerName string `yaml:"serverName"`
 	// User is the user to log in as. An embedded server requires this login from its clients.
@@ -275,7 +275,7 @@ func (a *App) startNATS() error {
 }
 
 // serverName returns the name of the embedded server. A cluster knows its members by name, so the
-// name must survive a restart. The node id survives only if there is a state directory. Without
+// name must survive a restart. The node id is sure to survive only in a named state directory. Without
 // one, the name is made from the cluster address, and includes the host's name if other hosts may
 // have the same address.
 func (c *Config) serverName(nodeID string) string {
@@ -285,7 +285,7 @@ func (c *Config) serverName(nodeID string) string {
 		return c.NATS.ServerName
 	case c.inCluster() && c.Name != "": // A replacement member then also replaces the server.
 		return c.Name
-	case c.State != "" || err != nil || port == "0":
+	case c.isKnownByNodeID() || err != nil || port == "0":
 		return "broker-" + nodeID
 	case host == "" || host == "localhost" || ip.IsUnspecified() || ip.IsLoopback():
 		machine, err := os.Hostname()

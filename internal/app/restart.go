@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -15,7 +16,7 @@ func needRestart(old, now *Config) (keys []string) {
 		keys = appendChanged(keys, key, reflect.ValueOf(a), reflect.ValueOf(b))
 	}
 	add("name", old.Name, now.Name)
-	add("state", old.State, now.State)
+	add("state", cmp.Or(old.State, old.stateChoice.byDefault), now.State)
 	add("listeners", withoutFiles(old.Listeners), withoutFiles(now.Listeners))
 	add("http", fixedHTTP(old.HTTP), fixedHTTP(now.HTTP))
 	before := old.Relay

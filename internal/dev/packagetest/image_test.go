@@ -73,11 +73,16 @@ const startContainer = `
 	mount --bind "$volume" "$root` + stateVolume + `"
 	exec chroot --userspec="$user" "$root" "$@"`
 
+// ownVariables returns the image's environment without PATH, since the runtime's tools are the host's.
+func (i image) ownVariables() []string {
+	return slices.DeleteFunc(slices.Clone(i.Config.Env), func(v string) bool { return strings.HasPrefix(v, "PATH=") })
+}
+
 // start runs the image's own command as the image's user, with a read-only root.
 func (i image) start(t *testing.T, volume string) (system, *job) {
 	t.Helper()
 	unshare := []string{"unshare", "--mount", "--net", "--pid", "--fork", "sh", "-ec", startContainer, "sh", i.root, volume, i.Config.User}
-	router := host(t, ".").start(slices.Concat(unshare, i.Config.Entrypoint, i.Config.Cmd)...)
+	router := host(t, ".").start(slices.Concat([]string{"env"}, i.ownVariables(), unshare, i.Config.Entrypoint, i.Config.Cmd)...)
 	user, _, _ := strings.Cut(i.Config.User, ":")
 	// Linux keeps 15 characters of a process's name.
 	c := system{t: t, dir: stateVolume, env: i.Config.Env, pid: router.awaitContainer("fingerpost-rout"), user: user}
@@ -119,4 +124,10 @@ func TestImageRunsTheReadme(t *testing.T) {
 
 	c, _ = built.start(t, volume)
 	c.want("route:blue", "routectl", "list")
+
+	// Arguments replace the image's configuration, and the state still goes to the volume.
+	built.Config.Cmd = []string{"--listen", "amqp://127.0.0.1:5672"}
+	c, _ = built.start(t, volume)
+	c.run("routectl", "add", "kept", "null")
+	host(t, ".").run("test", "-d", volume+"/fingerpost-state/5672")
 }

@@ -107,11 +107,13 @@ func (s system) followReadme() {
 	awaitText(s.t, "attached to green\none\ntwo\nthree\n", receivers[1].output)
 }
 
-// followTwoRouters runs the example of the installed manual, with the installed tables.
+// followTwoRouters runs the example of the installed manual, with a copy of the installed tables.
 func (s system) followTwoRouters(docs string) {
 	s.t.Helper()
 	blocks := shellBlocks(s.t, s.path(docs+"/docs/start/getting-started.md"), "## Route through two routers", 1)
-	jobs := s.in(docs).follow(blocks[0])
+	own := strings.TrimSpace(s.run("mktemp", "-d"))
+	s.run("cp", "-R", docs+"/tables", own)
+	jobs := s.in(own).follow(blocks[0])
 	if len(jobs) != 4 {
 		s.t.Fatalf("the example starts %d programs, want two receivers and two routers", len(jobs))
 	}
