@@ -31,7 +31,7 @@ func checkExampleFlags(flags *pflag.FlagSet) error {
 // exampleConfig returns the example's configuration. Every client on loopback is an administrator,
 // and the example has no logins for others.
 func (f *flags) exampleConfig() (app.Config, error) {
-	c := app.Config{Name: "example", FanOut: app.FanOutStrict}
+	c := app.Config{Name: "example"}
 	c.Listen([]string{defaultURL})
 	c.ListenHTTP(defaultHTTP)
 	f.override(&c)

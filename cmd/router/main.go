@@ -122,7 +122,7 @@ func command(name string, status *int) *cobra.Command {
 	fl.StringVar(&f.advertise, "advertise", "",
 		"the `URL` at which the other members of the cluster reach this router, in place of cluster.advertise")
 	fl.StringVar(&f.fanOut, "fan-out", "",
-		"`MODE` for a fan-out of which one name has no receiver: strict holds the message, lenient skips that name (default: lenient)")
+		"`MODE` for a fan-out of which one name has no receiver: strict holds the message, lenient skips that name (default: strict)")
 	fl.StringVar(&f.relayKeys, "relay-keys", "",
 		"serve the relay at /api/DOMAIN/relay/connect of the HTTP listener, with the access keys in `FILE`")
 	fl.StringVar(&f.logLevel, "log-level", "info", "log `LEVEL`: debug, info, warn or error")
