@@ -28,8 +28,8 @@ func TestManualWorkersInTroubleAtRabbitMQ(t *testing.T) {
 	runWorkerTroubles(t, func(t *testing.T, _ string) *workQueue {
 		jobs, failed := b.queue(t, "quorum"), b.queue(t, "quorum")
 		queues := strings.NewReplacer(
-			":5682/jobs --capabilities queue", ":5682/"+jobs.address(),
-			":5682/failed --capabilities queue", ":5682/"+failed.address())
+			":5682/jobs", ":5682/"+jobs.address(),
+			":5682/failed", ":5682/"+failed.address())
 		return newWorkQueue(t, startWorkQueueAt(t, b.addr, queues), attachReceiver(t, b.session(t, "/"), failed.address()))
 	})
 }
