@@ -123,7 +123,7 @@ func playColossus(s *plainSite) {
 
 	stored := s.dir + "/stored.routes"
 	s.ctl(s.t, "store", stored)
-	s.ctl(s.t, "clear", "--yes")
+	s.ctl(s.t, "clear")
 	s.ctl(s.t, "load", stored)
 	s.deliver(client, "COLOSSUS", "first")
 	s.deliver(client, "HAL9000")
