@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -88,11 +89,12 @@ func (w *world) checkFailedCopies(a *attempt, f fate) {
 	}
 }
 
-// hasExpiredWithoutCopies reports whether the message's time had passed, and its only arrival is a dead
-// letter that says so.
+// hasExpiredWithoutCopies reports whether the message's time had passed, and its last arrival is a dead
+// letter that says so. Only the letters of a fan-out's missing routes may have come before.
 func (a *attempt) hasExpiredWithoutCopies() bool {
 	arrivals := a.message.arrivals
-	return a.mayHaveExpired() && len(arrivals) == 1 && arrivals[0].expiredWithoutCopies
+	isCopy := func(x *arrival) bool { return !strings.HasSuffix(x.place, asLetter) }
+	return a.mayHaveExpired() && len(arrivals) > 0 && arrivals[len(arrivals)-1].expiredWithoutCopies && !slices.ContainsFunc(arrivals, isCopy)
 }
 
 func (m *message) countAcceptedLetters() (n int) {
