@@ -435,11 +435,11 @@ func (l *linter) mayShadow(p *pattern.Pattern) []*Route {
 func (l *linter) warnNames(dst []Warning, r *Route) []Warning {
 	what := ""
 	if name, ok := nextName(r); ok {
-		what = l.checkName(r, name)
 		// An alias holds the place of the receivers of its own pattern, so its name needs no route.
-		if name == "queue://"+r.Pattern && strings.HasPrefix(what, noRouteForName) {
+		if name == "queue://"+r.Pattern && !l.snapshot.Behind(r, name).hasRouteFor(name) {
 			return dst
 		}
+		what = l.checkName(r, name)
 	} else if r.compiled.template.name {
 		what = l.checkCapturedName(r)
 	}
