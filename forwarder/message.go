@@ -33,7 +33,7 @@ type Message struct {
 
 	charged int32 // bytes that the budget counts for it
 
-	settledLate atomic.Bool // the sender settled the message after sending it
+	settledBy atomic.Uint32 // who has settled a message that arrived unsettled: see settle_early.go
 
 	priority  int8 // relative to the default priority
 	resent    bool // the header's delivery-count is above 0
@@ -123,8 +123,8 @@ func (m *Message) reset() {
 	m.ttl = 0
 	m.resent = false
 	m.priority = 0
-	if m.settledLate.Load() {
-		m.settledLate.Store(false)
+	if m.settledBy.Load() != settledByNobody {
+		m.settledBy.Store(settledByNobody)
 	}
 	if x := m.extra; x != nil {
 		*x = messageExtras{mesh: x.mesh.emptied()}

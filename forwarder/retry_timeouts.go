@@ -202,6 +202,9 @@ func (q *sendQueue) forgetGone() {
 // expiry returns when an unsent copy times out.
 func (d *delivery) expiry(from int64, t *planTarget) int64 {
 	at := from + int64(t.timeout)
+	if d.isAcceptedReply() { // Its sender cannot send it again, and its caller may receive late.
+		at = d.receivedAt + int64(pathLife)
+	}
 	if d.expiresAt != 0 && d.expiresAt < at {
 		at = d.expiresAt
 	}

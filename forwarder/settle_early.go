@@ -18,13 +18,26 @@ import (
 //
 // A copy that is sent only afterwards goes pre-settled or, failing that, through settlesEarly.
 
+// The values of Message.settledBy.
+const (
+	settledByNobody uint32 = iota
+	settledBySender        // after it had sent the message
+	settledByRouter        // the message is a reply, which is accepted on arrival
+)
+
 // wantsNoOutcome reports whether the sender has settled the message. Any goroutine may call it.
-func (m *Message) wantsNoOutcome() bool { return m.Settled || m.settledLate.Load() }
+func (m *Message) wantsNoOutcome() bool { return m.Settled || m.isSettledLate() }
+
+func (m *Message) isSettledLate() bool { return m.settledBy.Load() == settledBySender }
+
+// isAcceptedReply reports whether the router answers the sender in place of the message's receiver.
+// Any goroutine may call it.
+func (m *Message) isAcceptedReply() bool { return m.settledBy.Load() == settledByRouter }
 
 // handleSenderSettled passes the sender's settlement on. Receivers that have the message learn of
 // it at once, and the others when they get the message. The caller holds the lock of d.conn.
 func (d *delivery) handleSenderSettled() {
-	d.settledLate.Store(true)
+	d.settledBy.Store(settledBySender)
 	for i := range d.copies {
 		if cp := &d.copies[i]; !cp.ended && cp.plannedTarget().queue != nil {
 			w := d.conn.deferred()
@@ -63,7 +76,7 @@ func (q *sendQueue) passSettled() {
 	q.toSettle = 0
 	var settled []*Copy
 	q.link.Unsettled(func(d *engine.OutDelivery) {
-		if cp, ok := d.Context.(*Copy); ok && cp.delivery.settledLate.Load() && q.link.Whole(d) {
+		if cp, ok := d.Context.(*Copy); ok && cp.delivery.isSettledLate() && q.link.Whole(d) {
 			settled = append(settled, cp)
 		}
 	})
