@@ -6,7 +6,7 @@ import "time"
 // used. At each tick the node's clock applies these rules to a peer:
 //
 //	a queue without traffic for Options.IdleLink  is retired, and its link is detached
-//	a connection without traffic for idlePeer     is closed
+//	a connection without traffic for idlePeer     is closed; one that returns replies, after pathLife
 //	a peer without queues and without connection  is removed
 //
 // A plan may still point to a retired queue, and its next copy brings the queue back: see
@@ -30,7 +30,7 @@ func (p *peer) tick(at int64) {
 	}
 	c := p.conn
 	isLeaving := p.leaving != 0
-	isIdle := isHop && at-p.lastUse > int64(idlePeer)
+	isIdle := isHop && at-p.lastUse > int64(p.idleLimit())
 	if c != nil {
 		p.attachReplyLink(at)
 		c.release()
@@ -49,6 +49,15 @@ func (p *peer) tick(at int64) {
 	} else if isIdle && c != nil {
 		c.transport.Close(nil)
 	}
+}
+
+// idleLimit returns how long the connection is kept without traffic. The return routes at another
+// router end with it, so it must last as long as they do. The caller holds the lock.
+func (p *peer) idleLimit() time.Duration {
+	if p.replies.link != nil {
+		return pathLife
+	}
+	return idlePeer
 }
 
 // maxQueueWeight is the total weight of a peer's queues above which idle ones are retired early. A

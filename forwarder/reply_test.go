@@ -10,6 +10,8 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 )
 
@@ -120,6 +122,31 @@ func TestRepliesGoBackAlongTheChain(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func asDynamic(o *engine.AttachOptions) { o.Source = &wire.Source{Dynamic: true} }
+
+func TestAReplyReturnsForAsLongAsItsReturnRouteLasts(t *testing.T) {
+	for _, n := range []int{2, 3} {
+		runSimulated(t, fmt.Sprint(n, " nodes"), func(t *testing.T) {
+			nodes := chain(t, n)
+			last := nodes[n-1]
+			last.recv("NAME").accepts()
+			caller := nodes[0].recv("", asDynamic).accepts()
+			request := text("NAME", "request")
+			request.Properties.ReplyTo = caller.source.Address
+			nodes[0].send("").mustSend(request, "accepted")
+
+			pass(29 * time.Minute)
+			last.send("").mustSend(text(caller.source.Address, "reply"), "accepted")
+			caller.message(0)
+
+			pass(31 * time.Minute)
+			if rows := rowsOf(last, "$reply/"); len(rows) > 0 {
+				t.Errorf("the idle connection is still open: got the routes %q", rows)
+			}
+		})
 	}
 }
 
