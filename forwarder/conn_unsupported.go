@@ -1,7 +1,6 @@
 package forwarder
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -11,7 +10,7 @@ import (
 )
 
 // Some links ask for features that only a broker has. Such a link is refused if treating it as an
-// ordinary link would do harm. It is only logged if its client merely gets less than it expects.
+// ordinary link would do harm.
 
 // checkNotBrowser returns an error for a queue browser. The node stores no messages, so the link
 // would take new messages away from the consumers, or empty a source's queue.
@@ -23,6 +22,18 @@ func (n *Node) checkNotBrowser(src *wire.Source, isTap bool) *engine.LinkError {
 	return &engine.LinkError{Condition: wire.CondNotImplemented, Text: "a queue browser (a queue with the distribution mode copy) is not supported: " +
 		"the router stores no messages, so it would consume them. Browse the queue at its broker, directly or by a link route (--mode link), " +
 		"or watch new messages with the capability " + string(capTap)}
+}
+
+// checkNotDurable returns an error for a subscription that is to outlast its link, since the node
+// would collect nothing for it. A competing consumer misses nothing while it is away. A durable source
+// that expires, such as a shovel's, does not ask for that.
+func (r *receiver) checkNotDurable(src *wire.Source) *engine.LinkError {
+	if src.Durable == 0 || src.ExpiryPolicy != wire.ExpireNever || src.Dynamic || r.pick != routetable.PickAll {
+		return nil
+	}
+	return &engine.LinkError{Condition: wire.CondNotImplemented, Text: "a durable subscription is not supported: " +
+		"the router stores no messages, so it would miss what is published while it is detached. " +
+		"Subscribe without durability, or at a broker by a link route (--mode link)"}
 }
 
 // RabbitMQ's clients declare queues over a pair of links to this address, which have this property.
@@ -80,16 +91,4 @@ func refuseOwnName(address string) *engine.LinkError {
 		text += ", and the router does not handle $cbs tokens: to pass $cbs to a broker, connect to a listener whose home is a link route (--mode link) to that broker"
 	}
 	return &engine.LinkError{Condition: wire.CondNotAllowed, Text: text}
-}
-
-// warnIfDurable logs a warning for a subscriber that expects its subscription to outlast its link.
-func (r *receiver) warnIfDurable(src *wire.Source) {
-	if src.Durable == 0 || src.Dynamic || r.pick != routetable.PickAll {
-		return
-	}
-	scheme, _ := routetable.ReservedScheme(r.address)
-	if slices.Contains(src.Capabilities, capTopic) || routetable.IsPubSub(scheme) || src.ExpiryPolicy == wire.ExpireNever {
-		r.node.log.Warn("a durable subscription is granted, but is not durable: the subscriber misses what is published while it is detached; subscribe at a broker to keep that",
-			"address", fmt.Sprintf("%.200s", masked(r.address)), "link", fmt.Sprintf("%.200s", r.link.Remote().Name), "origin", r.origin(), "from", r.conn.caller.Remote)
-	}
 }

@@ -2,7 +2,6 @@ package forwarder_test
 
 import (
 	"fmt"
-	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/journal"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -130,16 +128,29 @@ func TestTheRefusalOfCBSPointsToLinkRoutes(t *testing.T) {
 	}
 }
 
-func TestADurableSubscriptionIsLogged(t *testing.T) {
-	var log journal.Journal
-	r := start(t, forwarder.Options{Log: slog.New(slog.NewTextHandler(&log, nil))})
-	durable := func(o *engine.AttachOptions) { o.Source.Durable, o.Source.ExpiryPolicy = 2, wire.ExpireNever }
-	r.recv("WORK", asQueue, durable)
-	r.recv("LIVE", withCapability("topic"))
-	r.recv("NEWS", withCapability("topic"), withMode("copy"), durable).accepts()
-	r.send("NEWS").mustSend(text("", "x"), "accepted")
-	if got := log.String(); strings.Count(got, "is not durable") != 1 || !strings.Contains(got, "address=NEWS") {
-		t.Errorf("got %q, want one warning, of NEWS", got)
+func TestADurableSubscriptionThatWouldMissMessagesIsRefused(t *testing.T) {
+	durable := func(o *engine.AttachOptions) { o.Source.Durable = 2 }
+	forEver := func(o *engine.AttachOptions) { o.Source.ExpiryPolicy = wire.ExpireNever }
+	topic := withCapability("topic")
+	r := start(t, forwarder.Options{})
+	for _, c := range []struct {
+		name, address string
+		options       []attachOption
+		isRefused     bool
+	}{
+		{"a JMS durable consumer", "NEWS", []attachOption{topic, withMode("copy"), durable, forEver}, true},
+		{"a subscriber of a topic: name", "topic:news", []attachOption{durable, forEver}, true},
+		{"a tap", "NEWS", []attachOption{withCapability("fingerpost:tap"), durable, forEver}, true},
+		{"a competing consumer", "WORK", []attachOption{asQueue, durable, forEver}, false},
+		{"a shovel, whose source expires", "topic:news", []attachOption{durable}, false},
+		{"a source that is not durable", "NEWS", []attachOption{topic, forEver}, false},
+		{"a dynamic source", "", []attachOption{asDynamic, durable, forEver}, false},
+	} {
+		got := r.recv(c.address, c.options...).ending()
+		namesBothWays := strings.Contains(got, "without durability") && strings.Contains(got, "link route")
+		if c.isRefused != (got != "") || c.isRefused != (strings.Contains(got, "amqp:not-implemented") && namesBothWays) {
+			t.Errorf("%s: got %q, want a refusal: %t", c.name, got, c.isRefused)
+		}
 	}
 }
 

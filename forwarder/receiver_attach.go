@@ -61,6 +61,9 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 	if err := c.node.checkReceivable(r); err != nil {
 		return &engine.LinkError{Condition: wire.CondNotAllowed, Text: err.Error()}
 	}
+	if err := r.checkNotDurable(src); err != nil {
+		return err
+	}
 	filters, refusal := readFilters(src.Filter, c.noLocalSelector(address))
 	if refusal != nil {
 		return refusal
@@ -96,7 +99,6 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 
 	// The attach can no longer be refused here.
 	filters.logIgnored(r)
-	r.warnIfDurable(src)
 	r.warnIfWildcard()
 	l.Context = r
 	if namedBySource && !r.private {

@@ -163,10 +163,21 @@ func TestPinnedSubscriptions(t *testing.T) {
 		for route := range w.router("").Routes().Snapshot().Routes() {
 			add(t, m, "q", route.Address)
 		}
-		for want, o := range map[string]messenger.SubscribeOptions{"does not keep": {Durable: "audit"}, "does not apply": {StreamOffset: 0}} {
+		for want, o := range map[string]messenger.SubscribeOptions{"link route": {Durable: "audit"}, "does not apply": {StreamOffset: 0}} {
 			_, err := m.Subscribe(within(t), "q", &o)
 			wantErrorText(t, err, want)
 		}
+		if err := m.DeleteSubscription(within(t), "q", "audit"); err != nil {
+			t.Errorf("a router has no subscription to delete: got %v", err)
+		}
+	})
+	inWorld(t, "a durable subscription that is granted as an ordinary one is refused", func(t *testing.T, w *world) {
+		m := w.messengerWith(messenger.Options{Name: "billing"}, "")
+		for route := range w.router("").Routes().Snapshot().Routes() {
+			add(t, m, "q", route.Address)
+		}
+		_, err := m.Subscribe(within(t), "q", &messenger.SubscribeOptions{Durable: "audit", Capabilities: []string{"queue"}})
+		wantErrorText(t, err, "does not keep")
 	})
 	inWorld(t, "a durable subscription at RabbitMQ is refused", func(t *testing.T, w *world) {
 		m := w.messengerWith(messenger.Options{Name: "billing"}, "q --> @A/q")

@@ -50,7 +50,10 @@ func (m *Messenger) DeleteSubscription(ctx context.Context, address, name string
 	}
 	s.isDeletion = true
 	s.options.Prefetch = 0 // Its link takes no messages.
-	if err := s.start(ctx); !errors.Is(err, errDeleted) {
+	err = s.start(ctx)
+	refusal, isRefused := errors.AsType[*Error](err)
+	keepsNone := isRefused && refusal.Condition == string(wire.CondNotImplemented) // A router answers so.
+	if !errors.Is(err, errDeleted) && !keepsNone {
 		return fmt.Errorf("delete subscription %q: %w", name, err)
 	}
 	return nil
