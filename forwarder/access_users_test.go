@@ -496,7 +496,7 @@ func TestADirectHopIsWaitedFor(t *testing.T) {
 		}
 	}()
 	r := start(t, forwarder.Options{DeliveryTimeout: 700 * time.Millisecond})
-	addr, err := r.node.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", Direct: true})
+	addr, err := r.node.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", Direct: true, PassFailures: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -113,7 +113,8 @@ func (x *selectorRig) outcome(receipt amqp.SendReceipt) string {
 	if err != nil {
 		x.t.Fatal(err)
 	}
-	return strings.ToLower(strings.TrimPrefix(fmt.Sprintf("%T", state), "*encoding.State"))
+	kind, _, _ := strings.Cut(stateInWords(state), " ")
+	return kind
 }
 
 // refusal returns the error with which the router refuses a receiver.

@@ -116,7 +116,10 @@ func sendBy(t testing.TB, kind, url string, b batchOf) []string {
 		e := p.next()
 		switch e.text("event") {
 		case "outcome":
-			outcomes[e.number("n")] = strings.TrimSpace(e.text("state") + " " + e.text("condition"))
+			outcomes[e.number("n")] = e.text("state")
+			if condition := e.text("condition"); condition != "" {
+				outcomes[e.number("n")] = rejectionInWords(condition)
+			}
 			continue
 		case "done":
 		default:

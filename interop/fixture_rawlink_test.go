@@ -79,7 +79,9 @@ func tryAttach(c *rawConn, channel uint16, handle uint32, to []byte, mode byte) 
 		tgt = composite(target, str(string(to)))
 	}
 	name := fmt.Sprintf("raw-sender-%d-%d", channel, handle)
-	c.write(channel, composite(attach, str(name), uint32v(handle), boolean(false), ubyte(2), ubyte(mode), composite(source, str("raw")), tgt, null, null, uint32v(0)))
+	outcomes := symbols("amqp:accepted:list", "amqp:rejected:list", "amqp:released:list", "amqp:modified:list")
+	src := composite(source, str("raw"), null, null, null, null, null, null, null, null, outcomes)
+	c.write(channel, composite(attach, str(name), uint32v(handle), boolean(false), ubyte(2), ubyte(mode), src, tgt, null, null, uint32v(0)))
 	f, err := c.await(attach)
 	if err != nil {
 		return nil, err

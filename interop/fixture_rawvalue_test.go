@@ -59,6 +59,15 @@ func list(items ...[]byte) []byte {
 	return compound(0xc0, len(items), join(items...))
 }
 
+// symbols returns an array of short symbols.
+func symbols(all ...string) []byte {
+	body := []byte{0xa3}
+	for _, s := range all {
+		body = append(body, sym(s)[1:]...)
+	}
+	return append([]byte{0xe0, byte(len(body) + 1), byte(len(all))}, body...)
+}
+
 func mapv(keysAndValues ...[]byte) []byte {
 	return compound(0xc1, len(keysAndValues), join(keysAndValues...))
 }

@@ -17,7 +17,7 @@ func TestTheViewsShowWhereALinkIsPassed(t *testing.T) {
 	_, old := startRouter(t)
 	_, next := startRouter(t)
 	_, node, host := startNode(t)
-	home, err := node.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", Home: "MAIN"})
+	home, err := node.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", Home: "MAIN", SASL: []string{"ANONYMOUS"}})
 	if err != nil {
 		t.Fatal(err)
 	}

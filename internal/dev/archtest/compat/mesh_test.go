@@ -8,8 +8,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"math/big"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -35,7 +33,7 @@ const (
 
 func TestReleasedMeshDataOpens(t *testing.T) {
 	t.Parallel()
-	r := startWithOpenMesh(t, v0_1_0.copyStored(t))
+	r := startRouter(t, v0_1_0.copyStored(t))
 	verdict := map[bool]string{true: "taken", false: "refused"}
 	got := map[string]any{}
 
@@ -61,7 +59,7 @@ func TestReleasedMeshDataOpens(t *testing.T) {
 	got["not granted"] = verdict[writer.subscribe("vault")]
 
 	// A second router has no connection under that name, so only the key can be the reason.
-	got["another key"] = verdict[startWithOpenMesh(t, v0_1_0.copyStored(t)).connect().attest("keyed", 7)]
+	got["another key"] = verdict[startRouter(t, v0_1_0.copyStored(t)).connect().attest("keyed", 7)]
 	v0_1_0.expect(t, "mesh.json", got)
 }
 
@@ -139,12 +137,4 @@ func (c *component) attest(name string, private int64) bool {
 	must(c.t, err)
 	status, _ = c.request(frameAttestation, name, proof)
 	return status == statusOK
-}
-
-// startWithOpenMesh takes the upgrade step for a router with users whose components have no keys, and runs it.
-func startWithOpenMesh(t *testing.T, dir string) *router {
-	t.Helper()
-	config, err := os.ReadFile(filepath.Join(dir, "router.yaml"))
-	must(t, err)
-	return startConfigured(t, dir, strings.Replace(string(config), "\nmesh:\n", "\nmesh:\n  authenticated: false\n", 1))
 }

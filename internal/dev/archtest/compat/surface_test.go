@@ -131,7 +131,7 @@ func (r *router) metrics() string {
 // status and the media type of its answer.
 func TestReleasedHTTPRoutesAreStillThere(t *testing.T) {
 	t.Parallel()
-	r := startWithOpenMesh(t, v0_1_0.copyStored(t))
+	r := startRouter(t, v0_1_0.copyStored(t))
 	var got []string
 	for _, line := range lastRelease.listed(t, "http.txt") {
 		words := strings.Fields(line)
