@@ -41,7 +41,9 @@ type kindAnswer struct {
 	wantsTopic bool
 	isKnown    bool
 	isTopic    bool
-	askedAt    int64
+	validUntil int64
+
+	hasServedLink bool
 }
 
 const (
@@ -49,8 +51,8 @@ const (
 	maxKindAnswers = 16 << 10
 	maxKindAddress = 1 << 10
 
-	// topicAnswerLife limits how long messages are marked for a topic that has become a queue.
-	topicAnswerLife = time.Minute
+	// kindAnswerLife limits how long an anonymous link misses that an address has changed its kind.
+	kindAnswerLife = time.Minute
 )
 
 // impliesKind reports whether the node chooses the capability of the queue's link. The caller holds
@@ -100,14 +102,14 @@ func (m *Message) namesKind() bool {
 // askKind asks the question unless it has been asked, and reports whether the answer is known.
 func (p *peer) askKind(x kindQuestion) (isKnown bool) {
 	at := p.conn.clock()
-	if a := p.kinds[x]; a != nil && (!a.isTopic || at-a.askedAt < int64(topicAnswerLife)) {
+	if a := p.kinds[x]; a != nil && (!a.isKnown || at < a.validUntil) {
 		return a.isKnown
 	}
 	if p.kinds == nil || len(p.kinds) >= maxKindAnswers {
 		p.kinds = map[kindQuestion]*kindAnswer{}
 	}
 	x.address = strings.Clone(x.address)
-	a := &kindAnswer{wantsTopic: x.wantsTopic, askedAt: at}
+	a := &kindAnswer{wantsTopic: x.wantsTopic, validUntil: at + int64(kindAnswerLife)}
 	p.kinds[x] = a
 	_, err := p.session.Attach(engine.AttachOptions{
 		Name: fmt.Sprintf("%s/kind/%d", p.node.name, p.node.nextID.Add(1)), Role: engine.RoleReceiver,
@@ -118,6 +120,17 @@ func (p *peer) askKind(x kindQuestion) (isKnown bool) {
 		a.noteAnswer(err)
 	}
 	return a.isKnown
+}
+
+// askKindForLink is askKind before an attach, which each answer serves only once. The earlier link may have
+// ended because an operator deleted its address, and the old answer would create that again.
+func (p *peer) askKindForLink(x kindQuestion) (isKnown bool) {
+	if a := p.kinds[x]; a != nil && a.hasServedLink {
+		delete(p.kinds, x)
+	}
+	isKnown = p.askKind(x)
+	p.kinds[x].hasServedLink = isKnown
+	return isKnown
 }
 
 // noteAnswer takes the error with which the browser has ended, or nil.

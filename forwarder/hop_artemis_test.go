@@ -137,6 +137,36 @@ func TestATopicThatBecomesAQueueIsNoticed(t *testing.T) {
 	}
 }
 
+func TestADeletedTopicIsNotMadeAgain(t *testing.T) {
+	runSimulated(t, "by a route", func(t *testing.T) {
+		b := startArtemis(t)
+		s := start(t, patient, "A --> "+b.url+"/topic").send("A")
+		s.mustSend(text("", "x"), "accepted")
+		b.do(func() {
+			delete(b.script.kinds, "topic")
+			b.targets = nil
+		})
+		b.steer(func(l *engine.Link) { l.Detach(nil) })
+		pass(time.Second)
+		s.mustSend(text("", "x"), "accepted")
+		if got := b.kindsSeen(); got != "[queue]" {
+			t.Errorf("got %s, want [queue]", got)
+		}
+	})
+	runSimulated(t, "by a source", func(t *testing.T) {
+		b, r := startQueueBroker(t, text("", "x")), start(t, patient, "NAME --> null")
+		b.change(func() { b.product, b.isTopic = artemisProduct, true })
+		r.pull(forwarder.Source{URL: b.url, To: "NAME"})
+		r.awaitAccepted(b, 1)
+		b.change(func() { b.isTopic = false })
+		b.disconnect()
+		pass(time.Minute)
+		if got := fmt.Sprint(b.state().terminus.Capabilities); got != "[queue]" {
+			t.Errorf("got %s, want [queue]", got)
+		}
+	})
+}
+
 func TestASourceAtArtemisMeansAQueue(t *testing.T) {
 	for name, c := range map[string]struct {
 		product      string

@@ -186,7 +186,7 @@ func (q *sendQueue) attach() {
 		return
 	}
 	q.conn = c
-	if x, ok := q.linkQuestion(); ok && !q.peer.askKind(x) {
+	if x, ok := q.linkQuestion(); ok && !q.peer.askKindForLink(x) {
 		return
 	}
 	q.sendAttach(s)

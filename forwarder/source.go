@@ -59,7 +59,7 @@ type source struct {
 	hangUp     context.CancelFunc // ends the current connection
 	linkErr    error              // why the link ended, if the connection outlived it
 	warned     bool               // the current outage has been logged
-	foundTopic bool               // Artemis has said that the address is a topic
+	foundTopic bool               // Artemis has refused the previous link because the address is a topic
 	selects    bool               // the broker does not apply the selector, so the node tests each message
 
 	idleLink  *inboundLink // the link while detached for lack of a receiver or a route
@@ -272,8 +272,8 @@ func (s *source) handleDetached(err error) {
 	if s.isRetired() { // A retired source must not reconnect while it waits for the clock's next tick.
 		s.cancel()
 	}
-	if !s.attached && s.impliesQueue() && product.IsWrongKindAtArtemis(err) {
-		s.foundTopic = true
+	s.foundTopic = !s.attached && s.impliesQueue() && product.IsWrongKindAtArtemis(err)
+	if s.foundTopic {
 		err = errReattach
 	}
 	if s.ctx.Err() == nil && !isIdle {
