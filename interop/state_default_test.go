@@ -66,6 +66,20 @@ func TestEditsOutlastARestartByDefault(t *testing.T) {
 	w.start(addr).wantRows(t, "B null")
 }
 
+// Another user's router could otherwise not see that the directory exists, and would start without its edits.
+func TestTheParentOfTheDefaultStateIsNotPrivate(t *testing.T) {
+	t.Parallel()
+	w := newWorkplace(t)
+	w.start(steadyAddr())
+	if err := os.Mkdir(filepath.Join(w.dir, "public"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	public, _ := os.Stat(filepath.Join(w.dir, "public"))
+	if parent, err := os.Stat(filepath.Join(w.dir, "fingerpost-state")); err != nil || parent.Mode() != public.Mode() {
+		t.Errorf("got %v (%v), want the mode %v", parent, err, public.Mode())
+	}
+}
+
 func TestARouterThatIsToKeepNothingMakesNothing(t *testing.T) {
 	t.Parallel()
 	w := newWorkplace(t)

@@ -94,6 +94,10 @@ func (a *App) openState() (err error) {
 	if c.State == "" {
 		return nil
 	}
+	if c.stateChoice.byDefault != "" {
+		// Another user's router must see whether its directory exists. Open reports any failure.
+		_ = os.Mkdir(filepath.Dir(c.State), 0o755)
+	}
 	if !c.inCluster() {
 		err = cluster.Leave(c.State, a.log)
 	}
