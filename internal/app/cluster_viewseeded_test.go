@@ -88,8 +88,8 @@ pay route:quick flows 0%
 pay route:rejecting flows 100%
 jobs route:slow flows 0%
 jobs route:crashing flows some
-COLOSSUS route:quick flows 0%
-COLOSSUS route:gone - -`
+COLOSSUS route:quick 0/s 0%
+COLOSSUS route:gone 0/s 0%`
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			for _, routers := range [][]*router{{openRouter(t, "")}, openMembers(t, "a", "b", "c")} {
