@@ -52,8 +52,10 @@ func (p *plan) checkAddresses(limit brokername.Limit, m *Message) (err error) {
 	if !limit.IsSet() {
 		return nil
 	}
-	if own, ok := m.ownAddress(); ok && p.hops.byOwnName {
-		err = cmp.Or(limit.CheckAddress(view(own)), limit.CheckAddress(targetFor(view(own), "")))
+	for _, own := range m.carriedNames() {
+		if own != "" && p.hops.byOwnName {
+			err = cmp.Or(err, limit.CheckAddress(own), limit.CheckAddress(targetFor(own, "")))
+		}
 	}
 	if p.hops.byAddress {
 		err = cmp.Or(err, limit.CheckAddress(p.addressOf(m)))

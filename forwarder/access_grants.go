@@ -15,7 +15,7 @@ import (
 //	public/* --> amqp://next/$1
 //
 // The address public/$management would reach the management endpoint of next. And a message on a link
-// to public/x, whose own address is secret, would be routed by secret there. So if a hop may look the
+// to public/x, whose own address is secret, could be routed by secret there. So if a hop may look the
 // message up again (hopKinds.onward), the client also needs permission for every name that the hop may
 // route by. Of the link targets that a client can choose by a capture, only the management endpoint and
 // the reserved schemes need such a permission. The planner lists those in plan.chosen.
@@ -62,9 +62,13 @@ func (c *conn) grantsAllow(l *inboundLink, d *delivery, p *plan) bool {
 // route by. These names differ among the messages of one plan, so the result cannot be cached.
 func (c *conn) mayCarry(d *delivery, p *plan) bool {
 	limit := admin.SendLimitOf(c.account)
-	if d.annotated && d.extras().naming.byTarget {
-		to, ok := d.ownAddress()
-		if (ok && !allowsNameIn(c.account.Send, string(to))) || p.checkAddresses(limit, &d.Message) != nil {
+	if x := &d.extras().naming; x.byTarget || x.given != "" { // The plan is not for the message's "to".
+		for _, name := range d.carriedNames() {
+			if name != "" && !allowsNameIn(c.account.Send, name) {
+				return false
+			}
+		}
+		if p.checkAddresses(limit, &d.Message) != nil {
 			return false
 		}
 	}
@@ -73,7 +77,7 @@ func (c *conn) mayCarry(d *delivery, p *plan) bool {
 
 // mayUseOnward reports whether the client may send to the addresses that the next node will route
 // by. The check is needed because the next node applies this node's grants, not the client's. It
-// also prefers a message's own address to the link target by which this node routed the message.
+// may also route by the message's own address, although this node has routed by the link's target.
 func (c *conn) mayUseOnward(p *plan, m *Message) bool {
 	for _, target := range p.chosen {
 		if !c.mayChooseTarget(target) {

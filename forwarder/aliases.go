@@ -163,6 +163,7 @@ type (
 	//   - Sender, User, Remote: the sender's name, login and network address.
 	//   - Address: the address that it was routed by.
 	//   - To: its own address, if that differs.
+	//   - Target: its link's target, if its own address is another.
 	//   - PreSettled: whether it was sent pre-settled.
 	//   - Routes, Copies: slices of [TracedRoute] and [TracedCopy].
 	//   - Omitted: how many routes and copies those slices leave out.

@@ -48,6 +48,7 @@ func (d *delivery) letterForMessage(why cause.Cause, o Outcome) *deadLetter {
 		if l.kind == sourceLink && l.hasTarget {
 			l.routeBy(d, l.target)
 		}
+		l.putTargetFirst(d)
 		p = c.node.plans.find(l, &d.Message)
 	}
 	name := c.node.deadLetterName(p.deadLetter)

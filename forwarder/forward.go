@@ -63,9 +63,7 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 		return l.routeFromMember(d, b)
 	}
 
-	if l.lookup.order == targetFirst {
-		l.putTargetFirst(d)
-	}
+	l.putTargetFirst(d)
 	p := l.findPlan(d, b)
 	l.sampleAddress(d, p)
 	whole := p

@@ -13,7 +13,7 @@ func TestALargeMessageHoldsUpNoOtherSenderAlongAChain(t *testing.T) {
 	for _, targets := range [][2]string{{"", ""}, {"large", "small"}} {
 		last := start(t, patient, "small --> null")
 		middle := start(t, patient, "* --> "+last.url)
-		first := start(t, patient, "* --> "+middle.url)
+		first := start(t, patient, "* --> "+middle.url).routingBy("to")
 		to := last.recv("large")
 		to.credit(1)
 		a, b := first.send(targets[0]), first.send(targets[1])
@@ -49,7 +49,7 @@ func TestTheOutboundLinksOfAHopHaveOneHardLimit(t *testing.T) {
 	away := "amqp://" + ports.Reserve(t)
 	r.rows(row{"*", away, []routetable.Column{routetable.WithOptional(true)}})
 	for i := range senders {
-		s := r.send(fmt.Sprint("t", i))
+		s := r.routingBy("to").send(fmt.Sprint("t", i))
 		for range each { // more than fit: the last copy may come after the first of the next sender
 			s.outcome(s.put(body("A", 1), false))
 		}

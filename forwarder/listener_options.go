@@ -57,9 +57,9 @@ type ListenOptions struct {
 	// PassFailures gives it to none. It cannot be combined with RejectFailures.
 	PassFailures bool
 
-	// RouteBy says which address decides if a client's message has a "to", and its link another target.
-	// With "target", the target does, if it has a route. With "to", the message's own address does, if
-	// it has a route. Empty is like "to", but the node lists a problem if the two lead different ways.
+	// RouteBy says which address decides if a message has a "to", and its link another target. If it is
+	// empty, the target decides if it has a route that is neither optional nor a fallback. With "target", a
+	// fallback counts too. With "to", the message's own address decides if it has a route.
 	RouteBy string
 
 	// RouteWait replaces Options.RouteWait for the senders of this listener, unless it is 0. A negative

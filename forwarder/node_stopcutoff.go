@@ -34,6 +34,7 @@ type cutoff struct {
 
 // applies reports whether an unsettled message is cut off. The caller holds the lock of its connection.
 func (x *cutoff) applies(l *inboundLink, d *delivery) bool {
+	l.putTargetFirst(d)
 	if !l.isNewWork(d) {
 		return false
 	}

@@ -254,8 +254,7 @@ func TestAChainTranslatesAtEachHop(t *testing.T) {
 		got <- fmt.Sprintf("%s %s %v", *m.Properties.To, m.GetData(), m.Annotations["x-opt-via"])
 	}
 	go take(a) // by way of the middle
-	go take(a) // straight, to the target B but with its own address, which comes first
-	_ = b
+	go take(b) // straight, to the target B, and still with its own address
 	if err := s.Send(within(t), message("A", "hello"), nil); err != nil {
 		t.Fatal(err)
 	}

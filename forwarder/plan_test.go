@@ -84,8 +84,8 @@ func TestAPlanIsKeptUntilItsRoutesChange(t *testing.T) {
 		{"the name in a URL, found", "", "amqp://h/A", edit("A", "null"), true, ""},
 		{"a URL, found by its name, comes first as written", "", "amqp://h/A", edit("amqp://h/A", "null"), true, ""},
 		{"the target, where the address has no row", "A", "N", edit("A", "null"), true, ""},
-		{"the address, where the target has a row", "A", "N", edit("N", "null"), true, ""},
-		{"the target, where the address has a row", "T", "A", edit("T", "null"), false, ""},
+		{"the address, where the target has a row", "A", "N", edit("N", "null"), false, ""},
+		{"the target, where the address has a row", "T", "A", edit("T", "null"), true, ""},
 		{"the target, of a message without an address", "A", "", edit("A", "null"), true, ""},
 		{"another name, of a message without an address", "A", "", edit("Z", "null"), false, ""},
 		{"the target, where the address has a fallback row only", "T", "F", edit("T", "null"), true, ""},
@@ -142,7 +142,7 @@ func TestAPlanEndsWithItsReceiver(t *testing.T) {
 // Clients choose their addresses: how many, and how long.
 func TestThePlansOfLinksAreBounded(t *testing.T) {
 	r := start(t, forwarder.Options{}, "* --> topic:$0") // Each address leads to a name of its own.
-	s := r.send("A")
+	s := r.routingBy("to").send("A")
 	s.outcome(s.put(body(strings.Repeat("x", 2000), 1), false))
 	if kept := r.node.Kept()["plans"]; kept != 0 {
 		t.Errorf("%d plans are kept of a long address", kept)

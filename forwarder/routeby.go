@@ -18,7 +18,7 @@ const routeByKey = "x-opt-fingerpost-route-by"
 // messageNaming says which address a message is routed by, if not by its "to" property.
 type messageNaming struct {
 	given    string // replaces the message's own address: see routeBy
-	onward   string // what the next router is told to route by: given, or else the link's target
+	onward   string // what replaces the message's own address at the next router
 	lookupAs string // the address to look up at this router only, as an inlet or a neighbour says
 	byTarget bool   // the link's target outranks the message's own address
 }
@@ -32,11 +32,11 @@ func (x *messageNaming) give(name string, isTarget bool) {
 
 func (x *messageNaming) lookUpAs(address string) { x.lookupAs = address }
 
-// preferTarget lets the link's target outrank the message's own address. If the message has an
-// address, the next router is told the target too, since it would otherwise route by that address.
-func (x *messageNaming) preferTarget(target string, hasOwnAddress bool) {
+// preferTarget lets the link's target outrank the message's own address. With isPassedOn, the target
+// also replaces that address at the next router.
+func (x *messageNaming) preferTarget(target string, isPassedOn bool) {
 	x.byTarget = true
-	if hasOwnAddress {
+	if isPassedOn {
 		x.onward = target
 	}
 }
@@ -80,6 +80,13 @@ func (m *Message) ownAddress() (address []byte, ok bool) {
 		return bytesOf(name), true
 	}
 	return m.To()
+}
+
+// carriedNames returns the addresses in the message that a later hop can read: the name that it was given,
+// and its "to" property. Either may be empty, or a view of the payload.
+func (m *Message) carriedNames() [2]string {
+	to, _ := m.To()
+	return [2]string{m.extras().naming.given, view(to)}
 }
 
 // takesGivenNames reports whether the queue leads to a dialled router. The caller holds the lock.

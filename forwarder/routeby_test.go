@@ -28,7 +28,7 @@ func TestAGivenNameOutranksToAtEveryRouter(t *testing.T) {
 	middle := start(t, patient, "OWN --> null", "NAME --> "+last.url+"/other")
 	first := start(t, patient, "OWN --> null", "NAME --> "+middle.url)
 	named := last.accepting("NAME")
-	for i, target := range []string{"", "NAME", "OWN"} {
+	for i, target := range []string{"", "NAME", "UNKNOWN"} {
 		s := first.sendAsRouter(target)
 		if got := s.outcome(s.put(givenName("NAME", "OWN"), false)); got != "accepted" {
 			t.Fatalf("target %q: got %s", target, got)
@@ -71,14 +71,22 @@ func TestAClientCannotGiveAName(t *testing.T) {
 
 func TestAGivenNameNeedsTheConnectionsGrant(t *testing.T) {
 	t.Parallel()
-	next := start(t, forwarder.Options{Access: accessOf(t, users.User{Name: "bob", Send: []string{"IN", "OWN", "OPEN"}})}, "* --> null")
+	last := start(t, patient, "* --> null")
+	access := accessOf(t, users.User{Name: "bob", Send: []string{"UNROUTED", "FAR", "OWN", "OPEN"}})
+	next := start(t, forwarder.Options{Access: access}, "OPEN --> null", "SECRET --> null", "FAR --> "+last.url)
 	login := forwarder.Hops{By: map[string]*forwarder.Hop{next.url: {User: "bob", Password: "s3cret", HasPassword: true}}}
-	s := start(t, forwarder.Options{Hops: login}, "* --> "+next.url+"/IN").sendAsRouter("")
-	if got := s.outcome(s.put(givenName("SECRET", "OWN"), false)); got != "rejected "+forbidden {
-		t.Errorf("a name that is not on the list: got %s", got)
-	}
-	if got := s.outcome(s.put(givenName("OPEN", "SECRET"), false)); got != "accepted" {
-		t.Errorf("a name on the list: got %s", got)
+	for _, c := range []struct{ what, target, name, to, want string }{
+		{"a name that is not on the list", "UNROUTED", "SECRET", "OWN", "rejected " + forbidden},
+		{"an old to that no hop reads", "UNROUTED", "OPEN", "SECRET", "accepted"},
+		{"an old to behind a name", "UNROUTED", "FAR", "SECRET", "rejected " + forbidden},
+		{"an old to behind a name that is the target", "FAR", "FAR", "SECRET", "rejected " + forbidden},
+		{"a name behind the target", "FAR", "SECRET", "OWN", "rejected " + forbidden},
+		{"all three on the list", "FAR", "OPEN", "OWN", "accepted"},
+	} {
+		s := start(t, forwarder.Options{Hops: login}, "* --> "+next.url+"/"+c.target).sendAsRouter("")
+		if got := s.outcome(s.put(givenName(c.name, c.to), false)); got != c.want {
+			t.Errorf("%s: got %s, want %s", c.what, got, c.want)
+		}
 	}
 }
 

@@ -50,13 +50,20 @@ func (l *inboundLink) beginTrace(d *delivery) {
 			addresses = append(addresses, name)
 		}
 	}
-	if l.hasTarget || len(addresses) == 0 {
+	switch {
+	case l.isTargetFirst(&d.Message):
+		addresses = slices.Insert(addresses, 0, l.target)
+	case l.hasTarget || len(addresses) == 0:
 		addresses = append(addresses, l.target)
 	}
 	d.startRecord(addresses)
+	if own, ok := d.ownAddress(); d.traced && ok && l.kind == senderLink && string(own) != l.target {
+		d.extra.trace.Target = peerText(masked(l.target))
+	}
 }
 
 // startRecord gives a message a record if a trace selects one of its addresses, or a name behind them.
+// The addresses are in the order in which they are looked up.
 func (d *delivery) startRecord(addresses []string) {
 	traces := d.conn.node.traces.Select(addresses...)
 	var byName []nameTrace

@@ -239,14 +239,21 @@ func (p *plan) hasLostReceiver() bool {
 	})
 }
 
-// targetHasRoute reports whether a route matches the link's target, for some message. A temporary
-// queue counts as having a route, since its messages wait without holding each other up. The caller
-// holds the lock.
-func (l *inboundLink) targetHasRoute() bool {
+// targetNeedsNoRoute reports whether an adapter owns the link's target, or it is a temporary queue, whose
+// messages wait without holding each other up.
+func (l *inboundLink) targetNeedsNoRoute() bool {
 	n := l.conn.node
-	if o, _ := n.schemeOutlet(l.target, l.inlet.inside); o != nil || n.dynamicTargets.isTemporary(l.target, capTemporaryQueue) {
+	outlet, _ := n.schemeOutlet(l.target, l.inlet.inside)
+	return outlet != nil || n.dynamicTargets.isTemporary(l.target, capTemporaryQueue)
+}
+
+// targetHasRoute reports whether a route matches the link's target for some message, or the target needs
+// none. The caller holds the lock.
+func (l *inboundLink) targetHasRoute() bool {
+	if l.targetNeedsNoRoute() {
 		return true
 	}
+	n := l.conn.node
 	s := n.table.Snapshot()
 	if !n.plans.changedSince(s, l.wait.unmatched, l.target) {
 		return false

@@ -19,7 +19,8 @@ import (
 // Forward sends a received message on by the table, and settles the delivery with the outcome that
 // a router would give. It does not wait for that outcome, and blocks only as [Messenger.Put] does.
 //
-// The message is routed by its own address, or else by the target or source of its link. Changes to
+// As at a router, the message is routed by the target of its link if that has a route, and otherwise
+// by its own address. A subscription's source is used only if that address has none. Changes to
 // d.Message have no effect: the bare message is sent as it arrived. Only the table is used, so an
 // address without a route is rejected with amqp:not-found even if it names a host. So is a fan-out
 // of which one required name has no route, and the other names then get no copy. A message in a
@@ -165,10 +166,12 @@ func (x *lookup) missingName(table *routetable.Snapshot, found []destination) (n
 // onwardAddress returns the address that a router would route the message by.
 func (d *Delivery) onwardAddress(table *routetable.Snapshot, e *encoded) string {
 	target := d.target
+	to := string(e.sections.ToText(e.payload))
 	if d.link.sub != nil {
 		target = d.link.sub.source
+	} else if target != "" && target != to && table.TargetDecides(target) {
+		return target
 	}
-	to := string(e.sections.ToText(e.payload))
 	_, routed, _ := table.Route(nil, to, e.sections.HasTo, target, target != "", e.property)
 	return cmp.Or(routed, to, target)
 }

@@ -333,6 +333,9 @@ func (t *Table) publish() {
 		return
 	}
 	b.snapshot.prepareCaches()
+	for i := range b.changes {
+		b.snapshot.emptied.noteRemoved(b.snapshot, &b.changes[i])
+	}
 	t.mu.Lock()
 	for _, x := range b.entries {
 		if x != nil {
@@ -342,7 +345,7 @@ func (t *Table) publish() {
 	t.snapshot.Store(b.snapshot)
 	t.mu.Unlock()
 	for i, c := range b.changes {
-		b.snapshot.emptied.note(b.snapshot, &b.changes[i])
+		b.snapshot.emptied.noteAdded(b.snapshot, &b.changes[i])
 		if c.Changed() {
 			t.unannounced = append(t.unannounced, c)
 		}

@@ -100,19 +100,23 @@ type Explained struct {
 }
 
 // Explain says which routes fit addr, what they expand it to, and where the message would go. addr is
-// a message's to, and target is its link's target or empty. If addr matches no route, the routes of
-// target are explained (see [Snapshot.Route]). property is as for LookupInto.
+// a message's to, and target is its link's target or empty. The routes of target are explained
+// if it decides (see [Snapshot.TargetDecides]), or if addr matches no route. property is as for LookupInto.
 //
 // The routes are in table order, whether they are used or not. The lists are never nil. Hops holds
 // "null" only if it would otherwise be empty.
 func (s *Snapshot) Explain(addr, target string, property func(string) (string, bool)) *Explanation {
 	x := &Explanation{Address: addr, Revision: s.revision, Matches: []Explained{}, Hops: []string{}}
 	property = withTo(property, addr)
-	groups, routed, ok := s.Route(nil, addr, true, target, target != "", property)
+	first := addr
+	if target != "" && s.TargetDecides(target) {
+		first = target
+	}
+	groups, routed, ok := s.Route(nil, first, first == addr, target, target != "", property)
 	if !ok && len(groups) == 0 {
-		routed = addr
+		routed = first
 		// A route whose expanded address is invalid still counts as used, but reaches no hop.
-		groups = s.LookupInto(nil, addr, property)
+		groups = s.LookupInto(nil, first, property)
 	}
 	if routed != addr {
 		x.Routed = routed

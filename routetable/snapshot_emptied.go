@@ -24,11 +24,13 @@ type Emptied struct {
 	Revision uint64 `json:"revision"`
 	// At is the time of the removal.
 	At time.Time `json:"at"`
+
+	wasLearned bool // the last route was a receiver's or a peer's, and not one that an operator wrote
 }
 
 // emptied remembers the patterns whose last route was removed. All snapshots of a table share it.
 // When an address matches nothing, it distinguishes an address that never had a route from an
-// address whose handler has gone. It is not persisted, and lookups do not use it.
+// address whose handler has gone. It is not persisted, and of the lookups only TargetDecides uses it.
 type emptied struct {
 	mu    sync.Mutex // a leaf lock: no other lock is taken while it is held
 	names map[string]Emptied
@@ -65,25 +67,34 @@ func (s *Snapshot) Emptied(addr string) (e Emptied, ok bool) {
 	return e, ok
 }
 
-// note records the patterns that c left without routes, and forgets the patterns that have routes
-// again. s must include c.
-func (m *emptied) note(s *Snapshot, c *Change) {
+// noteAdded forgets the patterns that have routes again. It is called after s, which includes c, is
+// published, and noteRemoved before. So the current table always has either the route or its record.
+func (m *emptied) noteAdded(s *Snapshot, c *Change) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.names)+len(m.wild) == 0 {
+		return
+	}
+	for r := range c.Lists().Added.All() {
+		if s.hasPattern(r.Pattern) { // A later change in s may have removed it again.
+			m.forget(r)
+		}
+	}
+}
+
+// noteRemoved records the patterns that c left without routes. s must include c.
+func (m *emptied) noteRemoved(s *Snapshot, c *Change) {
 	l := c.Lists()
-	if l.Removed.Len()+l.Added.Len() == 0 {
+	if l.Removed.Len() == 0 {
 		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(m.names)+len(m.wild) > 0 {
-		for r := range l.Added.All() {
-			m.forget(r)
-		}
-	}
 	now := time.Now()
 	for i := max(0, l.Removed.Len()-maxEmptied); i < l.Removed.Len(); i++ {
 		if r := l.Removed.compiled(i); wasHandler(r) && !s.hasPattern(r.Pattern) {
 			m.forget(r)
-			m.add(r, Emptied{r.Pattern, c.Revision, now.Round(0)})
+			m.add(r, Emptied{r.Pattern, c.Revision, now.Round(0), Learned(r.Origin)})
 		}
 	}
 }

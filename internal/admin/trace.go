@@ -29,9 +29,10 @@ type TracedMessage struct {
 	Sender     string            `json:"sender"` // a container id, a source or an adapter
 	User       string            `json:"user,omitempty"`
 	Remote     string            `json:"remote,omitempty"`
-	Address    string            `json:"address"`      // the address that it was routed by
-	To         string            `json:"to,omitempty"` // the message's to address, if different
-	ID         string            `json:"id,omitempty"` // the message-id; see TracedID
+	Address    string            `json:"address"`          // the address that it was routed by
+	To         string            `json:"to,omitempty"`     // the message's to address, if different
+	Target     string            `json:"target,omitempty"` // its link's target, if the message has another address of its own
+	ID         string            `json:"id,omitempty"`     // the message-id; see TracedID
 	PreSettled bool              `json:"preSettled,omitempty"`
 	Routes     []TracedRoute     `json:"routes"`
 	Copies     []TracedCopy      `json:"copies"`
@@ -87,7 +88,7 @@ type TracedDeadLetter struct {
 
 // size estimates the memory of the record, in bytes.
 func (m *TracedMessage) size() int {
-	size := 256 + len(m.Sender) + len(m.User) + len(m.Remote) + len(m.Address) + len(m.To) + len(m.ID) + len(m.Error)
+	size := 256 + len(m.Sender) + len(m.User) + len(m.Remote) + len(m.Address) + len(m.To) + len(m.Target) + len(m.ID) + len(m.Error)
 	for _, r := range m.Routes {
 		size += 32 + len(r.Pattern) + len(r.Address)
 	}

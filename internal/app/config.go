@@ -139,10 +139,9 @@ type Listener struct {
 	// `released` and `modified`: with `true` all but other routers, and with `false` none.
 	// Without it, those that do not list both outcomes. Default: not set.
 	RejectFailures *bool `yaml:"rejectFailures"`
-	// RouteBy says which address decides if a client's message has a `to`, and its link another
-	// target: `target` or `to`. The other is used if that one has no route. Set `target` for workers
-	// that [send received messages on](amqp.md#sending-a-received-message-on). Default: as with
-	// `to`, but `status` warns if the target has a route of its own too.
+	// RouteBy says [which address decides](amqp.md#sending) if a message has a `to`, and its link
+	// another target: `target` or `to`. The other is used if that one has no route. It holds for the
+	// links of routers too. Default: the target, unless it has only a fallback.
 	RouteBy string `yaml:"routeBy"`
 	// RouteWait replaces `limits.routeWait` for the AMQP senders of this listener. `0s` turns waiting
 	// off. A long wait gives back pressure to [senders that have a buffer of their

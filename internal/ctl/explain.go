@@ -149,7 +149,7 @@ func explainCommand(r *run) *cobra.Command {
 	}
 	c.Flags().StringArrayVar(&properties, "property", nil,
 		"message property `K=V` for the routes' --selector, --when and --hash-key; K:int, K:float or K:bool gives it a type; may be repeated")
-	c.Flags().StringVar(&q.target, "target", "", "the sending link's `TARGET`, which is used if the address matches no route")
+	c.Flags().StringVar(&q.target, "target", "", "the sending link's `TARGET`, which decides if it has a route")
 	return c
 }
 
@@ -192,10 +192,13 @@ func drawExplanation(p *printer, x explanation, q question) {
 	defer drawNear(p, x)
 	defer drawUnused(p, x)
 	switch {
-	case x.Routed == "":
+	case q.target == "" || q.target == x.Address:
 	case x.Routed == q.target:
-		p.line(fmt.Sprintf("no required route matches %s: using the link's target, %s", strconv.Quote(x.Address), strconv.Quote(x.Routed)))
+		p.line(fmt.Sprintf("the link's target, %q, decides, and not the address %q", q.target, x.Address))
 	default:
+		p.line(fmt.Sprintf("the link's target, %q, has no route that decides: using the address %q", q.target, x.Address))
+	}
+	if x.Routed != "" && x.Routed != q.target {
 		p.line(fmt.Sprintf("no required route matches %s: using the name in it, %s", strconv.Quote(x.Address), strconv.Quote(x.Routed)))
 	}
 	p.columns("USED", "GROUP", "PICK", "PATTERN", "ADDRESS", "CAPTURES", "HOP", "ROLE")

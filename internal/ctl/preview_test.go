@@ -39,12 +39,8 @@ func TestADryRunPrintsTheDiffAndTheReroutedAddresses(t *testing.T) {
 			"new      unrouted  null",
 			"dry run: 1 added",
 		}},
-		{"a message leaves its link's target", "apply", "add own amqp://c", []string{
-			"recently seen addresses that would go elsewhere: 1 of 6",
-			"ADDRESS  NOW   AFTERWARDS",
-			"own      null  amqp://c",
-			"dry run: 1 added",
-		}},
+		{"a message stays with its link's target", "apply", "add own amqp://c", []string{"no recently seen address would go elsewhere"}},
+		{"a message leaves a target that loses its route", "apply", "add own amqp://c\ndelete-pattern same", []string{"own      null  amqp://c"}},
 		{"a target carries its messages along", "apply", "delete-pattern same", []string{
 			"recently seen addresses that would go elsewhere: 2 of 6",
 			"ADDRESS  NOW   AFTERWARDS",

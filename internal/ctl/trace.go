@@ -89,6 +89,13 @@ func traceText(x *admin.TracedMessage) string {
 	if x.To != "" {
 		b.WriteString(", to " + cell(x.To))
 	}
+	switch x.Target {
+	case "":
+	case x.Address:
+		b.WriteString(", by its link's target")
+	default:
+		b.WriteString(", by its own address and not its link's target " + cell(x.Target))
+	}
 	if x.ID != "" {
 		b.WriteString(", id " + cell(x.ID))
 	}

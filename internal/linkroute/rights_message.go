@@ -10,8 +10,8 @@ import (
 )
 
 // The rights of a link (rights.go) do not cover a message that names further destinations. RabbitMQ
-// also routes by the keys in the x-cc annotation, and another router prefers a message's own address
-// to the link's target. So where a sender uses the router's login, those names are checked too.
+// also routes by the keys in the x-cc annotation, and another router may route by a message's own address
+// instead of the link's target. So where a sender uses the router's login, those names are checked too.
 //
 // For example, alice may send to `orders.*`, and her link to "orders.uk" is passed to another router.
 // A message whose to is "billing" is rejected, and the link goes on.
@@ -21,8 +21,8 @@ type messageChecks struct {
 	// limit restricts the names in x-cc. It is the zero value if the client's list allows every
 	// name.
 	limit brokername.Limit
-	// ownAddress is set if the far end is at another router, which prefers a message's own address
-	// to the link's target.
+	// ownAddress is set if the far end is at another router, which may route by a message's own
+	// address instead of the link's target.
 	ownAddress bool
 }
 

@@ -60,8 +60,8 @@ func (w *Watch) Problems() (all []admin.Problem) {
 		target = routetable.MaskUserinfo(target)
 		all = append(all, admin.Problem{
 			Severity: admin.SeverityWarning, Type: admin.TypeAddress, Name: target, State: admin.StateBypassed,
-			Reason: fmt.Sprintf(`the client %s links to %q, but its messages go to %q, which is their "to"`, d.client, target, routetable.MaskUserinfo(d.to)),
-			Advice: `clear "to" in the client, or give its listener routeBy: target, or routeBy: to if this is intended`,
+			Reason: fmt.Sprintf(`the client %s links to %q, which has no route, so its messages go to their own address, %q`, d.client, target, routetable.MaskUserinfo(d.to)),
+			Advice: "give the link's target a receiver or a route; if this is intended, use a link without a target, or give the listener routeBy: to",
 		})
 	}
 	slices.SortFunc(all, func(a, b admin.Problem) int { return cmp.Compare(a.Name, b.Name) })

@@ -406,10 +406,14 @@ func TestRoutesCountEvents(t *testing.T) {
 	}
 }
 
+// The target has only a fallback, so it does not decide.
 func TestTheLinksTargetTakesAnEventThatHasNoRoute(t *testing.T) {
 	n := startNode(t)
 	out := n.receiver("out")
-	s, err := n.session.NewSender(t.Context(), "out", nil)
+	if _, err := n.table.Add("rest", "route:out", routetable.WithFallback(true)); err != nil {
+		t.Fatal(err)
+	}
+	s, err := n.session.NewSender(t.Context(), "rest", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -433,4 +437,10 @@ func TestTheLinksTargetTakesAnEventThatHasNoRoute(t *testing.T) {
 	arrivesAt(subscriber, `{"id":"2"}`)
 	subscriber.Close(t.Context())
 	arrivesAt(out, `{"id":"3"}`)
+
+	n.receiver("event:req/Tick")
+	if s, err = n.session.NewSender(t.Context(), "out", nil); err != nil {
+		t.Fatal(err)
+	}
+	arrivesAt(out, `{"id":"4"}`) // This target has a route, and decides.
 }

@@ -294,8 +294,8 @@ func (w *linkWorld) checkLed(p *parcel, x *landing) {
 }
 
 // messageRoutes returns where message routes may send a message, up to the given time. Only the
-// tables in effect while it was in flight count. Message routing prefers the message's own address
-// to its link's target. It treats a link route as a message route, unless that link route has
+// tables in effect while it was in flight count. Message routing goes by the message's own address
+// or by its link's target. It treats a link route as a message route, unless that link route has
 // claimed the link and hides the message routes. A copy that already waits for a silent hop follows
 // an edit to such a route too (docs/reference/failures.md).
 func (p *parcel) messageRoutes(until time.Duration) (places []linkPlace) {

@@ -173,6 +173,7 @@ type position struct {
 	node     string
 	name     string // the message's to, or the name that a source or a dead letter has given it
 	target   string // the target of the link that the message arrived on
+	byTarget bool   // the target has decided at this node, in place of name
 	isLetter bool
 	passes   string // "NODE=NAME " for each earlier lookup at a node
 	aliases  string // "NAME " for each name that has led to this one, at this node
@@ -264,17 +265,44 @@ func (f *flight) enter(at position) fate {
 
 // lookUpFirst routes a message by its own address or by its link's target, in the order of its listener.
 func (f *flight) lookUpFirst(at position) fate {
-	byName := f.lookUp(at, false, at.name, at.target)
-	isFromClient := at.last == nil && !f.pulled
-	if f.settings[at.node].routeBy != "target" || at.target == "" || !isFromClient {
-		return byName
+	routeBy := f.settings[at.node].routeBy
+	var may, must bool
+	if routeBy != "to" && at.target != "" && at.name != "" && at.name != at.target {
+		may, must = f.targetDecides(at, routeBy == "target")
 	}
-	at.name = at.target
-	byTarget := f.lookUp(at, false, at.target)
-	if byTarget.mayMiss { // The target may have had no route.
-		return byTarget.or(byName)
+	if !may {
+		return f.lookUp(at, false, at.name, at.target)
 	}
-	return byTarget
+	decided := at
+	decided.byTarget = true
+	if routeBy == "target" { // The next node goes by the same name.
+		decided.name = at.target
+	}
+	byTarget := f.lookUp(decided, false, at.target)
+	if must {
+		return byTarget
+	}
+	return byTarget.or(f.lookUp(at, false, at.name, at.target))
+}
+
+// targetDecides reports whether a link's target may have decided, and whether it must have. A name that has
+// had a receiver only may, since a node that restarts forgets it.
+func (f *flight) targetDecides(at position, countsFallbacks bool) (may, must bool) {
+	if strings.HasPrefix(at.target, "topic:") {
+		return true, true
+	}
+	hasRequired := func(routes []*route) bool { return slices.ContainsFunc(routes, isRequired) }
+	for _, fallback := range slices.Compact([]bool{false, countsFallbacks}) {
+		tables := f.tables(at, at.target, fallback)
+		n := len(tables)
+		routed := len(slices.DeleteFunc(tables, func(routes []*route) bool { return !hasRequired(routes) }))
+		may = may || routed > 0
+		must = must || (routed > 0 && routed == n)
+	}
+	hadReceiver := slices.ContainsFunc(f.routes, func(r *route) bool {
+		return r.receiver != "" && !r.optional && r.added.from <= f.to && f.hasRoute(at.node, r) && captures(r.pattern, at.target) != nil
+	})
+	return may || hadReceiver, must
 }
 
 // deadLetter is the fate of the dead letter that a failure may cause. In the model one dead letter
@@ -616,11 +644,15 @@ func (r *route) hasRenamed(name string) bool {
 
 // dial is the fate of a copy for a dialled hop. A hop without a name routes by the message's "to".
 // If the message has no "to", or is a dead letter, the link's target is the name that the message
-// was given, or else the name that it was routed by.
+// was given, or else the name that it was routed by. A link's target that has decided stays the target.
 func (f *flight) dial(at position, name, host, target string) fate {
 	first, _, _ := strings.Cut(at.aliases+name, " ")
 	at.last = f.extend(at.last, at.node, host, target)
-	if target == "" && (f.address == "" || at.isLetter) {
+	switch {
+	case target != "":
+	case at.byTarget:
+		target = at.target
+	case f.address == "" || at.isLetter:
 		target = cmp.Or(at.name, first)
 	}
 	if f.settings[host] == nil {

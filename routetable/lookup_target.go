@@ -1,0 +1,32 @@
+package routetable
+
+import "slices"
+
+// TargetDecides reports whether the messages of a link are routed by its target, whatever their own
+// address. That holds if a route fits the target that is neither optional nor a fallback, even one whose
+// predicate declines a message. It also holds for a topic, and for a name whose receivers have left: a
+// message must not take another way only because nobody reads at the moment.
+//
+// It serves the router itself.
+func (s *Snapshot) TargetDecides(target string) bool {
+	if scheme, _ := ReservedScheme(target); AllowsNoSubscriber(scheme) {
+		return true
+	}
+	var groups [4]Group
+	if _, first, _ := s.lookupForMessage(groups[:0], target, nil); first || s.hasPredicateFor(target) {
+		return true
+	}
+	emptied, _ := s.Emptied(target)
+	return emptied.wasLearned
+}
+
+// hasPredicateFor reports whether a route with a predicate fits addr, and is neither optional nor a
+// fallback.
+func (s *Snapshot) hasPredicateFor(addr string) bool {
+	m := s.caches.matchers.Get().(*Matcher)
+	defer s.caches.putMatcher(m)
+	if kinds := m.Match(s, addr, nil).Selective; kinds != SelectiveOther {
+		return kinds != 0 // A receiver's route is never a fallback.
+	}
+	return slices.ContainsFunc(s.routesFor(addr), func(r *Route) bool { return r.selective() != 0 && !r.Fallback })
+}
