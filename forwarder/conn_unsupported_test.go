@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/Azure/go-amqp"
 
@@ -230,6 +229,9 @@ func (r *router) temporary(capability string) *amqp.Sender {
 }
 
 func TestATemporaryQueueSharesAndATemporaryTopicCopies(t *testing.T) {
+	if rerunSimulated(t, TestATemporaryQueueSharesAndATemporaryTopicCopies) {
+		return
+	}
 	r := start(t, forwarder.Options{})
 	for capability, want := range map[string]int{"temporary-queue": 10, "temporary-topic": 20} {
 		address := r.temporary(capability).Address()
@@ -238,6 +240,7 @@ func TestATemporaryQueueSharesAndATemporaryTopicCopies(t *testing.T) {
 		for range 10 {
 			s.mustSend(text(address, "x"), "accepted")
 		}
+		pass(0)
 		if got := a.arrived() + b.arrived(); got != want {
 			t.Errorf("%s: got %d copies, want %d", capability, got, want)
 		}
@@ -288,28 +291,9 @@ func TestAReplyWaitsForTheConsumerThatSelectsIt(t *testing.T) {
 	s := r.send("")
 	first := s.put(withNumber(address, 1), false)
 	s.mustSend(withNumber(address, 2), "accepted")
-	r.recv(address, selecting("n = 1")).accepts()
-	if got := s.outcome(first); got != "accepted" {
-		t.Errorf("got %s, want accepted", got)
-	}
-}
-
-func TestAReplyWaitsNoLongerThanItsQueueOrTheLimit(t *testing.T) {
-	if rerunSimulated(t, TestAReplyWaitsNoLongerThanItsQueueOrTheLimit) {
-		return
-	}
-	r := start(t, forwarder.Options{RouteWait: time.Millisecond})
-	r.send("").mustSend(text(r.temporary("temporary-queue").Address(), "x"), "rejected amqp:not-found")
-
-	r = start(t, forwarder.Options{RouteWait: time.Hour}, "OTHER --> null")
-	queue, s := r.temporary("temporary-queue"), r.send("")
-	x := s.put(text(queue.Address(), "x"), false)
-	s.mustSend(text("OTHER", "passes"), "accepted")
-	if err := queue.Close(within(t)); err != nil {
-		t.Fatal(err)
-	}
-	if got := s.outcome(x); got != "rejected amqp:not-found" {
-		t.Errorf("got %s, want rejected amqp:not-found", got)
+	s.wantAccepted(first)
+	if got := string(r.recv(address, selecting("n = 1")).accepts().message(0).message.Data[0]); got != "1" {
+		t.Errorf("got the reply %s, want 1", got)
 	}
 }
 

@@ -85,6 +85,7 @@ func newDelivery(c *conn, l *inboundLink, in *engine.InDelivery) *delivery {
 //
 //   - the message comes from inside the process: from an inlet, from the node, or as a dead letter;
 //   - the sender has settled the message, has aborted it, or has lost its link;
+//   - the message is a reply that was accepted on arrival;
 //   - another delivery has taken the sender over;
 //   - the disposition has been sent, or a source withholds it.
 func (d *delivery) senderWaits() bool { return d.incoming != nil }
@@ -99,11 +100,13 @@ func (d *delivery) abandonSender() {
 	d.forgetSender()
 }
 
-// passSenderOn returns a new, empty delivery on the same link, which answers the waiting sender in
-// place of d.
+// passSenderOn returns a new, empty delivery on the same link, which answers the sender in place of
+// d, if that waits.
 func (d *delivery) passSenderOn() *delivery {
 	next := newDelivery(d.conn, d.link, d.incoming)
-	d.incoming.Context = next
+	if d.senderWaits() {
+		d.incoming.Context = next
+	}
 	d.forgetSender()
 	return next
 }

@@ -35,7 +35,8 @@ func (d *delivery) classifyCopies(at int64) {
 }
 
 // mayDemote reports whether the message may free its sender's credit without waiting for a slow hop.
-func (d *delivery) mayDemote() bool { return d.Settled && d.stream == nil }
+// An accepted reply must not become droppable, and acceptReply has a limit of its own.
+func (d *delivery) mayDemote() bool { return d.Settled && d.stream == nil && !d.isAcceptedReply() }
 
 func (d *delivery) classifyFanOut(at int64) {
 	many := d.counting > 1

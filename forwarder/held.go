@@ -143,12 +143,12 @@ func (l *inboundLink) wouldOvertake(b *batch) bool {
 
 // dropHeld ends the held messages of a link that is gone. Their sender was never told that they
 // were accepted. Messages that only wait for their turn are still routed, as they would have been
-// without that wait.
+// without that wait. So are accepted replies.
 func (l *inboundLink) dropHeld() {
 	isStuck := l.source() != nil // A source's broker has all its messages back.
 	for _, h := range l.held.takeAll() {
 		isStuck = isStuck || h.why == heldForRoute // No later message may pass one that had no route.
-		if !isStuck && h.why.awaitsTurn() {
+		if (!isStuck && h.why.awaitsTurn()) || h.delivery.isAcceptedReply() {
 			l.held.putBack(h)
 			continue
 		}
@@ -224,7 +224,8 @@ func (l *inboundLink) watch() {
 	if n := l.conn.node; !l.held.watched {
 		l.held.beginWatch()
 		n.mu.Lock()
-		n.watched[l] = struct{}{}
+		n.watches++
+		n.watched[l] = n.watches
 		n.mu.Unlock()
 	}
 }
@@ -242,10 +243,11 @@ func (l *inboundLink) unwatchIfIdle() {
 	}
 }
 
-// recheckWatched rechecks all watched links, and returns their number.
+// recheckWatched rechecks all watched links, and returns their number. The one that has waited longest
+// goes first, which keeps the order of a sender that uses a new link for each reply.
 func (n *Node) recheckWatched(at int64) int {
 	n.mu.Lock()
-	links := slices.Collect(maps.Keys(n.watched))
+	links := slices.SortedFunc(maps.Keys(n.watched), func(a, b *inboundLink) int { return cmp.Compare(n.watched[a], n.watched[b]) })
 	n.mu.Unlock()
 	for _, l := range links {
 		l.recheck(at)

@@ -89,7 +89,7 @@ func (q *sendQueue) becomeSlow() (refs []copyRef) {
 		q.node.log.Warn("slow event consumer: its send queue is growing", "hop", q.name(), "events", q.waiting.count, "bytes", q.bytes)
 	}
 	for i := range q.waiting.count {
-		if cp := q.waiting.at(i); cp.delivery.Settled && !cp.droppable {
+		if cp := q.waiting.at(i); cp.delivery.mayDemote() && !cp.droppable {
 			refs = append(refs, refTo(cp))
 		}
 	}
@@ -163,14 +163,14 @@ func demoteQueued(refs []copyRef, q *sendQueue, at int64) {
 
 // isOverShare reports whether the copy's link already has its share of copies at a stuck hop.
 // shares counts the queued copies per link. A link that sends other messages to other hops may
-// spend a quarter of its credit there. Events are exempt, since they hold no such credit, and so
-// are a source's messages, which keep theirs when they fail.
+// spend a quarter of its credit there. Events and accepted replies are exempt, since they hold no
+// such credit, and so are a source's messages, which keep theirs when they fail.
 func (c *Copy) isOverShare(shares map[*inboundLink]int) bool {
 	l := c.delivery.link
 	if shares == nil || l == nil || !l.sendsByMessage() {
 		return false
 	}
-	isExempt := l.inlet.inside != "" || c.extras().inDoubt || c.isAttempt() || c.isJob()
+	isExempt := l.inlet.inside != "" || c.extras().inDoubt || c.isAttempt() || c.isJob() || c.delivery.isAcceptedReply()
 	if isExempt {
 		return false
 	}

@@ -294,9 +294,10 @@ func TestTheSharedTableRoutesAReplyOnce(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 2, patient, "$reply/* --> route:audit")
 	audit := c[0].accepting("audit")
-	replies := c[0].recv("", func(o *engine.AttachOptions) { o.Source = &wire.Source{Dynamic: true} }).accepts()
+	replies := c[0].recv("", asDynamic).accepts()
 	c.awaitAgreement()
 	c[1].send("").mustSend(body(replies.source.Address, 1), "accepted")
+	replies.message(0) // A reply is accepted before its requester has it.
 	if replies.arrived() != 1 || audit.arrived() != 1 {
 		t.Errorf("the requester got %d copies, and the route's receiver %d", replies.arrived(), audit.arrived())
 	}

@@ -84,7 +84,8 @@ type Node struct {
 	conns     map[uint64]*conn          // open, by id
 	receivers map[uint64]*receiver      // keyed by id
 	cursors   map[string]*cursor        // keyed by cursor.key
-	watched   map[*inboundLink]struct{} // links that hold messages, or whose target has no route
+	watched   map[*inboundLink]uint64   // links that hold messages, or whose target has no route
+	watches   uint64                    // numbers the links as they enter watched
 	blocked   map[*inboundLink]struct{} // links without credit for lack of capacity
 	streams   map[*stream]struct{}
 }
@@ -99,7 +100,7 @@ func New(core *Core, o Options) *Node {
 		options: o, name: o.Name, id: o.ID, marker: markerOf(o.ID), log: o.Log, budget: memory.New(o.Memory),
 		table: core.Table(), core: core, traces: core.Traces(), schemes: map[string]Scheme{},
 		conns: map[uint64]*conn{}, receivers: map[uint64]*receiver{}, cursors: map[string]*cursor{},
-		watched: map[*inboundLink]struct{}{}, blocked: map[*inboundLink]struct{}{}, streams: map[*stream]struct{}{},
+		watched: map[*inboundLink]uint64{}, blocked: map[*inboundLink]struct{}{}, streams: map[*stream]struct{}{},
 	}
 	admin.SetAuditLog(core, n.log)
 	n.account = n.budget.Account("amqp")

@@ -132,6 +132,7 @@ func (p *plan) isByAnswers() bool { return p.tested || p.anyName }
 // hopKinds says which kinds of hop a plan leads to.
 type hopKinds struct {
 	receiver  bool // a client's link, which gets no router annotations
+	dynamic   bool // such a link that receives from a dynamic address
 	dialled   bool // a broker or a router, which gets x-opt-via
 	neighbour bool // a router of the mesh, which gets a stamp
 	topic     bool // a topic, which other routers may lead the message to as well

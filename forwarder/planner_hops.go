@@ -85,6 +85,7 @@ func (b *planner) resolveReceiver(t *planTarget, r *receiver, m *routetable.Matc
 		hops.dialled = true
 	default:
 		hops.receiver = true
+		hops.dynamic = hops.dynamic || isReplyPattern(r.address)
 	}
 	// The receiver's own route is removed with it, which ends the plan. Any other route stays.
 	if isOwnRoute := m.Route.Origin == "link:"+m.Hop.Name; !isOwnRoute {

@@ -47,7 +47,7 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 		return retryEnded // The broker that it was pulled from has it back.
 	case c.cause.IsReassignment():
 		return d.reassign(c)
-	case d.Settled && c.state == copySent:
+	case d.Settled && c.state == copySent && !d.isAcceptedReply():
 		return retryEnded // A pre-settled message is sent at most once.
 	case reader != nil && !reader.mayBegin():
 		return retryEnded // The large message can no longer be read from its start.
@@ -67,7 +67,8 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 		if s := d.link.source(); s != nil && c.counts() && c.leadsToRouter() {
 			s.setAside(d) // Competing consumers there may have declined it.
 		}
-		if !isInPickOneGroup && d.retry(c) {
+		mayRepeatHop := !isInPickOneGroup || d.isAcceptedReply() // No sender would send that reply again.
+		if mayRepeatHop && d.retry(c) {
 			return retryResend
 		}
 	case cause.Gone, cause.NoReceiver:

@@ -20,7 +20,9 @@ func (d *delivery) waitAgain(c *Copy) bool {
 	if !d.mayWaitAgain(c) {
 		return false
 	}
-	d.conn.countEnded(c)
+	if !d.isAcceptedReply() { // It would count as lost.
+		d.conn.countEnded(c)
+	}
 	if d.stream != nil {
 		d.stream.forgetReader(c.extra.reader)
 	}
@@ -46,14 +48,16 @@ func (d *delivery) mayWaitAgain(c *Copy) bool {
 		// The hop is no receiver, here or at a member. Its route stays, so it might be found gone
 		// again and again.
 		return false
-	case !c.counts(), !d.senderWaits(), d.answered:
+	case !c.counts(), d.answered:
 		return false // Nobody waits for this copy's outcome.
-	case l.link == nil, l.link.Gone():
-		return false // The sender has left too.
 	case !d.isOnlyRequired(c):
 		return false // The other required hops would get the message twice.
 	case c.extras().inDoubt:
 		return false // A hop may have the message already.
+	case d.isAcceptedReply():
+		return l.isForDynamicTarget(d) // No other dynamic address gets a second receiver.
+	case !d.senderWaits(), l.link == nil, l.link.Gone():
+		return false // The sender wants no outcome, or has left too.
 	}
 	// A waiting message holds up its link, which on an anonymous link would stop other addresses. A
 	// message for a temporary queue holds up nothing.
@@ -95,6 +99,8 @@ func (d *delivery) leaveOptionalCopies() *delivery {
 	next.charge(deliveryBytes + d.bufferBytes())
 
 	next.share(&d.Message)
+	next.Settled = d.Settled
+	next.settledBy.Store(d.settledBy.Load())
 	next.extra.reroute.noteOptionalCopies()
 	d.extra.reroute.supersede()
 	d.traced = false

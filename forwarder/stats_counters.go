@@ -49,6 +49,7 @@ type counters struct {
 
 	// preSettledLost counts those drops that an AMQP sender would have been told of, had it asked.
 	preSettledLost atomic.Uint64
+	repliesLost    atomic.Uint64 // the drops of replies that were accepted on arrival
 
 	behind       atomic.Uint64 // receivers that were detached because too many events waited for them
 	eventsMissed atomic.Uint64 // copies of events lost to a hop that cannot be notified
@@ -79,10 +80,14 @@ func (c *counters) ended(cp *Copy) {
 }
 
 // countLost counts the drop of a message, or of a required copy, if an AMQP sender has sent it
-// pre-settled. A message that has expired is not lost.
+// pre-settled, or was told that its reply is accepted. A message that has expired is not lost.
 func (c *counters) countLost(d *delivery, drop cause.Drop) {
-	if d.Settled && d.conn.transport != nil && drop != cause.DropExpired {
+	switch {
+	case !d.Settled, d.conn.transport == nil, drop == cause.DropExpired:
+	case !d.isAcceptedReply():
 		c.preSettledLost.Add(1)
+	case d.hasArrived():
+		c.repliesLost.Add(1)
 	}
 }
 
@@ -135,7 +140,7 @@ func (n *Node) Counters() map[string]uint64 {
 		"unauthorized": c.byCause[cause.Unauthorized].Load(), "linksRefused": c.linksRefused.Load(), "tooLarge": c.tooLarge.Load(),
 		"droppedLate": c.dropped[cause.DropLate].Load(), "droppedRefused": c.dropped[cause.DropRefused].Load(),
 		"handlerGone": c.handlerGone.Load(), "notWired": c.notWired.Load(), "unselected": c.unselected.Load(),
-		"handedBack": c.handedBack.Load(), "preSettledLost": c.preSettledLost.Load(),
+		"handedBack": c.handedBack.Load(), "preSettledLost": c.preSettledLost.Load(), "repliesLost": c.repliesLost.Load(),
 		"management": c.management.Load(), "managementAnswers": c.managementAnswers.Load(), "managementUnanswered": c.managementUnanswered.Load(),
 		"behind": c.behind.Load(), "eventsMissed": c.eventsMissed.Load(), "replayed": c.replayed.Load(), "expired": c.byCause[cause.Expired].Load(), "overdue": c.byCause[cause.Overdue].Load(),
 		"deadLettersNoRoute": c.deadLetters[cause.LetterNoRoute].Load(), "deadLettersExpired": c.deadLetters[cause.LetterExpired].Load(),

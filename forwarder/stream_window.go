@@ -40,6 +40,8 @@ func (s *stream) mustKeepWindowOpen() bool {
 		return true // Other links share the window.
 	case s.awaitsWhole.Load():
 		return true // Nothing is sent before the last frame, so the window would never reopen.
+	case s.delivery != nil && s.delivery.isAcceptedReply():
+		return true // Its caller may not receive before the sender has its outcome.
 	case !c.claimsRouter():
 		return false // The sender is no router, and simply waits.
 	case c.member == nil && len(c.memory.sessions) > 1:

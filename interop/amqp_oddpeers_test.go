@@ -380,7 +380,7 @@ func stolenName(t *testing.T, o *oddity) {
 func notClosed(t *testing.T, o *oddity) {
 	c := o.session(t)
 	for i := range 3 {
-		answer := receiving(t, c, "kept", composite(source, str("kept"), uint32v(2), sym("never")))
+		answer := receiving(t, c, "kept", composite(source, str("kept"), uint32v(2), sym("never"), null, null, null, sym("move")))
 		if answer.at(7) != nil {
 			t.Errorf("an unsettled map: %v", answer)
 		}
@@ -454,7 +454,7 @@ func sourceThatWantsMore(t *testing.T, o *oddity) {
 	outcomes := []byte{0xf0, 0, 0, 0, 21 + 5, 0, 0, 0, 1, 0xb3, 0, 0, 0, 18}
 	outcomes = append(outcomes, "amqp:accepted:list"...)
 	binary.BigEndian.PutUint32(outcomes[1:], uint32(len(outcomes)-5))
-	asked := composite(source, str("wishes"), uint32v(2), sym("never"), uint32v(3600), null, null, sym("copy"), null, composite(released), outcomes, sym("shared"))
+	asked := composite(source, str("wishes"), uint32v(2), sym("never"), uint32v(3600), null, null, sym("move"), null, composite(released), outcomes, sym("shared"))
 	answer := sourceOf(receiving(t, c, "wishes", asked))
 	if answer.text(0) != "wishes" {
 		t.Errorf("the answer's source has the address %q, want wishes", answer.text(0))

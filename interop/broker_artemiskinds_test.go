@@ -87,7 +87,7 @@ func artemisStoresFromJMS(t *testing.T, b *artemis) {
 	r := b.routerOfAllWays(t)
 	for _, client := range []string{"plain", "anonymous-pool"} {
 		named, bare := "jms."+client, "way.jms."+client
-		sender := startJMSGuide(t, r, jmsJobs, client, "to/"+named, bare)
+		sender := startJMSGuide(t, jmsGuideURL(t, r), client, "to/"+named, bare)
 		for _, queue := range []string{named, bare} {
 			sender.wantLine("returned")
 			if n := b.queue(t, queue).length(t); n != 1 {

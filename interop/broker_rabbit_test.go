@@ -52,6 +52,7 @@ func TestRabbitMQ4(t *testing.T) {
 
 	run("return/by the shovel", rabbitShovelReturns)
 	run("return/a loop by the shovel", rabbitShovelLoops)
+	run("return/a shovel reads a topic", rabbitShovelReadsATopic)
 	run("return/loops by a worker", rabbitWorkerLoops)
 
 	runOnQueues("source/delivers in order", rabbitSourceDelivers)

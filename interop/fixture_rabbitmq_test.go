@@ -167,21 +167,29 @@ func (b *rabbit) ctl(t *testing.T, args ...string) string {
 func (b *rabbit) shovel(t *testing.T, protocol string, from *rabbitQueue, r *router, address string) {
 	t.Helper()
 	settings := map[string]any{
-		"src-protocol": protocol, "src-uri": "amqp://carrot:" + rabbitPassword + "@" + b.addr,
+		"src-protocol": protocol, "src-uri": b.shovelURI(),
 		"dest-protocol": "amqp10", "dest-uri": r.url() + "?sasl=anon", "dest-address": address,
-		"reconnect-delay": 1,
 	}
 	if protocol == "amqp10" {
 		settings["src-address"] = from.address()
 	} else {
 		settings["src-queue"] = from.name
 	}
+	b.startShovel(t, from.name, settings)
+}
+
+func (b *rabbit) shovelURI() string { return "amqp://carrot:" + rabbitPassword + "@" + b.addr }
+
+// startShovel runs a shovel until the test ends.
+func (b *rabbit) startShovel(t *testing.T, name string, settings map[string]any) {
+	t.Helper()
+	settings["reconnect-delay"] = 1
 	text, err := json.Marshal(settings)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.ctl(t, "set_parameter", "shovel", from.name, string(text))
-	t.Cleanup(func() { b.ctl(t, "clear_parameter", "shovel", from.name) })
+	b.ctl(t, "set_parameter", "shovel", name, string(text))
+	t.Cleanup(func() { b.ctl(t, "clear_parameter", "shovel", name) })
 }
 
 func (b *rabbit) dial(t testing.TB, vhost string) (*amqp.Conn, error) {

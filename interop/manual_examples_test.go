@@ -13,19 +13,15 @@ import (
 // and sasl (TestForeignClientsLogInOverTLS), websockets (TestForeignClientsOverWebSocket). Left out:
 // recurring_timer, which connects to nothing; Tracing, rabbitMQ, broker, db_* and *_tornado, which are
 // about other software; send_raw, whose bytes are those of TestEveryTypePasses.
-var examples = []struct {
-	client, name string
-	source       map[string]any // of the answer, where it counts
-}{
-	{rhea, "helloworld", nil},
-	{rhea, "selector", nil},
-	{rhea, "browser", nil},
-	{rhea, "durable", map[string]any{"durable": 0.0, "expiry": "link-detach"}},
-	{proton, "helloworld", nil},
-	{proton, "selector", nil},
-	{proton, "browser", nil},
-	{proton, "blocking", nil},
-	{proton, "sync", nil},
+var examples = []struct{ client, name string }{
+	{rhea, "helloworld"},
+	{rhea, "selector"},
+	{rhea, "browser"},
+	{proton, "helloworld"},
+	{proton, "selector"},
+	{proton, "browser"},
+	{proton, "blocking"},
+	{proton, "sync"},
 }
 
 func TestExamplesOfTheClients(t *testing.T) {
@@ -51,11 +47,6 @@ func TestExamplesOfTheClients(t *testing.T) {
 					if echoed := e["filter"] != nil; echoed != (x.name == "selector") {
 						t.Errorf("filter of the source: got %v", e["filter"])
 					}
-					for key, want := range x.source {
-						if e[key] != want {
-							t.Errorf("%s of the source: got %v, want %v", key, e[key], want)
-						}
-					}
 				}
 				if e.text("event") != "done" || e.text("got") != colours {
 					t.Errorf("got %v, want %s", e, colours)
@@ -63,10 +54,12 @@ func TestExamplesOfTheClients(t *testing.T) {
 			})
 		}
 	}
-	t.Run("proton transaction", func(t *testing.T) {
-		p := client(t, proton, "examples", "--url", r.url(), "--example", "transaction")
-		if e := p.expect("error"); e.text("condition") != "amqp:not-implemented" {
-			t.Errorf("got %v", e)
-		}
-	})
+	for kind, name := range map[string]string{proton: "transaction", rhea: "durable"} { // Only a broker can do these.
+		t.Run(kind+" "+name, func(t *testing.T) {
+			p := client(t, kind, "examples", "--url", r.url(), "--example", name)
+			if e := p.expect("error"); e.text("condition") != "amqp:not-implemented" {
+				t.Errorf("got %v", e)
+			}
+		})
+	}
 }

@@ -549,6 +549,7 @@ var (
 		"behind":                {"receivers_behind_total", "AMQP receivers detached because too many events were queued.", prometheus.CounterValue, nil},
 		"outbox":                {"outbox_messages", "Rembus publishes and events that an AMQP hop has yet to accept, of those whose senders get an answer.", prometheus.GaugeValue, nil},
 		"preSettledLost":        {"presettled_lost_total", "Pre-settled AMQP messages and their required copies that were dropped before their expiry. No sender is told.", prometheus.CounterValue, nil},
+		"repliesLost":           {"replies_lost_total", "Replies to dynamic addresses that were accepted, and then dropped before their expiry. No sender is told.", prometheus.CounterValue, nil},
 		"eventsMissed":          {"events_missed_total", "Copies of events lost because the hop of their route was too slow or unreachable.", prometheus.CounterValue, nil},
 		"replayed":              {"messages_replayed_total", "Events replayed to AMQP receivers.", prometheus.CounterValue, nil},
 		"connectionsRefused":    {"connections_refused_total", "Client connections refused at limits.connections or limits.connectionsPerHost.", prometheus.CounterValue, nil},

@@ -47,11 +47,16 @@
 //	workload_worker.go                   a worker that does one job at a time, stops and crashes
 //	workload_status.go                   status has no error during ordinary work
 //
+// And so do the calls, which play requests and their replies to dynamic addresses:
+//
+//	calls.go, generate_calls.go    the nodes, the promise, and the seeds
+//	calls_peers.go                 callers that receive late, and a service that replies before it accepts
+//
 // A seed fixes the scenario, but not the interleaving of the nodes' goroutines.
 //
 // # Scenarios
 //
-// Every eighth seed has publishes. Their acknowledgement counts as accepted, for dialled hops only.
+// Three seeds in 32 have publishes. Their acknowledgement counts as accepted, for dialled hops only.
 // Most such scenarios have an outbox, and restart while it has a backlog. A crash loses the records
 // that were not yet written.
 //
@@ -104,6 +109,8 @@
 //   - Work is shared: where a scenario says so with "got", a competing consumer has had its share, at whichever member.
 //   - Optional routes change nothing: every sixteenth seed is played with and without its optional routes and taps.
 //     Senders are told the same, at the same time.
+//   - Accepted replies arrive: a reply is accepted whether or not its caller receives yet. It then reaches that
+//     caller once, or the caller has left and the loss is counted. A cut between nodes excuses only repeats and failures.
 //   - Faults leave no trace: a minute after the last fault, healthy receivers get everything. When the clients have
 //     left, no memory, link or goroutine remains.
 //

@@ -31,9 +31,10 @@ type generator struct {
 }
 
 // Generate returns the scenario of a seed. A quarter of the seeds are clusters, a quarter test link
-// routes, and a sixteenth compare runs with and without optional routes. An eighth have publishes.
+// routes, and a sixteenth compare runs with and without optional routes. Three in 32 have publishes.
 // A sixteenth each have a source that reads a topic, a carrier, and failovers. In another eighth,
-// most scenarios end with a queue whose broker cannot send a message. One seed in 32 has a large group.
+// most scenarios end with a queue whose broker cannot send a message. One seed in 32 has a large group,
+// and one has requests and replies.
 // A quarter of the clusters, and a sixteenth of all seeds besides, have a fan-out whose receivers restart.
 func Generate(seed uint64) Scenario {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), features: map[string]bool{}, targets: map[string]string{}}
@@ -58,6 +59,10 @@ func Generate(seed uint64) Scenario {
 	}
 	if seed%32 == 11 {
 		g.crowd()
+		return g.steps
+	}
+	if seed%32 == 29 {
+		g.calls()
 		return g.steps
 	}
 	if seed%16 == 7 {

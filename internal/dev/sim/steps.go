@@ -77,7 +77,7 @@ func init() {
 		"remove":  {"NODE", "for", on((*node).remove)},
 		"jam":     {"NODE", "for", on((*node).jam)},
 	}
-	for _, more := range []map[string]verb{linkVerbs(), workloadVerbs()} {
+	for _, more := range []map[string]verb{linkVerbs(), workloadVerbs(), callVerbs()} {
 		for name, v := range more {
 			if _, isTaken := verbs[name]; isTaken {
 				panic("two verbs have the name " + name)

@@ -25,6 +25,7 @@ type world struct {
 	members   []forwarder.Member // the cluster's list
 	links     *linkWorld         // nil unless the scenario is one of link routes
 	workload  *workload          // nil unless the scenario is a workload
+	calls     *calls             // nil unless the scenario is one of requests and replies
 
 	conns      []*conn
 	timers     []timer  // sorted by time
@@ -79,6 +80,8 @@ func play(sc Scenario) *world {
 		w.links.finish()
 	} else if w.workload != nil {
 		w.workload.finish()
+	} else if w.calls != nil {
+		w.calls.finish()
 	} else {
 		w.scripted = len(w.messages)
 		w.endFaults()

@@ -43,6 +43,7 @@ var CounterRules = []struct {
 	{"loops", 0, admin.TypeMessages, "loops", "refused", "messages refused in a routing loop", "follow the circle with routectl explain"},
 	{"deadLettersFailed", 0, admin.TypeMessages, "deadLetter", "failing", "dead letters not delivered", "run routectl explain on the dead letter's name"},
 	{"preSettledLost", 0, admin.TypeMessages, "pre-settled", "lost", "pre-settled messages lost", "the log says why; a sender that sends unsettled is told of each failure"},
+	{"repliesLost", 0, admin.TypeMessages, "replies", "lost", "accepted replies lost", "their callers have left, have refused them, or have not received in time; the log says which"},
 	{"eventGaps", 0, admin.TypeMessages, "events", "missed", "linked routers that returned too late for a replay", "they may have missed events; a longer events.window covers longer outages"},
 }
 

@@ -15,14 +15,13 @@ const source = {
 
 const got = [];
 const colours = ['green', 'red', 'green'];
-let detached = 0;
 
 c.on('connection_open', () => c.open_receiver({ name: 'examples', source }));
 c.on('receiver_open', (context) => {
     const s = context.receiver.source;
-    emit('source', { filter: s.filter || null, durable: s.durable || 0, expiry: s.expiry_policy || null });
-    if (!detached) c.open_sender(f.address);
-    else finish();
+    if (!s || !s.address) return; // The link is refused.
+    emit('source', { filter: s.filter || null });
+    c.open_sender(f.address);
 });
 c.once('sendable', (context) => {
     colours.forEach((colour, n) => context.sender.send({ message_id: n, body: colour, application_properties: { colour } }));
@@ -30,15 +29,6 @@ c.once('sendable', (context) => {
 c.on('message', (context) => {
     got.push(context.message.body);
     if (got.length < (f.example === 'selector' ? 2 : colours.length)) return;
-    if (f.example !== 'durable') return finish();
-    setImmediate(() => context.receiver.detach()); // not closed: a subscription that is to last
-});
-c.on('receiver_close', () => { // the router says that nothing lasts
-    detached++;
-    c.open_receiver({ name: 'examples', source });
-});
-
-function finish() {
-    emit('done', { got: got.join(' '), detached });
+    emit('done', { got: got.join(' ') });
     close(c);
-}
+});
