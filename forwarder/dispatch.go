@@ -88,8 +88,11 @@ func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 // outbox must keep to deliveries of their own. It returns the number of copies that the outbox has
 // taken out.
 func (d *delivery) reviseCopies(b *batch) (moved int) {
-	if d.extra.pull.history != nil { // A source retries the message.
+	if history := d.extra.pull.history; history != nil { // The message is routed again.
 		d.dropServedCopies()
+		if history.inDoubt {
+			d.markResent()
+		}
 	}
 	if d.extra.pull.attempt.needsOneTaker && len(d.copies) > 1 {
 		d.relaxNeed()

@@ -35,6 +35,7 @@ type manualClient struct {
 	auto     func(*arrival)  // answers in place of the test
 	taken    chan<- struct{} // if set, a message is only accepted and reported here, which allocates nothing
 	early    *wire.State     // the answer to a message that is not whole
+	stalls   bool            // it closes its window in the middle of a message
 	hasty    int             // parts that had it
 	beside   int             // messages that came by other links
 }
@@ -89,6 +90,9 @@ func expectedSize(first []byte) int {
 }
 
 func (h *manualClient) Transfer(d *engine.InDelivery, p []byte, last bool) {
+	if h.stalls && !last {
+		d.Link().Session().SetWindow(0)
+	}
 	if h.taken != nil {
 		d.SettleAs(wire.Accepted)
 		h.taken <- struct{}{}

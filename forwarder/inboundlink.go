@@ -6,6 +6,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -22,6 +23,7 @@ type inboundLink struct {
 	gone       atomic.Bool // set by the detach
 
 	readsFailures bool // its sender takes released and modified for failures: see settle_rejection.go
+	hasStore      bool // see retry_stored.go; it never changes, so any goroutine may read it
 
 	asked      askedAttach
 	attachedAt uint64 // the table's revision at the attach
@@ -79,6 +81,7 @@ func (c *conn) handleSenderAttach(l *engine.Link) *engine.LinkError {
 		wantsTopic: slices.Contains(t.Capabilities, capTopic),
 	}
 	in.readsFailures = c.readsFailures(l.Remote().Source)
+	in.hasStore = in.kind == senderLink && product.HasStore(c.transport.Engine.Remote())
 	if in.kind == neighbourLink {
 		in.inlet.filter = c.dialled.neighbour.Filter
 	}

@@ -243,7 +243,8 @@ type Backlog struct {
 	// time that it has taken before.
 	Unanswered time.Duration
 
-	// Overloaded reports that a copy has timed out in the last minute, while the hop was taking others.
+	// Overloaded reports that a copy has waited beyond its timeout in the last minute, while the hop
+	// was taking others.
 	Overloaded bool
 
 	// Silent is how long a connected peer has been silent, as after a power loss or a freeze. It is

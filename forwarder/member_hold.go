@@ -165,7 +165,8 @@ func (l *inboundLink) judgeForMembers(d *delivery, p *plan) memberVerdict {
 
 // holdWithinTimeout holds a message, or returns it to its sender if it cannot wait any longer.
 func (l *inboundLink) holdWithinTimeout(d *delivery, why holdReason) {
-	if l.mayHold(d) && now()-d.receivedAt < int64(l.conn.node.options.DeliveryTimeout) {
+	hasTimeLeft := now()-d.receivedAt < int64(l.conn.node.options.DeliveryTimeout) || (l.hasStore && !d.Settled)
+	if l.mayHold(d) && hasTimeLeft {
 		l.hold(heldMessage{delivery: d, why: why})
 	} else {
 		d.fail(cause.Returned, nil)

@@ -5,8 +5,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/forwarder/internal/health"
+	"github.com/fingerpost/fingerpost/forwarder/internal/patience"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -248,17 +251,31 @@ func (d *delivery) handleMemberOutcome(c *Copy) {
 		d.setRole(c, roleDemoted)
 	}
 	t := c.plannedTarget()
+	if t.member != nil && t.inPickOneGroup && c.cause == cause.Accepted {
+		t.member.first.noteAccepted(d.conn.clock())
+	}
 	isHandedBack := t.member != nil && c.cause.Rule().Member != "" && c.outcome.Kind == wire.Released
 	if !isHandedBack || c.delivery.Settled {
 		return
 	}
 	c.state = copyQueued
-	if c.cause.IsReassignment() && c.expires <= now() && !c.isJob() {
-		c.end(cause.Late, nil)
+	if at := now(); c.cause.IsReassignment() && c.expires <= at && !c.isJob() {
+		// The member's timeout begins anew each time, so the copy could pass between hung consumers for ever.
+		work := patience.Hop{IdleFor: time.Duration(at - t.member.first.acceptedAt.Load())}
+		if !patience.MayWait(c.describeWait(at, true), work) {
+			c.end(cause.Late, nil)
+		}
 	}
 	subscribersHaveLeft := c.cause == cause.NoReceiver && t.member.first.Pick == routetable.PickAll && !t.inPickOneGroup
 	if subscribersHaveLeft && c.counts() && d.canDoWithout(c) {
 		d.setRole(c, roleDemoted) // The other required copies decide the outcome.
+	}
+}
+
+// noteAccepted records that a consumer works. It seldom writes, since other cores read that memory.
+func (in *remoteInterest) noteAccepted(at int64) {
+	if at-in.acceptedAt.Load() > int64(health.SlowAfter) {
+		in.acceptedAt.Store(at)
 	}
 }
 

@@ -79,6 +79,8 @@ type remoteInterest struct {
 	hasCredit atomic.Bool  // a competing consumer has credit, as last announced
 	busy      atomic.Int32 // the copies that were routed to it alone, and have no outcome yet
 
+	acceptedAt atomic.Int64 // when one of its consumers last accepted such a copy, roughly
+
 	// These are its interest.Size, but at least 1. They are 0 if the member announces none.
 	consumers atomic.Int32
 	window    atomic.Int32

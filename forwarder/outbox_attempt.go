@@ -177,21 +177,15 @@ func (c *Copy) isRetriedByOutbox() bool {
 	return role.receipt.retry >= RetryOutages && c.outcome.Kind != wire.Rejected
 }
 
-// extendWait renews the timeout of a waiting attempt, and reports whether it did. It does so if a
-// timeout would only make the outbox send the copy to the same hop again, behind later messages.
-// The caller holds the lock of the copy's queue.
-func (c *Copy) extendWait(at int64) bool {
-	wouldBeRetried := c.isAttempt() && c.delivery.extra.durable.receipt.retry >= RetryOutages
-	if !wouldBeRetried || c.delivery.isExpired(at) || c.hasAlternative() {
-		return false
-	}
-	n := c.queue.node
+// isRetriedAfterTimeout reports whether the outbox would send the copy again if it timed out.
+func (c *Copy) isRetriedAfterTimeout() bool {
+	return c.isAttempt() && c.delivery.extra.durable.receipt.retry >= RetryOutages
+}
+
+// hasLostRoute reports whether the copy's route has left the table, or leads elsewhere. An attempt keeps its
+// plan, so a new lookup would not show that.
+func (c *Copy) hasLostRoute() bool {
 	t := c.plannedTarget()
-	if s := n.table.Snapshot(); !c.delivery.plan.hasSameRoutes(n, s) { // A subscriber may have come or gone.
-		if r := s.Row(t.route.id); r == nil || r.Address != t.hop.Text {
-			return false
-		}
-	}
-	c.expires = c.delivery.expiry(at, t)
-	return true
+	r := c.delivery.conn.node.table.Snapshot().Row(t.route.id)
+	return r == nil || r.Address != t.hop.Text
 }

@@ -48,7 +48,7 @@ type planTarget struct {
 	// subscriber does. A group treats it as a hop that is down.
 	onlyTaps bool
 
-	hasNodesTimeout bool // no route has set timeout: see Copy.postponeTimeout
+	hasNodesTimeout bool // no route has set timeout
 }
 
 // noRetryLimit is the planTarget.retry of a route that sets none. Its copies are sent again until they

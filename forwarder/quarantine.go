@@ -271,7 +271,7 @@ func (q *sendQueue) checkSuspects(at int64, over []*Copy) []*Copy {
 	for _, s := range q.suspects {
 		s.List = slices.DeleteFunc(s.List, func(x *suspect) bool {
 			_, lost := x.Copy.probeState()
-			if x == s.Probing || (!lost && !x.Copy.isLate(at, s.MovedAt)) {
+			if x == s.Probing || (!lost && !q.isLateAside(x.Copy, at, s.MovedAt)) {
 				return false
 			}
 			if condition, ok := x.Accusation(); ok && !lost {

@@ -7,8 +7,8 @@ import (
 )
 
 // The Go client gives little credit for slow jobs, so that competing programs share a source's
-// messages. A sender's burst then waits in the router, and would time out there. So a receiver can ask
-// to be told before that happens, and give more credit.
+// messages. A sender's burst then waits in the router, where a route's timeout or a ttl may end it. So a
+// receiver can ask to be told before that happens, and give more credit.
 
 // noticeAhead is how long before a timeout the receiver is told. It allows for a few ticks of the
 // clock and a round trip.
@@ -24,8 +24,8 @@ func (q *sendQueue) announceBacklog(at int64) {
 		return
 	}
 	first := q.waiting.front()
-	isDueSoon := first.expires-at <= int64(noticeAhead)
-	if isDueSoon && !first.delivery.isPulled() { // A source's message only returns to its broker.
+	soon := at + int64(noticeAhead)
+	if q.isLate(first, soon, 0, q.describeWork(soon)) && !first.delivery.isPulled() { // A source's message only returns to its broker.
 		q.link.SendFlow(&wire.Flow{Available: uint32(q.waiting.count), HasAvailable: true})
 	}
 }

@@ -15,7 +15,7 @@ import (
 // node's clock checks every send queue that has work:
 //
 //	a copy that is    ends if                                           as
-//	not yet sent      its route's timeout has passed                    Late: released
+//	not yet sent      patience.MayWait ends its wait                    Late: released
 //	                  its message's time to live has passed             Expired: rejected
 //	                  the hop is stuck, drained or at its hard limit    health.Judge decides
 //	sent              it is timed, and FanOutTimeout has passed         Overdue: modified
@@ -35,6 +35,9 @@ func (q *sendQueue) check(at int64, survey *idleSurvey) {
 	// The rest needs the locks of the copies' senders, or of other hops.
 	q.node.settle(found.over)
 	demoteQueued(found.toDemote, q, at)
+	if len(found.toLookUp) > 0 {
+		q.findDisplaced(found.toLookUp)
+	}
 	eachLive(found.unanswered, func(d *delivery, c *Copy) {
 		if c.counts() {
 			d.releaseCredit()
@@ -59,6 +62,7 @@ type tickFindings struct {
 	over       []*Copy   // the copies that have left the queue with an outcome
 	toDemote   []copyRef // the copies to demote, because the hop is slow
 	unanswered []copyRef // the sent copies whose senders need their credit back
+	toLookUp   []copyRef // the copies that an edit may have displaced
 
 	awaitsDownHop bool // copies wait for a hop that cannot be reached
 	isRefused     bool // the hop has refused the link
@@ -83,6 +87,7 @@ func (q *sendQueue) inspect(at int64, survey *idleSurvey) (found tickFindings) {
 	found.over = q.sweepWaiting(at, survey, found.over)
 	q.announceBacklog(at)
 	found.unanswered = q.sweepSent(at)
+	found.toLookUp = q.displaced.takeLookups()
 	q.forgetGone()
 	if q.competes { // Copies may have left the queue without a flow frame.
 		q.publishCredit()
@@ -122,10 +127,14 @@ func (q *sendQueue) sweepWaiting(at int64, survey *idleSurvey, over []*Copy) []*
 	if q.sending != nil {
 		freeSince = math.MaxInt64
 	}
+	work := q.describeWork(at)
 	return q.removeIf(over, func(cp *Copy) bool {
+		if cp.isDue(at, freeSince) {
+			q.noteDue(cp, at, work.IdleFor)
+		}
 		switch health.Judge(state, health.Copy{
 			Size:          len(cp.delivery.Payload),
-			Late:          cp.isLate(at, freeSince) && !cp.extendWait(at),
+			Late:          q.isLate(cp, at, freeSince, work),
 			OverShare:     cp.isOverShare(shares),
 			Uncovered:     overLimit && cp.isUncovered(),
 			Entrusted:     !cp.droppable && cp.delivery.wantsNoOutcome(),
@@ -211,24 +220,15 @@ func (d *delivery) expiry(from int64, t *planTarget) int64 {
 	return at
 }
 
-// isLate reports whether an unsent copy has timed out. Its timeout begins no earlier than since,
-// but its time to live runs regardless.
-func (c *Copy) isLate(at, since int64) bool {
-	if c.expires > at {
-		return false
-	}
-	return c.delivery.isExpired(at) || (at-since >= int64(c.plannedTarget().timeout) && !c.hasNoTimeout())
-}
-
 // isOverdue reports whether a copy with a deadline for its outcome (Copy.timed) has been sent
-// completely, and its receiver has missed that deadline.
+// completely, and its receiver has missed that deadline. The caller holds the lock of its queue.
 func (c *Copy) isOverdue(at int64) bool {
 	switch {
 	case !c.timed || at < c.answerBy:
 		return false
 	case !c.droppable && c.plannedTarget().consumersPattern() != "":
 		return false // Another consumer would do the job while this one is still at it.
-	case c.isJob() && !c.isDisplaced():
+	case c.isJob() && !c.isDisplaced(), c.isStored() && !c.queue.describeWait(c, at, true).IsDisplaced:
 		return false
 	}
 	return c.extras().reader == nil || !c.extra.reader.sending()
@@ -238,7 +238,7 @@ func (c *Copy) isOverdue(at int64) bool {
 // this queue that are not in q.waiting.
 func (q *sendQueue) expire(list []*Copy, at, since int64, over []*Copy) (_, _ []*Copy) {
 	list = slices.DeleteFunc(list, func(cp *Copy) bool {
-		if !cp.isLate(at, since) {
+		if !q.isLateAside(cp, at, since) {
 			return false
 		}
 		q.decBusy()

@@ -79,6 +79,7 @@ type backlog struct {
 	sentAtTick uint64       // sendQueue.sent at the latest tick
 	answers    answers
 	pace       queuePace
+	displaced  displacedCopies
 	shares     map[*inboundLink]int // the waiting copies by their inbound link; nil unless the hop is stuck
 
 	alarm   alarm
@@ -91,6 +92,9 @@ func (q *sendQueue) ensureBacklog() {
 		return
 	}
 	q.backlog = &backlog{}
+	if q.peer == nil { // A new receiver has a timeout's time to take the backlog of one that has left.
+		q.pace.tookAt = now()
+	}
 	if q.competes {
 		q.consumer = q.link.Context.(*receiver)
 	}

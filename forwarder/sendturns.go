@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"math"
 	"slices"
-	"sort"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -17,9 +16,6 @@ import (
 //	as they came:  a1 a2 a3 a4 b1 b2
 //	in turns:      a1 b1 a2 b2 a3 a4
 //
-// a4 now waits for b1 and b2 too. That time does not count towards the node's delivery timeout, so
-// a copy times out only by the time that the hop spends on earlier ones.
-//
 // A link that has little in flight also gets credit although the queue is full, as long as the hop
 // takes copies.
 
@@ -31,83 +27,27 @@ const (
 	// in flight beside a full queue: 8 small messages by default.
 	turnCreditDivisor = 25
 
-	// overloadShownFor is how long operators see that a copy has timed out behind a working hop.
+	// overloadShownFor is how long operators see that a copy has waited beyond its timeout.
 	overloadShownFor = time.Minute
 )
 
 // queuePace is what the clock has seen of a hop that may be slower than its senders.
 type queuePace struct {
-	tookAt     int64 // the latest tick before which the hop took a copy
-	timedOutAt int64 // when a required copy last timed out while the hop was taking others, or 0
-	failedAt   int64 // when one last timed out at all, or 0
-
-	isReordered bool   // several senders took turns at the latest tick
-	taken       []rank // the copies that have left the reordered queue since that tick
-}
-
-// rank is the place that a copy would have if nobody took turns.
-type rank struct {
-	priority   int
-	receivedAt int64
-}
-
-func rankOf(c *Copy) rank { return rank{int(c.delivery.priority), c.delivery.receivedAt} }
-
-func (r rank) compare(other rank) int {
-	return cmp.Or(cmp.Compare(other.priority, r.priority), cmp.Compare(r.receivedAt, other.receivedAt))
-}
-
-// noteTaken records a waiting copy that has been offered to the hop. The caller holds the lock.
-func (p *queuePace) noteTaken(r rank) {
-	if p.isReordered {
-		p.taken = append(p.taken, r)
-	}
+	tookAt       int64 // the latest tick before which the hop took a copy
+	overloadedAt int64 // when a required copy last waited beyond its timeout while the hop took others, or 0
+	failedAt     int64 // when one last timed out, or 0
 }
 
 // arrangeTurns reorders a slow queue. Call it at a tick, before observeProgress. The caller holds the lock.
 func (q *sendQueue) arrangeTurns(at int64) {
 	hasTaken := q.sent != q.sentAtTick
-	q.compensateOvertaken(at)
 	if hasTaken {
 		q.pace.tookAt = at
 	}
 	isSlow := q.link != nil && !q.isDrained() && q.waiting.hasOlder(at-int64(turnsAfter))
 	q.takesTurns.Store(isSlow && hasTaken)
-	q.pace.isReordered = isSlow && q.waiting.interleave() > 1
-}
-
-// compensateOvertaken postpones the timeouts of the waiting copies. If the hop has taken four copies in
-// a second, and one of them has overtaken a waiting copy, then that copy may wait 250 ms longer.
-func (q *sendQueue) compensateOvertaken(at int64) {
-	taken := q.pace.taken
-	q.pace.taken = nil
-	if len(taken) == 0 {
-		return
-	}
-	slices.SortFunc(taken, rank.compare)
-	for i := range q.waiting.count {
-		c := q.waiting.at(i)
-		own := rankOf(c)
-		before := sort.Search(len(taken), func(j int) bool { return taken[j].compare(own) > 0 })
-		overtakers := len(taken) - before
-		waited := at - max(q.pace.tookAt, own.receivedAt)
-		c.postponeTimeout(waited / int64(len(taken)) * int64(overtakers))
-	}
-}
-
-// postponeTimeout lets a waiting copy wait longer, as far as only the node's delivery timeout bounds it.
-func (c *Copy) postponeTimeout(by int64) {
-	switch {
-	case !c.plannedTarget().hasNodesTimeout:
-		return // A route's own timeout bounds the whole wait.
-	case c.extras().releases > 0:
-		return // It has had its turn, and has gone to the back.
-	case c.expires == math.MaxInt64:
-		return // It never times out.
-	}
-	c.expires += by
-	if ttlEnds := c.delivery.expiresAt; ttlEnds != 0 {
-		c.expires = min(c.expires, ttlEnds)
+	if isSlow {
+		q.waiting.interleave()
 	}
 }
 
@@ -150,9 +90,9 @@ func turnTakerOf(c *Copy) turnTaker {
 	return turnTaker{link: l}
 }
 
-// interleave lets the senders take turns, and returns their number. Each sender keeps the order that
-// pushByPriority has given it, and the copies that may not overtake stay behind all that were before them.
-func (r *ring) interleave() (senders int) {
+// interleave lets the senders take turns. Each sender keeps the order that pushByPriority has given it,
+// and the copies that may not overtake stay behind all that were before them.
+func (r *ring) interleave() {
 	turns := make([]turn, r.count)
 	previous := map[turnTaker]turn{}
 	last := turn{priority: math.MaxInt}
@@ -175,7 +115,6 @@ func (r *ring) interleave() (senders int) {
 	for i, t := range turns {
 		r.buf[(r.first+i)&(len(r.buf)-1)] = t.copy
 	}
-	return len(previous)
 }
 
 // creditForTurn returns the credit of a link whose queues lack the capacity enough. It is 0 unless the
@@ -194,19 +133,29 @@ func (l *inboundLink) creditForTurn(p *plan, enough int) int {
 	})
 }
 
-// noteTimeOut records a required copy that has timed out, and whether its hop was working in the second half
-// of that wait. The caller holds the lock.
-func (q *sendQueue) noteTimeOut(cp *Copy, at int64) {
-	if cp.droppable || cp.isWithdrawn() || cp.delivery.isExpired(at) {
-		return
-	}
-	q.pace.failedAt = at
-	if at-q.pace.tookAt < int64(cp.plannedTarget().timeout/2) {
-		q.pace.timedOutAt = at
+// noteDue records a copy whose timeout has passed, if its hop was working in the second half of that time.
+// A source's jobs are meant to wait. The caller holds the lock.
+func (q *sendQueue) noteDue(cp *Copy, at int64, idleFor time.Duration) {
+	isWorking := idleFor < cp.plannedTarget().timeout/2
+	if isWorking && cp.isWanted(at) && !cp.isJob() {
+		q.pace.overloadedAt = at
 	}
 }
 
-// isOverloaded reports whether a copy has lately timed out behind a working hop. The caller holds the lock.
+// noteTimeOut records a copy that has timed out. The caller holds the lock.
+func (q *sendQueue) noteTimeOut(cp *Copy, at int64) {
+	if cp.isWanted(at) && !cp.isStored() {
+		q.pace.failedAt = at
+	}
+}
+
+// isWanted reports whether the copy is required, and its message is still wanted.
+func (c *Copy) isWanted(at int64) bool {
+	return !c.droppable && !c.isWithdrawn() && !c.delivery.isExpired(at)
+}
+
+// isOverloaded reports whether a copy has lately waited beyond its timeout for a working hop. The caller holds
+// the lock.
 func (q *sendQueue) isOverloaded(at int64) bool {
-	return q.pace.timedOutAt != 0 && at-q.pace.timedOutAt < int64(overloadShownFor)
+	return q.pace.overloadedAt != 0 && at-q.pace.overloadedAt < int64(overloadShownFor)
 }

@@ -61,18 +61,18 @@ func TestABatchDoesNotStarveAQuietSender(t *testing.T) {
 					sent = append(sent, x)
 				}
 				if second == 20 && isOverloaded() {
-					t.Error("the receiver is overloaded before any copy has timed out")
+					t.Error("the receiver is overloaded before any copy has waited for its timeout")
 				}
 			}
 			if !isOverloaded() {
-				t.Error("copies have timed out, and the receiver is not overloaded")
+				t.Error("copies have waited beyond their timeout, and the receiver is not overloaded")
 			}
 		})
 	}
 }
 
 // A worker takes 10 messages a second. Four senders together send 7, and a fifth sends a batch.
-func TestBeingOvertakenDoesNotCountTowardsTheDeliveryTimeout(t *testing.T) {
+func TestABatchThatIsOvertakenWaitsForAWorkingHop(t *testing.T) {
 	for name, c := range map[string]struct {
 		route       string
 		ttl         time.Duration
@@ -80,7 +80,7 @@ func TestBeingOvertakenDoesNotCountTowardsTheDeliveryTimeout(t *testing.T) {
 		least, most int // how many messages of the batch are accepted
 	}{
 		"a batch that fits into the timeout arrives":   {route: "in --> route:q", batch: 60, least: 60, most: 60},
-		"the time that a batch itself takes counts":    {route: "in --> route:q", batch: 200, least: 95, most: 115},
+		"so does one that takes longer":                {route: "in --> route:q", batch: 200, least: 200, most: 200},
 		"the timeout of a route bounds the whole wait": {route: "in --> route:q ; timeout=10s", batch: 60, least: 25, most: 45},
 		"so does a ttl": {route: "in --> route:q", ttl: 10 * time.Second, batch: 60, least: 25, most: 45},
 	} {
@@ -95,7 +95,7 @@ func TestBeingOvertakenDoesNotCountTowardsTheDeliveryTimeout(t *testing.T) {
 				m.Header = &wire.Header{TTL: uint32(c.ttl.Milliseconds()), HasTTL: c.ttl > 0}
 				batch = append(batch, bulk.put(m, false))
 			}
-			for step := range 450 {
+			for step := range 700 {
 				if step%10 < 7 {
 					steady[step%4].put(text("", "steady"), false)
 				}

@@ -31,14 +31,6 @@ func (c *Copy) isJob() bool {
 	return c.delivery.isPulledInCluster() && !c.droppable && q != nil && (q.isClientReceiver() || q.leadsToMember())
 }
 
-// hasNoTimeout reports whether only its time to live bounds the wait of an unsent copy.
-func (c *Copy) hasNoTimeout() bool {
-	if !c.isJob() || c.isWithdrawn() {
-		return false
-	}
-	return c.queue.peer == nil || !c.queue.peer.down.Load() // A member that is down may stay so.
-}
-
 // reviewWait reports whether a source should route an unsent copy again. It renews the copy's timeout if that
 // has passed. The caller holds the lock of the copy's queue.
 func (c *Copy) reviewWait(at int64) (mustLeave bool) {
@@ -59,23 +51,6 @@ func (c *Copy) reviewWait(at int64) (mustLeave bool) {
 	c.expires = d.expiry(at, t)
 	isWorking := !c.queue.leadsToMember() && at-c.queue.pace.tookAt < int64(t.timeout)
 	return !isWorking && c.hasIdleAlternative()
-}
-
-// hasIdleAlternative reports whether a retry could take the copy to a hop that would send it at once. A hash
-// or a failover would pick the same route again.
-func (c *Copy) hasIdleAlternative() bool {
-	p := c.plan()
-	isBusy := func(t *planTarget) bool { return t.optional || !t.isIdleWithCredit() }
-	for at := range c.enclosingGroups() {
-		g := &p.groups[at.group]
-		for i := 0; g.rule.Competing() && !g.rule.ByKey() && i < len(g.targets); i++ {
-			isOther := i != int(at.target) // The copy's own member may seem idle between two jobs.
-			if isOther && g.rule.SameTier(i, int(at.target)) && !p.eachHop(&g.targets[i], isBusy) {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // lookUpJobs looks the messages of a queue's jobs up again if their routes have changed, so that isDisplaced
@@ -106,14 +81,5 @@ func (q *sendQueue) lookUpJobs() {
 // the copy may call it.
 func (c *Copy) isDisplaced() bool {
 	latest := c.delivery.extras().pull.latestPlan.Load()
-	if latest == nil || latest == c.plan() {
-		return false
-	}
-	own := c.plannedTarget()
-	for _, t := range latest.targets {
-		if t.outlet == own.outlet && !t.optional && (own.member == nil || t.member.requiresAll(own.member)) {
-			return false
-		}
-	}
-	return true
+	return latest != nil && latest != c.plan() && !latest.requires(c.plannedTarget())
 }

@@ -4,12 +4,13 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/patience"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 )
 
 // A receiver that accepts transfers and settles none produces no outcome that could be counted. The
 // clock detects it, because the number of sent copies minus unsettled copies stays the same from
-// tick to tick. This is only reported, and does not affect any message.
+// tick to tick.
 
 // answers is the clock's latest observation of a link's settlements.
 type answers struct {
@@ -18,12 +19,10 @@ type answers struct {
 	// changed, or 0.
 	noneSince int64
 
-	seenAt  int64 // the latest tick; the clock does not visit an idle receiver
-	longest int64 // the longest of those periods that an answer has ended
+	seenAt   int64 // the latest tick; the clock does not visit an idle receiver
+	latestAt int64 // the latest tick before which settled has changed
+	longest  int64 // the longest of those periods that an answer has ended
 }
-
-// longJobFactor is how many times as long as its longest job so far a receiver may take for the present one.
-const longJobFactor = 3
 
 // observeAnswers records at a tick how many copies are unsettled, and how many of them the node is
 // about to settle itself. The caller holds the lock.
@@ -31,6 +30,9 @@ func (q *sendQueue) observeAnswers(at int64, unsettled, abandoned int) {
 	x := &q.answers
 	settled := q.sent - uint64(unsettled)
 	hasAnswered := settled != x.settled
+	if hasAnswered {
+		x.latestAt = at
+	}
 	if hasAnswered && q.peer != nil {
 		q.peer.answeredAt = at
 	}
@@ -52,7 +54,7 @@ func (q *sendQueue) unansweredFor(at int64) time.Duration {
 	if q.backlog == nil || q.link == nil || q.answers.noneSince == 0 || at-q.answers.noneSince < int64(q.node.options.DeliveryTimeout) {
 		return 0
 	}
-	if q.peer == nil && at-q.answers.noneSince < longJobFactor*q.answers.longest {
+	if q.peer == nil && at-q.answers.noneSince < patience.LongJobFactor*q.answers.longest {
 		return 0
 	}
 	unsettled := q.countUnsettled() // The clock does not visit a receiver that has become idle, so count again.

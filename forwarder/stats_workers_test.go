@@ -69,6 +69,9 @@ func TestABusyWorkerIsAnErrorOnceASendersMessagesFail(t *testing.T) {
 		if got := severitiesFor(25*time.Second, read); got != "" {
 			t.Errorf("before the timeout: got the problems %q, want none", got)
 		}
+		if got := severitiesFor(270*time.Second, read); got != "warning" {
+			t.Errorf("while the job may only be long: got the problems %q, want a warning", got)
+		}
 		s.putAll(1)
 		if got := severitiesFor(10*time.Second, read); !strings.Contains(got, "error") {
 			t.Errorf("after it: got the problems %q, want an error", got)

@@ -18,7 +18,7 @@ import (
 //	  does not hold it back                                     budget has paused its session
 //	the sender of a failed message is silent   StalledAfter     it gets the outcome now
 //
-// stream_progress.go has a copy's patience, and tells a slow line from one that has stopped.
+// stream_progress.go has a copy's patience, and tells a slow line or a busy receiver from one that has stopped.
 
 // streamFindings is what a check has found under the stream's mutex. Acting on it takes the locks of
 // connections, which must not be taken under that mutex.
@@ -38,7 +38,7 @@ func (s *stream) check(at int64) (isOver bool) {
 	for _, t := range found.stalled {
 		if !found.isLive {
 			t.drop(cause.Aborted)
-		} else if !t.isOnSlowLine(at) {
+		} else if !t.mayWait(at) {
 			t.drop(cause.Stalled)
 		}
 	}

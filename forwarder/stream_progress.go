@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/patience"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 )
 
@@ -53,14 +54,20 @@ func (q *sendQueue) outputMovedSince(since int64) bool {
 // patience returns how long a copy that has begun may make no progress. The time is shorter if
 // another required copy starves because of this one. The caller holds the stream's mutex.
 func (t *streamReader) patience() time.Duration {
-	s := t.stream
-	options := &s.conn.node.options
-	waitsForBytes := func(other *streamReader) bool { return other != t && !other.tap && other.starved }
-	holdsUpSender := t.setsPace() && !s.whole && s.isHeldBack()
-	if holdsUpSender && slices.ContainsFunc(s.readers, waitsForBytes) {
+	options := &t.stream.conn.node.options
+	if t.starvesOthers() {
 		return options.StalledAfter
 	}
 	return max(options.DeliveryTimeout, options.StalledAfter)
+}
+
+// starvesOthers reports whether another required copy waits for bytes that this one holds up. The caller
+// holds the stream's mutex.
+func (t *streamReader) starvesOthers() bool {
+	s := t.stream
+	waitsForBytes := func(other *streamReader) bool { return other != t && !other.tap && other.starved }
+	holdsUpSender := t.setsPace() && !s.whole && s.isHeldBack()
+	return holdsUpSender && slices.ContainsFunc(s.readers, waitsForBytes)
 }
 
 // isStalled reports whether the copy has left available bytes untaken for too long. The caller holds
@@ -71,19 +78,29 @@ func (t *streamReader) isStalled(at int64) bool {
 	return isUnderWay && hasBytes && at-t.movedAt >= int64(t.patience())
 }
 
-// isOnSlowLine reports whether a copy that takes no bytes waits for a socket that keeps moving. The
-// caller holds no lock.
-func (t *streamReader) isOnSlowLine(at int64) bool {
+// mayWait reports whether a copy that takes no bytes stays all the same: its socket keeps moving, or it
+// has begun and may wait as a small one would. The caller holds no lock.
+func (t *streamReader) mayWait(at int64) bool {
 	t.stream.mu.Lock()
 	q := t.queue
-	patience := t.patience()
+	since := at - int64(t.patience())
+	starvesOthers := t.starvesOthers()
 	t.stream.mu.Unlock()
 	if q == nil {
 		return false
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.outputMovedSince(at - int64(patience))
+	if q.outputMovedSince(since) {
+		return true
+	}
+	cp := t.copy()
+	if cp == nil || q.sending != t {
+		return false
+	}
+	wait := q.describeWait(cp, at, true)
+	wait.HoldsUpOthers = starvesOthers
+	return patience.MayWait(wait, q.describeWork(at))
 }
 
 // inputProgress is the clock's latest observation of a stream's next frame.

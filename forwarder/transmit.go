@@ -34,11 +34,9 @@ func (q *sendQueue) sendWaiting() {
 		q.prefetchWaiting()
 		cp := q.waiting.front()
 		size := len(cp.delivery.Payload)
-		rank := rankOf(cp)
 		if q.holds(cp) || !q.trySend(cp) {
 			break
 		}
-		q.pace.noteTaken(rank)
 		q.waiting.pop()
 		q.bytes -= size
 		// A hop that accepts a copy is not stuck, so its queue refuses no copy until the next tick.

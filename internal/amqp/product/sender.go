@@ -14,7 +14,7 @@ import (
 // A sender says so by listing them in its link's source (AMQP 1.0 part 3, 3.5.3), which may be nil.
 func ReadsFailures(open *wire.Open, source *wire.Source) bool {
 	listsBoth := source != nil && slices.Contains(source.Outcomes, wire.OutcomeReleased) && slices.Contains(source.Outcomes, wire.OutcomeModified)
-	return listsBoth || isFingerpost(open) || hasStore(open)
+	return listsBoth || isFingerpost(open) || HasStore(open)
 }
 
 // isFingerpost reports whether a peer is one of our own programs. routectl is built on go-amqp,
@@ -24,9 +24,9 @@ func isFingerpost(open *wire.Open) bool {
 	return name == "fingerpost" || name == "fingerpost messenger" || strings.HasPrefix(open.ContainerID, "routectl-")
 }
 
-// hasStore reports whether a sender forwards messages from a store of its own, or for other senders.
+// HasStore reports whether a sender forwards messages from a store of its own, or for other senders.
 // It lists no outcomes, but keeps a released message, and would discard a rejected one.
-func hasStore(open *wire.Open) bool {
+func HasStore(open *wire.Open) bool {
 	switch nameOf(open) {
 	case "AMQP 1.0 client": // RabbitMQ's shovel. The name "RabbitMQ" is also that of its Java client.
 		return true

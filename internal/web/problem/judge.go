@@ -47,11 +47,11 @@ func stalled(table *routetable.Snapshot, links []forwarder.Link) (all []admin.Pr
 		case l.Stalled >= stalledAfter:
 			p.Severity = admin.SeverityError
 			p.Reason = fmt.Sprintf("it has taken nothing for %v; copies waiting: %d", l.Stalled.Round(time.Second), l.Depth)
-		case l.Overloaded:
-			p = overloaded(admin.TypeReceiver, "")
 		case l.Unanswered > 0: // It may be a worker with a long job.
 			p.Severity = admin.SeverityWarning
 			p.Reason = fmt.Sprintf("it has taken copies, and settled none for %v", l.Unanswered.Round(time.Second))
+		case l.Overloaded:
+			p = overloaded(admin.TypeReceiver, "")
 		case l.Paused >= stalledAfter: // A source's messages are safe in their queue.
 			p.Severity = admin.SeverityWarning
 			p.Reason = fmt.Sprintf("it has taken nothing for %v; copies waiting: %d", l.Paused.Round(time.Second), l.Depth)
@@ -115,8 +115,8 @@ func (f *Finder) locateReceivers(all []admin.Problem, links []forwarder.Link) {
 func overloaded(kind, name string) admin.Problem {
 	return admin.Problem{
 		Severity: admin.SeverityWarning, Type: kind, Name: name, State: "overloaded",
-		Reason: "it works, but messages time out while they wait for it",
-		Advice: "lower limits.linkCredit, raise limits.deliveryTimeout or the route's timeout, or add receivers",
+		Reason: "it works, but its backlog is older than the delivery timeout",
+		Advice: "add receivers, or slow the senders",
 	}
 }
 

@@ -1,0 +1,103 @@
+package forwarder
+
+import (
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// A sender with a store of its own, such as a shovel, copes badly with a failure: it leaves the message
+// unacknowledged, or counts an attempt towards its dead-letter queue. So the router keeps a message that
+// nobody has refused. Its copies wait without the default timeout (package patience), and if one comes back
+// all the same, the message is routed again:
+//
+//	the copy                                     the message is routed again
+//	has a better place, or is late at a member   at once, in its old order
+//	is released, or finds no route at a router   after a second, behind later messages
+//
+// That happens when its other copies have ended, and the hops that have accepted it get no second copy.
+
+// isStored reports whether the copy is a required one whose sender has a store of its own, and awaits the
+// outcome. Any holder of the copy may call it.
+func (c *Copy) isStored() bool {
+	d := c.delivery
+	return d.link != nil && d.link.hasStore && !c.droppable && !d.wantsNoOutcome() && !d.extras().letter.isLetter
+}
+
+// isRoutedAgain reports whether the failure of a copy is kept from a sender with a store. The caller holds
+// the lock of the sender's connection.
+func (c *Copy) isRoutedAgain() bool {
+	d := c.delivery
+	t := c.plannedTarget()
+	switch {
+	case !c.isStored(), d.stream != nil:
+		return false
+	case !t.hasNodesTimeout:
+		return c.cause == cause.Late && now() < c.expires // It has left for an edit.
+	}
+	switch c.cause {
+	case cause.Modified, cause.Lost, cause.Crashed, cause.BackPressure:
+		return false // The receiver has had it, and only the sender limits its attempts.
+	case cause.Released, cause.InDoubt:
+		return !t.hasRetryLimit()
+	case cause.NoRouteAhead:
+		return time.Duration(now()-d.receivedAt) < d.link.routeWait()
+	case cause.Busy:
+		return d.link.hasTarget // The other addresses of an anonymous link need its credit.
+	}
+	return c.cause.Rule().Outage
+}
+
+// routeStoredAgain holds a message whose failed copies are all to be routed again, and reports whether it
+// did. If so, the caller must no longer use d. The caller holds the lock.
+func (d *delivery) routeStoredAgain() bool {
+	if !d.senderWaits() || !d.link.hasStore || d.plan.declined != 0 {
+		return false
+	}
+	h := heldMessage{why: heldInOrder}
+	for c := range d.countedCopies {
+		switch {
+		case c.outcome.Kind == wire.Accepted:
+		case !c.isRoutedAgain():
+			return false
+		case c.cause != cause.Late:
+			h = heldMessage{why: heldForRetry, due: now() + int64(lastBackOff)}
+		}
+	}
+	history := d.ensureHistory()
+	history.noteCopies(d)
+	wasAcquired, _ := d.judgeAttempt()
+	history.inDoubt = history.inDoubt || wasAcquired || d.leavesOutCopyInDoubt()
+	d.forgetServed()
+	h.delivery = d.leaveOptionalCopies()
+	h.delivery.link.hold(h)
+	return true
+}
+
+// markResent gives the new copies of a message a higher delivery-count, since a hop may have it.
+func (d *delivery) markResent() {
+	for i := range d.copies {
+		x := d.copies[i].ensureExtras()
+		x.acquired = true
+		x.attempts = 1
+	}
+}
+
+// mayBeDelivered reports whether a hop may have the message from before it was routed again.
+func (d *delivery) mayBeDelivered() bool {
+	h := d.extras().pull.history
+	return h != nil && d.link.hasStore && (h.inDoubt || len(h.served) > 0)
+}
+
+// routeWait returns how long the link's messages wait for a route.
+func (l *inboundLink) routeWait() time.Duration {
+	const forever = 100 * 365 * 24 * time.Hour // A time plus this does not overflow.
+	switch o := l.conn.client.listener; {
+	case o != nil && o.RouteWait != 0:
+		return o.RouteWait
+	case l.hasStore:
+		return forever
+	}
+	return l.conn.node.options.RouteWait
+}
