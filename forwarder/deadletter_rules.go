@@ -20,7 +20,8 @@ import (
 // message all of whose copies have looped.
 //
 // There is no letter either if somebody else keeps the message and will try again: a source, here
-// or at an earlier router, the outbox, or an adapter that waits for the outcome.
+// or at an earlier router, the outbox, an adapter that waits for the outcome, or this router for a
+// sender with a store.
 
 // deadLetterName returns a route's dead-letter name or, if that is empty, the node's.
 func (n *Node) deadLetterName(ofRoute string) string { return cmp.Or(ofRoute, *n.deadLetter.Load()) }
@@ -104,7 +105,7 @@ func (d *delivery) isHandledElsewhere(c *Copy) bool {
 		return true // The message is the node's own, a management request, or an adapter's aside.
 	case !l.rules().hasLetters && !d.Settled && !c.isAttempt():
 		return true // A member or an adapter waits for the outcome.
-	case c.isRetriedByOutbox(), d.isCarried():
+	case c.isRetriedByOutbox(), d.isCarried(), c.isRoutedAgain():
 		return true
 	}
 	return d.isPulled() && c.counts() && c.isOutage() // The source or its broker keeps the message.

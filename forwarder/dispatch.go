@@ -90,7 +90,7 @@ func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 func (d *delivery) reviseCopies(b *batch) (moved int) {
 	if history := d.extra.pull.history; history != nil { // The message is routed again.
 		d.dropServedCopies()
-		if history.inDoubt {
+		if history.doubts > 0 {
 			d.markResent()
 		}
 	}

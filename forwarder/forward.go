@@ -156,6 +156,9 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 		d.plan = p // See routeObserver.noteAccepted.
 		d.accept()
 	default:
+		if p.hops.dynamic {
+			l.acceptIfReply(d, p)
+		}
 		return c.copyToHops(l, d, p, b)
 	}
 	return false

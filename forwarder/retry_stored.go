@@ -15,8 +15,13 @@ import (
 //	the copy                                     the message is routed again
 //	has a better place, or is late at a member   at once, in its old order
 //	is released, or finds no route at a router   after a second, behind later messages
+//	is left unsettled by a hop that has gone     likewise, but at most maxDoubts times
 //
 // That happens when its other copies have ended, and the hops that have accepted it get no second copy.
+
+// maxDoubts is how often a message is routed again although a hop may have it. A job that kills its workers
+// then goes back to its sender.
+const maxDoubts = 10
 
 // isStored reports whether the copy is a required one whose sender has a store of its own, and awaits the
 // outcome. Any holder of the copy may call it.
@@ -37,10 +42,12 @@ func (c *Copy) isRoutedAgain() bool {
 		return c.cause == cause.Late && now() < c.expires // It has left for an edit.
 	}
 	switch c.cause {
-	case cause.Modified, cause.Lost, cause.Crashed, cause.BackPressure:
-		return false // The receiver has had it, and only the sender limits its attempts.
-	case cause.Released, cause.InDoubt:
+	case cause.Modified, cause.BackPressure:
+		return false // The receiver has refused it, and only the sender limits its attempts.
+	case cause.Released:
 		return !t.hasRetryLimit()
+	case cause.Lost, cause.Crashed, cause.InDoubt:
+		return !t.hasRetryLimit() && d.countDoubts() < maxDoubts
 	case cause.NoRouteAhead:
 		return time.Duration(now()-d.receivedAt) < d.link.routeWait()
 	case cause.Busy:
@@ -67,12 +74,21 @@ func (d *delivery) routeStoredAgain() bool {
 	}
 	history := d.ensureHistory()
 	history.noteCopies(d)
-	wasAcquired, _ := d.judgeAttempt()
-	history.inDoubt = history.inDoubt || wasAcquired || d.leavesOutCopyInDoubt()
+	if wasAcquired, _ := d.judgeAttempt(); wasAcquired || d.leavesOutCopyInDoubt() {
+		history.doubts++
+	}
 	d.forgetServed()
 	h.delivery = d.leaveOptionalCopies()
 	h.delivery.link.hold(h)
 	return true
+}
+
+// countDoubts returns how many earlier attempts may have delivered the message.
+func (d *delivery) countDoubts() int {
+	if h := d.extras().pull.history; h != nil {
+		return h.doubts
+	}
+	return 0
 }
 
 // markResent gives the new copies of a message a higher delivery-count, since a hop may have it.
@@ -80,24 +96,12 @@ func (d *delivery) markResent() {
 	for i := range d.copies {
 		x := d.copies[i].ensureExtras()
 		x.acquired = true
-		x.attempts = 1
+		x.attempts = uint32(d.countDoubts())
 	}
 }
 
 // mayBeDelivered reports whether a hop may have the message from before it was routed again.
 func (d *delivery) mayBeDelivered() bool {
 	h := d.extras().pull.history
-	return h != nil && d.link.hasStore && (h.inDoubt || len(h.served) > 0)
-}
-
-// routeWait returns how long the link's messages wait for a route.
-func (l *inboundLink) routeWait() time.Duration {
-	const forever = 100 * 365 * 24 * time.Hour // A time plus this does not overflow.
-	switch o := l.conn.client.listener; {
-	case o != nil && o.RouteWait != 0:
-		return o.RouteWait
-	case l.hasStore:
-		return forever
-	}
-	return l.conn.node.options.RouteWait
+	return h != nil && d.link.hasStore && (h.doubts > 0 || len(h.served) > 0)
 }

@@ -109,6 +109,45 @@ func TestAShovelsMessageInDoubtFollowsAnEditAsARepeat(t *testing.T) {
 	})
 }
 
+func TestAShovelsJobOutlastsItsWorker(t *testing.T) {
+	for name, leave := range map[string]func(*manualClient){"closes": (*manualClient).close, "crashes": (*manualClient).cut} {
+		runLayouts(t, name, func(t *testing.T, near, far *router) {
+			first := far.recv("jobs", asQueue, modeUnsettled)
+			first.credit(1)
+			pass(time.Second)
+			s := near.shovel("jobs")
+			sent := s.putNumbers(1, false)
+			first.message(0)
+			leave(first)
+			pass(time.Hour)
+			s.wantOutcomes(sent, "")
+			second := far.recv("jobs", asQueue).accepts()
+			pass(time.Minute)
+			s.wantOutcomes(sent, "accepted:1")
+			if h := second.message(0).message.Header; h == nil || h.DeliveryCount != 1 {
+				t.Errorf("got the header %+v, want the delivery count 1", h)
+			}
+		})
+	}
+}
+
+func TestAJobThatKillsEachWorkerReturnsToItsShovel(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		r := start(t, forwarder.Options{})
+		s := r.shovel("jobs")
+		sent := s.putNumbers(1, false)
+		for range 11 {
+			s.wantOutcomes(sent, "")
+			worker := r.recv("jobs", asQueue, modeUnsettled)
+			worker.credit(1)
+			worker.message(0)
+			worker.cut()
+			pass(5 * time.Second)
+		}
+		s.wantOutcomes(sent, "modified failed:1")
+	})
+}
+
 func TestWhatAShovelIsStillTold(t *testing.T) {
 	for name, c := range map[string]struct {
 		route  string

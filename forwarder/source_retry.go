@@ -29,7 +29,7 @@ type pullHistory struct {
 	// taken is set if a hop in served has the message for certain. A router's acceptance is not
 	// certain, since a router also accepts messages that no selector matches.
 	taken    bool
-	inDoubt  bool     // a hop that is not in served may have it: see routeStoredAgain
+	doubts   int      // attempts after which a hop that is not in served may have it: see routeStoredAgain
 	complete bool     // every hop of its current plan is in served
 	refusals int      // attempts that a receiver has answered with modified
 	barred   []Outlet // the hops that answered undeliverable-here; only ever appended to

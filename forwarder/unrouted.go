@@ -27,8 +27,8 @@ import (
 // is very small.
 //
 // A JMS requester often sends its request before it attaches a consumer to its temporary queue. A
-// reply therefore waits up to Options.RouteWait for that consumer. A waiting reply blocks no other
-// message, so it may wait on an anonymous link too.
+// reply therefore waits for that consumer: for pathLife if it was accepted (reply_accept.go), and
+// otherwise up to Options.RouteWait. It blocks no other message, so it may wait on an anonymous link too.
 
 // unroutedState is what a message remembers of its search for a receiver.
 type unroutedState struct {
@@ -61,7 +61,9 @@ func (x *routeWait) noteUnmatched(generation uint64) { x.unmatched = generation 
 // holdForReceiver holds a message that has no receiver, if the message may wait, and reports
 // whether it did. A held message comes here again at each recheck.
 func (l *inboundLink) holdForReceiver(d *delivery, p *plan) bool {
-	switch until := d.unroutedSince() + int64(l.conn.routeWait()); {
+	switch until := d.unroutedSince() + int64(l.routeWait()); {
+	case l.holdReply(d, p):
+		return true
 	case l.link == nil:
 		return false // The sender is an adapter, or has left.
 	case l.conn.clock() >= until:
@@ -167,12 +169,16 @@ func (l *inboundLink) allowsNoSubscriber(d *delivery) bool {
 // left.
 func (d *delivery) unroutedSince() int64 { return max(d.receivedAt, d.extras().unrouted.orphanedAt) }
 
-// routeWait returns how long the connection's messages wait for a route.
-func (c *conn) routeWait() time.Duration {
-	if o := c.client.listener; o != nil && o.RouteWait != 0 {
+// routeWait returns how long the link's messages wait for a route.
+func (l *inboundLink) routeWait() time.Duration {
+	const forever = 100 * 365 * 24 * time.Hour // A time plus this does not overflow.
+	switch o := l.conn.client.listener; {
+	case o != nil && o.RouteWait != 0:
 		return o.RouteWait
+	case l.hasStore:
+		return forever
 	}
-	return c.node.options.RouteWait
+	return l.conn.node.options.RouteWait
 }
 
 // restartTime returns how long a name may lack its receiver before operators hear of it.
