@@ -269,7 +269,9 @@ func TestRepliesWaitForTheConsumerOfATemporaryQueue(t *testing.T) {
 			for i := range replies {
 				sent = append(sent, s.put(withNumber(address, i), way == "pre-settled"))
 			}
-			s.mustSend(text("OTHER", "passes"), "accepted")
+			if way != "targeted" { // That link's target decides.
+				s.mustSend(text("OTHER", "passes"), "accepted")
+			}
 			consumer := r.recv(address).accepts()
 			s.mustSend(withNumber(address, replies), "accepted")
 			for i := range replies + 1 {

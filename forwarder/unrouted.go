@@ -245,12 +245,12 @@ func (p *plan) hasLostReceiver() bool {
 	})
 }
 
-// targetNeedsNoRoute reports whether an adapter owns the link's target, or it is a temporary queue, whose
+// targetNeedsNoRoute reports whether an adapter owns the link's target, or it is a dynamic target, whose
 // messages wait without holding each other up.
 func (l *inboundLink) targetNeedsNoRoute() bool {
 	n := l.conn.node
 	outlet, _ := n.schemeOutlet(l.target, l.inlet.inside)
-	return outlet != nil || n.dynamicTargets.isTemporary(l.target, capTemporaryQueue)
+	return outlet != nil || n.dynamicTargets.has(l.target)
 }
 
 // targetHasRoute reports whether a route matches the link's target for some message, or the target needs
