@@ -52,6 +52,7 @@ func TestARouteToArtemisMeansAQueue(t *testing.T) {
 		"a topic: name makes a topic":       {route: "topic:a --> URL/new", target: "topic:a", want: "[topic]"},
 		"a queue stays a queue":             {route: "topic:a --> URL/queue", target: "topic:a", want: "[queue]"},
 		"the route outranks its sender":     {route: "A --> URL/new", target: "A", asksTopic: true, want: "[queue]"},
+		"a capture: a sender's topic":       {route: "at/* --> URL/$1", target: "at/new", asksTopic: true, want: "[topic]"},
 		"a route's capability is kept":      {route: "A --> URL/new", capability: "topic", target: "A", want: "[topic]"},
 		"a qualified name gets none":        {route: "A --> URL/topic::q", target: "A", want: "[]"},
 		"a JMS destination is dropped":      {route: "A --> URL/topic", to: "A", annotation: jms, want: "[topic]"},
