@@ -41,6 +41,7 @@ type queueState struct {
 	missing       bool // an attach is refused
 	isTopic       bool // a consumer that asks for a queue is refused, as at Artemis
 	echoesFilters bool
+	offered       []wire.Symbol // the capabilities of a consumer's link
 	attaches      int
 	terminus      wire.Source // of the latest consumer
 }
@@ -148,7 +149,7 @@ func (c *queueConn) Attached(l *engine.Link) {
 	if !b.echoesFilters {
 		source.Filter = nil
 	}
-	l.Accept(&source, l.Remote().Target, 0, engine.AttachOptions{})
+	l.Accept(&source, l.Remote().Target, 0, engine.AttachOptions{Capabilities: b.offered})
 	c.link, b.consumers = l, append(b.consumers, c)
 }
 

@@ -85,6 +85,7 @@ type source struct {
 	loopWarnedAt int64  // when a loop was last logged
 	redelivered  uint32 // the highest delivery count that the log has warned of
 	readsLog     bool   // a message has had an offset
+	isStream     bool   // RabbitMQ has shown a stream at the latest attach
 }
 
 // newSource makes a source of a valid configuration.
@@ -220,9 +221,6 @@ func (s *source) terminus() *wire.Source {
 			Value: wire.Described{Descriptor: wire.CodeSelectorFilter, Value: s.config.Selector},
 		}}
 	}
-	if s.refusesStream() { // A stream then shows itself by its oldest message. Queues ignore the filter.
-		from.Filter = append(from.Filter, wire.KV{Key: streamOffsetFilter, Value: wire.Described{Descriptor: streamOffsetFilter, Value: "first"}})
-	}
 	return from
 }
 
@@ -255,10 +253,10 @@ func (s *source) handleAttached(l *engine.Link) {
 		_, ok := wire.SelectorValue(filter)
 		return ok
 	})
-	switch isStream := answer.DistributionMode == modeCopy && s.peer.product == product.RabbitMQ; {
-	case isStream && s.refusesStream():
+	s.isStream = s.peer.product == product.RabbitMQ && isStreamAtRabbitMQ(l.Remote())
+	if s.refusesStream() {
 		s.pauseForLog()
-	case isStream:
+	} else if s.isStream {
 		s.noteLog()
 	}
 	s.node.log.Info("source attached", "source", s.config.Name, "url", s.config.URL)

@@ -57,7 +57,7 @@ func (s *source) admit(d *delivery) bool {
 		s.hold(heldMessage{delivery: d, why: heldRefused})
 		return false
 	}
-	if s.refusesStream() && hasAnnotation(d.scan.MessageAnnotations.Of(d.Payload), streamOffsetKey) {
+	if s.refusesStream() {
 		s.pauseForLog()
 		s.hold(heldMessage{delivery: d, why: heldRefused})
 		return false
