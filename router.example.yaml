@@ -39,7 +39,7 @@ listeners:
     direct: false                 # dial an address that is an AMQP URL and matches no route
     shared: false                 # receivers on one name compete instead of each getting a copy
     streaming: true               # forward messages over 1 MiB while they are still arriving
-    routeWait: 30s                # how long a message waits for a route; default: limits.routeWait
+    routeWait:                    # wait for a route; default: limits.routeWait, and no limit for a shovel
     rejectFailures: null          # true: no sender is told released or modified; false: all are
     routeBy: ""                   # to: a message's to decides even if its link's target has a route
     idleTimeout:                  # heartbeat interval; any value turns the early close off; a home has its own
@@ -128,7 +128,7 @@ limits:
   connectionsPerHost: 0           # 0 is no limit
   sessions: 1024                  # per connection
   links: 65536                    # per connection
-  deliveryTimeout: 30s            # how long a message may wait to be sent
+  deliveryTimeout: 30s            # how long a message waits for a hop that does not work
   routeWait: 30s                  # how long it may wait for a route; default: deliveryTimeout
 
 # The Thuum relay: see docs/protocols/relay.md.

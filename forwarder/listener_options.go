@@ -63,7 +63,7 @@ type ListenOptions struct {
 	RouteBy string
 
 	// RouteWait replaces Options.RouteWait for the senders of this listener, unless it is 0. A negative
-	// value turns waiting off.
+	// value turns waiting off. It also bounds the wait of senders with a store of their own.
 	RouteWait time.Duration
 
 	// Home names the link route that gets every link which no configured route claims. It is looked

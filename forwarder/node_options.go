@@ -44,14 +44,16 @@ type Options struct {
 	HardQueue int
 	// HardQueueBytes is the same limit in bytes. The default is 64 MiB.
 	HardQueueBytes int
-	// DeliveryTimeout is how long a copy may wait to be sent. The default is 30 seconds.
+	// DeliveryTimeout is how long a copy may wait for a hop that does not work. A copy waits longer
+	// for a hop that is only slow, or if its sender has a store of its own, as a shovel has. The
+	// default is 30 seconds.
 	DeliveryTimeout time.Duration
 	// RouteWait is how long a message may wait for a route. The default is DeliveryTimeout, and a
-	// negative value means no wait.
+	// negative value means no wait. It does not apply to a sender with a store of its own.
 	RouteWait time.Duration
 	// FanOutTimeout is how long each of a message's several receivers may take to settle its copy.
 	// The default is 5 minutes. It does not apply to a required competing consumer, nor to a receiver
-	// that the table leads a source's message to.
+	// that the table leads the message of a source, or of a sender with a store, to.
 	FanOutTimeout time.Duration
 	// StalledAfter is how long a receiver may make no progress on a large message while other
 	// receivers wait for the rest. Otherwise it has at least DeliveryTimeout. The default is 5 seconds.

@@ -144,8 +144,8 @@ type Listener struct {
 	// links of routers too. Default: the target, unless it has only a fallback.
 	RouteBy string `yaml:"routeBy"`
 	// RouteWait replaces `limits.routeWait` for the AMQP senders of this listener. `0s` turns waiting
-	// off. A long wait gives back pressure to [senders that have a buffer of their
-	// own](../guides/recipes.md#log-shippers-shovels-and-bridges). Default: `limits.routeWait`.
+	// off. Unlike that key, it also bounds the wait of [senders with a
+	// store](delivery.md#senders-with-a-store). Default: `limits.routeWait`.
 	RouteWait *Duration `yaml:"routeWait"`
 	// IdleTimeout is the heartbeat interval that the router asks of AMQP clients, from `1s` to `24h`. A
 	// client that is silent for twice as long is disconnected. A listener with `home` uses its broker's
@@ -236,10 +236,12 @@ type Limits struct {
 	HardQueue int `yaml:"hardQueue"`
 	// HardQueueBytes is the same limit in bytes.
 	HardQueueBytes Size `yaml:"hardQueueBytes"`
-	// DeliveryTimeout is how long a message may wait to be sent to a hop.
+	// DeliveryTimeout is how long a message [may wait](delivery.md#how-long-a-copy-waits) for a hop that
+	// does not work.
 	DeliveryTimeout Duration `yaml:"deliveryTimeout"`
 	// RouteWait is how long a message on a link with a target waits for a route to appear. `0s`
-	// turns waiting off. Default: `deliveryTimeout`.
+	// turns waiting off. It does not apply to [senders with a store](delivery.md#senders-with-a-store).
+	// Default: `deliveryTimeout`.
 	RouteWait *Duration `yaml:"routeWait"`
 	// Spool limits the temporary files in `$TMPDIR`. They hold large messages that would block other
 	// links of their session. At least `16MiB`; `0` turns the spool off.
