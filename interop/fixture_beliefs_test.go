@@ -158,7 +158,12 @@ func acceptIt(ctx context.Context, r *amqp.Receiver, m *amqp.Message) bool {
 // attach starts a destination that receives from its name at the router, until leave is called.
 func (s *plainSite) attach(name string, answer answerer) (leave func()) {
 	s.t.Helper()
-	receiver, err := dialGo(s.t, s.url()).NewReceiver(within(s.t), name, &amqp.ReceiverOptions{Credit: 10})
+	return s.attachWithCredit(name, 10, answer)
+}
+
+func (s *plainSite) attachWithCredit(name string, credit int32, answer answerer) (leave func()) {
+	s.t.Helper()
+	receiver, err := dialGo(s.t, s.url()).NewReceiver(within(s.t), name, &amqp.ReceiverOptions{Credit: credit})
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -222,6 +227,18 @@ func (s *plainSite) wantDelivered(sent []*sentMessage) {
 			s.wantNothingElsewhere(body)
 			return len(s.missing(body)) == 0
 		})
+	}
+}
+
+// wantNoRepeats checks that no destination has taken a message twice.
+func (s *plainSite) wantNoRepeats() {
+	s.t.Helper()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for body, m := range s.sent {
+		if len(s.arrived[body]) > len(m.required) {
+			s.t.Errorf("%s has arrived at %q, want once at %q", body, s.arrived[body], m.required)
+		}
 	}
 }
 
