@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -366,4 +367,28 @@ func (q *rabbitQueue) copies(t *testing.T) map[string]int {
 		counts[gotOf(m).id]++
 	}
 	return counts
+}
+
+// countMessages returns how many messages some queues of the default virtual host hold, including unsettled ones.
+func (b *rabbit) countMessages(t *testing.T, queues []string) (n int) {
+	t.Helper()
+	var listed []struct {
+		Name     string
+		Messages int
+	}
+	out := b.ctl(t, "list_queues", "name", "messages", "--formatter", "json")
+	if err := json.Unmarshal([]byte(out), &listed); err != nil {
+		t.Fatalf("list_queues: %v\n%s", err, out)
+	}
+	found := 0
+	for _, q := range listed {
+		if slices.Contains(queues, q.Name) {
+			found++
+			n += q.Messages
+		}
+	}
+	if found != len(queues) {
+		t.Fatalf("list_queues lacks some of %q:\n%s", queues, out)
+	}
+	return n
 }
