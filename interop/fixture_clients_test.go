@@ -55,6 +55,45 @@ func dialGo(t testing.TB, url string) *amqp.Session {
 	return session
 }
 
+// attachSender attaches a sender of go-amqp, or fails the test.
+func attachSender(t *testing.T, session *amqp.Session, address string) *amqp.Sender {
+	t.Helper()
+	s, err := session.NewSender(within(t), address, nil)
+	if err != nil {
+		t.Fatalf("attach a sender to %s: %v", address, err)
+	}
+	return s
+}
+
+// attachReceiver attaches a receiver of go-amqp with ample credit, or fails the test.
+func attachReceiver(t *testing.T, session *amqp.Session, address string) *amqp.Receiver {
+	t.Helper()
+	r, err := session.NewReceiver(within(t), address, &amqp.ReceiverOptions{Credit: 200})
+	if err != nil {
+		t.Fatalf("attach a receiver to %s: %v", address, err)
+	}
+	return r
+}
+
+// senderTo attaches a sender to the router on a new connection.
+func senderTo(t *testing.T, r *router, address string) *amqp.Sender {
+	t.Helper()
+	return attachSender(t, dialGo(t, r.url()), address)
+}
+
+// acceptNext receives a message, and accepts it.
+func acceptNext(t *testing.T, receiver *amqp.Receiver) *amqp.Message {
+	t.Helper()
+	m, err := receiver.Receive(within(t), nil)
+	if err != nil {
+		t.Fatalf("receive from %s: %v", receiver.Address(), err)
+	}
+	if err := receiver.AcceptMessage(within(t), m); err != nil {
+		t.Fatal(err)
+	}
+	return m
+}
+
 // bodyOf is the data of message number n, as the clients make it.
 func bodyOf(n, size int) []byte {
 	var block [251]byte
