@@ -17,6 +17,7 @@ const (
 	nothingMadeUp      = "nothing is made up"
 	queuesAreSafe      = "queues are safe"
 	everyMatchCounts   = "every match gets its copy"
+	storesWait         = "senders with a store wait"
 	gapsAreTold        = "gaps are told"
 	tapsOnlyWatch      = "optional routes change nothing"
 	workIsShared       = "work is shared"
@@ -87,7 +88,7 @@ func (w *world) collectBreaks() {
 }
 
 // checkAnswered checks that a sender's message does not wait longer than the timeouts allow. Time
-// counts only while no consumer has the message, and nothing happens that could restart a timeout.
+// counts only while its consumers do not work, and nothing happens that could restart a timeout.
 func (w *world) checkAnswered(a *attempt) {
 	if a.message.durable {
 		w.checkAcknowledged(a)
@@ -100,7 +101,7 @@ func (w *world) checkAnswered(a *attempt) {
 	if end-a.from <= allowed {
 		return
 	}
-	busy := w.changes()
+	busy := append(w.changes(), w.workOn(w.fateOf(a, end))...)
 	for _, x := range a.message.arrivals {
 		busy = append(busy, x.span)
 	}
@@ -126,18 +127,14 @@ func (w *world) checkAnswered(a *attempt) {
 // Each route of a group and each further node may add that wait again, and a node may route to
 // itself.
 func (w *world) patience(a *attempt) time.Duration {
-	if a.pull != nil { // A source routes it again and again.
+	if a.pull != nil || a.message.stored { // It is routed again and again.
 		return never
 	}
-	var timeout, routeWait time.Duration
+	var routeWait time.Duration
 	for _, s := range w.settings {
-		timeout = max(timeout, s.timeout)
 		routeWait = max(routeWait, s.routeWait)
 	}
-	for _, r := range w.routes {
-		timeout = max(timeout, r.timeout)
-	}
-	wait := routeWait + 2*timeout + time.Second
+	wait := routeWait + 2*w.longestTimeout() + time.Second
 	if a.message.isStreamed() {
 		wait += 30 * time.Second
 	}
@@ -272,7 +269,7 @@ func (w *world) mayBeOvertaken(x *arrival) bool {
 	switch {
 	case x.isLetter(), len(ways) > 1, isRetry, len(x.message.attempts) > 1:
 		return true
-	case len(w.breaksOn(ways, since)) > 0, a.pull != nil && f.mayFail(), w.mayFailOver(x, f, since), w.mayBeRoutedAgain(x, f, since):
+	case len(w.breaksOn(ways, since)) > 0, (a.pull != nil || a.message.stored) && f.mayFail(), w.mayFailOver(x, f, since), w.mayBeRoutedAgain(x, f, since):
 		return true
 	case w.mayHaveWaitedAgain(x, f, since), w.mayBeWithdrawn(x, f, since):
 		return true
@@ -280,6 +277,6 @@ func (w *world) mayBeOvertaken(x *arrival) bool {
 		return true
 	}
 	// A source or a router resends a copy that has timed out, or that the next router has released.
-	mayBeSentAgain := a.pull != nil || a.message.durable || ways.areRemote()
+	mayBeSentAgain := a.message.isTriedAgain() || ways.areRemote()
 	return mayBeSentAgain && (f.mayMiss || w.mayHaveFailed(x, f.countingPaths()))
 }

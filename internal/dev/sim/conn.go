@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // conn is the AMQP connection of a scripted peer. It sends heartbeats, and has no idle timeout of
@@ -88,6 +89,7 @@ type client struct {
 	world      *world
 	name, node string
 	role       role
+	properties wire.Map // of its connections
 	conn       *conn
 	link       *engine.Link // nil between links
 	links      int          // the number of links that it has had
@@ -109,7 +111,7 @@ func (c *client) connect() {
 		c.world.after(reconnectAfter, c.connect)
 		return
 	}
-	c.conn = c.world.newConn(s, engine.Config{Client: true}, c.role)
+	c.conn = c.world.newConn(s, engine.Config{Client: true, Properties: c.properties}, c.role)
 	c.conn.Start()
 }
 

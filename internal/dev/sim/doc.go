@@ -19,6 +19,8 @@
 //	takeback.go               brokers that requeue what a source has not settled
 //	publisher.go              an adapter whose messages are durable
 //	closedhop.go              a hop that takes only the messages of another system
+//	patience.go               how long a copy waits for a hop that works
+//	stores.go                 senders with a store of their own, and their promise
 //	history.go                what they saw
 //	wiretap.go                what nodes have told each other
 //	model.go                  where the tables lead; it shares no code with the router
@@ -78,8 +80,8 @@
 //
 // # Promises
 //
-//   - One outcome: an unsettled message gets an outcome within its timeouts, unless its link ends or its receiver
-//     does not answer.
+//   - One outcome: an unsettled message gets an outcome within its timeouts, unless its link ends, its receiver
+//     does not answer it, or that receiver works on others. The default timeout does not end such a wait.
 //   - Accepted is true: every required receiver accepted the message, or a dead letter was accepted for each that
 //     did not, or it was discarded on purpose. A receiver that has left without an answer has not accepted.
 //     A sender that lists no outcomes is told each failure as a rejection.
@@ -94,6 +96,8 @@
 //   - Nothing is made up: the bare message is unchanged, and goes only where a table led during its flight. A hop
 //     gets one copy, and one more for each break on the way to it, or failed transfer to a router before it.
 //     Changes of order have a documented cause.
+//   - Senders with a store wait: only a limit that an operator has set, a selector or a shutdown releases a small
+//     message on a link with a target. After the last fault, such a message waits only if it has no way to go.
 //   - Queues are safe: a source takes only what its receivers can take, and ends its link only for a reason. A message
 //     leaves its queue only if it was accepted, or has expired. No router accepts a job that every selector declines, or
 //     makes a dead letter of one that only waits. A carrier's message leaves it only for another broker,

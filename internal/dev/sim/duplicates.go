@@ -57,7 +57,7 @@ func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
 		w.violate(nothingMadeUp, "duplicate", m, "arrived at %s %d times", x.place, here)
 		return
 	}
-	isRoutedOnce := !m.isPulled() && !(m.durable && (f.changed || w.hasStop(m.attempts[0].node, since)))
+	isRoutedOnce := !m.isPulled() && !m.stored && !(m.durable && (f.changed || w.hasStop(m.attempts[0].node, since)))
 	if isRoutedOnce && f.requires(x.place) && required > (w.countPasses(m, f.paths, since)+retries)*f.copies[inAll] {
 		w.violate(nothingMadeUp, "too many", m, "arrived at %d places, but the tables make %d copies", required, f.copies[inAll])
 	}
@@ -74,7 +74,7 @@ func (w *world) countPasses(m *message, ps paths, during span) (n int) {
 	}
 	for _, b := range w.breaksOn(ps, during) {
 		next := w.settings[b.second]
-		if next != nil && (!next.isMember || m.isPulled()) {
+		if next != nil && (!next.isMember || m.isPulled() || m.stored) {
 			n++
 		}
 	}
@@ -87,7 +87,7 @@ func (w *world) mayBeRepeatedUnseen(x *arrival, f fate) bool {
 	m := x.message
 	since := span{m.attempts[0].from, x.from}
 	switch {
-	case !m.isPulled() && !m.durable:
+	case !m.isTriedAgain():
 		return false
 	case since.to-since.from >= fanOutTimeout && w.hasSilenceOn(f.paths.to(x.place), since): // It may have given up on the answer.
 		return true
@@ -130,7 +130,7 @@ func (w *world) countRetries(x *arrival, earlier []*arrival, f fate) (n int) {
 // that had accepted it. That happens once for each hop, if the message has failed at another hop
 // and the table has changed.
 func (w *world) countAskedAgain(x *arrival, f fate) int {
-	if !f.changed || (!x.message.isPulled() && !x.message.durable) {
+	if !f.changed || !x.message.isTriedAgain() {
 		return 0
 	}
 	hops := map[*leg]bool{}
@@ -148,7 +148,7 @@ func (w *world) countAskedAgain(x *arrival, f fate) int {
 func (w *world) mayFailBeside(x *arrival, f fate) bool {
 	mayWaitInLoop := f.mayLoop && w.mayBeStuckInLoop(x, f)
 	switch {
-	case !x.message.isPulled() && !x.message.durable: // It is sent again only if no required receiver has it.
+	case !x.message.isTriedAgain(): // It is sent again only if no required receiver has it.
 		return !f.requires(x.place) && (f.mayMiss || mayWaitInLoop || w.mayHaveFailed(x, f.countingPaths()))
 	case !f.requires(x.place): // mayBeRepeatedUnseen covers all such failures.
 		return false
@@ -220,7 +220,7 @@ func (w *world) isFinal(first, later *arrival, f fate) bool {
 	switch {
 	case w.isReleased(first), w.isInDoubt(first):
 		return false
-	case !m.isPulled() && !m.durable:
+	case !m.isTriedAgain():
 		return true
 	case first.answer == accept:
 		// The answer may cross the tick at which the node gives the copy up.

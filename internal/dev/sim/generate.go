@@ -20,6 +20,7 @@ type generator struct {
 	share    float64         // the fraction of features that are enabled
 	steps    Scenario
 
+	hasStores    bool   // most senders have a store
 	isCluster    bool   // the nodes are members, which share their table
 	lenientNodes uint64 // has one bit for each node, which makes it lenient
 
@@ -36,11 +37,13 @@ type generator struct {
 // most scenarios end with a queue whose broker cannot send a message. One seed in 32 has a large group,
 // and one has requests and replies.
 // A quarter of the clusters, and a sixteenth of all seeds besides, have a fan-out whose receivers restart.
+// In a quarter of the seeds, most senders have a store.
 func Generate(seed uint64) Scenario {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), features: map[string]bool{}, targets: map[string]string{}}
 	g.share = oneOf(g, 0.15, 0.3, 0.5, 0.7)
 	g.lenientNodes = rand.NewPCG(seed, 2).Uint64() &^ rand.NewPCG(seed, 1).Uint64()
 	g.isCluster = seed%4 == 0
+	g.hasStores = seed/32%4 == 1
 	if seed%16 == 4 || seed%32 == 17 || seed%32 == 27 {
 		g.fanOut()
 		return g.steps
@@ -282,7 +285,7 @@ func (g *generator) entrance() (node, address string) {
 
 func (g *generator) sender() {
 	node, address := g.entrance()
-	s := g.add("sender", name(&g.senders, "s"), node, oneOf(g, "", "target="+address))
+	s := g.add("sender", name(&g.senders, "s"), node, oneOf(g, "", "target="+address), g.store())
 	g.targets[s[1]] = s.text("target")
 }
 

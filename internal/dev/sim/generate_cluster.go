@@ -36,7 +36,7 @@ func (g *generator) setUpCluster() {
 	g.setUpTable()
 	for _, node := range g.nodes {
 		g.attach(node)
-		s := g.add("sender", name(&g.senders, "s"), node, oneOf(g, "", "target="+g.address()))
+		s := g.add("sender", name(&g.senders, "s"), node, oneOf(g, "", "target="+g.address()), g.store())
 		g.targets[s[1]] = s.text("target")
 	}
 	for range g.IntN(3) {

@@ -68,7 +68,7 @@ func (g *generator) setUpFanOut() {
 		g.worker(top)
 	}
 	for _, target := range []string{"target=" + fanOutAddress, oneOf(g, "", "target="+fanOutAddress)} {
-		s := g.add("sender", name(&g.senders, "s"), oneOf(g, "n1", g.node()), target)
+		s := g.add("sender", name(&g.senders, "s"), oneOf(g, "n1", g.node()), target, g.store())
 		g.targets[s[1]] = s.text("target")
 	}
 	g.add("wait", oneOf(g, "1ms", "4s", "4s"))

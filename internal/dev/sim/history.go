@@ -58,6 +58,7 @@ type settings struct {
 	jams               []span                     // periods in which the record of gaps cannot be written
 	isStrict           bool                       // the node lacks Options.LenientFanOut
 	isMember           bool
+	boundsStores       bool // its listener has a routeWait
 	forgetAfter        time.Duration
 }
 
@@ -92,6 +93,7 @@ type message struct {
 	ttl            time.Duration // 0 if it does not expire
 	// durable marks a publish. Only dialled hops count for it, and failed copies are sent again.
 	durable   bool
+	stored    bool       // it is unsettled, and its sender has a store: see stores.go
 	forebears int        // generations of messages before this one; see broker.store
 	attempts  []*attempt // one for a sender's message, and one for each delivery from a queue
 	arrivals  []*arrival

@@ -78,6 +78,7 @@ func (w *world) newNode(s Step) *node {
 	}
 	if len(w.nodes)%2 == 1 { // Every second node has the wait on its listener, where it must win over the node's.
 		n.listenerWait = n.options.RouteWait
+		n.boundsStores = true
 		n.options.RouteWait = time.Hour
 	}
 	if w.workload != nil {

@@ -31,7 +31,7 @@ func (w *world) checkOutcome(a *attempt) {
 func (w *world) checkAccepted(a *attempt) {
 	m := a.message
 	f := w.fateOf(a, a.to)
-	isRoutedOnce := !m.isPulled() && !m.durable
+	isRoutedOnce := !m.isTriedAgain()
 	routedBy := never
 	if isRoutedOnce && f.changed {
 		routedBy = w.lastRouting(a, f)
@@ -191,6 +191,10 @@ func (w *world) checkReleased(a *attempt) {
 		}
 	}
 	f := w.fateOf(a, a.to)
+	w.checkPatience(a, f)
+	if a.message.stored {
+		w.checkStoredRelease(a, f)
+	}
 	if !w.mayBeReleased(a, f, f.countingPaths()) {
 		w.violate(failuresHaveCauses, "released", a.message, "was released, although its receivers were ready")
 	}

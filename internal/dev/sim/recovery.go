@@ -42,6 +42,7 @@ const probesEach = 12
 // probe makes the scenario's senders, and a new sender at each node, send to all addresses that
 // cannot fail.
 func (w *world) probe() {
+	w.dismissStores()
 	w.log("> the probes begin")
 	for _, n := range w.nodes {
 		w.checkSources(n)

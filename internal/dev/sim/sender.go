@@ -19,15 +19,20 @@ type sender struct {
 	attached bool
 	leaves   bool // disconnect once the backlog is empty
 	backlog  []*message
+	sent     []*attempt
 	answered map[uint32]bool // keyed by delivery id
 }
 
 // addSender connects a sender. Its link is anonymous unless it has a "target". The senders whose names
-// end in an odd digit are plain ones.
+// end in an odd digit are plain ones, unless they have a "store".
 func (w *world) addSender(s Step) {
 	x := &sender{client: client{world: w, name: s[1], node: s[2]}, target: s.text("target")}
 	x.role = x
-	x.isPlain = strings.ContainsAny(x.name[len(x.name)-1:], "13579")
+	if s.has("store") {
+		x.properties = shovelProperties
+	} else {
+		x.isPlain = strings.ContainsAny(x.name[len(x.name)-1:], "13579")
+	}
 	if w.settings[x.node] != nil && w.enrol(x.name, x) {
 		w.senders = append(w.senders, x)
 		x.connect()
@@ -70,7 +75,10 @@ func (w *world) newMessage(to, colour string, size int) *message {
 // and closes right after the last message, without waiting for any outcome.
 func (x *sender) send(s Step) {
 	x.leaves = x.leaves || s.has("leave")
-	x.backlog = append(x.backlog, x.world.newMessages(s)...)
+	for _, m := range x.world.newMessages(s) {
+		m.stored = x.properties != nil && !m.settled
+		x.backlog = append(x.backlog, m)
+	}
 	x.Flow(x.link)
 }
 
@@ -97,6 +105,7 @@ func (x *sender) Flow(l *engine.Link) {
 			return
 		}
 		x.backlog = x.backlog[1:]
+		x.sent = append(x.sent, a)
 		if x.leaves && len(x.backlog) == 0 && !l.IsSending() {
 			x.detach(nil)
 			x.conn.Close(nil)

@@ -39,7 +39,7 @@ func init() {
 		"node":     {"NODE", "credit queue memory frame timeout routeWait routeBy deadLetter lenient", (*world).addNode},
 		"member":   {"NODE", "credit queue memory frame timeout routeWait routeBy deadLetter lenient forgetAfter", (*world).addMember},
 		"broker":   {"BROKER", "credit delay limit relay known", (*world).addBroker},
-		"sender":   {"CLIENT NODE", "target", (*world).addSender},
+		"sender":   {"CLIENT NODE", "target store", (*world).addSender},
 		"receiver": {"CLIENT NODE ADDRESS", "share tap selector credit delay default-released", (*world).addReceiver},
 
 		// Messages.

@@ -1,0 +1,53 @@
+package sim
+
+import (
+	"slices"
+	"time"
+)
+
+// The default timeout does not end the wait for a hop that works (docs/reference/delivery.md).
+
+// hungAfter is how many timeouts a receiver may hold a job that it never answers.
+const hungAfter = 10
+
+// workOn returns the periods in which the places of a message have worked on any message.
+func (w *world) workOn(f fate) (work []span) {
+	for _, x := range w.arrivals {
+		switch {
+		case !f.reaches(x.place):
+		case x.answer != "":
+			work = append(work, x.span)
+		default:
+			work = append(work, span{x.from, min(x.to, x.from+hungAfter*w.longestTimeout())})
+		}
+	}
+	return work
+}
+
+func (w *world) longestTimeout() (timeout time.Duration) {
+	for _, s := range w.settings {
+		timeout = max(timeout, s.timeout)
+	}
+	for _, r := range w.routes {
+		timeout = max(timeout, r.timeout)
+	}
+	return timeout
+}
+
+// checkPatience checks that a released message has not timed out while its only place took others.
+func (w *world) checkPatience(a *attempt, f fate) {
+	timeout := w.settings[a.node].timeout
+	ways := f.countingPaths()
+	hasTimeout := func(r *route) bool { return r.timeout > 0 }
+	isPlain := len(ways) == 1 && !ways.areRemote() && !f.changed && !f.hasChoice && !f.mayFail() && len(a.message.arrivals) == 0
+	if !isPlain || a.to-a.from < timeout || slices.ContainsFunc(w.routes, hasTimeout) {
+		return
+	}
+	if w.isUnsteady(a.node, a.span) || w.isInterrupted(ways, a.span) || w.hasLeft(ways[0].place, a.span) {
+		return
+	}
+	lately := span{a.to - timeout/2, a.to - 1}
+	if slices.ContainsFunc(w.arrivals, func(x *arrival) bool { return x.place == ways[0].place && lately.contains(x.from) }) {
+		w.violate(failuresHaveCauses, "impatient", a.message, "has timed out, although %s took other messages", ways[0].place)
+	}
+}
