@@ -180,6 +180,27 @@ func TestALargeJobWaitsForABusyWorker(t *testing.T) {
 	})
 }
 
+func TestAJobCountsAsLongWhileTheNextIsHalfSent(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		r := start(t, forwarder.Options{})
+		worker := r.recv("jobs", asQueue)
+		worker.credit(1)
+		s := r.send("jobs")
+		s.put(text("", "small"), false)
+		job := worker.message(0)
+		pauseMidway(s, worker)
+		pass(4 * time.Minute)
+		worker.accept(job)
+		worker.conn.Do(func() { worker.link.Session().SetWindow(1000) })
+		job = worker.message(1)
+		waiting := s.put(text("", "third"), false)
+		pass(8 * time.Minute) // over ten timeouts, but not three times the longest job
+		worker.accept(job)
+		worker.accepts()
+		s.wantAccepted(waiting)
+	})
+}
+
 func TestALargePulledJobWaitsUntilAnEditDisplacesIt(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		r := start(t, forwarder.Options{}, "WORK --> route:hung")

@@ -41,7 +41,11 @@ func (q *sendQueue) observeAnswers(at int64, unsettled, abandoned int) {
 	}
 	x.seenAt = at
 	x.settled = settled + uint64(abandoned)
-	if unsettled == abandoned || q.sending != nil { // A large message cannot be settled before its end.
+	awaited := unsettled - abandoned
+	if q.sending != nil {
+		awaited-- // A large message cannot be settled before its end.
+	}
+	if awaited <= 0 {
 		x.noneSince = 0
 	} else if hasAnswered || x.noneSince == 0 {
 		x.noneSince = at
