@@ -102,7 +102,9 @@ func Generate(seed uint64) Scenario {
 			g.add("wait", oneOf(g, "1ms", "1ms", "30ms", "200ms", "1100ms", "3s", g.when("long waits", "25s", "1ms")))
 		}
 	}
-	if g.IntN(4) == 0 {
+	if g.hasStores {
+		oneOf(g, g.replaceDeadHop, g.slowWorker)()
+	} else if g.IntN(4) == 0 {
 		g.lateReceiver()
 	} else if seed%8 == 1 {
 		g.poison()

@@ -10,6 +10,18 @@ import (
 // hungAfter is how many timeouts a receiver may hold a job that it never answers.
 const hungAfter = 10
 
+// slowWorker gives a receiver a backlog that takes longer than the timeout.
+func (g *generator) slowWorker() {
+	node := g.node()
+	sender := name(&g.senders, "s")
+	address := "to-" + sender
+	g.add("receiver", name(&g.receivers, "r"), node, address, oneOf(g, "credit=1", "credit=3"), "delay=400ms", g.maybe("share"))
+	g.add("sender", sender, node, "target="+address)
+	g.add("wait 30ms")
+	g.add("send", sender, "n=40")
+	g.add("wait 20s")
+}
+
 // workOn returns the periods in which the places of a message have worked on any message.
 func (w *world) workOn(f fate) (work []span) {
 	for _, x := range w.arrivals {
