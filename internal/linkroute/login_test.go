@@ -132,7 +132,9 @@ func TestTheBrokersVerdictIsTheLogin(t *testing.T) {
 			audit := client.attach(1, sender("c", "audit")).attached()
 			expect[*wire.Flow](client)
 			w.wantEqual("a listed message route", client.outcome(audit.say("x")).Kind, wire.Accepted)
-			w.wantEqual("another address on that link", client.outcome(audit.transfer(wire.Transfer{}, message("orders", "x"))).Error.Condition, unauthorized)
+			w.wantEqual("a message that the link's target decides", client.outcome(audit.transfer(wire.Transfer{}, message("orders", "x"))).Kind, wire.Accepted)
+			w.add("audit", w.new.url+"/audit")
+			w.wantEqual("another address that a hop could read", client.outcome(audit.transfer(wire.Transfer{}, message("orders", "x"))).Error.Condition, unauthorized)
 		},
 		"there is no verdict without a broker": func(w *world) {
 			admitted(w)
