@@ -75,6 +75,7 @@ func (c *Copy) describeWait(at int64, isDue bool) patience.Copy {
 		IsDue:           isDue,
 		IsExpired:       d.isExpired(at),
 		IsOptional:      t.optional && c.droppable,
+		IsPreSettled:    d.wantsNoOutcome() && d.link != nil && d.link.kind != inletLink,
 		HasNewRoutes:    !c.plan().hasSameRoutes(n, n.table.Snapshot()),
 		HasUnseenRoutes: c.droppable || d.link.isFromRouter(),
 	}
@@ -109,9 +110,11 @@ func (q *sendQueue) describeWork(at int64) patience.Hop {
 	if q.sending != nil {
 		unsettled-- // A message that is half sent is no job yet.
 	}
+	// A receiver of pre-settled copies shows its work only by its next credit, perhaps after its whole prefetch.
+	answersNothing := q.sent > 0 && q.link != nil && q.waiting.count > 0 && q.sendsSettled(&q.waiting.front().delivery.Message)
 	return patience.Hop{
 		IdleFor:    time.Duration(at - max(q.pace.tookAt, q.answers.latestAt)),
-		HoldsJob:   q.peer == nil && unsettled > 0,
+		HoldsJob:   q.peer == nil && (unsettled > 0 || answersNothing),
 		LongestJob: time.Duration(q.answers.longest),
 	}
 }

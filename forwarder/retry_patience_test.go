@@ -95,6 +95,22 @@ func TestAWorkerThatAnswersWithoutTakingKeepsItsBacklog(t *testing.T) {
 	})
 }
 
+// Proton's default worker does its whole prefetch before it writes anything.
+func TestAWorkerThatIsLongSilentKeepsItsPreSettledBacklog(t *testing.T) {
+	runLayouts(t, "", func(t *testing.T, near, far *router) {
+		worker := far.recv("jobs", asQueue)
+		worker.credit(10)
+		pass(time.Second)
+		near.send("jobs").putNumbers(25, true)
+		for range 2 {
+			pass(40 * time.Second)
+			worker.credit(10)
+		}
+		pass(time.Second)
+		worker.wantNumbers(t, 0, 25)
+	})
+}
+
 func TestAJobMayOutlastTheTimeoutUntilItsWorkerCountsAsHung(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		r := start(t, forwarder.Options{})

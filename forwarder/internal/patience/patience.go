@@ -31,6 +31,7 @@ type Copy struct {
 	IsExpired     bool // the message's time to live has passed
 
 	IsOptional    bool
+	IsPreSettled  bool // nobody would send it again, so it is lost if it stops waiting
 	IsAbandoned   bool // its Store has disconnected, and will send the message again
 	HoldsUpOthers bool // other required copies of a large message wait for this one
 
@@ -44,13 +45,14 @@ type Copy struct {
 // Hop is what the router has seen of the copy's hop.
 type Hop struct {
 	IdleFor    time.Duration // the time since it last took or answered a copy
-	HoldsJob   bool          // it is an attached receiver, and has an unsettled copy
+	HoldsJob   bool          // it is an attached receiver, and may be at work on a copy
 	LongestJob time.Duration
 }
 
 // MayWait reports whether a copy goes on waiting.
 func MayWait(c Copy, h Hop) bool {
 	isMoving := h.IdleFor < c.Timeout
+	isAtWork := h.HoldsJob && h.IdleFor < max(hungAfter*c.Timeout, LongJobFactor*h.LongestJob)
 	switch {
 	case c.IsExpired:
 		return false
@@ -58,6 +60,9 @@ func MayWait(c Copy, h Hop) bool {
 		return false // It follows an edit at once, before later messages overtake it.
 	case !c.IsDue:
 		return true
+	case c.IsPreSettled && !c.HasOwnTimeout && !c.IsOptional && !c.HoldsUpOthers:
+		// It cannot reach a better place. It only must not keep its sender's credit at a hung hop.
+		return isMoving || (isAtWork && !c.IsDisplaced && !c.HasIdleRoute)
 	case c.IsDisplaced, c.HasIdleRoute, c.IsAbandoned:
 		return false
 	case c.Keeper == Source, c.Keeper == Outbox:
@@ -68,8 +73,6 @@ func MayWait(c Copy, h Hop) bool {
 		return true
 	case c.HoldsUpOthers:
 		return false
-	case h.HoldsJob && !c.HasUnseenRoutes:
-		return h.IdleFor < max(hungAfter*c.Timeout, LongJobFactor*h.LongestJob)
 	}
-	return isMoving
+	return isMoving || (isAtWork && !c.HasUnseenRoutes)
 }

@@ -38,6 +38,11 @@ func TestHowLongACopyMayWait(t *testing.T) {
 		{"but not for a long job", Copy{IsDue: true, HasUnseenRoutes: true}, busy, false},
 		{"a large copy does not hold up its fellows", Copy{IsDue: true, HoldsUpOthers: true}, busy, false},
 
+		{"a pre-settled copy stays at a hop that takes copies", Copy{IsDue: true, IsPreSettled: true, IsDisplaced: true}, moving, true},
+		{"it waits for a long job, wherever it comes from", Copy{IsDue: true, IsPreSettled: true, HasUnseenRoutes: true}, busy, true},
+		{"but not at a canary that may hang", Copy{IsDue: true, IsPreSettled: true, HasIdleRoute: true}, busy, false},
+		{"nor beyond its route's own timeout", Copy{IsDue: true, IsPreSettled: true, HasOwnTimeout: true}, moving, false},
+
 		{"a store's copy waits for a dead hop", Copy{Keeper: Store, IsDue: true}, dead, true},
 		{"its route's own timeout holds", Copy{Keeper: Store, IsDue: true, HasOwnTimeout: true}, dead, false},
 		{"its ttl holds", Copy{Keeper: Store, IsExpired: true}, dead, false},
