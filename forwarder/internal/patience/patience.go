@@ -34,6 +34,7 @@ type Copy struct {
 	IsPreSettled  bool // nobody would send it again, so it is lost if it stops waiting
 	IsAbandoned   bool // its Store has disconnected, and will send the message again
 	HoldsUpOthers bool // other required copies of a large message wait for this one
+	IsStopping    bool // the router stops, so its sender needs an outcome soon
 
 	IsDisplaced  bool // the table no longer leads the message to this hop
 	HasNewRoutes bool // the routes of its address have changed in any way
@@ -71,7 +72,7 @@ func MayWait(c Copy, h Hop) bool {
 		return false
 	case c.Keeper == Store:
 		return true
-	case c.HoldsUpOthers:
+	case c.HoldsUpOthers, c.IsStopping:
 		return false
 	}
 	return isMoving || (isAtWork && !c.HasUnseenRoutes)

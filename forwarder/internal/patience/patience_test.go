@@ -36,6 +36,7 @@ func TestHowLongACopyMayWait(t *testing.T) {
 		{"another edit changes nothing", Copy{IsDue: true, HasNewRoutes: true}, busy, true},
 		{"another router's copy waits for a receiver that takes copies", Copy{IsDue: true, HasUnseenRoutes: true}, moving, true},
 		{"but not for a long job", Copy{IsDue: true, HasUnseenRoutes: true}, busy, false},
+		{"a router that stops gives an old backlog back", Copy{IsDue: true, IsStopping: true}, moving, false},
 		{"a large copy does not hold up its fellows", Copy{IsDue: true, HoldsUpOthers: true}, busy, false},
 
 		{"a pre-settled copy stays at a hop that takes copies", Copy{IsDue: true, IsPreSettled: true, IsDisplaced: true}, moving, true},
