@@ -40,6 +40,14 @@ var differences = []difference{
 			return hasLateWorkers(w) && !isClearlyWorse(tree.Undelivered()-tree.FailedByWorker, release.Undelivered()-release.FailedByWorker)
 		},
 	},
+	{
+		// The release had failed that backlog before the stop, and so more jobs in all.
+		line:     "A backlog lasts longer, so a stop is more likely to meet one, and to lose the pre-settled messages in it.",
+		measures: []string{dropped, stranded},
+		applies: func(w workload.Workload, tree, release workload.Counts) bool {
+			return w.Path == workload.Router && w.Has(workload.Stop) && tree.Undelivered() < release.Undelivered() && tree.Stranded <= release.Stranded
+		},
+	},
 }
 
 // hasLateWorkers reports whether a router's competing consumers may attach while jobs wait.

@@ -59,6 +59,8 @@ func TestIntendedDifferencesAreNarrow(t *testing.T) {
 	pool := func(workers, restarts int) workload.Workload {
 		return workload.Workload{Path: workload.Router, Senders: unsettled, Workers: workload.Workers{Count: workers, Restarts: restarts}}
 	}
+	stopped := pool(1, 0)
+	stopped.Events = []workload.Event{{Kind: workload.Stop}}
 	byWorkers := func(n int) counts { return counts{Failed: n, FailedByWorker: n} }
 	for name, tc := range map[string]struct {
 		workload      workload.Workload
@@ -69,6 +71,8 @@ func TestIntendedDifferencesAreNarrow(t *testing.T) {
 		"the router fails no more jobs":       {pool(2, 3), counts{Failed: 18, FailedByWorker: 14}, byWorkers(9), []string{failed}},
 		"no more jobs are dropped":            {pool(2, 3), counts{Dropped: 4}, byWorkers(9), []string{dropped, stranded}},
 		"workers that stay fail no more jobs": {pool(2, 0), byWorkers(18), byWorkers(9), []string{failed}},
+		"a stop meets a longer backlog":       {stopped, counts{Dropped: 9, Failed: 20}, counts{Failed: 40}, nil},
+		"but not if fewer jobs are done":      {stopped, counts{Dropped: 9, Failed: 35}, counts{Failed: 40}, []string{dropped, stranded}},
 		"a sole worker fails no more jobs":    {pool(1, 3), byWorkers(18), byWorkers(9), []string{failed}},
 	} {
 		v, err := judge(tc.workload, differences, results{tc.tree}.play(), results{tc.release}.play())
