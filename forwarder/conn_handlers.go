@@ -197,7 +197,7 @@ func (c *conn) Sent(d *engine.OutDelivery) {
 	if t != nil && cp.timed { // The receiver's time to answer begins now.
 		cp.answerBy = (c.clock() + int64(c.node.options.FanOutTimeout)) &^ isSampled
 	}
-	if d.Link() == nil || (cp.delivery.wantsNoOutcome() && cp.queue.settlesEarly(cp)) {
+	if d.Link() == nil || (cp.delivery.isSettledBySender() && cp.queue.settlesEarly(cp)) {
 		cp.queue.finish(cp, cause.Accepted, nil)
 	}
 }

@@ -7,6 +7,7 @@ import "github.com/fingerpost/fingerpost/internal/amqp/wire"
 // dynamic address accepts a message for it on arrival, and then treats it as pre-settled, except for this:
 //
 //	it waits for its caller for pathLife, also after its sender has left    expiry, holdReply, dropHeld
+//	it is sent unsettled, as a broker would send it                         isSettledBySender
 //	it is offered again if its receiver gives it back                       nextStep, mayWaitAgain
 //	it is not dropped because its caller is slow                            mayDemote, isOverShare
 //	its loss has a counter of its own                                       countLost

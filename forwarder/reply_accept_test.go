@@ -136,7 +136,7 @@ func TestAnAcceptedReplyThatIsLostIsCounted(t *testing.T) {
 			caller.cut()
 		},
 		"its caller rejects it": func(r *router, send func(string)) {
-			caller := r.recv("", asDynamic, modeUnsettled)
+			caller := r.recv("", asDynamic)
 			send(caller.source.Address)
 			caller.credit(1)
 			caller.answer(caller.message(0), isRejected)
@@ -242,7 +242,7 @@ func TestAnAcceptedReplyReturnsToItsTemporaryQueue(t *testing.T) {
 				for range taps {
 					r.recv(address, withCapability("fingerpost:tap")).accepts()
 				}
-				first, s := r.recv(address, modeUnsettled), r.send("")
+				first, s := r.recv(address), r.send("")
 				s.mustSend(withNumber(address, 0), "accepted")
 				s.close()
 				giveBack(first)
@@ -332,7 +332,7 @@ func TestACallerThatReadsNothingLosesNothingAndStopsNobodyElse(t *testing.T) {
 			}
 			s.wantAcceptedAtOnce(s.put(withNumber(healthy.source.Address, i), false))
 			healthy.credit(1)
-			healthy.message(i)
+			healthy.accept(healthy.message(i))
 			pass(tick)
 		}
 		if accepted != 4*window {
@@ -341,6 +341,24 @@ func TestACallerThatReadsNothingLosesNothingAndStopsNobodyElse(t *testing.T) {
 		hung.accepts().wantReplies(accepted)
 		callers.wantRepliesLost(0)
 	})
+}
+
+func TestAnAcceptedReplyIsSentUnsettled(t *testing.T) {
+	for kind, open := range dynamicAddresses {
+		runSimulated(t, kind, func(t *testing.T) {
+			r := start(t, forwarder.Options{})
+			address, receive := open(r)
+			caller, s := receive(), r.send("")
+			caller.credit(2)
+			s.mustSend(text(address, "accepted on arrival"), "accepted")
+			s.put(text(address, "pre-settled"), true)
+			if caller.message(0).settled || !caller.message(1).settled {
+				t.Error("only the reply that its sender has settled should come settled")
+			}
+			caller.close() // It has read the reply, which is therefore not lost.
+			r.wantRepliesLost(0)
+		})
+	}
 }
 
 func (h *manualClient) hasOutcome(x *dispatch) (has bool) {

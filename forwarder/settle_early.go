@@ -25,8 +25,12 @@ const (
 	settledByRouter        // the message is a reply, which is accepted on arrival
 )
 
-// wantsNoOutcome reports whether the sender has settled the message. Any goroutine may call it.
+// wantsNoOutcome reports whether the sender has settled the message, or the router has accepted it in
+// its receiver's place. Any goroutine may call it.
 func (m *Message) wantsNoOutcome() bool { return m.Settled || m.isSettledLate() }
+
+// isSettledBySender reports whether the message's copies may be settled without their receivers' answers.
+func (m *Message) isSettledBySender() bool { return m.wantsNoOutcome() && !m.isAcceptedReply() }
 
 func (m *Message) isSettledLate() bool { return m.settledBy.Load() == settledBySender }
 

@@ -73,7 +73,9 @@ func (c *counters) ended(cp *Copy) {
 	isUntold := (cp.delivery.Settled && !(cp.counts() && cp.delivery.extras().letter.isLetter)) || (!cp.counts() && drop != cause.DropRefused)
 	if isUntold && !cp.isDeadLettered() {
 		c.dropped[drop].addCopy(cp)
-		if !cp.plannedTarget().optional {
+		// Many callers read their reply, and leave without settling it.
+		mayBeRead := cp.delivery.isAcceptedReply() && cp.state == copySent && cp.cause == cause.Gone
+		if !cp.plannedTarget().optional && !mayBeRead {
 			c.countLost(cp.delivery, drop)
 		}
 	}

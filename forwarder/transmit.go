@@ -143,7 +143,7 @@ func (q *sendQueue) sendsSettled(m *Message) bool {
 	}
 	// If our token has expired, the copy is sent unsettled. Only an outcome would show that the
 	// broker refuses it, and Artemis silently drops pre-settled messages in that case.
-	return m.wantsNoOutcome() && !(q.peer != nil && q.conn.transport.Token().HasExpired())
+	return m.isSettledBySender() && !(q.peer != nil && q.conn.transport.Token().HasExpired())
 }
 
 // trySendStream starts to send a streamed copy, from an offset in the message.
@@ -178,7 +178,7 @@ func (q *sendQueue) noteResult(cp *Copy, settled bool, r engine.SendResult) bool
 		q.cursor.noteSent(cp.delivery.Tag(), settled, r)
 	}
 	q.noteSent(cp, settled)
-	if r == engine.Complete && (settled || (cp.delivery.wantsNoOutcome() && q.settlesEarly(cp))) {
+	if r == engine.Complete && (settled || (cp.delivery.isSettledBySender() && q.settlesEarly(cp))) {
 		q.finish(cp, cause.Accepted, nil)
 	}
 	return true

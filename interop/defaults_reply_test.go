@@ -20,7 +20,34 @@ func TestWhatAServiceBelievesOfItsReplyIsWhatArrives(t *testing.T) {
 			s.start("")
 			playCall(s, startRouter(s.t, "first", rows("SERVICE", s.addr)))
 		},
+		"Proton's blocking caller accepts its reply": func(s *plainSite) {
+			s.start("")
+			playBlockingCall(s)
+		},
 	})
+}
+
+// playBlockingCall has a service reply to Proton's blocking API, and then accept the request.
+func playBlockingCall(s *plainSite) {
+	t := s.t
+	requests := attachReceiver(t, dialGo(t, s.url()), "SERVICE")
+	caller := start(t, "the caller", pythonProgram, "defaults/call.py", s.url(), "SERVICE", "request")
+	got, err := requests.Receive(within(t), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if said := sendByPlainGoAMQP(t, s.url(), *got.Properties.ReplyTo, "reply"); said != believesDelivered {
+		t.Fatalf("the service says %q of its reply", said)
+	}
+	requests.AcceptMessage(within(t), got)
+	select {
+	case line := <-caller.lines:
+		if belief(line) != believesDelivered {
+			t.Errorf("the caller says %q of the reply", line)
+		}
+	case <-within(t).Done():
+		t.Error("the caller has not accepted the reply")
+	}
 }
 
 // playCall has a caller at a router ask a service at the site's router, which replies once with each client.
