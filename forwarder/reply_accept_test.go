@@ -361,6 +361,16 @@ func TestAnAcceptedReplyIsSentUnsettled(t *testing.T) {
 	}
 }
 
+func TestAnEchoToACallerThatHasLeftDoesNotReturnToItsService(t *testing.T) {
+	atEachDistance(t, forwarder.Options{}, func(t *testing.T, callers, services *router) {
+		service, caller := services.accepting("NAME"), callers.recv("", asDynamic)
+		caller.close()
+		pass(time.Second)
+		services.send(caller.source.Address).mustSend(text("NAME", "reply"), "rejected amqp:not-found")
+		service.wantReplies(0)
+	})
+}
+
 func (h *manualClient) hasOutcome(x *dispatch) (has bool) {
 	h.conn.Do(func() { has = x.answers > 0 })
 	return has

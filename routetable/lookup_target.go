@@ -1,15 +1,18 @@
 package routetable
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // TargetDecides reports whether the messages of a link are routed by its target, whatever their own
 // address. That holds if a route fits the target that is neither optional nor a fallback, even one whose
-// predicate declines a message. It also holds for a topic, and for a name whose receivers have left: a
-// message must not take another way only because nobody reads at the moment.
+// predicate declines a message. It also holds for a topic, a reply address, and a name whose receivers
+// have left: a message must not take another way only because nobody reads at the moment.
 //
 // It serves the router itself.
 func (s *Snapshot) TargetDecides(target string) bool {
-	if scheme, _ := ReservedScheme(target); AllowsNoSubscriber(scheme) {
+	if scheme, _ := ReservedScheme(target); AllowsNoSubscriber(scheme) || strings.HasPrefix(target, "$reply/") {
 		return true
 	}
 	var groups [4]Group
