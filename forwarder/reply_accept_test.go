@@ -371,6 +371,23 @@ func TestAnEchoToACallerThatHasLeftDoesNotReturnToItsService(t *testing.T) {
 	})
 }
 
+func TestALinkToAReplyAddressGetsFourWindowsAsAnAnonymousOneDoes(t *testing.T) {
+	const window = 8
+	for kind, open := range dynamicAddresses {
+		t.Run(kind, func(t *testing.T) {
+			atEachDistance(t, forwarder.Options{LinkCredit: window, SoftQueue: window}, func(t *testing.T, callers, services *router) {
+				address, receive := open(callers)
+				caller, s := receive(), services.send(address)
+				for i := range 4 * window {
+					s.wantAcceptedAtOnce(s.put(withNumber("", i), false))
+					pass(time.Second)
+				}
+				caller.accepts().wantReplies(4 * window)
+			})
+		})
+	}
+}
+
 func (h *manualClient) hasOutcome(x *dispatch) (has bool) {
 	h.conn.Do(func() { has = x.answers > 0 })
 	return has
