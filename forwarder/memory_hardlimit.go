@@ -7,7 +7,7 @@ import "github.com/fingerpost/fingerpost/forwarder/internal/health"
 //   - optional copies, such as those for a tap, a receiver that only watches
 //   - pre-settled copies that come from an inlet
 //   - pre-settled copies whose message also goes to faster hops
-//   - copies whose sender has detached
+//   - copies whose sender has detached, except for accepted replies: see hasCapacityForReply
 //
 // All other copies wait, since credit holds their senders back.
 //
@@ -76,5 +76,6 @@ func (d *delivery) senderIsGone() bool { return d.link != nil && d.link.gone.Loa
 // isUncovered reports whether no sender's credit covers the copy, and the copy may be dropped
 // without notifying its hop.
 func (c *Copy) isUncovered() bool {
-	return (c.droppable || c.delivery.senderIsGone()) && !c.mayNotMiss()
+	isAbandoned := c.delivery.senderIsGone() && !c.delivery.isAcceptedReply()
+	return (c.droppable || isAbandoned) && !c.mayNotMiss()
 }

@@ -9,7 +9,7 @@ import "github.com/fingerpost/fingerpost/internal/amqp/wire"
 //	it waits for its caller for pathLife, also after its sender has left    expiry, holdReply, dropHeld
 //	it is sent unsettled, as a broker would send it                         isSettledBySender
 //	it is offered again if its receiver gives it back                       nextStep, mayWaitAgain
-//	it is not dropped because its caller is slow                            mayDemote, isOverShare
+//	it is not dropped because its caller is slow                            mayDemote, isOverShare, isUncovered
 //	its loss has a counter of its own                                       countLost
 //
 // The address decides, and not the receiver: a job that a route leads to a dynamic receiver keeps that
@@ -51,10 +51,14 @@ func (l *inboundLink) acceptReply(d *delivery, p *plan) {
 	if !d.senderWaits() || d.isAcceptedReply() || !l.rules().isPushed || d.needsReceiver() {
 		return
 	}
-	// Replies that nobody reads must not use up the link's credit for so long. Once the link has
-	// too many, a further one is an ordinary message, unless its caller has taken all earlier ones.
-	d.releaseCredit()
-	if !d.uncredited && !p.hasQueue(func(t *planTarget) bool { return !t.optional && t.busy() == 0 }) {
+	// Replies that nobody reads must not use up the link's credit for so long, or fill the memory. Once
+	// there are too many, a further one is an ordinary message, unless its caller has taken all earlier ones.
+	hasCapacity := l.hasCapacityForReply(p)
+	if hasCapacity {
+		d.releaseCredit()
+	}
+	isTooMany := !hasCapacity || !d.uncredited // A held message may have freed its credit earlier.
+	if isTooMany && !p.hasQueue(func(t *planTarget) bool { return !t.optional && t.busy() == 0 }) {
 		return
 	}
 	d.Settled = true
@@ -62,6 +66,18 @@ func (l *inboundLink) acceptReply(d *delivery, p *plan) {
 	if d.hasArrived() { // Otherwise the stream's last frame brings the outcome.
 		d.tellAccepted()
 	}
+}
+
+// hasCapacityForReply reports whether the node can keep another accepted reply. None is dropped at the
+// hard limit, so that limit applies here, to what a caller has from other links. A service may open a new
+// link for each reply, and releaseCredit bounds only what one link has sent.
+func (l *inboundLink) hasCapacityForReply(p *plan) bool {
+	n := l.conn.node
+	own := l.credit.uncredited
+	return !n.budget.Tight() && !p.hasQueue(func(t *planTarget) bool {
+		bytes := int(t.queue.level.bytes.Load()) - own*l.credit.meanSize
+		return !t.optional && (t.busy()-own >= n.options.HardQueue || bytes >= n.options.HardQueueBytes)
+	})
 }
 
 // hasArrived reports whether the message's last frame has come. The caller holds the lock of d.conn.

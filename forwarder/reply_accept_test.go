@@ -388,6 +388,60 @@ func TestALinkToAReplyAddressGetsFourWindowsAsAnAnonymousOneDoes(t *testing.T) {
 	}
 }
 
+func TestAcceptedRepliesOutliveTheirLinksAndStopAtTheHardLimit(t *testing.T) {
+	const limit, size = 8, 10_000
+	for name, c := range map[string]struct {
+		options forwarder.Options
+		credit  uint32
+	}{
+		"in copies":           {options: forwarder.Options{SoftQueue: limit / 2, HardQueue: limit}},
+		"in bytes":            {options: forwarder.Options{SoftQueueBytes: size, HardQueueBytes: limit * size}},
+		"in unsettled copies": {options: forwarder.Options{SoftQueue: limit / 2, HardQueue: limit}, credit: 100},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			r := start(t, c.options)
+			caller := r.recv("", asDynamic)
+			caller.credit(c.credit)
+			for range limit {
+				s := r.send("")
+				s.wantAcceptedAtOnce(s.put(large(caller.source.Address, size), false))
+				s.close()
+			}
+			s := r.send("")
+			further := s.put(large(caller.source.Address, size), false)
+			pass(2 * time.Minute)
+			if s.hasOutcome(further) && s.outcome(further) == "accepted" {
+				t.Error("a reply beyond the hard limit was accepted on arrival")
+			}
+			caller.accepts().message(limit - 1)
+			r.wantRepliesLost(0)
+		})
+	}
+}
+
+func TestWhenMemoryIsTightAcceptedRepliesStayAndFurtherOnesWait(t *testing.T) {
+	for kind, open := range dynamicAddresses {
+		runSimulated(t, kind, func(t *testing.T) {
+			r := start(t, forwarder.Options{LinkCredit: 8, SoftQueue: 4, HardQueue: 8})
+			address, receive := open(r)
+			const replies = 16
+			s := r.send("")
+			for i := range replies {
+				s.wantAcceptedAtOnce(s.put(withNumber(address, i), false))
+			}
+			defer r.occupy(9)()
+			further := s.put(withNumber(address, replies), false)
+			pass(time.Minute)
+			if s.outcome(further) == "accepted" {
+				t.Error("a further reply was accepted on arrival")
+			}
+			s.close()
+			pass(2 * time.Minute)
+			receive().accepts().wantReplies(replies)
+		})
+	}
+}
+
 func (h *manualClient) hasOutcome(x *dispatch) (has bool) {
 	h.conn.Do(func() { has = x.answers > 0 })
 	return has
