@@ -69,7 +69,7 @@ type copyExtras struct {
 	resendDelay   // see retry_delay.go
 	failoverState // see retry_failover.go
 
-	attempts   uint32 // how often it was sent again after its link broke
+	attempts   uint32 // how often it was sent again after its link broke, or as a reply that failed
 	inDoubt    bool   // a link broke while the copy was in flight
 	acquired   bool   // a receiver has had it before
 	isReported bool   // see reportTaken

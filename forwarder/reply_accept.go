@@ -1,6 +1,9 @@
 package forwarder
 
-import "github.com/fingerpost/fingerpost/internal/amqp/wire"
+import (
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
 
 // A caller often sends its request before it receives, and a service often replies before it accepts the
 // request. If a reply's outcome were its caller's, each would wait for the other. So the node that owns a
@@ -8,7 +11,7 @@ import "github.com/fingerpost/fingerpost/internal/amqp/wire"
 //
 //	it waits for its caller for pathLife, also after its sender has left    expiry, holdReply, dropHeld
 //	it is sent unsettled, as a broker would send it                         isSettledBySender
-//	it is offered again if its receiver gives it back                       nextStep, mayWaitAgain
+//	it is offered again if its receiver gives it back                       releaseIfModifiedReply, nextStep, mayWaitAgain
 //	it is not dropped because its caller is slow                            mayDemote, isOverShare, isUncovered
 //	its loss has a counter of its own                                       countLost
 //
@@ -93,4 +96,16 @@ func (d *delivery) tellAccepted() {
 		d.link.credit.inFlight++ // The sender's settlement returns this credit, and settle the delivery's own.
 	}
 	d.forgetSender()
+}
+
+// releaseIfModifiedReply treats the outcome modified as released for an accepted reply, which no sender
+// would send again. JMS answers so for a session that closes without acknowledging, and so does Proton's
+// release. The caller holds the lock of the delivery's connection.
+func (c *Copy) releaseIfModifiedReply() {
+	state := c.outcome.State
+	if c.cause != cause.Modified || !c.delivery.isAcceptedReply() || !c.counts() || state.UndeliverableHere {
+		return
+	}
+	c.ensureExtras().attempts += uint32(bit(state.DeliveryFailed))
+	c.end(cause.Released, nil)
 }

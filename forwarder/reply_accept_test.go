@@ -9,6 +9,7 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // atEachDistance runs a simulated test with the service at the caller's router, behind a second router,
@@ -141,6 +142,12 @@ func TestAnAcceptedReplyThatIsLostIsCounted(t *testing.T) {
 			caller.credit(1)
 			caller.answer(caller.message(0), isRejected)
 		},
+		"its caller finds it undeliverable": func(r *router, send func(string)) {
+			caller := r.recv("", asDynamic)
+			send(caller.source.Address)
+			caller.credit(1)
+			caller.answer(caller.message(0), &wire.State{Kind: wire.Modified, UndeliverableHere: true})
+		},
 		"its caller gives no credit": func(r *router, send func(string)) {
 			send(r.recv("", asDynamic).source.Address)
 			pass(30 * time.Minute)
@@ -234,6 +241,7 @@ func TestAnAcceptedReplyReturnsToItsTemporaryQueue(t *testing.T) {
 		"its consumer leaves before it has credit": func(*manualClient) {},
 		"its consumer leaves with it":              func(h *manualClient) { h.credit(1); h.message(0) },
 		"its consumer releases it":                 func(h *manualClient) { h.credit(1); h.answer(h.message(0), isReleased) },
+		"its consumer answers modified":            func(h *manualClient) { h.credit(1); h.answer(h.message(0), isModified) },
 	} {
 		for _, taps := range []int{0, 1} {
 			runSimulated(t, fmt.Sprintf("%s, with %d taps", name, taps), func(t *testing.T) {
@@ -440,6 +448,22 @@ func TestWhenMemoryIsTightAcceptedRepliesStayAndFurtherOnesWait(t *testing.T) {
 			receive().accepts().wantReplies(replies)
 		})
 	}
+}
+
+func TestAReplyThatAlwaysFailsIsOfferedAboutOnceASecond(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		r := start(t, forwarder.Options{})
+		address := r.temporary("temporary-queue").Address()
+		consumer := r.answering(address, isModified)
+		r.send("").mustSend(text(address, "reply"), "accepted")
+		pass(time.Minute)
+		if got := consumer.arrived(); got < 30 || got > 70 {
+			t.Fatalf("the reply came %d times in a minute", got)
+		}
+		if got := consumer.message(2).message.Header.DeliveryCount; got != 2 {
+			t.Errorf("the third delivery has the count %d, want 2", got)
+		}
+	})
 }
 
 func (h *manualClient) hasOutcome(x *dispatch) (has bool) {

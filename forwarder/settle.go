@@ -137,6 +137,7 @@ func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 	if c.findsReceiverGone() {
 		c.end(cause.Gone, nil)
 	}
+	c.releaseIfModifiedReply()
 
 	if c.cause == cause.Released && c.isJob() {
 		d.noteRelease(c)
