@@ -12,6 +12,7 @@ import (
 //	it waits for its caller for pathLife, also after its sender has left    expiry, holdReply, dropHeld
 //	it is sent unsettled, as a broker would send it                         isSettledBySender
 //	it is offered again if its receiver gives it back                       releaseIfModifiedReply, nextStep, mayWaitAgain
+//	for a temporary queue it is not streamed, so it can be offered again    keepsReplyWhole
 //	it is not dropped because its caller is slow                            mayDemote, isOverShare, isUncovered
 //	its loss has a counter of its own                                       countLost
 //
@@ -108,4 +109,15 @@ func (c *Copy) releaseIfModifiedReply() {
 	}
 	c.ensureExtras().attempts += uint32(bit(state.DeliveryFailed))
 	c.end(cause.Released, nil)
+}
+
+// keepsReplyWhole reports whether the link's unfinished message is for a temporary queue, and still small
+// enough not to be streamed. A stream can be sent only once, and a consumer may leave with replies that it
+// has only prefetched.
+func (l *inboundLink) keepsReplyWhole(scan *wire.Sections) bool {
+	n := l.conn.node
+	parts := l.reassembly.parts
+	isSmall := int64(len(parts)) <= min(maxWhole, n.budget.Limit()/16) && !n.budget.Tight()
+	return isSmall && (n.dynamicTargets.isTemporary(l.target, capTemporaryQueue) ||
+		n.dynamicTargets.isTemporary(view(scan.To.Of(parts)), capTemporaryQueue))
 }

@@ -265,12 +265,13 @@ func TestAnAcceptedReplyReturnsToItsTemporaryQueue(t *testing.T) {
 }
 
 func TestALargeReplyIsAcceptedWithItsLastFrame(t *testing.T) {
-	for _, kind := range []string{"a dynamic source", "a temporary queue"} {
+	// Each is more than a stream's window, and large enough to be streamed.
+	for kind, size := range map[string]int{"a dynamic source": 7 * mib, "a temporary queue": 22 * mib} {
 		t.Run(kind, func(t *testing.T) {
 			atEachDistance(t, forwarder.Options{}, func(t *testing.T, callers, services *router) {
 				address, receive := dynamicAddresses[kind](callers)
-				reply, s := large(address, 7*mib), services.send("") // more than a stream's window
-				x := s.begin(reply, false, 6*mib)
+				reply, s := large(address, size), services.send("")
+				x := s.begin(reply, false, size-mib)
 				pass(time.Second)
 				if s.hasOutcome(x.dispatch) {
 					t.Fatal("a part of the reply has an outcome")
@@ -463,6 +464,26 @@ func TestAReplyThatAlwaysFailsIsOfferedAboutOnceASecond(t *testing.T) {
 		if got := consumer.message(2).message.Header.DeliveryCount; got != 2 {
 			t.Errorf("the third delivery has the count %d, want 2", got)
 		}
+	})
+}
+
+func TestALargeReplyReturnsToItsTemporaryQueue(t *testing.T) {
+	atEachDistance(t, forwarder.Options{}, func(t *testing.T, callers, services *router) {
+		address := callers.temporary("temporary-queue").Address()
+		for _, target := range []string{"", address} {
+			first, reply := callers.recv(address), large(address, 3*mib)
+			first.credit(1)
+			services.send(target).mustSend(reply, "accepted")
+			first.message(0)
+			first.close()
+			next := callers.recv(address).accepts()
+			if sum(&next.message(0).message) != sum(reply) {
+				t.Error("other bytes came")
+			}
+			pass(tick)
+			next.close()
+		}
+		callers.wantRepliesLost(0)
 	})
 }
 
