@@ -487,6 +487,20 @@ func TestALargeReplyReturnsToItsTemporaryQueue(t *testing.T) {
 	})
 }
 
+func TestATemporaryTopicKeepsNothingOfASubscriberThatHasLeft(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		r := start(t, forwarder.Options{})
+		address := r.temporary("temporary-topic").Address()
+		first, s := r.recv(address), r.send("")
+		first.credit(1)
+		s.mustSend(text(address, "prefetched"), "accepted")
+		s.mustSend(text(address, "waiting"), "accepted")
+		first.message(0)
+		first.close()
+		r.recv(address).accepts().wantReplies(0)
+	})
+}
+
 func (h *manualClient) hasOutcome(x *dispatch) (has bool) {
 	h.conn.Do(func() { has = x.answers > 0 })
 	return has

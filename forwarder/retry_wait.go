@@ -55,7 +55,7 @@ func (d *delivery) mayWaitAgain(c *Copy) bool {
 	case c.extras().inDoubt:
 		return false // A hop may have the message already.
 	case d.isAcceptedReply():
-		return l.isForDynamicTarget(d) // No other dynamic address gets a second receiver.
+		return l.isForTemporaryQueue(d) // Only a queue keeps it for another receiver.
 	case !d.senderWaits(), l.link == nil, l.link.Gone():
 		return false // The sender wants no outcome, or has left too.
 	}
