@@ -232,7 +232,7 @@ type Backlog struct {
 	Slow bool
 	// Stalled is how long copies have waited while the hop accepted none. It is updated
 	// periodically. For a receiver that holds unsettled copies, or for which only a source's
-	// messages wait, it is zero unless a copy has timed out in the last minute.
+	// messages or only accepted replies wait, it is zero unless a copy has timed out in the last minute.
 	Stalled time.Duration
 	// Paused is how long a source's messages have waited for a receiver that holds none, and asks
 	// for none. It is zero unless Stalled is.
@@ -266,7 +266,8 @@ func (q *sendQueue) describeBacklog() (b Backlog) {
 	case !q.isClientReceiver() || q.link == nil || hasFailed:
 		b.Stalled = waited
 	case q.countUnsettled() > 0: // The receiver is busy, or else Unanswered says so.
-	case q.waiting.hasOnlyJobs():
+	case q.waiting.hasOnly(func(c *Copy) bool { return c.delivery.isAcceptedReply() }): // A caller may read late.
+	case q.waiting.hasOnly((*Copy).isJob):
 		b.Paused = waited
 	default:
 		b.Stalled = waited
@@ -274,9 +275,9 @@ func (q *sendQueue) describeBacklog() (b Backlog) {
 	return b
 }
 
-func (r *ring) hasOnlyJobs() bool {
+func (r *ring) hasOnly(is func(*Copy) bool) bool {
 	for i := range r.count {
-		if !r.at(i).isJob() {
+		if !is(r.at(i)) {
 			return false
 		}
 	}

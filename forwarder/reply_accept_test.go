@@ -2,6 +2,7 @@ package forwarder_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -498,6 +499,26 @@ func TestATemporaryTopicKeepsNothingOfASubscriberThatHasLeft(t *testing.T) {
 		first.message(0)
 		first.close()
 		r.recv(address).accepts().wantReplies(0)
+	})
+}
+
+func TestACallerThatReadsLateIsNotStalled(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		r := start(t, forwarder.Options{})
+		address, s := r.recv("", asDynamic).source.Address, r.send("")
+		isStalled := func() bool {
+			return slices.ContainsFunc(r.node.Links(), func(l forwarder.Link) bool { return l.Stalled > 0 || l.Paused > 0 })
+		}
+		s.mustSend(text(address, "reply"), "accepted")
+		pass(2 * time.Minute)
+		if isStalled() {
+			t.Error("the caller counts as stalled, although its reply can wait")
+		}
+		s.put(text(address, "pre-settled"), true)
+		pass(10 * time.Second)
+		if !isStalled() {
+			t.Error("the caller does not count as stalled, although a message will time out")
+		}
 	})
 }
 
