@@ -172,7 +172,11 @@ func drawExplanation(p *printer, x explanation, q question) {
 	defer drawLinks(p, x.Links)
 	if len(x.Matches) == 0 {
 		text := strconv.Quote(x.Address) + ": no route matches"
-		if q.target != "" {
+		switch {
+		case q.target == "":
+		case x.Routed == q.target:
+			text = fmt.Sprintf("the link's target, %q, decides, and not the address %q: it has no receiver", q.target, x.Address)
+		default:
 			text += ", nor is there one for the target " + strconv.Quote(q.target)
 		}
 		if len(x.Address) > routetable.MaxTextBytes {
