@@ -73,7 +73,8 @@ func (n *Node) finishWork(ctx context.Context) {
 
 	n.cutoff.Store(&cutoff{isTotal: true})
 	if !n.awaitStep(ctx, isIdle) {
-		n.log.Warn("shutdown grace period expired with messages in flight: their senders get no outcome", "copies", n.inFlight())
+		n.log.Warn("shutdown grace period expired with messages in flight: waiting senders get no outcome, and accepted replies are lost",
+			"copies", n.inFlight())
 	}
 }
 
