@@ -507,8 +507,11 @@ func TestACallerThatReadsLateIsNotStalled(t *testing.T) {
 		r := start(t, forwarder.Options{})
 		address, s := r.recv("", asDynamic).source.Address, r.send("")
 		isStalled := func() bool {
-			return slices.ContainsFunc(r.node.Links(), func(l forwarder.Link) bool { return l.Stalled > 0 || l.Paused > 0 })
+			return slices.ContainsFunc(r.node.Links(), func(l forwarder.Link) bool { return l.Stalled+l.Paused+l.Unanswered > 0 })
 		}
+		prefetching := r.recv("", asDynamic)
+		prefetching.credit(1)
+		s.mustSend(text(prefetching.source.Address, "reply"), "accepted")
 		s.mustSend(text(address, "reply"), "accepted")
 		pass(2 * time.Minute)
 		if isStalled() {

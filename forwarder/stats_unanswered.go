@@ -61,6 +61,9 @@ func (q *sendQueue) unansweredFor(at int64) time.Duration {
 	if q.peer == nil && at-q.answers.noneSince < patience.LongJobFactor*q.answers.longest {
 		return 0
 	}
+	if r, ok := q.link.Context.(*receiver); ok && isReplyPattern(r.address) {
+		return 0 // A caller may read its prefetched replies late.
+	}
 	unsettled := q.countUnsettled() // The clock does not visit a receiver that has become idle, so count again.
 	if unsettled == 0 || q.sent-unsettled != q.answers.settled {
 		return 0
