@@ -94,6 +94,13 @@ groups:
           summary: "{{ $labels.instance }} keeps turning messages into dead letters: {{ $labels.reason }}."
           runbook: docs/guides/troubleshooting.md#messages-are-not-accepted
 
+      - alert: FingerpostDeadLetterBurst
+        expr: sum without (reason) (increase(fingerpost_dead_letters_total[5m])) > 10
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has made more than ten dead letters in five minutes."
+          runbook: docs/guides/troubleshooting.md#messages-are-not-accepted
+
       - alert: FingerpostDeadLettersFailing
         expr: increase(fingerpost_dead_letters_failed_total[5m]) > 0
         for: 5m

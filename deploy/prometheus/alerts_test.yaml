@@ -616,6 +616,25 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'fingerpost_dead_letters_total{job="fingerpost", instance="good", reason="rejected"}', values: 0+0x20 1x40}
+      - {series: 'fingerpost_dead_letters_total{job="fingerpost", instance="bad", reason="rejected"}', values: 0+0x20 43x40}
+      - {series: 'fingerpost_dead_letters_total{job="fingerpost", instance="mixed", reason="rejected"}', values: 0+0x20 6x40}
+      - {series: 'fingerpost_dead_letters_total{job="fingerpost", instance="mixed", reason="timeout"}', values: 0+0x20 6x40}
+    alert_rule_test:
+      - alertname: FingerpostDeadLetterBurst
+        eval_time: 21m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad has made more than ten dead letters in five minutes."
+              runbook: docs/guides/troubleshooting.md#messages-are-not-accepted
+          - exp_labels: {job: fingerpost, instance: mixed, severity: warning}
+            exp_annotations:
+              summary: "mixed has made more than ten dead letters in five minutes."
+              runbook: docs/guides/troubleshooting.md#messages-are-not-accepted
+
+  - interval: 1m
+    input_series:
       - {series: 'fingerpost_route_failing{instance="good", pattern="pay", address="link:1"}', values: _x22 1 1 stale}
       - {series: 'fingerpost_route_failing{instance="bad", pattern="pay", address="link:1"}', values: 1x21 stale}
       - {series: 'fingerpost_route_failing{instance="bad", pattern="pay", address="link:2"}', values: _x23 1x7}

@@ -188,7 +188,7 @@ func (c *cause) describe(table *routetable.Snapshot) {
 }
 
 // listOthers names the problems that the first one does not cover. It leaves out the totals, which every
-// fault raises.
+// fault raises, but counts the dead letters.
 func (c *cause) listOthers() string {
 	var others []string
 	hopError := ""
@@ -197,7 +197,9 @@ func (c *cause) listOthers() string {
 			hopError = "; at that hop, " + p.Reason // It may be the only one to quote the broker.
 		}
 		isInSummary := c.problems[0].Summary != "" && affectedName(p.Problem) != ""
-		if !isInSummary && p.Type != admin.TypeMessages {
+		if isOfLetters(p.Problem) {
+			others = slices.Insert(others, 0, p.Reason) // The list is cut at its end.
+		} else if !isInSummary && p.Type != admin.TypeMessages {
 			others = append(others, fmt.Sprintf("%s %s (%s)", p.Type, p.Name, admin.StateWord(p.Type, p.State)))
 		}
 	}

@@ -65,7 +65,7 @@ func originOf(table *routetable.Snapshot, p admin.Problem) origin {
 		return origin{own.Key, several, []string{keyMember + "*"}}
 	case p.Type == admin.TypeMember && p.State != string(admin.AbsenceOlder):
 		return origin{Key: keyMember + p.Name}
-	case p.Type == admin.TypeMessages && (p.Name == nameOfOutcomes || p.Name == nameOfDrops):
+	case p.Type == admin.TypeMessages && (p.Name == nameOfOutcomes || p.Name == nameOfDrops), isOfLetters(p):
 		return origin{own.Key, general, []string{keyDestination + "*"}}
 	case p.Type == admin.TypeReceiver && p.State == stateStalled && p.Severity == admin.SeverityWarning:
 		// It may only have a long job, so a later outage of its name does not continue this problem.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/deadletter"
 )
 
 // SampleEvery is how often Recent.Sample must be called.
@@ -20,10 +21,14 @@ const (
 	toleratedShare  = 0.05 // the share of messages that are not accepted
 )
 
+// toleratedLetters is how many dead letters in a minute are no burst. The alert allows as many in five minutes.
+const toleratedLetters = 10
+
 // These name the problems of the router's totals.
 const (
 	nameOfOutcomes = "outcomes"
 	nameOfDrops    = "copies"
+	nameOfLetters  = "deadLetters"
 )
 
 // CounterRules are the counters whose rise within a minute is a problem.
@@ -79,6 +84,13 @@ func (r *Recent) Problems(now map[string]uint64) (all []admin.Problem) {
 			warn(x.kind, x.name, x.state, x.what, n, x.remedy)
 		}
 	}
+	if n := deadLetters(now) - deadLetters(first); n > toleratedLetters {
+		all = append(all, admin.Problem{
+			Severity: admin.SeverityWarning, Type: admin.TypeMessages, Name: nameOfLetters, State: "burst", Extent: float64(n),
+			Reason: fmt.Sprintf("%d dead letters within a minute", n),
+			Advice: "their annotation " + deadletter.ErrorKey + " says why",
+		})
+	}
 	// Single failures and drops are ordinary, so these must show in both halves of the minute.
 	if isFailing(first, middle) && isFailing(middle, now) {
 		warn(admin.TypeMessages, nameOfOutcomes, "failing", "messages not accepted", failures(first, now), "routectl trace shows why")
@@ -102,6 +114,15 @@ func isFailing(before, after counters) bool {
 	failed := failures(before, after)
 	accepted := after["accepted"] - before["accepted"]
 	return float64(failed) > toleratedShare*float64(failed+accepted)
+}
+
+// deadLetters counts the dead letters that were accepted.
+func deadLetters(c counters) uint64 {
+	return c["deadLettersNoRoute"] + c["deadLettersExpired"] + c["deadLettersRejected"] + c["deadLettersTimeout"]
+}
+
+func isOfLetters(p admin.Problem) bool {
+	return p.Type == admin.TypeMessages && p.Name == nameOfLetters
 }
 
 func drops(c counters) (sum uint64) {

@@ -1,6 +1,11 @@
 package problem
 
-import "testing"
+import (
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
 
 func TestARiseIsAProblemForAMinute(t *testing.T) {
 	for _, rule := range CounterRules {
@@ -39,5 +44,34 @@ func TestFailuresAndDropsAreProblemsIfTheyLast(t *testing.T) {
 		if got := r.Problems(c.now); len(got) != c.want {
 			t.Errorf("%s: got %v", name, got)
 		}
+	}
+}
+
+func TestABurstOfDeadLettersIsCounted(t *testing.T) {
+	var r Recent
+	if got := r.Problems(counters{"deadLettersRejected": toleratedLetters}); got != nil {
+		t.Errorf("at the threshold: got %v", got)
+	}
+	now := counters{"deadLettersRejected": 40, "deadLettersTimeout": 1, "deadLettersExpired": 1, "deadLettersNoRoute": 1}
+	burst := r.Problems(now)
+	const want = "43 dead letters within a minute"
+	if len(burst) != 1 || burst[0].Reason != want {
+		t.Fatalf("got %v, want %q", burst, want)
+	}
+
+	record := newRecord(midnight.Add(-time.Minute))
+	failing := asError(routeWarning("WORK", "route:workers", admin.StateFailing))
+	if got := record.note(midnight, causesIn(t, failing, burst[0])); len(got) != 1 || got[0].line().Also != want {
+		t.Errorf("while the route fails: got %d lines, the first %+v", len(got), got[0].line())
+	}
+	if got := record.note(midnight.Add(recordEvery), causesIn(t, burst[0])); len(got) != 1 || got[0].line().Reason != want {
+		t.Errorf("after the route has recovered: got %v", got)
+	}
+
+	for range samplesInMinute {
+		r.Sample(now)
+	}
+	if got := r.Problems(now); got != nil {
+		t.Errorf("after a minute: got %v", got)
 	}
 }

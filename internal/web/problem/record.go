@@ -144,8 +144,11 @@ func (c *cause) isTraceOf(e *episode) bool {
 	return c.suspects(e.Origin) && e.Line.Since.Sub(c.since) <= effectLeadsBy && !e.Line.IsUnnoticed
 }
 
+// isTotals reports whether a cause has only totals that mean nothing once their fault has ended. Dead letters
+// still wait for an operator then.
 func (c *cause) isTotals() bool {
-	return c.Breadth == general && c.problems[0].Type == admin.TypeMessages
+	first := c.problems[0].Problem
+	return c.Breadth == general && first.Type == admin.TypeMessages && !isOfLetters(first)
 }
 
 // isTentative reports whether an episode may only show that routers are connecting to each other, after a
