@@ -14,8 +14,8 @@ import (
 //	the hop of dlq accepts the letter    the copy counts as accepted, and so the sender is told
 //	the letter fails in any way          the copy keeps its rejection, which the sender gets
 //
-// A letter does not wait for a route, and gets no letter of its own. deadletter_rules.go says which
-// failures get one.
+// A letter does not wait for a route, and gets no letter of its own on its way. deadletter_rules.go
+// says which failures get one.
 //
 // The letter belongs to the link that the message arrived on. It shares that connection's lock, its
 // memory counts against that sender, and a slow destination slows that sender as any hop does.
@@ -37,7 +37,11 @@ type deadLetter struct {
 type letterState struct {
 	sent     *deadLetter // nil unless the message has failed as a whole and has a dead letter
 	isLetter bool        // the message is a dead letter that this node has made
+
+	hasCopyLetter bool // a required copy of this attempt has a dead letter
 }
+
+func (x *letterState) noteCopyLetter() { x.hasCopyLetter = true }
 
 func (x *letterState) noteSent(letter *deadLetter) { x.sent = letter }
 
@@ -95,6 +99,9 @@ func (d *delivery) deadLetterCopy(c *Copy) bool {
 		return false
 	}
 	c.ensureExtras().deadLetter = x
+	if c.counts() {
+		d.ensureExtras().letter.noteCopyLetter()
+	}
 	d.sendDeadLetter(x, func() {
 		d.conn.countEnded(c)
 		if x.accepted {
@@ -242,16 +249,31 @@ func (m *Message) isDeadLetter() bool {
 	return hasAnnotation(m.scan.MessageAnnotations.Of(m.Payload), deadletter.ReasonKey)
 }
 
+// letterText returns one of a dead letter's annotations, or "". The result is a view of the payload.
+func (m *Message) letterText(key string) string {
+	raw, ok, err := wire.LookupAnnotation(m.scan.MessageAnnotations.Of(m.Payload), key)
+	if !ok || err != nil {
+		return ""
+	}
+	text, _ := textOf(raw)
+	return view(text)
+}
+
 // isRoutedAsDeadLetter reports whether the message is a dead letter for which the previous router
-// has supplied the name to route by.
+// has supplied the name to route by. A source's letter that is routed by its job's address is that job again.
 func (m *Message) isRoutedAsDeadLetter() bool {
-	return m.extras().naming.given != "" && m.isDeadLetter()
+	name := m.extras().naming.given
+	if name == "" || !m.isDeadLetter() {
+		return false
+	}
+	return m.letterText(deadletter.SourceKey) == "" || m.letterText(deadletter.AddressKey) != name
 }
 
 // appendDeadLetter appends the message as a dead letter. The letter has no ttl. It also has no
 // record of its path so far, since loop detection would stop the letter of a message that has
 // looped.
-func (m *Message) appendDeadLetter(dst []byte, x *deadLetter) []byte {
+func (d *delivery) appendDeadLetter(dst []byte, x *deadLetter) []byte {
+	m := &d.Message
 	if section := m.scan.Header.Of(m.Payload); len(section) > 0 {
 		var h wire.Header
 		if _, err := h.Parse(section); err == nil {
@@ -263,6 +285,9 @@ func (m *Message) appendDeadLetter(dst []byte, x *deadLetter) []byte {
 	}
 	dst = m.appendDeliveryAnnotations(dst, onward{}, "", true)
 	note := deadletter.Note{Reason: x.cause.Rule().Letter.String(), Address: masked(x.address), Hop: masked(x.hop), Error: x.problem}
+	if s := d.link.source(); s != nil {
+		note.Source = s.config.Name
+	}
 	annotations := m.appendPlainMessage(nil)
 	if noted, err := note.Annotate(annotations); err == nil {
 		annotations = noted

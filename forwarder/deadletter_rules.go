@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/amqp/deadletter"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -22,6 +23,9 @@ import (
 // There is no letter either if somebody else keeps the message and will try again: a source, here
 // or at an earlier router, the outbox, an adapter that waits for the outcome, or this router for a
 // sender with a store.
+//
+// A dead letter that failed again and again could spin between a queue and its source. So only a job that
+// has returned to its own source, as from a delay queue, gets another letter: see mayRepeatLetter.
 
 // deadLetterName returns a route's dead-letter name or, if that is empty, the node's.
 func (n *Node) deadLetterName(ofRoute string) string { return cmp.Or(ofRoute, *n.deadLetter.Load()) }
@@ -84,6 +88,9 @@ func (d *delivery) letterForCopy(c *Copy) *deadLetter {
 	if name == "" || d.isHandledElsewhere(c) || !d.mayBecomeLetter(c) {
 		return nil
 	}
+	if d.isDeadLetter() && !d.mayRepeatLetter(c, name) {
+		return nil
+	}
 	problem := cmp.Or(errorText(c.outcome), c.cause.Rule().LetterText)
 	if c.cause == cause.Late {
 		problem += " within " + t.timeout.String()
@@ -116,7 +123,7 @@ func (d *delivery) mayBecomeLetter(c *Copy) bool {
 	switch {
 	case d.Settled && (c.queue == nil || c.state == copySent):
 		return false // The payload was not kept.
-	case c.cause.Rule().Letter == cause.NoLetter, d.isDeadLetter(), d.hasUncheckedNames():
+	case c.cause.Rule().Letter == cause.NoLetter, d.hasUncheckedNames():
 		return false
 	case c.cause == cause.LoopAhead:
 		return false // The whole message gets a letter if all its copies loop.
@@ -124,4 +131,31 @@ func (d *delivery) mayBecomeLetter(c *Copy) bool {
 		return false // The shutdown has cut the copy's retries short.
 	}
 	return true
+}
+
+// mayRepeatLetter reports whether a failed copy of a dead letter may go to the dead letter name. The caller
+// holds the lock of d.conn.
+func (d *delivery) mayRepeatLetter(c *Copy, name string) bool {
+	s := d.link.source()
+	switch {
+	case s == nil, !d.isPulled(), !c.counts():
+		return false
+	case d.letterText(deadletter.SourceKey) != s.config.Name:
+		return false // The source replays the letters of others, and may know their queue by any address.
+	case d.extra.letter.hasCopyLetter:
+		return false // Each letter returns to the whole fan-out, so two would double the job at each round.
+	}
+	return !d.conn.leadsToQueue(name, s)
+}
+
+// leadsToQueue reports whether a dead-letter name may lead straight into a source's queue. Only the queues'
+// addresses are compared, since a broker has many host names. The caller holds the lock.
+func (c *conn) leadsToQueue(name string, s *source) bool {
+	p := c.node.plans.find(c.deadLetterLookup(name), &s.blank)
+	for _, t := range p.targets {
+		if t.queue != nil && t.queue.peer != nil && cmp.Or(t.hop.Name, name) == s.peer.endpoint.Name {
+			return true
+		}
+	}
+	return p.selective // The blank message does not show where a predicate leads the letter.
 }

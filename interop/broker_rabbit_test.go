@@ -59,6 +59,7 @@ func TestRabbitMQ4(t *testing.T) {
 	runOnQueues("source/the router is killed", rabbitSourceSurvivesAKill)
 	runOnQueues("source/a rejection pauses it", rabbitSourcePauses)
 	runOnQueues("source/a loop pauses it", rabbitSourceLoops)
+	runOnQueues("source/a delay queue", rabbitDelaysRetries)
 	runOnQueues("source/a selector", rabbitSourceSelector)
 	runOnQueues("source/a message is too large", rabbitSourceTooLarge)
 	run("source/an outage of the receivers", rabbitSourceShortOutage)

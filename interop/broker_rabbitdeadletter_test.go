@@ -3,6 +3,9 @@
 package interop
 
 import (
+	"cmp"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -42,4 +45,51 @@ func rabbitKeepsDeadLetters(t *testing.T, b *rabbit, dead *rabbitQueue) {
 			t.Errorf("letter %d has the header %+v, want it durable, without a TTL", i, held[i].Header)
 		}
 	}
+}
+
+// The dead letters' queue is RabbitMQ's usual delay queue. The rejections also make a burst of dead letters.
+func rabbitDelaysRetries(t *testing.T, b *rabbit, jobs *rabbitQueue) {
+	const rejections, goodJobs = 12, 20
+	delay := b.queueWith(t, map[string]any{
+		"x-queue-type": "quorum", "x-message-ttl": 200, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": jobs.name,
+	})
+	jobs.put(t, messageWithID("bad"))
+	jobs.fill(t, goodJobs)
+	r := b.router(t, "LATER", delay.url())
+	r.ctl(t, "add", "WORK", "route:workers", "--dead-letter", "LATER")
+	r.ctl(t, "source", "add", "in", jobs.url(), "--to", "WORK")
+
+	worker := attachReceiver(t, dialGo(t, r.url()), "workers")
+	var rejected, firstSize int
+	for range 1 + rejections + goodJobs {
+		m, err := worker.Receive(within(t), nil)
+		if err != nil {
+			t.Fatalf("after %d rejections: %v; the source: %+v", rejected, err, r.source(t))
+		}
+		isBad := gotOf(m).id == "bad"
+		if isBad && rejected > 0 {
+			encoded, _ := m.MarshalBinary()
+			firstSize = cmp.Or(firstSize, len(encoded))
+			if m.Annotations["x-opt-dead-letter-source"] != "in" || len(encoded) > firstSize+50 {
+				t.Errorf("return %d has %d bytes, the first had %d; its annotations are %v", rejected, len(encoded), firstSize, m.Annotations)
+			}
+		}
+		if isBad && rejected < rejections {
+			rejected++
+			err = worker.RejectMessage(within(t), m, nil)
+		} else {
+			err = worker.AcceptMessage(within(t), m)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	var status string
+	defer func() { t.Log(status) }()
+	eventually(t, "status counts the dead letters", func() bool {
+		status = r.ctl(t, "status")
+		return strings.Contains(status, fmt.Sprint(rejections, " dead letters"))
+	})
+	r.finishSource(t, 1+rejections+goodJobs, jobs, 0)
+	delay.wantHeld(t)
 }

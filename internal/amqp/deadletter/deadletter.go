@@ -15,6 +15,7 @@ const (
 	AddressKey = "x-opt-dead-letter-address"
 	HopKey     = "x-opt-dead-letter-hop"
 	ErrorKey   = "x-opt-dead-letter-error"
+	SourceKey  = "x-opt-dead-letter-source"
 )
 
 // maxText bounds, in bytes, each text of a Note.
@@ -26,14 +27,24 @@ type Note struct {
 	Address string // what the message was routed by
 	Hop     string // where the copy failed, or empty
 	Error   string
+	Source  string // the name of the source that has pulled the message, or empty
 }
 
 // Annotate returns a section of message annotations, which may be empty, with the note added. It
 // returns an error if the section is malformed.
 func (n Note) Annotate(section []byte) (_ []byte, err error) {
-	for _, a := range [...]struct{ key, text string }{{ReasonKey, n.Reason}, {AddressKey, n.Address}, {HopKey, n.Hop}, {ErrorKey, n.Error}} {
+	for _, a := range [...]struct {
+		key, text  string
+		isOptional bool
+	}{
+		{ReasonKey, n.Reason, false},
+		{AddressKey, n.Address, false},
+		{HopKey, n.Hop, true},
+		{ErrorKey, n.Error, false},
+		{SourceKey, n.Source, true},
+	} {
 		var value []byte // nil removes what the sender may have written
-		if a.text != "" || a.key != HopKey {
+		if a.text != "" || !a.isOptional {
 			text := strings.ToValidUTF8(a.text[:min(len(a.text), maxText)], "\uFFFD")
 			value = wire.AppendString(nil, []byte(text))
 		}
