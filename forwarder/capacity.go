@@ -204,7 +204,7 @@ func (q *sendQueue) publishCredit() {
 	}
 	spare := int32(min(q.link.Credit(), unlimited/2))
 	drainEndsCredit := q.link.Draining() && (q.backlog == nil || q.drainUntil == 0)
-	if q.waiting.count > 0 || drainEndsCredit {
+	if q.waiting.count > 0 || drainEndsCredit || q.isDrained() {
 		spare = int32(-q.waiting.count)
 	}
 	if q.backlog != nil {

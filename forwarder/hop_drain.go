@@ -2,11 +2,11 @@ package forwarder
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -15,17 +15,17 @@ import (
 // A drained hop gets no new copies. It counts as down, so groups pick their other routes, and a
 // copy that can go nowhere else is held in the hop's send queue until its timeout. Copies that were
 // queued before the drain are still sent, unless the hop is stuck and another route can take them.
+// receiver_drain.go has what differs for the receivers of a name.
 //
 // A drain is stored as an object in the table. The node reacts to changes of these objects, not to
 // the drain commands, so a restart and a rollback need no code of their own.
 
+func (hs *hopSet) drains() pick.Drains { return *hs.drained.Load() }
+
 // isDrained reports whether a hop's address is drained.
 func (hs *hopSet) isDrained(address string) bool {
-	hs.node.mu.Lock()
-	drains := hs.drains
-	hs.node.mu.Unlock()
-	h, ok := pick.ParseEndpoint(address)
-	return ok && drains.Covers(h)
+	h, ok := pick.ParseDrained(address)
+	return ok && hs.drains().Covers(h)
 }
 
 // drainedHop returns the hop and target of a peer's queue, in the form that drains use. It returns
@@ -47,8 +47,14 @@ func (hs *hopSet) noteDrains(c routetable.Change) {
 // The caller may hold a connection's lock.
 func (hs *hopSet) followDrains() {
 	var undrained []*sendQueue
+	var changed []*receiver
 	hs.node.mu.Lock()
-	hs.drains = pick.DrainsOf(hs.node.table.Snapshot())
+	hs.drained.Store(new(pick.DrainsOf(hs.node.table.Snapshot())))
+	for _, r := range hs.node.receivers {
+		if r.markDrained() {
+			changed = append(changed, r)
+		}
+	}
 	for q := range hs.queues {
 		if hs.markDrained(q) {
 			undrained = append(undrained, q)
@@ -60,12 +66,17 @@ func (hs *hopSet) followDrains() {
 		for _, q := range undrained {
 			q.sendHeld()
 		}
+		for _, r := range changed {
+			r.mu.Lock()
+			r.followDrain()
+			r.unlock()
+		}
 	})
 }
 
 // markDrained updates q.drain, and reports whether a drain has ended. The caller holds Node.mu.
 func (hs *hopSet) markDrained(q *sendQueue) (ended bool) {
-	if len(hs.drains) == 0 || !hs.drains.Covers(q.drainedHop()) {
+	if drains := hs.drains(); len(drains) == 0 || !drains.Covers(q.drainedHop()) {
 		return q.drain.Swap(0) != 0
 	}
 	if q.drain.Load() == 0 {
@@ -74,7 +85,9 @@ func (hs *hopSet) markDrained(q *sendQueue) (ended bool) {
 	return false
 }
 
-func (q *sendQueue) isDrained() bool { return q.outboundLink != nil && q.drain.Load() != 0 }
+func (q *sendQueue) isDrained() bool {
+	return q.is(health.Drained) || (q.outboundLink != nil && q.drain.Load() != 0)
+}
 
 // hold replaces add for a drained queue. It appends to back each copy that another route can take,
 // and queues the rest.
@@ -93,11 +106,10 @@ func (q *sendQueue) hold(copies, back []*Copy) []*Copy {
 	return back
 }
 
-// holds reports whether a waiting copy arrived after the queue was drained. The caller holds the
-// lock.
+// holds reports whether a copy waits for the end of a drain. The caller holds the lock.
 func (q *sendQueue) holds(cp *Copy) bool {
 	by := cp.extras().heldBy
-	return by != 0 && q.outboundLink != nil && by == q.drain.Load()
+	return q.is(health.Drained) || (by != 0 && q.outboundLink != nil && by == q.drain.Load())
 }
 
 // sendHeld sends the copies that waited for the end of a drain. The caller holds no lock.
@@ -143,14 +155,25 @@ func (s drainState) state() string {
 // drainStates returns the drains, sorted by hop.
 func (hs *hopSet) drainStates() (all []drainState) {
 	hs.node.mu.Lock()
-	drains := hs.drains
-	queues := slices.Collect(maps.Keys(hs.queues))
+	drains := hs.drains()
+	queues := map[*sendQueue]pick.Drained{}
+	for q := range hs.queues {
+		if q.isDrained() {
+			queues[q] = q.drainedHop()
+		}
+	}
+	if len(drains) > 0 {
+		for _, r := range hs.node.receivers {
+			if r.isDrained() {
+				queues[&r.sendQueue] = r.drain()
+			}
+		}
+	}
 	hs.node.mu.Unlock()
-	queues = slices.DeleteFunc(queues, func(q *sendQueue) bool { return !q.isDrained() })
 	for h := range drains {
 		s := drainState{hop: h, inFlight: hs.node.passing.links.CountLinks(pick.Drains{h: true}.CoversTarget)}
-		for _, q := range queues {
-			if h.Covers(q.drainedHop()) {
+		for q, at := range queues {
+			if h.Covers(at) {
 				held, inFlight := q.countDrained()
 				s.held += held
 				s.inFlight += inFlight
@@ -163,7 +186,7 @@ func (hs *hopSet) drainStates() (all []drainState) {
 }
 
 // withDrains gives drained hops the state of their drain. A drain that matches no listed hop gets
-// its own entry. Such a drain covers a single target, or a hop that has no connection.
+// its own entry. Such a drain covers a name, a single target, or a hop that has no connection.
 func (hs *hopSet) withDrains(hops []HopState) []HopState {
 	for _, d := range hs.drainStates() {
 		listed := false
@@ -182,7 +205,7 @@ func (hs *hopSet) withDrains(hops []HopState) []HopState {
 
 // explainDrains lists the drained hops of an explanation.
 func (hs *hopSet) explainDrains(x *routetable.Explanation) {
-	hops := slices.Clone(x.Hops)
+	hops := append(slices.Clone(x.Hops), "route:"+cmp.Or(x.Routed, x.Address))
 	for _, m := range x.Matches {
 		hops = append(hops, m.Hop)
 	}

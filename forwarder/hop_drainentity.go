@@ -1,7 +1,10 @@
 package forwarder
 
 import (
+	"cmp"
+	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -79,6 +82,10 @@ func (e drainEntity) Operate(caller admin.Caller, operation string, arguments ad
 		return nil, err
 	}
 	hop, err := readDrainedHop(address)
+	if operation == "DRAIN" {
+		table := e.node.table.Snapshot()
+		err = cmp.Or(checkDrainedWord(table, address, hop), err, checkDrainedName(table, hop))
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -127,20 +134,19 @@ func previewDrains(s *routetable.Snapshot) func(address string) bool {
 		if len(drains) == 0 {
 			return false
 		}
-		h, ok := pick.ParseEndpoint(address)
+		h, ok := pick.ParseDrained(address)
 		return ok && drains.Covers(h)
 	}
 }
 
 // readDrainedHop parses the hop that an operator names.
 func readDrainedHop(address string) (pick.Drained, error) {
-	const hint = "give a broker or a router as amqp://HOST:PORT, or one target at it as amqp://HOST:PORT/NAME"
+	const hint = "give a broker or a router as amqp://HOST:PORT, one target at it as amqp://HOST:PORT/NAME, or a name's receivers as route:NAME"
 	shown := routetable.MaskUserinfo(address)
-	h, err := routetable.ParseHop(address)
-	if err != nil {
+	if _, err := routetable.ParseHop(address); err != nil {
 		return pick.Drained{}, admin.Refuse(admin.StatusBadRequest, "hop %.200q is not an address: %s", shown, hint)
 	}
-	hop, ok := pick.EndpointOf(h)
+	hop, ok := pick.ParseDrained(address)
 	if !ok {
 		return hop, admin.Refuse(admin.StatusBadRequest, "hop %.200q is not dialled, so it cannot be drained: %s", shown, hint)
 	}
@@ -148,6 +154,53 @@ func readDrainedHop(address string) (pick.Drained, error) {
 		return hop, admin.Refuse(admin.StatusBadRequest, "hop %.200q has a capture: %s", shown, hint)
 	}
 	return hop, nil
+}
+
+// checkDrainedWord refuses a bare word that is no route's host, since the operator has probably meant a
+// name. A URL may be drained before it has a route. hop is zero if the word is no address.
+func checkDrainedWord(s *routetable.Snapshot, word string, hop pick.Drained) error {
+	if isNamed, _ := leadsTo(s, hop); isNamed || strings.Contains(word, ":") {
+		return nil
+	}
+	advice := "give a broker as amqp://HOST:PORT, or a name's receivers as route:NAME"
+	if hasReceivers(s, word) {
+		advice = "to pause the receivers of that name, run routectl drain " + shellword.Quote("route:"+word)
+	}
+	return admin.Refuse(admin.StatusBadRequest, "no route leads to a host %.200q: %s", routetable.MaskUserinfo(word), advice)
+}
+
+// checkDrainedName refuses a name whose messages would go on although its receivers are drained.
+func checkDrainedName(s *routetable.Snapshot, hop pick.Drained) error {
+	name, isName := hop.Name()
+	if !isName {
+		return nil
+	}
+	if scheme, isReserved := routetable.ReservedScheme(name); isReserved {
+		return admin.Refuse(admin.StatusBadRequest, "%.200q cannot be drained: the names of %s: also have subscribers of other protocols", name, scheme)
+	}
+	for _, m := range s.Explain(name, "", nil).Matches {
+		r := m.Route
+		mayTake := m.Used || r.Predicate() != nil
+		if mayTake && !r.Optional && !r.Fallback && drainOfRoute(r) != hop {
+			return admin.Refuse(admin.StatusBadRequest, "%.200q cannot be drained, since its route %.200s --> %.200s would go on: "+
+				"drain a name that has only its own receivers, or a hop", name, r.Pattern, routetable.MaskUserinfo(r.Address))
+		}
+	}
+	return nil
+}
+
+// drainOfRoute returns the drain that would cover a receiver's route. It is zero for any other route.
+func drainOfRoute(r *routetable.Route) pick.Drained {
+	if !strings.HasPrefix(r.Address, "link:") {
+		return pick.Drained{}
+	}
+	return pick.ReceiversOf(r.Pattern, r.Optional)
+}
+
+func hasReceivers(s *routetable.Snapshot, name string) bool {
+	pattern, _ := routetable.QuotePattern(name)
+	routes, _ := s.RowsOf(pattern, math.MaxInt)
+	return slices.ContainsFunc(routes, func(r *routetable.Route) bool { return drainOfRoute(r) != pick.Drained{} })
 }
 
 // firstCapture returns the index of the first $0 to $9 in an address, or -1.
@@ -163,23 +216,52 @@ func firstCapture(address string) int {
 // warnOfDrain returns warnings if starting or ending a drain will not do what the operator probably
 // expects.
 func (hs *hopSet) warnOfDrain(hop pick.Drained, drained bool) (warnings []string) {
+	table := hs.node.table.Snapshot()
 	if drained {
-		if !mayLeadTo(hs.node.table.Snapshot(), hop) {
+		isNamed, mayBe := leadsTo(table, hop)
+		if name, isName := hop.Name(); isName {
+			warnings = hs.warnOfShares(table, hop)
+			mayBe = hasReceivers(table, name)
+		}
+		if !isNamed && !mayBe {
 			warnings = append(warnings, "no route leads to "+hop.String()+": compare it with the addresses in routectl list")
 		}
 		return warnings
 	}
 	for _, d := range hs.drainStates() {
-		if d.hop != hop && (d.hop.Covers(hop) || hop.Covers(d.hop)) {
+		name, isName := d.hop.Name()
+		if d.hop != hop && (d.hop.Covers(hop) || hop.Covers(d.hop) || (isName && "amqp://"+name == hop.String())) {
 			warnings = append(warnings, d.hop.String()+" is still drained")
 		}
 	}
 	return warnings
 }
 
-// mayLeadTo reports whether any route's address is the hop, or could expand to the hop when its
-// captures are filled in.
-func mayLeadTo(s *routetable.Snapshot, hop pick.Drained) bool {
+// warnOfShares names the groups whose messages will not wait for a drained name.
+func (hs *hopSet) warnOfShares(s *routetable.Snapshot, name pick.Drained) (warnings []string) {
+	isName := func(r *routetable.Route) bool { to, _ := pick.ParseDrained(r.Address); return to == name }
+	for r := range s.Routes() {
+		if r.Pick == routetable.PickAll || !isName(r) {
+			continue
+		}
+		var others []string
+		routes, _ := s.RowsOf(r.Pattern, math.MaxInt)
+		for _, x := range routes {
+			isInGroup := x.Pick == r.Pick && x.Fallback == r.Fallback && x.Optional == r.Optional && x.Mode == r.Mode
+			if isInGroup && !isName(x) && !hs.isDrained(x.Address) {
+				others = append(others, routetable.MaskUserinfo(x.Address))
+			}
+		}
+		if len(others) > 0 {
+			warnings = append(warnings, fmt.Sprintf("the messages of %s do not wait: the share of %s goes to %s", r.Pattern, name, admin.ListSome(others)))
+		}
+	}
+	return warnings
+}
+
+// leadsTo reports whether any route's address is the hop, or could expand to the hop when its captures are
+// filled in. If none does, mayBe reports that some route takes its host from a capture.
+func leadsTo(s *routetable.Snapshot, hop pick.Drained) (isNamed, mayBe bool) {
 	for r := range s.Routes() {
 		fixed := r.Address
 		captures := false
@@ -187,12 +269,12 @@ func mayLeadTo(s *routetable.Snapshot, hop pick.Drained) bool {
 			fixed = fixed[:i]
 			captures = true
 		}
-		to, ok := pick.ParseEndpoint(fixed)
+		to, ok := pick.ParseDrained(fixed)
 		mayExpandToHop := captures && hop.Endpoint == to.Endpoint && strings.HasPrefix(hop.Target, to.Target)
-		namesHop := ok && (hop.Covers(to) || mayExpandToHop)
-		if r.DynamicHost || namesHop {
-			return true
+		if ok && (hop.Covers(to) || mayExpandToHop) {
+			return true, false
 		}
+		mayBe = mayBe || r.DynamicHost
 	}
-	return false
+	return false, mayBe
 }

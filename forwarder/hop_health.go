@@ -19,7 +19,7 @@ func (q *sendQueue) is(some health.State) bool { return q.state().Is(some) }
 // setState publishes one part of the state. The caller holds the lock.
 func (q *sendQueue) setState(part, to health.State) {
 	if was := q.state(); was&part != to&part { // Other cores share this cache line.
-		q.health.Store(uint32(was&^part | to&part))
+		q.health.Add(uint32(to&part - was&part)) // A Store could undo markDrained, which lacks the lock.
 	}
 }
 
@@ -59,7 +59,7 @@ func (q *sendQueue) updateHealth(at int64) (demote []copyRef) {
 		q.facts.StuckAt = at
 		is |= health.Dormant
 	}
-	q.setState(^(health.Blocked | health.OfSilence), is)
+	q.setState(^(health.Blocked | health.OfSilence | health.Drained), is)
 	switch {
 	case was.Is(health.Slow): // Its copies were demoted then.
 	case is.Is(health.Slow):

@@ -23,7 +23,8 @@ import (
 type hopSet struct {
 	node     *Node
 	settings atomic.Pointer[hopSettings]
-	pruned   atomic.Uint64 // increases when a peer's queue is replaced, which invalidates plans
+	drained  atomic.Pointer[pick.Drains] // written under Node.mu
+	pruned   atomic.Uint64               // increases when a peer's queue is replaced, which invalidates plans
 
 	// Message routes, sources and passed links share addresses, so what one of them learns of an
 	// address serves the others.
@@ -35,12 +36,12 @@ type hopSet struct {
 	// Node.mu guards these.
 	peers  map[string]*peer // keyed by peerKey
 	queues map[*sendQueue]struct{}
-	drains pick.Drains
 }
 
 func (hs *hopSet) init(n *Node) {
 	hs.node = n
 	hs.settings.Store(newHopSettings(n.options.Hops))
+	hs.drained.Store(&pick.Drains{})
 	hs.routed.table = n.table
 	hs.addresses = failover.NewTracker(failover.Options{
 		Log: n.log, Wanted: hs.routed.among, Cleared: func(hop string) { n.passing.links.EndOutage(hop) },

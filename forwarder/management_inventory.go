@@ -262,7 +262,7 @@ func (q *sendQueue) describeBacklog() (b Backlog) {
 	since := q.factsNow().WaitingSince
 	hasFailed := q.pace.failedAt != 0 && now()-q.pace.failedAt < int64(overloadShownFor)
 	switch waited := time.Duration(now() - since); {
-	case since == 0:
+	case since == 0, q.is(health.Drained):
 	case !q.isClientReceiver() || q.link == nil || hasFailed:
 		b.Stalled = waited
 	case q.countUnsettled() > 0: // The receiver is busy, or else Unanswered says so.

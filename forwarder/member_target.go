@@ -213,8 +213,10 @@ func (x *memberConn) Present() bool                       { return !x.peer.down.
 func (x *memberConn) Busy() int                           { return int(x.peer.busyShards.Load()) }
 
 func (in *remoteInterest) Deliver(copies []*Copy) (int, error) { return in.conn.Deliver(copies) }
-func (in *remoteInterest) Present() bool                       { return !in.gone.Load() && in.conn.Present() }
-func (in *remoteInterest) Busy() int                           { return int(in.busy.Load()) }
+func (in *remoteInterest) Present() bool {
+	return !in.gone.Load() && in.conn.Present() && !in.isDrained()
+}
+func (in *remoteInterest) Busy() int { return int(in.busy.Load()) }
 
 // noteMemberCopies counts the new copies of a plan that leads to members, or comes from one. The
 // caller holds the lock of d.conn.

@@ -18,6 +18,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -74,6 +75,8 @@ type remoteInterest struct {
 	conn *memberConn
 	id   uint64 // the interest's id at the member
 	name string // the hop's name, which no other interest ever gets
+
+	drain pick.Drained // the drain that would cover its receivers
 
 	gone      atomic.Bool
 	hasCredit atomic.Bool  // a competing consumer has credit, as last announced
@@ -277,6 +280,7 @@ func (x *memberConn) apply(a *interest.Announcement) {
 			Interest: y.Interest,
 			conn:     x,
 			id:       y.ID,
+			drain:    pick.ReceiversOf(y.Pattern, y.Optional),
 			name:     url.QueryEscape(x.name) + "/" + strconv.FormatUint(n.nextID.Add(1), 10),
 		}
 		x.interests[y.ID] = in

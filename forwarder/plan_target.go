@@ -80,7 +80,7 @@ func (t *planTarget) setOutlet(o Outlet) {
 // present reports whether the target can be expected to take a copy.
 func (t *planTarget) present() bool {
 	if t.queue != nil {
-		return t.queue.Present()
+		return t.queue.Present() && (t.member == nil || !t.isDrainedAtMember())
 	}
 	if t.outlet == nil {
 		return !t.onlyTaps

@@ -103,7 +103,11 @@ func (r *receiver) addRoute(command admin.Subscribe) {
 	r.hasRoute = true
 	r.node.mu.Lock()
 	r.node.receivers[r.id] = r
+	isDrained := r.markDrained()
 	r.node.mu.Unlock()
+	if isDrained {
+		r.followDrain()
+	}
 	r.conn.editTable(command, func(err error) {
 		if err != nil && r.link != nil {
 			r.link.Detach(&engine.LinkError{Condition: wire.CondNotAllowed, Text: err.Error()})

@@ -107,6 +107,9 @@ func (l *inboundLink) isFromRouter() bool {
 
 // describeWork returns what the clock has seen of the hop's work. The caller holds the lock.
 func (q *sendQueue) describeWork(at int64) patience.Hop {
+	if since := q.pace.drainedAt; since != 0 { // The jobs that it finishes bring no waiting copy nearer.
+		return patience.Hop{IdleFor: time.Duration(at - since)}
+	}
 	unsettled := q.Busy() - q.waiting.count - len(q.delayed)
 	if q.sending != nil {
 		unsettled-- // A message that is half sent is no job yet.

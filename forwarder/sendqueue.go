@@ -103,7 +103,7 @@ func (q *sendQueue) ensureBacklog() {
 // Present reports whether the hop can be expected to take copies.
 func (q *sendQueue) Present() bool {
 	switch p := q.peer; {
-	case q.gone.Load(), q.is(health.Replaced):
+	case q.gone.Load(), q.is(health.Replaced | health.Drained):
 		return false
 	case p == nil:
 		return true
@@ -269,7 +269,7 @@ func (q *sendQueue) push(cp *Copy) {
 	}
 	// A copy that the drain holds must not overtake, and so block, the copies that are still to be
 	// sent.
-	if q.isDrained() {
+	if q.peer != nil && q.isDrained() {
 		cp.ensureExtras().heldBy = q.drain.Load()
 		q.waiting.push(cp)
 	} else {

@@ -57,6 +57,9 @@ func (s *source) missingForTarget() lack {
 		return lack{text: "a usable route: " + p.problem.text}
 	default:
 		if t := p.missingTarget(p.roots, (*planTarget).present); t != nil {
+			if name := t.findDrainedName(); name != "" {
+				return lack{text: name + " is drained", hop: name}
+			}
 			return lack{text: "the hop " + t.hop.Text, hop: t.hop.Text}
 		}
 	}

@@ -83,6 +83,8 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 	switch {
 	case l == nil || !l.CanSend():
 		return false
+	case q.is(health.Drained):
+		return false
 	case q.peer != nil && q.peer.isRenewing:
 		return false // The connection is about to be replaced.
 	case q.is(health.Doubted) && cp.hasAlternative():

@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -276,6 +277,31 @@ func TestClusterMembersComeAndGo(t *testing.T) {
 	a.nats = ""
 	a.run().add("alone")
 	a.ctl(t, "send", "second", "text")
+}
+
+func TestClusterPausesWorkersAtEveryMember(t *testing.T) {
+	t.Parallel()
+	all := startThreeMembers(t, "a", "b", "c")
+	a, b, c := all[0], all[1], all[2]
+	a.ctl(t, "add", "WORK", "route:workers")
+	worker := (&selectorRig{&b.router, t, dialGo(t, b.url())}).consume("workers", nil)
+	wantContainsAll(t, "drain", c.ctl(t, "drain", "route:workers"), "route:workers is drained")
+	eventually(t, "a knows the worker", func() bool { return strings.Contains(a.ctl(t, "list", "workers"), "drained") })
+	x := &selectorRig{&a.router, t, dialGo(t, a.url())}
+	sender, err := x.session.NewSender(within(t), "WORK", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	held := x.post(sender, "", 1)
+	eventually(t, "the copy waits at b", func() bool { return regexp.MustCompile(`route:workers +drained +0 +1 `).MatchString(b.ctl(t, "hops")) })
+	if len(worker.got) > 0 {
+		t.Fatal("the worker has got a job during the pause")
+	}
+	a.ctl(t, "undrain", "route:workers")
+	worker.expect("1")
+	if got := x.outcome(held); got != "accepted" {
+		t.Errorf("after undrain: %s", got)
+	}
 }
 
 // startThreeMembers starts the first three of some routers, and waits until they survive a failure.

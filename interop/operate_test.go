@@ -131,7 +131,7 @@ func TestADrainWaitsAndIsStored(t *testing.T) {
 	}
 
 	r.wantFailure(t, 2, "cannot be drained", "drain", "link:1")
-	r.wantFailure(t, 2, "cannot be drained", "undrain", "route:q")
+	r.wantFailure(t, 2, "cannot be drained", "undrain", "null")
 	r.wantFailure(t, 2, "has a capture", "drain", a.url()+"/$1")
 	r.wantFailure(t, 1, "still has copies in flight", "drain", a.addr, "--timeout", "1ms")
 	wantContainsAll(t, "drain", r.ctl(t, "drain", "amqp://me:secret@"+a.addr, "--no-wait"), a.url()+" is draining: 1 in flight (revision 2)")

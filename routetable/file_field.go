@@ -229,9 +229,9 @@ func (f *File) noteRoute() {
 func (f *File) Notices() []Warning { return f.notices }
 
 // ZeroWeightWarning is the warning for a weight that is given as 0.
-const ZeroWeightWarning = "weight 0 counts as 1 and does not stop traffic: delete the route to stop it"
+const ZeroWeightWarning = "weight 0 counts as 1 and does not stop traffic: to pause its hop or its workers, use routectl drain"
 
 // ZeroWeight says the same as [ZeroWeightWarning].
 //
-// Deprecated: No warning has this text. Use ZeroWeightWarning.
-const ZeroWeight = "weight 0 counts as 1 and does not stop traffic: delete the row to stop it"
+// Deprecated: Use ZeroWeightWarning.
+const ZeroWeight = ZeroWeightWarning

@@ -168,9 +168,12 @@ func (x standings) reader(r *routetable.Route, other func(name string) any) func
 	var role *pick.Role
 	var standing *Standing
 	return func(name string) any {
-		if name == "role" { // A plain list needs no more than this.
+		if name == "role" { // A plain list needs no more than this and downReason.
 			role = new(x.roles.Of(r))
 			return role.String()
+		}
+		if name == "downReason" && role != nil && role.DownReason == "" {
+			return nil
 		}
 		if value := other(name); value != nil {
 			return value

@@ -67,6 +67,18 @@ func offerHop(route *routetable.Route, _ []string) string {
 	return ""
 }
 
+// offerDrain also offers the names that have receivers, and those that routes lead to, since their workers
+// may be stopped.
+func offerDrain(route *routetable.Route, argv []string) string {
+	switch {
+	case strings.HasPrefix(route.Address, "link:"):
+		return pick.ReceiversOf(route.Pattern, route.Optional).String()
+	case strings.HasPrefix(route.Address, "route:"):
+		return route.Address
+	}
+	return offerHop(route, argv)
+}
+
 // completersOf returns a completer for each argument of a command. The last one serves all further
 // arguments. The result is nil if the arguments are not from the table.
 func completersOf(command string) []completer {
@@ -89,7 +101,7 @@ func completersOf(command string) []completer {
 	case "move", "replace-all", "split":
 		return []completer{pattern, hop}
 	case "drain", "undrain":
-		return []completer{hop, nothing}
+		return []completer{{narrowByHost, offerDrain}, nothing}
 	case "retire":
 		return []completer{hop, hop, nothing}
 	}

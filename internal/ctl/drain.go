@@ -41,8 +41,8 @@ func drainCommand(r *run) *cobra.Command {
 	var dryRun bool
 	var o drainOptions
 	c := &cobra.Command{
-		Use:   "drain HOP",
-		Short: "send no new copies to a hop, and wait for those in flight",
+		Use:   "drain HOP|route:NAME",
+		Short: "send no new copies to a hop or to workers, and wait for those in flight",
 		Args:  arguments(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
 			switch {
@@ -81,8 +81,8 @@ func drainCommand(r *run) *cobra.Command {
 func undrainCommand(r *run) *cobra.Command {
 	var dryRun bool
 	c := &cobra.Command{
-		Use:   "undrain HOP",
-		Short: "send copies to a drained hop again",
+		Use:   "undrain HOP|route:NAME",
+		Short: "send copies to a drained hop or name again",
 		Args:  arguments(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
 			if dryRun {

@@ -227,7 +227,7 @@ func drawExplanation(p *printer, x explanation, q question) {
 		if p.wide && m.Result != hop {
 			hop += " (" + m.Result + ")"
 		}
-		p.columns(m.usedCell(), strconv.Itoa(m.Group), pick, patternCell(m.Pattern), m.Address, strings.Join(m.Captures, " "), hop, m.Role)
+		p.columns(m.usedCell(), strconv.Itoa(m.Group), pick, patternCell(m.Pattern), m.Address, strings.Join(m.Captures, " "), hop, roleCell(m.Role, m.DownReason))
 	}
 	drawTaken(p, x)
 	for _, m := range x.Matches {

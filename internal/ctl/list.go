@@ -193,7 +193,7 @@ func drawRows(p *printer, rows []row) {
 		if x.Mode != routetable.ModeMessage {
 			pick += "," + x.Mode.String()
 		}
-		standing := []string{x.figures().Role, x.rateCell(), x.failedShareCell(), timeCell(x.standing.OutcomeMillis)}
+		standing := []string{roleCell(x.figures().Role, x.figures().DownReason), x.rateCell(), x.failedShareCell(), timeCell(x.standing.OutcomeMillis)}
 		line(patternCell(x.Pattern), x.Address, pick, originOf(x.Route), x.Selector, x.TargetColumns(), x.DeadLetter, standing, x.Note)
 	}
 	for _, x := range rows {
@@ -258,7 +258,7 @@ func drawWideRows(p *printer, rows []row) {
 		[]string{"MATCHED", "COPIED", "DELIVERED", "RELEASED", "DROPPED", "LAST-USED", "RATE", "FAILED", "FAILED%", "TIME"}, "ROLE", "COLUMNS", "NOTE")
 	for _, x := range rows {
 		line([]string{patternCell(x.Pattern), x.Address, x.Pick.String(), strconv.Itoa(x.Order), originOf(x.Route)},
-			append(x.count.cells(x.rateCell()), x.failedShareCell(), timeCell(x.standing.OutcomeMillis)), x.figures().Role, otherColumns(x.Route), x.Note)
+			append(x.count.cells(x.rateCell()), x.failedShareCell(), timeCell(x.standing.OutcomeMillis)), roleCell(x.figures().Role, x.figures().DownReason), otherColumns(x.Route), x.Note)
 	}
 }
 

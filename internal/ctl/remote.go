@@ -402,7 +402,7 @@ func (t *remote) rows(ctx context.Context, f filter) ([]row, error) {
 			names = append(names, name)
 		}
 	} else if f.hasRoles {
-		names = append(names, "role")
+		names = append(names, "role", "downReason")
 	}
 	if f.coversCluster {
 		names = append(names, admin.ClusterAttribute)

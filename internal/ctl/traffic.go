@@ -28,6 +28,14 @@ func timeCell(millis float64) string {
 	return fmt.Sprintf("%.0fms", millis)
 }
 
+// roleCell tells a route that an operator has taken down from one that has failed.
+func roleCell(role, downReason string) string {
+	if downReason == pick.DownDrained {
+		return downReason
+	}
+	return role
+}
+
 // drawTrouble prints why a route is down, and its last failure.
 func drawTrouble(p *printer, pattern, address, downReason, lastError string, at time.Time) {
 	route := cell(patternCell(pattern)) + " --> " + cell(address)

@@ -10,9 +10,9 @@ import (
 const DrainPrefix = "drain/"
 
 // Drained is a dialled endpoint, or one target at that endpoint. It has no login, so it covers
-// every login.
+// every login. It may also be the receivers that are attached to a name.
 type Drained struct {
-	Endpoint string // scheme://host[:port]
+	Endpoint string // scheme://host[:port], or route:NAME
 	Target   string // empty for all targets
 }
 
@@ -34,6 +34,30 @@ func ParseEndpoint(address string) (_ Drained, ok bool) {
 	}
 	return EndpointOf(h)
 }
+
+// ParseDrained is ParseEndpoint, but also reads route:NAME.
+func ParseDrained(address string) (_ Drained, ok bool) {
+	h, err := routetable.ParseHop(address)
+	switch {
+	case err != nil:
+		return Drained{}, false
+	case h.Scheme == "route":
+		return Drained{Endpoint: "route:" + h.Name}, true
+	}
+	return EndpointOf(h)
+}
+
+// ReceiversOf returns the drain that covers the receivers of a pattern. For taps and for a wildcard it
+// returns the zero value, which is in no set of drains.
+func ReceiversOf(pattern string, areTaps bool) Drained {
+	if name, isLiteral := routetable.LiteralOf(pattern); isLiteral && !areTaps {
+		return Drained{Endpoint: "route:" + name}
+	}
+	return Drained{}
+}
+
+// Name returns the name whose receivers h stands for. ok is false if h is dialled.
+func (h Drained) Name() (name string, ok bool) { return strings.CutPrefix(h.Endpoint, "route:") }
 
 func (h Drained) String() string {
 	if h.Target == "" {
@@ -67,7 +91,7 @@ func ListDrains(s *routetable.Snapshot) (addresses []string) {
 func ParseDrains(addresses []string) Drains {
 	drains := Drains{}
 	for _, address := range addresses {
-		if h, ok := ParseEndpoint(address); ok {
+		if h, ok := ParseDrained(address); ok {
 			drains[h] = true
 		}
 	}

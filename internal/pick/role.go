@@ -315,7 +315,7 @@ func (x *Roles) leadsStraightToAHopThatIsUp(name *routetable.Match) bool {
 
 func (x *Roles) downReasonOfHop(m *routetable.Match) string {
 	switch {
-	case x.drains.CoversTarget(m.Hop, m.Hop.Name):
+	case x.drains.CoversTarget(m.Hop, m.Hop.Name), m.Hop.Scheme == "link" && x.drains[ReceiversOf(m.Route.Pattern, m.Route.Optional)]:
 		return DownDrained
 	case x.down == nil:
 		return ""
@@ -333,6 +333,9 @@ func (x *Roles) downReasonOfName(g *routetable.Group, name *routetable.Match) st
 		return ""
 	}
 	reason := DownNoReceiver
+	if drain, _ := ParseDrained(name.Hop.Text); x.drains[drain] { // Its workers may be stopped for the pause.
+		reason = DownDrained
+	}
 	for _, end := range ends {
 		if end.Optional == name.Route.Optional && reason != "" {
 			reason = x.downReasonOfHop(&routetable.Match{Route: end.Route, Hop: end.Hop})

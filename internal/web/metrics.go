@@ -21,6 +21,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/base/version"
 	"github.com/fingerpost/fingerpost/internal/cluster"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/internal/web/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -104,6 +105,10 @@ func (m Metrics) Collect(ch chan<- prometheus.Metric) {
 		put(tableRows, float64(s.Len()))
 		put(tableRevision, float64(s.Revision()))
 		put(tableGeneration, float64(s.Generation()))
+		drains := slices.Sorted(slices.Values(pick.ListDrains(s)))
+		for _, hop := range drains[:min(len(drains), maxWarningSeries)] {
+			put(hopDrained, 1, strings.ToValidUTF8(hop, "?"))
+		}
 	}
 	if m.Files != nil {
 		for _, f := range m.Files() {
@@ -458,6 +463,7 @@ var (
 	routeFailing   = metric{"route_failing", "1 for a required route, also that of a receiver, which is failing or degraded: a tenth or more of its recent copies fail. An empty address stands for all receivers of a name. Only such routes have a series, at most 100.", prometheus.GaugeValue, []string{"pattern", "address"}}
 	routeDown      = metric{"route_down", "1 for a configured route that is down while messages come for it. Only such routes have a series, at most 100.", prometheus.GaugeValue, []string{"pattern", "address"}}
 	standbyDown    = metric{"hop_standby_down", "1 for a hop that is the next standby of a failover group in use, and cannot be reached. Only such hops have a series, at most 100.", prometheus.GaugeValue, []string{"hop"}}
+	hopDrained     = metric{"hop_drained", "1 for a hop, or a name as route:NAME, that an operator has drained. Only such hops have a series, at most 100.", prometheus.GaugeValue, []string{"hop"}}
 	routeOutcomes  = metric{"route_outcomes_total", "Copies of the route, by the outcome with which they left it: accepted, rejected, released, modified. Each route of a split counts only its own copies, and a route to a name has none.", prometheus.CounterValue, []string{"pattern", "address", "outcome"}}
 	hopOutcomes    = metric{"hop_outcomes_total", "Attempts to deliver a copy to the hop, by outcome: accepted, rejected, released, modified. A copy that could not be sent counts as released, and a pre-settled one that was sent as accepted. Copies that expire, loop or wait for a drained hop are left out.", prometheus.CounterValue, []string{"hop", "outcome"}}
 	hopSettle      = metric{"hop_settle_seconds", "Time from sending a copy to the hop until its outcome. It is sampled: beyond 100 copies a second, and on passed links, one copy in 64 is measured.", histogramValue, []string{"hop"}}

@@ -71,6 +71,9 @@ const (
 	// Replaced means that the hop is silent, and another route answers. Its route counts as down.
 	Replaced
 
+	// Drained means that an operator has paused the receiver. Of never returns it.
+	Drained
+
 	// OfSilence holds the flags that the send queue sets itself. Of never returns them.
 	OfSilence = Watched | Doubted | Replaced
 )

@@ -356,7 +356,7 @@ paths:
         default: *error
   /api/v1/hops/drain:
     post: &drain
-      summary: Send no new copies to a hop
+      summary: Send no new copies to a hop, or to the receivers of route:NAME
       x-role: operator
       parameters:
         - {name: hop, in: query, schema: *text, description: Instead of the member of the body.}

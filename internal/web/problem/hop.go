@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/shellword"
 )
 
 func (f *Finder) unwellHops() (all []admin.Problem) {
@@ -35,7 +37,10 @@ func describeHop(h *forwarder.HopState) admin.Problem {
 	case health == admin.HopDraining || health == admin.HopDrained:
 		p.Severity = admin.SeverityWarning
 		p.Reason = "an operator has drained it, so it gets no new messages"
-		if h.PassedLinks > 0 {
+		if strings.HasPrefix(h.Hop, "route:") {
+			p.Reason = "an operator has drained it, so its receivers get no new messages"
+			p.Advice = "to end the pause: routectl undrain " + shellword.Quote(h.Hop)
+		} else if h.PassedLinks > 0 {
 			p.Reason = "an operator has drained it, but passed links that have not moved still use it"
 			p.Advice = "give them another link route, or close their clients with routectl drain --close"
 		}

@@ -97,6 +97,9 @@ func originOfHop(p admin.Problem, own origin) origin {
 	case p.State == admin.StateStandbyDown: // It explains no failed message.
 		return origin{own.Key, partial, []string{keyHop + p.Name}}
 	case p.State == string(admin.HopDraining), p.State == string(admin.HopDrained):
+		if name, isName := strings.CutPrefix(p.Name, "route:"); isName { // It explains the sources that wait.
+			return origin{Key: keyName + name}
+		}
 		return origin{Key: "drain " + p.Name}
 	case isOutage(p), p.Silent > 0:
 		return origin{Key: keyHop + p.Name}
