@@ -23,7 +23,7 @@ export const patternPlace = (pattern) =>
   literalOf(pattern) === pattern && patternOf(pattern) === pattern ? namePlace(pattern) : `#/address?${new URLSearchParams({ pattern })}`;
 
 /** @param {string} name */
-export const hopPlace = (name) => `#/hop?${new URLSearchParams({ name })}`;
+export const hopPlace = (name) => (name.startsWith("route:") ? namePlace(name.slice(6)) : `#/hop?${new URLSearchParams({ name })}`);
 
 /** @param {string} address of a route @returns {string | undefined} the page of the name or the hop that it leads to, if there is one */
 export function destinationPlace(address) {

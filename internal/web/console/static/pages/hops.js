@@ -22,7 +22,7 @@ import {
 } from "../ui.js";
 
 /** @param {"drain" | "undrain"} verb @param {string} hop */
-async function operate(verb, hop) {
+export async function operate(verb, hop) {
   const { data } = await request("POST", url(`hops/${verb}`), { body: { hop } });
   announce([`${data.hop} is ${verb === "drain" ? "being drained" : "no longer drained"}.`, ...data.warnings].join(" "));
 }
@@ -38,7 +38,7 @@ function hopView(hop, directory) {
 }
 
 /** The connection between two members is not one of a hop's own. @param {Hop} hop */
-const stateNote = (hop) => (hop.name.startsWith("member:") ? "member of the cluster" : connectionsOf(hop));
+const stateNote = (hop) => ({ member: "member of the cluster", route: "attached receivers" })[hop.name.split(":")[0]] ?? connectionsOf(hop);
 
 const ABOUT_DRAIN = "The hop gets no new copies. They go to another route of their group, or wait. Copies in flight are still settled.";
 
@@ -66,7 +66,7 @@ export function Hops({ can }) {
       action: () => operate("undrain", name),
     });
   const button = (/** @type {Hop} */ { name, state }) =>
-    name.startsWith("amqp") &&
+    /^(amqp|route:)/.test(name) &&
     (state.startsWith("drain") ? rowButton("Undrain", name, () => undrain(name)) : rowButton("Drain", name, () => drain(name)));
   return html`
     <${Heading} title="Hops" about="The brokers and routers that this router dials. A hop appears with its first message. Receivers are under Connections.">

@@ -20,7 +20,8 @@ import { literalOf, patternOf, patternPlace } from "../places.js";
 import { addressesOf, Problems, receiverNameOf } from "../problems.js";
 import { TraceCard } from "../tracecard.js";
 import { lastError, missingMembers, routeColumns } from "../traffic.js";
-import { actions, Card, destinationLink, failure, Heading, html, patternLink, rowButton, table, tags } from "../ui.js";
+import { actions, Card, destinationLink, failure, Heading, html, patternLink, rowButton, table, tags, useQuestion } from "../ui.js";
+import { operate } from "./hops.js";
 
 /** @typedef {import("../directory.js").Directory} Directory */
 
@@ -52,8 +53,19 @@ function useRoutesOf(pattern, name) {
   const matches = explanation?.matches.filter((m) => m.pattern !== pattern && m.role) ?? [];
   const others = matches.map((m) => withClusterFigures({ rate: 0, origin: "", ...m, result: m.hop }));
   const routes = own.data && /** @type {Route[]} */ ([...own.data, ...others]);
-  return { routes, at: own.at, error: own.error };
+  return { routes, isDrained: Boolean(explanation?.drained?.includes(`route:${name}`)), at: own.at, error: own.error };
 }
+
+const ABOUT_DRAIN =
+  "They get no new messages until you undrain the name. A source's jobs wait. In a split, the other names get their share.";
+
+/** @param {string} name @param {boolean} isDrained */
+const drainQuestion = (name, isDrained) => ({
+  title: isDrained ? "End the pause?" : "Pause the receivers?",
+  verb: isDrained ? "Undrain" : "Drain",
+  content: html`<p>${isDrained ? "The receivers get messages again." : ABOUT_DRAIN}</p>`,
+  action: () => operate(isDrained ? "undrain" : "drain", `route:${name}`),
+});
 
 /** @param {{ pattern: string, routes?: Route[], directory: Directory, review?: (proposal: Proposal) => void }} props */
 function RoutesCard({ pattern, routes, directory, review }) {
@@ -100,7 +112,7 @@ const otherPatterns = (pattern, routes) => [
 /** @param {PageProps} props */
 export function Name({ can, status, query }) {
   const { pattern, name, mayBeWildcard } = useSubject(query);
-  const { routes, at, error } = useRoutesOf(pattern, name);
+  const { routes, isDrained, at, error } = useRoutesOf(pattern, name);
   const survey = useAddressMap({ address: name ?? pattern, limit: PAGE_SIZE });
   const queue = survey.data?.addresses.find((a) => a.address === name);
   const { directory, problems = [] } = useDirectory({ name, pattern });
@@ -108,7 +120,10 @@ export function Name({ can, status, query }) {
   const graph = whole && partOf(whole, waysOf(whole, name ?? pattern));
   const onItsWay = [...(routes ?? []).map((r) => directory.problemOfRoute(r)), ...(graph?.edges ?? []).map((e) => e.problem)];
   const isNamed = (/** @type {Problem} */ p) => p.pattern === pattern || [receiverNameOf(p), ...addressesOf(p)].includes(name ?? pattern);
-  const ours = problems.filter((p) => isNamed(p) || onItsWay.includes(p));
+  const ours = problems.filter((p) => isNamed(p) || p.name === `route:${name}` || onItsWay.includes(p));
+  const question = useQuestion();
+  const hasReceivers = routes?.some((r) => r.pattern === pattern && r.address.startsWith("link:") && !r.optional);
+  const drain = name && (isDrained || hasReceivers) ? drainQuestion(name, isDrained) : undefined;
   const [dialog, setDialog] = useState(/** @type {Markup} */ (null));
   const close = () => setDialog(null);
   const opening = useAction();
@@ -141,6 +156,7 @@ export function Name({ can, status, query }) {
   return html`
     <${Heading} title=${visible(name ?? pattern)} about=${kind ?? about}>
       ${queue && html`<a class="button" href="#/addresses">All addresses</a>`}
+      ${review && drain && html`<button type="button" onClick=${() => question.ask(drain)}>${drain.verb}</button>`}
       ${review && routes && html`<button type="button" class="primary" onClick=${edit}>${routes.length || queue ? "Edit" : "Add a route"}</button>`}
     <//>
     ${failure(error || survey.error || opening.error)}
@@ -156,5 +172,5 @@ export function Name({ can, status, query }) {
       <${NameChanges} pattern=${pattern} revision=${status?.revision} review=${review} />
     </div>
     ${toolsAt(false)}
-    ${dialog}`;
+    ${dialog}${question.dialog}`;
 }
