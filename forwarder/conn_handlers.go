@@ -216,6 +216,9 @@ func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, raw []byte) {
 	if !ok {
 		return
 	}
+	if q := cp.queue; q.competes && q.isolation.isBlocking {
+		defer q.sendWaiting()
+	}
 	if c.dialled != nil && c.dialled.illNode.hasLeft {
 		c.dialled.illNode.hasLeft = false
 	}

@@ -126,6 +126,9 @@ func (d *delivery) copyToGroup(gi int32, b *batch, at int64) {
 	}
 	ti, isPicked := pickOfGroup(d.extras().fanOut.picks, gi)
 	if !isPicked {
+		ti, isPicked = pickOfGroup(d.extras().pull.attempt.keyPicks, gi)
+	}
+	if !isPicked {
 		ti = d.pickTarget(g, b)
 	}
 	d.copyToTarget(gi, ti, b, at)

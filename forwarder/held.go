@@ -57,6 +57,7 @@ const (
 	heldUntilClose                    // the end of its connection: see Node.Stop
 	heldForRetry                      // this and the reasons below are for sources: see source_outcome.go
 	heldForCapacity
+	heldForKey // see source_keys.go
 	heldRefused
 )
 
@@ -198,6 +199,8 @@ func (l *inboundLink) routeHeld(b *batch, at int64) (sent bool) {
 			isDue = false
 		case heldForEdit:
 			isDue = h.due <= l.conn.editsDone
+		case heldForKey:
+			isDue = isDue || s.keys.IsFirst(h.delivery.seq)
 		case heldForCapacity:
 			stillHeld := len(x.messages) + len(all[i:])
 			isDue = isDue || s.mayRetry(at, l.credit.inFlight-stillHeld)

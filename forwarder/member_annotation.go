@@ -47,6 +47,9 @@ const flagNextID = 16
 // ignore the flag.
 const flagRecalls = 32
 
+// flagAlone is the sender flag of a job that goes out alone: see receiver_crash.go. Release 0.11.0 ignores it.
+const flagAlone = 64
+
 // splitReceivers returns the parts of an annotation's value, which must not be empty.
 func splitReceivers(value []byte) (flags byte, nextID uint64, entries []byte) {
 	flags = value[0]
@@ -133,6 +136,9 @@ func (q *sendQueue) appendForMember(dst []byte, cp *Copy, at int64) []byte {
 	}
 	if cp.isJob() {
 		flags |= flagRecalls
+	}
+	if cp.goesAlone() {
+		flags |= flagAlone
 	}
 	nextID := make([]byte, 0, binary.MaxVarintLen64)
 	if q.peer.member.readsNextID.Load() {

@@ -120,6 +120,9 @@ func (l *inboundLink) applySenderFlags(d *delivery, flags byte) {
 	if flags&flagRecalls != 0 {
 		d.ensureExtras().pull.allowRecall()
 	}
+	if flags&flagAlone != 0 {
+		d.ensureExtras().pull.setGoesAlone(true)
+	}
 	if flags&flagMeshID != 0 {
 		d.readMeshID()
 	}

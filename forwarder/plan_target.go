@@ -49,6 +49,7 @@ type planTarget struct {
 	onlyTaps bool
 
 	hasNodesTimeout bool // no route has set timeout
+	inHashGroup     bool // it is a route of a hash group, or behind one
 }
 
 // noRetryLimit is the planTarget.retry of a route that sets none. Its copies are sent again until they

@@ -132,6 +132,8 @@ func (b *planner) addRoute(g *routetable.Group, m *routetable.Match, count *rout
 	picksOne := !pick.All(g)
 	t = newTarget(m, &from.outer, picksOne)
 	t.route = count
+	t.inHashGroup = from.outer.inHashGroup || (picksOne && g.Balance == routetable.Hash)
+	p.hasHashGroup = p.hasHashGroup || t.inHashGroup
 	found, leadsSomewhere = b.resolve(&t, m, from, picksOne)
 	count.isPicked.Store(picksOne)
 	if t.isNull && !leadsSomewhere {

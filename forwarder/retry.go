@@ -47,6 +47,8 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 		return retryEnded // The broker that it was pulled from has it back.
 	case c.cause.IsReassignment():
 		return d.reassign(c)
+	case c.isKeyed():
+		return retryEnded // Its source routes it again, in the order of its key.
 	case d.Settled && c.state == copySent && !d.isAcceptedReply():
 		return retryEnded // A pre-settled message is sent at most once.
 	case reader != nil && !reader.mayBegin():

@@ -87,6 +87,7 @@ func (q *sendQueue) inspect(at int64, survey *idleSurvey) (found tickFindings) {
 	found.over = q.sweepWaiting(at, survey, found.over)
 	q.announceBacklog(at)
 	found.unanswered = q.sweepSent(at)
+	q.checkIsolation(at)
 	found.toLookUp = q.displaced.takeLookups()
 	q.forgetGone()
 	if q.competes { // Copies may have left the queue without a flow frame.

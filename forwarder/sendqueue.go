@@ -64,8 +64,8 @@ type backlog struct {
 	toSettle int     // counts copies whose senders have settled since passSettled
 	scratch  []byte  // a buffer for replayed messages
 
-	consumer        *receiver // the queue's receiver if that competes; it never changes
-	hasCountedCrash bool      // see loseJob
+	consumer  *receiver // the queue's receiver if that competes; it never changes
+	isolation isolation
 
 	drainUntil int64 // when a receiver's drain ends, or 0: see awaitPulled
 

@@ -120,8 +120,8 @@ func (d *delivery) handleCopyOutcome(c *Copy, again *[]*Copy) {
 	if c.outcome.Kind != wire.Accepted && d.recoverCopy(c, again) {
 		return
 	}
-	if d.extras().pull.canRecall && c.outcome.Kind == wire.Accepted {
-		c.noteDone()
+	if d.extras().pull.canRecall {
+		c.noteOutcomeAtSource()
 	}
 	d.conn.countEnded(c)
 	d.endCopy(c)
@@ -139,16 +139,16 @@ func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 	}
 	c.releaseIfModifiedReply()
 
-	if c.cause == cause.Released && c.isJob() {
-		d.noteRelease(c)
+	if d.isPulled() {
+		d.readAnswer(c)
 	}
 
 	step := retryEnded
 	switch {
 	case c.outcome.Kind == wire.Released:
 		step = d.nextStep(c, again)
-	case d.isPulled():
-		step = d.reviseOutcome(c, again)
+	case d.isPulled() && c.cause == cause.Modified && c.outcome.State.UndeliverableHere:
+		step = d.deliverElsewhere(c, again)
 	}
 	switch step {
 	case retryResend:
@@ -169,6 +169,9 @@ func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 	}
 	if c.role == roleOptional {
 		c.role = roleFailed
+	}
+	if s := c.ownSource(); s != nil {
+		s.rejectIfSpent(c)
 	}
 	return d.deadLetterCopy(c)
 }

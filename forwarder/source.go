@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/attempts"
+	"github.com/fingerpost/fingerpost/forwarder/internal/keyorder"
 	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -29,7 +31,8 @@ import (
 //	source_outcome.go    its outcome goes to the broker, or it is held for a retry
 //	source_retry.go      its attempts are recorded
 //	source_refusal.go    some failures are final
-//	source_crash.go      a job that kills its workers lets the others pass
+//	source_attempts.go   a job that keeps failing lets the others pass
+//	source_keys.go       the jobs of a hash group's key keep their order
 //	source_pause.go      the source pauses after a final failure, or after lost links (source_loss.go)
 //	source_withdraw.go   unsent copies end when the broker has the message back (also source_takenback.go)
 //	source_log.go        a stream is refused, since the source keeps no position in it
@@ -288,7 +291,8 @@ func (s *source) handleDetached(err error) {
 	s.window = pullWindow{}
 	s.abandoned = 0
 	s.missingAtHops = nil
-	s.crashed = nil
+	s.attempts = attempts.Ledger{}
+	s.keys = keyorder.Queues{}
 	if l.conn.transport.Engine.IsOpen() && !isIdle {
 		s.disconnect(cmp.Or(err, errors.New("the broker has closed the link")))
 	}

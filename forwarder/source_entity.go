@@ -32,7 +32,7 @@ func (sourceEntity) Attributes() []string {
 	return []string{
 		"url", "to", "selector", "capabilities", "member", "origin", "state", "waitingFor", "lastError", "lastErrorAt",
 		"received", "accepted", "deadLettered", "expired", "retries", "inFlight", "held", "prefetch", "detachWhenIdle", "warning", "carry", "silentSeconds",
-		"waitingForName", "waitingForHop", "crashingJobs", "waitingSeconds", "mayBeRestart", "runsAt",
+		"waitingForName", "waitingForHop", "failure", "waitingSeconds", "mayBeRestart", "runsAt",
 	}
 }
 
@@ -46,7 +46,7 @@ func (e sourceEntity) List() (list []Entity) {
 		if s.WaitingFor != "" && s.flowedAt != 0 {
 			waited = time.Duration(now() - s.flowedAt)
 		}
-		mayBeRestart := s.WaitingFor != "" && s.flowedAt != 0 && s.lack.hop == "" && s.lack.suspects == 0 && waited < e.set.node.restartTime()
+		mayBeRestart := s.WaitingFor != "" && s.flowedAt != 0 && s.lack.hop == "" && s.lack.failure == "" && waited < e.set.node.restartTime()
 		list = append(list, Entity{
 			"name": s.Name, "identity": "source/" + s.Origin + "/" + s.Name, "url": s.URL, "to": s.To, "selector": s.Selector,
 			"capabilities": strings.Join(s.Capabilities, ","), "member": s.Member, "origin": s.Origin, "state": s.State, "waitingFor": s.WaitingFor,
@@ -54,7 +54,7 @@ func (e sourceEntity) List() (list []Entity) {
 			"deadLettered": s.DeadLettered, "retries": s.Retries, "inFlight": uint64(max(s.InFlight, 0)), "held": uint64(s.Held),
 			"prefetch": uint64(max(s.Prefetch, 0)), "detachWhenIdle": s.DetachWhenIdle, "warning": s.Warning, "carry": s.Carry,
 			"silentSeconds": uint64(s.Silent.Seconds()), "waitingForName": s.lack.name, "waitingForHop": s.lack.hop,
-			"crashingJobs": uint64(s.lack.suspects), "waitingSeconds": uint64(waited.Seconds()), "mayBeRestart": mayBeRestart,
+			"failure": string(s.lack.failure), "waitingSeconds": uint64(waited.Seconds()), "mayBeRestart": mayBeRestart,
 			"runsAt": strings.Join(s.RunsAt, ","),
 		})
 	}

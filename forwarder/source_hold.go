@@ -1,7 +1,9 @@
 package forwarder
 
 import (
+	"github.com/fingerpost/fingerpost/forwarder/internal/attempts"
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/forwarder/internal/keyorder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -32,7 +34,8 @@ type sourceFailures struct {
 	missingAtHops map[uint64]lack
 
 	pushBack pushBack
-	crashed  crashedJobs
+	attempts attempts.Ledger
+	keys     keyorder.Queues
 }
 
 // held returns the messages that the source holds. The caller holds the lock.
@@ -76,6 +79,7 @@ func (s *source) admit(d *delivery) bool {
 	}
 	if !isRetry { // The delivery count of a retry includes attempts that the broker has not seen.
 		s.noteWarnings(d)
+		s.window.noteArrival(d.receivedAt)
 	}
 	if to, _ := d.ownAddress(); len(to) == 0 {
 		d.countUnrouted()
@@ -91,7 +95,7 @@ func (s *source) holdUndeliverable(d *delivery, p *plan) bool {
 		s.holdForReceiver(d)
 		return true
 	}
-	if s.holdDeferred(d, p) {
+	if s.holdForOthers(d, p) || s.holdForKey(d, p) {
 		return true
 	}
 	if p.hasReceiver() && !p.isDiscarded() && !p.isRefused() {

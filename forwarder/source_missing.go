@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/attempts"
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 )
 
@@ -19,7 +20,7 @@ type lack struct {
 	name string // the name that has no receiver, if that is the lack
 	hop  string // the masked address of the hop that takes nothing, if that is the lack
 
-	suspects int // the jobs at which workers keep crashing, if that is the lack
+	failure attempts.Kind // what the failures look like, if jobs keep failing
 }
 
 func lackOfReceiver(name string) lack {
@@ -97,7 +98,7 @@ func (p *plan) missingTarget(groups []int32, isReady func(*planTarget) bool) *pl
 // waitingFor says why the source takes no messages although it is not paused, or what its held
 // messages lack. The caller holds the lock.
 func (s *source) waitingFor() lack {
-	if missing := s.crashed.describeCrashes(); missing.text != "" { // That also explains why receivers are missing.
+	if missing := s.describeFailures(); missing.text != "" { // That also explains why receivers are missing.
 		return missing
 	}
 	if missing := s.missingForTarget(); missing.text != "" {

@@ -15,6 +15,7 @@ import (
 //	expiry, without a dead letter         rejected
 //	an outage, the first failure          nothing          at once
 //	an outage, a later failure            nothing          after 100 ms, doubling up to 5 s
+//	a third failed attempt at a receiver  nothing          after other jobs: source_attempts.go
 //	back-pressure                         nothing          after a wait that all messages share
 //	a refusal                             nothing          in the trial of a pause: source_pause.go
 //	any failure of a streamed message     nothing          only on a new link: source_loss.go
@@ -58,9 +59,11 @@ func (s *source) holdForRetry(d *delivery, o Outcome) {
 	why := d.extra.failure.cause
 	history := s.noteFailure(d)
 	s.noteMissingAtHop(d)
+	s.returnKey(d, why)
 	h := heldMessage{delivery: d.cloneForRetry(history), plan: d.plan}
+	letsOthersPass := s.attempts.LetsOthersPass(d.seq)
 	switch {
-	case why == cause.Modified || why == cause.Released: // The receiver works, but does not want this one.
+	case why == cause.Modified || why == cause.Released || letsOthersPass: // The receiver works, but does not want this one.
 		s.setAside(h.delivery)
 	case !s.window.isAside(d): // The hop is in trouble, so its pace has to be found anew.
 		s.window.resetPace()
@@ -72,6 +75,8 @@ func (s *source) holdForRetry(d *delivery, o Outcome) {
 	case why == cause.BackPressure:
 		h.why = heldForCapacity
 		s.pushBack.begin(now())
+	case letsOthersPass:
+		h.why = heldForRetry // holdForOthers says for how long.
 	case history.failures > 1:
 		h.why = heldForRetry
 		h.due = now() + int64(min(firstBackOff<<min(history.failures-2, 10), lastRetryDelay))

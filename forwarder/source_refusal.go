@@ -13,35 +13,32 @@ import (
 // cases in which the decision depends on more than the cause:
 //
 //	a receiver answers            the source
-//	modified                      tries again, and takes the tenth such answer as a rejection
+//	modified, delivery-failed     counts a failed attempt: see source_attempts.go
 //	modified, undeliverable-here  bars that hop, and takes it as a rejection if no other route is left
-//	released                      tries again; the tenth release by links that have released it before
-//	                              makes a dead letter (isOutage)
-//	nothing, and crashes          tries again: see source_crash.go
+//	released, or plain modified   tries again. If that link has released the job before, a worker's attempt has
+//	                              failed, and a receiver of copies has used up one of its releases (isOutage)
 
 // isPulled reports whether a source, here or at an earlier router, has the message unsettled.
 func (m *Message) isPulled() bool {
 	return m.needsReceiver() && !m.Settled && !m.extras().letter.isLetter
 }
 
-// maxRefusals is how many modified outcomes, or repeated releases, count as a rejection. The broker cannot
-// count them, since they never reach it.
-const maxRefusals = 10
+// maxReleases is how many repeated releases by a receiver of copies make a job a dead letter.
+const maxReleases = 10
 
-// reviseOutcome adjusts the outcome of a pulled message's failed copy. It returns retryEnded unless
-// another route takes the copy. The caller holds the lock of d.conn.
-func (d *delivery) reviseOutcome(c *Copy, more *[]*Copy) retryStep {
-	switch state := c.outcome.State; {
-	case c.cause == cause.Crashed && d.link.source() != nil && d.senderWaits():
-		d.link.source().handleCrash(c)
-	case c.cause != cause.Modified:
-	case state.UndeliverableHere:
-		return d.deliverElsewhere(c, more)
-	case d.extra.pull.history != nil && d.extra.pull.history.refusals >= maxRefusals-1:
-		c.end(cause.Undeliverable, cause.Rejection(cause.CondUndeliverable, fmt.Sprintf("its receivers have answered modified %d times",
-			maxRefusals)))
+// readAnswer records the answer to a pulled message's copy that was not accepted. The caller holds the lock
+// of d.conn.
+func (d *delivery) readAnswer(c *Copy) {
+	// Only the flag asks to count the attempt (AMQP 1.0 part 3, 3.4.5). Proton's release sends neither.
+	if state := c.outcome.State; c.cause == cause.Modified && c.counts() && !state.DeliveryFailed && !state.UndeliverableHere {
+		c.end(cause.Released, nil)
 	}
-	return retryEnded
+	if c.cause == cause.Released && c.isJob() {
+		d.noteRelease(c)
+	}
+	if s := c.ownSource(); s != nil {
+		s.noteAnswer(c)
+	}
 }
 
 // deliverElsewhere moves a copy whose receiver has answered undeliverable-here (AMQP 1.0 part 3, 3.4.5)
@@ -80,13 +77,13 @@ func (c *Copy) isOutage() bool {
 	case c.cause != cause.Released:
 		return c.cause.Rule().Outage
 	case c.isJob():
-		return c.delivery.ensureHistory().releases < t.releaseLimit()
+		return t.consumersPattern() != "" || c.delivery.ensureHistory().releases < t.releaseLimit()
 	default:
 		return t.retry < 0 && (c.queue.peer != nil || c.delivery.link.kind != sourceLink)
 	}
 }
 
-// releaseLimit returns how many repeated releases by a target's receivers make a job a dead letter. A route's
+// releaseLimit returns how many repeated releases by a target's receivers of copies make a job a dead letter. A route's
 // retry counts resends to the same hop, which a group that picks one route does not make.
 func (t *planTarget) releaseLimit() int {
 	retry := t.retry
@@ -94,7 +91,7 @@ func (t *planTarget) releaseLimit() int {
 		retry = t.member.entries[t.member.first].retry
 	}
 	if retry < 0 || t.inPickOneGroup {
-		return maxRefusals
+		return maxReleases
 	}
 	return retry
 }
@@ -108,10 +105,10 @@ func (d *delivery) noteRelease(c *Copy) {
 	case d.link.source() == nil:
 		d.extra.pull.noteReleaseForMember(t.hop.Text)
 	case links == nil: // The receiver is here, or at a member of an earlier release.
-		d.ensureHistory().countRelease(t.hop.Text)
+		d.countRelease(c, t.hop.Text)
 	default:
 		for _, link := range links {
-			d.ensureHistory().countRelease(fmt.Sprint(t.member.first.conn.name, " ", link))
+			d.countRelease(c, fmt.Sprint(t.member.first.conn.name, " ", link))
 		}
 	}
 }
@@ -119,13 +116,17 @@ func (d *delivery) noteRelease(c *Copy) {
 // maxReleasingLinks bounds what a job remembers of workers that keep attaching and releasing it.
 const maxReleasingLinks = 10_000
 
-func (h *pullHistory) countRelease(link string) {
-	if h.releasedBy[link] {
+func (d *delivery) countRelease(c *Copy, link string) {
+	h := d.ensureHistory()
+	switch s := c.ownSource(); {
+	case !h.releasedBy[link]:
+		if h.releasedBy == nil || len(h.releasedBy) == maxReleasingLinks {
+			h.releasedBy = map[string]bool{}
+		}
+		h.releasedBy[link] = true
+	case c.plannedTarget().consumersPattern() == "":
 		h.releases++
-		return
+	case s != nil:
+		s.failAttempt(c)
 	}
-	if h.releasedBy == nil || len(h.releasedBy) == maxReleasingLinks {
-		h.releasedBy = map[string]bool{}
-	}
-	h.releasedBy[link] = true
 }

@@ -98,11 +98,11 @@ func TestAnUndeliverableMessageGoesToAConsumerThatHasComeSince(t *testing.T) {
 func TestTenAnswersOfModifiedAreARejection(t *testing.T) {
 	for routers := 1; routers <= 2; routers++ {
 		runSimulated(t, fmt.Sprint("answers/", routers), func(t *testing.T) {
-			b := startQueueBroker(t, text("", "x"))
+			b := startQueueBroker(t, text("", "x"), text("", "later"))
 			r, last := chainOf(t, routers, patient, "NAME")
-			dead, h := r.withDeadLetter(), last.answering("NAME", isModified)
+			dead, h := r.withDeadLetter(), last.recv("NAME").answerBy(10, failing(isModified, isAnyOf("x")))
 			r.pull(forwarder.Source{URL: b.url, To: "NAME"})
-			if pass(time.Minute); h.arrived() != 10 || dead.arrived() != 1 || b.state().accepted != 1 {
+			if pass(time.Minute); h.arrived() != 10+1 || dead.arrived() != 1 || b.state().accepted != 2 {
 				t.Errorf("%d deliveries and %d dead letters", h.arrived(), dead.arrived())
 			}
 		})

@@ -31,11 +31,10 @@ type pullHistory struct {
 	taken    bool
 	doubts   int      // attempts after which a hop that is not in served may have it: see routeStoredAgain
 	complete bool     // every hop of its current plan is in served
-	refusals int      // attempts that a receiver has answered with modified
 	barred   []Outlet // the hops that answered undeliverable-here; only ever appended to
 
 	releasedBy map[string]bool // the links that have released it
-	releases   int             // its releases by links that had released it before
+	releases   int             // its releases by receivers of copies that had released it before
 }
 
 func (d *delivery) ensureHistory() *pullHistory { return d.ensureExtras().pull.ensureHistory() }
@@ -49,12 +48,15 @@ type pullState struct {
 	isTaken     bool        // a later router has reported that a receiver has it
 	isDisplaced bool        // see source.noteDisplaced
 	canRecall   bool        // see delivery.isPulledInCluster; it does not change while outlets have copies
+	goesAlone   bool        // see receiver_crash.go; it does not change then either
 
 	latestPlan atomic.Pointer[plan] // nil unless lookUpJobs has looked the message up again
 	releasedBy wire.List            // at a member: the links here that have released it
 }
 
 func (x *pullState) allowRecall() { x.canRecall = true }
+
+func (x *pullState) setGoesAlone(is bool) { x.goesAlone = is }
 
 func (x *pullState) noteDisplaced() { x.isDisplaced = true }
 
@@ -79,6 +81,8 @@ func (x *pullState) begin(a pullAttempt) {
 	}
 }
 
+func (x *pullState) keepPicks(picks []targetRef) { x.attempt.keyPicks = picks }
+
 func (x *pullState) noteTaken() { x.isTaken = true }
 
 func (x *pullState) noteTakenBack() { x.isTakenBack.Store(true) }
@@ -86,11 +90,12 @@ func (x *pullState) noteTakenBack() { x.isTakenBack.Store(true) }
 // pullAttempt describes one attempt. Unlike the history, it does not change while outlets have copies.
 type pullAttempt struct {
 	beganAt    int64
-	generation uint64   // the table's generation at beganAt
-	inFlight   int      // the source's messages in flight at beganAt, including this one
-	barred     []Outlet // a snapshot of pullHistory.barred
-	pullMark   string   // see source.pullMark
-	isCarried  bool     // the source is a carrier
+	generation uint64      // the table's generation at beganAt
+	inFlight   int         // the source's messages in flight at beganAt, including this one
+	barred     []Outlet    // a snapshot of pullHistory.barred
+	pullMark   string      // see source.pullMark
+	keyPicks   []targetRef // what its hash groups have picked: see source_keys.go
+	isCarried  bool        // the source is a carrier
 
 	hasSpentTTL   bool // see source.isTTLSpent
 	needsOneTaker bool // it needs delivery only because it is a queue's job: see relaxNeed
@@ -155,6 +160,7 @@ func (s *source) beginAttempt(d *delivery) {
 		hasSpentTTL:   s.config.Carry && s.isTTLSpent(&d.Message),
 		needsOneTaker: isJob && !isOwed,
 	})
+	x.pull.setGoesAlone(s.attempts.GoesAlone(d.seq))
 	if isJob || isOwed {
 		x.need.set(needDelivery)
 	} else {
@@ -179,7 +185,6 @@ func (s *source) noteFailure(d *delivery) *pullHistory {
 
 // noteCopies adds the outcomes of an attempt's copies.
 func (h *pullHistory) noteCopies(d *delivery) {
-	refused := false
 	for i := range d.copies {
 		switch c := &d.copies[i]; {
 		case !c.ended:
@@ -189,11 +194,7 @@ func (h *pullHistory) noteCopies(d *delivery) {
 			h.taken = h.taken || c.isAcceptanceCertain()
 		case c.counts():
 			h.owed = true
-			refused = refused || c.cause == cause.Modified
 		}
-	}
-	if refused {
-		h.refusals++
 	}
 }
 
@@ -281,7 +282,8 @@ func (s *source) noteSettled(d *delivery) {
 	delete(s.missingAtHops, d.seq)
 	s.window.forgetAside(d)
 	s.owed.remove(&d.Message)
-	s.crashed.forget(d)
+	s.attempts.Forget(d.seq)
+	s.forgetKey(d)
 }
 
 // leadsToRouter reports whether the copy's hop looks the message up in a table of its own.

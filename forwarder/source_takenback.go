@@ -41,7 +41,8 @@ func (s *source) forget(d *delivery) {
 	delete(s.missingAtHops, d.seq)
 	s.window.forgetAside(d)
 	s.window.endAttempt(d)
-	s.crashed.forget(d)
+	s.attempts.Forget(d.seq)
+	s.forgetKey(d)
 	if slices.ContainsFunc(s.held(), func(h heldMessage) bool { return h.delivery == d }) {
 		d.link.unhold(d)
 		d.fail(cause.SenderGone, nil)

@@ -260,14 +260,14 @@ func TestALargeJobIsNotStreamedAtAMember(t *testing.T) {
 
 func TestOnlyRepeatedReleasesCount(t *testing.T) {
 	runWorkScenes(t, "the tenth makes a dead letter", onePool, func(t *testing.T, s workScene) {
-		h := s.far.recv("jobs", asQueue)
-		h.answerWith(isReleased)
-		h.credit(100)
+		h := s.far.recv("jobs", asQueue).answerBy(100, failing(isReleased, isAnyOf("0")))
 		s.begin(numberedTexts("", 1)...)
+		pass(500 * time.Millisecond)
+		s.queue.put(text("", "later"))
 		pass(time.Minute)
-		s.wantResult(1, 1)
-		if h.arrived() != 11 {
-			t.Errorf("the worker got the job %d times, want 11", h.arrived())
+		s.wantResult(2, 1)
+		if got := h.arrived() - 1; got != 11 {
+			t.Errorf("the worker got the job %d times, want 11", got)
 		}
 	})
 	runWorkScenes(t, "workers that overlap and stop make none", onePool, func(t *testing.T, s workScene) {

@@ -41,6 +41,8 @@ type pullWindow struct {
 	// is 0.
 	fullSince  int64
 	othersWait bool // the window has long been full, and some route has had no message
+
+	arrivedAt int64 // when the latest message came from the broker
 }
 
 // isAside reports whether a message does not count against the window.
@@ -57,6 +59,8 @@ func (w *pullWindow) setAside(d *delivery) {
 }
 
 func (w *pullWindow) forgetAside(d *delivery) { delete(w.aside, d.seq) }
+
+func (w *pullWindow) noteArrival(at int64) { w.arrivedAt = max(w.arrivedAt, at) }
 
 func (w *pullWindow) noteTaken() { w.taken++ }
 
@@ -193,12 +197,16 @@ func (s *source) wantedCredit() (want, most int) {
 // creditBound returns the most credit that maxHeld and Source.Prefetch allow, whatever the demand.
 func (s *source) creditBound(unsettled int) int {
 	bound := unlimited
+	failing := s.attempts.Summary()
 	if held := max(len(s.held()), len(s.window.aside)); held > 0 {
-		bound = maxHeld - held
+		bound = maxHeld - held + failing.Bad // Bad jobs must not stop the queue, even without a dead letter.
+	}
+	isFullOfDoubt := bound <= 0 && bound+failing.InDoubt > 0
+	if isFullOfDoubt && now()-s.window.arrivedAt >= int64(failing.ProbeEvery()) {
+		bound = 1
 	}
 	if s.config.Prefetch > 0 {
-		suspects, _ := s.crashed.suspects() // Other jobs must be able to pass these.
-		bound = min(bound, s.config.Prefetch-unsettled-s.abandoned+suspects)
+		bound = min(bound, s.config.Prefetch-unsettled-s.abandoned+failing.Passing)
 	}
 	return bound
 }

@@ -91,6 +91,8 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 		return false // The peer is silent, and an unsent copy can still take another route.
 	case q.isShard() && q.awaitsKind(cp.delivery):
 		return false
+	case q.competes && q.awaitsAnswers(cp):
+		return false
 	}
 
 	m := &cp.delivery.Message

@@ -109,6 +109,11 @@ func (g *Group) ByLoad() bool { return g.Competing() && g.balance == routetable.
 // ByKey reports whether the choice depends on Input.Property.
 func (g *Group) ByKey() bool { return g.balance == routetable.Hash }
 
+// KeyOf returns the hash of the key by which a group with ByKey chooses.
+func (g *Group) KeyOf(property func(name string) (string, bool)) uint64 {
+	return g.hashKey.hash(property)
+}
+
 // SameTier reports whether members i and j have the same priority.
 func (g *Group) SameTier(i, j int) bool { return g.members[i].tierEnd == g.members[j].tierEnd }
 
@@ -151,7 +156,7 @@ func (g *Group) Choose(in *Input) int {
 	var n uint64 // the message's turn, counted from 1, or the hash of its key
 	switch {
 	case g.balance == routetable.Hash:
-		n = g.hashKey.hash(in.Property)
+		n = g.KeyOf(in.Property)
 	case !g.Competing() || len(g.members) == 1 || (g.PreferFirst && g.ByLoad()):
 	case in.DryRun:
 		n = uint64(g.cursor.turn.Load() + 1)

@@ -73,7 +73,8 @@ var packagesByLayer = [][]string{
 		"internal/net/balancer", "internal/net/silence", "routetable",
 	},
 	1: {
-		"forwarder/internal/health", "forwarder/internal/patience", "internal/amqp/brokername", "internal/amqp/loopmark",
+		"forwarder/internal/attempts", "forwarder/internal/health", "forwarder/internal/keyorder", "forwarder/internal/patience",
+		"internal/amqp/brokername", "internal/amqp/loopmark",
 		"internal/amqp/routeby", "internal/amqp/wire", "internal/base/dedup",
 		"internal/base/duration", "internal/base/jwks", "internal/base/memory", "internal/base/owner", "internal/base/prefetch", "internal/base/recent",
 		"internal/base/keyfile", "internal/base/logqueue", "internal/base/seriesset", "internal/base/shellword", "internal/base/shownurl",

@@ -172,9 +172,10 @@ func judgeSource(e admin.Entity) admin.Problem {
 		since := time.Now().Add(-time.Duration(seconds) * time.Second)
 		p := admin.Problem{Severity: admin.SeverityWarning, State: string(state), Reason: attribute(e, "waitingFor"), Awaits: awaits, Since: since}
 		detaches, _ := e["detachWhenIdle"].(bool)
-		if jobs, _ := e["crashingJobs"].(uint64); jobs > 0 { // As an error, it speaks for the missing receivers too.
+		if failure := attribute(e, "failure"); failure != "" { // As an error, it speaks for the missing receivers too.
 			p.Severity = admin.SeverityError
 			p.Reason = "it waits for " + p.Reason
+			p.Advice = adviceForFailure(failure)
 		} else if !detaches && attribute(e, "to") != "" && attribute(e, "waitingForName") != "" {
 			p.Advice = "to give the source's prefetched messages back to its queue, use --detach-when-idle, or detachWhenIdle in the configuration"
 		}
@@ -188,6 +189,17 @@ func judgeSource(e admin.Entity) admin.Problem {
 			Awaits:   awaits,
 		}
 	}
+}
+
+// adviceForFailure says what to do about a source's attribute failure.
+func adviceForFailure(kind string) string {
+	switch kind {
+	case "outage":
+		return "this looks like an outage, which makes no dead letters: mend the workers, or what they depend on"
+	case "lone-job":
+		return "only a later job can show whether this one is bad: to get rid of it at once, have its worker reject it"
+	}
+	return "these are bad jobs: give their route a dead letter, or mend the worker"
 }
 
 func judgeFile(e admin.Entity) admin.Problem {

@@ -1,0 +1,16 @@
+// Package attempts is a source's ledger of failed attempts. It tells a bad job from an outage of the
+// workers. Read [Ledger.Fail].
+//
+// A broker sees one job at a time, so it can only count that job's failures, and an outage empties the
+// queue into its dead letter. The ledger sees the whole pool. A failing job is in doubt until its pool
+// has done a later job, and while any job is in doubt, the pool may have an outage:
+//
+//	failure     the job                   the failure counts
+//	1 to 3      is tried again at once    always
+//	from 4      lets the others pass      only if no job of its pool is in doubt
+//
+// Ten failures that count are the end of a job.
+//
+// The package is pure. A job is its position in the queue, a pool is any text, and a time is a duration
+// since any fixed moment. A source's window bounds the ledger, so each method may read all of it.
+package attempts
