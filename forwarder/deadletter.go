@@ -37,11 +37,7 @@ type deadLetter struct {
 type letterState struct {
 	sent     *deadLetter // nil unless the message has failed as a whole and has a dead letter
 	isLetter bool        // the message is a dead letter that this node has made
-
-	hasCopyLetter bool // a required copy of this attempt has a dead letter
 }
-
-func (x *letterState) noteCopyLetter() { x.hasCopyLetter = true }
 
 func (x *letterState) noteSent(letter *deadLetter) { x.sent = letter }
 
@@ -99,8 +95,8 @@ func (d *delivery) deadLetterCopy(c *Copy) bool {
 		return false
 	}
 	c.ensureExtras().deadLetter = x
-	if c.counts() {
-		d.ensureExtras().letter.noteCopyLetter()
+	if c.ownSource() != nil {
+		d.ensureHistory().hasLetter = true
 	}
 	d.sendDeadLetter(x, func() {
 		d.conn.countEnded(c)

@@ -142,7 +142,7 @@ func (d *delivery) mayRepeatLetter(c *Copy, name string) bool {
 		return false
 	case d.letterText(deadletter.SourceKey) != s.config.Name:
 		return false // The source replays the letters of others, and may know their queue by any address.
-	case d.extra.letter.hasCopyLetter:
+	case d.ensureHistory().hasLetter:
 		return false // Each letter returns to the whole fan-out, so two would double the job at each round.
 	}
 	return !d.conn.leadsToQueue(name, s)

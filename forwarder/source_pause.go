@@ -201,12 +201,13 @@ func (s *source) retryRefused(mended bool) {
 	}
 }
 
-// forgetObstacles clears a held message's loop history and its list of barred hops, after an
-// operator's change. Only an attached receiver that answered undeliverable-here stays barred, since
+// forgetObstacles clears a held message's loop history, its dead letters and its list of barred hops,
+// after an operator's change. Only an attached receiver that answered undeliverable-here stays barred, since
 // its link is the same.
 func (d *delivery) forgetObstacles() {
 	history := d.ensureHistory()
 	d.extra.loop.forgetPasses()
+	history.hasLetter = false
 	history.barred = slices.DeleteFunc(slices.Clone(history.barred), func(o Outlet) bool {
 		q, ok := o.(*sendQueue)
 		return !ok || q.peer != nil

@@ -33,6 +33,8 @@ type pullHistory struct {
 	complete bool     // every hop of its current plan is in served
 	barred   []Outlet // the hops that answered undeliverable-here; only ever appended to
 
+	hasLetter bool // a required copy has had a dead letter: see mayRepeatLetter
+
 	releasedBy map[string]bool // the links that have released it
 	releases   int             // its releases by receivers of copies that had released it before
 }
