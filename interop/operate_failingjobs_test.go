@@ -1,0 +1,84 @@
+package interop
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/Azure/go-amqp"
+)
+
+// Another router stands in for the broker. The worker's route has no dead letter.
+func TestStatusTellsAnOutageFromBadJobs(t *testing.T) {
+	t.Parallel()
+	const subject, maxWords = `error: source jobs \(waiting\): it waits for a worker that does not fail: `, 30
+	otherProblem := regexp.MustCompile(`; also [^;]*`)
+	for name, c := range map[string]struct {
+		jobs           []string
+		reason, advice string
+	}{
+		"an outage": {
+			[]string{"fails", "fails", "fails"},
+			`3 jobs have met \d+ failures, and no later one was done`, "looks like an outage, which makes no dead letters",
+		},
+		"a lone failing job": {
+			[]string{"works", "fails"},
+			`one job has met \d+ failures, and no later one was done`, "have its worker reject it",
+		},
+		"bad jobs": {
+			[]string{"fails", "fails", "works"},
+			`2 jobs have met \d+ failures, while later ones were done`, "give their route a dead letter",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			broker, r := startRouter(t, "broker", ""), startRouter(t, "router", "")
+			r.ctl(t, "source", "add", "jobs", broker.url()+"/jobs", "--to", "workers")
+			startFailingWorker(t, r)
+			sender := senderTo(t, broker, "jobs")
+			for _, job := range c.jobs {
+				if _, err := sender.SendWithReceipt(within(t), amqp.NewMessage([]byte(job)), nil); err != nil {
+					t.Fatal(err)
+				}
+			}
+
+			problem := regexp.MustCompile(`(?m)^(` + subject + c.reason + `.*)((?:\n  .*)*)`)
+			var status string
+			t.Cleanup(func() {
+				if t.Failed() {
+					t.Log(status)
+				}
+			})
+			eventually(t, "status has the line "+c.reason, func() bool {
+				status, _, _ = r.tryCtl(t, "status")
+				return problem.MatchString(status)
+			})
+			found := problem.FindStringSubmatch(status)
+			// tryCtl's check takes the counts for an error's text, which may have any length.
+			if line := otherProblem.ReplaceAllString(found[1], ""); len(strings.Fields(line)) > maxWords {
+				t.Errorf("the line has more than %d words: %s", maxWords, line)
+			}
+			wantContainsAll(t, "the advice", found[2], c.advice)
+		})
+	}
+}
+
+// startFailingWorker answers the jobs "fails" with modified, and accepts the others, until the test ends.
+func startFailingWorker(t *testing.T, r *router) {
+	worker, err := dialGo(t, r.url()).NewReceiver(within(t), "workers", &amqp.ReceiverOptions{SourceCapabilities: []string{"queue"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, ended := t.Context(), make(chan struct{})
+	t.Cleanup(func() { <-ended })
+	go func() {
+		defer close(ended)
+		for m, err := worker.Receive(ctx, nil); err == nil; m, err = worker.Receive(ctx, nil) {
+			if string(m.GetData()) == "fails" {
+				worker.ModifyMessage(ctx, m, &amqp.ModifyMessageOptions{DeliveryFailed: true})
+			} else {
+				worker.AcceptMessage(ctx, m)
+			}
+		}
+	}()
+}
