@@ -116,23 +116,26 @@ func rabbitSourceMeetsAFullQueue(t *testing.T, b *rabbit, q *rabbitQueue) {
 	r.finishSource(t, n, q, 0)
 }
 
+// The consumer accepts the second message, which shows that the first one's failures are no outage.
 func rabbitSourceMeetsModified(t *testing.T, b *rabbit) {
 	for undeliverable, want := range map[bool]int{true: 1, false: 10} {
 		q, dead := b.queue(t, "quorum"), b.queue(t, "quorum")
-		q.fill(t, 1)
+		q.fill(t, 2)
 		r := b.routerWith(t, "deadLetter: DEAD\n"+sourceConfig(q, ""))
 		r.ctl(t, "add", "DEAD", dead.url())
 		receiver := attachReceiver(t, dialGo(t, r.url()), "JOBS")
-		for range want {
+		for range want + 1 {
 			m, err := receiver.Receive(within(t), nil)
-			if err == nil {
+			if err == nil && gotOf(m).id == "1" {
+				err = receiver.AcceptMessage(within(t), m)
+			} else if err == nil {
 				err = receiver.ModifyMessage(within(t), m, &amqp.ModifyMessageOptions{DeliveryFailed: true, UndeliverableHere: undeliverable})
 			}
 			if err != nil {
 				t.Fatal(err)
 			}
 		}
-		eventually(t, "the message has left its queue", func() bool { return r.source(t).Accepted == 1 })
+		eventually(t, "the messages have left their queue", func() bool { return r.source(t).Accepted == 2 })
 		if dead.wantHeld(t, "0"); receiver.Prefetched() != nil {
 			t.Errorf("more than %d deliveries", want)
 		}
