@@ -98,7 +98,7 @@ func aDeadlyJobIsTheOnlyDeadLetter(t *testing.T, q *workQueue) {
 	const (
 		deadlyJob  = "3600000" // It is never done before the kill.
 		minCrashes = 10
-		maxCrashes = 30 // only bounds the test
+		maxCrashes = 14
 	)
 	q.send(slices.Insert(distinctJobs(10, 20), 0, deadlyJob)...)
 	startWorker := prepareGuideWorker(t, "rhea", portOf(q.router.addr))
@@ -241,12 +241,20 @@ func (q *workQueue) finish(worker *process, wantDead ...string) {
 	worker.kill()
 	q.readRest(worker)
 
-	const last = "end of the dead letters"
-	wantOutcome(t, senderTo(t, q.router, "FAILED"), messageWithID(last), "accepted")
-	for m := acceptNext(t, q.failed); gotOf(m).id != last; m = acceptNext(t, q.failed) {
-		q.dead = append(q.dead, string(m.GetData()))
-	}
+	wantOutcome(t, senderTo(t, q.router, "FAILED"), messageWithID(lastLetter), "accepted")
+	q.readLetters()
 	if !slices.Equal(q.dead, wantDead) {
 		t.Errorf("the dead letters are %q, want %q", q.dead, wantDead)
+	}
+}
+
+// lastLetter marks the end of the dead letters, so that reading them waits for no time-out.
+const lastLetter = "end of the dead letters"
+
+// readLetters records the dead letters before lastLetter.
+func (q *workQueue) readLetters() {
+	q.t.Helper()
+	for m := acceptNext(q.t, q.failed); gotOf(m).id != lastLetter; m = acceptNext(q.t, q.failed) {
+		q.dead = append(q.dead, string(m.GetData()))
 	}
 }
