@@ -232,6 +232,7 @@ func (w *linkWorld) checkDetach(l *appLink, e *wire.Error) {
 	case slices.Contains(v.expulsions, describeError(e)):
 	case isNew && slices.Contains(v.refusals, describeError(e)):
 	case isNew && isRoutersOwn && l.mayBeTurnedAway(leads, life, e.Description):
+	case isNew && isRoutersOwn && l.isDurable && leads.byMessages && e.Condition == wire.CondNotImplemented: // A router stores nothing.
 	case isNew && l == l.task.coordinator && v.app.gateway.home == "": // Without any link route there are no transactions.
 	default:
 		w.fail(asDirectly, "detach", nil, "%s is detached with %s", l.name, describeError(e))
@@ -507,7 +508,8 @@ func (t *task) mayBeRefused() bool {
 	isBlocked := (t.from != "" && w.leadsDuring(g, t.from, false, calm).isBlocked) ||
 		(t.sends && w.leadsDuring(g, t.options.text("target"), true, calm).isBlocked)
 	lacksHome := g.home == "" && t.isTransacted
-	return !t.isAttached() && (isBlocked || lacksHome || w.mayRefuseOpen(g, calm))
+	lacksBroker := t.options.has("durable") && w.leadsDuring(g, t.from, false, calm).byMessages
+	return !t.isAttached() && (isBlocked || lacksHome || lacksBroker || w.mayRefuseOpen(g, calm))
 }
 
 // mayLackRoute reports whether a sender's messages may wait for a route at its node. It stays there
