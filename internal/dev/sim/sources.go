@@ -166,18 +166,14 @@ func unanswered(pulls []*pull) (all []*message) {
 
 // mayPause reports whether a message that a source has had may have paused it: a hop or a table has refused it.
 func (w *world) mayPause(p *pull, m *message) bool {
-	modified := 0
 	for _, x := range m.arrivals {
 		if x.answer.isRefusal() || x.answer == undeliverable || x.condition == wire.CondInternalError {
 			return true
 		}
-		if x.answer == modify {
-			modified++
-		}
 	}
 	f := w.fateUntil(m, w.now())
 	hasNoAddress := m.to == "" && p.source.To == ""
-	return modified >= 10 || hasNoAddress || f.mayLoop || f.mayDecline || (f.remote && f.mayFail())
+	return hasNoAddress || f.mayLoop || f.mayDecline || (f.remote && f.mayFail())
 }
 
 // checkPulledLetter checks that no router has made a dead letter of a source's message that only waits for a
