@@ -18,6 +18,7 @@ type answer string
 const (
 	accept        answer = "accept"
 	release       answer = "release"
+	putBack       answer = "put-back" // modified without a flag, which is how Proton releases
 	modify        answer = "modify"
 	undeliverable answer = "undeliverable" // modified, with undeliverable-here
 	reject        answer = "reject"
@@ -40,6 +41,8 @@ func (a answer) state() *wire.State {
 		return &wire.State{Kind: wire.Accepted}
 	case release:
 		return &wire.State{Kind: wire.Released}
+	case putBack:
+		return &wire.State{Kind: wire.Modified}
 	case modify, undeliverable:
 		return &wire.State{Kind: wire.Modified, DeliveryFailed: true, UndeliverableHere: a == undeliverable}
 	case reject:

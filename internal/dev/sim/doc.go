@@ -46,7 +46,11 @@
 // So do the workloads, which play workers behind a source:
 //
 //	workload.go, generate_workload.go    the table, the jobs, the expected result, and the seeds
-//	workload_worker.go                   a worker that does one job at a time, stops and crashes
+//	workload_worker.go                   a worker that may have threads or answer late, stops and crashes
+//	workload_outage.go                   a time in which every job fails
+//	workload_deadly.go                   how many workers a deadly job may kill
+//	workload_pause.go                    a name that is drained
+//	workload_order.go                    the order of the queue, and of each key
 //	workload_status.go                   status has no error during ordinary work
 //
 // And so do the calls, which play requests and their replies to dynamic addresses:
@@ -76,7 +80,10 @@
 //
 // Workloads have seeds of their own, which are written w1, w2 and so on. One router or three members, with default
 // settings, pull jobs of a millisecond to an hour for one to five workers. Those stop, crash, are replaced, and scale
-// from zero. The table may have an audit, a split or a hash group. The routers, the broker and the network do not fail.
+// from zero. Some have threads, or answer late as Proton does. In an outage they answer every job with modified, release it, or
+// crash. The table may have an audit, a split or a hash group, and any name may be paused. The routers, the broker and the
+// network do not fail. The scenarios stay within the limits of docs/reference/sources.md: an outage hits every job and meets
+// new ones, a deadly job is followed by others, and a worker that needs isolation answers within a minute.
 //
 // # Promises
 //
@@ -139,10 +146,14 @@
 //
 // A workload expects what its workers would get at their broker, and has no excuses:
 //
-//   - The rejected and the deadly jobs are the dead letters. All others are done, reach the audit, and leave the queue.
+//   - The rejected and the deadly jobs are the dead letters, whatever the outages. All others are done, reach the audit,
+//     and leave the queue.
+//   - A deadly job kills at most 12 workers while its pool works, and at most 15 in all if every job is quick.
 //   - A job is begun again only if its worker failed it or died with it. That holds for a competing audit too.
 //   - An only worker gets the queue's order, also in a cluster, until a job fails or a receiver comes
-//     or goes. So does each key of a hash group whose names have one worker each.
+//     or goes. So does each key of a hash group whose names have one worker each. If one router pulls the jobs, a key
+//     keeps its order through restarts, crashes and pauses too, except for a job that has failed or met three crashes.
+//   - No job arrives at a paused name.
 //
 // # Adding a feature
 //

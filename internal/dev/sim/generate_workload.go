@@ -4,13 +4,17 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"time"
 )
 
 // workloadGenerator writes a workload.
 type workloadGenerator struct {
 	*generator
-	pace    pace
-	running []Step // the steps that started the workers and the audit's receiver, unless those have gone for good
+	pace     pace
+	isSteady bool   // no job fails, and no receiver comes or goes
+	isKeyed  bool   // the workload has a hash group, and each of its names has one worker without threads
+	isDeadly bool   // at least one job kills its workers
+	running  []Step // the steps that started the workers and the audit's receiver, unless those have gone for good
 }
 
 // A pace has the durations that suit each other in one workload. The routers' clocks tick during a job,
@@ -18,42 +22,46 @@ type workloadGenerator struct {
 type pace struct {
 	counts              []int // how many jobs one step may queue
 	jobs, audits, waits []string
+	longestJob          time.Duration
 }
 
 var (
-	quickPace = pace{[]int{5, 20, 60, 150}, []string{"1ms", "5ms", "50ms", "200ms"}, []string{"1ms", "20ms", "300ms"}, []string{"1ms", "30ms", "400ms", "1100ms", "3s"}}
-	slowPace  = pace{[]int{3, 8, 14}, []string{"500ms", "4s", "9s", "12s", "40s"}, []string{"1ms", "2s", "12s", "35s"}, []string{"200ms", "3s", "14s", "40s"}}
-	longPace  = pace{[]int{1, 2, 4}, []string{"1ms", "1s", "35s"}, []string{"1ms", "1ms", "12s", "310s"}, []string{"1s", "40s", "200s", "320s"}}
+	quickPace = pace{[]int{5, 20, 60, 150}, []string{"1ms", "5ms", "50ms", "200ms"}, []string{"1ms", "20ms", "300ms"}, []string{"1ms", "30ms", "400ms", "1100ms", "3s"}, 200 * time.Millisecond}
+	slowPace  = pace{[]int{3, 8, 14}, []string{"500ms", "4s", "9s", "12s", "40s"}, []string{"1ms", "2s", "12s", "35s"}, []string{"200ms", "3s", "14s", "40s"}, 40 * time.Second}
+	longPace  = pace{[]int{1, 2, 4}, []string{"1ms", "1s", "35s"}, []string{"1ms", "1ms", "12s", "310s"}, []string{"1s", "40s", "200s", "320s"}, time.Hour}
 )
 
 // maxWorkers does not count a worker that is being replaced.
 const maxWorkers = 5
 
 // GenerateWorkload returns the workload of a seed. These seeds are counted apart from those of [Generate].
-// A third of the workloads are steady: no job fails and no receiver comes or goes, so that most of them owe an order.
+// A third of the workloads are steady, and most of those owe an order.
+// A quarter of the others are keyed, and owe the order of each key whatever happens.
 func GenerateWorkload(seed uint64) Scenario {
 	g := &workloadGenerator{generator: &generator{Rand: rand.New(rand.NewPCG(seed, 2)), features: map[string]bool{}}}
 	g.share = oneOf(g.generator, 0.3, 0.5, 0.7)
-	isSteady := g.IntN(3) == 0
+	g.isSteady = g.IntN(3) == 0
+	g.isKeyed = !g.isSteady && g.IntN(4) == 0
+	g.isDeadly = !g.isSteady && g.IntN(3) == 0
 	isLong := g.IntN(4) == 0
 	g.pace = oneOf(g.generator, quickPace, quickPace, slowPace)
 	if isLong {
 		g.pace = longPace
-	} else if isSteady {
+	} else if g.isSteady {
 		g.pace = oneOf(g.generator, quickPace, slowPace, slowPace)
 	}
 	pools, audit := g.setUpWorkload()
-	isEmpty := !isSteady && g.IntN(5) == 0
+	isEmpty := !g.isSteady && g.IntN(5) == 0
 	if isEmpty { // The pool scales from zero.
 		g.jobs()
 		g.add("wait", g.pick("1s", "40s", "320s"))
 	}
 	count := len(pools)
-	if !isSteady || g.IntN(3) == 0 {
+	if !g.isKeyed && (!g.isSteady || g.IntN(3) == 0) {
 		count = max(count, 1+g.IntN(maxWorkers))
 	}
 	for i := range count {
-		g.worker(pools[i%len(pools)], !isSteady)
+		g.worker(pools[i%len(pools)], !g.isSteady)
 	}
 	if audit == "name" {
 		g.worker(auditName, false)
@@ -68,17 +76,30 @@ func GenerateWorkload(seed uint64) Scenario {
 	}
 	g.jobs()
 	actions := []func(){g.jobs}
-	optional := []func(){g.rejectedJob}
-	if !isSteady {
-		optional = append(optional, g.failingJob, g.deadlyJob, g.restart, g.restart, g.crash, g.replace, g.deploy, g.deploy, g.scale, g.scaleToZero)
+	optional := []func(){g.rejectedJob, g.pause}
+	if g.isDeadly {
+		actions = append(actions, g.deadlyJob)
+	}
+	if !g.isSteady {
+		optional = append(optional, g.failingJob, g.outage, g.outage, g.restart, g.restart, g.crash, g.deploy, g.deploy)
+	}
+	if g.isKeyed {
+		actions = append(actions, g.restart, g.crash)
+	} else if !g.isSteady {
+		optional = append(optional, g.replace, g.scale, g.scaleToZero)
 	}
 	for _, action := range optional {
 		if g.Float64() < g.share {
 			actions = append(actions, action)
 		}
 	}
-	for range 1 + g.IntN(7) {
+	rounds := 1 + g.IntN(7)
+	deadlyRound := g.IntN(rounds)
+	for round := range rounds {
 		g.add("wait", g.pick(g.pace.waits...))
+		if g.isDeadly && round == deadlyRound {
+			g.deadlyJob()
+		}
 		oneOf(g.generator, actions...)()
 	}
 	return g.steps
@@ -94,6 +115,9 @@ func (g *workloadGenerator) setUpWorkload() (pools []string, audit string) {
 		cluster = "cluster " + g.pick("", "source=n1", "source=n2")
 	}
 	group := g.pick("", "", "", "", "pools=2", "pools=2 weight=9", "pools=2 hash=group-id", "pools=3 hash=colour")
+	if g.isKeyed {
+		group = g.pick("pools=2 hash=group-id", "pools=3 hash=colour")
+	}
 	s := g.add("workload", cluster, group, g.pick("", "", "", "audit=name", "audit=name", "audit=queue"))
 	return poolNames[:s.number("pools", 1)], s.text("audit")
 }
@@ -101,14 +125,32 @@ func (g *workloadGenerator) setUpWorkload() (pools []string, audit string) {
 // worker starts a worker at any member. If it may have a quota, it may quit after a few jobs, again and again.
 func (g *workloadGenerator) worker(address string, mayHaveQuota bool) {
 	credit := oneOf(g.generator, 1, 1, 2, 10, 100, 1000, 1+g.IntN(1000))
-	habits := g.pick("", "releases", "releases", "releases lingers=200ms") + " " + g.pick("", "drains")
+	habits := g.pick("", "releases", "releases", "releases lingers=200ms") + " " + g.pick("", "drains") + " " + g.pick("", "", "bare")
 	if address == auditName {
 		habits += " " + g.pick("", "copies") + " takes=" + g.pick(g.pace.audits...)
 	} else if mayHaveQuota && g.has("quotas") && g.IntN(2) == 0 {
 		habits += " " + g.pick("quota=1", "quota=1", "quota=3", "quota=30")
 	}
+	if address != auditName {
+		habits += " " + g.concurrency(credit)
+	}
 	g.running = append(g.running, g.add("worker", name(&g.receivers, "w"), g.node(), address,
 		fmt.Sprint("credit=", credit), habits, g.pick("", "restart=10ms", "restart=3s")))
+}
+
+// concurrency may give a worker threads, or make it answer late. A router then finds a deadly job only by sending
+// it alone, and it does that only while the worker answers within a minute.
+func (g *workloadGenerator) concurrency(credit int) string {
+	answersInTime := func(jobs int) bool {
+		return !g.isDeadly || time.Duration(jobs)*g.pace.longestJob < time.Minute
+	}
+	switch kind := g.IntN(3); {
+	case kind == 0 && !g.isSteady && !g.isKeyed && answersInTime(1):
+		return g.pick("threads=2", "threads=4", "threads=16")
+	case kind == 1 && answersInTime(credit):
+		return "late"
+	}
+	return ""
 }
 
 func (g *workloadGenerator) jobs() {
@@ -129,6 +171,26 @@ func (g *workloadGenerator) failingJob() {
 func (g *workloadGenerator) deadlyJob() {
 	g.add("jobs deadly", g.pick("takes=1ms", g.takes()))
 	g.jobs()
+}
+
+// outage is followed by new jobs. If it hit only jobs that have failed before, and that others have passed, those
+// would look bad. A slow audit can keep the new jobs from failing, so beside an audit it has to be the first fault.
+func (g *workloadGenerator) outage() {
+	isFault := func(s Step) bool {
+		return s[0] == "outage" || s[0] == "kill" || (s[0] == "jobs" && (s.has("fails") || s.has("deadly")))
+	}
+	if g.steps[0].text("audit") == "name" && slices.ContainsFunc(g.steps, isFault) {
+		return
+	}
+	g.add("outage", string(oneOf(g.generator, modify, release, crash)), "for="+g.pick("300ms", "3s", "20s", "45s", "100s"))
+	g.jobs()
+}
+
+func (g *workloadGenerator) pause() {
+	g.add("drain-name", g.anyWorker()[3], "for="+g.pick("40s", "320s", g.pick(g.pace.waits...), g.pick(g.pace.waits...)))
+	if g.IntN(2) == 0 {
+		g.jobs()
+	}
 }
 
 func (g *workloadGenerator) downtime() string {

@@ -23,10 +23,6 @@ const asAtABroker = "workers fare as at their broker"
 const (
 	// maxSetbacks bounds how often a job that is not deadly fails, and how often it meets a crash.
 	maxSetbacks = 3
-	// maxKills is how many workers a deadly job may kill. RabbitMQ gives up after 21.
-	maxKills = 100
-	// maxFollowers bounds the jobs that follow one deadly job; see noteKill.
-	maxFollowers = 30
 	// stalledAfter is how long jobs may be left while no worker has one. It exceeds every timeout of a node.
 	stalledAfter = 6 * time.Minute
 	// lateRepeatsWithin is how long the workers stay after the last job. It exceeds the delivery timeout.
@@ -54,7 +50,11 @@ type workload struct {
 	changedAt   time.Duration // when a receiver last came or went, or a job failed
 	activeAt    time.Duration // when a job was last queued, or a worker last finished one or died of it
 	hasFault    bool          // a worker has crashed, or has failed or rejected a job
+	wasShared   bool          // a name has had two workers at once, or one with threads
 	isOver      bool
+
+	outage   poolOutage
+	pausedAt map[string]time.Duration // has the names that are paused now
 }
 
 // job is a message of the queue, and what it does to a worker.
@@ -65,7 +65,12 @@ type job struct {
 	failuresLeft         int
 	queuedAt             time.Duration
 
-	crashes, kills int // crashes that it has met by chance, and those that it has caused
+	crashes, kills int  // crashes that it has met by chance, and those that it has caused
+	provenKills    int  // its kills while no job was in doubt
+	follower       *job // the latest job that was queued because of its kills
+	isInDoubt      bool // it has failed, and no worker has since accepted it or a later job
+	blames         int  // crashes of any cause at which it was its worker's oldest job
+	hasFailed      bool // a worker has begun it, and then handed it back
 	letters        int
 	isAudited      bool
 }
@@ -87,10 +92,12 @@ func workloadVerbs() map[string]verb {
 		}
 	}
 	return map[string]verb{
-		"workload":  {"", "cluster source pools weight hash audit log", (*world).addWorkload},
-		"jobs":      {"", "n takes fails rejected deadly", in((*workload).addJobs)},
-		"worker":    {"WORKER NODE NAME", "credit takes copies quota releases drains lingers restart", in((*workload).addWorker)},
-		"terminate": {"WORKER", "for", on((*poolWorker).terminate)},
+		"workload":   {"", "cluster source pools weight hash audit log", (*world).addWorkload},
+		"jobs":       {"", "n takes fails rejected deadly", in((*workload).addJobs)},
+		"worker":     {"WORKER NODE NAME", "credit threads late bare takes copies quota releases drains lingers restart", in((*workload).addWorker)},
+		"terminate":  {"WORKER", "for", on((*poolWorker).terminate)},
+		"outage":     {"HOW", "for", in((*workload).beginOutage)},
+		"drain-name": {"NAME", "for", in((*workload).pause)},
 	}
 }
 
@@ -107,7 +114,7 @@ func (w *world) addWorkload(s Step) {
 		w.log("  %v", step)
 		verbs[step[0]].do(w, step)
 	}
-	l := &workload{world: w, step: s, work: ledger{}, audit: ledger{}}
+	l := &workload{world: w, step: s, work: ledger{}, audit: ledger{}, pausedAt: map[string]time.Duration{}}
 	w.workload = l
 	do("broker b1 credit=1000")
 	l.broker = w.brokers[0]
@@ -251,45 +258,8 @@ func (l *workload) noteBegun(p *process, j *job) {
 	p.ledger[j] = claim{worker: p.name}
 }
 
-// checkOrder checks that the jobs ahead of one have ended, or in a hash group those with its key.
-func (l *workload) checkOrder(p *process, j *job) {
-	isOff := !l.owesOrder()
-	l.world.tally.note("the queue's order, of jobs that workers began", isOff)
-	if isOff {
-		return
-	}
-	for _, ahead := range l.jobs[:j.serial] {
-		if !l.work[ahead].isEnded && (l.step.number("pools", 1) == 1 || ahead.colour == j.colour) {
-			l.violate("order", ahead, "is overtaken by %s at %s", j.id, p.name)
-			return
-		}
-	}
-}
-
-// owesOrder reports whether each name has one worker, there is no split, and
-// since the first job no job has failed and no receiver has come or gone.
-func (l *workload) owesOrder() bool {
-	s := l.step
-	isShared := func(name string) bool { return name != auditName && len(l.workersOf(name)) != 1 }
-	return (s.number("pools", 1) == 1 || s.has("hash")) &&
-		!slices.ContainsFunc(l.names, isShared) && l.changedAt+knownAfter <= l.jobs[0].queuedAt
-}
-
 func (l *workload) workersOf(name string) []*poolWorker {
 	return slices.DeleteFunc(slices.Clone(l.workers), func(x *poolWorker) bool { return x.address != name })
-}
-
-// noteKill counts a worker that a deadly job has killed, and queues another job. A router can tell a deadly
-// job from an outage only by the jobs that are done meanwhile, and the earlier ones may all be done by now.
-func (l *workload) noteKill(j *job) {
-	j.kills++
-	l.activeAt = l.world.now()
-	if j.kills <= maxFollowers {
-		l.addJobs(Step{"jobs", "takes=1ms"})
-	}
-	if j.kills == maxKills {
-		l.violate("deadly", j, "has killed %d workers, and is no dead letter", j.kills)
-	}
 }
 
 // lack returns what a job still needs, or "" if it has the result that a broker would give.
@@ -322,7 +292,7 @@ func (l *workload) finish() {
 	for len(w.violations) == 0 {
 		i := slices.IndexFunc(l.jobs, func(j *job) bool { return l.lack(j) != "" })
 		idle := w.now() - l.activeAt
-		if slices.ContainsFunc(l.workers, (*poolWorker).isBusy) {
+		if slices.ContainsFunc(l.workers, (*poolWorker).isBusy) || l.hasOutage() || slices.ContainsFunc(l.names, l.isPaused) {
 			idle = 0
 		}
 		if i < 0 && idle > lateRepeatsWithin {

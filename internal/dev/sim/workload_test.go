@@ -16,13 +16,14 @@ var logsAll = flag.Bool("log", false, "print all events of each workload, unshru
 
 // quickWorkloads are the seeds that run if no flag asks for others. They are cheap, and differ in kind.
 var quickWorkloads = []uint64{
-	5,  // workers release their prefetch as they stop
 	11, // a hash group in a cluster
-	15, // an only worker, with jobs that outlast the delivery timeout
-	17, // a worker stops beside a slow audit
+	18, // a pause that outlasts every timeout
 	26, // a slow worker in a cluster
-	34, // a deadly job
-	35, // a job that outlasts the fan-out timeout, beside an audit
+	31, // a deadly job, among workers that answer late or have threads
+	42, // workers release their prefetch as they stop, beside an audit
+	43, // a job that outlasts the fan-out timeout, beside an audit
+	44, // an outage
+	63, // the keys of a hash group, while its workers restart
 }
 
 func TestWorkloads(t *testing.T) {

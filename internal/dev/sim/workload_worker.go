@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -19,27 +20,34 @@ type poolWorker struct {
 	isRetired     bool          // the worker does not start again
 }
 
-// process is one run of a worker, with one connection and one link. It does one job at a time, in the
-// order of their arrival, and then answers it.
+// process is one run of a worker, with one connection and one link. It begins its jobs in the order of
+// their arrival.
 type process struct {
 	client
 	worker     *poolWorker
 	ledger     ledger
-	held       []heldJob // the unsettled jobs, oldest first
-	isWorking  bool      // held[0] is begun
+	held       []*heldJob // the unsettled jobs, oldest first
+	running    int        // how many of those are begun and not finished
 	isStopping bool
-	answers    int
+	finished   int
 	answeredAt time.Duration
 }
 
 type heldJob struct {
 	*job
 	delivery *engine.InDelivery
+	isBegun  bool
+	outage   answer // set if an outage has hit this attempt
+	result   answer // set once the job is finished
 }
+
+func (h *heldJob) isRunning() bool { return h.isBegun && h.result == "" }
 
 // addWorker starts a competing consumer, or a receiver of "copies", that holds at most "credit" jobs. At the
 // audit, each job "takes" the same time, and is accepted. The worker quits after each "quota" of jobs. After
-// that, or after a deadly job, it is down for the time "restart". process.leave explains the other options.
+// that, or after a deadly job, it is down for the time "restart". It does one job at a time, unless it has
+// "threads". If it is "late", it sends no answer and no credit until it has worked through the jobs that it holds, and
+// if it is "bare", it releases by a modified without flags. Proton does both. process.leave explains the other options.
 func (l *workload) addWorker(s Step) {
 	x := &poolWorker{workload: l, step: s, node: s[2], address: s[3]}
 	if l.world.settings[x.node] == nil { // A scenario may have been shrunk to one router.
@@ -52,7 +60,7 @@ func (l *workload) addWorker(s Step) {
 }
 
 func (x *poolWorker) isAudit() bool { return x.address == auditName }
-func (x *poolWorker) isBusy() bool  { return x.process != nil && x.process.isWorking }
+func (x *poolWorker) isBusy() bool  { return x.process != nil && x.process.running > 0 }
 
 func (x *poolWorker) start() {
 	l := x.workload
@@ -68,6 +76,7 @@ func (x *poolWorker) start() {
 		p.ledger = l.audit
 	}
 	p.role = p
+	l.noteStart(x)
 	x.process = p
 	l.changedAt = l.world.now()
 	p.connect()
@@ -79,12 +88,12 @@ func (x *poolWorker) scheduleRestart(s Step) {
 	x.isRetired = x.isRetired || !s.has("for")
 }
 
-// terminate stops the worker in order, once it has finished its current job.
+// terminate stops the worker in order, once it has finished the jobs that it has begun.
 func (x *poolWorker) terminate(s Step) {
 	x.scheduleRestart(s)
 	if p := x.process; p != nil && !p.isStopping {
 		p.isStopping = true
-		if !p.isWorking {
+		if p.running == 0 {
 			p.leave()
 		}
 	}
@@ -137,16 +146,17 @@ func (p *process) Transfer(d *engine.InDelivery, payload []byte, _ bool) {
 	must(fmt.Sscanf(messageID(payload), "m%d", &serial))
 	j := p.worker.workload.jobs[serial]
 	p.world.log("%s arrives at %s", j.id, p.name)
-	p.held = append(p.held, heldJob{j, d})
+	p.worker.workload.checkNotPaused(p, j)
+	p.held = append(p.held, &heldJob{job: j, delivery: d})
 	p.beginNext()
 }
 
 // RemoteSettled only logs. Like a real worker, this one goes on with a job that the router has given up.
 func (p *process) RemoteSettled(d *engine.InDelivery, _ []byte) {
-	for i, h := range p.held {
+	for _, h := range p.held {
 		if h.delivery == d {
 			p.world.log("%s is taken back from %s", h.id, p.name)
-			p.held[i].delivery = nil
+			h.delivery = nil
 		}
 	}
 }
@@ -159,35 +169,54 @@ func (p *process) proceed() {
 	}
 }
 
+// beginNext gives a job to each idle thread.
 func (p *process) beginNext() {
-	if p.isWorking || p.isStopping || len(p.held) == 0 {
-		return
+	for _, h := range p.held {
+		if p.isStopping || p.running == p.worker.step.number("threads", 1) {
+			return
+		}
+		if !h.isBegun {
+			p.begin(h)
+		}
 	}
-	j := p.held[0].job
-	p.isWorking = true
-	p.world.log("%s begins %s", p.name, j.id)
-	p.worker.workload.noteBegun(p, j)
-	takes := j.takes
-	if p.worker.isAudit() {
-		takes = p.worker.step.duration("takes", time.Millisecond)
-	}
-	p.world.after(takes, p.finishJob)
 }
 
-func (p *process) finishJob() {
-	if p.left {
-		return
-	}
+func (p *process) begin(h *heldJob) {
 	l := p.worker.workload
-	j := p.held[0].job
+	h.isBegun = true
+	p.running++
+	p.world.log("%s begins %s", p.name, h.id)
+	l.noteBegun(p, h.job)
+	switch {
+	case p.worker.isAudit():
+		p.finishAfter(p.worker.step.duration("takes", time.Millisecond), h)
+	case l.hasOutage():
+		p.meetOutage(h)
+	default:
+		p.finishAfter(h.takes, h)
+	}
+}
+
+func (p *process) finishAfter(delay time.Duration, h *heldJob) {
+	p.world.after(delay, func() {
+		if !p.left && h.isRunning() {
+			p.finishJob(h)
+		}
+	})
+}
+
+func (p *process) finishJob(h *heldJob) {
+	l := p.worker.workload
+	j := h.job
 	a := accept
 	switch {
 	case p.worker.isAudit():
 		j.isAudited = true
-	case j.isDeadly:
-		p.die()
-		l.noteKill(j)
+	case h.outage == crash, h.outage == "" && j.isDeadly:
+		p.dieOf(h)
 		return
+	case h.outage != "":
+		a = h.outage
 	case j.failuresLeft > 0:
 		j.failuresLeft--
 		a = modify
@@ -195,28 +224,60 @@ func (p *process) finishJob() {
 		a = reject
 	}
 	l.hasFault = l.hasFault || a != accept
-	if a == modify {
-		delete(p.ledger, j)
-		l.changedAt = p.world.now()
-	} else {
+	if a == accept || a == reject {
 		p.ledger[j] = claim{worker: p.name, isEnded: true}
+	} else {
+		delete(p.ledger, j)
+		j.hasFailed = true
+		l.changedAt = p.world.now()
 	}
 	l.activeAt = p.world.now()
-	p.isWorking = false
-	p.answerOldest(a)
-	p.answers++
-	if p.isStopping || p.answers == p.worker.step.number("quota", 0) {
+	h.result = a
+	p.running--
+	p.finished++
+	p.isStopping = p.isStopping || p.finished == p.worker.step.number("quota", 0)
+	switch {
+	case p.isStopping && p.running == 0:
 		p.leave()
-	} else {
+	case p.worker.step.has("late") && slices.ContainsFunc(p.held, func(h *heldJob) bool { return h.result == "" }):
+		p.beginNext()
+	default:
+		p.answerFinished()
 		p.proceed()
 	}
 }
 
-func (p *process) answerOldest(a answer) {
-	h := p.held[0]
-	p.held = p.held[1:]
+// dieOf ends the process because of a job, once the answers that it has sent have arrived.
+func (p *process) dieOf(h *heldJob) {
+	if p.answeredAt == p.world.now() {
+		p.finishAfter(time.Microsecond, h)
+		return
+	}
+	if h.outage == "" {
+		p.worker.workload.noteKill(h.job)
+	}
+	p.die()
+}
+
+func (p *process) answerFinished() {
+	for _, h := range slices.Clone(p.held) {
+		if h.result != "" {
+			p.answer(h, h.result)
+		}
+	}
+}
+
+func (p *process) answer(h *heldJob, a answer) {
+	if a == release && p.worker.step.has("bare") {
+		a = putBack
+	}
+	i := slices.Index(p.held, h)
+	p.held = slices.Delete(p.held, i, i+1)
 	p.answeredAt = p.world.now()
 	p.world.log("%s answers %s: %s", p.name, h.id, a)
+	if !p.worker.isAudit() {
+		p.worker.workload.noteAnswer(h.job, a)
+	}
 	if h.delivery != nil {
 		h.delivery.Settle(a.state())
 	}
@@ -228,6 +289,7 @@ func (p *process) leave() {
 	w := p.world
 	s := p.worker.step
 	p.isStopping = true
+	p.answerFinished()
 	p.worker.workload.changedAt = w.now()
 	w.log("%s withdraws its credit", p.name)
 	if p.link != nil && s.has("drains") {
@@ -246,7 +308,7 @@ func (p *process) closeOnceDrained() {
 		return
 	}
 	for !p.left && s.has("releases") && len(p.held) > 0 {
-		p.answerOldest(release)
+		p.answer(p.held[0], release)
 	}
 	w.after(s.duration("lingers", 0), func() {
 		if !p.left {
@@ -261,10 +323,15 @@ func (p *process) die() {
 	if p.left {
 		return
 	}
-	if p.isWorking {
-		j := p.held[0].job
-		p.world.log("%s dies with %s", p.name, j.id)
-		delete(p.ledger, j)
+	for _, h := range p.held {
+		if h.isBegun {
+			p.world.log("%s dies with %s", p.name, h.id)
+			delete(p.ledger, h.job)
+		}
+	}
+	if len(p.held) > 0 && !p.worker.isAudit() {
+		p.held[0].blames++
+		p.held[0].isInDoubt = true
 	}
 	p.worker.workload.hasFault = true
 	p.exit("crashes")

@@ -1,0 +1,50 @@
+package sim
+
+import (
+	"slices"
+	"time"
+)
+
+// A router can tell a deadly job from an outage only by the later jobs that are done meanwhile. While the
+// other workers are busy with slow jobs, a deadly one may therefore go on killing.
+
+const (
+	// maxKills is how many workers a deadly job may kill while no job is in doubt: two before it goes out
+	// alone, and one for each of its ten attempts.
+	maxKills = 12
+	// maxQuickKills bounds all its kills, if every job is quick. RabbitMQ gives up after 21.
+	maxQuickKills = 15
+)
+
+// noteKill counts a worker that a deadly job kills. The later jobs may all be done by now, so it queues another.
+func (l *workload) noteKill(j *job) {
+	j.kills++
+	if !slices.ContainsFunc(l.jobs, func(other *job) bool { return other.isInDoubt && other.letters == 0 }) {
+		j.provenKills++
+		l.activeAt = l.world.now()
+	}
+	if j.provenKills > maxKills || (j.kills > maxQuickKills && l.isQuick()) {
+		l.violate("deadly", j, "has killed %d workers, %d of them while its pool worked", j.kills, j.provenKills)
+	}
+	if j.follower == nil || l.work[j.follower].isEnded {
+		l.addJobs(Step{"jobs", "takes=1ms"})
+		j.follower = l.jobs[len(l.jobs)-1]
+	}
+}
+
+// isQuick reports whether each job takes less than a second, also at the audit.
+func (l *workload) isQuick() bool {
+	return !slices.ContainsFunc(l.jobs, func(j *job) bool { return j.takes >= time.Second }) &&
+		!slices.ContainsFunc(l.workers, func(x *poolWorker) bool { return x.step.duration("takes", 0) >= time.Second })
+}
+
+// noteAnswer follows the doubt that a worker's answer raises or ends. It errs on the side of doubt: each
+// failure raises it anew.
+func (l *workload) noteAnswer(j *job, a answer) {
+	j.isInDoubt = a != accept && a != reject && j.hasFailed
+	if a == accept {
+		for _, earlier := range l.jobs[:j.serial] {
+			earlier.isInDoubt = false
+		}
+	}
+}
