@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -109,13 +110,38 @@ func TestTheKeysOfAWorkerThatStaysAwayMove(t *testing.T) {
 		leaving.close()
 		pass(time.Second)
 		s.wantResult(50, 0)
-		latest := map[int]int{}
-		for _, text := range next.texts() {
-			job, _ := strconv.Atoi(text)
-			if job < latest[job%keyCount] {
-				t.Fatalf("job %d comes after %d", job, latest[job%keyCount])
-			}
-			latest[job%keyCount] = job
+		wantOrderOfKeys(t, next.texts())
+	})
+}
+
+func wantOrderOfKeys(t *testing.T, jobs []string) {
+	t.Helper()
+	latest := map[int]int{}
+	for _, text := range jobs {
+		job, _ := strconv.Atoi(text)
+		if job < latest[job%keyCount] {
+			t.Fatalf("job %d comes after %d", job, latest[job%keyCount])
 		}
+		latest[job%keyCount] = job
+	}
+}
+
+func TestKeysLeaveADrainedNameWhenAnotherWorkerReturns(t *testing.T) {
+	routes := []string{"WORK --> route:workers ; pick=any ; balance=hash", "WORK --> route:b ; pick=any ; balance=hash"}
+	withWorkersAt(t, routes, func(t *testing.T, near, far *router, drain func(bool)) {
+		paused := far.recv("workers", asQueue).accepts()
+		leaving := near.steppedWorker("b")
+		drain(true)
+		b := startQueueBroker(t, keyedJobs(50)...)
+		near.pull(forwarder.Source{URL: b.url, To: "WORK"})
+		leaving.message(9)
+		leaving.close() // Its jobs return while the drained name has the only worker.
+		pass(time.Second)
+		next := near.recv("b", asQueue).accepts()
+		pass(2 * time.Second)
+		if paused.arrived() != 0 || next.arrived() != 50 {
+			t.Fatalf("the drained name has %d jobs, and the other %d, want 0 and 50", paused.arrived(), next.arrived())
+		}
+		wantOrderOfKeys(t, next.texts())
 	})
 }

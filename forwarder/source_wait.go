@@ -10,6 +10,8 @@ import "cmp"
 //	not yet sent     its message's time to live has passed          Expired
 //	                 the table no longer leads to its receiver      Withdrawn: the source routes it again
 //	                 a group has picked it, and the routes change   Withdrawn, unless it has a key
+//	                 it has a key, its name is drained, and         Withdrawn
+//	                   another name has a worker
 //	                 its receiver is stuck, and a split has an      Withdrawn, at its route's timeout
 //	                   idle one
 //	sent             it is timed, FanOutTimeout has passed, and     Overdue
@@ -44,7 +46,7 @@ func (c *Copy) reviewWait(at int64) (mustLeave bool) {
 	case d.stream != nil:
 		return false // Its retry would cost the source its link.
 	case c.isKeyed():
-		return false // It would return behind later jobs of its key, whose plans are new.
+		return c.canLeaveDrain() // Otherwise it would return behind later jobs of its key, whose plans are new.
 	case t.inPickOneGroup && !c.plan().hasSameRoutes(n, n.table.Snapshot()):
 		return true // The group may pick another receiver now.
 	case c.expires > at:
