@@ -15,6 +15,7 @@ import (
 //	expiry, without a dead letter         rejected
 //	an outage, the first failure          nothing          at once
 //	an outage, a later failure            nothing          after 100 ms, doubling up to 5 s
+//	a withdrawal                          nothing          at once
 //	a third failed attempt at a receiver  nothing          after other jobs: source_attempts.go
 //	back-pressure                         nothing          after a wait that all messages share
 //	a refusal                             nothing          in the trial of a pause: source_pause.go
@@ -77,7 +78,7 @@ func (s *source) holdForRetry(d *delivery, o Outcome) {
 		s.pushBack.begin(now())
 	case letsOthersPass:
 		h.why = heldForRetry // holdForOthers says for how long.
-	case history.failures > 1:
+	case history.failures > 1 && why != cause.Withdrawn:
 		h.why = heldForRetry
 		h.due = now() + int64(min(firstBackOff<<min(history.failures-2, 10), lastRetryDelay))
 	default:
