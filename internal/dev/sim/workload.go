@@ -65,12 +65,12 @@ type job struct {
 	failuresLeft         int
 	queuedAt             time.Duration
 
-	crashes, kills int  // crashes that it has met by chance, and those that it has caused
-	provenKills    int  // its kills while no job was in doubt
-	follower       *job // the latest job that was queued because of its kills
-	isInDoubt      bool // it has failed, and no worker has since accepted it or a later job
-	blames         int  // crashes of any cause at which it was its worker's oldest job
-	hasFailed      bool // a worker has begun it, and then handed it back
+	crashes, kills int    // crashes that it has met by chance, and those that it has caused
+	provenKills    int    // its kills while no job was in doubt
+	followers      []*job // the jobs that were queued because of its kills
+	isInDoubt      bool   // it has failed, and no worker has since accepted it or a later job
+	blames         int    // crashes of any cause at which it was its worker's oldest job
+	hasFailed      bool   // a worker has begun it, and then handed it back
 	letters        int
 	isAudited      bool
 }

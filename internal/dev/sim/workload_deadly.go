@@ -14,6 +14,8 @@ const (
 	maxKills = 12
 	// maxQuickKills bounds all its kills, if every job is quick. RabbitMQ gives up after 21.
 	maxQuickKills = 15
+	// maxFollowers bounds the jobs that are queued for one deadly job, so that a workload always ends.
+	maxFollowers = 30
 )
 
 // noteKill counts a worker that a deadly job kills. The later jobs may all be done by now, so it queues another.
@@ -26,9 +28,9 @@ func (l *workload) noteKill(j *job) {
 	if j.provenKills > maxKills || (j.kills > maxQuickKills && l.isQuick()) {
 		l.violate("deadly", j, "has killed %d workers, %d of them while its pool worked", j.kills, j.provenKills)
 	}
-	if j.follower == nil || l.work[j.follower].isEnded {
+	if n := len(j.followers); n == 0 || (n < maxFollowers && l.work[j.followers[n-1]].isEnded) {
 		l.addJobs(Step{"jobs", "takes=1ms"})
-		j.follower = l.jobs[len(l.jobs)-1]
+		j.followers = append(j.followers, l.jobs[len(l.jobs)-1])
 	}
 }
 
