@@ -245,9 +245,10 @@ func (w *world) checkPrefetch(p *pull) {
 			return slices.ContainsFunc(b.message.arrivals, func(x *arrival) bool { return (x.answer != accept && x.to <= a.from) || x.wasIgnored })
 		}
 		open = append(slices.DeleteFunc(open, func(b *attempt) bool { return b.to <= a.from }), a)
-		if p.source.Prefetch > 0 && len(open) > p.source.Prefetch && !w.hasSilence(span{p.from, a.from}) {
+		ahead := slices.DeleteFunc(slices.Clone(open), func(b *attempt) bool { return b.letsOthersPass(a.from) })
+		if p.source.Prefetch > 0 && len(ahead) > p.source.Prefetch && !w.hasSilence(span{p.from, a.from}) {
 			w.violate(queuesAreSafe, "prefetch", a.message, "is one of %d that %s has taken with a prefetch of %d",
-				len(open), p.node, p.source.Prefetch)
+				len(ahead), p.node, p.source.Prefetch)
 			return
 		}
 		credit, ok := w.creditOf(all)
@@ -258,6 +259,17 @@ func (w *world) checkPrefetch(p *pull) {
 			return
 		}
 	}
+}
+
+// letsOthersPass reports whether a pulled message may have had its third failed attempt by some time.
+func (a *attempt) letsOthersPass(at time.Duration) bool {
+	failures := 0
+	for _, x := range a.message.arrivals {
+		if x.answer != accept && x.from >= a.from && x.to <= at {
+			failures++
+		}
+	}
+	return failures >= 3
 }
 
 // attachesAt reports whether a receiver of required copies attaches in an instant. The broker may then use credit
