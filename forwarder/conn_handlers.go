@@ -244,6 +244,9 @@ func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, raw []byte) {
 	if said := cp.queue.defaultOutcome(); said != nil && (kind == wire.StateNone || kind == wire.Received) {
 		why, state = cause.Read(said, cause.Other)
 	}
+	if why == cause.NoRouteAhead && cp.queue.peer != nil && !cp.queue.anonymous {
+		cp.queue.pace.unroutedAt = c.clock()
+	}
 	if why == cause.Released && cp.queue.holdReleased(cp) {
 		return
 	}

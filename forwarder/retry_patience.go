@@ -110,6 +110,9 @@ func (q *sendQueue) describeWork(at int64) patience.Hop {
 	if since := q.pace.drainedAt; since != 0 { // The jobs that it finishes bring no waiting copy nearer.
 		return patience.Hop{IdleFor: time.Duration(at - since)}
 	}
+	if x := q.pace.unroutedAt; x != 0 && at-x < int64(q.node.options.DeliveryTimeout) {
+		return patience.Hop{IdleFor: math.MaxInt64} // It takes one copy after another, only to reject it.
+	}
 	unsettled := q.Busy() - q.waiting.count - len(q.delayed)
 	if q.sending != nil {
 		unsettled-- // A message that is half sent is no job yet.

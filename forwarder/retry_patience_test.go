@@ -111,6 +111,18 @@ func TestAWorkerThatIsLongSilentKeepsItsPreSettledBacklog(t *testing.T) {
 	})
 }
 
+func TestASecondRouterWithoutARouteDoesNotKeepABacklog(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		far := start(t, forwarder.Options{RouteWait: 10 * time.Second})
+		s := start(t, forwarder.Options{}, "jobs --> "+far.url+"/mistyped").send("jobs")
+		sent := s.putNumbers(20, false)
+		pass(time.Minute)
+		if got := s.countOutcomes(sent); got["released"]+got["rejected amqp:not-found"] != len(sent) {
+			t.Errorf("got the outcomes %v, want %d failures", got, len(sent))
+		}
+	})
+}
+
 func TestAJobMayOutlastTheTimeoutUntilItsWorkerCountsAsHung(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		r := start(t, forwarder.Options{})
