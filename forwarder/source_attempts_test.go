@@ -354,3 +354,15 @@ func TestWhenJobsGoOutAlone(t *testing.T) {
 		h.wantNumbers(t, 0, 10)
 	})
 }
+
+func TestWorkersWithALargePrefetchRecoverFromAnOutageAtOnce(t *testing.T) {
+	runWorkScenes(t, "within seconds", onePool, func(t *testing.T, s workScene) {
+		var isMended atomic.Bool
+		s.far.recv("jobs", asQueue).answerBy(1000, failing(isModified, func(string) bool { return !isMended.Load() }))
+		s.begin(numberedTexts("", 1200)...)
+		pass(2 * time.Second)
+		isMended.Store(true)
+		pass(4 * time.Second)
+		s.wantResult(1200, 0)
+	})
+}

@@ -37,6 +37,7 @@ type entry struct {
 
 	failedAt time.Duration // of the latest failure
 	readyAt  time.Duration // the end of its wait before the next routing, or 0 if it does not wait
+	turnAt   time.Duration // its turn among the waiting jobs in doubt, or 0 if it needs none
 }
 
 func (e *entry) isInDoubt() bool      { return e.failures > 0 && !e.isPassed }
@@ -69,8 +70,9 @@ func (l *Ledger) NoteCrash(job uint64, pool string) { l.ensure(job, pool).crashe
 func (l *Ledger) NoteDone(job uint64, pool string) {
 	l.entries = slices.DeleteFunc(l.entries, func(e *entry) bool { return e.job == job && e.pool == pool })
 	for _, e := range l.entries {
-		if e.job < job && e.isInDoubt() && e.pool == pool {
-			e.isPassed = true
+		if e.pool == pool {
+			e.isPassed = e.isPassed || (e.job < job && e.failures > 0)
+			e.turnAt = 0 // The outage may be over.
 		}
 	}
 }
@@ -103,35 +105,54 @@ func (l *Ledger) Wait(job uint64, now time.Duration) (until time.Duration) {
 		return 0
 	}
 	if e.readyAt == 0 {
-		e.readyAt = max(now+shortWait, e.failedAt+l.waitAfterFailure(e))
+		l.beginWait(e, now)
 	}
-	if now < e.readyAt || l.isBehindOther(e, now) {
+	switch {
+	case now < e.readyAt:
 		return e.readyAt
+	case now < e.turnAt:
+		return min(e.turnAt, now+shortWait) // NoteDone may bring its turn forward.
+	case l.isBehindOther(e, now):
+		return now
 	}
-	e.readyAt = 0
+	e.endWait()
 	return 0
 }
 
 // CancelWait is called in place of Wait while a job has no receiver. Its wait begins anew when it has one.
 func (l *Ledger) CancelWait(job uint64) {
 	if e := l.find(job, (*entry).letsOthersPass); e != nil {
-		e.readyAt = 0
+		e.endWait()
 	}
 }
 
-func (l *Ledger) waitAfterFailure(e *entry) time.Duration {
-	wait := time.Duration(l.Summary().InDoubt) * waitPerDoubt
+func (l *Ledger) beginWait(e *entry, now time.Duration) {
+	e.readyAt = now + shortWait
 	if e.failures >= Limit {
-		return max(wait, longWait)
+		e.readyAt = max(e.readyAt, e.failedAt+longWait)
 	}
-	return wait
+	if !e.isInDoubt() {
+		return
+	}
+	turn := e.readyAt
+	for _, other := range l.entries {
+		if other.pool == e.pool {
+			turn = max(turn, other.turnAt+waitPerDoubt)
+		}
+	}
+	e.turnAt = turn
+}
+
+func (e *entry) endWait() {
+	e.readyAt = 0
+	e.turnAt = 0
 }
 
 // isBehindOther reports whether a job of the same pool that failed earlier still waits. Otherwise a deadly
 // job could always go first, and the other would never show that it is good.
 func (l *Ledger) isBehindOther(e *entry, now time.Duration) bool {
 	return slices.ContainsFunc(l.entries[:slices.Index(l.entries, e)], func(other *entry) bool {
-		return other.pool == e.pool && other.readyAt != 0 && now < other.readyAt+longWait
+		return other.pool == e.pool && other.readyAt != 0 && now < max(other.readyAt, other.turnAt)+longWait
 	})
 }
 

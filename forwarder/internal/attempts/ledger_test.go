@@ -89,7 +89,7 @@ func TestHowLongAJobWaits(t *testing.T) {
 		outage += fmt.Sprint(", fail ", 2+job)
 	}
 	for steps, want := range map[string]time.Duration{
-		"fail 1 x2": 0, "fail 1 x3": now + time.Second, "fail 1 x10": now + 5*time.Second, outage: now + 10*time.Second,
+		"fail 1 x2": 0, "fail 1 x3": now + time.Second, "fail 1 x10": now + 5*time.Second,
 	} {
 		l := play(t, steps)
 		if got := l.Wait(1, now); got != want || l.Wait(1, max(want, now)) != 0 {
@@ -104,13 +104,37 @@ func TestHowLongAJobWaits(t *testing.T) {
 	}
 }
 
+func TestJobsInDoubtTakeTurnsUntilOneIsDone(t *testing.T) {
+	const jobs = 1000
+	var l Ledger
+	for job := range uint64(jobs) {
+		for range 3 {
+			l.Fail(job, "a", false, now)
+		}
+	}
+	countDue := func(from uint64, at time.Duration) (n uint64) {
+		for job := from; job < jobs; job++ {
+			if l.Wait(job, at) == 0 {
+				n++
+			}
+		}
+		return n
+	}
+	countDue(0, now)
+	tried := countDue(0, now+2*time.Second)
+	l.NoteDone(0, "a")
+	if rest := countDue(tried, now+2*time.Second); tried != 21 || rest != jobs-tried {
+		t.Errorf("%d jobs go in the first second, and %d after a success, want 21 and all others", tried, rest)
+	}
+}
+
 func TestTheJobThatFailedLastGoesLast(t *testing.T) {
 	l := play(t, "fail 2 x3, fail 1 x3")
 	l.Wait(1, now)
 	l.CancelWait(1)
 	l.Wait(1, 2*now)
 	l.Wait(2, 2*now)
-	due := 2*now + time.Second
+	due := 2*now + time.Second + waitPerDoubt
 	if got := [...]bool{l.Wait(1, due) == 0, l.Wait(2, due) == 0, l.Wait(1, due) == 0}; got != [...]bool{false, true, true} {
 		t.Errorf("the jobs 1, 2 and 1 may go: %v, want false, true and true", got)
 	}
