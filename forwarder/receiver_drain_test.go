@@ -147,3 +147,34 @@ func TestATapOfADrainedNameGoesOnWatching(t *testing.T) {
 		worker.wantEachOnce(0)
 	})
 }
+
+func TestASourcesWaitingJobsLeaveADrainedNameOfASplit(t *testing.T) {
+	split := []string{"WORK --> route:workers ; pick=any ; balance=round-robin", "WORK --> route:other ; pick=any ; balance=round-robin"}
+	withWorkersAt(t, split, func(t *testing.T, near, far *router, drain func(bool)) {
+		far.recv("workers", asQueue).credit(1)
+		far.recv("other", asQueue).accepts()
+		pass(time.Second)
+		queue := startQueueBroker(t, numberedTexts("", 50)...)
+		near.pull(forwarder.Source{URL: queue.url, To: "WORK"})
+		pass(500 * time.Millisecond)
+		drain(true)
+		pass(3 * time.Second)
+		if got := queue.state().accepted; got != 49 {
+			t.Errorf("%d jobs are done, want all but the one that the paused worker holds", got)
+		}
+	})
+}
+
+func TestJobsThatWaitAtADrainedNameDoNotDelayAStop(t *testing.T) {
+	withWorkersAt(t, []string{"WORK --> route:workers"}, func(t *testing.T, near, far *router, drain func(bool)) {
+		far.recv("workers", asQueue)
+		pass(time.Second)
+		near.pull(forwarder.Source{URL: startQueueBroker(t, numberedTexts("", 50)...).url, To: "WORK"})
+		pass(time.Second)
+		drain(true)
+		began := time.Now()
+		if near.stop(time.Minute); time.Since(began) > 10*time.Second {
+			t.Errorf("the stop took %v", time.Since(began))
+		}
+	})
+}

@@ -1,10 +1,7 @@
 package forwarder
 
 import (
-	"cmp"
-
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
-	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 	"github.com/fingerpost/fingerpost/forwarder/internal/keyorder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -63,15 +60,6 @@ func (d *delivery) pickByKey(p *plan) (picks []targetRef, choices []keyorder.Cho
 // may call it.
 func (c *Copy) isKeyed() bool {
 	return len(c.delivery.extras().pull.attempt.keyPicks) > 0 && c.plannedTarget().inHashGroup && c.isJob()
-}
-
-// canLeaveDrain reports whether a copy waits at a drained name, although another name could take it now. It
-// reads the latest plan, so all jobs of a key that wait there leave together. Any holder of the copy may call it.
-func (c *Copy) canLeaveDrain() bool {
-	t := c.plannedTarget()
-	isDrained := c.queue.is(health.Drained) || (t.member != nil && t.isDrainedAtMember())
-	p := cmp.Or(c.delivery.extras().pull.latestPlan.Load(), c.plan())
-	return isDrained && p.missingTarget(p.roots, (*planTarget).present) == nil
 }
 
 // noteKeyedOutcome handles the last outcome of a keyed copy. The later jobs of its key do not wait for the

@@ -20,7 +20,8 @@ type lack struct {
 	name string // the name that has no receiver, if that is the lack
 	hop  string // the masked address of the hop that takes nothing, if that is the lack
 
-	failure attempts.Kind // what the failures look like, if jobs keep failing
+	isDrained bool          // an operator has paused that hop
+	failure   attempts.Kind // what the failures look like, if jobs keep failing
 }
 
 func lackOfReceiver(name string) lack {
@@ -59,7 +60,7 @@ func (s *source) missingForTarget() lack {
 	default:
 		if t := p.missingTarget(p.roots, (*planTarget).present); t != nil {
 			if name := t.findDrainedName(); name != "" {
-				return lack{text: name + " is drained", hop: name}
+				return lack{text: name + " is drained", hop: name, isDrained: true}
 			}
 			return lack{text: "the hop " + t.hop.Text, hop: t.hop.Text}
 		}
@@ -98,11 +99,12 @@ func (p *plan) missingTarget(groups []int32, isReady func(*planTarget) bool) *pl
 // waitingFor says why the source takes no messages although it is not paused, or what its held
 // messages lack. The caller holds the lock.
 func (s *source) waitingFor() lack {
-	if missing := s.describeFailures(); missing.text != "" { // That also explains why receivers are missing.
-		return missing
+	forAll := s.missingForTarget()
+	if failures := s.describeFailures(); failures.text != "" && !forAll.isDrained { // That also explains why receivers are missing.
+		return failures
 	}
-	if missing := s.missingForTarget(); missing.text != "" {
-		return missing
+	if forAll.text != "" {
+		return forAll
 	}
 	if i := slices.IndexFunc(s.held(), func(h heldMessage) bool { return h.why == heldForReceiver }); i >= 0 {
 		d := s.held()[i].delivery
@@ -119,6 +121,9 @@ func (s *source) waitingFor() lack {
 			return lack{text: "a receiver of " + strconv.Quote(name) + " whose selector takes the held messages"}
 		}
 		return lackOfReceiver(name)
+	}
+	if len(s.held()) >= maxHeld && s.held()[len(s.held())-1].why == heldForKey {
+		return lack{text: "the earlier jobs of the keys that move to another worker"}
 	}
 	var oldest uint64
 	var missing lack

@@ -1,6 +1,10 @@
 package forwarder
 
-import "cmp"
+import (
+	"cmp"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/health"
+)
 
 // A pulled message is safe in its queue, and its source's window bounds how many wait here. A timeout would
 // only bring it to the same receiver again, behind later messages. So its required copies wait for an
@@ -10,8 +14,8 @@ import "cmp"
 //	not yet sent     its message's time to live has passed          Expired
 //	                 the table no longer leads to its receiver      Withdrawn: the source routes it again
 //	                 a group has picked it, and the routes change   Withdrawn, unless it has a key
-//	                 it has a key, its name is drained, and         Withdrawn
-//	                   another name has a worker
+//	                 its name is drained, and another name has a    Withdrawn
+//	                   worker, or the router stops
 //	                 its receiver is stuck, and a split has an      Withdrawn, at its route's timeout
 //	                   idle one
 //	sent             it is timed, FanOutTimeout has passed, and     Overdue
@@ -45,8 +49,10 @@ func (c *Copy) reviewWait(at int64) (mustLeave bool) {
 		return true
 	case d.stream != nil:
 		return false // Its retry would cost the source its link.
+	case c.canLeaveDrain():
+		return true
 	case c.isKeyed():
-		return c.canLeaveDrain() // Otherwise it would return behind later jobs of its key, whose plans are new.
+		return false // It would return behind later jobs of its key, whose plans are new.
 	case t.inPickOneGroup && !c.plan().hasSameRoutes(n, n.table.Snapshot()):
 		return true // The group may pick another receiver now.
 	case c.expires > at:
@@ -55,6 +61,16 @@ func (c *Copy) reviewWait(at int64) (mustLeave bool) {
 	c.expires = d.expiry(at, t)
 	isWorking := !c.queue.leadsToMember() && at-c.queue.pace.tookAt < int64(t.timeout)
 	return !isWorking && c.hasIdleAlternative()
+}
+
+// canLeaveDrain reports whether a copy waits at a drained name, although another name could take it now, or
+// the router stops. It reads the latest plan, so all jobs of a key that wait there leave together. Any holder
+// of the copy may call it.
+func (c *Copy) canLeaveDrain() bool {
+	t := c.plannedTarget()
+	isDrained := c.queue.is(health.Drained) || (t.member != nil && t.isDrainedAtMember())
+	p := cmp.Or(c.delivery.extras().pull.latestPlan.Load(), c.plan())
+	return isDrained && (c.queue.node.draining.Load() || p.missingTarget(p.roots, (*planTarget).present) == nil)
 }
 
 // lookUpJobs looks the messages of a queue's jobs up again if their routes have changed, so that isDisplaced
