@@ -175,6 +175,8 @@ lint-clients: artemis jms vertx rabbitmq-java embedded-brokers ## the client pro
 		javac -J-XX:TieredStopAtLevel=1 -Xlint -Werror -proc:none -cp "$(OIDC_JARS)/*" -d "$$classes" testdata/artemis/*.java
 	go vet -C testdata/sdk ./...
 	go run -C testdata/sdk $(STATICCHECK) ./...
+	go vet ./testdata/worker
+	go run $(STATICCHECK) ./testdata/worker
 
 PYTHON_CLIENTS = examples testdata/interop/azure testdata/interop/defaults testdata/interop/celery testdata/interop/pika testdata/interop/proton/sessions.py testdata/interop/rabbitmq testdata/interop/reconnecting testdata/interop/rembus/silent.py
 
