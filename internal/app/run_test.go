@@ -75,7 +75,7 @@ func TestARouterFollowsItsFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	names := regexp.MustCompile(`fingerpost_[a-z_]+`).FindAllString(string(docs), -1)
-	absent := regexp.MustCompile(`^fingerpost_(cluster_|component_|hop_address_|hop_standby_down|nats_|peer_silent_|relay_ops_|route_caused_|route_down|route_failing|route_outlier|source_)`) // this router has none of these
+	absent := regexp.MustCompile(`^fingerpost_(cluster_|component_|hop_address_|hop_drained|hop_standby_down|nats_|peer_silent_|relay_ops_|route_caused_|route_down|route_failing|route_outlier|source_)`) // this router has none of these
 	for _, name := range names {
 		if !strings.Contains(string(page), "\n# TYPE "+name+" ") && !absent.MatchString(name) {
 			t.Errorf("the docs have %s, /metrics has not", name)
