@@ -42,6 +42,12 @@ func (x *cutoff) applies(l *inboundLink, d *delivery) bool {
 	return x.isTotal || l.conn.node.plans.find(l, &d.Message).hasQueue(isBacklogged)
 }
 
+// isInLastStep reports whether the node is about to close its connections. Any goroutine may call it.
+func (n *Node) isInLastStep() bool {
+	x := n.cutoff.Load()
+	return x != nil && x.isTotal
+}
+
 // isNewWork reports whether a client has sent the message, and it is neither a reply nor another
 // router's dead letter. Work that is under way may wait for those.
 func (l *inboundLink) isNewWork(d *delivery) bool {

@@ -76,7 +76,7 @@ func (c *Copy) describeWait(at int64, isDue bool) patience.Copy {
 		IsExpired:       d.isExpired(at),
 		IsOptional:      t.optional && c.droppable,
 		IsPreSettled:    d.wantsNoOutcome() && d.link != nil && d.link.kind != inletLink,
-		IsStopping:      n.draining.Load(),
+		IsStopping:      n.isInLastStep(),
 		HasNewRoutes:    !c.plan().hasSameRoutes(n, n.table.Snapshot()),
 		HasUnseenRoutes: c.droppable || d.link.isFromRouter(),
 	}

@@ -34,7 +34,7 @@ type Copy struct {
 	IsPreSettled  bool // nobody would send it again, so it is lost if it stops waiting
 	IsAbandoned   bool // its Store has disconnected, and will send the message again
 	HoldsUpOthers bool // other required copies of a large message wait for this one
-	IsStopping    bool // the router stops, so its sender needs an outcome soon
+	IsStopping    bool // the router is about to close, so its sender needs an outcome now
 
 	IsDisplaced  bool // the table no longer leads the message to this hop
 	HasNewRoutes bool // the routes of its address have changed in any way
