@@ -72,3 +72,9 @@ func (t *planTarget) findDrainedName() string {
 	}
 	return ""
 }
+
+// needsDrainedName reports whether a message of the plan would wait for the end of a name's drain.
+func (p *plan) needsDrainedName() bool {
+	t := p.missingTarget(p.roots, (*planTarget).present)
+	return t != nil && t.findDrainedName() != ""
+}

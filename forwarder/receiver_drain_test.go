@@ -178,3 +178,18 @@ func TestJobsThatWaitAtADrainedNameDoNotDelayAStop(t *testing.T) {
 		}
 	})
 }
+
+func TestADeadlyJobLetsOthersPassBesideADrainedName(t *testing.T) {
+	split := []string{"WORK --> route:jobs ; pick=any", "WORK --> route:workers ; pick=any"}
+	runWorkScenes(t, "of a split", split, func(t *testing.T, s workScene) {
+		s.far.recv("workers", asQueue).credit(1)
+		for _, r := range s.cluster {
+			r.setDrain("route:workers", true)
+		}
+		s.begin(numberedTexts("", 5)...)
+		if crashes := s.superviseWorker(time.Minute, 1, isAnyOf("0")); crashes != 10 {
+			t.Errorf("the worker crashed %d times, want 10", crashes)
+		}
+		s.wantResult(5, 1)
+	})
+}

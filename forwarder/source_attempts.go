@@ -98,6 +98,11 @@ func (s *source) holdForOthers(d *delivery, p *plan) bool {
 		s.attempts.CancelWait(d.seq)
 		return false
 	}
+	if s.attempts.LetsOthersPass(d.seq) && p.needsDrainedName() { // Its wait must not pass while no worker can get a job.
+		s.attempts.CancelWait(d.seq)
+		s.hold(heldMessage{delivery: d, why: heldForRetry})
+		return true
+	}
 	until := s.attempts.Wait(d.seq, time.Duration(d.conn.clock()))
 	if until != 0 {
 		s.hold(heldMessage{delivery: d, why: heldForRetry, due: int64(until)})
