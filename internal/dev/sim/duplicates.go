@@ -220,6 +220,8 @@ func (w *world) isFinal(first, later *arrival, f fate) bool {
 	switch {
 	case w.isReleased(first), w.isInDoubt(first):
 		return false
+	case later.expiredWithoutCopies && first.isLetter() && !first.expiredWithoutCopies:
+		return false // The first was the letter of a fan-out's missing route, and the later is the message's own.
 	case !m.isTriedAgain():
 		return true
 	case first.answer == accept:

@@ -191,7 +191,9 @@ func (w *world) checkPulledLetter(x *arrival) {
 	case "no-route":
 		isRefused = f.mayDecline || f.mayLoop || cmp.Or(m.to, m.attempts[0].target) == ""
 	case "timeout":
-		isRefused = slices.ContainsFunc(m.arrivals, w.isReleased) || slices.ContainsFunc(w.routes, (*route).limitsRetries)
+		hasOwnLetter := func(r *route) bool { return r.optional && r.deadLetter != "" } // Its copy does not wait.
+		mayBeOptional := len(f.optional) > 0 && slices.ContainsFunc(w.routes, hasOwnLetter)
+		isRefused = mayBeOptional || slices.ContainsFunc(m.arrivals, w.isReleased) || slices.ContainsFunc(w.routes, (*route).limitsRetries)
 	}
 	if !isRefused {
 		w.violate(queuesAreSafe, "letter", m, "arrived at %s, although it only had to wait", x.place)

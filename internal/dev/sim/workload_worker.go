@@ -102,6 +102,7 @@ func (x *poolWorker) terminate(s Step) {
 // kill ends the worker's connection without a close, once its answers have arrived. It spares a worker
 // whose job has met enough crashes.
 func (x *poolWorker) kill(s Step) {
+	x.workload.world.wait(time.Microsecond) // A job that is on its way would be blamed unseen.
 	p := x.process
 	if p != nil && p.answeredAt == p.world.now() {
 		p.world.wait(time.Microsecond)
