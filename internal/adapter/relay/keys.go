@@ -6,12 +6,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/fingerpost/fingerpost/internal/base/jsonsyntax"
 	"github.com/fingerpost/fingerpost/internal/base/smallfile"
 )
 
@@ -79,14 +79,14 @@ type keyEntry struct {
 // The topic "*" matches every topic. P lists the topics that the key may send requests to. S lists
 // the topics that it may serve and respond on.
 func ParseKeys(text []byte) (*Keys, error) {
+	if err := jsonsyntax.Explain(text); err != nil {
+		return nil, err
+	}
 	var f keyFile
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&f); err != nil {
-		return nil, jsonError(err)
-	}
-	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return nil, errors.New("more than one value in the file")
+		return nil, jsonError(text, err)
 	}
 	if len(f.Keys) == 0 {
 		return nil, errors.New(`no key in it: {"keys": {"NAME": {"token": "…", "domain": "…", "relay": true, "P": ["*"], "S": ["*"]}}}`)
@@ -115,20 +115,11 @@ func ParseKeys(text []byte) (*Keys, error) {
 }
 
 // jsonError describes a decoding error without quoting any value, which could be a token.
-func jsonError(err error) error {
-	var syntax *json.SyntaxError
-	var kind *json.UnmarshalTypeError
-	switch {
-	case errors.As(err, &syntax):
-		return fmt.Errorf("byte %d: invalid JSON", syntax.Offset)
-	case errors.As(err, &kind):
-		return fmt.Errorf("byte %d: %s: cannot be %s", kind.Offset, kind.Field, kind.Value)
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return errors.New("invalid JSON: unexpected end of input")
-	case strings.HasPrefix(err.Error(), "json: unknown field "):
-		return errors.New(strings.TrimPrefix(err.Error(), "json: "))
+func jsonError(text []byte, err error) error {
+	if kind, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		return fmt.Errorf("line %d: %s: cannot be %s", jsonsyntax.Line(text, int(kind.Offset)), kind.Field, kind.Value)
 	}
-	return errors.New("invalid JSON")
+	return errors.New(strings.TrimPrefix(err.Error(), "json: ")) // It names an unknown field.
 }
 
 func (e *keyEntry) check() error {

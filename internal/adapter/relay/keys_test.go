@@ -41,7 +41,8 @@ func TestKeys(t *testing.T) {
 		{`{"keys":{"a":{"token":"secret-x"}}}`, "domain:"},
 		{`{"keys":{"a":{"token":"secret-x","domain":"a/b"}}}`, "domain:"},
 		{`{"keys":{"a":{"token":"secret-x","domain":"a","P":[""]}}}`, "never empty"},
-		{`{"keys":{"a":{"token":"secret-x`, "unexpected end of input"},
+		{`{"keys":{"a":{"token":"secret-x`, "ends too early"},
+		{"{\"keys\": {\n\"a\": {\"token\": \"secret-x\", \"domain\": \"a\"},\n}}", "line 2: invalid JSON: a trailing comma"},
 		{`{"keys":{"a":{"token":["secret-x"]}}}`, "cannot be"},
 	} {
 		if _, err := ParseKeys([]byte(c.text)); err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "secret") {

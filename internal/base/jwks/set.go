@@ -1,6 +1,7 @@
 package jwks
 
 import (
+	"cmp"
 	"crypto/rsa"
 	"encoding/json"
 	"errors"
@@ -8,6 +9,8 @@ import (
 	"slices"
 
 	"github.com/go-jose/go-jose/v4"
+
+	"github.com/fingerpost/fingerpost/internal/base/jsonsyntax"
 )
 
 const (
@@ -31,7 +34,7 @@ type Set struct {
 func Parse(text []byte) (*Set, error) {
 	var file struct{ Keys []json.RawMessage }
 	if err := json.Unmarshal(text, &file); err != nil {
-		return nil, fmt.Errorf(`it is no JWK set, which is JSON such as {"keys": [...]}: %w`, err)
+		return nil, fmt.Errorf(`it is no JWK set, which is JSON such as {"keys": [...]}: %w`, cmp.Or(jsonsyntax.Explain(text), err))
 	}
 	s := &Set{}
 	for i, raw := range file.Keys {

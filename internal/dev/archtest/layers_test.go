@@ -84,7 +84,7 @@ var packagesByLayer = [][]string{
 		"internal/codec/kubefox/proto", "internal/codec/rembus/wire", "internal/net/backoff",
 		"internal/net/httpproxy", "internal/net/listen", "internal/net/socket", "messenger/component/brokerpb",
 	},
-	0: {"internal/base/store/atomicfile", "internal/base/textfile"},
+	0: {"internal/base/jsonsyntax", "internal/base/store/atomicfile", "internal/base/textfile"},
 }
 
 func packageLayers() layers {

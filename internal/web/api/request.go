@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/jsonsyntax"
 )
 
 // readQuery makes the query's parameters the call's arguments. It refuses unknown ones, so that a
@@ -118,7 +119,8 @@ func (c *call) decode(v any, limit int64) error {
 		return err
 	}
 	const bom = "\ufeff" // Windows programs begin a file with it.
-	d := json.NewDecoder(bytes.NewReader(bytes.TrimPrefix(body, []byte(bom))))
+	body = bytes.TrimPrefix(body, []byte(bom))
+	d := json.NewDecoder(bytes.NewReader(body))
 	d.UseNumber()
 	d.DisallowUnknownFields()
 	err = d.Decode(v)
@@ -134,7 +136,7 @@ func (c *call) decode(v any, limit int64) error {
 		return admin.Refuse(http.StatusBadRequest, "%s cannot be a JSON %s: see %sopenapi.json",
 			cmp.Or(x.Field, "the body"), x.Value, Prefix)
 	}
-	return admin.Refuse(http.StatusBadRequest, "read the body as JSON: %v", err)
+	return admin.Refuse(http.StatusBadRequest, "read the body as JSON: %v", cmp.Or(jsonsyntax.Explain(body), err))
 }
 
 // An item of a list takes as little as two bytes of JSON, and over a hundred while it is decoded. The

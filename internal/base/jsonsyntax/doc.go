@@ -1,0 +1,2 @@
+// Package jsonsyntax says where and why JSON that a person wrote is invalid. Read first: Explain.
+package jsonsyntax
