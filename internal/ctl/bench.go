@@ -120,7 +120,7 @@ func (r *run) bench(ctx context.Context, o benchOptions) error {
 	if o.goals {
 		return r.benchGoals(ctx, o)
 	}
-	stop, err := r.benchPeer(&o)
+	stop, err := r.benchPeer(ctx, &o)
 	if err != nil {
 		return err
 	}
@@ -145,7 +145,7 @@ func (r *run) bench(ctx context.Context, o benchOptions) error {
 }
 
 // benchPeer sets the address to dial. With --self it starts a router, which stop ends.
-func (r *run) benchPeer(o *benchOptions) (stop func(), err error) {
+func (r *run) benchPeer(ctx context.Context, o *benchOptions) (stop func(), err error) {
 	if o.self {
 		program, err := load.FindRouter()
 		if err != nil {
@@ -159,7 +159,7 @@ func (r *run) benchPeer(o *benchOptions) (stop func(), err error) {
 		o.PID = router.PID
 		return router.Stop, nil
 	}
-	at, err := r.endpoint()
+	at, err := r.endpoint(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -184,7 +184,7 @@ func (r *run) benchFailed(err error) error {
 		return usage("bench: %v", bad)
 	}
 	if _, ok := err.(*net.OpError); ok || strings.Contains(err.Error(), "connection refused") {
-		at, e := r.endpoint()
+		at, e := parseEndpoint(r.url, r.tls)
 		if e != nil {
 			return e
 		}

@@ -246,7 +246,7 @@ func errNeedsRouter() error {
 }
 
 // endpoint returns the router to connect to. It refuses --file.
-func (r *run) endpoint() (endpoint, error) {
+func (r *run) endpoint(ctx context.Context) (endpoint, error) {
 	if r.file != "" {
 		return endpoint{}, errNeedsRouter()
 	}
@@ -255,7 +255,7 @@ func (r *run) endpoint() (endpoint, error) {
 		return at, err
 	}
 	at.allowsInsecurePlain = r.allowsInsecurePlain
-	return at, r.credentials(&at)
+	return at, r.credentials(ctx, &at)
 }
 
 // editor opens the table that the flags name. With mustExist, a missing table file is an error.
@@ -384,7 +384,7 @@ func (r *run) caller(ctx context.Context) (caller, error) {
 
 // manager connects to the router's management endpoint.
 func (r *run) manager(ctx context.Context) (*manager, error) {
-	at, err := r.endpoint()
+	at, err := r.endpoint(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -109,7 +109,7 @@ func parseEndpoint(raw string, files tlsFiles) (endpoint, error) {
 }
 
 // credentials completes the URL's login with the user and the password from the flags.
-func (r *run) credentials(e *endpoint) error {
+func (r *run) credentials(ctx context.Context, e *endpoint) error {
 	if r.user != "" {
 		if e.hasUser && e.user != r.user {
 			return usage("--user %s: the URL names another user", r.user)
@@ -118,16 +118,7 @@ func (r *run) credentials(e *endpoint) error {
 		e.user = r.user
 	}
 	if r.passwordFile != "" {
-		in := r.env.Stdin
-		if r.passwordFile != "-" {
-			f, err := os.Open(r.passwordFile)
-			if err != nil {
-				return usage("--password-file: %v", err)
-			}
-			defer f.Close()
-			in = f
-		}
-		line, err := readLine(in, maxToken)
+		line, err := r.readPasswordFile(ctx)
 		e.password = transport.TrimToken(line)
 		if err != nil || e.hasUser {
 			return err
@@ -144,6 +135,19 @@ func (r *run) credentials(e *endpoint) error {
 		return usage("no password for %s: give --password-file FILE", e.user)
 	}
 	return nil
+}
+
+// readPasswordFile returns the first line of --password-file.
+func (r *run) readPasswordFile(ctx context.Context) (string, error) {
+	if r.passwordFile == "-" {
+		return r.askSecret(ctx, "password", maxToken)
+	}
+	f, err := os.Open(r.passwordFile)
+	if err != nil {
+		return "", usage("--password-file: %v", err)
+	}
+	defer f.Close()
+	return readLine(f, maxToken)
 }
 
 func (f tlsFiles) config(host string) (*tls.Config, error) {

@@ -89,7 +89,7 @@ func (r *run) recv(ctx context.Context, o recvOptions) error {
 	if listens(o.address) {
 		return r.recvListening(ctx, o)
 	}
-	at, err := r.endpoint()
+	at, err := r.endpoint(ctx)
 	if err != nil {
 		return err
 	}

@@ -104,7 +104,7 @@ func onWire(verb string, words ...string) error {
 }
 
 func (r *run) send(ctx context.Context, o sendOptions) error {
-	at, err := r.endpoint()
+	at, err := r.endpoint(ctx)
 	if err != nil {
 		return err
 	}

@@ -69,7 +69,7 @@ func TestSendExplainsAReleaseOnStandardError(t *testing.T) {
 	}
 
 	r := &run{url: "amqp://viewer:secret@" + host, env: Env{Getenv: func(string) string { return "" }}}
-	at, err := r.endpoint()
+	at, err := r.endpoint(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

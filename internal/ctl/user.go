@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/admin/users"
@@ -116,7 +118,7 @@ func (r *run) userAdd(c *cobra.Command, file, name string, f *userFlags) error {
 		return err
 	}
 	if !f.noPassword {
-		password, err := r.password(c.Context(), "password of "+name, true)
+		password, err := r.password(c.Context(), "password of "+name)
 		if err != nil {
 			return err
 		}
@@ -251,37 +253,59 @@ func (r *run) noTable() error {
 	return nil
 }
 
-// password asks for a password on a terminal without showing it, or reads a line of standard input.
-func (r *run) password(ctx context.Context, what string, twice bool) (string, error) {
-	f, ok := r.env.Stdin.(*os.File)
-	if !ok {
-		return readPassword(r.env.Stdin)
-	}
-	in := bufio.NewReader(f)
-	ask := func(prompt string) (string, error) {
-		restore, err := hideInput(f)
-		if err != nil { // no terminal
-			return readPassword(in)
-		}
-		defer restore()
-		defer context.AfterFunc(ctx, restore)()
-		fmt.Fprint(r.env.Stderr, prompt)
-		defer fmt.Fprintln(r.env.Stderr)
-		return readPassword(in)
-	}
-	password, err := ask(what + ": ")
-	if err != nil || !twice || !isTerminal(f) {
+// password asks twice for a new password on a terminal, or else reads a line of standard input.
+func (r *run) password(ctx context.Context, what string) (string, error) {
+	password, err := r.askSecret(ctx, what, maxPassword)
+	if _, isTyped := r.keyboard(); err != nil || !isTyped {
 		return password, err
 	}
-	again, err := ask("again: ")
+	again, err := r.askSecret(ctx, "again", maxPassword)
 	if err == nil && again != password {
 		err = usage("the passwords differ")
 	}
 	return password, err
 }
 
-// readPassword reads the password of a user.
-func readPassword(from io.Reader) (string, error) { return readLine(from, maxPassword) }
+// keyboard returns the descriptor of standard input, and reports whether that is a terminal.
+func (r *run) keyboard() (fd int, isTerminal bool) {
+	f, isFile := r.env.Stdin.(*os.File)
+	if !isFile {
+		return 0, false
+	}
+	return int(f.Fd()), term.IsTerminal(int(f.Fd()))
+}
+
+// askSecret reads a secret from standard input. On a terminal it prompts, and hides what is typed.
+func (r *run) askSecret(ctx context.Context, prompt string, limit int) (string, error) {
+	fd, isTyped := r.keyboard()
+	if !isTyped {
+		return readLine(r.env.Stdin, limit)
+	}
+	echoing, err := term.GetState(fd)
+	if err != nil {
+		return "", failure("password: %v", err)
+	}
+	fmt.Fprint(r.env.Stderr, prompt+": ")
+	defer fmt.Fprintln(r.env.Stderr)
+	// A read of a terminal cannot be interrupted. After Ctrl-C, this goroutine ends with the process.
+	var typed []byte
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		typed, err = term.ReadPassword(fd)
+		done <- err
+	}()
+	select {
+	case <-ctx.Done():
+		term.Restore(fd, echoing)
+		return "", silentNo
+	case err := <-done:
+		if err != nil {
+			return "", failure("password: %v", err)
+		}
+		return readLine(bytes.NewReader(typed), limit)
+	}
+}
 
 // readLine reads a secret of at most limit bytes.
 func readLine(from io.Reader, limit int) (string, error) {

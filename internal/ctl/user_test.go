@@ -78,7 +78,7 @@ func TestCredentials(t *testing.T) {
 		{"amqps://h", "u", file + ".none", "", "", "no such file"},
 	} {
 		r := &run{url: c.url, user: c.user, passwordFile: c.secret, env: Env{Stdin: strings.NewReader("from the input")}}
-		e, err := r.endpoint()
+		e, err := r.endpoint(t.Context())
 		switch {
 		case c.err != "" && (err == nil || !strings.Contains(err.Error(), c.err)):
 			t.Errorf("%s %s %s: got %v, want %s", c.url, c.user, c.secret, err, c.err)
