@@ -312,7 +312,7 @@ func (e *edit) run(ops []Op) (*Snapshot, Change, error) {
 	if len(c.Added)+len(c.Updated) <= bulk {
 		for _, routes := range [...][]*Route{c.Added, c.Updated} {
 			for _, r := range routes {
-				c.Warnings = s.warnRoute(warnSpaces(c.Warnings, r), r)
+				c.Warnings = s.warnRoute(warnTexts(c.Warnings, r), r)
 				c.Warnings = s.warnTouched(c.Warnings, r)
 			}
 		}

@@ -2,6 +2,7 @@ package routetable
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -11,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 
 // Expect is a test in a table file. It lists the hops that an address must lead to.
@@ -18,7 +20,7 @@ type Expect struct {
 	// Address is the message's to.
 	Address string
 	// Hops lists the expected hops in any order. An empty list expects the message to be unrouted
-	// or discarded.
+	// or discarded. A name in the list, such as route:workers, must be reached, and is not looked up.
 	Hops []string
 	// Target is the target of the message's link. It is empty for an anonymous link.
 	Target string
@@ -47,7 +49,6 @@ func CheckExpect(s *Snapshot, expects []Expect) []ExpectFailure {
 	var failures []ExpectFailure
 	for _, e := range expects {
 		properties, bad := e.typedProperties()
-		got := s.Explain(e.Address, e.Target, PropertiesOf(properties)).Hops
 		want := make([]string, 0, len(e.Hops))
 		msg := ""
 		for _, text := range e.Hops {
@@ -58,6 +59,7 @@ func CheckExpect(s *Snapshot, expects []Expect) []ExpectFailure {
 			}
 			want = append(want, h.Text)
 		}
+		got := s.Explain(e.Address, e.Target, PropertiesOf(properties)).hopsUpTo(want)
 		if msg == "" && !sameHops(got, want) {
 			msg = "got " + hopList(got) + ", want " + hopList(want) + bad
 		}
@@ -66,6 +68,28 @@ func CheckExpect(s *Snapshot, expects []Expect) []ExpectFailure {
 		}
 	}
 	return failures
+}
+
+// hopsUpTo is like x.Hops, but each of the given names that the search reaches counts as a hop.
+func (x *Explanation) hopsUpTo(names []string) []string {
+	barriers := barred{cmp.Or(x.Routed, x.Address)}
+	var reached []string
+	isGiven := func(m Match) bool { return m.Hop != nil && m.Hop.IsName() && slices.Contains(names, m.Hop.Text) }
+	choose := func(g *Group) (followed []Match) {
+		for _, m := range barriers.choose(g) {
+			if isGiven(m) {
+				reached = append(reached, m.Hop.Text)
+			} else {
+				followed = append(followed, m)
+			}
+		}
+		return followed
+	}
+	hops := x.table.hops([]string{}, x.groups, choose, x.property)
+	if len(reached) > 0 {
+		hops = slices.DeleteFunc(hops, address.IsNull)
+	}
+	return append(hops, set(reached)...)
 }
 
 // typedProperties returns the properties of the test's message, and a remark about each property

@@ -219,7 +219,7 @@ func (f *File) noteRoute() {
 	for _, what := range f.pending {
 		f.notices = append(f.notices, warning(r, what))
 	}
-	f.notices = warnSpaces(f.notices, r)
+	f.notices = warnTexts(f.notices, r)
 	f.pending = nil
 }
 

@@ -41,7 +41,7 @@ func (s *Snapshot) Warnings() iter.Seq[Warning] {
 func (l *linter) check(dst []Warning, r *Route) []Warning {
 	s := l.snapshot
 	same := l.routesOf(r.Pattern)
-	dst = warnSpaces(dst, r)
+	dst = warnTexts(dst, r)
 	dst = s.warnRoute(dst, r)
 	dst = warnUnindexed(dst, r)
 	dst = warnGroup(dst, r, same)
@@ -70,8 +70,8 @@ type linter struct {
 	last     *patternRoutes
 	// many caches the patterns that have many routes, each until its last route is checked.
 	many map[string]*patternRoutes
-	// names maps a name's canonical text to its problem, or to "" if it has none.
-	names map[string]string
+	// names maps a name's canonical text to its problem.
+	names map[string]nameProblem
 
 	// A linter for one route of an edit has none of the caches above. See lint_edit.go.
 	isForEdit bool
@@ -100,7 +100,7 @@ func newLinter(table *Snapshot) *linter {
 	s.caches = newCaches()
 	l := &linter{
 		snapshot: s, overlaps: overlapFinder{s, lintOverlapReads}, stars: map[uint64]starRoutes{},
-		last: &patternRoutes{}, many: map[string]*patternRoutes{}, names: map[string]string{},
+		last: &patternRoutes{}, many: map[string]*patternRoutes{}, names: map[string]nameProblem{},
 	}
 	for rec := range s.records {
 		if rec.isWild() {
@@ -160,7 +160,7 @@ func (r *Route) alwaysCounts() bool {
 }
 
 func warning(r *Route, what string) Warning {
-	return Warning{Line: r.line, Pattern: r.Pattern, Address: r.Address, What: what}
+	return Warning{Line: r.line, Pattern: maskPasswords(r.Pattern), Address: r.Address, What: what}
 }
 
 // warnRoute appends the warnings about a route's own columns.
@@ -281,7 +281,7 @@ func (s *Snapshot) warnLiteral(dst []Warning, r *Route) []Warning {
 	if h.Port == 0 && r.compiled.match[0].Problem == "" && isAMQP(h) {
 		dst = append(dst, warning(r, "no listener has port 0"))
 	}
-	if seemsSwapped(r.Pattern, value) {
+	if seemsSwapped(r.Pattern, value) && !HasPassword(r.Pattern) {
 		dst = append(dst, warning(r, "the pattern looks like an address, and the address like a name: if they are swapped, put the pattern first"))
 	} else if bare(value) && value != NullAddress && s.hasPattern(value) {
 		dst = append(dst, warning(r, value+" is a host here, and a pattern elsewhere in the table: did you mean route:"+value))
@@ -433,45 +433,51 @@ func (l *linter) mayShadow(p *pattern.Pattern) []*Route {
 // warnNames warns if the route leads to a name that is nested too deeply or loops, or to a literal
 // name that no route matches.
 func (l *linter) warnNames(dst []Warning, r *Route) []Warning {
-	what := ""
+	var problem nameProblem
 	if name, ok := nextName(r); ok {
 		// An alias holds the place of the receivers of its own pattern, so its name needs no route.
 		if name == "queue://"+r.Pattern && !l.snapshot.Behind(r, name).hasRouteFor(name) {
 			return dst
 		}
-		what = l.checkName(r, name)
+		problem = l.checkName(r, name)
 	} else if r.compiled.template.name {
-		what = l.checkCapturedName(r)
+		problem.what = l.checkCapturedName(r)
 	}
-	if what == "" {
+	if problem.what == "" {
 		return dst
 	}
-	return append(dst, warning(r, what))
+	w := warning(r, problem.what)
+	w.isUnroutedName = problem.isUnrouted
+	return append(dst, w)
 }
 
-const noRouteForName = "no route matches the name "
+// nameProblem says what is wrong with the name that a route leads to. Its zero value means nothing.
+type nameProblem struct {
+	what       string
+	isUnrouted bool
+}
 
-// checkName says what is wrong with the literal name that a route leads to, or returns "".
-func (l *linter) checkName(r *Route, name string) string {
+// checkName checks the literal name that a route leads to.
+func (l *linter) checkName(r *Route, name string) nameProblem {
 	hop := r.compiled.match[0].Hop
 	table := l.snapshot.Behind(r, name)
 	isCached := !l.isForEdit && table == l.snapshot
-	what, isKnown := l.names[hop.Text]
+	problem, isKnown := l.names[hop.Text]
 	if isCached && isKnown {
-		return what
+		return problem
 	}
 	if hop.Scheme == "route" && l.mayLookUp(name) && !table.hasRouteFor(name) {
-		what = noRouteForName + arrowField(name)
+		problem = nameProblem{what: "no route matches the name " + arrowField(name), isUnrouted: true}
 	} else {
-		what = l.checkDepth(Group{Matches: []Match{{Route: r, Hop: hop}}})
+		problem = nameProblem{what: l.checkDepth(Group{Matches: []Match{{Route: r, Hop: hop}}})}
 	}
 	if isCached {
 		if len(l.names) == maxLintNames {
 			clear(l.names)
 		}
-		l.names[strings.Clone(hop.Text)] = what
+		l.names[strings.Clone(hop.Text)] = problem
 	}
-	return what
+	return problem
 }
 
 // checkCapturedName follows a sample address through a route whose address has captured text.
@@ -512,10 +518,13 @@ func sortWarnings(w []Warning) {
 	slices.SortStableFunc(w, func(a, b Warning) int { return a.Line - b.Line })
 }
 
-// warnSpaces appends a warning if a route's pattern, address or dead-letter column begins or ends
-// with a space. It is separate from warnRoute because, for a file, the warning is one of the
-// [File.Notices], which a router logs.
-func warnSpaces(dst []Warning, r *Route) []Warning {
+// warnTexts appends a warning if a route's pattern has a password, or if its pattern, address or
+// dead-letter column begins or ends with a space. It is separate from warnRoute because, for a file,
+// these warnings are among the [File.Notices], which a router logs.
+func warnTexts(dst []Warning, r *Route) []Warning {
+	if HasPassword(r.Pattern) {
+		dst = append(dst, warning(r, PasswordInPattern))
+	}
 	for _, field := range [...]struct{ name, text string }{
 		{"the pattern", r.Pattern}, {"the address", r.Address}, {"dead-letter", r.DeadLetter},
 	} {

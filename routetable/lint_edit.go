@@ -2,7 +2,6 @@ package routetable
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
 	"github.com/fingerpost/fingerpost/routetable/internal/index"
@@ -89,6 +88,5 @@ func (l *linter) coveringByLookup(r *Route, is func(*Route) bool) *Route {
 //
 // It serves the router itself.
 func MirroredWarnings(source, mirror []Warning) []Warning {
-	isAboutName := func(w Warning) bool { return strings.HasPrefix(w.What, noRouteForName) }
-	return JoinWarnings(slices.DeleteFunc(slices.Clone(source), isAboutName), mirror)
+	return JoinWarnings(slices.DeleteFunc(slices.Clone(source), Warning.IsUnroutedName), mirror)
 }

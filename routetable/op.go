@@ -229,11 +229,19 @@ type Warning struct {
 	Address string `json:"address"`
 	// What is the text of the warning.
 	What string `json:"what"`
+
+	isUnroutedName bool
 }
+
+// IsUnroutedName reports whether the route leads to a name that no route matches. That is no mistake
+// if receivers will attach at the name.
+//
+// It serves the router itself.
+func (w Warning) IsUnroutedName() bool { return w.isUnroutedName }
 
 // String formats the warning as one line, with long texts truncated and credentials masked.
 func (w Warning) String() string {
-	s := fmt.Sprintf("%s --> %s: %s", arrowField(shown(w.Pattern)), arrowField(shown(MaskUserinfo(w.Address))), shown(w.What))
+	s := fmt.Sprintf("%s --> %s: %s", arrowField(shown(maskPasswords(w.Pattern))), arrowField(shown(MaskUserinfo(w.Address))), shown(maskPasswords(w.What)))
 	if w.Line > 0 {
 		s = fmt.Sprintf("line %d: %s", w.Line, s)
 	}

@@ -16,32 +16,69 @@ func IsMasked(text string) bool {
 	return found && MaskUserinfo(before+"user@"+after) == text
 }
 
-// FirstMasked returns the first route whose address [IsMasked], or nil. It decodes no other route.
-func (f *File) FirstMasked() *Route { return f.first(IsMasked) }
+// FirstWithBadLogin returns the first route whose address [IsMasked] or whose pattern [HasPassword],
+// or nil. It decodes no other route.
+//
+// It serves the router itself.
+func (f *File) FirstWithBadLogin() *Route {
+	return f.first(func(pattern, address string) bool { return IsMasked(address) || HasPassword(pattern) })
+}
 
-// first returns the first route whose address satisfies the predicate is, or nil.
-func (f *File) first(is func(address string) bool) *Route {
+// first returns the first route that satisfies the predicate is, or nil.
+func (f *File) first(is func(pattern, address string) bool) *Route {
 	for i := range f.Routes {
-		if is(f.Routes[i].Address) {
+		if is(f.Routes[i].Pattern, f.Routes[i].Address) {
 			return &f.Routes[i]
 		}
 	}
 	for _, rec := range f.records {
-		if is(rec.address()) {
+		if is(rec.pattern(), rec.address()) {
 			return decodeRecord(rec, 0)
 		}
 	}
 	return nil
 }
 
+// urlLogin matches a URL from its "://" to the end of a login with a password. Its group is the
+// password, which may have an unescaped slash or "@". It does not run past the end of a quoted string.
+var urlLogin = regexp.MustCompile(`://[^\s/:"\[]*:((?:[^\s@"\\]|\\.)+)@(?:[^\s/@"]*@)*`)
+
+// notPassword matches what only stands in the place of a password: wildcards, or a port and a name.
+var notPassword = regexp.MustCompile(`^[*%]+$|^[0-9*%]+/`)
+
+// maskPasswords replaces the login of each URL in a text by "***", if that login has a password.
+func maskPasswords(text string) string {
+	if !strings.Contains(text, "@") {
+		return text
+	}
+	return urlLogin.ReplaceAllStringFunc(text, func(login string) string {
+		if notPassword.MatchString(urlLogin.FindStringSubmatch(login)[1]) {
+			return login
+		}
+		return "://" + address.Mask + "@"
+	})
+}
+
+// HasPassword reports whether a pattern is a URL with a password. A router and routectl refuse such
+// a pattern in an edit. The table itself only warns, so that stored tables still load.
+//
+// It serves the router itself.
+func HasPassword(pattern string) bool { return maskPasswords(pattern) != pattern }
+
+// PasswordInPattern says what is wrong with a pattern that [HasPassword].
+//
+// It serves the router itself.
+const PasswordInPattern = "the pattern is a URL with a password: put the pattern first and the address second, or take the password out"
+
 // replyAddress matches a generated reply address. Its group captures the part that is not secret.
 var replyAddress = regexp.MustCompile(`(\$reply/[^\s/]+/(?:rembus/)?)[0-9a-f]{16,}`)
 
-// MaskReplies replaces the random part of each reply address in a text by "***". Anybody who knows
-// such an address may send to it.
+// MaskSecrets hides the passwords of URLs in a text, and the random part of each reply address.
+// Anybody who knows such an address may send to it.
 //
 // It serves the router itself.
-func MaskReplies(text string) string {
+func MaskSecrets(text string) string {
+	text = maskPasswords(text)
 	if !strings.Contains(text, "$reply/") {
 		return text
 	}
@@ -93,7 +130,7 @@ func (sc *Scope) UnmaskAddress(pattern, text string, s *Snapshot) string {
 // Unmask is [Scope.UnmaskAddress] for a file. Routes that look the same get their logins in table order.
 // The scope's operator can thus load a table that it has stored. The scope may be nil.
 func (sc *Scope) Unmask(f *File, s *Snapshot) *File {
-	if sc == nil || f.first(sc.hidesLogin) == nil {
+	if sc == nil || f.first(func(_, address string) bool { return sc.hidesLogin(address) }) == nil {
 		return f
 	}
 	type seen struct{ pattern, address string }

@@ -1,6 +1,7 @@
 package routetable
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 )
@@ -24,9 +25,29 @@ func TestAMaskedRouteIsFoundInPlainAndPackedFiles(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if r := f.FirstMasked(); want != (r != nil) || want && r.Pattern != "c" {
+			if r := f.FirstWithBadLogin(); want != (r != nil) || want && r.Pattern != "c" {
 				t.Errorf("packed %v, %q: got %v", packed, text, r)
 			}
+		}
+	}
+}
+
+func TestOnlyThePasswordsOfURLsAreMasked(t *testing.T) {
+	for text, want := range map[string]string{
+		"amqp://ann:pw@b/q":             "amqp://***@b/q",
+		"amqps://:p@ss@b:5671/q@r":      "amqps://***@b:5671/q@r",
+		"amqp://ann:p/w@b/*":            "amqp://***@b/*",
+		"amqp://ann:1234@b":             "amqp://***@b",
+		`{"a":"x://u:p\"w@h","b":"@c"}`: `{"a":"x://***@h","b":"@c"}`,
+		`{"a":"amqp://h:1","b":"u@h"}`:  "",
+		"amqp://ann@b/q":                "",
+		"amqp://%:%@%/*":                "",
+		"amqp://b:5672/ann@example.com": "",
+		"amqp://[::1]:5672/a@b":         "",
+		"topic:a@b":                     "",
+	} {
+		if got := MaskSecrets(text); got != cmp.Or(want, text) || HasPassword(text) != (want != "") {
+			t.Errorf("%s: got %s, and HasPassword %t", text, got, HasPassword(text))
 		}
 	}
 }

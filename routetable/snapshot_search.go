@@ -15,7 +15,7 @@ type Search struct {
 	// Case is ignored.
 	Text string
 	// Masked compares Text with addresses as [MaskUserinfo] shows them, and with patterns as
-	// [MaskReplies] shows them. A search then reveals neither a password nor a reply address.
+	// [MaskSecrets] shows them. A search then reveals neither a password nor a reply address.
 	Masked bool
 	// Takes, if not nil, must also return true for the route's pattern and origin.
 	Takes func(pattern, origin string) bool
@@ -85,7 +85,7 @@ func (q *Search) occursIn(rec record, has func(text string) bool) bool {
 	pattern := rec.pattern()
 	address := rec.address()
 	if q.Masked {
-		pattern = MaskReplies(pattern)
+		pattern = MaskSecrets(pattern)
 		address = MaskUserinfo(address)
 	}
 	if has(pattern) || has(address) || has(rec.origin()) {

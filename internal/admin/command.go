@@ -192,14 +192,14 @@ func Plan(cmd Command, s *routetable.Snapshot) ([]routetable.Op, error) {
 }
 
 func (c Add) plan(*routetable.Snapshot) ([]routetable.Op, error) {
-	if err := checkUnmasked(c.Route.Pattern, c.Route.Address); err != nil {
+	if err := checkLogins(c.Route.Pattern, c.Route.Address); err != nil {
 		return nil, err
 	}
 	return []routetable.Op{{Verb: routetable.VerbAdd, Route: c.Route, Columns: c.Columns}}, nil
 }
 
 func (c Insert) plan(*routetable.Snapshot) ([]routetable.Op, error) {
-	if err := checkUnmasked(c.Route.Pattern, c.Route.Address); err != nil {
+	if err := checkLogins(c.Route.Pattern, c.Route.Address); err != nil {
 		return nil, err
 	}
 	return []routetable.Op{{
@@ -213,14 +213,14 @@ func (c Set) plan(*routetable.Snapshot) ([]routetable.Op, error) {
 }
 
 func (c Replace) plan(*routetable.Snapshot) ([]routetable.Op, error) {
-	if err := checkUnmasked(c.Route.Pattern, c.Route.Address); err != nil {
+	if err := checkLogins(c.Route.Pattern, c.Route.Address); err != nil {
 		return nil, err
 	}
 	return []routetable.Op{{Verb: routetable.VerbReplace, Route: c.Route, Columns: c.Columns}}, nil
 }
 
 func (c ReplaceAll) plan(*routetable.Snapshot) ([]routetable.Op, error) {
-	if err := checkUnmasked(c.Pattern, c.Addresses...); err != nil {
+	if err := checkLogins(c.Pattern, c.Addresses...); err != nil {
 		return nil, err
 	}
 	op := routetable.Op{Verb: routetable.VerbReplaceAll, Route: routetable.NewRoute("", ""), Addresses: c.Addresses}
@@ -247,8 +247,8 @@ func (c Clear) plan(*routetable.Snapshot) ([]routetable.Op, error) {
 }
 
 func (c Load) plan(s *routetable.Snapshot) ([]routetable.Op, error) {
-	if r := c.File.FirstMasked(); r != nil {
-		return nil, checkUnmasked(r.Pattern, r.Address)
+	if r := c.File.FirstWithBadLogin(); r != nil {
+		return nil, checkLogins(r.Pattern, r.Address)
 	}
 	f := c.File
 	restored := []routetable.Op(nil)

@@ -9,12 +9,15 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// checkUnmasked refuses an address whose login is masked, as it is shown to a viewer, since storing
-// that address would replace the real password. The stored password is not substituted for the
-// mask, because a load can be planned on a table that no longer has the password. Commands that
-// only name a route are not checked, so that a route which an earlier release stored with a mask
-// can still be changed and deleted.
-func checkUnmasked(pattern string, addresses ...string) error {
+// checkLogins refuses a pattern with a password. It also refuses an address whose login is masked,
+// as it is shown to a viewer, since storing that address would replace the real password. The stored
+// password is not substituted for the mask, because a load can be planned on a table that no longer
+// has the password. Commands that only name a route are not checked, so that such a route of an
+// earlier release can still be changed and deleted.
+func checkLogins(pattern string, addresses ...string) error {
+	if routetable.HasPassword(pattern) {
+		return refuse(StatusBadRequest, "%.200q: %s", routetable.MaskSecrets(pattern), routetable.PasswordInPattern)
+	}
 	for _, address := range addresses {
 		if routetable.IsMasked(address) {
 			return refuse(StatusBadRequest, "the address %.200q of the pattern %.200q has *** in place of its login: "+
@@ -52,17 +55,17 @@ func disguise(checksum string) string {
 	return text[:min(len(text), len(checksum))]
 }
 
-// ShownText masks other clients' reply addresses in a text, unless the caller may see them.
+// ShownText masks passwords and other clients' reply addresses in a text, unless the caller may see them.
 func (c Caller) ShownText(text string) string {
 	if c.masksLogins() && text != c.replyTo {
-		return routetable.MaskReplies(text)
+		return routetable.MaskSecrets(text)
 	}
 	return text
 }
 
 // hideReplies applies ShownText to every string in a map or a list, in place. Answers, events and
-// entities all pass through here, so a new field needs no mask of its own. Values without a reply
-// address are not written to.
+// entities all pass through here, so a new field needs no mask of its own. Values without a secret
+// are not written to.
 func (c Caller) hideReplies(value any) {
 	if !c.masksLogins() {
 		return

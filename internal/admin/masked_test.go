@@ -134,3 +134,14 @@ func TestReplyAddressesAreShownOnlyWithPasswords(t *testing.T) {
 		}
 	}
 }
+
+func TestTheListOfNamesHidesAPasswordInAPattern(t *testing.T) {
+	table := routetable.New()
+	if _, err := table.Add("amqp://ann:s3cret@h/q", "null"); err != nil {
+		t.Fatal(err)
+	}
+	names, _, err := Names(New(table, Options{}), Caller{Role: RoleViewer}, NameQuery{Limit: 10})
+	if err != nil || len(names) != 1 || names[0].Pattern != "amqp://***@h/q" {
+		t.Errorf("got %v, %v", names, err)
+	}
+}

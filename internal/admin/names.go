@@ -49,7 +49,7 @@ func Names(c *Core, caller Caller, q NameQuery) (page []ListedName, total int, e
 			routes, _ = table.Search(routetable.Search{Takes: func(p, _ string) bool { return p == pattern }}, 0, maxNameRoutes)
 		}
 		counted := c.countRoutes(caller, standings, routes)
-		page = append(page, ListedName{Pattern: pattern, Rate: traffic[pattern].sum.Rate, Routes: counted, HasMore: !isWhole})
+		page = append(page, ListedName{Pattern: caller.ShownText(pattern), Rate: traffic[pattern].sum.Rate, Routes: counted, HasMore: !isWhole})
 	}
 	return page, len(found.seen), nil
 }

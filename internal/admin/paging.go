@@ -113,7 +113,7 @@ func (c *Core) storeText(h *heldSnapshot, form storeForm) (storedTable, error) {
 	}
 	stored.text = b.String()
 	if form.masked { // Offsets count the text as it is shown.
-		stored.text = routetable.MaskReplies(stored.text)
+		stored.text = routetable.MaskSecrets(stored.text)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -247,7 +247,7 @@ func (p *splitPlan) addFresh() error {
 		}
 	}
 	for _, x := range p.fresh {
-		if err := checkUnmasked(p.Pattern, x.Address); err != nil {
+		if err := checkLogins(p.Pattern, x.Address); err != nil {
 			return err
 		}
 		op.Route.Address = x.Address

@@ -156,3 +156,59 @@ func TestAnEditWarnsOfSwappedArguments(t *testing.T) {
 		}
 	}
 }
+
+const passwordPattern = "amqp://ann:s3cret@broker.invalid/q"
+
+func TestAPatternWithAPasswordIsRefused(t *testing.T) {
+	s := newStoreSite(t).open(withAMQP)
+	s.routectl(0, "add", "a", "null")
+	table := s.write("bad.routes", passwordPattern+" --> orders\n")
+	for _, target := range [][]string{nil, {"--file", s.write("t.routes", "a --> null\n")}} {
+		for _, command := range [][]string{
+			{"add", passwordPattern, "orders"},
+			{"add", passwordPattern, "orders", "--dry-run"},
+			{"insert", passwordPattern, "orders", "--before", "a"},
+			{"replace", passwordPattern, "orders"},
+			{"replace-all", passwordPattern, "orders"},
+			{"apply", s.write("script", "add b null\nadd "+passwordPattern+" orders\n")},
+			{"load", table},
+			{"load", "--merge", table},
+		} {
+			status, printed := s.run(slices.Concat(target, command)...)
+			if status == 0 || !strings.Contains(printed, "URL with a password") || strings.Contains(printed, "s3cret") {
+				t.Errorf("%s %s: status %d: %s", target, command, status, printed)
+			}
+		}
+	}
+	for _, form := range []string{"table", "json"} {
+		if printed := s.routectl(1, "lint", table, "-o", form); strings.Contains(printed, "s3cret") {
+			t.Errorf("lint shows the password: %s", printed)
+		}
+	}
+}
+
+func TestAStoredPatternWithAPasswordOpensAndIsHiddenFromViewers(t *testing.T) {
+	s := newStoreSite(t)
+	s.runWithInput("pw\n", "user", "add", "eve", "--role", "viewer", "--users", s.path("users.yaml"))
+	s.write("t.routes", passwordPattern+" --> orders\n")
+	s.open("listeners: [{url: 'amqp://127.0.0.1:0', sasl: [SCRAM-SHA-256, ANONYMOUS]}]\nusers: users.yaml\ntables: [t.routes]\n")
+	viewer := []string{"--user", "eve", "--password-file", s.write("password", "pw\n")}
+	for _, command := range []string{"list", "list -o json", "lint", "store -", "history", "history -o json", "diff --from 0"} {
+		if _, printed := s.run(slices.Concat(viewer, strings.Fields(command))...); strings.Contains(printed, "s3cret") {
+			t.Errorf("%s shows the password: %s", command, printed)
+		}
+	}
+	s.wantParts(s.routectl(0, append(viewer, "list")...), "amqp://***@broker.invalid/q")
+	s.wantParts(s.routectl(0, "delete", passwordPattern, "orders"), "removed")
+}
+
+func TestAFileMayLeadToANameAtWhichWorkersWillAttach(t *testing.T) {
+	s := newStoreSite(t).open(withAMQP)
+	const routes = "WORK --> route:pool\nWORK --> null ; optional\npool --> route:workers\n"
+	table := s.write("shop.routes", routes+"expect: WORK --> route:workers\nexpect: WORK --> route:pool\nexpect: WORK -->\n")
+	s.wantParts(s.routectl(0, "lint", table), "no route matches the name workers")
+	s.wantParts(s.routectl(0, "test", table), "3 of 3")
+	s.routectl(1, "test", s.write("wrong.routes", routes+"expect: WORK --> route:wrokers\n"))
+	s.routectl(0, "load", table)
+	s.routectl(1, "lint")
+}

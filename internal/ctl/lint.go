@@ -51,9 +51,19 @@ type findings struct {
 	advice   []routetable.Warning // warnings that leave the exit status as it is
 }
 
+// lintFile checks a table file. A file cannot know at which names receivers will attach, so a name
+// without a route is only advice.
 func lintFile(f *routetable.File, table *routetable.Snapshot) findings {
-	advice := append(guard.MissingStandbys(table, nil), admin.MixedPicks(table)...)
-	return findings{warnings: routetable.JoinWarnings(f.Warnings, table.Lint()), advice: advice}
+	found := findings{warnings: []routetable.Warning{}, advice: append(guard.MissingStandbys(table, nil), admin.MixedPicks(table)...)}
+	for _, w := range routetable.JoinWarnings(f.Warnings, table.Lint()) {
+		if w.IsUnroutedName() {
+			w.What += ": receivers must attach there"
+			found.advice = append(found.advice, w)
+		} else {
+			found.warnings = append(found.warnings, w)
+		}
+	}
+	return found
 }
 
 func (r *run) lint(ctx context.Context, argv []string) (findings, error) {

@@ -355,7 +355,7 @@ func (t *remote) withoutOwn(text []byte) []byte {
 	own := []byte(" " + t.caller.replyTo() + " ")
 	at := bytes.Index(text, own)
 	if at < 0 { // In a viewer's export all reply routes are masked alike.
-		at = bytes.Index(text, []byte(routetable.MaskReplies(string(own))))
+		at = bytes.Index(text, []byte(routetable.MaskSecrets(string(own))))
 	}
 	if at < 0 {
 		return text

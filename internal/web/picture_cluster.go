@@ -142,7 +142,7 @@ func (t *Topology) gatherPicture(name, pattern string) func() json.RawMessage {
 	routes := <-figures
 	return func() json.RawMessage {
 		text, _ := json.Marshal(t.withRoutes(*p, routes, name, pattern)) // It holds nothing that fails to encode.
-		return json.RawMessage(routetable.MaskReplies(string(text)))
+		return json.RawMessage(routetable.MaskSecrets(string(text)))
 	}
 }
 

@@ -563,7 +563,7 @@ func answer(w http.ResponseWriter, r *http.Request, page string, data func() any
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Content-Type", "application/json")
 	text, _ := json.Marshal(v)                                   // The views hold nothing that fails to encode.
-	io.WriteString(w, routetable.MaskReplies(string(text))+"\n") // These pages may be open to anybody.
+	io.WriteString(w, routetable.MaskSecrets(string(text))+"\n") // These pages may be open to anybody.
 }
 
 // wantsHTML reports whether an Accept header prefers HTML to JSON. Browsers ask for text/html, and

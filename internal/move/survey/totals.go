@@ -65,7 +65,7 @@ func (x *totals) update(tallies ...*Tally) {
 		if t.record.Kind == Temporary {
 			flow.Address = temporaryAt(flow.Hop)
 		} else {
-			flow.Address = x.addresses.admit(routetable.MaskReplies(t.record.name), otherAddresses)
+			flow.Address = x.addresses.admit(routetable.MaskSecrets(t.record.name), otherAddresses)
 		}
 		x.messages[flow] += messages - t.totalled
 		t.totalled = messages
@@ -76,7 +76,7 @@ func (x *totals) update(tallies ...*Tally) {
 // the next reading, which may free some.
 func (x *totals) updateAdmitted(tallies ...*Tally) {
 	for _, t := range tallies {
-		if x.hops.admits(t.hop) && x.addresses.admits(routetable.MaskReplies(t.record.name)) {
+		if x.hops.admits(t.hop) && x.addresses.admits(routetable.MaskSecrets(t.record.name)) {
 			x.update(t)
 		}
 	}
@@ -118,7 +118,7 @@ func (s *Survey) Totals() map[Flow]uint64 {
 	for _, r := range records {
 		s.mu.Lock()
 		x.updateAdmitted(r.tallies...)
-		if name := routetable.MaskReplies(r.name); x.addresses.has(name) {
+		if name := routetable.MaskSecrets(r.name); x.addresses.has(name) {
 			isSurveyed[name] = true
 		}
 		s.mu.Unlock()
