@@ -2,7 +2,6 @@ package event
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,6 +11,8 @@ import (
 	"sync"
 	"time"
 	"unicode/utf8"
+
+	"github.com/google/uuid"
 
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
@@ -265,7 +266,7 @@ func (m *Manager) send(e *Event, answer chan accepted) (ref string, err error) {
 		return "", err
 	}
 	if e.ID == "" {
-		e.ID = newUUID()
+		e.ID = uuid.NewString()
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -342,13 +343,4 @@ func (m *Manager) raise(e *Event, err error) {
 	if len(m.raised) > 100 {
 		m.raised = m.raised[1:]
 	}
-}
-
-// newUUID returns a random UUID.
-func newUUID() string {
-	var b [16]byte
-	rand.Read(b[:])
-	b[6] = b[6]&0x0f | 0x40
-	b[8] = b[8]&0x3f | 0x80
-	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }

@@ -1,7 +1,6 @@
 package events
 
 import (
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"strings"
@@ -153,15 +152,6 @@ func (o *nameOutlet) event(m *forwarder.Message, f *frame, e *event) error {
 		return fmt.Errorf("this is an event of %.200s", addressOf(string(e.typ), e.response))
 	}
 	return nil
-}
-
-// newUUID makes a random UUID.
-func newUUID() string {
-	var b [16]byte
-	rand.Read(b[:])
-	b[6] = b[6]&0x0f | 0x40
-	b[8] = b[8]&0x3f | 0x80
-	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
 
 // hopScheme lets the node route to components, linked routers and the ring.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"hash/maphash"
 
+	"github.com/google/uuid"
+
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/dedup"
@@ -89,7 +91,7 @@ func idOfMessage(m *forwarder.Message, form bodyForm, response bool) string {
 	if id, ok := m.Property("message-id"); ok && form != formCBOR { // The ids of Rembus are not unique.
 		return id
 	}
-	return newUUID()
+	return uuid.NewString()
 }
 
 // valueRequests remembers the latest requests that came as an amqp-value, by a hash of type and id.

@@ -3,6 +3,8 @@ package survey
 import (
 	"slices"
 	"strings"
+
+	"github.com/agnivade/levenshtein"
 )
 
 // Spellings returns the names by which routes can match the report's addresses, as far as the
@@ -47,7 +49,7 @@ func (r *Report) Near(pattern string) (nearest string) {
 		if a.Kind == Temporary || stem == "" || max(len(name)-len(stem), len(stem)-len(name)) >= least {
 			continue
 		}
-		if d := editDistance(stem, name); d < least {
+		if d := levenshtein.ComputeDistance(stem, name); d < least {
 			nearest = a.Address
 			least = d
 		}
@@ -59,25 +61,4 @@ func (r *Report) Near(pattern string) (nearest string) {
 func bareName(address string) string {
 	address = strings.TrimSuffix(address, "/")
 	return strings.ToLower(address[strings.LastIndexByte(address, '/')+1:])
-}
-
-// editDistance returns how many bytes must be added, removed or replaced to make one text the other.
-func editDistance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			replaced := diagonal
-			if a[i] != b[j] {
-				replaced++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(replaced, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
 }

@@ -1,24 +1,17 @@
 package wire
 
 import (
-	"crypto/rand"
-	"encoding/hex"
 	"net/url"
 	"strings"
+
+	"github.com/google/uuid"
 )
 
 // MaxName is the length limit of a component name or a topic, in bytes.
 const MaxName = 4 << 10
 
 // NewAnonymousName returns a random UUID (RFC 9562, version 4), which Rembus treats as anonymous.
-func NewAnonymousName() string {
-	var b [16]byte
-	rand.Read(b[:])
-	b[6] = b[6]&0x0f | 0x40
-	b[8] = b[8]&0x3f | 0x80
-	h := hex.EncodeToString(b[:])
-	return h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
-}
+func NewAnonymousName() string { return uuid.NewString() }
 
 // IsNamed reports whether a name's session outlives its connections. UUIDs and numbers do not.
 func IsNamed(name string) bool {
