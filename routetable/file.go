@@ -2,6 +2,7 @@ package routetable
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -13,7 +14,6 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/fingerpost/fingerpost/internal/base/textfile"
 	"github.com/fingerpost/fingerpost/routetable/internal/index"
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
@@ -67,9 +67,8 @@ type File struct {
 	doc  *yaml.Node // the parsed YAML document, or nil
 	old  *File      // set by Keep: the file whose text is preserved
 
-	order     textfile.ByteOrder // the byte order of a UTF-16 file; otherwise nil
-	hasRoutes bool               // the file has a YAML list of routes, which may be empty
-	listing   bool               // the list of routes is the whole document
+	hasRoutes bool // the file has a YAML list of routes, which may be empty
+	listing   bool // the list of routes is the whole document
 
 	verbatim bool      // unquoted fields are read literally: see file_legacy.go
 	doubted  bool      // some field would be read differently with verbatim
@@ -187,10 +186,7 @@ func ParseFile(name string, data []byte) (*File, error) {
 
 // parseFile implements ParseFile, and ScanFile if pack is true.
 func parseFile(name, data string, pack bool) (*File, error) {
-	text, order, err := decode(data)
-	if err != nil {
-		return nil, inFile(name, err)
-	}
+	text := decode(data)
 	f, err := parseText(text, false, pack)
 	if f.doubted && !f.csv && mayBeReleased(text) {
 		if stored, storedErr := parseText(text, true, false); storedErr == nil && stored.isReleased(data) {
@@ -202,16 +198,15 @@ func parseFile(name, data string, pack bool) (*File, error) {
 		err = f.check()
 	}
 	if err != nil {
-		return nil, inFile(name, err)
+		// A zero byte in the first character is the likelier cause.
+		return nil, inFile(name, cmp.Or(checkZeroBytes(text[:min(len(text), 4)]), err))
 	}
-	f.order = order
 	return f, nil
 }
 
 // parseText reads the routes of a decoded file. It returns a File even with an error.
-func parseText(whole string, verbatim, pack bool) (*File, error) {
-	f := newFile(whole, verbatim)
-	text := strings.TrimPrefix(whole, bom)
+func parseText(text string, verbatim, pack bool) (*File, error) {
+	f := newFile(text, verbatim)
 	if pack {
 		f.packer = newPacker(text)
 	}
@@ -222,7 +217,7 @@ func parseText(whole string, verbatim, pack bool) (*File, error) {
 	if f.yaml {
 		err := f.parseYAML(text, pack)
 		if errors.Is(err, errPieces) {
-			f = newFile(whole, verbatim)
+			f = newFile(text, verbatim)
 			f.yaml = true
 			f.packer = newPacker(text)
 			err = f.parseYAML(text, false)

@@ -1,15 +1,13 @@
 package routetable
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/fingerpost/fingerpost/internal/base/textfile"
 )
-
-const bom = textfile.Mark
 
 // DecodeText returns the text of a file that a person saved, as [ParseFile] reads it. The file is
 // in UTF-8, or in UTF-16 with a byte order mark. The result is UTF-8 without marks at the start of
@@ -17,40 +15,25 @@ const bom = textfile.Mark
 //
 // It serves the router itself.
 func DecodeText(name string, data []byte) (string, error) {
-	text, _, err := decode(string(data))
-	text = strings.TrimPrefix(text, bom)
-	if err == nil {
-		err = checkUTF8(text, 1)
-	}
-	if err != nil {
+	text := decode(string(data))
+	if err := cmp.Or(checkZeroBytes(text), checkUTF8(text, 1)); err != nil {
 		return "", inFile(name, err)
 	}
 	return text, nil
 }
 
-// decode is like DecodeText, with two differences. It keeps a byte order mark at the very start, so
-// that an edit can write the mark back. It leaves checkUTF8 to the caller, because the comments of
-// an arrow file may hold any bytes.
-func decode(data string) (text string, order textfile.ByteOrder, err error) {
-	text, order, err = textfile.Decode(data)
-	if err != nil {
-		return "", nil, placeAfter(text, 1).errorf("%v", err)
+// decode is DecodeText without its checks, because the comments of an arrow file may hold any bytes.
+func decode(data string) string { return textfile.ReplaceLoneCRs(textfile.Decode(data)) }
+
+// checkZeroBytes refuses the first zero byte.
+func checkZeroBytes(text string) error {
+	if before, _, found := strings.Cut(text, "\x00"); found {
+		return placeAfter(before, 1).errorf("found a zero byte, as in UTF-16 without a byte order mark, or in UTF-32: %s", saveAsUTF8)
 	}
-	return textfile.RemoveInnerMarks(textfile.ReplaceLoneCRs(text)), order, nil
+	return nil
 }
 
-// Encode converts UTF-8 text to the encoding that f was read in, so that an edited file can be
-// written back.
-func (f *File) Encode(text []byte) []byte {
-	if f.order == nil {
-		return text
-	}
-	data := make([]byte, 0, 2*len(text)+2)
-	for _, unit := range utf16.Encode([]rune(bom + strings.TrimPrefix(string(text), bom))) {
-		data = f.order.AppendUint16(data, unit)
-	}
-	return data
-}
+const saveAsUTF8 = "save the file as UTF-8"
 
 // checkUTF8 refuses the first byte that is not UTF-8, in a text that begins on the given line.
 func checkUTF8(text string, line int) error {
@@ -61,7 +44,7 @@ func checkUTF8(text string, line int) error {
 	for {
 		c, size := utf8.DecodeRuneInString(text[at:])
 		if c == utf8.RuneError && size == 1 {
-			return placeAfter(text[:at], line).errorf("%s: %s", notUTF8(text[at]), textfile.SaveAsUTF8)
+			return placeAfter(text[:at], line).errorf("%s: %s", notUTF8(text[at]), saveAsUTF8)
 		}
 		at += size
 	}

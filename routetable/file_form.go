@@ -130,11 +130,11 @@ func CheckFileSize(name string, head []byte, size int64) error {
 	if size <= MaxYAMLBytes {
 		return nil
 	}
-	text, order, err := decode(string(head[:len(head)&^1]))
-	if order != nil {
-		size /= 2
+	text := decode(string(head))
+	if len(head) > 0 { // Decoding halves a file in UTF-16.
+		size = size * int64(len(text)) / int64(len(head))
 	}
-	if err == nil && size > MaxYAMLBytes && looksYAML(strings.TrimPrefix(text, bom)) && findCSVHeader(strings.TrimPrefix(text, bom)) == nil {
+	if size > MaxYAMLBytes && looksYAML(text) && findCSVHeader(text) == nil {
 		return inFile(name, place{1, 1}.errorf(yamlTooLong))
 	}
 	return nil

@@ -5,8 +5,7 @@ import (
 	"os"
 	"strings"
 	"testing"
-
-	"github.com/fingerpost/fingerpost/internal/base/textfile"
+	"unicode/utf16"
 )
 
 func parse(t *testing.T, text string) *File {
@@ -25,8 +24,12 @@ func routesText(f *File) string {
 	return b.String()
 }
 
-func inUTF16(order textfile.ByteOrder, text string) string {
-	return string((&File{order: order}).Encode([]byte(text)))
+func inUTF16(order binary.AppendByteOrder, text string) string {
+	var data []byte
+	for _, unit := range utf16.Encode([]rune("\ufeff" + text)) {
+		data = order.AppendUint16(data, unit)
+	}
+	return string(data)
 }
 
 func readText(t *testing.T, name string) string {
@@ -114,7 +117,7 @@ func TestAmbiguousFilesAreRefused(t *testing.T) {
 		{"routes:\n- {pattern: b\xfc, address: h}\n", "2", "not UTF-8"},
 		{"a\x00 \x00-\x00", "1", "UTF-16 without a byte order mark"},
 		{"\xff\xfe\x00\x00a\x00\x00\x00", "1", "UTF-32"},
-		{inUTF16(binary.LittleEndian, "a --> h\nb") + "x", "2", "half a character"},
+		{inUTF16(binary.LittleEndian, "a --> h\nb --> h") + "x", "2", "U+FFFD"},
 		{"“a b” --> h\n", "1", "curly quotes"},
 		{"a --> ‘h’\n", "1", "curly quotes"},
 		{"a --> h ; note=“two words”\n", "1", "curly quotes"},

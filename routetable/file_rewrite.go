@@ -3,7 +3,6 @@ package routetable
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/fingerpost/fingerpost/routetable/internal/tabletext"
 )
@@ -25,11 +24,10 @@ func (f *File) edited(yaml bool) (text string, ok bool) {
 			return "", false // a learned route needs a comment with its origin
 		}
 	}
-	body := strings.TrimPrefix(old.text, bom)
 	if yaml && !old.yaml {
 		return "", false
 	}
-	doc := tabletext.Document{Text: body, IsYAML: yaml, Tree: old.doc, Match: old.Match.String()}
+	doc := tabletext.Document{Text: old.text, IsYAML: yaml, Tree: old.doc, Match: old.Match.String()}
 	for i := range old.Routes {
 		doc.Rows = append(doc.Rows, textRow(&old.Routes[i]))
 	}
@@ -41,7 +39,6 @@ func (f *File) edited(yaml bool) (text string, ok bool) {
 	if !ok {
 		return "", false
 	}
-	text = old.text[:len(old.text)-len(body)] + text
 	back, err := ParseFile("", []byte(text))
 	if err == nil && !f.sameMarks(back) {
 		text = f.correctMarks(text, back)

@@ -56,12 +56,10 @@ func FuzzEditKeeps(f *testing.F) {
 		if err != nil {
 			return
 		}
-		text, _, _ = decode(text) // It mends a lone CR, and the byte order marks of joined files.
+		text = decode(text) // It mends a lone CR, and the byte order marks of joined files.
 		if old.yaml {
 			// What is written must be YAML, so a title or a code fence is a comment there.
-			body := strings.TrimPrefix(text, bom)
-			prepared, _ := prepareYAML(body)
-			text = strings.TrimSuffix(text, body) + prepared
+			text, _ = prepareYAML(text)
 		}
 		if same, kept := keptText(t, old, old.Routes, old.yaml); kept && same != text {
 			t.Fatalf("nothing changed, and the text is\n%q\nnot\n%q", same, text)

@@ -29,7 +29,7 @@ func isVariable(file string) bool {
 
 func readVariable(name string) ([]byte, error) {
 	if text := os.Getenv(name); text != "" {
-		return textfile.ToUTF8([]byte(text))
+		return textfile.Decode([]byte(text)), nil
 	}
 	return nil, fmt.Errorf("the environment variable %s is empty or not set", name)
 }

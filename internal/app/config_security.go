@@ -247,11 +247,11 @@ func (l *Listener) tlsConfig() (c *tls.Config, key string, err error) {
 
 // keyPair reads a certificate and its key. After an error, at is the configuration key at fault.
 func keyPair(cert, key string) (pair tls.Certificate, at string, err error) {
-	public, err := readSecret(cert)
+	public, err := readPEM(cert)
 	if err != nil {
 		return pair, ".cert", err
 	}
-	private, err := readSecret(key)
+	private, err := readPEM(key)
 	if err != nil {
 		return pair, ".key", err
 	}
@@ -276,6 +276,15 @@ func readSecret(file string) ([]byte, error) {
 	return smallfile.ReadText(file, maxSecret)
 }
 
+// readPEM is readSecret for certificates and keys.
+func readPEM(file string) ([]byte, error) {
+	text, err := readSecret(file)
+	if err != nil {
+		return nil, err
+	}
+	return keyfile.ReadPEM(file, text)
+}
+
 func readAuthorities(file string) (*x509.CertPool, error) {
 	pool := x509.NewCertPool()
 	if err := addAuthorities(pool, file); err != nil {
@@ -286,7 +295,7 @@ func readAuthorities(file string) (*x509.CertPool, error) {
 
 // addAuthorities adds the certificates of a PEM file to a pool.
 func addAuthorities(pool *x509.CertPool, file string) error {
-	text, err := readSecret(file)
+	text, err := readPEM(file)
 	if err != nil {
 		return err
 	}

@@ -90,13 +90,10 @@ func (r *run) readInput(name string) ([]byte, error) {
 		in = f
 	}
 	b, err := readAll(in, maxInput)
-	if err == nil {
-		b, err = textfile.ToUTF8(b)
-	}
 	if err != nil {
 		return nil, usage("read %s: %v", inputName(name), err)
 	}
-	return b, nil
+	return textfile.Decode(b), nil
 }
 
 // readAll reads all input, and fails if it is longer than most bytes.

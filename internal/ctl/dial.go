@@ -180,7 +180,7 @@ func readPEM(file string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return textfile.FileToUTF8(file, data)
+	return keyfile.ReadPEM(file, textfile.Decode(data))
 }
 
 // dial connects, authenticates and opens one session.

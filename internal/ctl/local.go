@@ -25,8 +25,8 @@ type local struct {
 	yaml  bool // the form of the file, which an edit keeps
 	table *routetable.Table
 
-	read *routetable.File // the file as it was opened, whose encoding an edit keeps
-	json bool             // the file is a listing in JSON
+	csv  bool // the file is in CSV, which cannot be written
+	json bool // the file is a listing in JSON
 }
 
 // openLocal reads a table file. A missing file is an empty table, unless mustExist is set.
@@ -35,7 +35,7 @@ func (r *run) openLocal(name string, mustExist bool) (editor, error) {
 	r.progress.set("reading " + name)
 	f, err := routetable.ScanFile(name)
 	if errors.Is(err, fs.ErrNotExist) && !mustExist {
-		return &local{name: name, file: &routetable.File{}, read: &routetable.File{}, yaml: isYAML(name), table: routetable.New()}, nil
+		return &local{name: name, file: &routetable.File{}, yaml: isYAML(name), table: routetable.New()}, nil
 	}
 	if err != nil {
 		return nil, usage("--file: %v", err)
@@ -47,7 +47,7 @@ func (r *run) openLocal(name string, mustExist bool) (editor, error) {
 	}
 	r.printNotices(name, f)
 	r.progress.set("working on " + plural(f.Len(), "route"))
-	return &local{name: name, file: f, read: f, yaml: f.InYAML(isYAML(name)), json: f.Listing() && isJSON(name), table: t}, nil
+	return &local{name: name, file: f, csv: f.InCSV(), yaml: f.InYAML(isYAML(name)), json: f.Listing() && isJSON(name), table: t}, nil
 }
 
 // limitGarbage keeps the heap small while a table file is read or written, until stop is called. It
@@ -130,15 +130,15 @@ func resultOf(ch routetable.Change) result {
 // save writes the table back in the file's own format. The lines of unchanged routes stay as they
 // are.
 func (t *local) save() error {
-	if t.read.InCSV() {
+	if t.csv {
 		return failure("%s: routectl does not write CSV, so nothing was changed: edit it in a spreadsheet, or convert it with routectl --file %s store FILE", t.name, shellword.Quote(t.name))
 	}
 	defer limitGarbage(t.name)()
 	f := t.table.Snapshot().PackedFile(false)
 	f.Keep(t.file)
 	write := f.WriteArrow
-	// The arrow form in UTF-8 needs no conversion, so it is written straight to the disk.
-	if t.json || t.yaml || len(t.read.Encode(nil)) > 0 {
+	// The arrow form is written straight to the disk.
+	if t.json || t.yaml {
 		var text bytes.Buffer
 		var err error
 		if t.json {
@@ -149,7 +149,7 @@ func (t *local) save() error {
 		if err != nil {
 			return failure("%s: %v", t.name, err)
 		}
-		write = writerOf(t.read.Encode(text.Bytes()))
+		write = writerOf(text.Bytes())
 	}
 	if err := replaceFile(t.name, modeOfTable(t.name, f), write); err != nil {
 		return failure("%v", err)

@@ -83,7 +83,7 @@ func foreignKey(name string) string {
 // updateFile gives the file old the routes of f, as an edit with --file does. It warns of the tests
 // that then fail.
 func (r *run) updateFile(name string, old, f *routetable.File) error {
-	t := &local{name: name, read: old, yaml: old.InYAML(isYAML(name)), table: routetable.New()}
+	t := &local{name: name, csv: old.InCSV(), yaml: old.InYAML(isYAML(name)), table: routetable.New()}
 	if _, err := t.table.LoadFile(f, routetable.LoadReplace); err != nil {
 		return failure("store: %v", err)
 	}

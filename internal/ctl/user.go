@@ -326,20 +326,9 @@ func readLine(from io.Reader, limit int) (string, error) {
 // result then exceeds it too.
 func firstLine(from io.Reader, limit int) (string, error) {
 	most := int64(2*limit + 8) // UTF-16, with its mark and a line break
-	in, ok := from.(*bufio.Reader)
-	if !ok {
-		in = bufio.NewReader(io.LimitReader(from, most))
-	}
-	data, err := in.ReadBytes('\n')
-	if _, order, _ := textfile.Decode(string(data)); order != nil && err == nil {
-		var rest []byte // In UTF-16, that byte is only half of a character.
-		rest, err = io.ReadAll(io.LimitReader(in, most))
-		data = append(data, rest...)
-	}
+	line, err := bufio.NewReader(textfile.NewReader(io.LimitReader(from, most))).ReadString('\n')
 	if err != nil && !errors.Is(err, io.EOF) {
 		return "", err
 	}
-	text, err := textfile.ToUTF8(data)
-	line, _, _ := strings.Cut(string(text), "\n")
-	return strings.TrimRight(line, "\r"), err
+	return strings.TrimRight(line, "\r\n"), nil
 }

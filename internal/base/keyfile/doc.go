@@ -1,3 +1,3 @@
-// Package keyfile recognises files of keys and certificates that must be converted before Go can
-// load them. Its one function is [CheckFormat].
+// Package keyfile checks files of keys and certificates, so that Go loads them whole or the user
+// learns why not. Read first: [ReadPEM].
 package keyfile

@@ -25,11 +25,8 @@ func Read(name string, limit int64) ([]byte, error) {
 	return text, err
 }
 
-// ReadText is like Read for a file that a person may have saved. It applies [textfile.ToUTF8].
+// ReadText is like Read for a file that a person may have saved. It applies [textfile.Decode].
 func ReadText(name string, limit int64) ([]byte, error) {
 	data, err := Read(name, limit)
-	if err != nil {
-		return nil, err
-	}
-	return textfile.FileToUTF8(name, data)
+	return textfile.Decode(data), err
 }

@@ -1,2 +1,2 @@
-// Package textfile decodes text as editors and shells save it. Read first: ToUTF8.
+// Package textfile decodes text as editors and shells save it. Read first: Decode.
 package textfile

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/base/jwks"
+	"github.com/fingerpost/fingerpost/internal/base/keyfile"
 	"github.com/fingerpost/fingerpost/internal/base/smallfile"
 )
 
@@ -63,6 +64,9 @@ func NewTokenReview(o TokenReviewOptions) (*TokenReview, error) {
 	}
 	if o.CA != "" {
 		text, err := smallfile.ReadText(o.CA, 1<<20)
+		if err == nil {
+			text, err = keyfile.ReadPEM(o.CA, text)
+		}
 		if err != nil {
 			return nil, err
 		}
