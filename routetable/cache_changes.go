@@ -1,8 +1,8 @@
 package routetable
 
 import (
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable/internal/index"
-	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
 // recentChanges lists the patterns that the latest edits changed, so that an edit invalidates only

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 )
 
 // routeCache holds decoded routes, which saves decoding a record and compiling its pattern at each

@@ -3,7 +3,7 @@ package routetable
 import (
 	"fmt"
 
-	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 )
 
 // add appends a route. If place is not nil, it gives the route its position instead.

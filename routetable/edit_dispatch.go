@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 )
 
 // do applies one op to the edit. The verbs are described at the Table methods of the same names.

@@ -3,7 +3,7 @@ package routetable
 import (
 	"strings"
 
-	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 )
 
 // The arrow form:

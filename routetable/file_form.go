@@ -5,7 +5,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 )
 
 // This file detects the form of a table file, and the kinds of line in the arrow form.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"unsafe"
 
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable/internal/index"
-	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
 // ScanFile is like [ReadFile], but needs less memory for a large table. A file of more than 1 MiB

@@ -14,7 +14,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/fingerpost/fingerpost/internal/base/yamlsyntax"
-	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 )
 
 const yamlTooLong = "a YAML table is at most 16 MiB (use the arrow form)"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 )
 
 // Rollback restores the configured routes, the objects and the match mode of an earlier revision.

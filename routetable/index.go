@@ -1,8 +1,8 @@
 package routetable
 
 import (
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable/internal/index"
-	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
 // entryOf returns the index entry for a route. Only learned routes are indexed by origin.

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
+	"github.com/fingerpost/fingerpost/internal/route/predicate"
 	"github.com/fingerpost/fingerpost/routetable/internal/index"
-	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
-	"github.com/fingerpost/fingerpost/routetable/internal/predicate"
 )
 
 // A crowd holds the routes under one index key when there are too many to try one by one. They are

@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/internal/route/address"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable/internal/index"
-	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
 // Lint returns warnings about what is allowed but probably not intended. These include the warnings

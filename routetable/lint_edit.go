@@ -3,7 +3,7 @@ package routetable
 import (
 	"slices"
 
-	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable/internal/index"
 )
 

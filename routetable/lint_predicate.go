@@ -3,7 +3,7 @@ package routetable
 import (
 	"fmt"
 
-	"github.com/fingerpost/fingerpost/routetable/internal/predicate"
+	"github.com/fingerpost/fingerpost/internal/route/predicate"
 )
 
 // warnPredicate appends the warnings about a route's when and selector.

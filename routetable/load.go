@@ -5,8 +5,8 @@ import (
 	"math/bits"
 	"sync"
 
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable/internal/index"
-	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
 func (e *edit) load(op *Op) error {

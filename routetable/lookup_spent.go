@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/internal/route/address"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable/internal/index"
-	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
 // A lookup leaves out the routes that are spent, before it decides the match mode and the fallbacks:

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/routetable/internal/refusal"
+	"github.com/fingerpost/fingerpost/internal/route/refusal"
 )
 
 // Verb is what an Op does to the table.

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/routetable/internal/address"
-	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+	"github.com/fingerpost/fingerpost/internal/route/address"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 

@@ -1,6 +1,6 @@
 package routetable
 
-import "github.com/fingerpost/fingerpost/routetable/internal/address"
+import "github.com/fingerpost/fingerpost/internal/route/address"
 
 // MaxTextBytes is the length limit of a pattern, an address and an expansion. A message with a
 // longer address matches nothing.

@@ -3,9 +3,9 @@ package routetable
 import (
 	"strings"
 
-	"github.com/fingerpost/fingerpost/routetable/internal/address"
-	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
-	"github.com/fingerpost/fingerpost/routetable/internal/predicate"
+	"github.com/fingerpost/fingerpost/internal/route/address"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
+	"github.com/fingerpost/fingerpost/internal/route/predicate"
 )
 
 // compile checks the texts and columns of r and fills r.compiled.

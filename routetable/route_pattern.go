@@ -1,6 +1,6 @@
 package routetable
 
-import "github.com/fingerpost/fingerpost/routetable/internal/pattern"
+import "github.com/fingerpost/fingerpost/internal/route/pattern"
 
 // ValidatePattern checks a pattern as an add does. The prefix selects the dialect:
 //

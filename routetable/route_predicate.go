@@ -1,6 +1,6 @@
 package routetable
 
-import "github.com/fingerpost/fingerpost/routetable/internal/predicate"
+import "github.com/fingerpost/fingerpost/internal/route/predicate"
 
 // When is a compiled predicate over the properties of a message. In its methods, property is a
 // func(name string) (text string, ok bool):

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/brokername"
-	"github.com/fingerpost/fingerpost/routetable/internal/address"
-	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+	"github.com/fingerpost/fingerpost/internal/route/address"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 )
 
 // Scope is the part of a table that a user may edit: the routes whose patterns match only certain

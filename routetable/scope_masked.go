@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 )
 
 // IsMasked reports whether the userinfo of an address is the "***" of [MaskUserinfo].

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 )
 
 // The limits on remembered patterns that have lost their routes. The oldest is forgotten first.

@@ -75,8 +75,8 @@ var packagesByLayer = [][]string{
 	1: {
 		"forwarder/internal/attempts", "forwarder/internal/health", "forwarder/internal/keyorder", "forwarder/internal/patience",
 		"internal/amqp/brokername", "internal/amqp/loopmark",
-		"internal/amqp/routeby", "internal/amqp/wire", "internal/base/dedup",
-		"internal/base/duration", "internal/base/jwks", "internal/base/memory", "internal/base/owner", "internal/base/prefetch", "internal/base/recent",
+		"internal/amqp/routeby", "internal/route", "internal/base/dedup",
+		"internal/base/duration", "internal/base/jwks", "internal/base/memory", "internal/base/owner", "internal/base/recent",
 		"internal/base/keyfile", "internal/base/logqueue", "internal/base/seriesset", "internal/base/shellword", "internal/base/shownurl",
 		"internal/base/smallmap", "internal/base/stack", "internal/base/store/journal",
 		"internal/base/smallfile", "internal/base/store/spool", "internal/base/trust",
@@ -84,7 +84,7 @@ var packagesByLayer = [][]string{
 		"internal/codec/kubefox/proto", "internal/codec/rembus/wire", "internal/net/backoff",
 		"internal/net/httpproxy", "internal/net/listen", "internal/net/socket", "messenger/component/brokerpb",
 	},
-	0: {"internal/base/jsonsyntax", "internal/base/store/atomicfile", "internal/base/textfile"},
+	0: {"internal/amqp/wire", "internal/base/jsonsyntax", "internal/base/prefetch", "internal/base/store/atomicfile", "internal/base/textfile"},
 }
 
 func packageLayers() layers {
@@ -128,7 +128,7 @@ func (l layers) folderOf(pkg string) string {
 var dependencies = map[string][]string{
 	"github.com/fsnotify/fsnotify":          {"internal/app"},
 	"github.com/KimMachineGun/automemlimit": {"internal/base/memory"},
-	"github.com/gobwas/glob":                {"routetable/internal/pattern"},
+	"github.com/gobwas/glob":                {"internal/route/pattern"},
 	"gopkg.in/yaml.v3":                      {"routetable", "routetable/internal/tabletext", "internal/admin/users", "internal/base/yamlsyntax", "internal/app", "internal/ctl", "internal/web/api", "internal/codec/rembus/wire", "internal/adapter/components", "internal/adapter/components/objects", "internal/adapter/components/rules"},
 	"github.com/xdg-go/scram":               {"internal/amqp"},
 	"github.com/xdg-go/stringprep":          {"internal/amqp"},

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unsafe"
 
-	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 )
 
 // outline describes the shape of a form: how many segments it has, and which of them are wildcards.

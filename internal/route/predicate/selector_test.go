@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/routetable/internal/refusal"
+	"github.com/fingerpost/fingerpost/internal/route/refusal"
 )
 
 func mustCompile(t testing.TB, when, selector string) *When {

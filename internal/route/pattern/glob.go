@@ -11,7 +11,7 @@ import (
 	"github.com/gobwas/glob"
 	"github.com/gobwas/glob/syntax"
 
-	"github.com/fingerpost/fingerpost/routetable/internal/refusal"
+	"github.com/fingerpost/fingerpost/internal/route/refusal"
 )
 
 // globToken is one token of a brace-free glob.

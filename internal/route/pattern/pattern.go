@@ -6,8 +6,8 @@ import (
 
 	"github.com/gobwas/glob"
 
-	"github.com/fingerpost/fingerpost/routetable/internal/address"
-	"github.com/fingerpost/fingerpost/routetable/internal/refusal"
+	"github.com/fingerpost/fingerpost/internal/route/address"
+	"github.com/fingerpost/fingerpost/internal/route/refusal"
 )
 
 // Limits of a glob: pattern.

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/routetable/internal/refusal"
+	"github.com/fingerpost/fingerpost/internal/route/refusal"
 )
 
 // token is a lexical token of a selector.

@@ -1,6 +1,6 @@
 package predicate
 
-import "github.com/fingerpost/fingerpost/routetable/internal/pattern"
+import "github.com/fingerpost/fingerpost/internal/route/pattern"
 
 // Capture is what a placeholder matched.
 type Capture struct{ Name, Value string }

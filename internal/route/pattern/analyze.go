@@ -7,7 +7,7 @@ import (
 
 	"github.com/gobwas/glob/syntax"
 
-	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 )
 
 // Sample returns a matching address in which each wildcard matches a different text. ok is false

@@ -13,7 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/race"
-	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 )
 
 // naiveWild matches Messenger's wildcards by plain recursion: each takes the longest run that lets the rest match.

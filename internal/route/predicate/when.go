@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/routetable/internal/refusal"
+	"github.com/fingerpost/fingerpost/internal/route/refusal"
 )
 
 // Limits of a when predicate.
