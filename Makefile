@@ -181,10 +181,10 @@ lint-clients: artemis jms vertx rabbitmq-java embedded-brokers ## the client pro
 PYTHON_CLIENTS = examples testdata/interop/azure testdata/interop/defaults testdata/interop/celery testdata/interop/pika testdata/interop/proton/sessions.py testdata/interop/rabbitmq testdata/interop/reconnecting testdata/interop/rembus/silent.py
 
 lint-python: edri-tools ## ruff on the Python clients of brokers and on examples/, and mypy on the latter, with the rules of fingerpost-edri
-	"$(EDRI_VENV)/bin/ruff" check --no-cache --config fingerpost-edri/pyproject.toml $(PYTHON_CLIENTS)
-	"$(EDRI_VENV)/bin/ruff" format --no-cache --diff --quiet --config fingerpost-edri/pyproject.toml $(PYTHON_CLIENTS)
+	"$(EDRI_VENV)/bin/ruff" check --no-cache --config clients/python/pyproject.toml $(PYTHON_CLIENTS)
+	"$(EDRI_VENV)/bin/ruff" format --no-cache --diff --quiet --config clients/python/pyproject.toml $(PYTHON_CLIENTS)
 	@# rembus has no py.typed, and is not installed beside mypy.
-	"$(EDRI_VENV)/bin/mypy" --cache-dir "$(EDRI_VENV)/mypy-cache" --config-file fingerpost-edri/pyproject.toml --ignore-missing-imports examples/*/*.py
+	"$(EDRI_VENV)/bin/mypy" --cache-dir "$(EDRI_VENV)/mypy-cache" --config-file clients/python/pyproject.toml --ignore-missing-imports examples/*/*.py
 
 lint-console: console-tools ## the console's linter and type checker, and whether its libraries are those of the lock file
 	cd $(CONSOLE) && node_modules/.bin/biome ci --error-on-warnings static $(CURDIR)/testdata/interop/{console,rabbitmqjs,reconnecting,rhea}/*.mjs $(CURDIR)/testdata/relay/named.mjs $(CURDIR)/examples/*/*.mjs
@@ -202,7 +202,7 @@ include internal/dev/tools.mk
 include bench/bench.mk
 include deploy/packaging/packages.mk
 include deploy/helm/kubernetes.mk
-include fingerpost-edri/tools.mk
+include clients/python/tools.mk
 include testdata/interop/rembus/tools.mk
 include testdata/interop/azure/tools.mk
 include testdata/interop/pika/tools.mk

@@ -32,7 +32,7 @@ func findEDRI(t *testing.T) edriTools {
 	if venv == "" {
 		venv = filepath.Join(root, ".tools", "edri")
 	}
-	e := edriTools{filepath.Join(venv, "bin", "python"), filepath.Join(root, "fingerpost-edri")}
+	e := edriTools{filepath.Join(venv, "bin", "python"), filepath.Join(root, "clients", "python")}
 	if _, err := os.Stat(e.python); err != nil {
 		t.Fatalf("%v: make edri-tools installs it", err)
 	}
@@ -69,13 +69,13 @@ func (e edriTools) installWheel(t *testing.T) string {
 func (e edriTools) installFromGit(t *testing.T) string {
 	t.Helper()
 	repository, target := t.TempDir(), t.TempDir()
-	if err := os.CopyFS(filepath.Join(repository, "fingerpost-edri"), os.DirFS(e.source)); err != nil {
+	if err := os.CopyFS(filepath.Join(repository, "clients", "python"), os.DirFS(e.source)); err != nil {
 		t.Fatal(err)
 	}
 	for _, args := range [][]string{{"init"}, {"add", "."}, {"commit", "--no-gpg-sign", "-m", "test"}} {
 		e.run(t, "git", append([]string{"-C", repository, "-c", "user.name=test", "-c", "user.email=test@example.com"}, args...)...)
 	}
-	e.pip(t, "install", "--no-deps", "--target", target, "git+file://"+repository+"#subdirectory=fingerpost-edri")
+	e.pip(t, "install", "--no-deps", "--target", target, "git+file://"+repository+"#subdirectory=clients/python")
 	return target
 }
 
@@ -106,7 +106,7 @@ func TestEDRIBridgeUnitTests(t *testing.T) {
 	e.run(t, "env", "PYTHONPATH="+filepath.Join(e.source, "src"), e.python, "-m", "unittest", "discover", "-s", filepath.Join(e.source, "tests"))
 }
 
-// edriScene is a router and the two applications of fingerpost-edri/tests/apps.
+// edriScene is a router and the two applications of clients/python/tests/apps.
 type edriScene struct {
 	router      *router
 	shop, stock *process

@@ -13,9 +13,9 @@ site: site-tools ## the manual as a site, in site/; SOURCE_URL=.../blob/TAG says
 
 lint: lint-site
 lint-site: site edri-tools ## the site's links and sidebar, and ruff and mypy on its script
-	"$(EDRI_VENV)/bin/ruff" check --no-cache --config fingerpost-edri/pyproject.toml internal/dev/site
-	"$(EDRI_VENV)/bin/ruff" format --no-cache --diff --quiet --config fingerpost-edri/pyproject.toml internal/dev/site
-	"$(EDRI_VENV)/bin/mypy" --cache-dir "$(EDRI_VENV)/mypy-cache" --config-file fingerpost-edri/pyproject.toml internal/dev/site
+	"$(EDRI_VENV)/bin/ruff" check --no-cache --config clients/python/pyproject.toml internal/dev/site
+	"$(EDRI_VENV)/bin/ruff" format --no-cache --diff --quiet --config clients/python/pyproject.toml internal/dev/site
+	"$(EDRI_VENV)/bin/mypy" --cache-dir "$(EDRI_VENV)/mypy-cache" --config-file clients/python/pyproject.toml internal/dev/site
 
 # Zensical comes from PyPI into the virtual environment $(SITE_VENV), and again when the list of versions changes.
 site-tools:

@@ -9,8 +9,8 @@ export EDRI_VENV
 ##@ Linters
 
 lint-edri: edri-tools ## ruff on fingerpost-edri and its tests, and mypy on its source
-	cd fingerpost-edri && "$(EDRI_VENV)/bin/ruff" check --no-cache && "$(EDRI_VENV)/bin/ruff" format --no-cache --diff --quiet
-	cd fingerpost-edri && "$(EDRI_VENV)/bin/mypy" --cache-dir "$(EDRI_VENV)/mypy-cache"
+	cd clients/python && "$(EDRI_VENV)/bin/ruff" check --no-cache && "$(EDRI_VENV)/bin/ruff" format --no-cache --diff --quiet
+	cd clients/python && "$(EDRI_VENV)/bin/mypy" --cache-dir "$(EDRI_VENV)/mypy-cache"
 
 # EDRI needs Python 3.12, which comes from conda-forge into $(PYTHON312) unless that directory exists. EDRI and the linters
 # come from PyPI into the virtual environment $(EDRI_VENV), and again when the list of versions changes.
@@ -23,6 +23,6 @@ edri-tools:
 		"$(PYTHON312)/bin/python3" -c 'import sys; sys.exit(sys.version_info < (3, 12))' || { echo "$(PYTHON312) has no bin/python3 of version 3.12 or later: set PYTHON312 to a directory that has, or to one that does not exist yet" >&2; exit 1; }; \
 		"$(PYTHON312)/bin/python3" -m venv "$(EDRI_VENV)"; \
 	fi
-	@cmp -s fingerpost-edri/requirements-dev.txt "$(EDRI_VENV)/.installed" || { \
-		"$(EDRI_VENV)/bin/pip" install -q --disable-pip-version-check -r fingerpost-edri/requirements-dev.txt && \
-		cp fingerpost-edri/requirements-dev.txt "$(EDRI_VENV)/.installed"; }
+	@cmp -s clients/python/requirements-dev.txt "$(EDRI_VENV)/.installed" || { \
+		"$(EDRI_VENV)/bin/pip" install -q --disable-pip-version-check -r clients/python/requirements-dev.txt && \
+		cp clients/python/requirements-dev.txt "$(EDRI_VENV)/.installed"; }
