@@ -6,7 +6,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/routetable"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 )
 
 // A link is checked once, when it attaches. A client whose account may receive from orders.* can attach
@@ -45,7 +45,7 @@ func (c *conn) mayReceive(r *receiver, isSource bool) *engine.LinkError {
 	case r.isPattern:
 		return unauthorized("a receiver on a pattern needs role operator")
 	}
-	if scheme, ok := routetable.ReservedScheme(r.address); ok && r.isTap && !routetable.AllowsNoSubscriber(scheme) {
+	if scheme, ok := address.ReservedScheme(r.address); ok && r.isTap && !address.AllowsNoSubscriber(scheme) {
 		return &engine.LinkError{
 			Condition: wire.CondNotAllowed,
 			Text:      "no tap exists for " + scheme + ": addresses; use the counters of their routes, or for Rembus calls routectl trace",

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/routetable"
+	routeaddress "github.com/fingerpost/fingerpost/internal/route/address"
 )
 
 // A client may send only to the addresses that its account grants. Checking the address that matched
@@ -101,7 +101,7 @@ func (c *conn) mayChooseTarget(target string) bool {
 // reserved scheme. It skips a target that the route's address spells out, since the sender did not
 // choose that.
 func (p *plan) noteTarget(target, written string) {
-	scheme, reserved := routetable.ReservedScheme(target)
+	scheme, reserved := routeaddress.ReservedScheme(target)
 	_, written = cutName(written)
 	choseScheme := reserved && !strings.HasPrefix(written, target[:len(scheme)+len(":")])
 	choseManagement := target == managementAddress && !strings.HasSuffix(written, target)
@@ -113,11 +113,11 @@ func (p *plan) noteTarget(target, written string) {
 // allowsNameIn reports whether grants allow the name in an address. A grant for a whole amqp URL
 // does not extend to a name with a reserved scheme.
 func allowsNameIn(g *admin.Grants, address string) bool {
-	name, isURL := routetable.URLName(address)
+	name, isURL := routeaddress.URLName(address)
 	if !isURL {
 		return g.Allow(address)
 	}
-	_, reserved := routetable.ReservedScheme(name)
+	_, reserved := routeaddress.ReservedScheme(name)
 	return g.Allow(name) || (!reserved && g.Allow(address))
 }
 

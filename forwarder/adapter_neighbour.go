@@ -9,6 +9,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -62,7 +63,7 @@ type Neighbourly interface {
 //
 // It serves the router itself.
 func (n *Node) NewNeighbour(o NeighbourOptions) *Neighbour {
-	scheme, carried := routetable.NeighbourSchemes()
+	scheme, carried := address.NeighbourSchemes()
 	hop := routetable.Hop{Scheme: scheme, Name: o.Name, Text: scheme + ":" + o.Name}
 	p := &peer{
 		node: n, endpoint: hop, neighbour: &o, key: fmt.Sprintf("neighbour %d", n.nextID.Add(1)), queues: map[queueKey]*sendQueue{},

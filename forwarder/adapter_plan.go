@@ -3,6 +3,7 @@ package forwarder
 import (
 	"slices"
 
+	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -34,7 +35,7 @@ func (b *planner) rejectsWhileOthersAccept(m *routetable.Match, groups []routeta
 // schemeOutlet returns the outlet of the name's scheme. It returns nil if there is none, or if the message
 // comes from that outlet's own inlet.
 func (n *Node) schemeOutlet(name string, inside string) (Outlet, *routetable.Hop) {
-	scheme, ok := routetable.ReservedScheme(name)
+	scheme, ok := address.ReservedScheme(name)
 	if !ok || scheme == inside {
 		return nil, nil
 	}
@@ -80,7 +81,7 @@ func (ps *planSet) planForSchemeOutlet(x *inquiry, p *plan, l *inboundLink, to s
 // route and "to" has none.
 func (l *inboundLink) targetOutranks(x *inquiry, to string) bool {
 	hasRoute := func(name string) bool {
-		_, _, ok := x.snapshot.Route(nil, "", false, name, true, nil)
+		_, _, ok := x.snapshot.Route(nil, routetable.Envelope{Target: name, HasTarget: true})
 		return ok || x.askFirst(l, name, true).Selective != 0
 	}
 	outlet, _ := l.conn.node.schemeOutlet(l.target, l.inlet.inside)

@@ -8,7 +8,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/routetable"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 )
 
 // Artemis accepts and discards a message in two cases. It makes a topic of a new address, unless the
@@ -66,8 +66,8 @@ func newKindQuestion(address string, wantsTopic bool) (_ kindQuestion, ok bool) 
 }
 
 func isTopicName(name string) bool {
-	scheme, ok := routetable.ReservedScheme(name)
-	return ok && routetable.AllowsNoSubscriber(scheme)
+	scheme, ok := address.ReservedScheme(name)
+	return ok && address.AllowsNoSubscriber(scheme)
 }
 
 // linkQuestion returns the question that precedes the attach of the queue's link, if any.

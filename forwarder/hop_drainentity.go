@@ -11,6 +11,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -175,7 +176,7 @@ func checkDrainedName(s *routetable.Snapshot, hop pick.Drained) error {
 	if !isName {
 		return nil
 	}
-	if scheme, isReserved := routetable.ReservedScheme(name); isReserved {
+	if scheme, isReserved := address.ReservedScheme(name); isReserved {
 		return admin.Refuse(admin.StatusBadRequest, "%.200q cannot be drained: the names of %s: also have subscribers of other protocols", name, scheme)
 	}
 	for _, m := range s.Explain(name, "", nil).Matches {

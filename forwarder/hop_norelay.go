@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
-	"github.com/fingerpost/fingerpost/routetable"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 )
 
 // A hop without a name is reached by anonymous links. Some peers, such as Service Bus, have no
@@ -78,7 +78,7 @@ func (d *delivery) ownTarget() string {
 // targetFor returns the link target for a message's own address, which may be empty, and the address
 // that it is routed by.
 func targetFor(own, routed string) string {
-	if name, ok := routetable.URLName(own); ok {
+	if name, ok := address.URLName(own); ok {
 		return name
 	}
 	return cmp.Or(own, routed)

@@ -10,6 +10,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder/internal/interest"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/dedup"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -123,8 +124,8 @@ func (x *cluster) wakeMember(name string) {
 // travel between routers on their own protocol's links. Nor do reply addresses, which use reply
 // links.
 func (x *cluster) isShared(pattern string) bool {
-	if scheme, reserved := routetable.ReservedScheme(strings.TrimPrefix(pattern, "glob:")); reserved {
-		_, carried := routetable.NeighbourSchemes()
+	if scheme, reserved := address.ReservedScheme(strings.TrimPrefix(pattern, "glob:")); reserved {
+		_, carried := address.NeighbourSchemes()
 		return slices.Contains(carried, scheme)
 	}
 	return !isReplyPattern(pattern)
@@ -134,7 +135,7 @@ func (x *cluster) isShared(pattern string) bool {
 // message from its adapter, but only one of the cluster's competing consumers may get it, so
 // competing consumers are shared.
 func (x *cluster) isSharedInterest(in interest.Interest) bool {
-	scheme, _ := routetable.ReservedScheme(in.Pattern)
+	scheme, _ := address.ReservedScheme(in.Pattern)
 	_, hasReplay := x.node.schemes[scheme].(Replayer)
 	return x.isShared(in.Pattern) || (hasReplay && in.Pick != routetable.PickAll)
 }

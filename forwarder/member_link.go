@@ -7,6 +7,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -165,6 +166,6 @@ func (l *inboundLink) excludes(r *routetable.Route) bool {
 		return false
 	}
 	kind, _, _ := strings.Cut(r.Origin, ":")
-	mesh, _ := routetable.NeighbourSchemes()
+	mesh, _ := address.NeighbourSchemes()
 	return !isReplyPattern(r.Pattern) || (kind != "link" && kind != mesh)
 }

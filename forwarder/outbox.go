@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/routetable"
+	routeaddress "github.com/fingerpost/fingerpost/internal/route/address"
 )
 
 // outbox holds the durable messages of adapters (outbox_durable.go) until their amqp: hops have
@@ -261,7 +261,7 @@ func (o *outbox) resend(due []*Receipt) {
 
 // inletFor returns the inlet that routes an address again. The caller holds o.mu.
 func (o *outbox) inletFor(address string) *Inlet {
-	scheme, _ := routetable.ReservedScheme(address)
+	scheme, _ := routeaddress.ReservedScheme(address)
 	if o.inlets[scheme] == nil {
 		o.inlets[scheme] = o.node.NewInlet(InletOptions{})
 	}

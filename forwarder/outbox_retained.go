@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	routeaddress "github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -79,7 +80,7 @@ func (b *planner) noteRetained(t *planTarget, varies bool) {
 // retainedNames returns the names that a durable message of a link is retained for.
 func (l *inboundLink) retainedNames(address string, p *plan) []string {
 	x := &l.conn.node.outbox.retainer
-	scheme, _ := routetable.ReservedScheme(address)
+	scheme, _ := routeaddress.ReservedScheme(address)
 	switch {
 	case x.Retainer == nil:
 		return nil

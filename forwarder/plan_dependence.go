@@ -3,6 +3,7 @@ package forwarder
 import (
 	"slices"
 
+	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -90,7 +91,7 @@ func (d *dependence) first(l *inboundLink, to string, hasTo bool, groups []route
 // appendLaterNames appends the names that routetable.Snapshot.Route tries after a message's own
 // address: the name inside that address if it is a URL, and then the link's target.
 func appendLaterNames(names []string, l *inboundLink, to string, hasTo bool) []string {
-	if name, ok := routetable.URLName(to); ok {
+	if name, ok := address.URLName(to); ok {
 		names = append(names, name)
 	}
 	if hasTo && l.hasTarget {

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/pick"
+	routeaddress "github.com/fingerpost/fingerpost/internal/route/address"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -18,7 +20,7 @@ import (
 func (n *Node) Choose(x *routetable.Explanation) {
 	table, groups, property := x.Lookup()
 	address := cmp.Or(x.Routed, x.Address)
-	space, _ := routetable.ReservedScheme(address)
+	space, _ := routeaddress.ReservedScheme(address)
 	explained := map[uint64]*routetable.Explained{}
 	for i := range x.Matches {
 		m := &x.Matches[i]
@@ -32,7 +34,7 @@ func (n *Node) Choose(x *routetable.Explanation) {
 		Property: property,
 		Hop: func(m *routetable.Match) pick.Hop {
 			if explained[m.Route.ID] == nil { // The route was found under another name.
-				name, _ := routetable.LiteralOf(m.Route.Pattern)
+				name, _ := pattern.LiteralOf(m.Route.Pattern)
 				return n.describe(m.Hop, space, name)
 			}
 			return n.describe(m.Hop, space, address)
@@ -67,9 +69,9 @@ func (n *Node) Choose(x *routetable.Explanation) {
 func (ps *planSet) explainWait(x *routetable.Explanation, isStrict bool) {
 	table, groups, property := x.Lookup()
 	address := cmp.Or(x.Routed, x.Address)
-	scheme, _ := routetable.ReservedScheme(address)
+	scheme, _ := routeaddress.ReservedScheme(address)
 	mayLackReceiver := func(c routetable.Candidate) bool { return c.End != routetable.EndHop || (c.Optional && c.Depth > 0) }
-	if routetable.AllowsNoSubscriber(scheme) || !slices.ContainsFunc(table.Resolve(nil, groups, nil, property), mayLackReceiver) {
+	if routeaddress.AllowsNoSubscriber(scheme) || !slices.ContainsFunc(table.Resolve(nil, groups, nil, property), mayLackReceiver) {
 		return
 	}
 	if property == nil {

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	routeaddress "github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -190,7 +191,7 @@ func (ps *planSet) isSpecial(address string) bool {
 	if strings.IndexByte(address, ':') < 0 {
 		return false
 	}
-	scheme, reserved := routetable.ReservedScheme(address)
+	scheme, reserved := routeaddress.ReservedScheme(address)
 	return (!reserved && strings.Contains(address, "://")) || (reserved && ps.node.schemes[scheme] != nil)
 }
 

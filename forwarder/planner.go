@@ -61,7 +61,7 @@ func (ps *planSet) planRoutes(x *inquiry, l *inboundLink, to string, hasTo, skip
 	}
 
 	// Optional routes yield groups even if found is false.
-	groups, address, found := x.snapshot.Route(x.groups[:0], to, hasTo, l.target, l.hasTarget, x.property)
+	groups, address, found := x.snapshot.Route(x.groups[:0], routetable.Envelope{To: to, HasTo: hasTo, Target: l.target, HasTarget: l.hasTarget, Property: x.property})
 	var direct *routetable.Hop
 	if !found && areOptional(groups) {
 		direct = l.directHop(to, hasTo)

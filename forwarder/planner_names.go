@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -92,7 +93,7 @@ func (b *planner) descend(t *planTarget, r *routetable.Route) []routetable.Group
 	name := t.hop.LookupName()
 	b.under = b.depends.inner(r, name, b.under)
 	b.table = b.table.Behind(r, name)
-	b.isBehindTopic = b.isBehindTopic || routetable.AllowsNoSubscriber(t.hop.Scheme)
+	b.isBehindTopic = b.isBehindTopic || address.AllowsNoSubscriber(t.hop.Scheme)
 	groups := b.table.Inner(nil, t.hop, b.depends.inquiry.property)
 	if t.optional { // The predicates behind an optional route never affect the sender.
 		return groups
@@ -110,7 +111,7 @@ func (b *planner) noteDeadEnd(t *planTarget, from *lookupContext) {
 		from.used.routes = append(from.used.routes, t.lookup.routes...)
 	}
 	switch {
-	case !routetable.AllowsNoSubscriber(t.hop.Scheme):
+	case !address.AllowsNoSubscriber(t.hop.Scheme):
 		b.plan.noteUnmatchedName(t.hop.LookupName())
 	case !t.optional:
 		b.count.noteEmptyTopic()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -67,7 +68,7 @@ func (c *conn) defaultMode(src *wire.Source) wire.Symbol {
 	if strings.HasPrefix(src.Address, queuePrefix) {
 		return modeMove
 	}
-	if _, reserved := routetable.ReservedScheme(src.Address); c.client.shared && !reserved { // Schemes have their own rules.
+	if _, reserved := address.ReservedScheme(src.Address); c.client.shared && !reserved { // Schemes have their own rules.
 		return modeMove
 	}
 	return ""

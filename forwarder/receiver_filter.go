@@ -8,7 +8,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/routetable"
+	"github.com/fingerpost/fingerpost/internal/route/predicate"
 )
 
 // filters is the filter set of a receiver's source (AMQP 1.0 part 3, 3.5.8), split into the filters
@@ -47,7 +47,7 @@ func readFilters(set wire.Map, noLocal string) (f filters, _ *engine.LinkError) 
 		f.selector = selectors[0]
 	} else if len(selectors) > 1 {
 		f.selector = "(" + strings.Join(selectors, ") AND (") + ")"
-		if _, err := routetable.CompileSelector(f.selector); err != nil {
+		if _, err := predicate.CompileSelector(f.selector); err != nil {
 			return f, badFilter(fmt.Sprintf("the %d selectors joined by AND: %v", len(selectors), err))
 		}
 	}
@@ -74,7 +74,7 @@ func selectorText(value any) (text string, err error) {
 	if strings.TrimSpace(text) == "" {
 		return "", nil
 	}
-	_, err = routetable.CompileSelector(text)
+	_, err = predicate.CompileSelector(text)
 	return text, err
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	routeaddress "github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -66,7 +67,7 @@ const fromTime = "from_time"
 
 // replayer returns the scheme of an address and the name in it, or nil if the scheme is no Replayer.
 func (n *Node) replayer(address string) (r Replayer, name string) {
-	scheme, ok := routetable.ReservedScheme(address)
+	scheme, ok := routeaddress.ReservedScheme(address)
 	if !ok || n.schemes[scheme] == nil {
 		return nil, ""
 	}

@@ -7,6 +7,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/internal/pick/failshare"
+	"github.com/fingerpost/fingerpost/internal/route/address"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -80,9 +82,9 @@ func isDialledHop(hop *routetable.Hop) bool { return hop.Scheme == "amqp" || hop
 
 // downReason says why the hop of a match takes nothing now, or returns "".
 func (v *routeView) downReason(m *routetable.Match) string {
-	name, _ := routetable.LiteralOf(m.Route.Pattern)
+	name, _ := pattern.LiteralOf(m.Route.Pattern)
 	if !isDialledHop(m.Hop) {
-		space, _ := routetable.ReservedScheme(name)
+		space, _ := address.ReservedScheme(name)
 		if status := v.observer.node.describe(m.Hop, space, name).Status; status == pick.Missing || status == pick.Down {
 			return pick.DownNoReceiver
 		}

@@ -18,6 +18,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
+	"github.com/fingerpost/fingerpost/internal/route/address"
+	"github.com/fingerpost/fingerpost/internal/route/predicate"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -96,10 +98,10 @@ func newSource(n *Node, config Source) *source {
 	s := &source{node: n, config: config, report: SourceState{State: string(admin.SourceConnecting)}}
 	s.ctx, s.cancel = context.WithCancel(n.ctx)
 	if strings.TrimSpace(config.Selector) != "" {
-		s.selector, _ = routetable.CompileSelector(config.Selector)
+		s.selector, _ = predicate.CompileSelector(config.Selector)
 	}
 	account := &admin.Account{Send: admin.GrantsOfPubSub()}
-	if scheme, reserved := routetable.ReservedScheme(config.To); reserved && !routetable.IsPubSub(scheme) {
+	if scheme, reserved := address.ReservedScheme(config.To); reserved && !address.IsPubSub(scheme) {
 		account.Send = admin.GrantsOfSchemes(scheme) // An operator has chosen the name.
 	}
 	hop, _ := config.hop()

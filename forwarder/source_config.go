@@ -12,6 +12,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/internal/move/guard"
+	"github.com/fingerpost/fingerpost/internal/route/predicate"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -80,7 +81,7 @@ func (s *Source) Check() (key string, err error) {
 	if err := checkSourceTo(s.To); err != nil {
 		return "to", err
 	}
-	if _, err := routetable.CompileSelector(s.Selector); err != nil {
+	if _, err := predicate.CompileSelector(s.Selector); err != nil {
 		return "selector", err
 	}
 	for _, name := range s.Capabilities {

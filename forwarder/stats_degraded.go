@@ -5,6 +5,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/pick/failshare"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -33,7 +34,7 @@ func receiverAddressOf(r *routetable.Route) *string {
 	if !strings.HasPrefix(r.Origin, "link:") || r.Optional || isReplyPattern(r.Pattern) {
 		return nil
 	}
-	name, isLiteral := routetable.LiteralOf(r.Pattern)
+	name, isLiteral := pattern.LiteralOf(r.Pattern)
 	if !isLiteral {
 		name = r.Pattern
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -46,7 +47,7 @@ func (l *inboundLink) beginTrace(d *delivery) {
 	addresses := make([]string, 0, 3)
 	if own, ok := d.lookupName(); ok {
 		addresses = append(addresses, view(own))
-		if name, ok := routetable.URLName(view(own)); ok {
+		if name, ok := address.URLName(view(own)); ok {
 			addresses = append(addresses, name)
 		}
 	}

@@ -23,7 +23,7 @@ type nameTrace struct {
 func (d *delivery) tracesByName(addresses []string) []nameTrace {
 	x := d.conn.inquire(d.conn.node.table.Snapshot(), &d.Message)
 	hasTarget := d.link.hasTarget && slices.Contains(addresses, d.link.target)
-	x.groups, _, _ = x.snapshot.Route(x.groups[:0], addresses[0], true, d.link.target, hasTarget, x.property)
+	x.groups, _, _ = x.snapshot.Route(x.groups[:0], routetable.Envelope{To: addresses[0], HasTo: true, Target: d.link.target, HasTarget: hasTarget, Property: x.property})
 	groups := x.groups
 	defer func() { clear(x.groups) }()
 	if !x.mayReachTracedName(addresses) {

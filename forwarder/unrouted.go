@@ -6,6 +6,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -161,8 +162,8 @@ func (l *inboundLink) needsNoReceiver(d *delivery) bool {
 
 // allowsNoSubscriber reports whether the message goes to a name that may lack subscribers.
 func (l *inboundLink) allowsNoSubscriber(d *delivery) bool {
-	scheme, ok := routetable.ReservedScheme(l.addressOf(d))
-	return ok && routetable.AllowsNoSubscriber(scheme)
+	scheme, ok := address.ReservedScheme(l.addressOf(d))
+	return ok && address.AllowsNoSubscriber(scheme)
 }
 
 // unroutedSince returns when a message began to wait for a route: at its arrival, or when its receiver
@@ -264,7 +265,7 @@ func (l *inboundLink) targetHasRoute() bool {
 	if !n.plans.changedSince(s, l.wait.unmatched, l.target) {
 		return false
 	}
-	_, _, ok := s.Route(nil, "", false, l.target, true, nil)
+	_, _, ok := s.Route(nil, routetable.Envelope{Target: l.target, HasTarget: true})
 	if !ok && s.HasWhen() {
 		ok = l.conn.inquire(s, &Message{}).askFirst(l, "", false).Selective != 0
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -148,8 +149,8 @@ func notFound(name string) *Error {
 // subscriber, and a name is not missing if the predicates of its routes decline the message.
 func (x *lookup) missingName(table *routetable.Snapshot, found []destination) (name string, ok bool) {
 	isTopic := func(name string) bool {
-		scheme, _ := routetable.ReservedScheme(name)
-		return routetable.AllowsNoSubscriber(scheme)
+		scheme, _ := address.ReservedScheme(name)
+		return address.AllowsNoSubscriber(scheme)
 	}
 	for _, to := range found {
 		if to.err != ErrNoRoute || to.optional || isTopic(to.text) || isTopic(to.route.Pattern) || isTopic(x.address) {
@@ -172,7 +173,7 @@ func (d *Delivery) onwardAddress(table *routetable.Snapshot, e *encoded) string 
 	} else if target != "" && target != to && table.TargetDecides(target) {
 		return target
 	}
-	_, routed, _ := table.Route(nil, to, e.sections.HasTo, target, target != "", e.property)
+	_, routed, _ := table.Route(nil, routetable.Envelope{To: to, HasTo: e.sections.HasTo, Target: target, HasTarget: target != "", Property: e.property})
 	return cmp.Or(routed, to, target)
 }
 

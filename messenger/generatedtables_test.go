@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/route/predicate"
 	"github.com/fingerpost/fingerpost/messenger"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -106,7 +107,7 @@ func (c *comparison) deliver(m *messenger.Messenger, address, key string) (arriv
 // explain returns the running hops that the next message must reach, and those that optional routes
 // may add. An explanation does not say which optional routes behind a name are chosen.
 func (c *comparison) explain(address, key string) (required, optional []string) {
-	x := c.table.Snapshot().Explain(address, "", routetable.PropertiesOf(map[string]any{"group-id": key}))
+	x := c.table.Snapshot().Explain(address, "", predicate.PropertiesOf(map[string]any{"group-id": key}))
 	c.node.Choose(x)
 	required = x.Next
 	for _, m := range x.Matches {

@@ -3,6 +3,7 @@ package messenger
 import (
 	"strings"
 
+	routeaddress "github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -19,7 +20,7 @@ func stripUserinfo(address string) (string, error) {
 	if strings.IndexByte(address, '@') < 0 {
 		return address, nil
 	}
-	if _, ok := routetable.ReservedScheme(address); ok {
+	if _, ok := routeaddress.ReservedScheme(address); ok {
 		return address, nil
 	}
 	start := authorityStart(address)

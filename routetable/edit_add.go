@@ -59,7 +59,7 @@ func (e *edit) joinGroup(r *Route, named ColumnSet) error {
 	}
 	if (named&ColBalance != 0 && r.Balance != first.Balance) || (named&ColHashKey != 0 && hashKey(r) != hashKey(first)) {
 		hint := "set it on the group's first route"
-		if Live(first.Origin) { // The balance of a live connection's route cannot be set.
+		if isLive(first.Origin) { // The balance of a live connection's route cannot be set.
 			hint = "a competing consumer is the group's first route: detach it, or attach it to another name and route to that"
 		}
 		return &RefusedError{

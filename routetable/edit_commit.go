@@ -296,8 +296,8 @@ func (t *Table) applyRequest(x *Request) (done bool) {
 func allLive(ops []Op) bool {
 	for i := range ops {
 		switch op := &ops[i]; {
-		case op.Verb == VerbAdd && Live(op.Route.Origin):
-		case op.Verb == VerbWithdraw && Live(op.Origin) && !strings.HasSuffix(op.Origin, "/"):
+		case op.Verb == VerbAdd && isLive(op.Route.Origin):
+		case op.Verb == VerbWithdraw && isLive(op.Origin) && !strings.HasSuffix(op.Origin, "/"):
 		default:
 			return false
 		}

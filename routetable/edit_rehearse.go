@@ -10,12 +10,10 @@ import (
 // page that it writes to.
 const rehearsalOwner persistent.Owner = 1 << 63
 
-// Rehearse is a dry run of [Table.Apply] on s. It returns the change that the ops would make, and
+// dryRun rehearses [Table.Apply] on s. It returns the change that the ops would make, and
 // changes nothing. The Change has the revision and the generation of s. It cannot rehearse a
 // rollback.
-//
-// It serves the router itself.
-func (s *Snapshot) Rehearse(ops ...Op) (Change, error) {
+func (s *Snapshot) dryRun(ops ...Op) (Change, error) {
 	_, c, err := s.newRehearsal(history{}).rehearse(ops)
 	return c, err
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/internal/route/pattern"
+	"github.com/fingerpost/fingerpost/internal/route/predicate"
 	"github.com/fingerpost/fingerpost/routetable/internal/index"
 )
 
@@ -112,7 +113,7 @@ func (s *Snapshot) Explain(addr, target string, property func(string) (string, b
 	if target != "" && s.TargetDecides(target) {
 		first = target
 	}
-	groups, routed, ok := s.Route(nil, first, first == addr, target, target != "", property)
+	groups, routed, ok := s.Route(nil, Envelope{To: first, HasTo: first == addr, Target: target, HasTarget: target != "", Property: property})
 	if !ok && len(groups) == 0 {
 		routed = first
 		// A route whose expanded address is invalid still counts as used, but reaches no hop.
@@ -339,7 +340,7 @@ func (s *Snapshot) whyNot(r *Route, addr string, winner *Route, first string, pr
 // whyDeclined names the part of a route's predicate that does not hold.
 func whyDeclined(r *Route, property func(string) (string, bool)) string {
 	if r.When != "" {
-		if when, err := CompileWhen(r.When); err != nil || property == nil || !when.Match(property) {
+		if when, err := predicate.Compile(r.When); err != nil || property == nil || !when.Match(property) {
 			return "its when does not hold: " + short(r.When)
 		}
 	}

@@ -3,6 +3,8 @@ package routetable
 import (
 	"strings"
 	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/route/predicate"
 )
 
 func TestExplainSaysWhyARouteIsNotUsed(t *testing.T) {
@@ -111,7 +113,7 @@ func TestExplainTakesTheAddressAsTheMessagesTo(t *testing.T) {
 	table := New()
 	must(t)(table.Add("a/%", "amqp://127.0.0.1:1", WithSelector("JMSDestination = 'a/1'"), WithWhen("Property(`to`, `a/1`)")))
 	for address, want := range map[string]int{"a/1": 1, "a/2": 0} {
-		if got := table.Snapshot().Explain(address, "", PropertiesOf(nil)).Hops; len(got) != want {
+		if got := table.Snapshot().Explain(address, "", predicate.PropertiesOf(nil)).Hops; len(got) != want {
 			t.Errorf("%s leads to %v", address, got)
 		}
 	}

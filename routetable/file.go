@@ -453,7 +453,7 @@ func (s *Snapshot) File(all bool) *File {
 	for rec := range s.records {
 		if known.stores(rec) {
 			f.Routes = append(f.Routes, plain(rec))
-		} else if all && Live(rec.origin()) {
+		} else if all && isLive(rec.origin()) {
 			f.live = append(f.live, plain(rec))
 		}
 	}

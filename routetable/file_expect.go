@@ -13,6 +13,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/route/address"
+	"github.com/fingerpost/fingerpost/internal/route/predicate"
 )
 
 // Expect is a test in a table file. It lists the hops that an address must lead to.
@@ -59,7 +60,7 @@ func CheckExpect(s *Snapshot, expects []Expect) []ExpectFailure {
 			}
 			want = append(want, h.Text)
 		}
-		got := s.Explain(e.Address, e.Target, PropertiesOf(properties)).hopsUpTo(want)
+		got := s.Explain(e.Address, e.Target, predicate.PropertiesOf(properties)).hopsUpTo(want)
 		if msg == "" && !sameHops(got, want) {
 			msg = "got " + hopList(got) + ", want " + hopList(want) + bad
 		}
@@ -220,7 +221,7 @@ func withTo(property func(string) (string, bool), address string) func(string) (
 	if property == nil || address == "" {
 		return property
 	}
-	own := PropertiesOf(map[string]any{"to": address})
+	own := predicate.PropertiesOf(map[string]any{"to": address})
 	return func(name string) (string, bool) {
 		value, ok := property(name)
 		if (name == "to" && !ok) || (name == wire.TypedPrefix+"JMSDestination" && value == wire.EncodedNull) {

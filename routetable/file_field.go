@@ -133,7 +133,7 @@ var nextAddress = regexp.MustCompile(`(?i)[,;| ] *(amqps?://|(route|topic|rpc|re
 func checkOneAddress(text string) error {
 	host := ""
 	name := text
-	if _, ok := ReservedScheme(text); !ok {
+	if _, ok := address.ReservedScheme(text); !ok {
 		if i := strings.Index(text, "://"); i >= 0 && !strings.ContainsAny(text[:i], "/,;| ") {
 			text = text[i+len("://"):]
 		}
@@ -230,8 +230,3 @@ func (f *File) Notices() []Warning { return f.notices }
 
 // ZeroWeightWarning is the warning for a weight that is given as 0.
 const ZeroWeightWarning = "weight 0 counts as 1 and does not stop traffic: to pause its hop or its workers, use routectl drain"
-
-// ZeroWeight says the same as [ZeroWeightWarning].
-//
-// Deprecated: Use ZeroWeightWarning.
-const ZeroWeight = ZeroWeightWarning

@@ -115,7 +115,8 @@ func isTitle(line, following string) bool {
 // looksAddress reports whether a word is an address and could hardly be anything else.
 func looksAddress(word string) bool {
 	hostLike := strings.Contains(word, ":") || strings.Count(strings.TrimRight(word, "."), ".") >= 2
-	return address.IsNull(word) || (hostLike && ValidateLiteral(word) == nil)
+	_, err := address.Parse(word)
+	return address.IsNull(word) || (hostLike && err == nil)
 }
 
 // CheckFileSize returns an error if a table file of size bytes is too large for its form, so that

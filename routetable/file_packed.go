@@ -48,7 +48,7 @@ func (s *Snapshot) PackedFile(all bool) *File {
 	for rec := range s.records {
 		if known.stores(rec) {
 			f.records = append(f.records, rec)
-		} else if all && Live(rec.origin()) {
+		} else if all && isLive(rec.origin()) {
 			f.live = append(f.live, plain(rec))
 		}
 	}

@@ -67,7 +67,7 @@ func TestPackedLoadsDoWhatOthersDo(t *testing.T) {
 		if len(step.routes) < 2*bulk { // In one step the rehearsal adopts the memory, and the load has to copy.
 			rehearsal.chunks = nil
 		}
-		rehearsed, err := packed.Snapshot().Rehearse(rehearsal)
+		rehearsed, err := packed.Snapshot().dryRun(rehearsal)
 		if err != nil || !slices.Equal(describeRoutes(packed.Snapshot().Routes()), describeRoutes(plain.Snapshot().Routes())) {
 			t.Fatalf("%s: the rehearsal failed or changed the table: %v", step.name, err)
 		}

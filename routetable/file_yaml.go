@@ -128,7 +128,7 @@ func (f *File) yamlRoute(n *yaml.Node) error {
 	before := commentLines(n.HeadComment)
 	after := ""
 	origin, listed := listedOrigin(n)
-	if listed && ((Live(origin) && strings.Contains(origin, ":")) || origin == OriginSystem) {
+	if listed && ((isLive(origin) && strings.Contains(origin, ":")) || origin == OriginSystem) {
 		// The router creates these routes itself, so a stored table omits them too.
 		return nil
 	}

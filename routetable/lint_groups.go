@@ -172,7 +172,7 @@ func (s *Snapshot) receiversOf(pattern string) (competes, copies bool) {
 	read := 0
 	s.recordsOf(pattern, func(rec record) bool {
 		read++
-		if Live(rec.origin()) && !s.peekRoute(rec.slot()).Optional {
+		if isLive(rec.origin()) && !s.peekRoute(rec.slot()).Optional {
 			competes = competes || rec.pick() == PickAny
 			copies = copies || rec.pick() != PickAny
 		}

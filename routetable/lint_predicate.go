@@ -40,7 +40,7 @@ func (s *Snapshot) CheckWhen(r *Route) error {
 	if r.When == "" {
 		return nil
 	}
-	w, err := CompileWhen(r.When)
+	w, err := predicate.Compile(r.When)
 	if err != nil {
 		return nil // The edit itself reports the mistake, with its place.
 	}

@@ -434,6 +434,17 @@ func (s *Snapshot) expandAll(c *draftGroup, addr string) []Match {
 	return out
 }
 
+// Envelope is what a message is routed by. An address that is present may be empty.
+//
+// It serves the router itself.
+type Envelope struct {
+	To        string
+	HasTo     bool
+	Target    string // the target of the message's link
+	HasTarget bool
+	Property  func(string) (string, bool) // as for [Snapshot.LookupInto]
+}
+
 // Route finds the groups for a message. It tries three addresses in order: the message's "to" as
 // written, the name in "to" if that is an amqp URL, and the link's target. Fallback routes are used
 // only after all three have failed. routed is the address that matched. If ok is false, the message
@@ -441,19 +452,19 @@ func (s *Snapshot) expandAll(c *draftGroup, addr string) []Match {
 // has no required, usable route is looked up again as a plain name.
 //
 // It serves the router itself.
-func (s *Snapshot) Route(dst []Group, to string, hasTo bool, target string, hasTarget bool, property func(string) (string, bool)) (groups []Group, routed string, ok bool) {
+func (s *Snapshot) Route(dst []Group, m Envelope) (groups []Group, routed string, ok bool) {
 	var names [3]string
 	n := 0
-	if hasTo {
-		names[n] = to
+	if m.HasTo {
+		names[n] = m.To
 		n++
-		if name, ok := URLName(to); ok {
+		if name, ok := address.URLName(m.To); ok {
 			names[n] = name
 			n++
 		}
 	}
-	if hasTarget {
-		names[n] = target
+	if m.HasTarget {
+		names[n] = m.Target
 		n++
 	}
 	// rest is the index of the first address that has routes but no required, usable route other
@@ -463,7 +474,7 @@ func (s *Snapshot) Route(dst []Group, to string, hasTo bool, target string, hasT
 	anyFallback := false
 	for i, name := range names[:n] {
 		var first, found bool
-		dst, first, found = s.lookupForMessage(dst[:base], name, property)
+		dst, first, found = s.lookupForMessage(dst[:base], name, m.Property)
 		if first {
 			return dst, name, true
 		}
@@ -480,12 +491,12 @@ func (s *Snapshot) Route(dst []Group, to string, hasTo bool, target string, hasT
 			break
 		}
 		var found bool
-		dst, _, found = s.lookupForMessage(dst[:base], name, property)
+		dst, _, found = s.lookupForMessage(dst[:base], name, m.Property)
 		if found {
 			return dst, name, true
 		}
 	}
-	dst, _, _ = s.lookupForMessage(dst[:base], names[rest], property)
+	dst, _, _ = s.lookupForMessage(dst[:base], names[rest], m.Property)
 	return dst, names[rest], false
 }
 

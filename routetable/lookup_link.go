@@ -43,28 +43,19 @@ func (c *Claim) UnmarshalText(text []byte) error {
 // It serves the router itself.
 func (s *Snapshot) HasLinkRoutes() bool { return s.links.count > s.links.standbys }
 
-// HasSameLinkPatterns reports whether two tables have link routes for the same patterns, and the
-// same number for each pattern. It only compares two hashes.
-//
-// It serves the router itself.
-func (s *Snapshot) HasSameLinkPatterns(other *Snapshot) bool { return s.links == other.links }
-
 // linkSummary describes a table's link routes without listing them.
 type linkSummary struct {
 	count    int
-	standbys int    // the number of link routes with ModeLinkStandby
-	patterns uint64 // the sum of the hashes of the link routes' patterns
+	standbys int // the number of link routes with ModeLinkStandby
 }
 
 // replace updates the summary when a route changes from old to next. Either record may be nil.
 func (x *linkSummary) replace(old, next record) {
 	if old.isLink() {
 		x.count--
-		x.patterns -= index.Hash(old.pattern())
 	}
 	if next.isLink() {
 		x.count++
-		x.patterns += index.Hash(next.pattern())
 	}
 	if old.mode() == ModeLinkStandby {
 		x.standbys--

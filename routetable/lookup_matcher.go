@@ -162,13 +162,6 @@ func (m *Matcher) Prefetch(property func(string) (string, bool)) (pays bool) {
 	return pays
 }
 
-// Lookup returns the groups that [Snapshot.LookupUncached] would, at the same cost. The list is valid
-// until the next call of m.
-func (m *Matcher) Lookup(s *Snapshot, name string, property func(string) (string, bool)) []Group {
-	m.groups = s.LookupUncached(m.groups[:0], name, property)
-	return m.groups
-}
-
 // find sets hits, always and the flags of matched for an address whose hash is given.
 func (m *Matcher) find(s *Snapshot, addr string, hash uint64, property func(string) (string, bool)) {
 	m.findFitting(s, addr, hash)

@@ -363,3 +363,10 @@ func TestAppendNameAtItsLimits(t *testing.T) {
 		}
 	}
 }
+
+// Lookup returns the groups that [Snapshot.LookupUncached] would, at the same cost. The list is valid
+// until the next call of m.
+func (m *Matcher) Lookup(s *Snapshot, name string, property func(string) (string, bool)) []Group {
+	m.groups = s.LookupUncached(m.groups[:0], name, property)
+	return m.groups
+}

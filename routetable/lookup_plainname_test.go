@@ -41,7 +41,7 @@ func TestATopicURLIsAPlainNameUnlessARouteOfTheTopicTakesIt(t *testing.T) {
 				}
 			}
 			s := table.Snapshot()
-			groups, _, ok := s.Route(nil, c.to, true, "", false, func(string) (string, bool) { return "", false })
+			groups, _, ok := s.Route(nil, Envelope{To: c.to, HasTo: true, Property: func(string) (string, bool) { return "", false }})
 			var got []string
 			for _, g := range groups {
 				got = append(got, g.Matches[0].Result)

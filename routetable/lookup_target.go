@@ -3,6 +3,8 @@ package routetable
 import (
 	"slices"
 	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/route/address"
 )
 
 // TargetDecides reports whether the messages of a link are routed by its target, whatever their own
@@ -12,7 +14,7 @@ import (
 //
 // It serves the router itself.
 func (s *Snapshot) TargetDecides(target string) bool {
-	if scheme, _ := ReservedScheme(target); AllowsNoSubscriber(scheme) || strings.HasPrefix(target, "$reply/") {
+	if scheme, _ := address.ReservedScheme(target); address.AllowsNoSubscriber(scheme) || strings.HasPrefix(target, "$reply/") {
 		return true
 	}
 	var groups [4]Group

@@ -165,7 +165,9 @@ func TestLookupAllocatesNothing(t *testing.T) {
 		if n := testing.AllocsPerRun(100, func() { dst = s.LookupInto(dst[:0], addr, property) }); n != 0 {
 			t.Errorf("%s: %v allocations", addr, n)
 		}
-		if n := testing.AllocsPerRun(100, func() { dst, _, _ = s.Route(dst[:0], addr, true, "A", true, property) }); n != 0 {
+		if n := testing.AllocsPerRun(100, func() {
+			dst, _, _ = s.Route(dst[:0], Envelope{To: addr, HasTo: true, Target: "A", HasTarget: true, Property: property})
+		}); n != 0 {
 			t.Errorf("route of %s: %v allocations", addr, n)
 		}
 	}

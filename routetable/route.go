@@ -86,7 +86,7 @@ type Route struct {
 	// Order sorts the routes of the table, lowest first. Routes of equal Order keep their
 	// positions.
 	Order int
-	// When is a predicate that must hold; see [CompileWhen]. An empty When always holds.
+	// When is a predicate that must hold; see docs/reference/route-syntax.md. An empty When always holds.
 	When string
 	// Selector is a JMS selector that must hold in addition to When. An empty Selector always
 	// holds.
@@ -164,13 +164,11 @@ func Configured(origin string) bool {
 // It serves the router itself.
 func Learned(origin string) bool { return !Configured(origin) && origin != OriginSystem }
 
-// Live reports whether the routes of origin last only as long as a connection, and so are not
+// isLive reports whether the routes of origin last only as long as a connection, and so are not
 // stored. That is true of learned routes, except the routes of named peers and components
 // (peer:NAME/…, component:…), which outlive a connection. An anonymous peer, whose name is a random
 // UUID, counts as live.
-//
-// It serves the router itself.
-func Live(origin string) bool {
+func isLive(origin string) bool {
 	if !Learned(origin) {
 		return false
 	}

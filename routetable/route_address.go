@@ -36,49 +36,7 @@ type Hop = address.Hop
 // an IPv6 address without brackets, an unknown scheme, and "~". The error is a *RefusedError.
 func ParseHop(text string) (*Hop, error) { return address.ParseHop(text) }
 
-// ValidateLiteral checks a literal address as an add does: an unknown scheme or a "~" is accepted.
-//
-// It serves the router itself.
-func ValidateLiteral(text string) error {
-	_, err := address.Parse(text)
-	return err
-}
-
-// URLName returns the name part of an amqp or amqps URL.
-//
-// It serves the router itself.
-func URLName(to string) (string, bool) { return address.URLName(to) }
-
 // MaskUserinfo replaces the userinfo of an address or template with "***". If the text is
 // ambiguous, it errs on the side of hiding: a password that contains an unescaped slash is hidden
 // too.
 func MaskUserinfo(text string) string { return address.MaskUserinfo(text) }
-
-// ReservedScheme returns the reserved scheme that name begins with, in lower case: "topic" for
-// "topic:orders".
-//
-// It serves the router itself.
-func ReservedScheme(name string) (scheme string, ok bool) { return address.ReservedScheme(name) }
-
-// ReservedSchemes lists the reserved schemes.
-//
-// It serves the router itself.
-func ReservedSchemes() []string { return address.Schemes() }
-
-// IsPubSub reports whether AMQP clients publish and subscribe to the names of a lower-case scheme,
-// as they do with topic and event.
-//
-// It serves the router itself.
-func IsPubSub(scheme string) bool { return address.TraitsOf(scheme).PubSub }
-
-// AllowsNoSubscriber reports whether a message to a name of a lower-case scheme is dropped, and not
-// refused, when the name has no route. It is true for topic.
-//
-// It serves the router itself.
-func AllowsNoSubscriber(scheme string) bool { return address.TraitsOf(scheme).AllowsNoSubscriber }
-
-// NeighbourSchemes returns the scheme of the hops that are neighbouring routers in the mesh, and
-// the schemes of the names to which those routers may send.
-//
-// It serves the router itself.
-func NeighbourSchemes() (hop string, names []string) { return address.NeighbourSchemes() }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/base/duration"
+	"github.com/fingerpost/fingerpost/internal/route/predicate"
 )
 
 // ColumnSet is a set of columns.
@@ -256,9 +257,9 @@ func CheckPredicate(column, text string) (err error) {
 	switch {
 	case text == "":
 	case column == "when":
-		_, err = CompileWhen(text)
+		_, err = predicate.Compile(text)
 	case column == "selector":
-		_, err = CompileSelector(text)
+		_, err = predicate.CompileSelector(text)
 	}
 	return err
 }

@@ -109,7 +109,7 @@ func templateKey(text string) string {
 	if hasLiteralScheme {
 		return "$" + strings.ToLower(text[:i]) + text[i:]
 	}
-	if scheme, ok := ReservedScheme(text); ok {
+	if scheme, ok := address.ReservedScheme(text); ok {
 		return "$" + scheme + text[len(scheme):]
 	}
 	if text[0] != '$' && !isSchemeColon(strings.SplitN(text, "$", 2)[0]) {

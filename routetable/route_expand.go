@@ -145,7 +145,7 @@ func (t *template) inspect() {
 	}
 	s := string(skeleton)
 	head, _, _ := strings.Cut(s, "\x00")
-	if _, ok := ReservedScheme(head); ok {
+	if _, ok := address.ReservedScheme(head); ok {
 		t.name = true
 		return
 	}
@@ -247,7 +247,7 @@ func (t *template) judgeCaptures(result, addr string, ends []int, dynamicHost bo
 	if t.name {
 		return ""
 	}
-	if _, ok := ReservedScheme(result); ok || result == NullAddress {
+	if _, ok := address.ReservedScheme(result); ok || result == NullAddress {
 		return "captured text makes it a " + strconv.Quote(strings.SplitN(result, ":", 2)[0]) + " address"
 	}
 	if t.dynamic {

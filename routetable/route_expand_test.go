@@ -121,7 +121,7 @@ func TestTheFormatOfOpsCountsEveryRoute(t *testing.T) {
 		"a load":        {Routes: []Route{{}, encoded}},
 		"a packed load": {records: []record{appendHashedRecord(nil, &encoded, 0, true)}},
 	} {
-		if got := FormatOf([]Op{{}, op, {Route: Route{Selector: "x"}}}); got != (Format{4, "encode"}) {
+		if got := formatOfOps([]Op{{}, op, {Route: Route{Selector: "x"}}}); got != (Format{4, "encode"}) {
 			t.Errorf("%s: got %v", name, got)
 		}
 	}

@@ -43,7 +43,7 @@ func (r *Route) findForm() *pattern.Pattern {
 
 // lookupText is Hop.LookupName for the beginning of an address that has the scheme of a name.
 func lookupText(text string) string {
-	scheme, _ := ReservedScheme(text)
+	scheme, _ := address.ReservedScheme(text)
 	switch {
 	case scheme == "route":
 		return text[len("route:"):]
@@ -56,7 +56,7 @@ func lookupText(text string) string {
 // nameHead returns the text with which every name begins that a route's address leads to. ok is false
 // if the address is not a name.
 func nameHead(text string) (head string, ok bool) {
-	scheme, ok := ReservedScheme(text)
+	scheme, ok := address.ReservedScheme(text)
 	head, _, _ = strings.Cut(lookupText(text), "$")
 	return head, ok && address.TraitsOf(scheme).Name
 }

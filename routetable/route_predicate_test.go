@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/route/predicate"
 )
 
 func TestTheStateGetsVersion3WithTheFirstStoredSelector(t *testing.T) {
@@ -45,7 +47,7 @@ func TestASelectorFollowsEditsAndRollbacks(t *testing.T) {
 	}
 	expect := func(amount int, why string) {
 		t.Helper()
-		x := table.Snapshot().Explain("orders", "", PropertiesOf(map[string]any{"amount": amount}))
+		x := table.Snapshot().Explain("orders", "", predicate.PropertiesOf(map[string]any{"amount": amount}))
 		if m := x.Matches[0]; m.Why != why || m.Used != (why == "") {
 			t.Errorf("amount %d: used is %v because %q, want %q", amount, m.Used, m.Why, why)
 		}

@@ -41,7 +41,7 @@ var barrierTexts = [...]string{
 
 // findBarrier returns the barrier of a compiled route.
 func (r *Route) findBarrier() barrier {
-	from, _ := ReservedScheme(r.compiled.pattern.Prefix())
+	from, _ := address.ReservedScheme(r.compiled.pattern.Prefix())
 	to, name := r.destination()
 	switch {
 	case to == NullAddress:
@@ -79,7 +79,7 @@ func (r *Route) destination() (scheme, name string) {
 	if h := r.compiled.match[0].Hop; h != nil && r.compiled.template.literal {
 		return h.Scheme, h.Name
 	}
-	scheme, _ = ReservedScheme(r.Address)
+	scheme, _ = address.ReservedScheme(r.Address)
 	if scheme != "" {
 		name, _, _ = strings.Cut(r.Address[len(scheme)+1:], "$")
 	}
@@ -127,7 +127,7 @@ func warnBarrier(dst []Warning, r *Route) []Warning {
 // warnRelayTopic appends a warning if a route leads relay requests to another topic. The route has no
 // barrier, since some servers do take such requests.
 func warnRelayTopic(dst []Warning, r *Route) []Warning {
-	from, _ := ReservedScheme(r.compiled.pattern.Prefix())
+	from, _ := address.ReservedScheme(r.compiled.pattern.Prefix())
 	if to, _ := r.destination(); from != "relay" || to != "relay" || r.Optional || r.findBarrier() != noBarrier {
 		return dst
 	}
@@ -138,7 +138,7 @@ func warnRelayTopic(dst []Warning, r *Route) []Warning {
 // stops reports whether the barrier stops a message whose original address is addr, once that
 // message reaches the barrier's route.
 func (b barrier) stops(addr string) bool {
-	from, _ := ReservedScheme(addr)
+	from, _ := address.ReservedScheme(addr)
 	switch b {
 	case fromRelay:
 		return from == "relay"

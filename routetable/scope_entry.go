@@ -45,11 +45,11 @@ func parseNameEntry(entry string) (span, error) {
 	if strings.HasPrefix(entry, pattern.GlobPrefix) {
 		return span{}, errScopeEntry
 	}
-	if name, ok := LiteralOf(entry); ok {
+	if name, ok := pattern.LiteralOf(entry); ok {
 		return span{text: name}, nil
 	}
 	head, open := strings.CutSuffix(entry, "*")
-	if name, ok := LiteralOf(head); ok && open {
+	if name, ok := pattern.LiteralOf(head); ok && open {
 		return span{text: name, open: true}, nil
 	}
 	return span{}, errScopeEntry
@@ -84,7 +84,7 @@ func parseAddressEntry(entry string) (span, error) {
 // hasWholeAuthority reports whether the beginning of an address decides its scheme, login, host and
 // port, whatever follows.
 func hasWholeAuthority(head string) bool {
-	if _, ok := ReservedScheme(head); ok {
+	if _, ok := address.ReservedScheme(head); ok {
 		return true
 	}
 	slash := strings.IndexByte(head, '/')

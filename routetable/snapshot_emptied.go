@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/internal/route/pattern"
 )
 
@@ -109,7 +110,7 @@ func wasHandler(r *Route) bool {
 // isCatchAll reports whether a wildcard pattern names nothing but a scheme: "*", "%/*", "event:req/*".
 func isCatchAll(text string) bool {
 	name := strings.TrimPrefix(text, pattern.GlobPrefix)
-	if scheme, ok := ReservedScheme(name); ok {
+	if scheme, ok := address.ReservedScheme(name); ok {
 		name = name[len(scheme)+1:]
 		if scheme == "event" {
 			name = strings.TrimPrefix(strings.TrimPrefix(name, "req/"), "res/")

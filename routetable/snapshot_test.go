@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -33,12 +34,12 @@ func TestRoutesOfAnOrigin(t *testing.T) {
 func TestTheLiteralOfAPattern(t *testing.T) {
 	for _, name := range []string{"A", `A\B`, "A*B%C", `\\*`, "event:req/50% off*"} {
 		pattern, ok := routetable.QuotePattern(name)
-		if got, is := routetable.LiteralOf(pattern); !ok || !is || got != name {
+		if got, is := routepattern.LiteralOf(pattern); !ok || !is || got != name {
 			t.Errorf("%q is quoted %q, which is the literal %q, %v", name, pattern, got, is)
 		}
 	}
 	for _, pattern := range []string{"A*", "%", `A\*%`, "glob:{eu,us}.pay", "glob:pay.?", "glob:pay.[ab]"} {
-		if got, is := routetable.LiteralOf(pattern); is {
+		if got, is := routepattern.LiteralOf(pattern); is {
 			t.Errorf("%q is said to be the literal %q", pattern, got)
 		}
 	}

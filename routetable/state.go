@@ -126,7 +126,7 @@ func (t *Table) WriteValue(name string, value []byte) error {
 }
 
 // durable reports whether routes of an origin outlive the process.
-func durable(origin string) bool { return origin != OriginSystem && !Live(origin) }
+func durable(origin string) bool { return origin != OriginSystem && !isLive(origin) }
 
 // The flags of a change and of a snapshot.
 const (

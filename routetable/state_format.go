@@ -69,10 +69,8 @@ func (f *Format) includeRecord(rec record, keeps func(origin string) bool) {
 	}
 }
 
-// FormatOf returns the format that the routes of the ops need.
-//
-// It serves the router itself.
-func FormatOf(ops []Op) Format {
+// formatOfOps returns the format that the routes of the ops need.
+func formatOfOps(ops []Op) Format {
 	f := firstFormat
 	for i := range ops {
 		op := &ops[i]
@@ -91,13 +89,13 @@ func FormatOf(ops []Op) Format {
 //
 // It serves the router itself.
 func (s *Snapshot) FormatOf(ops []Op) Format {
-	f := FormatOf(ops)
+	f := formatOfOps(ops)
 	isSet := func(op Op) bool { return op.Verb == VerbSet }
 	mayRankModes := f.Version == 5 || (f.Version < 5 && s.HasLinkRoutes() && slices.ContainsFunc(ops, isSet))
 	if !mayRankModes {
 		return f
 	}
-	if c, err := s.Rehearse(ops...); err == nil && c.ranksModes {
+	if c, err := s.dryRun(ops...); err == nil && c.ranksModes {
 		return rankedFormat
 	}
 	return f

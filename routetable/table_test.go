@@ -477,7 +477,7 @@ func checkTable(t interface{ Errorf(string, ...any) }, s *Snapshot) {
 			links.standbys++
 		}
 		if r.Mode != ModeMessage {
-			links.count, links.patterns = links.count+1, links.patterns+index.Hash(r.Pattern)
+			links.count++
 			if conflict, _ := s.fanOutConflict(s.record(uint32(r.ID))); conflict != nil && !s.follows {
 				t.Errorf("a link to %s has two far ends", r.Pattern)
 			}

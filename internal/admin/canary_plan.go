@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	routeaddress "github.com/fingerpost/fingerpost/internal/route/address"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -138,7 +140,7 @@ func canaryColumnsOf(r *routetable.Route) map[string]string {
 // refusals says why the name's routes allow no canary, and what to do.
 func (x canaryRoutes) refusals(table *routetable.Snapshot) (all []string) {
 	passesLinks := slices.ContainsFunc(x.all, func(r *routetable.Route) bool { return r.Mode != routetable.ModeMessage })
-	if name, isLiteral := routetable.LiteralOf(x.pattern); isLiteral {
+	if name, isLiteral := pattern.LiteralOf(x.pattern); isLiteral {
 		_, claim := table.LookupLink(name, true)
 		passesLinks = passesLinks || claim == routetable.ClaimLink
 	}
@@ -160,7 +162,7 @@ func (x canaryRoutes) refusals(table *routetable.Snapshot) (all []string) {
 		addresses = append(addresses, x.old.Address)
 	}
 	for _, address := range addresses {
-		if scheme, isReserved := routetable.ReservedScheme(address); addressKey(address) == addressKey(routetable.NullAddress) {
+		if scheme, isReserved := routeaddress.ReservedScheme(address); addressKey(address) == addressKey(routetable.NullAddress) {
 			all = append(all, "null discards messages, so it has no outcomes to judge: use routectl split")
 		} else if isReserved && scheme != "route" {
 			all = append(all, address+" is another system's address, whose outcomes cannot be judged: use routectl split")

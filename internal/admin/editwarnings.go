@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -135,7 +136,7 @@ type pickCounts struct{ all, any, first int }
 
 // countPicks counts the required message routes that take every message which like takes.
 func countPicks(routes []*routetable.Route, like *routetable.Route) (n pickCounts) {
-	if scheme, ok := routetable.ReservedScheme(like.Pattern); ok && !routetable.IsPubSub(scheme) {
+	if scheme, ok := address.ReservedScheme(like.Pattern); ok && !address.IsPubSub(scheme) {
 		return n // Such a name uses only one group.
 	}
 	for _, r := range routes {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/route/predicate"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -27,7 +28,7 @@ func (c *Core) handleExplain(caller Caller, a args) (answer, error) {
 		return answer{}, err
 	}
 	properties, _ := a["properties"].(map[string]any)
-	x := c.table.Snapshot().Explain(address, target, routetable.PropertiesOf(properties))
+	x := c.table.Snapshot().Explain(address, target, predicate.PropertiesOf(properties))
 	if c.options.Choose != nil {
 		c.options.Choose(x)
 	}

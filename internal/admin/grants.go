@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	routeaddress "github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -41,7 +42,7 @@ type EditLists struct {
 func (l *EditLists) Names() []string {
 	names := []string{}
 	for _, entry := range l.Edit {
-		if _, hasScheme := routetable.ReservedScheme(entry); !hasScheme && routetable.ValidatePattern(entry) == nil {
+		if _, hasScheme := routeaddress.ReservedScheme(entry); !hasScheme && routetable.ValidatePattern(entry) == nil {
 			names = append(names, entry)
 		}
 	}
@@ -136,8 +137,8 @@ func (g *Grants) Cover(address string) bool {
 	if strings.IndexByte(address, ':') < 0 { // Most addresses have no scheme, and need no lookup.
 		return true
 	}
-	scheme, reserved := routetable.ReservedScheme(address)
-	return !reserved || (g != nil && (slices.Contains(g.schemes, scheme) || (g.pubSub && routetable.IsPubSub(scheme))))
+	scheme, reserved := routeaddress.ReservedScheme(address)
+	return !reserved || (g != nil && (slices.Contains(g.schemes, scheme) || (g.pubSub && routeaddress.IsPubSub(scheme))))
 }
 
 // Lists reports whether the grants were made of patterns, and one of these matches the address.

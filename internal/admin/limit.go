@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/brokername"
-	"github.com/fingerpost/fingerpost/routetable"
+	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 )
 
 // LimitOf returns the limit on the other names that a broker may read from a passed link. Such a
@@ -45,15 +45,15 @@ func (e entries) Has(name string) bool { return e.Spells(name) || e.HasAll(name)
 
 func (e entries) HasAll(prefix string) bool {
 	return slices.ContainsFunc(e, func(pattern string) bool {
-		_, isLiteral := routetable.LiteralOf(pattern)
-		stem, hasLiteralStem := routetable.LiteralOf(strings.TrimRight(pattern, "*"))
+		_, isLiteral := routepattern.LiteralOf(pattern)
+		stem, hasLiteralStem := routepattern.LiteralOf(strings.TrimRight(pattern, "*"))
 		return !isLiteral && hasLiteralStem && strings.HasPrefix(prefix, stem)
 	})
 }
 
 func (e entries) Spells(address string) bool {
 	return slices.ContainsFunc(e, func(pattern string) bool {
-		literal, isLiteral := routetable.LiteralOf(pattern)
+		literal, isLiteral := routepattern.LiteralOf(pattern)
 		return isLiteral && literal == address
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/fingerpost/fingerpost/internal/move/survey"
+	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -99,6 +100,6 @@ func (c *Core) isSurveyed(pattern string) bool {
 	if quoted, _ := routetable.QuotePattern(pattern); quoted == pattern {
 		return c.survey.Has(pattern)
 	}
-	matches, err := routetable.CompilePattern(pattern)
+	matches, err := routepattern.CompileMatch(pattern)
 	return err == nil && c.survey.HasAny(matches)
 }

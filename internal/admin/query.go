@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -178,7 +179,7 @@ func (f RouteFilter) Takes(pattern, origin string) bool {
 	if f.Space == "" {
 		return true
 	}
-	scheme, ok := routetable.ReservedScheme(pattern)
+	scheme, ok := address.ReservedScheme(pattern)
 	return (ok && scheme == f.Space) || (!ok && f.Space == PlainSpace)
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/pick"
+	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -53,7 +54,7 @@ type routeShare struct {
 // The fallback routes count if there are no others.
 func (v tableView) patternShares(pattern string) (list []routeShare, weighted bool) {
 	routes, _ := v.RowsOf(pattern, maxRerouted)
-	if name, ok := routetable.LiteralOf(pattern); ok {
+	if name, ok := routepattern.LiteralOf(pattern); ok {
 		for _, g := range v.LookupUncached(nil, name, nil) {
 			if g.HasStandIns() {
 				routes = slices.DeleteFunc(routes, func(r *routetable.Route) bool { return routetable.Learned(r.Origin) })

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -24,7 +25,7 @@ func LocalSurvey(c *Core, q survey.Query) (*survey.Report, error) {
 	matches := func(string) bool { return true }
 	if q.Pattern != "" {
 		var err error
-		if matches, err = routetable.CompilePattern(q.Pattern); err != nil {
+		if matches, err = pattern.CompileMatch(q.Pattern); err != nil {
 			return nil, refuse(StatusBadRequest, "pattern: %v", err)
 		}
 	}

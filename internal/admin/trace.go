@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -149,7 +150,7 @@ func (s *Traces) Start(caller Caller, pattern string) (*Trace, error) {
 	if err := caller.may(RoleOperator, "TRACE"); err != nil {
 		return nil, err
 	}
-	matches, err := routetable.CompilePattern(pattern)
+	matches, err := routepattern.CompileMatch(pattern)
 	if err != nil {
 		return nil, err
 	}

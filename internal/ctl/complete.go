@@ -12,6 +12,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -46,7 +47,7 @@ func narrowByHost(_ []string, typed string) filter {
 func offerPattern(route *routetable.Route, _ []string) string { return route.Pattern }
 
 func offerName(route *routetable.Route, _ []string) string {
-	if name, isLiteral := routetable.LiteralOf(route.Pattern); isLiteral && !strings.Contains(name, "*") {
+	if name, isLiteral := pattern.LiteralOf(route.Pattern); isLiteral && !strings.Contains(name, "*") {
 		return name
 	}
 	return ""

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -108,8 +109,8 @@ func listCommand(r *run) *cobra.Command {
 				f.OfPattern = true
 				f.Pattern = argv[0]
 			}
-			if f.Space != "" && f.Space != admin.PlainSpace && !slices.Contains(routetable.ReservedSchemes(), f.Space) {
-				return usage("--space %q: plain, %s", f.Space, strings.Join(routetable.ReservedSchemes(), ", "))
+			if f.Space != "" && f.Space != admin.PlainSpace && !slices.Contains(address.Schemes(), f.Space) {
+				return usage("--space %q: plain, %s", f.Space, strings.Join(address.Schemes(), ", "))
 			}
 			ed, err := r.editor(c.Context(), true)
 			if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/route/predicate"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -257,7 +258,7 @@ func (r *run) scanInput(name string, in io.Reader, size int64) (*routetable.File
 }
 
 func (t *local) explain(_ context.Context, q question) (explanation, error) {
-	x := t.table.Snapshot().Explain(q.address, q.target, routetable.PropertiesOf(q.properties))
+	x := t.table.Snapshot().Explain(q.address, q.target, predicate.PropertiesOf(q.properties))
 	return explanationOf(x), nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -167,7 +168,7 @@ func (r *Router) warnOfUnmatched(patterns []string, report *survey.Report) (warn
 }
 
 func matchesAny(pattern string, names map[string]bool) bool {
-	matches, err := routetable.CompilePattern(pattern)
+	matches, err := routepattern.CompileMatch(pattern)
 	for name := range names {
 		if err == nil && matches(name) {
 			return true

@@ -9,6 +9,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/move/guard"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/route/address"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -71,7 +73,7 @@ func (p *preview) likelyWays(patterns []string) (ways []addressUse) {
 	p.router.mu.Unlock()
 	for _, name := range patterns {
 		ways = append(ways, addressUse{survey.Way{Address: name, Name: name}, survey.Queue})
-		_, hasScheme := routetable.ReservedScheme(name)
+		_, hasScheme := address.ReservedScheme(name)
 		if hasScheme || slices.ContainsFunc(p.after.LookupUncached(nil, name, nil), pick.HasRequired) {
 			continue
 		}
@@ -139,7 +141,7 @@ func (v *view) describeIdleMirror(w addressUse, route *routetable.Route) string 
 // senders' capability, and without one Artemis would create a topic, which discards the messages.
 func routeToQueue(name string, queue pick.Place, kind survey.Kind) string {
 	target := queue.Address
-	if _, isLiteral := routetable.LiteralOf(name); !isLiteral && target == name {
+	if _, isLiteral := pattern.LiteralOf(name); !isLiteral && target == name {
 		target = "$0"
 	}
 	words := []string{"add", clip(name), survey.PlaceOf(queue).Hop + "/" + clip(target)}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/move/guard"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -201,7 +202,7 @@ func readRoute(table *routetable.Snapshot, r *routetable.Route) *Address {
 		literal = strings.TrimSuffix(literal, anyKey)
 		url = strings.TrimSuffix(url, "/$1")
 	}
-	name, isLiteral := routetable.LiteralOf(literal)
+	name, isLiteral := pattern.LiteralOf(literal)
 	hop, err := routetable.ParseHop(strings.ReplaceAll(url, "$$", "$"))
 	if !isLiteral || err != nil {
 		return nil

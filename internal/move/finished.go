@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -15,7 +16,7 @@ func Finished(table *routetable.Snapshot) (all []Status) {
 		if !isNote || r.Mode != routetable.ModeLink {
 			continue
 		}
-		name, isLiteral := routetable.LiteralOf(strings.TrimSuffix(r.Pattern, anyKey))
+		name, isLiteral := pattern.LiteralOf(strings.TrimSuffix(r.Pattern, anyKey))
 		hop, err := routetable.ParseHop(survey.WithoutPath(r.Address))
 		if isLiteral && err == nil {
 			all = append(all, Status{Address: name, Kind: kindOf(r), Step: Done, From: from, To: placeOf(hop, name).Hop})

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/move/survey"
-	"github.com/fingerpost/fingerpost/routetable"
+	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 )
 
 // Leaving says why a queue is left: it gets no carrier, and must become empty in another way. It is
@@ -26,7 +26,7 @@ const leftByName = "--leave names it"
 // compileLeave returns a test for each pattern of Leave.
 func (q Request) compileLeave() (tests []func(string) bool, err error) {
 	for _, pattern := range q.Leave {
-		matches, err := routetable.CompilePattern(pattern)
+		matches, err := routepattern.CompileMatch(pattern)
 		if err != nil {
 			return nil, fmt.Errorf("--leave %q: %w", pattern, err)
 		}

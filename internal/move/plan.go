@@ -10,6 +10,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -164,7 +165,7 @@ type candidate struct {
 func (p *Plan) findUnseen() map[string]candidate {
 	unseen := map[string]candidate{}
 	for _, pattern := range p.request.Patterns {
-		address, isLiteral := routetable.LiteralOf(pattern)
+		address, isLiteral := routepattern.LiteralOf(pattern)
 		name := withoutPrefix(address)
 		hop := p.oldHopOfUnseen(name)
 		if slices.ContainsFunc(p.seen.Addresses, func(a *survey.Address) bool { return bareNameOf(a.Address) == name }) {
@@ -353,7 +354,7 @@ func (p *Plan) whyLeftOut(a *Address) string {
 }
 
 func (p *Plan) refuseUnmatched(pattern string) {
-	if name, isLiteral := routetable.LiteralOf(pattern); isLiteral {
+	if name, isLiteral := routepattern.LiteralOf(pattern); isLiteral {
 		if _, claim := p.Table.LookupLink(name, true); claim == routetable.ClaimMessages {
 			p.refuseMessageRoute(name)
 			return

@@ -10,6 +10,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/move/guard"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -146,7 +147,7 @@ func (n needs) whyNeeded(l *leftover) string {
 		}
 	}
 	route := l.routes[0]
-	_, isOfOtherSystem := routetable.ReservedScheme(l.name)
+	_, isOfOtherSystem := address.ReservedScheme(l.name)
 	// Artemis takes an address that it creates for a topic, unless the link says otherwise.
 	isNewToArtemis := n.Features[n.New].Product == survey.Artemis && n.Features[n.Old].Product != survey.Artemis
 	switch file := n.Files[route.Pattern]; {

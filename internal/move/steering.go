@@ -7,6 +7,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -114,7 +115,7 @@ func readPastMoves(history []routetable.Revision) (all []pastMove) {
 			word = strings.Trim(word, "'")
 			if hop, err := routetable.ParseHop(survey.WithoutPath(word)); err == nil && strings.Contains(word, "://") {
 				m.to = survey.HopName(hop)
-			} else if matches, err := routetable.CompilePattern(word); err == nil {
+			} else if matches, err := pattern.CompileMatch(word); err == nil {
 				m.patterns = append(m.patterns, matches)
 			}
 		}

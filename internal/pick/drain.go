@@ -3,6 +3,7 @@ package pick
 import (
 	"strings"
 
+	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -50,7 +51,7 @@ func ParseDrained(address string) (_ Drained, ok bool) {
 // ReceiversOf returns the drain that covers the receivers of a pattern. For taps and for a wildcard it
 // returns the zero value, which is in no set of drains.
 func ReceiversOf(pattern string, areTaps bool) Drained {
-	if name, isLiteral := routetable.LiteralOf(pattern); isLiteral && !areTaps {
+	if name, isLiteral := routepattern.LiteralOf(pattern); isLiteral && !areTaps {
 		return Drained{Endpoint: "route:" + name}
 	}
 	return Drained{}

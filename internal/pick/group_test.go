@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/fingerpost/fingerpost/internal/pick"
+	routepredicate "github.com/fingerpost/fingerpost/internal/route/predicate"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -245,7 +246,7 @@ func shardsOf(t *testing.T, newRule func(*routetable.Group, []routetable.Match, 
 	g := table.Lookup(address)[0]
 	rule := newRule(&g, g.Matches, nil)
 	for key := range 40 {
-		property := routetable.PropertiesOf(map[string]any{"group-id": fmt.Sprint(key), "group-sequence": uint32(key)})
+		property := routepredicate.PropertiesOf(map[string]any{"group-id": fmt.Sprint(key), "group-sequence": uint32(key)})
 		shards = append(shards, rule.Choose(&pick.Input{Up: func(int) bool { return true }, Property: property}))
 	}
 	return shards

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -137,7 +138,7 @@ func (x *Roles) Of(r *routetable.Route) Role {
 // soleGroup returns the group of a route that alone serves a plain name, and otherwise nil. Most routes
 // of a large table are such, and their roles need no comparison. The result is valid until the next call.
 func (x *Roles) soleGroup(r *routetable.Route) *routetable.Group {
-	name, isLiteral := routetable.LiteralOf(r.Pattern)
+	name, isLiteral := routepattern.LiteralOf(r.Pattern)
 	if !isLiteral || r.Pick != routetable.PickAll || r.Predicate() != nil || r.HasCaptures() {
 		return nil
 	}
@@ -157,7 +158,7 @@ func (x *Roles) addPattern(pattern string) {
 			}
 		}
 	}
-	if name, isLiteral := routetable.LiteralOf(pattern); isLiteral {
+	if name, isLiteral := routepattern.LiteralOf(pattern); isLiteral {
 		x.applyLookup(name, groups)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/fingerpost/fingerpost/internal/pick"
+	routepredicate "github.com/fingerpost/fingerpost/internal/route/predicate"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -73,7 +74,7 @@ func TestAnExplanationHasTheRolesForItsMessage(t *testing.T) {
 		x       int64
 		want    string
 	}{{"q/a", 1, "[active standby fallback]"}, {"q/dead", 1, "[down active fallback]"}, {"q/a", 2, "[ active fallback]"}} {
-		x := table.Explain(c.address, "", routetable.PropertiesOf(map[string]any{"x": c.x}))
+		x := table.Explain(c.address, "", routepredicate.PropertiesOf(map[string]any{"x": c.x}))
 		if got := fmt.Sprint(pick.NewRoles(table, deadHosts).OfExplanation(x)); got != c.want {
 			t.Errorf("%s with x=%d: got %s, want %s", c.address, c.x, got, c.want)
 		}

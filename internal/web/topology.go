@@ -19,6 +19,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/recent"
 	"github.com/fingerpost/fingerpost/internal/cluster"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/internal/web/api"
 	"github.com/fingerpost/fingerpost/internal/web/console"
 	"github.com/fingerpost/fingerpost/internal/web/problem"
@@ -333,7 +334,7 @@ func (v *view) findShared() {
 		}
 	}
 	for _, r := range v.Routes {
-		if name, ok := routetable.LiteralOf(r.Pattern); ok && r.Address != routetable.NullAddress {
+		if name, ok := pattern.LiteralOf(r.Pattern); ok && r.Address != routetable.NullAddress {
 			add(name, r.Address)
 		}
 	}

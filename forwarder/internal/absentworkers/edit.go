@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -59,7 +60,7 @@ func (w *Watch) NamesUnder(patterns []string) (names []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, pattern := range patterns {
-		name, isLiteral := routetable.LiteralOf(pattern)
+		name, isLiteral := routepattern.LiteralOf(pattern)
 		if !isLiteral {
 			return slices.Sorted(maps.Keys(w.consumers))
 		}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/route/address"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -68,10 +70,10 @@ func consumedName(r *routetable.Route) (name string, ok bool) {
 	if r.Pick != routetable.PickAny || r.Optional || routetable.Configured(r.Origin) || !strings.HasPrefix(r.Address, "link:") {
 		return "", false
 	}
-	if scheme, _ := routetable.ReservedScheme(r.Pattern); routetable.AllowsNoSubscriber(scheme) {
+	if scheme, _ := address.ReservedScheme(r.Pattern); address.AllowsNoSubscriber(scheme) {
 		return "", false // A topic keeps nothing for absent subscribers, whatever its routes.
 	}
-	return routetable.LiteralOf(r.Pattern)
+	return pattern.LiteralOf(r.Pattern)
 }
 
 func (w *Watch) removeConsumer(name string, table *routetable.Snapshot) {

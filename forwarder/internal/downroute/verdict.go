@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/route/address"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -95,7 +97,7 @@ func (j *judge) siblingsOf(pattern string) *siblings {
 }
 
 func isAlias(r *routetable.Route) bool {
-	name, isLiteral := routetable.LiteralOf(r.Pattern)
+	name, isLiteral := pattern.LiteralOf(r.Pattern)
 	return isLiteral && pick.IsAlias(name, pick.WrittenMatch(r).Hop)
 }
 
@@ -104,9 +106,9 @@ func (j *judge) leadsToTopic(r *routetable.Route) bool {
 	start := routetable.Group{Matches: []routetable.Match{pick.WrittenMatch(r)}}
 	hasTopic := false
 	for _, end := range j.table.Resolve(nil, []routetable.Group{start}, nil, nil) {
-		scheme, _ := routetable.ReservedScheme(end.Name)
+		scheme, _ := address.ReservedScheme(end.Name)
 		switch {
-		case routetable.AllowsNoSubscriber(scheme) && (end.End == routetable.EndEmpty || end.Optional):
+		case address.AllowsNoSubscriber(scheme) && (end.End == routetable.EndEmpty || end.Optional):
 			hasTopic = true
 		case !end.Optional:
 			return false

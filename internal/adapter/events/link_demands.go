@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -222,7 +223,7 @@ func (r *Router) updateLinkRoutes(c *conn) error {
 	have := map[string]bool{}
 	var commands []admin.Command
 	for _, route := range r.table.Snapshot().OfOrigin(c.origin) {
-		name, _ := routetable.LiteralOf(route.Pattern)
+		name, _ := routepattern.LiteralOf(route.Pattern)
 		typ, response, _ := parseName(strings.TrimPrefix(name, "event:"))
 		if _, wanted := c.link.demands.wanted[direction(response)][typ]; wanted {
 			have[name] = true

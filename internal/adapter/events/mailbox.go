@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/base/memory"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -116,7 +117,7 @@ func (b *mailbox) wanted(s *routetable.Snapshot, now int64) map[string]bool {
 	}
 	if b.conn != nil {
 		for _, route := range s.OfOrigin(b.conn.origin) {
-			address, _ := routetable.LiteralOf(route.Pattern)
+			address, _ := pattern.LiteralOf(route.Pattern)
 			all[address] = true
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
+	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -135,7 +136,7 @@ func subscribedTypes(s *routetable.Snapshot) []typeKey {
 		return strings.HasPrefix(pattern, "event:") && !strings.HasPrefix(origin, "event:"+linkPrefix)
 	})
 	for route := range routes(0) {
-		name, isLiteral := routetable.LiteralOf(route.Pattern)
+		name, isLiteral := routepattern.LiteralOf(route.Pattern)
 		typ, response, ok := parseName(strings.TrimPrefix(name, "event:"))
 		if isLiteral && ok && len(types) < maxLinkTypes-maxShareable {
 			types[typeKey{typ, response}] = true

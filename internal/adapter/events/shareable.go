@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -125,7 +126,7 @@ func subscriptions(s *routetable.Snapshot, key string) (requests, responses []st
 	requests = []string{}
 	responses = []string{}
 	for _, row := range s.OfOrigin("event:" + key) {
-		name, ok := routetable.LiteralOf(row.Pattern)
+		name, ok := pattern.LiteralOf(row.Pattern)
 		if t, isRequest := strings.CutPrefix(name, "event:req/"); ok && isRequest {
 			requests = append(requests, t)
 		} else if t, isResponse := strings.CutPrefix(name, "event:res/"); ok && isResponse {

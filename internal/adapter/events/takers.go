@@ -14,6 +14,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/handover"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	routeaddress "github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -41,7 +42,7 @@ func (r *Router) leadsToBroker(s *routetable.Snapshot, address string, hasBroker
 	r.ends = s.Resolve(r.ends[:0], r.groups, nil, static.Property)
 	if slices.ContainsFunc(r.ends, func(end routetable.Candidate) bool {
 		// The mesh retains the messages that are routed through a topic.
-		scheme, _ := routetable.ReservedScheme(end.Name)
+		scheme, _ := routeaddress.ReservedScheme(end.Name)
 		return !end.Optional && (scheme == "topic" || (end.End == routetable.EndHop && isBroker(end.Hop)))
 	}) {
 		return true

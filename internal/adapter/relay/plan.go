@@ -10,6 +10,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/codec/jsonscan"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/route/predicate"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -140,7 +141,7 @@ func (b *Broker) generationOf(s *routetable.Snapshot) uint64 {
 }
 
 // noProperties reads a message that has no properties, and the default JMS headers.
-var noProperties = routetable.PropertiesOf(nil)
+var noProperties = predicate.PropertiesOf(nil)
 
 // pinned remembers the servers of balanced requests, so that body and cancel ops follow their head.
 // It maps a hash of topic and id to the server's serial number, or to 0 for a null route. A cancel

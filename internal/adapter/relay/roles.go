@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -174,7 +175,7 @@ func (r *roles) look(items []item) {
 // changed checks the topics that a changed route affects.
 func (r *roles) changed(b *batch, x *item) {
 	named := r.broker.named(strings.TrimPrefix(x.address, "relay-conn:"))
-	if name, ok := routetable.LiteralOf(x.pattern); ok && !r.broker.aliased.Load() {
+	if name, ok := pattern.LiteralOf(x.pattern); ok && !r.broker.aliased.Load() {
 		r.topic(b, name, named)
 		return
 	}

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/routetable"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 )
 
 // The core names no adapter's scheme. It asks routetable for a scheme's traits, or the adapter
@@ -35,7 +35,7 @@ func TestCoreNamesNoAdapterScheme(t *testing.T) {
 					return !ok || f.Sel.Name != "Symbol"
 				case *ast.BasicLit:
 					text, _ := strconv.Unquote(n.Value)
-					scheme, reserved := routetable.ReservedScheme(text + ":")
+					scheme, reserved := address.ReservedScheme(text + ":")
 					isOfAdapter := reserved && !slices.Contains(own, scheme)
 					if isOfAdapter && !strings.Contains(text, " ") && !isLogKey(file, n) {
 						t.Errorf("%s names the scheme %q of an adapter", files.Position(n.Pos()), scheme)

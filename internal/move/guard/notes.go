@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 
+	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -89,7 +90,7 @@ func readMark(r *routetable.Route) (m mark, ok bool) {
 // false if the pattern has other wildcards.
 func CutWildcard(pattern string) (name, wildcard string, ok bool) {
 	for _, wildcard = range []string{"", "/*", "::*"} {
-		name, ok = routetable.LiteralOf(strings.TrimSuffix(pattern, wildcard))
+		name, ok = routepattern.LiteralOf(strings.TrimSuffix(pattern, wildcard))
 		if ok {
 			break
 		}

@@ -61,6 +61,13 @@ var byLength = func() (index [MaxSchemeBytes + 1][]scheme) {
 	return index
 }()
 
+// IsPubSub reports whether AMQP clients publish and subscribe to the names of a lower-case scheme.
+func IsPubSub(scheme string) bool { return TraitsOf(scheme).PubSub }
+
+// AllowsNoSubscriber reports whether a message to a name of a lower-case scheme is dropped, and not
+// refused, when the name has no route.
+func AllowsNoSubscriber(scheme string) bool { return TraitsOf(scheme).AllowsNoSubscriber }
+
 // TraitsOf returns the traits of a lower-case scheme.
 func TraitsOf(name string) Traits {
 	if name == "" || len(name) > MaxSchemeBytes {

@@ -73,6 +73,16 @@ func Quote(name string) (pattern string, ok bool) {
 	return b.String(), b.Len() <= address.MaxBytes
 }
 
+// CompileMatch returns only the pattern's [Pattern.Match]. That function is safe for concurrent use,
+// and keeps nothing of the address.
+func CompileMatch(text string) (matches func(address string) bool, err error) {
+	p, err := Compile(text)
+	if err != nil {
+		return nil, err
+	}
+	return p.Match, nil
+}
+
 // Compile parses a pattern in one of the dialects that routetable.ValidatePattern lists. The error
 // is a *refusal.Error.
 func Compile(text string) (*Pattern, error) {
@@ -444,7 +454,8 @@ func (p *Pattern) Capture(dst []int, addr string) []int {
 	return dst
 }
 
-// LiteralOf implements routetable.LiteralOf.
+// LiteralOf reverses Quote for the Messenger dialect. It returns the one name that a pattern
+// without wildcards matches, and reports false for any other pattern.
 func LiteralOf(pattern string) (name string, ok bool) {
 	if strings.HasPrefix(pattern, GlobPrefix) {
 		return "", false

@@ -8,7 +8,9 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// TypedProperty implements routetable.TypedProperty.
+// TypedProperty returns the name under which a selector asks for a property or a JMS header with its
+// type. A property function that knows types answers with the AMQP encoding of the value, or of null
+// if there is none. It gives a uuid or a char as a string. PropertiesOf makes such a function.
 func TypedProperty(name string) string { return wire.TypedPrefix + name }
 
 // readValue returns the property whose typed name is key.
@@ -22,7 +24,12 @@ func readValue(property func(string) (string, bool), key string) value {
 	return value{}
 }
 
-// PropertiesOf implements routetable.PropertiesOf.
+// PropertiesOf returns a property function for when predicates and selectors, which answers from a
+// copy of values. A value is a string, a []byte, a bool, a number, a time.Time, a [16]byte (a uuid) or
+// nil. A value of another type is present but equals nothing.
+//
+// A JMS header is looked up by its own name ("JMSType"), then by the name of its AMQP field
+// ("subject"), and otherwise has its default. The function is safe for concurrent use.
 func PropertiesOf(values map[string]any) func(string) (string, bool) {
 	texts := make(map[string]string, len(values))
 	typed := make(map[string]string, len(values))

@@ -80,7 +80,9 @@ func HeaderProperty(k string) string { return "header:" + textproto.CanonicalMIM
 // QueryProperty returns the name of the property that Query(k, …) reads.
 func QueryProperty(k string) string { return "query:" + k }
 
-// JoinValues implements routetable.JoinValues.
+// JoinValues returns the text of a property with several values. Line feeds separate the values;
+// within a value a backslash is doubled and a line feed is written "\n". A property without values
+// must be reported as absent.
 func JoinValues(values []string) string {
 	if len(values) == 1 && strings.IndexByte(values[0], '\n') < 0 && strings.IndexByte(values[0], '\\') < 0 {
 		return values[0]

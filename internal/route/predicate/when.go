@@ -37,7 +37,28 @@ const (
 	stepFalse = -2
 )
 
-// Compile parses a predicate, whose grammar is at routetable.CompileWhen. The error is a
+// Compile parses a predicate:
+//
+//	rule   = and { "||" and }
+//	and    = not { "&&" not }
+//	not    = "!" not | "(" rule ")" | call
+//	call   = NAME "(" [ STRING { "," STRING } [ "," ] ] ")"
+//	STRING = `raw` | "Go-quoted"
+//
+// Spaces and Go comments may stand between words. The names are case-sensitive:
+//
+//	All()            always holds
+//	Property(k, v)   the property k has the text v; a v of the form {regex} must match the whole
+//	                 text, and {} only requires that the property is present
+//	Type(t)          the property type ends with t, in any letter case
+//	Method(m, ...)   the property method is one of the arguments, in any letter case
+//	Header(k, v)     one of the values (JoinValues) of HeaderProperty(k) matches v, as in Property
+//	Query(k, v)      the same for QueryProperty(k)
+//	Host(p)          the property host matches p, split at "."
+//	Path(p)          the property path matches p, split at "/"
+//	PathPrefix(p)    the first parts of the path match p
+//
+// Each part of p is a literal or a placeholder: {}, {name} or {name:regex}. The error is a
 // *refusal.Error.
 func Compile(text string) (*When, error) {
 	tree, captures, err := parseWhen(text)
@@ -46,6 +67,14 @@ func Compile(text string) (*When, error) {
 	}
 	return newWhen(text, tree, captures), nil
 }
+
+// CompileSelector parses a JMS message selector, such as "region = 'eu' AND amount > 1000". The
+// language is defined by JMS 2.0, section 3.8.1; docs/reference/selectors.md describes it. A blank
+// selector always holds. The error is a *refusal.Error that gives the column.
+//
+// A selector asks its property function for TypedProperty(name). If the function answers false, the
+// selector asks for the plain name and takes the text as a string.
+func CompileSelector(text string) (*When, error) { return CompileBoth("", text) }
 
 // CompileBoth compiles a predicate that holds when both when and selector do. An empty when and a
 // blank selector always hold. The error is a *refusal.Error.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -15,9 +16,9 @@ func (c *call) listRoutes() (err error) {
 	q := admin.RouteQuery{Text: c.text("search"), RouteFilter: admin.RouteFilter{
 		OfPattern: c.arguments["pattern"] != nil, Pattern: c.text("pattern"), Origin: c.text("origin"), Space: c.text("space"),
 	}}
-	if q.Space != "" && q.Space != admin.PlainSpace && !slices.Contains(routetable.ReservedSchemes(), q.Space) {
+	if q.Space != "" && q.Space != admin.PlainSpace && !slices.Contains(address.Schemes(), q.Space) {
 		return admin.Refuse(http.StatusBadRequest, "space is %.100q: give plain, %s",
-			q.Space, strings.Join(routetable.ReservedSchemes(), ", "))
+			q.Space, strings.Join(address.Schemes(), ", "))
 	}
 	if q.Order, err = c.order(); err != nil {
 		return err

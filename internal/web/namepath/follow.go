@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -104,7 +105,7 @@ type walk struct {
 // needsName reports whether a route is better drawn for a name that takes it than as it is written. A
 // sample changes from one look to the next, so it serves only to fill captures in.
 func (w *walk) needsName(r *routetable.Route, name string, isSample bool) bool {
-	switch own, _ := routetable.LiteralOf(r.Pattern); {
+	switch own, _ := pattern.LiteralOf(r.Pattern); {
 	case own == name:
 		return true
 	case r.Optional || len(w.takers[r.ID]) > maxNames:
@@ -148,7 +149,7 @@ func (w *walk) visit(table *routetable.Snapshot, name string) {
 	groups := table.LookupUncached(nil, name, nil)
 	for _, m := range matchesOf(groups) {
 		r := m.Route
-		if own, _ := routetable.LiteralOf(r.Pattern); own == name && !r.HasCaptures() {
+		if own, _ := pattern.LiteralOf(r.Pattern); own == name && !r.HasCaptures() {
 			w.addWritten(table, r)
 			continue
 		}

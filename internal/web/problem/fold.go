@@ -7,7 +7,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster"
-	"github.com/fingerpost/fingerpost/routetable"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 )
 
 // maxConsequences bounds the problems that the reason of an outage names.
@@ -107,7 +107,7 @@ func foldMissed(down, missed []admin.Problem) (all []admin.Problem) {
 func withoutUnroutedOfDown(all []admin.Problem) []admin.Problem {
 	isDown := map[string]bool{}
 	for _, p := range all {
-		if name, isLiteral := routetable.LiteralOf(p.Pattern); isLiteral && p.Type == admin.TypeRoute && p.State == admin.StateDown {
+		if name, isLiteral := pattern.LiteralOf(p.Pattern); isLiteral && p.Type == admin.TypeRoute && p.State == admin.StateDown {
 			isDown[name] = true
 		}
 	}

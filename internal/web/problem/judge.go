@@ -245,7 +245,7 @@ func isMended(table *routetable.Snapshot, x forwarder.Lost) bool {
 	if x.Reason != admin.UnroutedNotWired && x.Reason != admin.UnroutedHandlerGone {
 		return false
 	}
-	groups, _, _ := table.Route(nil, x.Address, true, "", false, nil)
+	groups, _, _ := table.Route(nil, routetable.Envelope{To: x.Address, HasTo: true})
 	isHop := func(c routetable.Candidate) bool { return c.End == routetable.EndHop && !c.Optional }
 	return slices.ContainsFunc(table.Resolve(nil, groups, nil, nil), isHop)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster"
+	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -175,7 +176,7 @@ func originOfName(table *routetable.Snapshot, name string) origin {
 
 // endsOf returns the required hops that a name may lead to, and the names behind it that have no route.
 func endsOf(table *routetable.Snapshot, name string) []routetable.Candidate {
-	groups, _, _ := table.Route(nil, name, true, "", false, nil)
+	groups, _, _ := table.Route(nil, routetable.Envelope{To: name, HasTo: true})
 	return slices.DeleteFunc(table.Resolve(nil, groups, nil, nil), func(c routetable.Candidate) bool {
 		return c.Optional || (c.End != routetable.EndHop && c.End != routetable.EndEmpty)
 	})
@@ -183,7 +184,7 @@ func endsOf(table *routetable.Snapshot, name string) []routetable.Candidate {
 
 // nameOf returns the one name that a pattern matches, or else the pattern.
 func nameOf(pattern string) string {
-	if name, isLiteral := routetable.LiteralOf(pattern); isLiteral {
+	if name, isLiteral := routepattern.LiteralOf(pattern); isLiteral {
 		return name
 	}
 	return pattern

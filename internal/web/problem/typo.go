@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -68,7 +69,7 @@ func (f *Finder) explainUnrouted(all []admin.Problem) []admin.Problem {
 
 // hasRoute reports whether a required route matches an address.
 func hasRoute(table *routetable.Snapshot, address string) bool {
-	_, _, ok := table.Route(nil, address, true, "", false, nil)
+	_, _, ok := table.Route(nil, routetable.Envelope{To: address, HasTo: true})
 	return ok
 }
 
@@ -96,7 +97,7 @@ func (n *nearNames) find(table *routetable.Snapshot, senders []admin.UnroutedSen
 				continue
 			}
 			// A name that begins with $ is a reply address, which is private, or the router's own.
-			if name, isLiteral := routetable.LiteralOf(pattern); isLiteral && !strings.HasPrefix(name, "$") && hasRoute(table, name) {
+			if name, isLiteral := routepattern.LiteralOf(pattern); isLiteral && !strings.HasPrefix(name, "$") && hasRoute(table, name) {
 				names[s.Address] = strings.Clone(name)
 			}
 		}

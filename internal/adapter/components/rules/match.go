@@ -5,6 +5,7 @@ import (
 	"strings"
 	"unsafe"
 
+	"github.com/fingerpost/fingerpost/internal/route/predicate"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -99,7 +100,7 @@ type View struct {
 	HasMethod, HasHost, HasPath bool
 }
 
-// property returns a property for the predicates of routetable.CompileWhen.
+// property returns a property for the predicates of predicate.Compile.
 func (v *View) property(name string) (string, bool) {
 	switch name {
 	case "type":
@@ -120,7 +121,7 @@ func (v *View) property(name string) (string, bool) {
 		key, ok = strings.CutPrefix(name, "header:")
 	}
 	if list := values[key]; ok && len(list) > 0 {
-		return routetable.JoinValues(list), true
+		return predicate.JoinValues(list), true
 	}
 	return "", false
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/route/predicate"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -43,7 +44,7 @@ var errRuleSize = errors.New("longer than 16 KiB")
 
 // CompileRule compiles the rule of the route with the id. The error is a *RuleError.
 //
-// The text is a Template, and its result is a predicate (routetable.CompileWhen). Runs of blanks
+// The text is a Template, and its result is a predicate (predicate.Compile). Runs of blanks
 // count as one, also inside strings.
 func CompileRule(id int, text string, vars Vars) (*Rule, error) {
 	t, err := ParseTemplate(text)
@@ -55,7 +56,7 @@ func CompileRule(id int, text string, vars Vars) (*Rule, error) {
 		return nil, &RuleError{id, StageTemplateResolve, err}
 	}
 	r.Priority = priority(r.Resolved)
-	if r.when, err = routetable.CompileWhen(r.Resolved); err != nil {
+	if r.when, err = predicate.Compile(r.Resolved); err != nil {
 		return nil, &RuleError{id, StageRuleParse, err}
 	}
 	for _, name := range r.Required {

@@ -93,7 +93,7 @@ func TestOpsOfVersion5AreRead(t *testing.T) {
 	must(t, err)
 	ops, err := routetable.ReadOps(data)
 	must(t, err)
-	if len(ops) != 1 || ops[0].Route.Mode != routetable.ModeLink || routetable.FormatOf(ops).Version != 5 {
+	if len(ops) != 1 || ops[0].Route.Mode != routetable.ModeLink || routetable.New().Snapshot().FormatOf(ops).Version != 5 {
 		t.Errorf("got %+v", ops)
 	}
 }
@@ -118,7 +118,7 @@ func TestOpsOfVersion6AreRead(t *testing.T) {
 	must(t, err)
 	ops, err := routetable.ReadOps(data)
 	must(t, err)
-	if len(ops) != 1 || ops[0].Route.Mode != routetable.ModeLinkStandby || routetable.FormatOf(ops).Version != 6 {
+	if len(ops) != 1 || ops[0].Route.Mode != routetable.ModeLinkStandby || routetable.New().Snapshot().FormatOf(ops).Version != 6 {
 		t.Errorf("got %+v", ops)
 	}
 }
