@@ -112,14 +112,27 @@ type Roles struct {
 	reasons map[uint64]string // the results of downReason, by Route.ID
 	roles   map[uint64]Role   // the routes of the patterns that Of has seen
 
+	// Many routes may lead to one name, and a pool has many routes. So each name is looked at once.
+	isServed    map[string]bool    // the results of leadsStraightToAHopThatIsUp
+	nameReasons map[nameUse]string // the results of downReasonOfName
+
 	outer, inner []routetable.Group // reused for the lookups of a route's own name, and of the next
+}
+
+// nameUse is the address of a route that leads to a name, and whether that route is optional.
+type nameUse struct {
+	address    string
+	isOptional bool
 }
 
 // NewRoles returns the roles in a table. down says why the hop of a match takes nothing now, or
 // returns "" if it is up. If down is nil, only the table is known, and every hop counts as up unless it
 // is drained.
 func NewRoles(table *routetable.Snapshot, down func(*routetable.Match) string) *Roles {
-	return &Roles{table: table, drains: DrainsOf(table), down: down, reasons: map[uint64]string{}, roles: map[uint64]Role{}}
+	return &Roles{
+		table: table, drains: DrainsOf(table), down: down,
+		reasons: map[uint64]string{}, roles: map[uint64]Role{}, isServed: map[string]bool{}, nameReasons: map[nameUse]string{},
+	}
 }
 
 // Of returns the role of a route among the routes of its pattern. A route with a predicate has the
@@ -292,26 +305,34 @@ func (x *Roles) findDownReason(g *routetable.Group, m *routetable.Match) string 
 		return ""
 	case m.Hop.Scheme != "route": // An adapter answers for the names of its scheme.
 		return x.downReasonOfHop(m)
-	case x.leadsStraightToAHopThatIsUp(m):
+	case x.leadsStraightToAHopThatIsUp(m.Hop.LookupName()):
 		return ""
+	case x.table.Behind(m.Route, m.Hop.LookupName()) != x.table: // The answer depends on the route.
+		return x.downReasonOfName(g, m)
 	}
-	return x.downReasonOfName(g, m)
+	use := nameUse{m.Hop.Text, m.Route.Optional}
+	reason, isKnown := x.nameReasons[use]
+	if !isKnown {
+		reason = x.downReasonOfName(g, m)
+		x.nameReasons[use] = reason
+	}
+	return reason
 }
 
 // leadsStraightToAHopThatIsUp answers for the usual route to a name with one lookup, at a fraction of the
-// cost of following all its routes.
-func (x *Roles) leadsStraightToAHopThatIsUp(name *routetable.Match) bool {
-	next := name.Hop.LookupName()
-	x.inner = x.table.Behind(name.Route, next).LookupUncached(x.inner[:0], next, nil)
-	for i := range x.inner {
-		for j := range x.inner[i].Matches {
-			m := &x.inner[i].Matches[j]
-			if m.Hop != nil && !m.Hop.IsName() && !m.Route.Optional && x.downReasonOfHop(m) == "" {
-				return true
-			}
-		}
+// cost of following all its routes. It needs no view of the table, since a route to a hop is never spent.
+func (x *Roles) leadsStraightToAHopThatIsUp(name string) bool {
+	if isServed, isKnown := x.isServed[name]; isKnown {
+		return isServed
 	}
-	return false
+	x.inner = x.table.LookupUncached(x.inner[:0], name, nil)
+	isServed := slices.ContainsFunc(x.inner, func(g routetable.Group) bool {
+		return slices.ContainsFunc(g.Matches, func(m routetable.Match) bool {
+			return m.Hop != nil && !m.Hop.IsName() && !m.Route.Optional && x.downReasonOfHop(&m) == ""
+		})
+	})
+	x.isServed[name] = isServed
+	return isServed
 }
 
 func (x *Roles) downReasonOfHop(m *routetable.Match) string {

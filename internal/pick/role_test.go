@@ -138,3 +138,27 @@ func TestRolesOfSingleRoutes(t *testing.T) {
 		}
 	}
 }
+
+func TestAPoolIsLookedAtOnceForAllNamesBeforeIt(t *testing.T) {
+	const names, workers = 50, 20
+	for host, want := range map[string]pick.RoleKind{"up": pick.RoleCopy, "dead": pick.RoleDown} {
+		lines := []string{"alias --> route:pool"}
+		for i := range workers {
+			lines = append(lines, fmt.Sprintf("pool --> %s%d ; pick=any", host, i))
+		}
+		for i := range names {
+			lines = append(lines, fmt.Sprintf("near%d --> route:pool", i), fmt.Sprintf("far%d --> route:alias", i))
+		}
+		table := tableOfLines(t, lines...).Snapshot()
+		asked := 0
+		roles := pick.NewRoles(table, func(m *routetable.Match) string { asked++; return deadHosts(m) })
+		for r := range table.Routes() {
+			if got := roles.Of(r).Kind; r.Pattern != "pool" && got != want {
+				t.Errorf("%s with hosts that are %s: got %s, want %s", r.Pattern, host, got, want)
+			}
+		}
+		if asked > 4*workers {
+			t.Errorf("%d hosts that are %s were asked about %d times", workers, host, asked)
+		}
+	}
+}
