@@ -1,6 +1,7 @@
 package events
 
 import (
+	"container/list"
 	"slices"
 	"strings"
 	"time"
@@ -24,7 +25,8 @@ type Unrouted struct {
 	First   time.Time `json:"-"`
 	Last    time.Time `json:"-"`
 
-	last int64
+	last  int64
+	place *list.Element // in tally.byAge
 }
 
 // maxUnrouted limits the tally. The type with the oldest last drop is evicted first.
@@ -33,7 +35,8 @@ const maxUnrouted = 1000
 // tally counts events that had no subscriber, by address.
 type tally struct {
 	of         map[string]*Unrouted
-	generation uint64 // the table generation at which no listed address had a route
+	byAge      list.List // holds the addresses, the oldest last drop first
+	generation uint64    // the table generation at which no listed address had a route
 }
 
 // dropped counts an event that had no route. The caller holds r.mu.
@@ -47,6 +50,7 @@ func (r *Router) dropped(k *kind, at int64) {
 		u.State = state
 		u.last = at
 		u.Drops++
+		r.unrouted.byAge.MoveToBack(u.place)
 		return
 	}
 	r.log.Info("an event without a subscriber was dropped", "type", k.typ, "direction", directionOf(k.response), "state", state)
@@ -63,18 +67,20 @@ func (r *Router) dropped(k *kind, at int64) {
 
 func (t *tally) add(address string, u *Unrouted) {
 	if len(t.of) >= maxUnrouted {
-		oldest := ""
-		for a, u := range t.of {
-			if oldest == "" || u.last < t.of[oldest].last {
-				oldest = a
-			}
-		}
-		delete(t.of, oldest)
+		t.remove(t.byAge.Front().Value.(string))
 	}
 	if t.of == nil {
 		t.of = map[string]*Unrouted{}
 	}
 	t.of[address] = u
+	u.place = t.byAge.PushBack(address)
+}
+
+func (t *tally) remove(address string) {
+	if u := t.of[address]; u != nil {
+		t.byAge.Remove(u.place)
+		delete(t.of, address)
+	}
 }
 
 // clearUnrouted forgets the addresses that have a route now. The caller holds r.mu.
@@ -87,12 +93,12 @@ func (r *Router) clearUnrouted() {
 	for address := range r.unrouted.of {
 		r.groups = s.LookupInto(r.groups[:0], address, nil)
 		if hasSubscriber(r.groups, r.isAbsent) {
-			delete(r.unrouted.of, address)
+			r.unrouted.remove(address)
 		}
 	}
 }
 
-func (t *tally) clear(typ string, response bool) { delete(t.of, addressOf(typ, response)) }
+func (t *tally) clear(typ string, response bool) { t.remove(addressOf(typ, response)) }
 
 // Unrouted returns the types that have no subscriber, the most recently dropped first.
 func (r *Router) Unrouted() []Unrouted {
