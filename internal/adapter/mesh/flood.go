@@ -44,7 +44,8 @@ func (m *Mesh) markAndBroadcast(by *conn, s *session, f *wire.Frame, cmd *comman
 const maxMarks = 256
 
 // adminBroadcast sends a command to each named peer except its sender and the peers that already
-// have it.
+// have it. Only a router has a use for the names of others, and only for those of routers. So a
+// component is sent its own name alone, and a frame does not grow with the number of components.
 func (m *Mesh) adminBroadcast(by *conn, from *session, f *wire.Frame, cmd *command) {
 	if m.opts.Server {
 		return
@@ -56,9 +57,14 @@ func (m *Mesh) adminBroadcast(by *conn, from *session, f *wire.Frame, cmd *comma
 		s.mu.Lock()
 		s.markAnnounced(key, alive)
 		if _, touched := slices.BinarySearch(had, s.name); !touched {
-			cmd.Touched = trimTouched(append(cmd.Touched, s.name))
+			sent := *cmd
+			sent.Touched = []string{s.name}
+			if s.isRouter.Load() {
+				cmd.Touched = trimTouched(append(cmd.Touched, s.name))
+				sent.Touched = cmd.Touched
+			}
 			m.count.flooded.Add(1)
-			s.sendCommand(f.ID, key.Name, cmd)
+			s.sendCommand(f.ID, key.Name, &sent)
 		}
 		s.mu.Unlock()
 		s.flush(by)
