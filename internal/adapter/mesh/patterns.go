@@ -84,6 +84,7 @@ type patternIndex struct {
 	newDurable    map[string]bool       // like changed, but for durable
 	subscribed    map[string]int        // counts the local routes that lead a topic to a peer
 	newSubscribed map[string]bool       // like changed, but for subscribed
+	foreign       map[string]int        // counts, by peer name, the routes of others that lead topics to the peer
 	touched       map[string]bool       // lists patterns that have gained or lost any route
 	usage         map[string]routeUsage // keyed by peer name
 	weight        int                   // the sum over usage
@@ -167,7 +168,11 @@ func (n *patternIndex) lockCounts() {
 	n.subscribed = map[string]int{}
 	n.newSubscribed = map[string]bool{}
 	n.touched = map[string]bool{}
+	n.foreign = map[string]int{}
 	n.counted = s.Generation()
+	for r := range routesWhere(s, mayMatchTopics) {
+		n.countForeign(1, r)
+	}
 	for r := range from(0) {
 		n.count(1, r)
 		clear(n.touched) // No peer has been told anything yet.
@@ -223,6 +228,9 @@ func (n *patternIndex) applyChange(ch routetable.Change) {
 		if n.routes != nil && ch.Generation > n.counted {
 			for r := range part.routes.Where(hasAnnouncedPattern) {
 				n.count(part.by, r)
+			}
+			for r := range part.routes.Where(mayMatchTopics) {
+				n.countForeign(part.by, r)
 			}
 		}
 	}

@@ -22,7 +22,8 @@ import (
 // look-back of 500. Her replay has after = 100 and since = 400, so it sends the records from 400 on.
 // Records after live, the last stamp that had been delivered at 900, are sent whatever the look-back.
 // The replay reads while her queues are at most half full, and ends at the end of the log. Then she
-// gets publishes directly again. replay_record.go decides which of those records are for her.
+// gets publishes directly again. replay_filter.go says which records are read, and replay_record.go
+// which of those are for her.
 
 // replay is a session's progress through the log. session.mu guards it, except that cursor belongs
 // to the goroutine that is reading.
@@ -180,7 +181,7 @@ func (s *session) catchUp() {
 	over := false
 	for s.replay == r && s.hasReplayCapacity() && s.mesh.ctx.Err() == nil {
 		s.mu.Unlock()
-		lines, _ := s.mesh.retained.Read(&r.cursor)
+		lines := s.mesh.retained.ReadWanted(&r.cursor, func() retain.Filter { return s.replayFilter(r) })
 		s.mu.Lock()
 		if s.replay == r {
 			s.replayRecords(r, lines)

@@ -47,18 +47,27 @@ func (log *Log) Read(c *Cursor) (lines []byte, last int64) {
 		if seg.size == 0 {
 			return nil, last
 		}
-		lines, err := seg.read(c)
-		if len(lines) > 0 {
-			c.offset += len(lines)
+		if lines = log.readSegment(&seg, c); len(lines) > 0 {
 			return lines, 0
 		}
-		c.offset = seg.size // the remainder is torn or unreadable
-		if err != nil && !errors.Is(err, fs.ErrClosed) {
-			log.mu.Lock()
-			log.report(err)
-			log.mu.Unlock()
-		}
 	}
+}
+
+// readSegment returns the records at the cursor, and advances it. If there are none, it moves the cursor
+// to the segment's end.
+func (log *Log) readSegment(seg *segment, c *Cursor) []byte {
+	lines, err := seg.read(c)
+	if len(lines) > 0 {
+		c.offset += len(lines)
+		return lines
+	}
+	c.offset = seg.size // the remainder is torn or unreadable
+	if err != nil && !errors.Is(err, fs.ErrClosed) {
+		log.mu.Lock()
+		log.report(err)
+		log.mu.Unlock()
+	}
+	return nil
 }
 
 // find returns a copy of the cursor's segment. Its size is 0 at the end of the log.

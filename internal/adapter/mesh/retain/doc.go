@@ -13,4 +13,6 @@
 // Records are stored in segments, in memory or in files named after their first stamp. Only the
 // last segment grows, and whole segments expire. A record is written, but not synced, before its
 // publish is acknowledged: it survives a crash of the process, but perhaps not of the machine.
+//
+// [Log.ReadWanted] finds the records of some topics by an index in memory (index.go).
 package retain

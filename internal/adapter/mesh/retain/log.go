@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -23,6 +24,7 @@ type Log struct {
 
 	mu       sync.Mutex                // guards the fields below; it is a leaf
 	window   *dedupWindow              // nil unless Contains was called recently
+	indexes  map[int64]*topicIndex     // holds those in use, by the first stamp of their segment
 	segments []*segment                // ordered oldest first
 	meter    memory.Meter              // charges stats.Memory to the budget
 	last     int64                     // the stamp of the newest record
@@ -79,7 +81,7 @@ const (
 
 // Open returns a log with the segments that are in o.Dir.
 func Open(o Options) *Log {
-	log := &Log{opts: o, inFlight: map[*Publisher]struct{}{}}
+	log := &Log{opts: o, inFlight: map[*Publisher]struct{}{}, indexes: map[int64]*topicIndex{}}
 	log.meter.Account = o.Memory
 	log.copies.Size = maxRecentCopies
 	if o.Dir == "" {
@@ -340,6 +342,7 @@ func (log *Log) dropSegments(now int64, more int) {
 		}
 		log.stats.Bytes -= seg.size
 		log.addMemory(-cap(seg.text))
+		delete(log.indexes, seg.first)
 		log.segments[0] = nil
 		log.segments = log.segments[1:]
 		log.stats.Dropped++
@@ -355,6 +358,7 @@ func (log *Log) Expire(now time.Time) {
 	if log.window != nil && now.Sub(log.window.used) > windowIdle {
 		log.window = nil
 	}
+	maps.DeleteFunc(log.indexes, func(_ int64, x *topicIndex) bool { return now.Sub(x.used) > windowIdle })
 }
 
 // Close flushes the log and closes its files.

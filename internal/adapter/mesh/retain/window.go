@@ -24,7 +24,7 @@ type dedupWindow struct {
 }
 
 const (
-	windowIdle   = time.Minute // an unused window is dropped after this time
+	windowIdle   = time.Minute // an unused window or topicIndex is dropped after this time
 	maxRecentIDs = 1 << 20     // a window is rebuilt after this many appends
 )
 
