@@ -73,6 +73,8 @@ type Broker struct {
 	mint    *mint
 	prefix  string // random prefix of connection names, so that they differ between processes
 	roles   *roles
+
+	leaders leaders
 	silence *serverWatch
 	cancel  context.CancelFunc
 

@@ -213,7 +213,12 @@ func (c *Conn) queuedBytes() int {
 func (b *Broker) servers(r *pick.Resolver, address string, scratch *[]routetable.Group) (found []*Conn, routes usedRoutes) {
 	*scratch = r.Table.LookupInto((*scratch)[:0], address, r.Property)
 	defer clear(*scratch)
-	for _, end := range r.Resolve(nil, *scratch) {
+	return b.serversOf(r, *scratch)
+}
+
+// serversOf is servers for the result of a lookup.
+func (b *Broker) serversOf(r *pick.Resolver, groups []routetable.Group) (found []*Conn, routes usedRoutes) {
+	for _, end := range r.Resolve(nil, groups) {
 		if end.End != routetable.EndHop {
 			continue
 		}
@@ -228,9 +233,15 @@ func (b *Broker) servers(r *pick.Resolver, address string, scratch *[]routetable
 // active returns the servers that may get the next request for an address. There are several only
 // if a group has pick any.
 func (b *Broker) active(s *routetable.Snapshot, address, domain string, scratch *[]routetable.Group) []*Conn {
+	if c := b.leaders.find(s, address); c != nil {
+		return []*Conn{c}
+	}
 	r := b.resolver(s, domain)
 	r.WholeTier = true
-	found, _ := b.servers(r, address, scratch)
+	*scratch = s.LookupInto((*scratch)[:0], address, r.Property)
+	defer clear(*scratch)
+	found, _ := b.serversOf(r, *scratch)
+	b.leaders.learn(s, address, *scratch, found)
 	return found
 }
 

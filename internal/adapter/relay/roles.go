@@ -74,6 +74,7 @@ func newRoles(b *Broker) *roles {
 // note queues the relay routes of a table change. The table calls it before the next change can be
 // made.
 func (r *roles) note(ch routetable.Change) {
+	r.broker.leaders.note(ch)
 	s := r.broker.table.Snapshot()
 	r.mu.Lock()
 	defer r.mu.Unlock()
