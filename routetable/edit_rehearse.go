@@ -27,6 +27,25 @@ func (s *Snapshot) After(ops ...Op) (*Snapshot, error) {
 	return after, err
 }
 
+// Draft is an edit of a copy of a table that is never finished. It lets a caller plan each op of a
+// batch from the result of those before it, at the cost of one [Snapshot.After] for all.
+//
+// It serves the router itself.
+type Draft struct{ edit *edit }
+
+// Draft begins a draft of s.
+//
+// It serves the router itself.
+func (s *Snapshot) Draft() Draft { return Draft{s.newRehearsal(history{})} }
+
+// Apply applies an op. It omits the checks that concern a whole edit, such as that for cycles.
+func (d Draft) Apply(op Op) error { return d.edit.do(&op) }
+
+// RowsOf is [Snapshot.RowsOf] for the table after the ops so far.
+func (d Draft) RowsOf(pattern string, most int) (routes []*Route, ok bool) {
+	return d.edit.snapshot.RowsOf(pattern, most)
+}
+
 // Rehearsal is the result of a dry run, in which an edit is made on a copy of the table.
 //
 // It serves the router itself.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"sync"
 
 	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -118,17 +119,20 @@ func planInTurn(commands []Command, s *routetable.Snapshot) ([]routetable.Op, er
 		status, text := statusOf(err)
 		return refuse(status, "op %d: %s", i+1, text)
 	}
+	rowsOf := s.RowsOf
+	draft := sync.OnceValue(s.Draft)
+	drafted := 0 // the number of ops that the draft has
 	for i, cmd := range commands {
 		var more []routetable.Op
 		var err error
 		if split, ok := cmd.(Split); ok {
-			now := s
-			if slices.ContainsFunc(ops, func(op routetable.Op) bool { return op.Route.Pattern == split.Pattern || op.Route.Pattern == "" }) {
-				if now, err = s.After(ops...); err != nil {
-					return nil, numbered(commandOf[0], err)
+			for ; drafted < len(ops); drafted++ {
+				if err := draft().Apply(ops[drafted]); err != nil {
+					return nil, numbered(commandOf[drafted], err)
 				}
+				rowsOf = draft().RowsOf
 			}
-			more, err = split.ops(now)
+			more, err = split.ops(rowsOf)
 		} else {
 			more, err = cmd.plan(s)
 		}
@@ -161,8 +165,8 @@ type splitPlan struct {
 
 // ops first resets the split's columns in the named routes and deletes the other routes, and then
 // forms the group. So the group's old balance never conflicts with the new one.
-func (c Split) ops(s *routetable.Snapshot) ([]routetable.Op, error) {
-	routes, ok := s.RowsOf(c.Pattern, maxPatternRoutes)
+func (c Split) ops(rowsOf func(pattern string, most int) ([]*routetable.Route, bool)) ([]routetable.Op, error) {
+	routes, ok := rowsOf(c.Pattern, maxPatternRoutes)
 	if !ok {
 		return nil, refuse(StatusTooLarge, "the pattern has more than %d routes: use a load", maxPatternRoutes)
 	}
