@@ -13,11 +13,12 @@ import (
 //
 // It is a linear hash table: it grows by one bucket at a time, so no edit rehashes everything. A
 // bucket is a sorted list of words, hash<<32 | slot. The slots of one hash are adjacent, so a hash
-// with many slots does not slow its neighbours. Changes to such a hash are deferred until Settle.
+// with many slots does not slow its neighbours. Changes to such a hash are deferred: see deferred.go.
 type Multimap struct {
 	buckets  Array[bucket]
 	count    int                  // the number of words
-	deferred map[uint32]*deferred // keyed by hash; nil in a settled map
+	deferred map[uint32]*deferred // keyed by hash
+	deferrer Owner                // owns deferred and its values
 }
 
 type bucket struct {
@@ -45,12 +46,12 @@ func (m *Multimap) Get(hash uint32) []uint64 {
 	}
 	words := wordsOf(m.Bucket(hash), hash)
 	if d := m.deferred[hash]; d != nil {
-		return d.apply(slices.Clone(words))
+		return d.view(words)
 	}
 	return words
 }
 
-// Count returns the number of slots of a hash. Unlike Get, it copies nothing in an unsettled map.
+// Count returns the number of slots of a hash. Unlike Get, it never copies them.
 func (m *Multimap) Count(hash uint32) int {
 	if m.count == 0 {
 		return 0
@@ -98,7 +99,8 @@ func (m *Multimap) Other(hash, slot uint32) (other uint32, ok bool) {
 	return 0, false
 }
 
-// Bucket returns all words in the bucket of a hash. The map must be settled and not empty.
+// Bucket returns all words in the bucket of a hash. The map must be settled and not empty. The words
+// of a hash that has hundreds may be out of date, so get those from Get.
 func (m *Multimap) Bucket(hash uint32) []uint64 {
 	return m.buckets.At(bucketOf(hash, m.buckets.count)).words
 }
@@ -169,7 +171,7 @@ func (m *Multimap) Add(hash uint32, slot uint32, o Owner) bool {
 	}
 	w := uint64(hash)<<32 | uint64(slot)
 	if m.isDeferred(hash) {
-		return m.deferChange(w, true)
+		return m.deferChange(w, true, o)
 	}
 	b := m.own(bucketOf(hash, m.buckets.count), o)
 	i := Search(b.words, w)
@@ -188,7 +190,7 @@ func (m *Multimap) Remove(hash uint32, slot uint32, o Owner) bool {
 	}
 	w := uint64(hash)<<32 | uint64(slot)
 	if m.isDeferred(hash) {
-		return m.deferChange(w, false)
+		return m.deferChange(w, false, o)
 	}
 	at := bucketOf(hash, m.buckets.count)
 	words := m.buckets.At(at).words

@@ -146,3 +146,40 @@ func TestMultimapDefersChangesToALongBucket(t *testing.T) {
 		check(&old, had)
 	}
 }
+
+func TestSingleChangesToALongListRarelyCopyIt(t *testing.T) {
+	const hash, slots, edits = 7, 20 * longBucket, 1000
+	random := rand.New(rand.NewPCG(3, 4))
+	var m Multimap
+	var want []uint64
+	for slot := range uint32(slots) {
+		m.Add(hash, 2*slot, 1)
+		want = append(want, hash<<32|uint64(2*slot))
+	}
+	m.Settle(1)
+	copies := 0
+	for o := Owner(2); o < edits; o++ {
+		old, had := m, slices.Clone(want)
+		slot := random.Uint32N(2 * slots)
+		if i, has := slices.BinarySearch(want, hash<<32|uint64(slot)); has {
+			m.Remove(hash, slot, o)
+			want = slices.Delete(want, i, i+1)
+		} else {
+			m.Add(hash, slot, o)
+			want = slices.Insert(want, i, hash<<32|uint64(slot))
+		}
+		m.Settle(o)
+		if &m.Bucket(hash)[0] != &old.Bucket(hash)[0] {
+			copies++
+		}
+		if !slices.Equal(m.Get(hash), want) || m.Count(hash) != len(want) || !slices.Equal(old.Get(hash), had) {
+			t.Fatalf("after edit %d, the new version or the old one has the wrong slots", o)
+		}
+		if &m.Get(hash)[0] != &m.Get(hash)[0] {
+			t.Fatal("each Get copies the slots")
+		}
+	}
+	if copies > edits/20 {
+		t.Errorf("%d edits copied the list %d times", edits, copies)
+	}
+}
