@@ -22,7 +22,7 @@ type cost = []float64
 func measureBulk(s settings) []figure {
 	// A child process inherits its parent's peak, so reset what other suites have left.
 	debug.FreeOSMemory()
-	check(os.WriteFile("/proc/self/clear_refs", []byte("5"), 0))
+	resetPeak(os.Getpid())
 	const arrowRow, yamlRow = "%s --> %s\n", "  - {pattern: %q, address: %q}\n"
 	yamlRows := min(s.rows, routetable.MaxYAMLRows-1) // The add needs space for one more.
 	first := writeTable(s, "*.routes", "", arrowRow, 0, s.rows)
@@ -136,10 +136,7 @@ func (r loadedRouter) load(path string) (router, routectl cost) {
 		after = now
 		time.Sleep(quiet)
 	}
-	_, status, _ := strings.Cut(string(must(os.ReadFile(fmt.Sprintf("/proc/%d/status", r.cmd.Process.Pid)))), "VmHWM:")
-	var peakKiB float64
-	must(fmt.Sscan(status, &peakKiB))
-	return cost{float64(r.cpu() - before), peakKiB * 1024}, routectl
+	return cost{float64(r.cpu() - before), peakOf(r.cmd.Process.Pid)}, routectl
 }
 
 // fileAdd adds a route to a copy of a file.
@@ -156,5 +153,5 @@ func runRoutectl(router string, args ...string) cost {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		check(fmt.Errorf("%s: %w: %s", cmd, err, out))
 	}
-	return cost{float64(cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()), peakMemory(cmd.ProcessState)}
+	return costOf(cmd.ProcessState)
 }

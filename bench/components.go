@@ -31,7 +31,7 @@ const ttl = time.Minute
 // of a part and an address as its arguments.
 var parts = map[string]func(address string){
 	"part-proxy": partProxy, "part-handler": partHandler, "part-server": partServer, "part-components": partComponents,
-	"part-stream-relay": partStreamRelay, "part-tcp": partTCP,
+	"part-stream-relay": partStreamRelay, "part-tcp": partTCP, "part-launcher": partLauncher,
 }
 
 // lab is the components file of the measured router: two components in one released deployment.

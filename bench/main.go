@@ -29,6 +29,10 @@ type settings struct {
 	router      func() string // returns the path of the router, and builds it on first use
 	workloads   []string      // the only workloads that the suites of the load generator run; empty is all
 	against     string        // path of the router that the suites release and bulk compare with
+
+	operations   *regexp.Regexp // selects the rows of the suite trouble
+	seed         uint64         // of their inputs
+	idleRoutectl func() float64 // returns the peak memory of a routectl that does nothing
 }
 
 // memoryRounds limits the rounds of memory figures, which take long and vary little.
@@ -48,7 +52,7 @@ var suites = []suite{
 	{"nats", measureNATS},
 	{"pools", measurePools},
 	{"groups", measureGroups},
-	{"trouble", measureTrouble},
+	{"trouble", measureGrowth},
 	{"predicates", workloads("predicates")},
 	{"wildcards", workloads("wildcards")},
 	{"transports", workloads("transports")},
@@ -96,6 +100,9 @@ func main() {
 		s.workloads = strings.Split(names, ",")
 		return (&load.Suite{Only: s.workloads}).Check()
 	})
+	s.operations = regexp.MustCompile("")
+	flag.TextVar(s.operations, "operation", s.operations, "of the suite trouble, run only the rows that match this `regexp`")
+	flag.Uint64Var(&s.seed, "seed", 1, "seed of the inputs of the suite trouble")
 	router := flag.String("router", "", "`path` of the router to measure (default: build ../cmd/router)")
 	dir := flag.String("dir", "", "`directory` on the disk to measure (default: the temporary directory)")
 	quick := flag.Bool("quick", false, "smoke test: 10,000 routes, few idle connections and short turns")
@@ -122,6 +129,9 @@ func main() {
 		}
 		return !chosen.MatchString(x.name) || ((strings.HasPrefix(x.name, "release") || x.name == "bulk") && s.against == "")
 	})
+	if !slices.ContainsFunc(operations, func(op operation) bool { return s.operations.MatchString(op.what) }) {
+		usage("-operation " + s.operations.String() + " selects no row; RESULTS.md lists them")
+	}
 	if len(selected) == 0 {
 		usage("-only " + *only + " selects no suite; README.md lists them, and release and bulk need -against")
 	}
@@ -133,13 +143,14 @@ func main() {
 	if *pgo != "" {
 		s.router = sync.OnceValue(func() string { return buildProfilingRouter(s) })
 	}
+	s.idleRoutectl = sync.OnceValue(func() float64 { return launch{Args: []string{"version"}}.run(s)[1] })
 	emit := func(name, text string) {
 		if !*asJSON {
 			fmt.Println(block(name, text))
 		}
 		switch {
 		case *page == "":
-		case len(s.workloads) > 0 && name != "machine":
+		case (len(s.workloads) > 0 || s.operations.String() != "") && name != "machine":
 			check(updateRows(*page, name, text))
 		default:
 			check(updatePage(*page, name, text))
@@ -147,11 +158,17 @@ func main() {
 	}
 	emit("machine", machine())
 	results := map[string][]figure{}
+	var excesses []error
 	for _, x := range selected {
 		start := time.Now()
 		results[x.name] = x.run(s)
 		fmt.Fprintf(os.Stderr, "%s: %.0f s\n", x.name, time.Since(start).Seconds())
 		emit(x.name, markdown(results[x.name]))
+		for _, f := range results[x.name] {
+			if f.exceedsLimit() {
+				excesses = append(excesses, fmt.Errorf("%s: %s: the ratio is over %v", f.What, f.Column, f.Limit))
+			}
+		}
 	}
 	if *pgo != "" {
 		check(os.WriteFile(*pgo, mergeProfiles(s.dir), 0o644))
@@ -159,7 +176,7 @@ func main() {
 	if *asJSON {
 		fmt.Printf("%s\n", must(json.MarshalIndent(results, "", "  ")))
 	}
-	exit(0)
+	exit(min(len(excesses), 1), excesses...)
 }
 
 func usage(text string) {

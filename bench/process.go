@@ -75,10 +75,11 @@ func runPart(args []string) bool {
 
 // part is a child process: a router, a yardstick or a component.
 type part struct {
-	cmd  *exec.Cmd
-	out  *bufio.Scanner
-	addr string // host:port of its listener, if there is one
-	end  func() // kills the process and waits for it
+	cmd   *exec.Cmd
+	out   *bufio.Scanner
+	lines []string // read from out, and not yet asked for
+	addr  string   // host:port of its listener, if there is one
+	end   func()   // kills the process and waits for it
 }
 
 func startPart(program string, args ...string) *part {
@@ -110,15 +111,21 @@ func writeFile(s settings, pattern, text string) (path string) {
 	return f.Name()
 }
 
-// ready waits for an output line with the prefix and returns the rest of that line.
+// ready waits for an output line with the prefix and returns the rest of that line. The lines may be
+// asked for in any order.
 func (p *part) ready(prefix string) string {
-	for p.out.Scan() {
-		if rest, ok := strings.CutPrefix(p.out.Text(), prefix); ok {
-			return rest
+	for {
+		for i, line := range p.lines {
+			if rest, ok := strings.CutPrefix(line, prefix); ok {
+				p.lines = slices.Delete(p.lines, i, i+1)
+				return rest
+			}
 		}
+		if !p.out.Scan() {
+			check(fmt.Errorf("%s ended before it printed %q", p.cmd, prefix))
+		}
+		p.lines = append(p.lines, p.out.Text())
 	}
-	check(fmt.Errorf("%s ended before it printed %q", p.cmd, prefix))
-	return ""
 }
 
 // cpu returns the CPU time that the process has used, in ns.
@@ -126,3 +133,18 @@ func (p *part) cpu() int64 { return int64(must(load.UsageOf(p.cmd.Process.Pid)).
 
 // rss returns the resident memory of the process, in bytes.
 func (p *part) rss() float64 { return float64(must(load.UsageOf(p.cmd.Process.Pid)).RSS) }
+
+// peakOf returns the highest resident memory of a running process since resetPeak, in bytes.
+func peakOf(pid int) float64 {
+	_, status, _ := strings.Cut(string(must(os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)))), "VmHWM:")
+	var kib float64
+	must(fmt.Sscan(status, &kib))
+	return kib * 1024
+}
+
+func resetPeak(pid int) { check(os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", pid), []byte("5"), 0)) }
+
+// costOf returns the cost of a process that has ended.
+func costOf(p *os.ProcessState) cost {
+	return cost{float64(p.UserTime() + p.SystemTime()), peakMemory(p)}
+}

@@ -40,7 +40,12 @@ type figure struct {
 	Value      float64     `json:"value"`  // the median of Values
 	Values     []float64   `json:"values"` // one value per round
 	Yardsticks []yardstick `json:"yardsticks"`
+
+	Column string  `json:"column,omitempty"` // names the figure among those of one operation
+	Limit  float64 `json:"limit,omitempty"`  // the highest ratio that passes; 0 is none
 }
+
+func (f figure) exceedsLimit() bool { return f.Limit > 0 && f.Yardsticks[0].Ratio > f.Limit }
 
 type yardstick struct {
 	Name   string    `json:"name"`
@@ -63,6 +68,9 @@ func (f figure) against(name string, values []float64) figure {
 
 // markdown returns a table of the figures. A second yardstick gets a row below its figure.
 func markdown(figures []figure) string {
+	if len(figures) > 0 && figures[0].Column != "" {
+		return growthTable(figures)
+	}
 	var b strings.Builder
 	b.WriteString("| Measurement | Median | Range | Yardstick | Its median | Ratio |\n|---|--:|--:|---|--:|--:|\n")
 	for _, f := range figures {

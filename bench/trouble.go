@@ -3,14 +3,9 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"net"
-	"net/http"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/Azure/go-amqp"
@@ -26,123 +21,53 @@ const (
 	troubleOnset = 2 * time.Second
 )
 
-// trouble is a state that costs the router work for as long as it lasts.
-type trouble struct {
-	what    string // a format, with %s for the size
-	size    int    // the smaller size
-	members int    // 0 for a single router
-	begin   func(x *troubleSite, n int)
+// troubles are states that cost the router work for as long as they last.
+var troubles = []operation{
+	{"Trouble: a fan-out to n names without a receiver", 900, during(0, beginFanOut)},
+	{"Trouble: a source that waits for n names", 900, during(0, beginWaitingFanOut)},
+	{"Trouble: n sources that wait", 800, during(0, beginWaitingSources)},
+	{"Trouble: a pool of n with a backlog", 500, during(0, beginPushedPool)},
+	{"Trouble: a pool of n behind a source", 300, during(0, beginPulledPool)},
+	{"Trouble: a pool of n across members", 300, during(3, beginPushedPool)},
+	{"Trouble: a pool of n behind a source, across members", 300, during(3, beginPulledPool)},
+	{"Trouble: a pool of n that gives no credit", 1000, during(0, beginStalledPool)},
+	{"Trouble: n receivers that give no credit", 1000, during(0, beginStalledReceivers)},
+	{"Trouble: n hops that are down", 300, during(0, beginDownHops)},
 }
 
-var troubles = []trouble{
-	{"A fan-out to %s names without a receiver", 900, 0, beginFanOut},
-	{"A source that waits for %s names", 900, 0, beginWaitingFanOut},
-	{"%s sources that wait", 800, 0, beginWaitingSources},
-	{"A pool of %s with a backlog", 500, 0, beginPushedPool},
-	{"A pool of %s behind a source", 300, 0, beginPulledPool},
-	{"A pool of %s across members", 300, 3, beginPushedPool},
-	{"A pool of %s behind a source, across members", 300, 3, beginPulledPool},
-	{"A pool of %s that gives no credit", 1000, 0, beginStalledPool},
-	{"%s receivers that give no credit", 1000, 0, beginStalledReceivers},
-	{"%s hops that are down", 300, 0, beginDownHops},
-}
-
-// measureTrouble compares each trouble with the same at a tenth of its size. The two run side by side.
-func measureTrouble(s settings) (figures []figure) {
-	for _, t := range troubles {
-		idle := &troubleSite{settings: s, members: t.members}
-		idle.start("", "")
-		_, idleMemory := idle.usage()
-		idle.end()
-
-		sites := []*troubleSite{{settings: s, members: t.members}, {settings: s, members: t.members}}
-		t.begin(sites[0], 10*t.size)
-		t.begin(sites[1], t.size)
-		time.Sleep(troubleOnset)
-		var cpu, grown [2][]float64
-		for range s.memoryRounds() {
-			var both sync.WaitGroup
-			for i, x := range sites {
-				both.Go(func() {
-					before, _ := x.usage()
-					x.runRound()
-					after, resident := x.usage()
-					cpu[i] = append(cpu[i], after-before)
-					grown[i] = append(grown[i], resident-idleMemory)
-				})
-			}
-			both.Wait()
-		}
-		for _, x := range sites {
-			x.end()
-		}
-		what := fmt.Sprintf(t.what, thousands(10*t.size))
-		figures = append(figures,
-			compare(what+": CPU", ns, cpu[0], thousands(t.size), cpu[1]),
-			compare(what+": memory", memory, grown[0], thousands(t.size), grown[1]))
-	}
-	return figures
-}
-
-// troubleSite is a router or a cluster, with the peers that trouble it.
+// troubleSite is a site with the peers that trouble it.
 type troubleSite struct {
-	settings settings
-	members  int
-
-	routers []amqpRouter // the first has the table, the sources and the senders
-	metrics string       // the URL at the first router
-	closers []func()
+	*site
+	members int // 0 for a single router
 
 	change  func() // what happens while the trouble lasts
 	changes int    // how often that happens in a round
 }
 
+// during returns the run of an operation that measures one round of a trouble.
+func during(members int, begin func(x *troubleSite, n int)) func(*site, int) {
+	return func(s *site, n int) {
+		x := &troubleSite{site: s, members: members}
+		begin(x, n)
+		time.Sleep(troubleOnset)
+		x.measureDuring(x.runRound)
+	}
+}
+
 // start starts the routers, with a table and further configuration for the first.
 func (x *troubleSite) start(table, config string) {
-	config += "limits: {linkCredit: 10000}\n"
-	args := []string{"--http", "127.0.0.1:0"}
+	var args []string
 	if table != "" {
-		args = append(args, "--table", writeFile(x.settings, "*.routes", table))
+		args = []string{"--table", x.write("table.routes", table)}
 	}
-	if x.members == 0 {
-		x.routers = []amqpRouter{startAMQPRouter(x.settings, config, args...)}
-	} else {
-		x.routers = startMembersWith(x.settings, x.members, config, args...)
-	}
-	x.metrics = "http://" + x.routers[0].ready("ready http://") + "/metrics"
-}
-
-func (x *troubleSite) end() {
-	for _, r := range x.routers {
-		r.end() // That also ends the connections of its peers.
-	}
-	for _, f := range x.closers {
-		f()
-	}
-}
-
-// usage returns the CPU time and the resident memory of all routers.
-func (x *troubleSite) usage() (cpu, resident float64) {
-	for _, r := range x.routers {
-		cpu += float64(r.cpu())
-		resident += r.rss()
-	}
-	return cpu, resident
+	x.startMembers(x.members, config, args...)
 }
 
 // runRound does what an operator and a monitor would, and then the site's changes at even intervals.
 func (x *troubleSite) runRound() {
 	began := time.Now()
-	routectl := filepath.Join(filepath.Dir(x.settings.router()), "routectl")
-	if out, err := exec.Command(routectl, "--url", "amqp://"+x.routers[0].address, "status").CombinedOutput(); err != nil {
-		check(fmt.Errorf("routectl status: %w: %s", err, out))
-	}
-	scrape := must(http.Get(x.metrics))
-	must(io.Copy(io.Discard, scrape.Body))
-	check(scrape.Body.Close())
-	if scrape.StatusCode != http.StatusOK {
-		check(fmt.Errorf("%s: %s", x.metrics, scrape.Status))
-	}
+	x.ctl("status")
+	x.get("/metrics")
 	for i := range x.changes {
 		time.Sleep(time.Until(began.Add(troubleRound * time.Duration(i) / time.Duration(x.changes))))
 		x.change()
@@ -151,7 +76,7 @@ func (x *troubleSite) runRound() {
 }
 
 // session opens a connection to the last router.
-func (x *troubleSite) session() *amqp.Session {
+func (x *site) session() *amqp.Session {
 	ctx := context.Background()
 	url := "amqp://" + x.routers[len(x.routers)-1].address
 	conn := must(amqp.Dial(ctx, url, &amqp.ConnOptions{SASLType: amqp.SASLTypeAnonymous()}))
@@ -160,7 +85,7 @@ func (x *troubleSite) session() *amqp.Session {
 }
 
 // queue starts a broker, and returns the URL of its queue.
-func (x *troubleSite) queue(to string, backlog int) string {
+func (x *site) queue(to string, backlog int) string {
 	l := startQueue(to, backlog)
 	x.closers = append(x.closers, func() { l.Close() })
 	return fmt.Sprintf("amqp://%s/in", l.Addr())

@@ -93,7 +93,7 @@ func (p *slowPeer) Opened() {
 
 func (p *slowPeer) Attached(l *engine.Link) {
 	if !l.Local() {
-		l.Accept(l.Remote().Source, l.Remote().Target, 0, engine.AttachOptions{})
+		l.Accept(l.Remote().Source, l.Remote().Target, 0, engine.AttachOptions{Credit: 1})
 		return
 	}
 	p.answered++
