@@ -34,7 +34,7 @@ func Explain(text []byte) error {
 	case strings.ContainsRune("'‘’“”„", found):
 		cause = `single or curly quotes: write straight double ones (")`
 	case json.Valid(before):
-		cause = "more than one value"
+		cause = "more than one value: text follows the first"
 	case found == '\u00a0':
 		cause = "a no-break space: write an ordinary one"
 	}
