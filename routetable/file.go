@@ -436,8 +436,6 @@ func (f *File) Keep(old *File) {
 
 // InYAML reports whether the file was read in the YAML form. A file that has neither routes nor a
 // list of routes could be in either form. For such a file InYAML returns its argument.
-//
-// It serves the router itself.
 func (f *File) InYAML(otherwise bool) bool {
 	if f.yaml && !f.list {
 		return otherwise
@@ -450,7 +448,7 @@ func (f *File) InYAML(otherwise bool) bool {
 // as comments. The file omits the routes that other routers advertise, and a learned route that
 // equals a configured route.
 func (s *Snapshot) File(all bool) *File {
-	f := &File{Match: s.match, HasMatch: true}
+	f := &File{Match: s.match, HasMatch: true, hasRoutes: true}
 	known := newFinder(s)
 	for rec := range s.records {
 		if known.stores(rec) {

@@ -141,12 +141,10 @@ func CheckFileSize(name string, head []byte, size int64) error {
 	return nil
 }
 
-// Empty reports whether the file holds no table at all. A deliberately empty table has "routes: []"
-// or a match line. A file that has neither was more likely truncated.
-func (f *File) Empty() bool { return f.Len() == 0 && !f.HasMatch && !f.hasRoutes }
+// Empty reports whether the file holds no table at all. A deliberately empty table has "routes: []".
+// Any other file without a route was more likely truncated, even if it has a match line.
+func (f *File) Empty() bool { return f.Len() == 0 && !f.hasRoutes }
 
 // Listing reports whether the file is a bare list of routes, as routectl list prints it in JSON or
 // YAML. Such a file cannot state a match mode.
-//
-// It serves the router itself.
 func (f *File) Listing() bool { return f.listing }

@@ -196,7 +196,7 @@ func TestOddFieldsOfTheReleaseOpen(t *testing.T) {
 }
 
 func TestAFileCutShortBehindItsKeyIsEmpty(t *testing.T) {
-	for text, want := range map[string]bool{"routes:\n": true, "routes: []\n": false} {
+	for text, want := range map[string]bool{"routes:\n": true, "match: all\n": true, "routes: []\n": false, "match: all\nroutes: []\n": false} {
 		if f, err := ParseFile("t", []byte(text)); err != nil || f.Empty() != want {
 			t.Errorf("%q: want empty %v; error %v", text, want, err)
 		}

@@ -43,7 +43,7 @@ func ScanTable(name string, r io.Reader, size int64) (*File, error) {
 //
 // It serves the router itself.
 func (s *Snapshot) PackedFile(all bool) *File {
-	f := &File{Match: s.match, HasMatch: true, records: make([]record, 0, s.Len()), snapshot: s}
+	f := &File{Match: s.match, HasMatch: true, hasRoutes: true, records: make([]record, 0, s.Len()), snapshot: s}
 	known := newFinder(s)
 	for rec := range s.records {
 		if known.stores(rec) {
@@ -88,13 +88,9 @@ func (f *File) at(i int, r *Route) {
 
 // Mask hides the credentials in the addresses that [File.All] yields and that the Write methods
 // write.
-//
-// It serves the router itself.
 func (f *File) Mask() { f.masked = true }
 
 // DropText releases the text that the file was read from, and its comments. The routes stay.
-//
-// It serves the router itself.
 func (f *File) DropText() {
 	f.text = ""
 	f.doc = nil

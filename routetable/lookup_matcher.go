@@ -31,6 +31,7 @@ type Matcher struct {
 	// Buffers of the result.
 	found  []*Route
 	drafts []draftGroup
+	groups []Group
 
 	sideCopies []*Route // the spent routes that still get a copy: see appendSideCopies
 }

@@ -63,6 +63,11 @@ func (x *load) parse(name string) (*routetable.File, error) {
 	return f, err
 }
 
+// NoRouteInFile returns the refusal of a file that would delete all routes, and does not say so.
+func NoRouteInFile() error {
+	return refuse(StatusBadRequest, `the file has no route, so the table stays as it is: to delete all routes, load the text "routes: []"`)
+}
+
 // limitGarbage keeps the heap small while the load is parsed and applied to a table, until stop is
 // called.
 func (x *load) limitGarbage(s *routetable.Snapshot) (stop func()) {

@@ -117,6 +117,7 @@ func TestAnEmptyLoadIsRefused(t *testing.T) {
 		{"an empty chunk", "t.yaml", []string{""}, 1},
 		{"comments", "", []string{"# nothing\n", "\n"}, 1},
 		{"a key without its list", "", []string{"routes:\n"}, 1},
+		{"only a match line", "t.routes", []string{"match: all\n"}, 1},
 		{"an empty list", "", []string{"routes: []\n"}, 0},
 		{"an empty list from the routectl of release 0.1.0", "t.yaml", nil, 0},
 	} {

@@ -67,9 +67,6 @@ var tableOperations = map[string]tableOperation{
 	"TRACE":          {RoleOperator, false, false, nil}, // handled likewise by handleTrace
 }
 
-// ChangesTable reports whether an operation of the entity type table changes something.
-func ChangesTable(operation string) bool { return tableOperations[operation].changes }
-
 // command returns the handler of an edit operation, which makes the edit or its dry run.
 func command(operation string) func(*Core, Caller, args) (answer, error) {
 	return func(c *Core, caller Caller, a args) (answer, error) {
@@ -213,7 +210,7 @@ func (c *Core) handleLoadBegin(caller Caller, a args) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	// testsExpect tells the routectl of 0.11.0 that LOAD-COMMIT runs the file's expect tests.
+	// testsExpect tells routectl that LOAD-COMMIT runs the file's expect tests. Older routers ignore strict.
 	return answer{status: StatusOK, body: map[string]any{
 		"session": id, "mode": mode, "maxChunk": uint64(maxChunkBytes), "maxFile": uint64(MaxLoadBytes), "testsExpect": true,
 	}}, nil
@@ -279,8 +276,7 @@ func (c *Core) handleLoadCommit(caller Caller, a args) (answer, error) {
 	}
 	// The routectl of release 0.1.0 sends a table without routes as a source and no chunk.
 	if f.Empty() && x.mode != "merge" && (x.chunked || x.source == "") {
-		return answer{}, refuse(StatusBadRequest,
-			`LOAD-COMMIT: the text is empty, so the table stays as it is: to delete all routes, load "routes: []" or use CLEAR`)
+		return answer{}, NoRouteInFile()
 	}
 	if f.Listing() { // A listing has no match mode, so the table keeps its own.
 		f.Match = c.table.Snapshot().Match()

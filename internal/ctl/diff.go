@@ -218,7 +218,7 @@ func readDifferenceRows(rows []differenceRow, list any) (_ []differenceRow, err 
 		if err != nil {
 			return nil, err
 		}
-		rows = append(rows, row)
+		rows = append(rows, row.masked()) // An older router shows logins to operators.
 	}
 	return rows, nil
 }

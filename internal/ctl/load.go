@@ -64,7 +64,7 @@ func (r *run) load(ctx context.Context, name string, o loadOptions) error {
 		return err
 	}
 	if f.Empty() && !o.merge {
-		return failure("load: %s is empty, so the table stays as it is: to delete all routes, use routectl clear", inputName(name))
+		return failure("load: %s has no route, so the table stays as it is: to delete all routes, use routectl clear", inputName(name))
 	}
 	if ed == nil {
 		if ed, err = r.editor(ctx, false); err != nil {

@@ -2,8 +2,11 @@ package ctl
 
 import (
 	"context"
+	"errors"
 
 	"github.com/spf13/cobra"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
 func undoCommand(r *run) *cobra.Command {
@@ -27,7 +30,9 @@ func undoCommand(r *run) *cobra.Command {
 				request["ifRevision"] = *revision
 			}
 			a, err := t.ask(c.Context(), "UNDO", request)
-			if err != nil {
+			if status, ok := errors.AsType[*statusError](err); ok && status.status == admin.StatusNotImplemented {
+				return failure("undo: the router is too old for this command, so nothing was changed: upgrade it, or use routectl rollback")
+			} else if err != nil {
 				return explainUndoneMove(c, err)
 			}
 			x, err := readResult(a)

@@ -85,7 +85,7 @@ func TestBadRequestsSayWhatIsWrongAndChangeNothing(t *testing.T) {
 	}{
 		{400, "POST routes", `{"pattern": "a"}`, "address: missing"},
 		{400, "POST routes", `{"pattern": "a", "address": "null", "wieght": 1}`, "wieght"},
-		{400, "POST routes", `{"pattern": "a", "address": "null"} {}`, "text follows"},
+		{400, "POST routes", `{"pattern": "a", "address": "null"} {}`, "more than one value"},
 		{400, "POST routes", `{"pattern": `, "JSON"},
 		{400, "POST routes", `[{"pattern": "a", "address": "null"}, 3]`, "list of routes"},
 		{400, "POST routes", `[{"pattern": "a", "address": "null"}, {"pattern": "b", "address": "null", "selector": "("}]`, "op 2"},
@@ -95,7 +95,7 @@ func TestBadRequestsSayWhatIsWrongAndChangeNothing(t *testing.T) {
 		{400, "POST rollback", `{"revision": 0, "dry": true}`, "dry"},
 		{400, "POST rollback", `{"revision": 9}`, "no revision 9"},
 		{400, "DELETE routes", "", "pattern: missing"},
-		{400, "PUT table", "", "empty"},
+		{400, "PUT table", "", "the file has no route"},
 		{400, "PUT table", "a --> null\nb -->\n", "line 2"},
 		{400, "PUT table?dryRun=perhaps", "a --> null", "true or false"},
 		{400, "POST sources", `{"name": "s", "dryRun": true}`, "no dry run"},

@@ -160,8 +160,7 @@ func (c *call) upload(session any) error {
 		case err != nil:
 			return admin.Refuse(http.StatusBadRequest, "read the table: %v", err)
 		case len(chunk) == 0 && first:
-			return admin.Refuse(http.StatusBadRequest,
-				`the table file is empty, so nothing was changed: to delete all routes, load the text "routes: []"`)
+			return admin.NoRouteInFile()
 		case len(chunk) == 0:
 			return nil
 		}
