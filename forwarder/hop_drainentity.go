@@ -82,6 +82,11 @@ func (e drainEntity) Operate(caller admin.Caller, operation string, arguments ad
 	if err != nil {
 		return nil, err
 	}
+	if address != strings.TrimSpace(address) && !isKnownAsWritten(e.node.table.Snapshot(), address) {
+		if err := trimTyped(map[string]*string{"hop": &address}); err != nil {
+			return nil, err
+		}
+	}
 	hop, err := readDrainedHop(address)
 	if operation == "DRAIN" {
 		table := e.node.table.Snapshot()
@@ -138,6 +143,21 @@ func previewDrains(s *routetable.Snapshot) func(address string) bool {
 		h, ok := pick.ParseDrained(address)
 		return ok && drains.Covers(h)
 	}
+}
+
+// isKnownAsWritten reports whether a drain, a route or a receiver has exactly this address. White space
+// at its end then belongs to it.
+func isKnownAsWritten(s *routetable.Snapshot, address string) bool {
+	hop, ok := pick.ParseDrained(address)
+	if !ok {
+		return false
+	}
+	for r := range s.Routes() {
+		if r.Address == address || drainOfRoute(r) == hop {
+			return true
+		}
+	}
+	return pick.DrainsOf(s)[hop]
 }
 
 // readDrainedHop parses the hop that an operator names.

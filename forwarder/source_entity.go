@@ -2,6 +2,7 @@ package forwarder
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -124,7 +125,22 @@ func readSource(operation string, a admin.Arguments) (s Source, err error) {
 			return s, err
 		}
 	}
-	return s, nil
+	if a["command"] != nil { // A move passes names on as the broker has them.
+		return s, nil
+	}
+	return s, trimTyped(texts)
+}
+
+// trimTyped drops the white space around texts that a person has typed, and refuses one that has nothing else.
+func trimTyped(texts map[string]*string) error {
+	for _, name := range slices.Sorted(maps.Keys(texts)) {
+		text := texts[name]
+		if *text != "" && strings.TrimSpace(*text) == "" {
+			return admin.Refuse(admin.StatusBadRequest, "%s: it is only white space: give a value", name)
+		}
+		*text = strings.TrimSpace(*text)
+	}
+	return nil
 }
 
 func (x *sourceSet) addCommand(s Source) (admin.SetObject, error) {
