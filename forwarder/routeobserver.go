@@ -183,11 +183,14 @@ func (c *routeCounts) Read(id uint64) (present, earlier failshare.Counts) {
 		present.Accepted += accepted
 		present.Failed += f.total()
 		present.Faults += f.faults
+		received := r.received.Load()
+		present.Received += uint64(received)
 		if r.place > 0 {
 			old := c.active.all[r.place-1].forRates[0]
 			recent.Accepted += uint64(uint32(accepted) - old.accepted)
 			recent.Failed += uint64(uint32(f.total()) - old.failed)
 			recent.Faults += uint64(uint32(f.faults) - old.faults)
+			recent.Received += uint64(received - old.received)
 		}
 	}
 	return present, present.Minus(recent)

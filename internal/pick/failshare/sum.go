@@ -76,4 +76,5 @@ func (c *Counts) add(more Counts, times float64) {
 	c.Accepted += uint64(float64(more.Accepted) * times)
 	c.Failed += uint64(float64(more.Failed) * times)
 	c.Faults += uint64(float64(more.Faults) * times)
+	c.Received += uint64(float64(more.Received) * times)
 }

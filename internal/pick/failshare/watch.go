@@ -40,11 +40,15 @@ type Counts struct {
 
 	// Faults counts the failed copies that were required, and were not merely given back for another attempt.
 	Faults uint64
+
+	// Received counts the messages that a broker has sent to the passed receivers of a link route.
+	Received uint64 `json:",omitempty"`
 }
 
 // Minus returns how much each count has grown since an earlier reading, or 0 if it has not.
 func (c Counts) Minus(old Counts) Counts {
-	return Counts{c.Accepted - min(old.Accepted, c.Accepted), c.Failed - min(old.Failed, c.Failed), c.Faults - min(old.Faults, c.Faults)}
+	grown := func(now, before uint64) uint64 { return now - min(before, now) }
+	return Counts{grown(c.Accepted, old.Accepted), grown(c.Failed, old.Failed), grown(c.Faults, old.Faults), grown(c.Received, old.Received)}
 }
 
 // FaultShare returns the part of the copies that are faults, from 0 to 1.
@@ -54,8 +58,13 @@ func isDegraded(copies uint64, faultShare float64) bool {
 	return copies >= leastCopies && faultShare >= leastShare
 }
 
-// Total returns the number of copies.
-func (c Counts) Total() uint64 { return c.Accepted + c.Failed }
+// Total returns the number of copies. A message of a passed queue has one outcome on its way in, and another
+// on its way out. It must count once, so only the busier direction counts.
+func (c Counts) Total() uint64 {
+	outcomes := c.Accepted + c.Failed
+	out := min(c.Received, outcomes)
+	return max(outcomes-out, out, c.Failed)
+}
 
 // Share returns the part of the copies that has failed, from 0 to 1.
 func (c Counts) Share() float64 { return float64(c.Failed) / float64(max(c.Total(), 1)) }

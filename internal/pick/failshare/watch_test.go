@@ -55,7 +55,7 @@ func (s *scene) step(d time.Duration, copies ...Counts) *Look {
 	for i, r := range s.routes() {
 		old := s.counters.present[r.ID]
 		s.counters.earlier[r.ID] = old
-		s.counters.present[r.ID] = Counts{old.Accepted + copies[i].Accepted, old.Failed + copies[i].Failed, old.Faults + copies[i].Faults}
+		s.counters.present[r.ID] = Counts{Accepted: old.Accepted + copies[i].Accepted, Failed: old.Failed + copies[i].Failed, Faults: old.Faults + copies[i].Faults}
 	}
 	table := s.table.Snapshot()
 	roles := pick.NewRoles(table, func(m *routetable.Match) string {
@@ -182,6 +182,19 @@ func TestTheCompetitorsAreTheSumOfTheOtherMembers(t *testing.T) {
 			if got := l.Judge(r).Competitors; got != want {
 				t.Fatalf("%s: got %+v, want %+v", r.Address, got, want)
 			}
+		}
+	}
+}
+
+func TestAMessageOfAPassedQueueCountsOnce(t *testing.T) {
+	for name, c := range map[string]Counts{
+		"the consumer rejects a quarter": {Accepted: 100 + 75, Failed: 25, Received: 100},
+		"the broker rejects a quarter":   {Accepted: 75 + 75, Failed: 25, Received: 75},
+		"there is no sender":             {Accepted: 75, Failed: 25, Received: 100},
+		"there is no consumer":           {Accepted: 75, Failed: 25},
+	} {
+		if got := c.Share(); got != 0.25 {
+			t.Errorf("%s: the share is %v", name, got)
 		}
 	}
 }
