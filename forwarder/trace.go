@@ -163,6 +163,9 @@ func (d *delivery) traceOutcome(o Outcome) {
 	}
 	x.Outcome = o.Kind.String()
 	x.Error = peerText(errorText(o))
+	if o.Kind == wire.Released && x.Error == "" && d.link.gone.Load() {
+		x.Error = "its sender left before the message had an outcome"
+	}
 	x.Millis = d.millisUntil(now())
 	switch {
 	case o.Kind == wire.Accepted:

@@ -224,7 +224,7 @@ func (t *Trace) SetCapacity(records int) {
 
 // TraceFilter chooses among the records of a trace. The zero value takes all.
 type TraceFilter struct {
-	Failures bool   // only messages that were not accepted, or that have such a copy
+	Failures bool   // only messages that were not accepted, or that have such a copy or a dead letter
 	ID       string // if not empty, only messages with this id
 }
 
@@ -233,7 +233,7 @@ func (f TraceFilter) Takes(m *TracedMessage) bool {
 	if f.ID != "" && m.ID != f.ID {
 		return false
 	}
-	return !f.Failures || isFailure(m.Outcome) || slices.ContainsFunc(m.Copies, func(c TracedCopy) bool { return isFailure(c.Outcome) })
+	return !f.Failures || isFailure(m.Outcome) || m.DeadLetter != nil || slices.ContainsFunc(m.Copies, func(c TracedCopy) bool { return isFailure(c.Outcome) })
 }
 
 func isFailure(outcome string) bool { return outcome != "accepted" }
