@@ -175,12 +175,17 @@ func (h Hops) LoginWarning(hop *routetable.Hop) string {
 		return ""
 	}
 	switch listed := h.By[HopKey(hop)]; {
-	case listed == nil && !h.TableCredentials:
+	case h.refusesLogin(hop):
 		return HopKey(hop) + " will not be dialled: " + errTableCredentials.Error()
 	case listed != nil && !listed.hasLogin() && !listed.ClientLogin:
 		return "the login in the address is ignored, since " + HopKey(hop) + " is in hops: of the configuration: give the user there"
 	}
 	return ""
+}
+
+// refusesLogin reports whether a hop is never dialled, because of the login in its URL.
+func (h Hops) refusesLogin(hop *routetable.Hop) bool {
+	return (hop.HasUser || hop.HasPass) && h.By[HopKey(hop)] == nil && !h.TableCredentials
 }
 
 // hasLogin reports whether the router logs in at the hop with a user, a token or a certificate.

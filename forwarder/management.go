@@ -204,7 +204,8 @@ func (n *Node) registerEntities() {
 			return n.passing.links.ClientsAt(hop, closing, n.passing.others.Server)
 		},
 		PreviewLinks: n.passing.previewLinks, PreviewDrains: previewDrains,
-		CheckTable: n.passing.checkOtherProtocols, WarnOfLinkHop: n.passing.warnOfLinkHop,
+		RefusesLogin: func(hop *routetable.Hop) bool { return n.hops.settings.Load().refusesLogin(hop) },
+		CheckTable:   n.passing.checkOtherProtocols, WarnOfLinkHop: n.passing.warnOfLinkHop,
 	})
 	admin.SetLoginCheck(n.core, func(hop *routetable.Hop) string { return n.hops.settings.Load().LoginWarning(hop) })
 	n.core.Register(admin.Peers(n.peerEntities))
@@ -223,6 +224,7 @@ func (n *Node) connectionEntities() (list []Entity) {
 			Name: strconv.FormatUint(c.ID, 10), Class: c.Class, Container: c.Container,
 			Remote: c.Remote, Transport: c.Transport, User: c.User, Mechanism: c.Mechanism, Role: c.Role,
 			NodeID: c.NodeID, Since: c.Since, Links: c.Links, PassedLinks: c.PassedLinks, Received: c.Received, Sent: c.Sent, Hop: c.Hop, PassedTo: c.PassedTo,
+			BrokerUser: c.brokerUser,
 		}.Entity())
 	}
 	return list

@@ -51,6 +51,8 @@ type Connection struct {
 	// PassedTo lists, separated by spaces, the brokers that the client is connected to through the
 	// router.
 	PassedTo string
+
+	brokerUser string // the name in User, if only a broker checks it
 }
 
 // Link describes a link for operators.
@@ -135,6 +137,7 @@ func (n *Node) Connections() []Connection {
 			x.Sent += sent
 			if name := c.passed.LoginName(); name != "" {
 				x.User = name + " (at the broker)"
+				x.brokerUser = name
 			}
 			c.passed.EngineLinks(func(*engine.Link) { x.PassedLinks++ })
 			x.PassedTo = c.passed.BrokerNames()

@@ -94,6 +94,8 @@ func (v *routeView) downReason(m *routetable.Match) string {
 		name = m.Hop.Name
 	}
 	switch p := v.peerAt(m.Hop); {
+	case v.observer.node.hops.settings.Load().refusesLogin(m.Hop):
+		return pick.DownUnusable
 	case p.isUnreachable:
 		return pick.DownUnreachable
 	case p.refusing[name] || (!m.Hop.HasName && p.refusing[""]):

@@ -20,8 +20,8 @@ func requiredRoutesOf(table *routetable.Snapshot, pattern string) []*routetable.
 }
 
 // summariesOfRevision is summariesOf for a change in the history. It tells the end of a canary by its result.
-func summariesOfRevision(r routetable.Revision, before, after *routetable.Snapshot, patterns []string) []summary {
-	list := summariesOf(before, after, patterns)
+func (c *Core) summariesOfRevision(r routetable.Revision, before, after *routetable.Snapshot, patterns []string) []summary {
+	list := c.summariesOf(before, after, patterns, maxChangeRows)
 	if !isStepOfCanary(r) || len(list) != 1 {
 		return list
 	}

@@ -34,6 +34,8 @@ type ClusterFigures struct {
 
 	Unanswered bool     `json:"unanswered,omitempty"` // it has made copies, and none has had an outcome
 	Missing    []string `json:"missing,omitempty"`    // see GatheredRoutes.Missing
+
+	Absent map[string]Absence `json:"absent,omitempty"` // the same members by name
 }
 
 // FiguresOfOne returns the ClusterFigures of a route that has had traffic at one member only.

@@ -207,6 +207,7 @@ func (c *Core) clusterFiguresOf(x standings, r *routetable.Route) *ClusterFigure
 	}
 	sum := sumFigures(r, c.allFigures(x, r))
 	sum.Missing = x.gathered.Missing
+	sum.Absent = x.gathered.Absent
 	return &sum
 }
 

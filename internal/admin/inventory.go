@@ -28,7 +28,7 @@ func (l listing) List() []Entity       { return l.list() }
 // reports whether the connection was still open.
 func Connections(list func() []Entity, end func(name string) bool) Provider {
 	return connections{Listing("connection", list, "class", "container", "remote", "transport",
-		"user", "mechanism", "role", "nodeId", "since", "links", "received", "sent", "passedLinks", "hop", "passedTo"), end}
+		"user", "mechanism", "role", "nodeId", "since", "links", "received", "sent", "passedLinks", "hop", "passedTo", "brokerUser"), end}
 }
 
 type connections struct {
@@ -50,6 +50,7 @@ type Connection struct {
 	// the address in routes; empty unless the router has dialled
 	Hop                string
 	PassedTo           string // the brokers to which a client is connected through the router, separated by spaces
+	BrokerUser         string // the name with which a passed client logs in at its broker
 	Since              time.Time
 	Links, PassedLinks int
 	Received, Sent     uint64
@@ -61,7 +62,7 @@ func (c Connection) Entity() Entity {
 		"name": c.Name, "identity": "connection/" + c.Name, "class": c.Class, "container": c.Container,
 		"remote": c.Remote, "transport": c.Transport, "user": c.User, "mechanism": c.Mechanism, "role": c.Role,
 		"nodeId": c.NodeID, "since": c.Since.UTC().Format(time.RFC3339), "passedLinks": uint64(max(c.PassedLinks, 0)),
-		"links": uint64(c.Links), "received": c.Received, "sent": c.Sent, "hop": c.Hop, "passedTo": c.PassedTo,
+		"links": uint64(c.Links), "received": c.Received, "sent": c.Sent, "hop": c.Hop, "passedTo": c.PassedTo, "brokerUser": c.BrokerUser,
 	}
 }
 

@@ -25,6 +25,7 @@ type Node struct {
 	PreviewDrains func(*routetable.Snapshot) (isDrained func(address string) bool)
 	CheckTable    func(*routetable.Snapshot) []string // how the table does not fit the configuration
 	WarnOfLinkHop func(*routetable.Hop) string        // "" if a link route may lead there
+	RefusesLogin  func(*routetable.Hop) bool          // whether the hop is never dialled, because of the login in its URL
 }
 
 func noNode() Node {
@@ -37,6 +38,7 @@ func noNode() Node {
 		PreviewDrains: func(*routetable.Snapshot) func(string) bool { return func(string) bool { return false } },
 		CheckTable:    func(*routetable.Snapshot) []string { return nil },
 		WarnOfLinkHop: func(*routetable.Hop) string { return "" },
+		RefusesLogin:  func(*routetable.Hop) bool { return false },
 	}
 }
 

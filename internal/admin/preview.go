@@ -37,6 +37,7 @@ const (
 //	seen           the number of recent addresses that were examined
 //	rerouted       addresses that would go elsewhere, latest first: address, lastSeen, before and after
 //	reroutedTotal  their number, of which rerouted lists at most maxRerouted
+//	receivers      for each entry of before and after that is a receiver: its route's pattern and address, and conditions
 //	movingLinks    the number of passed links that would move, if any; warnings says what that would break
 func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer, error) {
 	if err := c.refuseEdit(cmd); err != nil {
@@ -71,7 +72,7 @@ func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer
 	a := warnings.answer(caller.asViewer(), change)
 	body := a.body.(map[string]any)
 	body["diff"] = c.differences(caller, r.Change.Lists())
-	body["summaries"] = summaryMaps(summariesOf(r.Before, r.After, changedPatterns(r.Change.Lists())))
+	body["summaries"] = summaryMaps(c.summariesOf(r.Before, r.After, changedPatterns(r.Change.Lists()), maxSummaries))
 	if before, after := r.Before.Match(), r.After.Match(); before != after {
 		body["match"] = []any{before.String(), after.String()}
 	}
@@ -162,13 +163,15 @@ func (c *Core) addRerouted(body map[string]any, before, after tableView) {
 	room := maxPageBytes
 	addresses := map[string]bool{}
 	reported := map[string]bool{}
+	receivers := map[string]any{}
 	for _, x := range seen {
 		addresses[x.Address] = true
 		if before.Snapshot == after.Snapshot || reported[x.Address] {
 			continue
 		}
-		was := destinationsOf(before, x)
-		will := destinationsOf(after, x)
+		routes := map[string]any{}
+		was := destinationsOf(before, x, routes)
+		will := destinationsOf(after, x, routes)
 		if slices.Equal(was, will) {
 			continue
 		}
@@ -179,6 +182,12 @@ func (c *Core) addRerouted(body map[string]any, before, after tableView) {
 		}
 		was, will = shorten(was, will), shorten(will, was)
 		room -= len(x.Address) + len(strings.Join(was, "")) + len(strings.Join(will, ""))
+		for _, text := range slices.Concat(was, will) {
+			if routes[text] != nil {
+				receivers[text] = routes[text]
+				room -= 100 + 2*len(text)
+			}
+		}
 		address := validText(x.Address)
 		if strings.Contains(address, "://") {
 			address = routetable.MaskUserinfo(address)
@@ -190,6 +199,9 @@ func (c *Core) addRerouted(body map[string]any, before, after tableView) {
 	body["seen"] = uint64(len(addresses))
 	body["rerouted"] = rerouted
 	body["reroutedTotal"] = total
+	if len(receivers) > 0 {
+		body["receivers"] = receivers
+	}
 }
 
 // shorten returns at most maxDestinations entries of a sorted list. If it has to cut, it keeps the
@@ -207,8 +219,9 @@ func shorten(list, other []string) []string {
 
 // destinationsOf returns the hops that a message may reach, sorted. A hop that gets only some messages
 // has its share and its conditions in parentheses. The properties of the message are not known.
-func destinationsOf(s tableView, seen SeenAddress) []string {
-	w := destinationWalk{view: s, followed: map[string]bool{}}
+// For each hop that is a receiver, it adds the parts of that text to receivers.
+func destinationsOf(s tableView, seen SeenAddress, receivers map[string]any) []string {
+	w := destinationWalk{view: s, followed: map[string]bool{}, receivers: receivers}
 	w.follow(seen.Address, seen.Target, reach{table: s.Snapshot, share: 1})
 	slices.Sort(w.found)
 	return slices.Compact(w.found)
@@ -216,9 +229,10 @@ func destinationsOf(s tableView, seen SeenAddress) []string {
 
 // destinationWalk follows the routes of an address through the names that they lead to.
 type destinationWalk struct {
-	view     tableView
-	followed map[string]bool // the names already followed, so that each is looked up once
-	found    []string
+	view      tableView
+	followed  map[string]bool // the names already followed, so that each is looked up once
+	found     []string
+	receivers map[string]any // keyed by an entry of found
 }
 
 // reach says which of an address's messages get as far as a route.
@@ -292,5 +306,9 @@ func (w *destinationWalk) arrive(m routetable.Explained, r reach) {
 	if len(r.conditions) > 0 {
 		text += " (" + strings.Join(r.conditions, ", ") + ")"
 	}
-	w.found = append(w.found, validText(text))
+	text = validText(text)
+	w.found = append(w.found, text)
+	if strings.HasPrefix(m.Hop, "link:") && !strings.HasPrefix(m.Pattern, replyPrefix) {
+		w.receivers[text] = map[string]any{"pattern": clip(m.Pattern), "address": m.Hop, "conditions": validText(strings.Join(r.conditions, ", "))}
+	}
 }

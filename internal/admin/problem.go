@@ -27,6 +27,8 @@ type Problem struct {
 	Pattern string `json:"pattern,omitempty"`
 	Address string `json:"address,omitempty"`
 
+	NameParts
+
 	Since time.Time `json:"since,omitzero"` // when its cause began
 
 	// Cause is an opaque id that the problems of one cause share. People get one line for them: see LinesOf.
@@ -179,7 +181,7 @@ func (c Caller) hideQuotations(problem Entity) {
 }
 
 // ListSome names the first few of some addresses, for the name of a problem.
-func ListSome(addresses []string) string { return listFirst(addresses, 3) }
+func ListSome(addresses []string) string { return listFirst(addresses, someAddresses) }
 
 // listFirst lists up to most of the names in sorted order, and counts the rest.
 func listFirst(names []string, most int) string {
@@ -197,7 +199,8 @@ func ProblemList(list func() []Problem) Provider {
 			all = append(all, p.entity())
 		}
 		return all
-	}, "severity", "subject", "state", "reason", "advice", "pattern", "address", "since", "cause", "summary", "also", "omitted")
+	}, "severity", "subject", "state", "reason", "advice", "pattern", "address", "since", "cause", "summary", "also", "omitted",
+		"addresses", "connection", "hasRoute")
 }
 
 func (p Problem) entity() Entity {
@@ -205,6 +208,7 @@ func (p Problem) entity() Entity {
 		"name": p.Name, "identity": "problem/" + p.Type + "/" + p.Name,
 		"severity": p.Severity, "subject": p.Type, "state": p.State, "reason": p.Reason,
 	}
+	p.NameParts.addTo(e)
 	if p.Address != "" {
 		e["pattern"] = p.Pattern
 		e["address"] = p.Address
@@ -232,6 +236,7 @@ func ProblemOf(e Entity) Problem {
 		Severity: text("severity"), Type: text("subject"), Name: text("name"), State: text("state"), Reason: text("reason"),
 		Advice: text("advice"), Pattern: text("pattern"), Address: text("address"),
 		Since: since, Cause: text("cause"), Summary: text("summary"), Also: text("also"), Omitted: omitted,
+		NameParts: namePartsOf(e),
 	}
 }
 

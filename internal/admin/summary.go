@@ -21,7 +21,7 @@ import (
 
 // These bound the summaries of one change.
 const (
-	maxSummaries     = 10  // patterns
+	maxSummaries     = 10  // patterns, in a dry run
 	maxSummaryParts  = 6   // routes that one summary names
 	maxSummaryRoutes = 100 // routes of one pattern; a larger one gets no summary
 )
@@ -36,17 +36,17 @@ func summaryMaps(list []summary) []any {
 	return maps
 }
 
-// summariesOf returns the summaries of the first patterns that a change concerns. It may be given a pattern
-// several times.
-func summariesOf(before, after *routetable.Snapshot, patterns []string) (list []summary) {
+// summariesOf returns the summaries of the first patterns that a change concerns, up to most. It may be
+// given a pattern several times.
+func (c *Core) summariesOf(before, after *routetable.Snapshot, patterns []string, most int) (list []summary) {
 	for i, pattern := range patterns {
-		if len(list) == maxSummaries {
+		if len(list) == most {
 			break
 		}
 		if slices.Index(patterns, pattern) < i {
 			continue
 		}
-		if text := summaryOf(before, after, pattern); text != "" {
+		if text := c.summaryOf(before, after, pattern); text != "" {
 			list = append(list, summary{strings.Clone(pattern), text})
 		}
 	}
@@ -61,7 +61,7 @@ type routeChange struct {
 }
 
 // summaryOf returns "" if the pattern's routes are the same, or too many.
-func summaryOf(before, after *routetable.Snapshot, pattern string) string {
+func (c *Core) summaryOf(before, after *routetable.Snapshot, pattern string) string {
 	_, wasSmall := before.RowsOf(pattern, maxSummaryRoutes)
 	_, isSmall := after.RowsOf(pattern, maxSummaryRoutes)
 	if !wasSmall || !isSmall {
@@ -70,9 +70,9 @@ func summaryOf(before, after *routetable.Snapshot, pattern string) string {
 	changes, isReordered := pairRoutes(before, after, pattern)
 	labelOf := labelsFor(changes)
 	var order []string
-	for _, c := range changes {
-		if c.new != nil {
-			order = append(order, labelOf(c))
+	for _, x := range changes {
+		if x.new != nil {
+			order = append(order, labelOf(x))
 		}
 	}
 	// The routes that gain most come first.
@@ -81,20 +81,29 @@ func summaryOf(before, after *routetable.Snapshot, pattern string) string {
 	})
 	var parts []string
 	hasVerb := false
-	for _, c := range changes {
-		text := c.describe()
+	for _, x := range changes {
+		text := x.describe()
+		if x.old == nil && c.isUnusable(x.new) {
+			text = "added, but its address is unusable"
+		}
 		if hasVerb {
 			text = strings.TrimPrefix(text, "is now ")
 		}
 		hasVerb = hasVerb || strings.HasPrefix(text, "is now ")
 		if text != "" {
-			parts = append(parts, labelOf(c)+" "+text)
+			parts = append(parts, labelOf(x)+" "+text)
 		}
 	}
 	if len(parts) == 0 && isReordered {
 		return "the order is now " + joinSome(order)
 	}
 	return joinSome(parts)
+}
+
+// isUnusable reports whether the router ignores a route, or will never dial its hop.
+func (c *Core) isUnusable(r *routetable.Route) bool {
+	hop := pick.WrittenMatch(r).Hop
+	return pick.IsIgnored(r) || (hop != nil && c.node().RefusesLogin(hop))
 }
 
 // pairRoutes returns the configured routes of a pattern in their new order, and then the removed ones.

@@ -76,7 +76,7 @@ func (s *summariser) find(key summaryKey, tell func(before, after *routetable.Sn
 func (s *summariser) ofPattern(r routetable.Revision, pattern string) []summary {
 	key := summaryKey{revision: r.Revision, at: r.At.UnixNano(), ofPattern: true, pattern: pattern}
 	return s.find(key, func(before, after *routetable.Snapshot) []summary {
-		return summariesOfRevision(r, before, after, []string{pattern})
+		return s.core.summariesOfRevision(r, before, after, []string{pattern})
 	})
 }
 
@@ -92,7 +92,7 @@ func (s *summariser) ofChange(r routetable.Revision) []summary {
 			d := diff.At(i)
 			patterns = append(patterns, cmp.Or(d.After, d.Before).Pattern)
 		}
-		list := summariesOfRevision(r, before, after, patterns)
+		list := s.core.summariesOfRevision(r, before, after, patterns)
 		if len(list) < len(slices.Compact(slices.Sorted(slices.Values(patterns)))) {
 			return nil
 		}

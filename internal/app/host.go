@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"maps"
+	"reflect"
 	"slices"
 	"time"
 
@@ -17,7 +18,7 @@ func (a *App) watchHost(ctx context.Context) {
 	defer tick.Stop()
 	var logged []admin.Problem
 	for {
-		if found := certificateProblems(a.certificates(), time.Now()); !slices.Equal(found, logged) {
+		if found := certificateProblems(a.certificates(), time.Now()); !reflect.DeepEqual(found, logged) {
 			warnOfCertificates(a.log, found)
 			logged = found
 		}

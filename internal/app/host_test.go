@@ -4,6 +4,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -27,7 +28,7 @@ hops: [{url: 'amqps://127.0.0.1:2', cert: cert.pem, key: key.pem}]`)
 	for state, now := range map[string]time.Time{
 		"not-yet-valid": time.Unix(-1, 0), "expiring": time.Now().AddDate(1, 0, -13), "expired": time.Now().AddDate(1, 0, 1),
 	} {
-		if got := certificateProblems(inUseAndInFiles, now); len(got) != 4 || got[0].State != state || got[1] != got[3] {
+		if got := certificateProblems(inUseAndInFiles, now); len(got) != 4 || got[0].State != state || !reflect.DeepEqual(got[1], got[3]) {
 			t.Errorf("want four that are %s, got %v", state, got)
 		}
 	}

@@ -58,10 +58,10 @@ func findAwayExchanges(table *routetable.Snapshot, homes map[managedHome]bool) (
 	byHops := func(a, b brokers) int { return cmp.Or(cmp.Compare(a.home, b.home), cmp.Compare(a.away, b.away)) }
 	for _, at := range slices.SortedFunc(maps.Keys(names), byHops) {
 		found.problems = append(found.problems, admin.Problem{
-			Severity: admin.SeverityWarning, Type: admin.TypeExchange, Name: admin.ListSome(names[at]), State: "split",
+			Severity: admin.SeverityWarning, Type: admin.TypeExchange, State: "split",
 			Reason: fmt.Sprintf("new bindings go to the wrong broker; senders are led to %s, but clients declare them at %s", at.away, at.home),
 			Advice: "to move those clients too: routectl retire " + shellword.Join(at.home, at.away),
-		})
+		}.NamedAfter(names[at]))
 	}
 	return found
 }

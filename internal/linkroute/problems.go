@@ -126,10 +126,10 @@ func (r *Router) isLeftSinceSplit(hop string) bool {
 
 func (s *splitTransactions) describe() admin.Problem {
 	return admin.Problem{
-		Severity: admin.SeverityError, Type: admin.TypeTransaction, Name: admin.ListSome(s.addresses), State: "split",
+		Severity: admin.SeverityError, Type: admin.TypeTransaction, State: "split",
 		Reason: fmt.Sprintf("a transaction was rolled back; it spanned two brokers, %s (%d so far)",
 			strings.Join(s.brokers, " and "), s.count),
-	}
+	}.NamedAfter(s.addresses)
 }
 
 // moveWatch is the state that WatchMoves keeps between calls. Sampling means that links need no
@@ -240,9 +240,9 @@ func describeStuck(held map[obstacle]*heldLinks) (all []admin.Problem) {
 			links = fmt.Sprintf("%d links have", len(h.addresses))
 		}
 		p := admin.Problem{
-			Severity: admin.SeverityWarning, Type: admin.TypeMove, Name: admin.ListSome(h.addresses), State: "stuck", Needs: o.hop,
+			Severity: admin.SeverityWarning, Type: admin.TypeMove, State: "stuck", Needs: o.hop,
 			Reason: fmt.Sprintf("%s been moving to %s for %v; %s", links, cmp.Or(o.hop, "another broker"), h.longest.Round(time.Second), h.reason),
-		}
+		}.NamedAfter(h.addresses)
 		if o.cause == awaitsOtherLink || o.cause == awaitsOtherDeliveries {
 			followers = append(followers, p)
 		} else {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/fingerpost/fingerpost/internal/route/address"
 	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -29,6 +30,7 @@ const (
 	DownUnreachable = "unreachable"
 	DownNotTaking   = "not taking messages"
 	DownNoReceiver  = "no receiver"
+	DownUnusable    = "unusable address" // the router ignores the route, or will never dial its hop
 )
 
 // DownText returns a reason why a route is down as people read it. "Unreachable" would read as a second
@@ -190,7 +192,7 @@ func (x *Roles) applyLookup(name string, groups []PatternGroup) {
 	for _, g := range groups {
 		for _, m := range g.Matches {
 			r := m.Route
-			if r.Mode == routetable.ModeMessage && !r.Fallback && r.Predicate() == nil && !isUsed[r.ID] {
+			if r.Mode == routetable.ModeMessage && !r.Fallback && r.Predicate() == nil && !isUsed[r.ID] && !IsIgnored(r) {
 				x.roles[r.ID] = Role{Kind: RoleShare}
 			}
 		}
@@ -287,10 +289,16 @@ func roleOf(g *routetable.Group, r *routetable.Route, downReason string, share f
 	return Role{Kind: RoleCopy, Share: share}
 }
 
+// IsIgnored reports whether a table accepts the route's address, but no lookup uses it, as with the scheme http.
+func IsIgnored(r *routetable.Route) bool {
+	parsed, err := address.Parse(r.Address)
+	return err == nil && parsed.Problem != "" && !r.DynamicHost
+}
+
 // downReason is findDownReason for a route that may be in several groups.
 func (x *Roles) downReason(g *routetable.Group, m *routetable.Match) string {
 	reason, isKnown := x.reasons[m.Route.ID]
-	if m.Hop != nil && (!isKnown || m.Route.HasCaptures()) { // With captures, each name has a hop of its own.
+	if !isKnown || (m.Hop != nil && m.Route.HasCaptures()) { // With captures, each name has a hop of its own.
 		reason = x.findDownReason(g, m)
 		x.reasons[m.Route.ID] = reason
 	}
@@ -301,6 +309,8 @@ func (x *Roles) downReason(g *routetable.Group, m *routetable.Match) string {
 // counts as up.
 func (x *Roles) findDownReason(g *routetable.Group, m *routetable.Match) string {
 	switch {
+	case m.Hop == nil && IsIgnored(m.Route):
+		return DownUnusable
 	case m.Hop == nil:
 		return ""
 	case m.Hop.Scheme != "route": // An adapter answers for the names of its scheme.

@@ -41,6 +41,7 @@ func TestRolesOfRoutes(t *testing.T) {
 		want   string
 	}{
 		"a fan-out":               {[]string{"q --> a", "q --> dead", "q --> b ; optional", "q --> c ; fallback"}, "copy down optional fallback"},
+		"an ignored address":      {[]string{"q --> http://a", "p --> http://a ; pick=first", "p --> b ; pick=first", "r/* --> http://a/$1"}, "down down active down"},
 		"a split":                 {[]string{"q --> a" + weighted + "95", "q --> b" + weighted + "5"}, "95% 5%"},
 		"a member is down":        {[]string{"q --> dead" + weighted + "6", "q --> a" + weighted + "3", "q --> b" + weighted + "1"}, "down 75% 25%"},
 		"least-busy has no use":   {[]string{"q --> a ; pick=any ; weight=9", "q --> b ; pick=any", "q --> c ; pick=any"}, "33.33% 33.33% 33.33%"},

@@ -36,6 +36,7 @@ func endpoints() []endpoint {
 		{get, "session", anybody, "", (*call).showSession},
 		{post, "session", anybody, "", (*call).logIn},
 		{remove, "session", anybody, "", (*call).logOut},
+		{get, "rights", operator, "patterns", (*call).showRights},
 
 		{get, "status", viewer, "", (*call).showStatus},
 		{get, "samples", viewer, "since", (*call).listSamples},

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -52,8 +53,12 @@ func list(kind string) func(*call) error {
 	}
 }
 
-// mentions reports whether an attribute of an entity contains text, which must be in lower case.
+// mentions reports whether an attribute of an entity contains text, which must be in lower case. A text such
+// as #15 also finds that connection and its links.
 func mentions(e admin.Entity, text string) bool {
+	if id, isID := strings.CutPrefix(text, "#"); isID && (e["identity"] == "connection/"+id || fmt.Sprint(e["connection"]) == id) {
+		return true
+	}
 	for name, value := range e {
 		if s, ok := value.(string); ok && name != "type" && name != "identity" && strings.Contains(strings.ToLower(s), text) {
 			return true

@@ -69,18 +69,19 @@ func TestAChangeIsToldInRoles(t *testing.T) {
 	const failover = "n --> route:A ; pick=first\nn --> route:B ; pick=first\n"
 	const shares = "n --> route:stable ; pick=any ; balance=weighted ; weight=%d\nn --> route:canary ; pick=any ; balance=weighted ; weight=%d\n"
 	for want, tables := range map[string][2]string{
-		"canary 5% → 25%, stable 95% → 75%":              {fmt.Sprintf(shares, 95, 5), fmt.Sprintf(shares, 75, 25)},
-		"canary added with 5%, stable 100% → 95%":        {"n --> route:stable\n", fmt.Sprintf(shares, 95, 5)},
-		"B is now active, A standby":                     {failover, "n --> route:B ; pick=first\nn --> route:A ; pick=first\n"},
-		"B is now active, A removed":                     {failover, "n --> route:B ; pick=first\n"},
-		"B is now a copy, A a copy":                      {failover, "n --> route:A\nn --> route:B\n"},
-		"the order is now B, A":                          {"n --> route:A\nn --> route:B\n", "n --> route:B\nn --> route:A\n"},
-		"v2 gets all messages, v1 removed":               {"n --> amqp://h:1/v1\n", "n --> amqp://h:1/v2\n"},
-		"h:2/q gets all messages, h:1/q removed":         {"n --> amqp://h:1/q\n", "n --> amqp://h:2/q\n"},
-		"B added as a copy":                              {"n --> route:A\n", "n --> route:A\nn --> route:B\n"},
-		"canary gets all messages, stable removed":       {fmt.Sprintf(shares, 95, 5), "n --> route:canary\n"},
-		"A changes its timeout":                          {"n --> route:A\n", "n --> route:A ; timeout=9s\n"},
-		"***@127.0.0.1:1/q gets all messages, A removed": {"n --> route:A\n", "n --> amqp://ann:hidden@127.0.0.1:1/q\n"},
+		"canary 5% → 25%, stable 95% → 75%":                               {fmt.Sprintf(shares, 95, 5), fmt.Sprintf(shares, 75, 25)},
+		"canary added with 5%, stable 100% → 95%":                         {"n --> route:stable\n", fmt.Sprintf(shares, 95, 5)},
+		"B is now active, A standby":                                      {failover, "n --> route:B ; pick=first\nn --> route:A ; pick=first\n"},
+		"B is now active, A removed":                                      {failover, "n --> route:B ; pick=first\n"},
+		"B is now a copy, A a copy":                                       {failover, "n --> route:A\nn --> route:B\n"},
+		"the order is now B, A":                                           {"n --> route:A\nn --> route:B\n", "n --> route:B\nn --> route:A\n"},
+		"v2 gets all messages, v1 removed":                                {"n --> amqp://h:1/v1\n", "n --> amqp://h:1/v2\n"},
+		"h:2/q gets all messages, h:1/q removed":                          {"n --> amqp://h:1/q\n", "n --> amqp://h:2/q\n"},
+		"B added as a copy":                                               {"n --> route:A\n", "n --> route:A\nn --> route:B\n"},
+		"canary gets all messages, stable removed":                        {fmt.Sprintf(shares, 95, 5), "n --> route:canary\n"},
+		"A changes its timeout":                                           {"n --> route:A\n", "n --> route:A ; timeout=9s\n"},
+		"http://h added, but its address is unusable, A removed":          {"n --> route:A\n", "n --> http://h\n"},
+		"***@127.0.0.1:1/q added, but its address is unusable, A removed": {"n --> route:A\n", "n --> amqp://ann:hidden@127.0.0.1:1/q\n"},
 	} {
 		t.Run(want, func(t *testing.T) {
 			r := newRouter(t)
@@ -137,10 +138,12 @@ func TestEachNameIsListedOnce(t *testing.T) {
 func TestTheHistoryTellsAChangeWholeOrNotAtAll(t *testing.T) {
 	r := newRouter(t)
 	table := ""
-	for i := range 11 {
+	for i := range 101 {
 		table += fmt.Sprintf("n%d --> null\n", i)
 	}
 	r.want(200, "PUT table", table, "Content-Type: text/vnd.fingerpost.routes")
-	r.want(200, "GET history?summaries", "").wantContains(`"added":11`).wantAbsent("summaries")
+	r.want(200, "GET history?summaries", "").wantContains(`"added":101`).wantAbsent("summaries")
 	r.want(200, "GET history?pattern=n10", "").wantContains("null gets all messages")
+	r.want(200, "PUT table", table[:strings.Index(table, "n86 ")], "Content-Type: text/vnd.fingerpost.routes")
+	r.want(200, "GET history?summaries", "").wantContains(`"removed":15`, `{"pattern":"n86","text":"null removed"}`, `"pattern":"n100"`)
 }

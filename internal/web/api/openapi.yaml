@@ -33,6 +33,16 @@ paths:
       summary: Log out
       x-role: none
       responses: {"204": {description: The session has ended.}, default: *error}
+  /api/v1/rights:
+    get:
+      summary: Show which of some patterns the caller may edit, and to which it may send
+      x-role: operator
+      parameters: [{name: patterns, in: query, required: true, schema: {type: string}, description: A JSON list of at most 1000 patterns.}]
+      responses:
+        "200":
+          description: The patterns that the caller's lists allow.
+          content: {application/json: {schema: {type: object, properties: {edit: {type: array, items: {type: string}}, send: {type: array, items: {type: string}}}}}}
+        default: *error
   /api/v1/status:
     get:
       summary: Show the router's counters and memory
@@ -508,7 +518,7 @@ components:
         lastErrorAt: *time
         role: &role {type: string, description: "copy, a share such as 95%, active, standby, fallback, optional or down."}
         share: &share {type: number, description: "The part of its group's messages that the route gets now, from 0 to 1."}
-        downReason: &downReason {type: string, enum: [drained, unreachable, not taking messages, no receiver]}
+        downReason: &downReason {type: string, enum: [drained, unreachable, not taking messages, no receiver, unusable address]}
         failedShare: &failedShare {type: number, description: "The part of its recent copies that were not accepted, from 0 to 1."}
         outlier: &outlier {type: boolean, description: It fails far more than the other routes of its group.}
         outcomeMillis: &outcomeMillis {type: number, description: "The mean time that its dialled hop has lately taken to give an outcome, sampled."}
@@ -533,6 +543,7 @@ components:
             downReason: *text
             unanswered: {type: boolean, description: "It has made copies, and none has had an outcome."}
             missing: {type: array, items: *text, description: 'The members that are not covered, as in "c is silent" or "c is older".'}
+            absent: {type: object, additionalProperties: {type: string}, description: "The same members by name, each silent or older."}
     Command:
       description: A command of $management, with the columns of a route as further members.
       type: object
@@ -579,6 +590,10 @@ components:
           type: array
           description: The latest 1000 of them. before and after list hops, and are empty for an address that is unrouted.
           items: {type: object, required: [address, before, after], properties: {address: *text, lastSeen: *time, before: *texts, after: *texts}}
+        receivers:
+          type: object
+          description: The parts of each entry of before and after that is a receiver.
+          additionalProperties: {type: object, properties: {pattern: *text, address: *text, conditions: *text}}
     Difference:
       type: object
       required: [change]
@@ -817,6 +832,9 @@ components:
         pattern: {type: string, description: "With address, the route that the problem concerns, if there is one."}
         address: *text
         members: {type: array, items: *text, description: "In a cluster, the members that have the problem."}
+        addresses: {type: array, items: *text, description: "The addresses that name lists, or the address of the receiver that it names."}
+        connection: {type: integer, description: The connection of that receiver.}
+        hasRoute: {type: boolean, description: An unrouted name has routes that lead to no receiver.}
         since: {type: string, format: date-time, description: When its cause began.}
         ended: {type: string, format: date-time, description: Only in the list of ended problems.}
         cause: {type: string, description: An opaque id that the problems of one cause share.}
@@ -831,4 +849,11 @@ components:
     Session:
       type: object
       required: [user, role, canLogIn, canLogOut, takesTokens]
-      properties: {user: *text, role: {type: string, enum: [none, viewer, operator, admin]}, canLogIn: *flag, canLogOut: *flag, takesTokens: *flag}
+      properties:
+        user: *text
+        role: {type: string, enum: [none, viewer, operator, admin]}
+        canLogIn: *flag
+        canLogOut: *flag
+        takesTokens: *flag
+        edit: {type: array, items: *text, description: The edit list of an operator who has one.}
+        isLimited: {type: boolean, description: An edit list or a send list may limit the caller.}

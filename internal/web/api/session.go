@@ -123,10 +123,14 @@ func (c *call) showSession() error {
 }
 
 func (c *call) replySession(account *admin.Account, hasSession bool) error {
-	return c.reply(http.StatusOK, map[string]any{
+	session := map[string]any{
 		"user": account.Name, "role": account.Role.String(), "canLogIn": c.node.TakesPasswords(), "canLogOut": hasSession,
-		"takesTokens": c.node.TakesTokens(),
-	})
+		"takesTokens": c.node.TakesTokens(), "isLimited": account.IsScoped() || account.Send != nil,
+	}
+	if account.IsScoped() {
+		session["edit"] = append([]string{}, account.Edits.Edit...)
+	}
+	return c.reply(http.StatusOK, session)
 }
 
 func (c *call) logIn() error {

@@ -1,6 +1,7 @@
 package problem
 
 import (
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -43,7 +44,7 @@ func TestARouteThatIsSkippedAndDownIsOneProblem(t *testing.T) {
 	down := []admin.Problem{{Name: "a", State: admin.StateDown, Reason: "it is down"}, {Name: "b", State: admin.StateDown}}
 	missed := []admin.Problem{{Name: "a", State: admin.StateSkipped, Reason: "it has missed 3"}}
 	want := []admin.Problem{{Name: "a", State: admin.StateDown, Reason: "it has missed 3"}, down[1]}
-	if got := foldMissed(down, missed); !slices.Equal(got, want) {
+	if got := foldMissed(down, missed); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v", got)
 	}
 }

@@ -58,11 +58,13 @@ func stalled(table *routetable.Snapshot, links []forwarder.Link) (all []admin.Pr
 		case l.AwaitsRoute > 0:
 			p = admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeUnrouted, Name: l.Address, State: "waiting"}
 			p.Reason = fmt.Sprintf("%s; messages waiting: %d", describeRouteWait(table, l), l.InFlight)
+			p.HasRoute = hasRoute(table, l.Address)
 		default:
 			continue
 		}
 		if p.Type == admin.TypeReceiver {
 			p.Name = receiverName(l)
+			p.NameParts = admin.NameParts{Addresses: []string{l.Address}, Connection: l.Connection}
 			p.Awaits.Name = l.Address
 		}
 		p.Since = time.Now().Add(-max(l.Silent, l.Stalled, l.Paused, l.Unanswered, l.AwaitsRoute))
@@ -264,5 +266,7 @@ func judgeUnrouted(table *routetable.Snapshot, e admin.Entity) admin.Problem {
 		Severity: admin.SeverityWarning,
 		State:    "unrouted",
 		Reason:   fmt.Sprintf("%s (%d so far)", reason, e["count"]),
+
+		NameParts: admin.NameParts{HasRoute: hasRoute(table, attribute(e, "address"))},
 	}
 }

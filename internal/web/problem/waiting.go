@@ -70,10 +70,10 @@ func (w *moveWatch) look() (found waitingMoves) {
 	names := move.GroupByCommand(waiting, steerers, admin.HistoryOf(w.core))
 	for _, command := range slices.Sorted(maps.Keys(names)) {
 		found.problems = append(found.problems, admin.Problem{
-			Severity: admin.SeverityWarning, Type: admin.TypeMove, Name: admin.ListSome(names[command]), State: "waiting",
+			Severity: admin.SeverityWarning, Type: admin.TypeMove, State: "waiting",
 			Reason: fmt.Sprintf("it is not finished, and no routectl has steered it for %v", survey.SteeredFor),
 			Advice: "to go on: " + command,
-		})
+		}.NamedAfter(names[command]))
 	}
 	return found
 }
