@@ -103,6 +103,7 @@ nav:
       - reference/speed.md
       - reference/compatibility.md
       - reference/stability.md
+      - reference/older-releases.md
   - "Reference: interfaces":
       - reference/commands.md
       - reference/configuration.md

@@ -32,3 +32,14 @@ func TestTheConsoleColoursDeadServicesAndNotBusyWorkers(t *testing.T) {
 	b.pass("failing", "dead")
 	b.reach("done")
 }
+
+func TestTheConsoleShowsWhoRejectsAQuarter(t *testing.T) {
+	needsACore(t)
+	if ranWithoutRace(t) {
+		return
+	}
+	r := &fortress{dir: t.TempDir()}
+	url := startConsole(t, r, routerProgram, "old --> null\n", consoleOnLoopback)
+	_, port, _ := net.SplitHostPort(r.addr)
+	browser{start(t, "chromium", nodeProgram, "console/degraded.mjs", url, port)}.reach("done")
+}

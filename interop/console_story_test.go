@@ -18,12 +18,7 @@ func TestTheConsoleDrawsAClusterAtAMemberWithoutTheSender(t *testing.T) {
 		return
 	}
 	x := startAddressSpace(t)
-	x.routers[0].stop()
-	p := start(t, "router with a console", routerProgram, "--config", x.configs[0], "--http", "127.0.0.1:0")
-	p.line()
-	url := p.line()[len("ready "):]
-	x.routers[0].process = p
-	x.awaitConnections()
+	url := x.restartWithConsole(0)
 	for _, route := range [][2]string{{"COLOSSUS", "route:blue"}, {"COLOSSUS", "route:green"}, {"old.*", "route:$1"}} {
 		x.routers[2].ctl(t, "add", route[0], route[1])
 	}

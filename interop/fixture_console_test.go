@@ -34,3 +34,14 @@ func startConsole(t testing.TB, f *fortress, program, table, config string) stri
 	f.router = &router{process: p, addr: strings.TrimPrefix(p.line(), "ready amqp://")}
 	return strings.TrimPrefix(p.line(), "ready ")
 }
+
+// restartWithConsole restarts a member of the cluster with a console, and returns its URL.
+func (x *addressSpace) restartWithConsole(i int) string {
+	x.routers[i].stop()
+	p := start(x.t, "router with a console", routerProgram, "--config", x.configs[i], "--http", "127.0.0.1:0")
+	p.line()
+	url := strings.TrimPrefix(p.line(), "ready ")
+	x.routers[i].process = p
+	x.awaitConnections()
+	return url
+}

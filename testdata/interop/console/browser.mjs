@@ -16,7 +16,8 @@ export async function turn(name) {
 /** Runs a scenario in a page. It fails on a script error, a policy violation, a dialog, or a request to another origin. */
 export async function withConsole(url, scenario) {
   const browser = await chromium.launch({ executablePath: "/usr/bin/chromium", args: ["--no-sandbox"] });
-  const page = await browser.newPage({ viewport: { width: 1280, height: 800 } });
+  const context = await browser.newContext({ viewport: { width: 1280, height: 800 } });
+  const page = await context.newPage();
   page.setDefaultTimeout(45_000);
   const faults = [];
   page.on("pageerror", (error) => faults.push(String(error)));
@@ -24,7 +25,8 @@ export async function withConsole(url, scenario) {
   page.on("request", (request) => request.url().startsWith(url) || faults.push(`a request for ${request.url()}`));
   page.on("console", (message) => {
     // A refusal by the API or of a connection is logged too, and is no fault of the page.
-    if (message.type() === "error" && !/status of 4(0[0139]|12)|ERR_CONNECTION_REFUSED/.test(message.text())) faults.push(message.text());
+    if (message.type() === "error" && !/status of 4(0[0139]|12)|ERR_CONNECTION_RE(FUSED|SET)/.test(message.text()))
+      faults.push(message.text());
   });
   try {
     await page.goto(url);
@@ -37,6 +39,44 @@ export async function withConsole(url, scenario) {
   } finally {
     await browser.close();
     input.close();
+  }
+}
+
+/** Returns the locators and actions that most scenarios need. */
+export function partsOf(page) {
+  const button = (name) => page.getByRole("button", { name, exact: true });
+  const dialog = page.getByRole("dialog").last();
+  return {
+    button,
+    dialog,
+    field: (name) => page.getByLabel(name, { exact: true }),
+    row: (text) => page.getByRole("row").filter({ hasText: text }),
+    sees: (text) => page.getByText(text).filter({ visible: true }).first().waitFor(),
+    async apply() {
+      await button("Apply").click();
+      await dialog.waitFor({ state: "detached" });
+    },
+  };
+}
+
+/** Returns functions that read and write through the API, beside the page. */
+export function apiOf(url, headers = {}) {
+  async function call(method, path, body) {
+    const init = { method, headers: { ...headers, "Content-Type": "application/json" }, body: body && JSON.stringify(body) };
+    const response = await fetch(`${url}/api/v1/${path}`, init);
+    assert.ok(response.ok, `${method} ${path}: ${await response.clone().text()}`);
+    return response.json();
+  }
+  return { read: (path) => call("GET", path), write: call };
+}
+
+/** Checks that the page is accessible, and saves it in both themes if $SCREENSHOTS names a directory. */
+export async function inspect(page, name) {
+  await assertAccessible(page, name);
+  if (!process.env.SCREENSHOTS) return;
+  for (const colorScheme of ["dark", "light"]) {
+    await page.emulateMedia({ colorScheme });
+    await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}-${colorScheme}.png` });
   }
 }
 

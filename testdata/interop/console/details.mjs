@@ -56,6 +56,7 @@ await withConsole(url, async (page) => {
   await write("PATCH", "routes", { pattern: "moving", address: "route:old", timeout: "9s" });
   await button("Apply").click();
   await sees("changed the table meanwhile");
+  await field("I have checked the new preview").check();
   await button("Apply").click();
   await dialog.waitFor({ state: "detached" });
   const [moved] = await read("routes?pattern=moving");

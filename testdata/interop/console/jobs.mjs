@@ -151,9 +151,9 @@ await withConsole(url, async (page) => {
   await dialog.getByText("The pattern po* also routes this name").waitFor();
   await write("PATCH", { pattern: "pool", address: hop("blue"), balance: "weighted", weight: 9 });
   await button("Preview").click();
-  await dialog.getByText("Somebody has changed this name meanwhile").waitFor();
-  await button("Back").click();
-  await button("Cancel").click();
+  await dialog.getByText(/Somebody has changed this name meanwhile.*blue 50% → 90%/).waitFor();
+  await button("Close").click();
+  await dialog.waitFor({ state: "detached" });
 
   // A hop lists its routes, and a trace finds one message.
   await open("pay");

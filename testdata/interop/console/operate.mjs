@@ -39,6 +39,7 @@ await withConsole(process.argv[2], async (page) => {
   await dialog.getByRole("row").filter({ hasText: "orders/eu" }).getByText("unrouted").waitFor();
   await turn("previewed"); // The test changes the table now.
   await button("Apply").click();
+  await field("I have checked the new preview").check();
   await apply("changed the table meanwhile");
   await row("orders/*").waitFor();
   await turn("added");

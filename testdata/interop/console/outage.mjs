@@ -95,7 +95,7 @@ await withConsole(url, async (page) => {
 
   // A stall is amber if it is only a warning.
   const link = (await (await fetch(`${url}/api/v1/picture`)).json()).amqp.find((l) => l.outbound && l.address === "render").link;
-  const stall = { type: "receiver", name: `render, on connection ${link.split("/")[0]}`, state: "stalled", reason: "" };
+  const stall = { type: "receiver", name: "", addresses: ["render"], connection: Number(link.split("/")[0]), state: "stalled", reason: "" };
   for (const severity of ["warning", "error"]) {
     await page.route("**/api/v1/problems*", (route) => route.fulfill({ json: [{ ...stall, severity }] }));
     await hasTone("3 workers", severity);

@@ -1,7 +1,7 @@
 // The console's side of the HTTP API: requests, polling and streams.
 import { useEffect, useState } from "preact/hooks";
 
-/** Fires "changed" after a write, and "unauthorized" when the login has ended. */
+/** Fires "changed" after a write, and "unauthorized" when a request needs a login. */
 export const bus = new EventTarget();
 
 export class Refusal extends Error {
@@ -13,6 +13,17 @@ export class Refusal extends Error {
   }
 }
 
+/** A request has no answer, or one that does not say what became of it. A write may have been applied. */
+export class NoAnswer extends Error {}
+
+/** A proxy gives these statuses when it has lost the router, and a cluster gives 504 for an edit that it cannot confirm. */
+const UNDECIDED = [502, 504];
+
+const ANSWER_MS = 10_000;
+
+/** This timeout is for requests that carry or rehearse a whole table, or that wait for a receiver. */
+export const LONG_MS = 300_000;
+
 /**
  * Returns the URL of an endpoint, or of a page if the path begins with a slash. Empty parameters are left out.
  * @param {string} path @param {Record<string, Scalar>} [query]
@@ -23,35 +34,48 @@ export function url(path, query = {}) {
   return `${path.startsWith("/") ? "" : "/api/v1/"}${path}${given.length ? `?${search}` : ""}`;
 }
 
-/** @typedef {{ body?: object | File, ifMatch?: string, signal?: AbortSignal }} Options */
+/** @typedef {{ body?: object | Blob, ifMatch?: string, signal?: AbortSignal, timeout?: number }} Options timeout is in ms */
 
-/** @param {string} method @param {string} target @param {Options} options */
-async function send(method, target, { body, ifMatch, signal }) {
+/** @param {string} method @param {string} target */
+const isWrite = (method, target) => method !== "GET" && !target.includes("dryRun=");
+
+/**
+ * Makes a request, and returns what read makes of the response. The timeout covers the body too.
+ * @template T @param {string} method @param {string} target @param {Options} options @param {(response: Response) => Promise<T>} read
+ */
+async function send(method, target, { body, ifMatch, signal, timeout = ANSWER_MS }, read) {
   // X-Requested-With suppresses the browser's own login dialog.
   const headers = new Headers({ Accept: "application/json", "X-Requested-With": "fetch" });
-  if (body) headers.set("Content-Type", body instanceof File ? "text/vnd.fingerpost.routes" : "application/json");
+  if (body) headers.set("Content-Type", body instanceof Blob ? "text/vnd.fingerpost.routes" : "application/json");
   if (ifMatch) headers.set("If-Match", ifMatch);
-  const content = body instanceof File ? body : body && JSON.stringify(body);
-  // The URL is absolute, since a relative URL would inherit any password in the page's own URL.
-  const response = await fetch(location.origin + target, { method, headers, body: content, signal }).catch((error) => {
-    throw signal?.aborted ? error : new Refusal(0, "The router does not answer.");
-  });
-  if (response.ok) return response;
-  if (response.status === 401 && target !== url("session")) bus.dispatchEvent(new Event("unauthorized"));
-  const isJSON = response.headers.get("Content-Type") === "application/json";
-  const { error, undoesMove } = isJSON ? await response.json() : { error: await response.text(), undoesMove: false };
-  throw new Refusal(response.status, error, undoesMove);
+  const content = body instanceof Blob ? body : body && JSON.stringify(body);
+  const signals = [signal ?? [], Number.isFinite(timeout) ? AbortSignal.timeout(timeout) : []].flat();
+  try {
+    // The URL is absolute, since a relative URL would inherit any password in the page's own URL.
+    const response = await fetch(location.origin + target, { method, headers, body: content, signal: AbortSignal.any(signals) });
+    if (response.ok) return await read(response);
+    if (response.status === 401) bus.dispatchEvent(new Event("unauthorized"));
+    const isJSON = response.headers.get("Content-Type") === "application/json";
+    const { error, undoesMove } = isJSON ? await response.json() : { error: await response.text(), undoesMove: false };
+    if (!UNDECIDED.includes(response.status)) throw new Refusal(response.status, error, undoesMove);
+  } catch (error) {
+    if (error instanceof Refusal || signal?.aborted) throw error;
+  }
+  const mayBeApplied = isWrite(method, target) && target !== url("session");
+  throw new NoAnswer(mayBeApplied ? "The router's answer is missing, so this may have been applied." : "The router does not answer.");
 }
 
 /**
- * Makes a request, and throws a Refusal unless it succeeds.
+ * Makes a request, and throws a Refusal or a NoAnswer unless it succeeds.
  * @param {string} method @param {string} target @param {Options} [options]
  */
 export async function request(method, target, options = {}) {
-  const response = await send(method, target, options);
-  const data = response.status === 204 ? undefined : await response.json();
-  if (method !== "GET" && !target.includes("dryRun=")) bus.dispatchEvent(new Event("changed"));
-  return { data, headers: response.headers };
+  const answer = await send(method, target, options, async (response) => ({
+    data: response.status === 204 ? undefined : await response.json(),
+    headers: response.headers,
+  }));
+  if (isWrite(method, target)) bus.dispatchEvent(new Event("changed"));
+  return answer;
 }
 
 /**
@@ -59,11 +83,12 @@ export async function request(method, target, options = {}) {
  * @param {string} name @returns {Promise<string[]>} a sentence for each kind of thing that the file lacks
  */
 export async function storeTable(name) {
-  const response = await send("GET", url("table", { format: "arrow" }), {});
-  const href = URL.createObjectURL(new Blob([await response.blob()], { type: "application/octet-stream" }));
+  const read = async (/** @type {Response} */ response) => ({ table: await response.blob(), headers: response.headers });
+  const { table, headers } = await send("GET", url("table", { format: "arrow" }), { timeout: LONG_MS }, read);
+  const href = URL.createObjectURL(new Blob([table], { type: "application/octet-stream" }));
   Object.assign(document.createElement("a"), { href, download: name }).click();
   URL.revokeObjectURL(href);
-  return response.headers.get("X-Omitted")?.split(/, */).map(decodeURIComponent) ?? [];
+  return headers.get("X-Omitted")?.split(/, */).map(decodeURIComponent) ?? [];
 }
 
 /** @param {unknown} error */
@@ -82,11 +107,11 @@ const PAUSE_FACTOR = 300;
  */
 export function withClusterFigures(route) {
   if (!route.cluster) return route;
-  const { unanswered, missing, ...figures } = route.cluster; // These two would be taken for columns.
+  const { unanswered, missing, absent, ...figures } = route.cluster; // These three would be taken for columns.
   return { ...route, ...(figures.role && { downReason: undefined }), ...figures };
 }
 
-/** @template T @typedef {{ data?: T, total: number, at: number, error?: string }} Polled */
+/** @template T @typedef {{ data?: T, total: number, at: number, error?: string, status?: number }} Polled status is that of a refusal */
 
 /**
  * Fetches a URL again and again while the page is visible, and at once after a write.
@@ -110,7 +135,7 @@ export function usePoll(target, pauseFactor = PAUSE_FACTOR, leastPause = POLL_MS
       controller = new AbortController();
       const { signal } = controller;
       try {
-        const { data, headers } = await request("GET", target, { signal });
+        const { data, headers } = await request("GET", target, { signal, timeout: ANSWER_MS - POLL_MS }); // The pause is silence too.
         const previous = cost;
         cost = Number(headers.get("Server-Timing")?.split("dur=")[1] ?? 0);
         // A single slow response may be an outlier, so the faster of the last two responses sets the pause.
@@ -119,8 +144,9 @@ export function usePoll(target, pauseFactor = PAUSE_FACTOR, leastPause = POLL_MS
         setState({ data: shown, total: Number(headers.get("X-Total-Count")), at: Date.now() / 1000 });
       } catch (error) {
         if (signal.aborted) return;
-        setState((old) => ({ ...old, error: messageOf(error) }));
-        if (error instanceof Refusal && error.status === 401) return; // Further polls would count as failed logins.
+        const status = error instanceof Refusal ? error.status : undefined;
+        setState((old) => ({ ...old, error: messageOf(error), status }));
+        if (status === 401) return; // Further polls would count as failed logins.
       }
       timer = setTimeout(pollIfVisible, pause);
     };
@@ -143,15 +169,22 @@ export function usePoll(target, pauseFactor = PAUSE_FACTOR, leastPause = POLL_MS
  * @template T @param {string} target @param {AbortSignal} signal @param {(name: string, data: T) => void} onEvent
  */
 export async function follow(target, signal, onEvent) {
-  const { body } = await send("GET", target, { signal });
-  const reader = body?.pipeThrough(new TextDecoderStream()).getReader();
-  let rest = "";
-  for (let part = await reader?.read(); part && !part.done; part = await reader?.read()) {
-    const events = (rest + part.value).split("\n\n");
-    rest = events.pop() ?? "";
-    for (const event of events) {
-      const [name, data] = event.split("\n");
-      if (data) onEvent(name.slice("event: ".length), JSON.parse(data.slice("data: ".length)));
+  const silence = new AbortController();
+  const awaitHeartbeat = () => setTimeout(() => silence.abort(new NoAnswer("The router does not answer.")), ANSWER_MS);
+  let timer = awaitHeartbeat();
+  const read = async (/** @type {Response} */ { body }) => {
+    const reader = body?.pipeThrough(new TextDecoderStream()).getReader();
+    let rest = "";
+    for (let part = await reader?.read(); part && !part.done; part = await reader?.read()) {
+      clearTimeout(timer);
+      timer = awaitHeartbeat();
+      const events = (rest + part.value).split("\n\n");
+      rest = events.pop() ?? "";
+      for (const event of events) {
+        const [name, data] = event.split("\n");
+        if (data) onEvent(name.slice("event: ".length), JSON.parse(data.slice("data: ".length)));
+      }
     }
-  }
+  };
+  await send("GET", target, { signal: AbortSignal.any([signal, silence.signal]), timeout: Number.POSITIVE_INFINITY }, read);
 }

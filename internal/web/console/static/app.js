@@ -2,11 +2,12 @@
 import { render } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { bus, messageOf, request, url, usePoll } from "./api.js";
-import { clock } from "./format.js";
+import { Doubts } from "./doubts.js";
+import { clock, duration } from "./format.js";
 import { Menu, Tabs, usePages } from "./menu.js";
 import { Login } from "./pages/login.js";
 import { currentPlace } from "./places.js";
-import { announce, failure, html } from "./ui.js";
+import { announce, code, failure, html } from "./ui.js";
 
 /** @type {Role[]} */
 const ROLES = ["none", "viewer", "operator", "admin"];
@@ -26,21 +27,6 @@ function usePlace() {
   useLayoutEffect(() => void (place !== fragment && history.replaceState(null, "", place)), [visit]);
   const [, name, query] = place.match(/^#\/(\w+)\??(.*)$/) ?? [];
   return { previous, visit, name: name ?? document.body.dataset.page, query: new URLSearchParams(query) };
-}
-
-function useSession() {
-  const [state, setState] = useState(/** @type {{ session?: Session, error?: string }} */ ({}));
-  const [refused, setRefused] = useState(false);
-  const refresh = () =>
-    request("GET", url("session")).then(
-      ({ data }) => setState({ session: data }),
-      (error) => setState({ error: messageOf(error) }),
-    );
-  useEffect(() => {
-    refresh();
-    bus.addEventListener("unauthorized", () => refresh().then(() => setRefused(true)));
-  }, []);
-  return { ...state, refused, refresh: () => refresh().then(() => setRefused(false)) };
 }
 
 function ThemeSwitch() {
@@ -64,17 +50,21 @@ function Toast() {
   return html`<div class="toast" role="status">${text || null}</div>`;
 }
 
-/** @param {{ session: Session, onChange: () => void }} props */
-function Account({ session, onChange }) {
-  const logOut = () => request("DELETE", url("session")).then(onChange, (error) => announce(messageOf(error)));
+/** @param {{ session: Session }} props */
+function Account({ session }) {
+  const logOut = () => request("DELETE", url("session")).catch((error) => announce(messageOf(error)));
   return html`
     <span class="who">${session.user || "anonymous"} <span class="soft">${session.role}</span></span>
+    ${session.edit && html`<span class="who soft">May edit ${session.edit.length ? session.edit.map((entry, i) => [i > 0 && ", ", code(entry)]) : "nothing"}</span>`}
     ${session.canLogOut && html`<button type="button" class="small" onClick=${logOut}>Log out</button>`}
     ${session.canLogIn && !session.user && html`<a class="button small" href="#/login">Log in</a>`}`;
 }
 
-/** @param {{ session: Session, refused: boolean, refresh: () => Promise<void> }} props */
-function Console({ session, refused, refresh }) {
+/** @param {number} at the time of the last answer, in seconds */
+const ageText = (at) => `What you see is from ${clock(at * 1000)}, ${duration(Date.now() / 1000 - at)} ago.`;
+
+/** @param {{ session: Session, silence?: string, expectsLogin: boolean }} props silence is set while the page is offline */
+function Console({ session, silence, expectsLogin }) {
   const can = (/** @type {Role} */ role) => ROLES.indexOf(session.role) >= ROLES.indexOf(role);
   const { previous, visit, name, query } = usePlace();
   /** @type {import("./api.js").Polled<Status>} */
@@ -84,7 +74,7 @@ function Console({ session, refused, refresh }) {
   const page = pages.find(({ title }) => title.toLowerCase() === name) ?? pages[0];
   const { View, role } = page;
   const title = query.get("name") || query.get("pattern") || page.title;
-  const needsLogin = name === "login" || !can(role) || (refused && !can("viewer"));
+  const needsLogin = name === "login" || !can(role) || (expectsLogin && !session.user && !can("viewer"));
   const router = status?.name;
   const main = useRef(/** @type {HTMLElement | null} */ (null));
   const focusPage = () => main.current?.querySelector("h1")?.focus();
@@ -97,8 +87,8 @@ function Console({ session, refused, refresh }) {
   }, [visit, needsLogin]);
   const loggedIn = () => {
     if (name === "login") location.hash = previous || "#/overview";
-    return refresh();
   };
+  const trouble = silence ?? (error && `${error} ${status ? ageText(at) : ""}`);
   const current = needsLogin ? undefined : page;
   return html`
     <button type="button" class="skip" onClick=${focusPage}>Skip to the page</button>
@@ -106,28 +96,40 @@ function Console({ session, refused, refresh }) {
       <div class="brand">
         <img src=${url("console/icon.svg")} alt="" width="32" height="32" />
         <div><b>Fingerpost</b><span class="soft">${router}</span></div>
-        <span id="state" class=${error ? "error" : "ok"} role="status">${error ? "offline" : "live"}</span>
+        <span id="state" class=${trouble ? "error" : "ok"} role="status">${trouble ? "offline" : "live"}</span>
       </div>
       <${Menu} listed=${listed} current=${current} />
-      <div class="account"><${Account} session=${session} onChange=${refresh} /><${ThemeSwitch} /></div>
+      <div class="account"><${Account} session=${session} /><${ThemeSwitch} /></div>
     </aside>
-    <main ref=${main} class=${error ? "offline" : ""}>
+    <main ref=${main} class=${trouble ? "offline" : ""}>
       <${Tabs} listed=${listed} current=${current} />
-      ${failure(error && `${error}${status ? ` What you see is from ${clock(at * 1000)}.` : ""}`)}
+      ${failure(trouble)}
+      <${Doubts} />
       ${
         needsLogin
           ? html`<${Login} session=${session} role=${name === "login" ? "none" : "viewer"} onDone=${loggedIn} />`
-          : html`<${View} key=${visit} can=${can} status=${status} query=${query} />`
+          : html`<${View} key=${visit} can=${can} session=${session} status=${status} query=${query} />`
       }
     </main>
     <${Toast} />`;
 }
 
+/** Every user may poll the session. That shows a change of rights, and whether the router answers. */
 function App() {
-  const { session, error, refused, refresh } = useSession();
-  if (error) return html`<main>${failure(error)}<button type="button" onClick=${refresh}>Try again</button></main>`;
+  /** @type {import("./api.js").Polled<Session>} */
+  const { data: session, at, error, status } = usePoll(url("session"));
+  const [expectsLogin, setExpectsLogin] = useState(false); // a login has ended, or a request has needed one
+  useEffect(() => bus.addEventListener("unauthorized", () => setExpectsLogin(true)), []);
+  useEffect(() => void (session?.user && setExpectsLogin(true)), [session?.user]);
+  const retry = () => bus.dispatchEvent(new Event("changed"));
+  if (error && (!session || status === 401))
+    return html`<main>${failure(error)}<button type="button" onClick=${retry}>Try again</button></main>`;
   // A new key remounts the console, which discards the data loaded for the previous user.
-  return session && html`<${Console} key="${session.user} ${session.role}" session=${session} refused=${refused} refresh=${refresh} />`;
+  return (
+    session &&
+    html`<${Console} key="${session.user} ${session.role}" session=${session} silence=${error && `${error} ${ageText(at)}`}
+      expectsLogin=${expectsLogin} />`
+  );
 }
 
 document.body.replaceChildren();

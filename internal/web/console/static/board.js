@@ -203,7 +203,7 @@ export function Board({ map, counted = map.addresses, at, countedAt = at, proble
     return html`<th scope="col" class="lane"><div class="broker ${tone}" title=${hops.join("\n")}>${hops.length > 1 ? `${hops.length} more` : broker}</div></th>`;
   };
   const rowView = (/** @type {DrawnAddress} */ a, /** @type {number} */ i) => {
-    const waitsFor = visible(a.move?.waitsFor ?? a.holdup?.replace(/^waiting for /, "") ?? "");
+    const waitsFor = visible(a.move?.waitsFor ?? a.holdup ?? "");
     const pace = a.move?.step === "empty" ? paceOf(a.move.backlog, rates.get(`out ${a.address}`)) : "";
     const restingAt = (/** @type {"from" | "to"} */ side) =>
       counted.find((x) => x.address === a.address)?.backlogs?.find((b) => b.hop === (a.move ?? map.moves[0])?.[side])?.backlog;

@@ -1,10 +1,15 @@
 // Every change of the table is shown as a dry run first, and then applied to the revision that was shown.
-import { useEffect, useState } from "preact/hooks";
-import { Refusal, request, url, usePoll } from "./api.js";
+import { useEffect, useRef, useState } from "preact/hooks";
+import { LONG_MS, messageOf, NoAnswer, Refusal, request, url, usePoll } from "./api.js";
+import { useDirectory } from "./directory.js";
+import { leaveInDoubt, MAY_BE_APPLIED, useFate } from "./doubts.js";
 import { ago, count, noteOf, plural, settings, visible } from "./format.js";
 import { useAction } from "./hooks.js";
 import { literalOf } from "./places.js";
-import { announce, code, Dialog, failure, html, soft, table } from "./ui.js";
+import { announce, code, Dialog, destinationLink, Field, failure, html, soft, table, waitingNote } from "./ui.js";
+
+/** The routes that a form was opened with have changed, so its input cannot be applied. */
+export class Outdated extends Error {}
 
 /** @param {string} sign @param {string} kind @param {Markup} content */
 const line = (sign, kind, content) =>
@@ -33,7 +38,7 @@ function withMoves(rows) {
 export function diffView({ rows, total, match, objects = [] }) {
   if (total + objects.length === 0 && !match) return html`<p class="soft">No route differs.</p>`;
   return html`
-    <ul class="diff">
+    <ul class="diff" tabindex=${rows.length > 1 ? 0 : undefined}>
       ${match && line("~", "changed", `match: ${match[0]} → ${match[1]}`)}
       ${withMoves(rows).map(({ change, before, after }) =>
         change === "moved" && after
@@ -45,9 +50,15 @@ export function diffView({ rows, total, match, objects = [] }) {
     </ul>`;
 }
 
+const SHOWN_SUMMARIES = 10;
+
 /** Tells a change in the roles of its routes. @param {Summary[]} summaries */
-export const summariesView = (summaries) =>
-  summaries.map(({ pattern, text }) => html`<div class="summary">${code(literalOf(pattern) ?? pattern)} ${visible(text)}</div>`);
+export const summariesView = (summaries) => [
+  summaries
+    .slice(0, SHOWN_SUMMARIES)
+    .map(({ pattern, text }) => html`<div class="summary">${code(literalOf(pattern) ?? pattern)} ${visible(text)}</div>`),
+  summaries.length > SHOWN_SUMMARIES && html`<div class="soft">and ${plural(summaries.length - SHOWN_SUMMARIES, "more name")}</div>`,
+];
 
 /** @param {Change} change @returns {string} how much it changes, or "" if nothing */
 function totalsOf({ added, removed, updated, diff, objects = [], match }) {
@@ -92,12 +103,17 @@ function PassedLinks({ change: { movingLinks, seen } }) {
   return hops && !seen ? html`<p class="soft">The router has routed no message recently, and passes no link.</p>` : null;
 }
 
-/** @param {Change} change */
-function reroutedView({ seen, rerouted, reroutedTotal }) {
+/** @param {{ change: Change }} props */
+function Rerouted({ change: { seen, rerouted, reroutedTotal, receivers } }) {
+  const { directory } = useDirectory();
   if (!seen) return null;
   if (!reroutedTotal) return html`<p class="soft">No recently routed name would go elsewhere.</p>`;
+  const hopView = (/** @type {string} */ hop) => {
+    const route = receivers && Object.hasOwn(receivers, hop) && receivers[hop];
+    return route ? [destinationLink(route.address, directory.labelOf(route)), " ", soft(visible(route.conditions))] : code(hop);
+  };
   const hops = (/** @type {string[]} */ list) =>
-    list.length ? list.map((hop) => html`<div>${code(hop)}</div>`) : html`<span class="chip warning">unrouted</span>`;
+    list.length ? list.map((hop) => html`<div>${hopView(hop)}</div>`) : html`<span class="chip warning">unrouted</span>`;
   return html`
     <p>${count(reroutedTotal)} of ${plural(seen, "recently routed name")} would go elsewhere.</p>
     <div class="framed">${table(rerouted, (x) => x.address, "", [
@@ -109,59 +125,127 @@ function reroutedView({ seen, rerouted, reroutedTotal }) {
     ${reroutedTotal > rerouted.length && html`<p class="soft">and ${count(reroutedTotal - rerouted.length)} more</p>`}`;
 }
 
-/** @param {{ proposal: Proposal, onCancel: () => void, onDone: () => void }} props */
+/**
+ * Says who has changed what since a revision.
+ * @param {{ from: number, to: number }} props
+ */
+function ChangesMeanwhile({ from, to }) {
+  /** @type {import("./api.js").Polled<Revision[]>} */
+  const { data: entries = [] } = usePoll(url("history", { before: to + 1, limit: Math.min(Math.max(to - from, 1), 1000) }));
+  /** @type {import("./api.js").Polled<Diff>} */
+  const { data: diff, error } = usePoll(url("diff", { from, to, limit: 500 }));
+  const people = [...new Set(entries.map((entry) => visible(entry.user || entry.from)))].join(", ");
+  return html`<p>${people ? `By ${people}:` : "Loading…"}</p>${failure(error)}${diff && diffView(diff)}`;
+}
+
+/** @typedef {Change & { body: object, target: Record<string, Scalar> }} Preview */
+
+/** @param {Preview} preview @param {string[]} warnings those of the form */
+const previewView = (preview, warnings) => html`
+  ${[...warnings, ...preview.warnings, ...fileWarnings(preview)].map((warning) => html`<p class="notice warning">${warning}</p>`)}
+  ${changeView(preview)}
+  ${preview.note && html`<p class="soft">${preview.note}</p>`}
+  <h3>Traffic</h3>
+  <${PassedLinks} change=${preview} />
+  <${Rerouted} change=${preview} />
+  ${preview.seenBy && html`<p class="soft">This covers only the member ${preview.seenBy}, and not the rest of the cluster.</p>`}`;
+
+/** @param {{ proposal: Proposal, onCancel: () => void, onDone: () => void }} props onCancel returns to the form, and onDone closes it too */
 export function Review({ proposal, onCancel, onDone }) {
   const { title, method, path, query, warnings = [] } = proposal;
-  const [preview, setPreview] = useState(/** @type {Change & { body: object, target: Record<string, Scalar> } | undefined} */ (undefined));
+  const [preview, setPreview] = useState(/** @type {Preview | undefined} */ (undefined));
   const { busy, error, run } = useAction();
   const [undoneMove, setUndoneMove] = useState(""); // the router's refusal of a change that undoes a move
+  const [outdated, setOutdated] = useState(""); // why the form cannot be used any more
+  const [conflict, setConflict] = useState(/** @type {{ from: number, to: number, isSeen?: boolean } | undefined} */ (undefined));
+  const [isSending, setSending] = useState(false);
+  const [isInDoubt, setInDoubt] = useState(false);
+  const isOpen = useRef(true);
+
   const rehearse = async (force = false) => {
-    const body = typeof proposal.body === "function" ? await proposal.body() : proposal.body;
     const target = { ...query, force: force || "" };
     if (!force) setUndoneMove("");
     try {
-      const { data } = await request(method, url(path, { ...target, dryRun: true }), { body });
+      const body = typeof proposal.body === "function" ? await proposal.body() : proposal.body;
+      const { data } = await request(method, url(path, { ...target, dryRun: true }), { body, timeout: LONG_MS });
       setPreview({ ...data, body, target });
+      setConflict((old) => old && { from: old.from, to: data.revision });
     } catch (refusal) {
-      if (!(refusal instanceof Refusal && refusal.undoesMove)) throw refusal;
-      setUndoneMove(refusal.message);
+      if (refusal instanceof Outdated) setOutdated(messageOf(refusal));
+      else if (refusal instanceof Refusal && refusal.undoesMove) setUndoneMove(refusal.message);
+      else throw refusal;
     }
   };
-  const totals = preview && totalsOf(preview);
-  useEffect(() => void run(rehearse), []);
+  useEffect(() => {
+    run(rehearse);
+    return () => {
+      isOpen.current = false;
+    };
+  }, []);
 
-  const apply = async () => {
+  const finish = (/** @type {number} */ revision) => {
+    announce(`Applied, as revision ${revision}.`);
+    if (isOpen.current) onDone();
+  };
+  const rehearseAgain = async (/** @type {Preview} */ { revision }) => {
+    setInDoubt(false);
+    setPreview(undefined);
+    setConflict({ from: revision, to: revision + 1 });
+    await rehearse();
+  };
+  const isApplied = useFate(isInDoubt ? preview : undefined);
+  useEffect(() => {
+    if (!preview || isApplied === undefined || busy) return;
+    if (isApplied) finish(preview.revision + 1);
+    else run(() => rehearseAgain(preview));
+  }, [isApplied, busy]);
+
+  const apply = async (/** @type {Preview} */ shown) => {
+    const { body, target, revision } = shown;
+    setSending(true);
     try {
-      const { data } = await request(method, url(path, preview?.target), { body: preview?.body, ifMatch: `"${preview?.revision}"` });
-      announce(`Applied. The table is at revision ${data.revision}.`);
-      onDone();
+      const timeout = body instanceof Blob ? LONG_MS : undefined;
+      finish((await request(method, url(path, target), { body, ifMatch: `"${revision}"`, timeout })).data.revision);
     } catch (refusal) {
-      if (!(refusal instanceof Refusal && refusal.status === 412)) throw refusal;
-      setPreview(undefined);
-      await rehearse();
-      throw new Error("Somebody has changed the table meanwhile, so nothing was applied. This preview is new: check it again.");
+      setSending(false);
+      if (refusal instanceof NoAnswer) setInDoubt(true);
+      else if (!(refusal instanceof Refusal && refusal.status === 412)) throw refusal;
+      else if (!isInDoubt) await rehearseAgain(shown); // In doubt, the other change may be the first attempt.
     }
   };
+  const mayBeApplied = isSending || isInDoubt;
+  const leave = () => {
+    if (preview && mayBeApplied) leaveInDoubt(preview);
+    if (mayBeApplied || outdated) onDone();
+    else onCancel();
+  };
+  const canApply = preview && totalsOf(preview) !== "";
+  const isHeld = busy || Boolean(conflict && !conflict.isSeen);
   return html`
-    <${Dialog} title=${title} onClose=${onCancel}>
-      ${failure(error)}
-      ${undoneMove && html`<pre class="notice error" role="alert">${undoneMove}</pre>`}
+    <${Dialog} title=${title} onClose=${leave}>
+      ${failure(error || outdated)}
+      ${isInDoubt && html`<p class="notice warning" role="alert">${MAY_BE_APPLIED} If you apply it again, it still takes effect only once.</p>`}
       ${
-        preview
-          ? html`
-            ${[...warnings, ...preview.warnings, ...fileWarnings(preview)].map((warning) => html`<p class="notice warning">${warning}</p>`)}
-            ${changeView(preview)}
-            ${preview.note && html`<p class="soft">${preview.note}</p>`}
-            <h3>Traffic</h3>
-            <${PassedLinks} change=${preview} />
-            ${reroutedView(preview)}
-            ${preview.seenBy && html`<p class="soft">This covers only the member ${preview.seenBy}, and not the rest of the cluster.</p>`}`
-          : !error && !undoneMove && html`<p class="soft">Working out what would change…</p>`
+        conflict &&
+        html`
+          ${failure("Somebody has changed the table meanwhile, so your change was not applied.")}
+          <${ChangesMeanwhile} from=${conflict.from} to=${conflict.to} />
+          ${preview && html`<h3>What your change would do now</h3>`}`
       }
+      ${undoneMove && html`<pre class="notice error" role="alert">${undoneMove}</pre>`}
+      ${preview ? previewView(preview, warnings) : busy && html`<p class="soft">Working out what would change…</p>`}
       <footer>
-        <button type="button" onClick=${onCancel}>Back</button>
+        ${isSending && waitingNote}
+        ${
+          conflict &&
+          canApply &&
+          !mayBeApplied &&
+          html`<${Field} label="I have checked the new preview" type="checkbox" checked=${Boolean(conflict.isSeen)}
+            onChange=${() => setConflict({ ...conflict, isSeen: !conflict.isSeen })} />`
+        }
+        <button type="button" onClick=${leave}>${mayBeApplied || outdated ? "Close" : "Back"}</button>
         ${undoneMove && !preview && html`<button type="button" aria-disabled=${busy} onClick=${() => run(() => rehearse(true))}>Undo the move anyway</button>`}
-        ${totals && html`<button type="button" class="primary" aria-disabled=${busy} onClick=${() => run(apply)}>Apply</button>`}
+        ${canApply && html`<button type="button" class="primary" aria-disabled=${isHeld} onClick=${() => isHeld || run(() => apply(preview))}>Apply</button>`}
       </footer>
     <//>`;
 }

@@ -12,7 +12,7 @@ export function useClientOrigins() {
   const { data = [] } = usePoll(url("connections", { limit: 1000 }), PAUSE_FACTOR, PAUSE_MS);
   const originOf = (/** @type {string} */ id) => {
     const c = data.find(({ container }) => container === id);
-    return c && [c.user.replace(/ \(at the broker\)$/, ""), c.remote.replace(/:\d+$/, "")].filter(Boolean).join("@");
+    return c && [c.brokerUser || c.user, c.remote.replace(/:\d+$/, "")].filter(Boolean).join("@");
   };
   return {
     labelOf: (/** @type {string} */ id) => (!readable(id) && originOf(id) ? `${originOf(id)} ${id.slice(-6)}` : id),

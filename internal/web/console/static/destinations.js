@@ -1,4 +1,5 @@
 // A name as the dialog sees it: a list of destinations, and one of three ways to choose among them.
+import { trimmed } from "./format.js";
 import { sameRoute } from "./nameedit.js";
 
 /**
@@ -8,6 +9,9 @@ import { sameRoute } from "./nameedit.js";
 
 /** The share of a new destination, in per cent. A new one among shares is usually a canary. */
 const NEW_PERCENT = 5;
+
+/** A share has at most four decimals, since a weight is a whole number of about a million at most. */
+const SCALES = [1, 100, 10_000];
 
 /** Optional and fallback routes are outside the choice, and stay as they are. @param {Route} route */
 export const isDestination = (route) => !route.optional && !route.fallback;
@@ -26,53 +30,70 @@ export function obstacleOf(routes) {
 }
 
 /** @param {number} percent */
-const rounded = (percent) => Math.round(percent * 100) / 100;
+const rounded = (percent, scale = 10_000) => Math.round(percent * scale) / scale;
 
-/** @param {Destination[]} list @returns {Destination[]} those that have an address */
-export const filled = (list) => list.filter((d) => d.address.trim() !== "");
+/** Returns a destination's address, without white space around one that was typed. @param {Destination} d */
+export const addressOf = ({ address, old }) => trimmed(address, old?.address);
 
 /** @param {Destination[]} list */
-export const totalOf = (list) => rounded(filled(list).reduce((sum, d) => sum + Number(d.percent), 0));
+export const totalOf = (list) => rounded(list.reduce((sum, d) => sum + Number(d.percent), 0));
 
 /**
  * Makes the shares add up to 100, by changing the first one. If the user has just typed that one, the second changes.
  * @param {Destination[]} list @param {number} [typedKey]
  */
 export function balanced(list, typedKey) {
-  const giver = filled(list).find((d) => d.key !== typedKey);
+  const giver = list.find((d) => d.key !== typedKey);
   const percent = rounded(Number(giver?.percent) + 100 - totalOf(list));
   return list.map((d) => (d === giver ? { ...d, percent: String(Math.max(0, percent)) } : d));
 }
 
-/** @param {Destination[]} list @returns {Destination[]} the list with one empty row at its end */
-export function withEmptyRow(list) {
-  if (list.at(-1)?.address === "") return list;
-  return [...list, { key: Math.max(0, ...list.map((d) => d.key + 1)), address: "", percent: String(NEW_PERCENT) }];
+/** @param {Route | undefined} route */
+const hasWeight = (route) => route?.pick === "any" && ["weighted", "hash"].includes(String(route.balance));
+
+/** Gives the destinations the shares that follow from the weights of their routes. @param {Destination[]} list */
+function withOwnShares(list) {
+  const weightOf = (/** @type {Destination} */ { old }) => (hasWeight(old) && Number(old?.weight)) || 1;
+  const sum = list.reduce((total, d) => total + weightOf(d), 0);
+  const scale = list.some((d) => weightOf(d) < sum / 1000) ? 10_000 : 100;
+  return list.map((d) => ({ ...d, percent: String(Math.max(rounded((100 * weightOf(d)) / sum, scale), 1 / scale)) }));
 }
+
+/** Reports whether the user has set shares. Until then, the routes keep their balance and their weights. @param {Destination[]} list */
+export const hasSetShares = (list) => withOwnShares(list).some((d, i) => Number(d.percent) !== Number(list[i].percent));
 
 /** @param {Route[]} routes @returns {Destination[]} */
-export function destinationsOf(routes) {
-  const group = routes.filter(isDestination);
-  const hasWeights = group[0]?.pick === "any" && ["weighted", "hash"].includes(String(group[0].balance));
-  const weightOf = (/** @type {Route} */ route) => (hasWeights && Number(route.weight)) || 1;
-  const sum = group.reduce((total, route) => total + weightOf(route), 0);
-  return balanced(group.map((old, key) => ({ key, old, address: old.address, percent: String(rounded((100 * weightOf(old)) / sum)) })));
+export const destinationsOf = (routes) =>
+  withOwnShares(routes.filter(isDestination).map((old, key) => ({ key, old, address: old.address, percent: "" })));
+
+/** @param {Destination[]} list @returns {Destination} the row in which the user types a further destination */
+export const emptyRowOf = (list) => ({ key: Math.max(0, ...list.map((d) => d.key + 1)), address: "", percent: String(NEW_PERCENT) });
+
+/** A new destination is one more equal among hops that take turns, and otherwise a canary. @param {Destination[]} list @param {Destination} added */
+export function withAdded(list, added) {
+  const takeTurns = list.some(({ old }) => old?.pick === "any" && !hasWeight(old)) && !hasSetShares(list);
+  return (takeTurns ? withOwnShares : balanced)([...list, added]);
 }
 
-/** @param {Destination[]} list */
-const sharesOf = (list) => JSON.stringify(list.map((d) => [d.old?.address, Number(d.percent)]));
+/** @param {Destination[]} list @param {Destination} removed */
+export function without(list, removed) {
+  const rest = list.filter((d) => d !== removed);
+  return hasSetShares(list) ? balanced(rest) : withOwnShares(rest);
+}
 
 /**
- * Returns a function that gives the columns by which the group chooses a destination.
+ * Returns a function that gives the columns by which the group chooses a destination, as far as they change.
  * @param {Choice} choice @param {Destination[]} list @param {Route[]} current @returns {(d: Destination) => object}
  */
 function groupColumns(choice, list, current) {
   const first = current.find(isDestination);
+  const isSameChoice = first?.pick === choice;
+  if (isSameChoice && (choice !== "any" || !hasSetShares(list))) {
+    return (d) => (d.old ? {} : { pick: choice, balance: first.balance, "hash-key": first["hash-key"] });
+  }
   if (choice !== "any") return () => ({ pick: choice, balance: undefined, weight: undefined, "hash-key": undefined });
-  const wasShared = first?.pick === "any";
-  if (wasShared && sharesOf(list) === sharesOf(destinationsOf(current))) return () => ({});
-  const isHashed = wasShared && first.balance === "hash";
-  const scale = list.every((d) => Number.isInteger(Number(d.percent))) ? 1 : 100; // A weight is a whole number.
+  const isHashed = isSameChoice && first.balance === "hash";
+  const scale = SCALES.find((x) => list.every((d) => rounded(Number(d.percent), x) === Number(d.percent))) ?? 10_000;
   return (d) => ({
     pick: choice,
     balance: isHashed ? "hash" : "weighted",
@@ -87,15 +108,14 @@ function groupColumns(choice, list, current) {
  * @param {string} pattern @param {Choice} choice @param {Destination[]} destinations @param {Route[]} current @returns {Route[]}
  */
 export function routesFor(pattern, choice, destinations, current) {
-  const list = filled(destinations).filter((d) => choice !== "any" || Number(d.percent) > 0);
-  const columnsFor = groupColumns(choice, list, current);
+  const list = destinations.filter((d) => choice !== "any" || Number(d.percent) > 0);
+  const columnsFor = groupColumns(choice, destinations, current);
   // The destinations fill the places of the old ones that remain, and further ones follow the last place.
   const places = current.filter((route) => list.some((d) => d.old && sameRoute(route)(d.old)));
   const group = list.map((d, i) => {
     const old = d.old && current.find(sameRoute(d.old));
-    const address = d.address === old?.address ? d.address : d.address.trim();
     const order = (places[i] ?? places.at(-1) ?? current.find(isDestination))?.order;
-    return /** @type {Route} */ ({ ...old, pattern, address, order, ...columnsFor(d) });
+    return /** @type {Route} */ ({ ...old, pattern, address: addressOf(d), order, ...columnsFor(d) });
   });
   const routesAt = (/** @type {Route} */ route) => {
     if (!isDestination(route)) return [route];

@@ -79,19 +79,21 @@ export class Directory {
     return this.problems.find((p) => p.type === "hop" && names.includes(normalise(p.name)));
   }
 
-  /** A hop is also failing if a route to it is. @param {string} hop */
+  /** A hop is also failing or degraded if a route to it is. @param {string} hop */
   problemOfHop(hop) {
-    const isOfRoute = (/** @type {Problem} */ p) => p.address && peerOf(p.address) === peerOf(hop) && problemWord(p) === "failing";
-    return this.ownProblemOfHop(hop) ?? this.problems.find(isOfRoute);
+    const ofRoute = (/** @type {string} */ word) =>
+      this.problems.find((p) => p.address && peerOf(p.address) === peerOf(hop) && problemWord(p) === word);
+    return this.ownProblemOfHop(hop) ?? ofRoute("failing") ?? ofRoute("degraded");
   }
 
   /** @param {DrawnLink} link */
   problemOfReceiver({ link, address, member, route, failing, outlier }) {
-    const name = `${address}, on connection ${link.split("/")[0]}`;
+    const isOfLink = (/** @type {Problem} */ p) =>
+      (p.addresses?.[0] ?? p.name) === address && (!p.connection || link.startsWith(`${p.connection}/`));
     const isOfRoute = (/** @type {Problem} */ p) =>
       literalOf(p.pattern ?? "*") === address && (route ? p.address === route : failing || outlier); // /topology lacks the route.
     const isHere = (/** @type {Problem} */ p) => !member || !p.members || p.members.includes(member);
-    return this.problems.find((p) => isHere(p) && (p.type === "receiver" ? [name, address].includes(p.name) : isOfRoute(p)));
+    return this.problems.find((p) => isHere(p) && (p.type === "receiver" ? isOfLink(p) : isOfRoute(p)));
   }
 
   /** Returns the problem of a route, or of the hop that it leads to. @param {Named} route */
@@ -139,5 +141,10 @@ export function useDirectory(focus = {}, isViewer = true) {
   const { data, error } = usePoll(isViewer ? url("problems") : picture.data ? "/health" : null);
   const listed = data && ("problems" in data ? data.problems : data);
   const problems = listed && [...listed, ...problemsOf(picture.data?.components ?? [])];
-  return { directory: new Directory(picture.data, problems ?? []), problems, problemsError: error, error: picture.error };
+  return {
+    directory: new Directory(picture.data, problems ?? []),
+    problems,
+    problemsError: error ?? (data ? undefined : picture.error),
+    error: picture.error,
+  };
 }

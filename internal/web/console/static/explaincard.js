@@ -1,5 +1,6 @@
 // The card that says which routes a message would take and why, and that sends a test message.
 import { useState } from "preact/hooks";
+import { trimmed } from "./format.js";
 import { peerOf } from "./hopnames.js";
 import { NAME, useExplanation } from "./lookup.js";
 import { problemTone, stateWord } from "./states.js";
@@ -129,14 +130,15 @@ function linksView({ senders, receivers, standby, homes = [] }) {
 
 /** @param {{ name?: string, directory: Directory, canSend: boolean, status?: Status, query: URLSearchParams }} props a wildcard has no name */
 export function ExplainCard({ name, directory, canSend, status, query }) {
-  const [address, setAddress] = useState(name ?? "");
+  const [addressText, setAddress] = useState(name ?? "");
+  const address = trimmed(addressText, name);
   const [propertyText, setPropertyText] = useState(query.get("properties") ?? "");
   const { properties, unread } = readProperties(propertyText);
   const { explanation, error } = useExplanation(address, JSON.stringify(properties), status);
   return html`
     <${Card} title=${canSend ? "Explain, or send a test message" : "Explain"}>
       <div class="padded fields">
-        <${Field} label="Address" value=${address} onInput=${typed(setAddress)} hint=${name === undefined && "A name that the pattern matches"} />
+        <${Field} label="Address" value=${addressText} onInput=${typed(setAddress)} hint=${name === undefined && "A name that the pattern matches"} />
         <${Field} label="Properties" placeholder="region=eu, amount=1200" value=${propertyText} onInput=${typed(setPropertyText)}
           hint=${unread && `"${unread}" is ignored: write NAME=VALUE`} />
       </div>

@@ -10,7 +10,7 @@ export const count = (n) => whole.format(n);
 export const compact = (n) => short.format(n < 10 ? Math.round(n * 10) / 10 : Math.round(n));
 
 /** @param {number | undefined} perSecond */
-export const rate = (perSecond) => (perSecond ? `${compact(Math.max(perSecond, 0.1))}/s` : "");
+export const rate = (perSecond, unit = "") => (perSecond ? `${compact(Math.max(perSecond, 0.1))}${unit}/s` : "");
 
 /**
  * Returns the rate at which messages are sent to a route. route.rate also includes messages from a broker to passed receivers.
@@ -57,6 +57,9 @@ export const visible = (text) =>
   text.replace(/[\p{Cc}\p{Bidi_Control}\u200b\ufeff]/gu, (c) =>
     c === "\n" ? "\\n" : `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`,
   );
+
+/** Drops the white space around a text, unless it is the one that the form began with. @param {string} text @param {string} [initial] */
+export const trimmed = (text, initial) => (text === initial ? text : text.trim());
 
 /** The members of a listed route other than its optional columns. */
 const NOT_COLUMNS = [

@@ -12,7 +12,7 @@ import { problemTone, problemWord, reasonText, stateWord } from "./states.js";
  * @property {string} key
  * @property {number} column
  * @property {string} label
- * @property {string} note
+ * @property {string[]} notes
  * @property {Tone} tone
  * @property {number} rate messages per second
  * @property {string} address the node's address in routes; a wildcard's is its pattern
@@ -81,7 +81,7 @@ class Builder {
   node(column, id, label, notes, tone = "neutral") {
     const key = `${column} ${id}`;
     /** @type {GraphNode} */
-    const node = this.nodes.get(key) ?? { key, column, label, note: notes.filter(Boolean).join(" · "), tone, rate: 0, address: id };
+    const node = this.nodes.get(key) ?? { key, column, label, notes: notes.filter(Boolean), tone, rate: 0, address: id };
     this.nodes.set(key, node);
     return node;
   }
@@ -91,7 +91,7 @@ class Builder {
     if (!problem || node.problem) return;
     const word = problemWord(problem);
     node.problem = problem;
-    node.note = [word, ...node.note.split(" · ").filter((note) => ![word, "", "connected", "idle"].includes(note))].join(" · ");
+    node.notes = [word, ...node.notes.filter((note) => ![word, "connected", "idle"].includes(note))];
   }
 
   /** @param {string} address @returns {GraphNode} */
@@ -273,7 +273,7 @@ class Builder {
     const from = route.name === undefined ? this.pattern(route.pattern) : this.name(route.name);
     const edge = route.mode && route.hop ? this.connectBroker(from, route.hop) : this.connect(from, this.destination(route));
     const rate = sendRateOf(route);
-    if (route.name !== undefined && literalOf(route.pattern) === undefined) from.note ||= `by ${route.pattern}`;
+    if (route.name !== undefined && literalOf(route.pattern) === undefined && from.notes.length === 0) from.notes = [`by ${route.pattern}`];
     // The router counts by route. Of a route that several names take, only the senders tell a name's part.
     const inflow = () => [...this.edges.values()].reduce((sum, e) => sum + (e.to === from ? e.rate : 0), 0);
     edge.rate = Math.max(edge.rate, route.isShared ? Math.min(rate, inflow()) : rate);
@@ -308,12 +308,13 @@ class Builder {
     for (const u of [...events, ...this.t.unroutedAddresses.slice(0, MAX_UNROUTED)]) {
       const node = this.name(u.address);
       const reason = isFollowed && !("type" in u) && !this.isKnownEnd(node) ? "unrouted" : reasonText(u.state);
-      if (!routed.has(node)) node.note = `${reason} · ${count(u.drops)}`;
+      if (!routed.has(node)) node.notes = [reason, count(u.drops)];
     }
     for (const node of this.nodes.values()) {
       if (node.column !== NAMES) continue;
-      if (!routed.has(node)) node.note ||= this.isKnownEnd(node) ? "no receiver" : isFollowed ? "not drawn further" : "";
-      else if (node.rate > 0) node.tone = "ok";
+      const end = this.isKnownEnd(node) ? ["no receiver"] : isFollowed ? ["not drawn further"] : [];
+      if (!routed.has(node) && node.notes.length === 0) node.notes = end;
+      if (routed.has(node) && node.rate > 0) node.tone = "ok";
       const problem = this.directory.problemOfName(node.address);
       if (problem?.state === "unrouted") node.problem = problem; // Its note has the reason, and no room for more.
       this.mark(node, problem);

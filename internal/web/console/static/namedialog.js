@@ -1,8 +1,20 @@
 // The dialog that edits a name as a whole.
-import { useId, useState } from "preact/hooks";
-import { url, usePoll } from "./api.js";
-import { Review } from "./change.js";
-import { balanced, destinationsOf, filled, isDestination, obstacleOf, routesFor, totalOf, withEmptyRow } from "./destinations.js";
+import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { request, url, usePoll } from "./api.js";
+import { Outdated, Review } from "./change.js";
+import {
+  addressOf,
+  balanced,
+  destinationsOf,
+  emptyRowOf,
+  hasSetShares,
+  isDestination,
+  obstacleOf,
+  routesFor,
+  totalOf,
+  withAdded,
+  without,
+} from "./destinations.js";
 import { visible } from "./format.js";
 import { proposeRoutes } from "./nameedit.js";
 import { literalOf } from "./places.js";
@@ -22,22 +34,38 @@ const CHOICES = [
   ["first", "The first that is up", "Failover"],
 ];
 
-/** Suggests the addresses of the busiest routes. @param {{ id: string }} props */
-function KnownAddresses({ id }) {
+/** Suggests the addresses of the busiest routes, and the other names that have receivers. @param {{ id: string, pattern: string }} props */
+function KnownAddresses({ id, pattern }) {
   /** @type {import("./api.js").Polled<Route[]>} */
   const { data = [] } = usePoll(url("routes", { sort: "rate", limit: 100 }), undefined, 60_000);
-  const addresses = new Set(data.map((r) => r.address).filter((address) => /^(amqps?|route):[^$*]*$/.test(address)));
+  const names = data.filter((r) => r.address.startsWith("link:") && r.pattern !== pattern).flatMap((r) => literalOf(r.pattern) ?? []);
+  const all = [...data.map((r) => r.address), ...names.map((name) => `route:${name}`)];
+  const addresses = new Set(all.filter((address) => /^(amqps?|route):[^$*]*$/.test(address)));
   return html`<datalist id=${id}>${[...addresses].sort().map((address) => html`<option value=${address} />`)}</datalist>`;
 }
 
-/** @param {{ choice: Choice, list: Destination[], onChange: (list: Destination[]) => void }} props */
-function DestinationList({ choice, list, onChange }) {
+/** @param {{ pattern: string, choice: Choice, list: Destination[], onChange: (list: Destination[]) => void }} props */
+function DestinationList({ pattern, choice, list, onChange }) {
   const known = useId();
+  const element = useRef(/** @type {HTMLElement | null} */ (null));
+  const [focused, setFocused] = useState(/** @type {{ row: number, selector: string } | undefined} */ (undefined));
+  useLayoutEffect(() => {
+    if (focused) /** @type {HTMLElement | undefined} */ (element.current?.children[focused.row].querySelector(focused.selector))?.focus();
+  }, [focused]);
   const row = (/** @type {Destination} */ d, /** @type {number} */ i) => {
-    const isNew = i === list.length - 1;
+    const isNew = i === list.length;
     const label = `destination ${i + 1}`;
-    const setAddress = (/** @type {string} */ address) => onChange(balanced(list.with(i, { ...d, address })));
+    const setAddress = (/** @type {string} */ address) =>
+      onChange(isNew ? withAdded(list, { ...d, address }) : list.with(i, { ...d, address }));
     const setPercent = (/** @type {string} */ percent) => onChange(balanced(list.with(i, { ...d, percent }), d.key));
+    const moveUp = () => {
+      onChange(list.with(i - 1, d).with(i, list[i - 1]));
+      setFocused({ row: i - 1, selector: i > 1 ? "button" : "input" }); // The first row has no such button.
+    };
+    const remove = () => {
+      onChange(without(list, d));
+      setFocused({ row: i, selector: "input" });
+    };
     return html`
       <li key=${d.key}>
         ${choice === "first" && html`<span class="rank soft">${i + 1}.</span>`}
@@ -47,29 +75,39 @@ function DestinationList({ choice, list, onChange }) {
         ${
           !isNew &&
           html`<span class="actions">
-            ${choice === "any" && html`<input type="number" min="0" max="100" step="0.01" required aria-label="Share of ${label}" value=${d.percent} onInput=${typed(setPercent)} />%`}
-            ${choice === "first" && i > 0 && rowButton("Move up", label, () => onChange(list.with(i - 1, d).with(i, list[i - 1])))}
-            ${rowButton("Remove", label, () => onChange(balanced(list.toSpliced(i, 1))))}
+            ${choice === "any" && html`<input type="number" min="0" max="100" step="0.0001" required aria-label="Share of ${label}" value=${d.percent} onInput=${typed(setPercent)} />%`}
+            ${choice === "first" && i > 0 && rowButton("Move up", label, moveUp)}
+            ${rowButton("Remove", label, remove)}
           </span>`
         }
       </li>`;
   };
-  return html`<ul class="destinations">${list.map(row)}</ul><${KnownAddresses} id=${known} />`;
+  return html`<ul class="destinations" ref=${element}>${[...list, emptyRowOf(list)].map(row)}</ul><${KnownAddresses} id=${known} pattern=${pattern} />`;
 }
 
 /** @param {Choice} choice @param {Destination[]} list @param {Route[]} routes @returns {string} what is wrong with the input, or "" */
 function mistakeOf(choice, list, routes) {
-  const addresses = [...filled(list), ...routes.filter((r) => !isDestination(r))].map((d) => d.address.trim());
+  const addresses = [...list.map(addressOf), ...routes.filter((r) => !isDestination(r)).map((r) => r.address)];
+  if (addresses.includes("")) return `Destination ${addresses.indexOf("") + 1} is blank. Type an address, or remove it.`;
   const twice = addresses.find((address, i) => addresses.indexOf(address) !== i);
   if (twice) return `The name would have two routes to ${visible(twice)}. Give each destination once.`;
-  if (choice === "any" && filled(list).length > 0 && totalOf(list) !== 100)
-    return `The shares add up to ${totalOf(list)} %. Make them 100.`;
+  if (choice === "any" && hasSetShares(list) && totalOf(list) !== 100) return `The shares add up to ${totalOf(list)} %. Make them 100.`;
   return "";
 }
 
 /** Returns what the dialog shows of the routes, and would therefore overwrite. @param {Route[]} routes */
 const outlineOf = (routes) =>
   JSON.stringify(routes.map((r) => [r.address, r.pick, r.balance, r.weight, r.order, isDestination(r), obstacleOf([r])]));
+
+/** @param {string} pattern */
+async function outdatedError(pattern) {
+  /** @type {{ data: NameRevision[] }} */
+  const { data } = await request("GET", url("history", { pattern, limit: 1 }));
+  const last = data.map(
+    (change) => ` The last change is by ${change.user || change.from}: ${change.summaries[0]?.text ?? change.command}.`,
+  );
+  return new Outdated(visible(`Somebody has changed this name meanwhile.${last} Open the dialog again.`));
+}
 
 /** @param {string} pattern */
 const otherPatternNotice = (pattern) => html`
@@ -81,11 +119,11 @@ const otherPatternNotice = (pattern) => html`
 function ChoiceDialog({ pattern, routes, patterns, onClose }) {
   const first = routes.find(isDestination);
   const [choice, setChoice] = useState(/** @type {Choice} */ (first?.pick ?? "all"));
-  const [list, setList] = useState(() => withEmptyRow(destinationsOf(routes)));
+  const [list, setList] = useState(() => destinationsOf(routes));
   const [mistake, setMistake] = useState("");
   const [proposal, setProposal] = useState(/** @type {Proposal | undefined} */ (undefined));
-  const wanted = (/** @type {Route[]} */ current) => {
-    if (outlineOf(current) !== outlineOf(routes)) throw new Error("Somebody has changed this name meanwhile. Open the dialog again.");
+  const wanted = async (/** @type {Route[]} */ current) => {
+    if (outlineOf(current) !== outlineOf(routes)) throw await outdatedError(pattern);
     return routesFor(pattern, choice, list, current);
   };
   const review = () => {
@@ -105,7 +143,7 @@ function ChoiceDialog({ pattern, routes, patterns, onClose }) {
         ${patterns.map(otherPatternNotice)}
         <div class="choices" role="radiogroup" aria-label="Who gets a message">${CHOICES.map(option)}</div>
         <h3>Destinations</h3>
-        <${DestinationList} choice=${choice} list=${list} onChange=${(/** @type {Destination[]} */ next) => setList(withEmptyRow(next))} />
+        <${DestinationList} pattern=${pattern} choice=${choice} list=${list} onChange=${setList} />
         ${choice === "any" && html`<p class="note">The first share takes up the rest. A share of 0 removes its destination.</p>`}
         ${isLeastBusy && html`<p class="note">Now the least busy hop gets each message. If you change a share, all shares become fixed.</p>`}
         ${routes.map((r) => !isDestination(r) && html`<p class="note">The ${r.fallback ? "fallback" : "optional"} route to ${code(r.address)} stays as it is.</p>`)}

@@ -6,15 +6,15 @@ import { code, html, soft } from "./ui.js";
 /** @typedef {import("./graph.js").GraphNode} GraphNode */
 
 /**
- * @param {Pick<GraphNode, "label" | "note" | "tone" | "rate" | "href">} node
+ * @param {Pick<GraphNode, "label" | "notes" | "tone" | "rate" | "href">} node
  * @param {string} [relation] @param {import("./graph.js").Edge} [edge] the route that leads to the node
  */
-const outlineItem = ({ label, note, tone, rate: perSecond, href }, relation, edge) => html`
+const outlineItem = ({ label, notes, tone, rate: perSecond, href }, relation, edge) => html`
   <div class="item ${relation ? `related ${relation}` : ""}">
     <i class=${tone} />
     <span>
       ${soft(relation)} ${href ? html`<a href=${href}>${code(label)}</a>` : code(label)}
-      <small class="soft"><b>${rate(perSecond)}</b> ${note} ${edge?.failedShare ? html`<b>${percent(edge.failedShare)} fail</b>` : null}</small>
+      <small class="soft"><b>${rate(perSecond)}</b> ${notes.join(" · ")} ${edge?.failedShare ? html`<b>${percent(edge.failedShare)} fail</b>` : null}</small>
     </span>
     ${edge && html`<span class="chips">${roleChips({ role: edge.role }, edge.problem)}</span>`}
   </div>`;

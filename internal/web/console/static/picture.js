@@ -46,10 +46,11 @@ function linesOf(label, width, labels) {
 }
 
 /**
- * @param {Pick<GraphNode, "label" | "note" | "tone" | "rate">} node @param {string[]} lines
+ * @param {Pick<GraphNode, "label" | "notes" | "tone" | "rate">} node @param {string[]} lines
  * @param {Point} left the middle of the left side @param {number} width @param {number} radius
  */
-function box({ label, note, tone, rate: perSecond }, lines, { x, y }, width, radius) {
+function box({ label, notes, tone, rate: perSecond }, lines, { x, y }, width, radius) {
+  const note = notes.join(" · ");
   const height = heightOf(lines);
   const top = y - height / 2;
   const noteAt = top + height - 9;

@@ -1,30 +1,24 @@
 // The list of what is wrong now.
 import { count, duration, visible } from "./format.js";
-import { hopPlace, literalOf, namePlace, patternPlace } from "./places.js";
-import { problemTone, problemWord, reasonText } from "./states.js";
+import { hopPlace, literalOf, namePlace, patternOf, patternPlace } from "./places.js";
+import { problemTone, problemWord } from "./states.js";
 import { Card, chip, code, html, soft } from "./ui.js";
-
-/** Returns the addresses that the problem of a move, a transaction or an exchange names. @param {{ name: string }} problem */
-export const addressesOf = ({ name }) => name.split(/, | and \d+ more$/);
-
-/** @param {Problem} problem @returns {string | undefined} the name whose receiver has the problem */
-export const receiverNameOf = ({ type, name }) => (type === "receiver" ? name.replace(/, on connection \d+$/, "") : undefined);
 
 /** @param {Problem} problem @returns {string | undefined} the page with the details, if there are more than the reason */
 function placeOf(problem) {
-  const { type, name, pattern } = problem;
+  const { type, name, pattern, addresses: [address] = [name] } = problem;
   if (pattern) return patternPlace(pattern);
   if (["configuration", "credentials", "certificate", "disk", "log", "memory", "component"].includes(type)) return undefined;
   if (type === "messages") return "#/routes?sort=failures";
   if (type === "home") return `#/routes?${new URLSearchParams({ search: name })}`;
   if (type === "hop") return name.startsWith("member:") ? "#/cluster" : hopPlace(name);
-  if (["unrouted", "address", "receiver"].includes(type)) return namePlace(receiverNameOf(problem) ?? name);
-  if (["move", "transaction", "exchange"].includes(type)) return `#/addresses?${new URLSearchParams({ search: addressesOf({ name })[0] })}`;
+  if (["unrouted", "address", "receiver"].includes(type)) return namePlace(address);
+  if (["move", "transaction", "exchange"].includes(type)) return `#/addresses?${new URLSearchParams({ search: address })}`;
   return { source: "#/sources", member: "#/cluster", peer: "#/cluster", file: "#/routes?view=all" }[type] ?? "#/connections";
 }
 
 /** A name whose routes lead to no receiver is unrouted too, but needs no further route. @param {Problem} problem */
-const lacksRoute = ({ type, reason }) => type === "unrouted" && !reason.startsWith("its routes");
+export const lacksRoute = ({ type, hasRoute }) => type === "unrouted" && !hasRoute;
 
 /** Returns one problem for each cause, as LinesOf in internal/admin does. @param {Problem[]} problems */
 function foldCauses(problems) {
@@ -42,9 +36,12 @@ export const problemName = (p) => code(p.pattern ? `${literalOf(p.pattern) ?? p.
 /** @param {Problem} p */
 export const membersOf = (p) => p.members && p.type !== "member" && `at ${visible(p.members.join(", "))}`;
 
-/** @param {Problem} p */
+/** Shows the facts of a problem. A peer has written its error, so that looks like a quotation. @param {Problem} p */
 export const reasonView = (p) => [
-  html`<p class="soft">${visible(reasonText(p.reason))}</p>`,
+  html`<p class="soft">${visible(p.reason)}</p>`,
+  p.error && html`<p class="soft">Last error: <q>${code(p.error)}</q></p>`,
+  p.details?.map((detail) => html`<p class="soft">${visible(detail)}</p>`),
+  p.client && html`<p class="soft">Client: ${code(p.client)}</p>`,
   p.also && html`<p class="soft">Also ${visible(p.also)}</p>`,
 ];
 
@@ -74,15 +71,15 @@ function problemView(p, receiver, hasLinks, canEdit) {
     </li>`;
 }
 
-/** @param {{ problems?: Problem[], directory?: import("./directory.js").Directory, error?: string, hasLinks?: boolean, canEdit?: boolean }} props */
-export function Problems({ problems: latest, directory, error, hasLinks = true, canEdit = false }) {
+/** @param {{ problems?: Problem[], directory?: import("./directory.js").Directory, error?: string, hasLinks?: boolean, mayEdit?: (pattern: string) => boolean }} props */
+export function Problems({ problems: latest, directory, error, hasLinks = true, mayEdit = () => false }) {
   const problems = error || !latest ? undefined : foldCauses(latest);
   const omitted = problems?.reduce((sum, p) => sum + (p.omitted ?? 0), 0) ?? 0;
   return html`
     <${Card} title="What is wrong now" aside=${problems?.length ? count(problems.length + omitted) : ""}>
-      ${error && html`<p class="all-clear soft">Unknown. ${error}</p>`}
+      ${!problems && html`<p class="all-clear soft">${error ? `Unknown. ${error}` : "Loading…"}</p>`}
       ${problems?.length === 0 && html`<p class="all-clear soft">Nothing. No route, hop, source or member has a problem.</p>`}
-      <ul class="problems" tabindex=${hasLinks || !problems?.length ? undefined : 0}>${problems?.map((p) => problemView(p, directory?.receiverWith(p), hasLinks, canEdit))}</ul>
+      <ul class="problems" tabindex=${hasLinks || !problems?.length ? undefined : 0}>${problems?.map((p) => problemView(p, directory?.receiverWith(p), hasLinks, mayEdit(patternOf(p.name))))}</ul>
       ${omitted > 0 && html`<p class="all-clear soft">And ${count(omitted)} more, left out here.</p>`}
     <//>`;
 }

@@ -1,7 +1,7 @@
 // The form that adds or edits a route.
 import { useState } from "preact/hooks";
 import { request, url } from "./api.js";
-import { Review } from "./change.js";
+import { Outdated, Review } from "./change.js";
 import { Dialog, Field, html, submitted } from "./ui.js";
 
 /** @typedef {{ name: string, label: string, hint?: string, options?: string[], type?: string, required?: boolean }} Input */
@@ -66,7 +66,7 @@ async function readAgain(old) {
   /** @type {{ data: Route[] }} */
   const { data } = await request("GET", url("routes", { pattern, origin, search: address, local: true }));
   const current = data.find((route) => route.pattern === pattern && route.address === address && isStandby(route) === isStandby(old));
-  if (!current) throw new Error("Somebody has deleted this route meanwhile, or changed its pattern or address.");
+  if (!current) throw new Outdated("Somebody has deleted this route meanwhile, or changed its pattern or address.");
   return current;
 }
 

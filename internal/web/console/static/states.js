@@ -30,10 +30,12 @@ export const problemWord = ({ type, state }) => stateWord(type, state);
  */
 export const problemTone = (problem) => (["down", "failing"].includes(problemWord(problem)) ? "error" : problem.severity);
 
+const REASON_TEXTS = new Map([
+  ["not wired", "no route"],
+  ["handler gone", "route removed"],
+  ["nobody reads", "no receiver"],
+  ["unreachable", "no connection"],
+]);
+
 /** Spells out the values that the API gives as the reason of an unrouted address, or of a route that is down. @param {string} reason */
-export const reasonText = (reason) =>
-  reason
-    .replace(/^not wired/i, "no route")
-    .replace(/^handler gone/i, "route removed")
-    .replace(/^nobody reads/i, "no receiver")
-    .replace(/^unreachable$/, "no connection");
+export const reasonText = (reason) => REASON_TEXTS.get(reason.toLowerCase()) ?? reason;

@@ -1,6 +1,6 @@
 // The form that sends a test message.
 import { useState } from "preact/hooks";
-import { request, url } from "./api.js";
+import { LONG_MS, request, url } from "./api.js";
 import { millis } from "./format.js";
 import { useAction } from "./hooks.js";
 import { chip, Field, failure, html, soft, submitted } from "./ui.js";
@@ -13,7 +13,7 @@ export function TestMessage({ address, properties }) {
     run(async () => {
       setResult(undefined);
       if (address === "") throw new Error("A message needs an address. Type one above.");
-      setResult((await request("POST", url("messages"), { body: { address, properties, body } })).data);
+      setResult((await request("POST", url("messages"), { body: { address, properties, body }, timeout: LONG_MS })).data);
     });
   return html`
     <form class="padded inline flush" onSubmit=${submitted(send)}>

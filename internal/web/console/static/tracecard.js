@@ -2,16 +2,34 @@
 import { useEffect, useState } from "preact/hooks";
 import { follow, messageOf, url } from "./api.js";
 import { membersNote } from "./directory.js";
-import { clock, count, millis, visible } from "./format.js";
-import { Card, chip, code, Field, failure, html, soft, submitted, table } from "./ui.js";
+import { clock, count, millis, trimmed, visible } from "./format.js";
+import { Card, chip, code, destinationLink, Field, failure, html, soft, submitted, table } from "./ui.js";
 
 /** @typedef {{ messages: (Traced & { number: number })[], seen: number, skipped: number, begun?: boolean, error?: string }} TraceState */
 
 const SHOWN_MESSAGES = 100;
 
-/** @param {Traced} message */
-const copiesOf = (message) =>
-  message.copies.map((copy) => html`<div>${code(copy.hop)} ${chip(copy.outcome)} ${soft(copy.error ?? millis(copy.ms))}</div>`);
+/** @param {{ deadLetter?: TracedLetter }} traced a message or a copy */
+const letterView = ({ deadLetter: letter }) =>
+  letter && html`<div class="note">Dead letter (${letter.reason}) to ${code(letter.name)} ${letter.accepted ? "accepted" : "failed"}</div>`;
+
+/** The sender of a dead-lettered message is told "accepted", although no receiver took it. @param {Traced} message */
+function outcomeView(message) {
+  const hasLetter = [message, ...message.copies].some((x) => x.deadLetter);
+  const outcome = hasLetter && message.outcome === "accepted" ? chip("accepted, with a dead letter", "warning") : chip(message.outcome);
+  return [outcome, message.error && html`<div class="note">${visible(message.error)}</div>`, letterView(message)];
+}
+
+/** @param {Traced} message @param {import("./directory.js").Directory} directory */
+function copiesOf(message, directory) {
+  const hopView = (/** @type {string} */ address) => {
+    const route = { pattern: "", address };
+    return directory.receiversOf(route).length > 0 ? destinationLink(address, directory.labelOf(route)) : code(address);
+  };
+  return message.copies.map(
+    (copy) => html`<div>${hopView(copy.hop)} ${chip(copy.outcome)} ${soft(copy.error ?? millis(copy.ms))}${letterView(copy)}</div>`,
+  );
+}
 
 /** Follows a trace, and keeps its latest messages. @param {string | null} target @param {() => void} onEnd */
 function useTrace(target, onEnd) {
@@ -41,14 +59,16 @@ function useTrace(target, onEnd) {
   return state;
 }
 
-/** @param {{ pattern: string, elsewhere: { member?: string }[] }} props the field's first pattern, and its senders at other members */
-export function TraceCard({ pattern, elsewhere }) {
+/** @param {{ pattern: string, name?: string, directory: import("./directory.js").Directory }} props pattern is the field's first value */
+export function TraceCard({ pattern, name, directory }) {
+  const elsewhere = directory.otherSendersOf(name);
   const [query, setQuery] = useState(/** @type {Record<string, string> | null} */ (null));
   const [failures, setFailures] = useState(false);
   const state = useTrace(query && url("trace", { ...query, failures: failures || "" }), () => setQuery(null));
   const isRunning = query !== null;
   const summary = `${count(state.seen)} traced${state.skipped ? `, ${count(state.skipped)} skipped by sampling` : ""}`;
-  const toggle = (/** @type {Record<string, string>} */ values) => setQuery(isRunning ? null : { ...values, id: values.id.trim() });
+  const toggle = (/** @type {Record<string, string>} */ values) =>
+    setQuery(isRunning ? null : { pattern: trimmed(values.pattern, pattern), id: values.id.trim() });
   return html`
     <${Card} title="Trace" aside="Messages that pass this router, without their bodies">
       <form class="padded inline" onSubmit=${submitted(toggle)}>
@@ -64,8 +84,8 @@ export function TraceCard({ pattern, elsewhere }) {
         ["Name", (m) => code(m.address), "wide"],
         ["Time", (m) => soft(clock(m.time))],
         ["Sender", (m) => [m.sender, m.id && html`<div class="note">id ${m.id}</div>`]],
-        ["Copies", copiesOf, "wide"],
-        ["Outcome", (m) => [chip(m.outcome), m.error && html`<div class="note">${m.error}</div>`], "wide"],
+        ["Copies", (m) => copiesOf(m, directory), "wide"],
+        ["Outcome", outcomeView, "wide"],
         ["Took", (m) => millis(m.ms), "number"],
       ])}
     <//>`;

@@ -63,7 +63,7 @@ export const routeColumns = (directory) => [
 
 /** Names the members of a cluster whose figures some routes lack. @param {Route[] | undefined} routes */
 export const missingMembers = (routes) =>
-  routes?.[0]?.cluster?.missing?.map(
-    (member) =>
-      html`<p class="notice warning" role="status">The member ${visible(member).replace(/ is silent$/, " does not answer")}, so its figures are missing.</p>`,
+  Object.entries(routes?.[0]?.cluster?.absent ?? {}).map(
+    ([member, absence]) =>
+      html`<p class="notice warning" role="status">The member ${visible(member)} ${absence === "silent" ? "does not answer" : `is ${absence}`}, so its figures are missing.</p>`,
   );

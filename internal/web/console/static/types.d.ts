@@ -5,7 +5,7 @@ type Tone = "ok" | "warning" | "error" | "neutral";
 type Markup = import("preact").ComponentChildren;
 type Scalar = string | number | boolean;
 
-interface Session { user: string; role: Role; canLogIn: boolean; canLogOut: boolean; takesTokens: boolean }
+interface Session { user: string; role: Role; canLogIn: boolean; canLogOut: boolean; takesTokens: boolean; edit?: string[]; isLimited: boolean }
 
 interface Status {
   name: string; version: string; uptime: number; started: string; revision: number; rows: number; connections: number; adapterConnections: number;
@@ -27,6 +27,7 @@ interface Traffic { outcomes: Outcomes; rate: number; failureRate: number; faili
 interface Problem {
   severity: "error" | "warning"; type: string; name: string; state: string; reason: string; pattern?: string; address?: string; members?: string[];
   advice?: string; since?: string; cause?: string; summary?: string; also?: string; omitted?: number;
+  error?: string; details?: string[]; client?: string; addresses?: string[]; connection?: number; hasRoute?: boolean;
 }
 interface EndedProblem extends Problem { since: string; ended: string }
 interface EndedProblems { problems: EndedProblem[]; gaps: string[] }
@@ -38,7 +39,7 @@ interface Caused { made: number; accepted: number; failed: number; released: num
 interface Standing { role?: string; share?: number; downReason?: string; failedShare?: number; outlier?: boolean; outcomeMillis?: number; caused?: Caused; cluster?: ClusterFigures }
 
 /** A route's figures at all members of a cluster. */
-interface ClusterFigures { rate: number; failedShare: number; outlier: boolean; role?: string; unanswered?: boolean; missing?: string[] }
+interface ClusterFigures { rate: number; failedShare: number; outlier: boolean; role?: string; unanswered?: boolean; missing?: string[]; absent?: Record<string, string> }
 
 interface Route extends Traffic, Standing {
   pattern: string; address: string; pick: string; origin: string; note?: string; mode?: string; result?: string;
@@ -59,13 +60,14 @@ interface Change {
   diff: Difference[]; match?: string[]; seen: number; seenBy?: string; reroutedTotal: number; movingLinks?: number;
   summaries: Summary[];
   rerouted: { address: string; lastSeen: string; before: string[]; after: string[] }[];
+  receivers?: Record<string, { pattern: string; address: string; conditions: string }>;
 }
 
 /** A request that changes the table, which the user has not yet confirmed. */
 interface Proposal {
   title: string; method: string; path: string; query?: Record<string, string>;
   /** If the body is a function, it is called again for each preview. */
-  body: object | File | (() => Promise<object>);
+  body: object | (() => Promise<object>);
   /** The form's warnings about its input. */
   warnings?: string[];
 }
@@ -93,10 +95,11 @@ interface Explanation {
 
 interface Outcome { outcome: string; condition?: string; description?: string; ms: number }
 
+interface TracedLetter { name: string; reason: string; accepted: boolean }
 interface Traced {
-  id?: string;
+  id?: string; deadLetter?: TracedLetter;
   time: string; sender: string; address: string; outcome: string; error?: string; ms: number;
-  copies: { hop: string; outcome: string; error?: string; ms: number }[];
+  copies: { hop: string; outcome: string; error?: string; ms: number; deadLetter?: TracedLetter }[];
 }
 
 interface Entity { name: string; identity: string }
@@ -108,7 +111,7 @@ interface Source extends Entity {
 }
 interface Connection extends Entity {
   class: string; container: string; remote: string; transport: string; user: string; since: string; links: number; received: number; sent: number;
-  hop: string; passedTo: string;
+  hop: string; passedTo: string; brokerUser?: string;
 }
 /** Where a passed link leads. Other links have none of these fields. */
 interface Passage { hop?: string; virtualHost?: string; remote?: string; state?: string; movingTo?: string; reason?: string; standby?: string }
@@ -182,6 +185,7 @@ interface Health { health: string; problems: Problem[]; data: { statuses: Health
 /** What the shell gives every page. */
 interface PageProps {
   can: (role: Role) => boolean;
+  session: Session;
   /** The router's status. It is absent until the first response, and for a user without the viewer role. */
   status?: Status;
   /** The part of the address after the "?" in the fragment. */

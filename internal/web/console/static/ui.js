@@ -77,6 +77,8 @@ export const soft = (text) => text && html`<span class="soft">${text}</span>`;
 /** @param {string | undefined} text */
 export const failure = (text) => (text ? html`<p class="notice error" role="alert">${text}</p>` : null);
 
+export const waitingNote = html`<span class="soft" role="status">Waiting for the router…</span>`;
+
 /**
  * @template T
  * @typedef {[head: string, cell: (row: T) => Markup, kind?: "number" | "wide" | "actions"]} Column
@@ -141,10 +143,18 @@ export function Listing({ list, what, title, tools, children }) {
     <//>`;
 }
 
+/** These attributes make an input refuse a text that is only white space. */
+export const NOT_BLANK = { pattern: String.raw`[\s\S]*\S[\s\S]*`, title: "This cannot be blank." };
+
 /** @param {{ label: string, hint?: string, options?: string[], [attribute: string]: unknown }} props */
 export function Field({ label, hint, options, ...input }) {
   const id = useId();
-  const common = { id, "aria-describedby": hint && `${id}-hint`, ...input };
+  const common = {
+    id,
+    "aria-describedby": hint && `${id}-hint`,
+    ...(Boolean(input.required) && input.type !== "password" && NOT_BLANK),
+    ...input,
+  };
   return html`
     <div class="field ${input.type === "checkbox" ? "checkbox" : ""}">
       <label for=${id}>${label}</label>
@@ -164,6 +174,13 @@ export const submitted = (handle) => (event) => {
   handle(Object.fromEntries([...form].map(([name, value]) => [name, String(value)])));
 };
 
+/** The second click of a double click may land on a button that the first has brought there. @param {MouseEvent} event */
+function ignoreSecondClick(event) {
+  if (event.detail < 2 || !(event.target instanceof Element && event.target.closest("footer"))) return;
+  event.preventDefault();
+  event.stopPropagation();
+}
+
 /**
  * Shows a modal dialog. The browser keeps the focus inside it, and restores the focus afterwards.
  * @param {{ title: string, onClose: () => void, children: Markup }} props
@@ -175,7 +192,7 @@ export function Dialog({ title, onClose, children }) {
     element?.showModal();
     return () => element?.close();
   }, []);
-  return html`<dialog ref=${dialog} aria-label=${title} onCancel=${onClose}><h2>${title}</h2>${children}</dialog>`;
+  return html`<dialog ref=${dialog} aria-label=${title} onCancel=${onClose} onClickCapture=${ignoreSecondClick}><h2>${title}</h2>${children}</dialog>`;
 }
 
 /** @typedef {{ title: string, verb: string, action: (values: Record<string, string>) => Promise<unknown>, content: Markup }} Question */
@@ -186,12 +203,17 @@ export function Dialog({ title, onClose, children }) {
  */
 function Confirm({ title, verb, action, content, onClose }) {
   const { busy, error, run } = useAction();
+  const leave = () => {
+    if (busy) announce("The router has not answered yet, so this may still be applied.");
+    onClose();
+  };
   return html`
-    <${Dialog} title=${title} onClose=${onClose}>
+    <${Dialog} title=${title} onClose=${leave}>
       <form onSubmit=${submitted((values) => run(() => action(values).then(onClose)))}>
         ${content}${failure(error)}
         <footer>
-          <button type="button" onClick=${onClose}>Cancel</button>
+          ${busy && waitingNote}
+          <button type="button" onClick=${leave}>${busy || error ? "Close" : "Cancel"}</button>
           <button type="submit" class="primary" aria-disabled=${busy}>${verb}</button>
         </footer>
       </form>
@@ -201,7 +223,8 @@ function Confirm({ title, verb, action, content, onClose }) {
 /** Returns a function that asks a Question, and the dialog that the page has to draw for it. */
 export function useQuestion() {
   const [question, ask] = useState(/** @type {Question | undefined} */ (undefined));
-  return { ask, dialog: question && html`<${Confirm} ...${question} onClose=${() => ask(undefined)} />` };
+  const close = () => ask((latest) => (latest === question ? undefined : latest)); // A late answer must not close the next question.
+  return { ask, dialog: question && html`<${Confirm} ...${question} onClose=${close} />` };
 }
 
 /** @param {string} text is shown briefly, and announced by screen readers */

@@ -1,6 +1,7 @@
 import { request, url } from "../api.js";
 import { ago, bytes, count, rate } from "../format.js";
 import { useListing, useRates } from "../hooks.js";
+import { mayAffectAll } from "../rights.js";
 import { actions, chip, code, Heading, html, Listing, rowButton, soft, table, useQuestion } from "../ui.js";
 
 /** @param {Link} link */
@@ -23,14 +24,14 @@ const amountOf = (c, n) => (c.class === "other-protocol" ? bytes(n) : `${count(n
 /** @param {Connection} c @param {number | undefined} perSecond */
 function rateOf(c, perSecond) {
   if (!perSecond) return "";
-  return c.class === "other-protocol" ? `${bytes(perSecond)}/s` : rate(perSecond).replace("/s", " msg/s");
+  return c.class === "other-protocol" ? `${bytes(perSecond)}/s` : rate(perSecond, " msg");
 }
 
 /** @param {Connection} c @param {number | undefined} perSecond @param {number} total */
 const trafficView = (c, perSecond, total) => html`<div>${rateOf(c, perSecond)}</div><div class="note">${amountOf(c, total)}</div>`;
 
 /** @param {PageProps} props */
-export function Connections({ can }) {
+export function Connections(props) {
   /** @type {ReturnType<typeof useListing<Connection>>} */
   const connections = useListing("connections");
   /** @type {ReturnType<typeof useListing<Link>>} */
@@ -58,11 +59,13 @@ export function Connections({ can }) {
         ["Class", (c) => html`${c.class}<div class="note">${c.transport}</div>`],
         ["Remote", (c) => code(c.remote)],
         ...hop,
-        ["User", (c) => c.user.split(/ (?=\(at the broker\)$)/).map((part) => html`<div>${part}</div>`)],
+        ["User", (c) => (c.brokerUser ? html`<div>${c.brokerUser}</div><div>(at the broker)</div>` : c.user)],
         ["In", (c) => trafficView(c, inRates.get(c.identity), c.received), "number"],
         ["Out", (c) => trafficView(c, outRates.get(c.identity), c.sent), "number"],
         ["Opened", (c) => soft(ago(c.since)), "number"],
-        ...actions(can("admin"), (/** @type {Connection} */ c) => rowButton("Close", `connection ${c.name}`, () => close(c))),
+        ...actions(mayAffectAll(props, "admin"), (/** @type {Connection} */ c) =>
+          rowButton("Close", `connection ${c.name}`, () => close(c)),
+        ),
       ])}
     <//>
     <${Listing} list=${links} what="links" title="AMQP links">

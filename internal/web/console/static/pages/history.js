@@ -2,10 +2,11 @@ import { useEffect, useState } from "preact/hooks";
 import { request, url, usePoll } from "../api.js";
 import { diffView, Review, summariesView } from "../change.js";
 import { endedView, withEndedProblems } from "../endedproblems.js";
-import { ago, count, plural, visible } from "../format.js";
-import { useAction } from "../hooks.js";
+import { ago, plural, visible } from "../format.js";
+import { PAGE_SIZE, useAction } from "../hooks.js";
 import { groupMoves, moveCommandOf, StepSummary } from "../movehistory.js";
 import { causeOf } from "../namechanges.js";
+import { useRights } from "../rights.js";
 import { Card, chip, code, Dialog, failure, Heading, html, rowButton, soft, table } from "../ui.js";
 
 /** A page asks for more revisions than it has rows, since a move may have hundreds. */
@@ -27,26 +28,25 @@ function RevisionDiff({ entry, onClose }) {
     <//>`;
 }
 
-/** @param {Revision} entry */
-function sizeOf({ added, removed, updated, objects = 0 }) {
-  const part = (/** @type {string} */ sign, /** @type {number} */ n, /** @type {string} */ tone) =>
-    n > 0 && html`<span class=${tone}>${sign}${count(n)} </span>`;
-  return [part("+", added, "ok"), part("−", removed, "error"), part("~", updated + objects, "warning")];
-}
+/** @param {Revision} entry @returns {string} how many routes it has changed, or "" if none */
+const sizeOf = ({ added, removed, updated }) =>
+  Object.entries({ added, removed, changed: updated })
+    .flatMap(([verb, n]) => (n > 0 ? `${plural(n, "route")} ${verb}` : []))
+    .join(", ");
 
-/** Tells a change in roles. One that is too large or too old for that shows its command and its size. @param {Row} row */
+/** Tells a change in roles. One that is too large or too old for that shows its size and its command. @param {Row} row */
 function changeView(row) {
   if (row.isStep) return html`<${StepSummary} step=${row} />`;
-  return row.summaries
-    ? html`<div class="told">${summariesView(row.summaries)} ${causeOf(row)}</div>`
-    : [code(row.command), " ", !row.steps && sizeOf(row)];
+  if (row.summaries) return html`<div class="told">${summariesView(row.summaries)} ${causeOf(row)}</div>`;
+  return row.steps || !sizeOf(row) ? code(row.command) : html`${sizeOf(row)}<div class="note">${code(row.command)}</div>`;
 }
 
 /** @param {string} at */
 const timeView = (at) => html`<time datetime=${at} title=${new Date(at).toLocaleString()}>${ago(at)}</time>`;
 
 /** @param {PageProps} props */
-export function History({ can, status }) {
+export function History(props) {
+  const { can, session, status } = props;
   const [pages, setPages] = useState(/** @type {{ before: number, until?: string }[]} */ ([])); // where each older page begins
   /** @type {import("../api.js").Polled<Revision[]>} */
   const { data, error } = usePoll(url("history", { limit: ASKED_REVISIONS, before: pages.at(-1)?.before ?? "", summaries: true }));
@@ -55,6 +55,17 @@ export function History({ can, status }) {
   const [dialog, setDialog] = useState(/** @type {Markup} */ (null));
   const close = () => setDialog(null);
   const current = Math.max(status?.revision ?? 0, data?.[0]?.revision ?? 0);
+  const { mayEdit } = useRights(
+    props,
+    data
+      ?.flatMap((entry) => entry.summaries ?? [])
+      .map((x) => x.pattern)
+      .slice(0, PAGE_SIZE) ?? [],
+  );
+  // With an edit list, a rollback may undo only the user's own names. The history must show that of each later change.
+  const isOwn = (/** @type {Revision} */ entry) => entry.summaries?.every((x) => mayEdit(x.pattern));
+  const mayRestore = (/** @type {number} */ revision) =>
+    can("operator") && (!session.edit || (pages.length === 0 && data?.every((entry) => entry.revision <= revision || isOwn(entry))));
   const rollBack = (/** @type {number} */ revision) => {
     const proposal = { title: `Roll back to revision ${revision}?`, method: "POST", path: "rollback", body: { revision } };
     setDialog(html`<${Review} proposal=${proposal} onCancel=${close} onDone=${close} />`);
@@ -87,8 +98,8 @@ export function History({ can, status }) {
     const isCurrent = entry.revision === current;
     return [
       rowButton("Diff", subject, () => setDialog(html`<${RevisionDiff} entry=${entry} onClose=${close} />`)),
-      can("operator") && isCurrent && rowButton("Undo", subject, () => rollBack(entry.revision - 1)),
-      can("operator") && !isCurrent && rowButton("Roll back", `to ${subject}`, () => rollBack(entry.revision)),
+      isCurrent && mayRestore(entry.revision - 1) && rowButton("Undo", subject, () => rollBack(entry.revision - 1)),
+      !isCurrent && mayRestore(entry.revision) && rowButton("Roll back", `to ${subject}`, () => rollBack(entry.revision)),
     ];
   };
   const hasOlder = !!data && oldest > 1 && (data.length === ASKED_REVISIONS || oldest > (data.at(-1)?.revision ?? 0));
@@ -109,7 +120,7 @@ export function History({ can, status }) {
         ["Revision", (x) => ("ended" in x ? soft("problem") : revisionCell(x))],
         ["Change", (x) => ("ended" in x ? endedView(x) : changeView(x)), "wide"],
         ["By", (x) => !("ended" in x) && html`${x.user} ${soft(x.from)}`],
-        ["When", (x) => timeView("ended" in x ? x.since : x.at), "number"],
+        ["When", (x) => timeView("ended" in x ? x.ended : x.at), "number"],
         ["", (x) => !("ended" in x) && buttons(x), "actions"],
       ])}
     <//>

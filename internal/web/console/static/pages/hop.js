@@ -1,6 +1,7 @@
 import { AddressList, useAddressList } from "../addresslist.js";
 import { url, usePoll } from "../api.js";
 import { useDirectory } from "../directory.js";
+import { drainQuestionOf } from "../drain.js";
 import { count, plural, visible } from "../format.js";
 import { PAGE_SIZE } from "../hooks.js";
 import { addressesView, healthChip } from "../hopaddresses.js";
@@ -8,8 +9,9 @@ import { peerOf } from "../hopnames.js";
 import { latestRate, RatesChart, ratesCard, useReadings } from "../livechart.js";
 import { MAX_ROUTES } from "../nameedit.js";
 import { Problems } from "../problems.js";
+import { mayAffectAll } from "../rights.js";
 import { failures, lastError, routeColumns, useHopRate } from "../traffic.js";
-import { Card, code, figure, Heading, html, patternLink, table } from "../ui.js";
+import { Card, code, figure, Heading, html, patternLink, table, useQuestion } from "../ui.js";
 import { gapsOf } from "./addresses.js";
 import { routeKey } from "./routes.js";
 
@@ -49,8 +51,8 @@ function HopRoutes({ hop, directory }) {
 }
 
 /** @param {PageProps} props */
-export function HopDetails({ query }) {
-  const name = query.get("name") ?? "";
+export function HopDetails(props) {
+  const name = props.query.get("name") ?? "";
   const list = useAddressList("", { hop: name });
   /** @type {import("../api.js").Polled<Hop[]>} */
   const hops = usePoll(url("hops", { search: name }));
@@ -62,6 +64,8 @@ export function HopDetails({ query }) {
   const use = list.data?.hops.find((h) => h.hop === name);
   const readings = useReadings(use && { at: list.at, sent: use.sent, received: use.received });
   const entries = hops.data?.filter((h) => h.name === name);
+  const { ask, dialog } = useQuestion();
+  const drain = entries && mayAffectAll(props) && drainQuestionOf(entries[0] ?? { name, state: "idle" });
   const sumOf = (/** @type {"rate" | "failureRate"} */ field) => entries?.reduce((sum, h) => sum + h[field], 0) ?? 0;
   const moving = (/** @type {"from" | "to"} */ side) =>
     list.data?.moves
@@ -70,6 +74,7 @@ export function HopDetails({ query }) {
   return html`
     <${Heading} title=${visible(label ?? name)} about="A hop that the router dials${label ? `, at ${name}` : ""}.">
       ${entries?.length ? healthChip(entries[0], problem) : null}<a class="button" href="#/hops">All hops</a>
+      ${drain && html`<button type="button" onClick=${() => ask(drain)}>${drain.verb}</button>`}
     <//>
     ${list.data && gapsOf(list.data)}
     ${ours.length > 0 && html`<${Problems} problems=${ours} />`}
@@ -87,5 +92,6 @@ export function HopDetails({ query }) {
     ${!use && entries && html`<${RatesChart} at=${hops.at} rates=${[["copies", sumOf("rate")]]} failed=${sumOf("failureRate")} />`}
     <${HopRoutes} hop=${name} directory=${directory} />
     ${ownCard(entries, hopRate, problem)}
-    ${(use || list.search || list.data?.addresses.length !== 0) && html`<${AddressList} list=${list} problems=${problems} title="Addresses" empty="No address matches." />`}`;
+    ${(use || list.search || list.data?.addresses.length !== 0) && html`<${AddressList} list=${list} problems=${problems} title="Addresses" empty="No address matches." />`}
+    ${dialog}`;
 }

@@ -1,31 +1,12 @@
-import { request, url } from "../api.js";
 import { useDirectory } from "../directory.js";
+import { drainQuestion, drainQuestionOf } from "../drain.js";
 import { ago, count, visible } from "../format.js";
 import { useListing } from "../hooks.js";
 import { addressesView, connectionsOf, healthChip } from "../hopaddresses.js";
-import { reasonText } from "../states.js";
+import { mayAffectAll } from "../rights.js";
+import { problemWord, reasonText } from "../states.js";
 import { failures, lastError, useHopRate } from "../traffic.js";
-import {
-  actions,
-  addressLink,
-  announce,
-  code,
-  Field,
-  Heading,
-  hopLink,
-  html,
-  Listing,
-  rowButton,
-  soft,
-  table,
-  useQuestion,
-} from "../ui.js";
-
-/** @param {"drain" | "undrain"} verb @param {string} hop */
-export async function operate(verb, hop) {
-  const { data } = await request("POST", url(`hops/${verb}`), { body: { hop } });
-  announce([`${data.hop} is ${verb === "drain" ? "being drained" : "no longer drained"}.`, ...data.warnings].join(" "));
-}
+import { actions, addressLink, code, Heading, hopLink, html, Listing, rowButton, soft, table, useQuestion } from "../ui.js";
 
 /** @param {Hop} hop @param {import("../directory.js").Directory} directory */
 function hopView(hop, directory) {
@@ -33,17 +14,15 @@ function hopView(hop, directory) {
   const problem = directory.problemOfHop(hop.name);
   return html`
     <div class="address">${label && html`<b>${visible(label)}</b> `}${hopLink(hop.name)}</div>
-    ${problem?.pattern && html`<div class="note">The route ${code(problem.name)} is failing.</div>`}
+    ${problem?.pattern && html`<div class="note">The route ${code(problem.name)} is ${problemWord(problem)}.</div>`}
     ${hop.reason ? html`<div class="note">${hop.reason}</div>` : lastError(hop)}${addressesView(hop)}`;
 }
 
 /** The connection between two members is not one of a hop's own. @param {Hop} hop */
 const stateNote = (hop) => ({ member: "member of the cluster", route: "attached receivers" })[hop.name.split(":")[0]] ?? connectionsOf(hop);
 
-const ABOUT_DRAIN = "The hop gets no new copies. They go to another route of their group, or wait. Copies in flight are still settled.";
-
 /** @param {PageProps} props */
-export function Hops({ can }) {
+export function Hops(props) {
   /** @type {ReturnType<typeof useListing<Hop>>} */
   const hops = useListing("hops");
   /** @type {ReturnType<typeof useListing<Unrouted>>} */
@@ -51,26 +30,13 @@ export function Hops({ can }) {
   const { directory } = useDirectory();
   const hopRate = useHopRate(hops);
   const { ask, dialog } = useQuestion();
-  const drain = (/** @type {string} */ name) =>
-    ask({
-      title: "Drain a hop",
-      verb: "Drain",
-      content: html`<p>${ABOUT_DRAIN}</p><${Field} label="Hop" name="hop" defaultValue=${name} placeholder="amqp://host:5672" required />`,
-      action: ({ hop }) => operate("drain", hop),
-    });
-  const undrain = (/** @type {string} */ name) =>
-    ask({
-      title: "End the drain?",
-      verb: "Undrain",
-      content: html`<p>${code(name)} gets copies again.</p>`,
-      action: () => operate("undrain", name),
-    });
-  const button = (/** @type {Hop} */ { name, state }) =>
-    /^(amqp|route:)/.test(name) &&
-    (state.startsWith("drain") ? rowButton("Undrain", name, () => undrain(name)) : rowButton("Drain", name, () => drain(name)));
+  const button = (/** @type {Hop} */ hop) => {
+    const question = drainQuestionOf(hop);
+    return question && rowButton(question.verb, hop.name, () => ask(question));
+  };
   return html`
     <${Heading} title="Hops" about="The brokers and routers that this router dials. A hop appears with its first message. Receivers are under Connections.">
-      ${can("operator") && html`<button type="button" onClick=${() => drain("")}>Drain a hop</button>`}
+      ${mayAffectAll(props) && html`<button type="button" onClick=${() => ask(drainQuestion("", false))}>Drain a hop</button>`}
     <//>
     <${Listing} list=${hops} what="hops">
       ${table(hops.data, (h) => h.identity, "No hop is listed.", [
@@ -83,7 +49,7 @@ export function Hops({ can }) {
         ["Received", (h) => count(h.received ?? 0), "number"],
         ["Waiting", (h) => count(h.waiting), "number"],
         ["Links", (h) => html`${count(h.links)} ${h.passedLinks ? soft(`(${count(h.passedLinks)} passed)`) : ""}`, "number"],
-        ...actions(can("operator"), button),
+        ...actions(mayAffectAll(props), button),
       ])}
     <//>
     <${Listing} list=${unrouted} what="names" title="Unrouted">

@@ -2,7 +2,7 @@ import { request, url } from "../api.js";
 import { useAction } from "../hooks.js";
 import { Card, Field, failure, Heading, html, submitted } from "../ui.js";
 
-/** @param {{ session: Session, role: Role, onDone: () => Promise<void> }} props role is what the requested page needs */
+/** @param {{ session: Session, role: Role, onDone: () => void }} props role is what the requested page needs */
 export function Login({ session, role, onDone }) {
   const { busy, error, run } = useAction();
   const logIn = (/** @type {Record<string, string>} */ body) => run(() => request("POST", url("session"), { body }).then(onDone));

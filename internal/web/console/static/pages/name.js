@@ -5,6 +5,7 @@ import { url, usePoll, withClusterFigures } from "../api.js";
 import { Review } from "../change.js";
 import { isDestination } from "../destinations.js";
 import { useDirectory } from "../directory.js";
+import { drainQuestion } from "../drain.js";
 import { ExplainCard } from "../explaincard.js";
 import { sendRateOf, visible } from "../format.js";
 import { useGraph } from "../graph.js";
@@ -17,11 +18,11 @@ import { isConfigured, MAX_ROUTES, proposeTakingOut, readRoutes } from "../namee
 import { PassedQueue } from "../passedqueue.js";
 import { Network } from "../picture.js";
 import { literalOf, patternOf, patternPlace } from "../places.js";
-import { addressesOf, Problems, receiverNameOf } from "../problems.js";
+import { Problems } from "../problems.js";
+import { mayAffectAll, useRights } from "../rights.js";
 import { TraceCard } from "../tracecard.js";
 import { lastError, missingMembers, routeColumns } from "../traffic.js";
 import { actions, Card, destinationLink, failure, Heading, html, patternLink, rowButton, table, tags, useQuestion } from "../ui.js";
-import { operate } from "./hops.js";
 
 /** @typedef {import("../directory.js").Directory} Directory */
 
@@ -55,17 +56,6 @@ function useRoutesOf(pattern, name) {
   const routes = own.data && /** @type {Route[]} */ ([...own.data, ...others]);
   return { routes, isDrained: Boolean(explanation?.drained?.includes(`route:${name}`)), at: own.at, error: own.error };
 }
-
-const ABOUT_DRAIN =
-  "They get no new messages until you undrain the name. A source's jobs wait. In a split, the other names get their share.";
-
-/** @param {string} name @param {boolean} isDrained */
-const drainQuestion = (name, isDrained) => ({
-  title: isDrained ? "End the pause?" : "Pause the receivers?",
-  verb: isDrained ? "Undrain" : "Drain",
-  content: html`<p>${isDrained ? "The receivers get messages again." : ABOUT_DRAIN}</p>`,
-  action: () => operate(isDrained ? "undrain" : "drain", `route:${name}`),
-});
 
 /** @param {{ pattern: string, routes?: Route[], directory: Directory, review?: (proposal: Proposal) => void }} props */
 function RoutesCard({ pattern, routes, directory, review }) {
@@ -110,8 +100,10 @@ const otherPatterns = (pattern, routes) => [
 ];
 
 /** @param {PageProps} props */
-export function Name({ can, status, query }) {
+export function Name(props) {
+  const { status, query } = props;
   const { pattern, name, mayBeWildcard } = useSubject(query);
+  const { mayEdit, maySend } = useRights(props, [pattern || "*"]);
   const { routes, isDrained, at, error } = useRoutesOf(pattern, name);
   const survey = useAddressMap({ address: name ?? pattern, limit: PAGE_SIZE });
   const queue = survey.data?.addresses.find((a) => a.address === name);
@@ -119,11 +111,11 @@ export function Name({ can, status, query }) {
   const whole = useGraph(directory, true);
   const graph = whole && partOf(whole, waysOf(whole, name ?? pattern));
   const onItsWay = [...(routes ?? []).map((r) => directory.problemOfRoute(r)), ...(graph?.edges ?? []).map((e) => e.problem)];
-  const isNamed = (/** @type {Problem} */ p) => p.pattern === pattern || [receiverNameOf(p), ...addressesOf(p)].includes(name ?? pattern);
+  const isNamed = (/** @type {Problem} */ p) => p.pattern === pattern || [p.name, ...(p.addresses ?? [])].includes(name ?? pattern);
   const ours = problems.filter((p) => isNamed(p) || p.name === `route:${name}` || onItsWay.includes(p));
   const question = useQuestion();
   const hasReceivers = routes?.some((r) => r.pattern === pattern && r.address.startsWith("link:") && !r.optional);
-  const drain = name && (isDrained || hasReceivers) ? drainQuestion(name, isDrained) : undefined;
+  const drain = mayAffectAll(props) && name && (isDrained || hasReceivers) ? drainQuestion(`route:${name}`, isDrained) : undefined;
   const [dialog, setDialog] = useState(/** @type {Markup} */ (null));
   const close = () => setDialog(null);
   const opening = useAction();
@@ -135,16 +127,16 @@ export function Name({ can, status, query }) {
       );
     });
   const show = (/** @type {Proposal} */ proposal) => setDialog(html`<${Review} proposal=${proposal} onCancel=${close} onDone=${close} />`);
-  const review = can("operator") ? show : undefined;
+  const review = mayEdit(pattern || "*") ? show : undefined;
   useEffect(() => {
     if (!review || !query.has("add")) return;
     history.replaceState(null, "", location.hash.replace(/&add$/, "")); // A reload must not open the dialog again.
     edit();
-  }, []);
+  }, [Boolean(review)]);
   const isOnlyPassed = queue && !routes?.length; // A home has it, which no route names and no test message reaches.
   const tools = {
-    explain: html`<${ExplainCard} name=${name} directory=${directory} canSend=${review && !isOnlyPassed} status=${status} query=${query} />`,
-    trace: review && html`<${TraceCard} pattern=${pattern || "*"} elsewhere=${directory.otherSendersOf(name)} />`,
+    explain: html`<${ExplainCard} name=${name} directory=${directory} canSend=${maySend(pattern || "*") && !isOnlyPassed} status=${status} query=${query} />`,
+    trace: review && html`<${TraceCard} pattern=${pattern || "*"} name=${name} directory=${directory} />`,
   };
   const toolsAt = (/** @type {boolean} */ isFirst) =>
     Object.entries(tools).map(([key, card]) => (key === query.get("first")) === isFirst && card);
@@ -156,7 +148,7 @@ export function Name({ can, status, query }) {
   return html`
     <${Heading} title=${visible(name ?? pattern)} about=${kind ?? about}>
       ${queue && html`<a class="button" href="#/addresses">All addresses</a>`}
-      ${review && drain && html`<button type="button" onClick=${() => question.ask(drain)}>${drain.verb}</button>`}
+      ${drain && html`<button type="button" onClick=${() => question.ask(drain)}>${drain.verb}</button>`}
       ${review && routes && html`<button type="button" class="primary" onClick=${edit}>${routes.length || queue ? "Edit" : "Add a route"}</button>`}
     <//>
     ${failure(error || survey.error || opening.error)}

@@ -10,10 +10,11 @@ import { moveCards } from "../moves.js";
 import { Suggestions } from "../namelist.js";
 import { Components, leftoverCards, membersView } from "../overviewcards.js";
 import { Network } from "../picture.js";
-import { namePlace } from "../places.js";
-import { Problems } from "../problems.js";
+import { namePlace, patternOf } from "../places.js";
+import { lacksRoute, Problems } from "../problems.js";
+import { useRights } from "../rights.js";
 import { secondsOf, useSamples } from "../samples.js";
-import { Card, failure, figure, Heading, html, submitted, typed } from "../ui.js";
+import { Card, failure, figure, Heading, html, NOT_BLANK, submitted, typed } from "../ui.js";
 
 /** @typedef {"received" | "copies" | "accepted" | "rejected" | "released" | "modified" | "unrouted"} Counter */
 
@@ -73,12 +74,14 @@ function Totals({ status }) {
 const healthOf = (problems) => ["error", "warning"].find((severity) => problems.some((p) => p.severity === severity)) ?? "ok";
 
 /** A user without the role viewer gets only what /topology and /health say. @param {PageProps} props */
-export function Overview({ can, status, query }) {
+export function Overview(props) {
+  const { can, status, query } = props;
   const isViewer = can("viewer");
   const [text, setText] = useState((isViewer && query.get("address")) || "");
   useInputsInURL("overview", { address: text });
   const name = useSettled(text.trim());
   const { directory, problems, problemsError, error } = useDirectory({ name }, isViewer);
+  const { mayEdit } = useRights(props, problems?.filter(lacksRoute).map((p) => patternOf(p.name)) ?? []);
   const { topology } = directory;
   const graph = useGraph(directory, isViewer);
   const found = graph && name ? waysOf(graph, name) : undefined;
@@ -88,14 +91,14 @@ export function Overview({ can, status, query }) {
       ${
         isViewer &&
         html`<form class="actions" onSubmit=${submitted(() => location.assign(namePlace(text.trim())))}>
-          <input type="search" aria-label="Name" placeholder="Find a name, or type a new one" autocomplete="off" autocapitalize="off" required
+          <input type="search" aria-label="Name" placeholder="Find a name, or type a new one" autocomplete="off" autocapitalize="off" required ...${NOT_BLANK}
             value=${text} onInput=${typed(setText)} />
           <button type="submit">Open</button>
         </form>`
       }
     <//>
     ${name && html`<${Suggestions} text=${name} isRouted=${Boolean(found?.size)} />`}
-    <${Problems} problems=${problems} directory=${directory} error=${problemsError} hasLinks=${isViewer} canEdit=${can("operator")} />
+    <${Problems} problems=${problems} directory=${directory} error=${problemsError} hasLinks=${isViewer} mayEdit=${mayEdit} />
     ${isViewer && html`<${Moves} />`}
     <${Card} title="Where messages go" aside=${isViewer && "Click a name to open it."}>
       ${failure(error)}${membersView(directory)}

@@ -8,6 +8,7 @@ import { NAME } from "../lookup.js";
 import { isConfigured } from "../nameedit.js";
 import { nameTable } from "../namelist.js";
 import { patternPlace } from "../places.js";
+import { useRights } from "../rights.js";
 import { RouteForm } from "../routeform.js";
 import { failedShareOf, failures, lastError, missingMembers, roleChips, routeRate } from "../traffic.js";
 import { actions, chip, code, failure, Heading, html, Listing, rowButton, soft, table, tags } from "../ui.js";
@@ -46,7 +47,8 @@ const choice = (label, options, chosen, choose) => html`
   </span>`;
 
 /** @param {PageProps} props */
-export function Routes({ can, status, query }) {
+export function Routes(props) {
+  const { can, status, query } = props;
   const [view, setView] = useState(Object.keys(VIEWS).find((key) => key === query.get("view")) ?? "");
   const [sort, setSort] = useState(Object.keys(ORDERS).find((key) => key === query.get("sort")) ?? "");
   /** @type {ReturnType<typeof useListing<Route | ListedName>>} */
@@ -59,6 +61,8 @@ export function Routes({ can, status, query }) {
   const list = { ...listed, data: shown, total: shown && isOnePage ? shown.length : listed.total };
   useInputsInURL("routes", { view, search: list.search, sort });
   const { directory } = useDirectory();
+  const { mayEdit } = useRights(props, shown?.map((r) => r.pattern) ?? []);
+  const mayEditAny = can("operator") && props.session.edit?.length !== 0;
   const [dialog, setDialog] = useState(/** @type {Markup} */ (null));
   const picker = useRef(/** @type {HTMLInputElement | null} */ (null));
   const close = () => setDialog(null);
@@ -71,7 +75,8 @@ export function Routes({ can, status, query }) {
     const file = currentTarget.files?.[0];
     if (file) {
       const query = { source: file.name, strict: "true" };
-      review({ title: `Replace the table with ${file.name}?`, method: "PUT", path: "table", query, body: file });
+      const content = file.arrayBuffer().then((bytes) => new Blob([bytes])); // The file may change before Apply.
+      review({ title: `Replace the table with ${file.name}?`, method: "PUT", path: "table", query, body: () => content });
     }
     currentTarget.value = "";
   };
@@ -82,7 +87,10 @@ export function Routes({ can, status, query }) {
   const members = usePoll(can("operator") && list.data?.some(isFromFile) ? url("cluster", { limit: 1 }) : null);
   const buttons = (/** @type {Route} */ r) => {
     if (members.total > 0 && isFromFile(r)) return soft("edit its file");
-    return isConfigured(r) && [rowButton("Edit", r.pattern, () => edit(r)), rowButton("Delete", r.pattern, () => remove(r))];
+    return (
+      isConfigured(r) &&
+      mayEdit(r.pattern) && [rowButton("Edit", r.pattern, () => edit(r)), rowButton("Delete", r.pattern, () => remove(r))]
+    );
   };
   /** @type {import("../ui.js").Column<Route>[]} */
   const columns = [
@@ -102,13 +110,13 @@ export function Routes({ can, status, query }) {
     ["Accepted", (r) => !NAME.test(r.address) && count(r.outcomes.accepted), "number"],
     ["Failed", (r) => (failedShareOf(r) || failures(r)) && [failedShareOf(r), " ", failures(r)], "number"],
     ["Used", (r) => r.lastUsed && soft(ago(r.lastUsed)), "number"],
-    ...actions(can("operator"), buttons),
+    ...actions(mayEditAny, buttons),
   ];
   return html`
     <${Heading} title="Routes" about=${view ? "Counters run since a route was added, or the router started." : "Open a name to change where it goes."}>
       <button type="button" aria-disabled=${storing.busy} onClick=${store}>Store</button>
       ${
-        can("operator") &&
+        mayEditAny &&
         html`
           <input type="file" hidden ref=${picker} onChange=${load} />
           <button type="button" onClick=${() => picker.current?.click()}>Load a file</button>

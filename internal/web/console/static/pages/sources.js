@@ -1,10 +1,11 @@
 import { request, url } from "../api.js";
 import { count, rate } from "../format.js";
 import { useListing, useRates } from "../hooks.js";
+import { mayAffectAll } from "../rights.js";
 import { actions, chip, code, Field, Heading, html, Listing, rowButton, soft, table, useQuestion } from "../ui.js";
 
 /** @param {PageProps} props */
-export function Sources({ can }) {
+export function Sources(props) {
   /** @type {ReturnType<typeof useListing<Source>>} */
   const sources = useListing("sources");
   const rates = useRates(sources.at, () => sources.data?.map((s) => [s.identity, s.received]) ?? []);
@@ -36,7 +37,7 @@ export function Sources({ can }) {
   };
   return html`
     <${Heading} title="Sources" about="Queues of brokers that this router pulls messages from.">
-      ${can("operator") && html`<button type="button" class="primary" onClick=${add}>Add source</button>`}
+      ${mayAffectAll(props) && html`<button type="button" class="primary" onClick=${add}>Add source</button>`}
     <//>
     <${Listing} list=${sources} what="sources">
       ${table(sources.data, (s) => s.identity, "No source is listed.", [
@@ -48,7 +49,7 @@ export function Sources({ can }) {
         ["Received", (s) => count(s.received), "number"],
         ["In flight", (s) => count(s.inFlight), "number"],
         ["Held", (s) => count(s.held), "number"],
-        ...actions(can("operator"), buttons),
+        ...actions(mayAffectAll(props), buttons),
       ])}
     <//>
     ${dialog}`;
