@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
+	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -39,7 +40,7 @@ func (s *session) replayFilter(r *replay) retain.Filter {
 
 // textsOf returns what the topics of a topic: pattern have in common: their name, or some levels.
 func textsOf(pattern string) []string {
-	if name, ok := routetable.LiteralOf(pattern); ok {
+	if name, ok := routepattern.LiteralOf(pattern); ok {
 		return []string{strings.TrimPrefix(name, "topic:")}
 	}
 	levels := strings.Split(strings.TrimPrefix(pattern, "topic:"), "/")
