@@ -43,6 +43,7 @@ const orders = shop.open_sender("orders");
 const jobs = shop.open_sender("render");
 await once(jobs, "sendable");
 for (let i = 0; i < 6; i++) send(jobs);
+setInterval(send, JOB_MS / 3, jobs); // The workers stay busy, however long the page takes.
 
 await withConsole(url, async (page) => {
   const box = (label) => page.locator(".graph .node").filter({ has: page.getByText(label, { exact: true }) });
