@@ -103,7 +103,6 @@ nav:
       - reference/speed.md
       - reference/compatibility.md
       - reference/stability.md
-      - reference/older-releases.md
   - "Reference: interfaces":
       - reference/commands.md
       - reference/configuration.md

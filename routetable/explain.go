@@ -493,6 +493,8 @@ func (s *Snapshot) linkFate(addr string, isSender bool) LinkFate {
 }
 
 // AddHome adds a listener's home to x.Links, with the hops that its name leads to.
+//
+// It serves the router itself.
 func (x *Explanation) AddHome(listener, name string) {
 	if x.Links == nil {
 		x.Links = x.table.explainLinks(x.Address)

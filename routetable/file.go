@@ -436,6 +436,8 @@ func (f *File) Keep(old *File) {
 
 // InYAML reports whether the file was read in the YAML form. A file that has neither routes nor a
 // list of routes could be in either form. For such a file InYAML returns its argument.
+//
+// It serves the router itself.
 func (f *File) InYAML(otherwise bool) bool {
 	if f.yaml && !f.list {
 		return otherwise

@@ -69,6 +69,8 @@ func needsQuotes(s string) bool {
 // WriteRows writes the parts of f that a load uses, in the arrow form. It writes the match mode, if
 // f has one, and then one route on each line. A learned route has a "# from" comment. Other
 // comments and expectations are omitted, so a line number identifies a route (see [File.RowAt]).
+//
+// It serves the router itself.
 func (f *File) WriteRows(w io.Writer) error {
 	b := bufio.NewWriter(w)
 	if f.HasMatch {
@@ -89,6 +91,8 @@ func (f *File) WriteRows(w io.Writer) error {
 // RowAt maps a line of the output of [File.WriteRows] to the line and column of that route in f's
 // original text. All numbers count from 1. ok is false if the line holds no route or the position
 // is unknown.
+//
+// It serves the router itself.
 func (f *File) RowAt(line int) (at, column int, ok bool) {
 	i := line - 1
 	if f.HasMatch {

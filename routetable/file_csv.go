@@ -303,4 +303,6 @@ func wholeNumber(cell string) string {
 }
 
 // InCSV reports whether the file was read in the CSV form, which cannot be written.
+//
+// It serves the router itself.
 func (f *File) InCSV() bool { return f.csv }

@@ -94,12 +94,10 @@ func (x *Explanation) hopsUpTo(names []string) []string {
 }
 
 // typedProperties returns the properties of the test's message, and a remark about each property
-// whose value does not have its declared type. Each property is also included as a string under its
-// whole key, as in release 0.1.0.
+// whose value does not have its declared type.
 func (e *Expect) typedProperties() (properties map[string]any, bad string) {
 	properties = map[string]any{}
 	for _, key := range slices.Sorted(maps.Keys(e.Properties)) {
-		properties[key] = e.Properties[key]
 		if name, value, err := ParseProperty(key, e.Properties[key]); err != nil {
 			bad += "; property " + arrowField(key) + ": " + err.Error()
 		} else {
@@ -133,6 +131,8 @@ func hopList(hops []string) string {
 // if onto is not nil, against the configured routes of onto with the file merged into them. Learned
 // routes never count, nor do lines that are marked as learned, so the result does not depend on who is
 // attached. Neither f nor onto changes.
+//
+// It serves the router itself.
 func (f *File) Test(onto *Snapshot) ([]ExpectFailure, error) {
 	if len(f.Expect) == 0 {
 		return nil, nil
@@ -170,6 +170,8 @@ func (x ExpectFailure) String() string {
 }
 
 // WriteExpect writes each expect test on a line of its own, in the arrow form. It can follow [File.WriteRows].
+//
+// It serves the router itself.
 func (f *File) WriteExpect(w io.Writer) error {
 	b := bufio.NewWriter(w)
 	for i := range f.Expect {

@@ -147,4 +147,6 @@ func (f *File) Empty() bool { return f.Len() == 0 && !f.hasRoutes }
 
 // Listing reports whether the file is a bare list of routes, as routectl list prints it in JSON or
 // YAML. Such a file cannot state a match mode.
+//
+// It serves the router itself.
 func (f *File) Listing() bool { return f.listing }

@@ -56,6 +56,8 @@ func (f *finder) stores(rec record) bool {
 // DropWatched removes the routes and the match mode that come from a mirror's own table files. f
 // must be the [Snapshot.PackedFile] of that mirror (see [Table.Follow]). It returns the origins of
 // the removed routes, sorted.
+//
+// It serves the router itself.
 func (f *File) DropWatched() (origins []string) {
 	if f.snapshot == nil || !f.snapshot.follows {
 		return nil
@@ -105,6 +107,8 @@ func (f *File) readMark(comment string) (rest string) {
 
 // Owner returns the origin of a learned route of the file, or "" for a configured one. A line is
 // learned if it has the comment "# from peer:NAME/…" and leads to peer:NAME.
+//
+// It serves the router itself.
 func (f *File) Owner(r *Route) string {
 	if Learned(r.Origin) {
 		return r.Origin

@@ -88,9 +88,13 @@ func (f *File) at(i int, r *Route) {
 
 // Mask hides the credentials in the addresses that [File.All] yields and that the Write methods
 // write.
+//
+// It serves the router itself.
 func (f *File) Mask() { f.masked = true }
 
 // DropText releases the text that the file was read from, and its comments. The routes stay.
+//
+// It serves the router itself.
 func (f *File) DropText() {
 	f.text = ""
 	f.doc = nil

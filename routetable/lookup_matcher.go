@@ -31,7 +31,6 @@ type Matcher struct {
 	// Buffers of the result.
 	found  []*Route
 	drafts []draftGroup
-	groups []Group
 
 	sideCopies []*Route // the spent routes that still get a copy: see appendSideCopies
 }

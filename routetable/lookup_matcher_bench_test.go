@@ -171,7 +171,7 @@ func TestMatchInALargeTableAllocatesNothing(t *testing.T) {
 	}
 	for i, addr := range addrs {
 		want := describe(s.LookupInto(nil, addr, nil))
-		for _, got := range []string{describe(results[i]), describe(m.Lookup(s, addr, nil))} {
+		for _, got := range []string{describe(results[i]), describe(s.LookupUncached(nil, addr, nil))} {
 			if got != want {
 				t.Errorf("%s: got\n%swant\n%s", addr, got, want)
 			}

@@ -146,7 +146,7 @@ func (o *observer) check(s *Snapshot, routes []*Route, name string, property fun
 
 	groups := naiveAmong(s, slices.Values(routes), name, property)
 	shared := s.LookupInto(nil, name, property)
-	for way, got := range map[string][]Group{"LookupInto": shared, "Lookup": o.matcher.Lookup(s, name, property)} {
+	for way, got := range map[string][]Group{"LookupInto": shared, "LookupUncached": s.LookupUncached(nil, name, property)} {
 		if !sameRoutes(idsOf(got), groups) {
 			o.t.Errorf("generation %d, %s(%q): got %s, want %s", s.generation, way, name, texts(idsOf(got)), texts(groups))
 		}
@@ -362,11 +362,4 @@ func TestAppendNameAtItsLimits(t *testing.T) {
 			checkAppendName(t, m, name)
 		}
 	}
-}
-
-// Lookup returns the groups that [Snapshot.LookupUncached] would, at the same cost. The list is valid
-// until the next call of m.
-func (m *Matcher) Lookup(s *Snapshot, name string, property func(string) (string, bool)) []Group {
-	m.groups = s.LookupUncached(m.groups[:0], name, property)
-	return m.groups
 }

@@ -81,10 +81,14 @@ func (c *draftGroup) only(is func(*Route) bool) *draftGroup {
 
 // HasStandIns reports whether the group joins configured routes and the learned routes that stand in
 // for them. Its Pick is then PickFirst, and applies to its two [Group.Parts].
+//
+// It serves the router itself.
 func (g *Group) HasStandIns() bool { return g.hasStandIns }
 
 // Parts returns the configured routes of a group that has stand-ins, and then the stand-ins. Each part
 // has its own pick and balance. The second is used while the first leads to nobody who is connected.
+//
+// It serves the router itself.
 func (g *Group) Parts() [2]Group {
 	at := slices.IndexFunc(g.Matches, func(m Match) bool { return Learned(m.Route.Origin) })
 	if !g.hasStandIns || at <= 0 {

@@ -227,6 +227,8 @@ func (r *Route) hasPredicate() bool { return r.When != "" || r.Selector != "" }
 
 // Predicate returns the route's When and Selector, compiled into one. It is nil if the route has
 // neither, or is not from a table.
+//
+// It serves the router itself.
 func (r *Route) Predicate() *When {
 	if r.compiled == nil {
 		return nil

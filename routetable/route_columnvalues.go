@@ -68,6 +68,8 @@ func parseCapabilities(text string) (string, error) {
 
 // TargetColumns returns the route's capabilities and durability as they are written in a table,
 // such as "capabilities=queue durability=configuration". It is empty where the route has neither.
+//
+// It serves the router itself.
 func (r *Route) TargetColumns() string {
 	var parts []string
 	if r.Capabilities != "" {
@@ -144,6 +146,8 @@ func (m *Mode) UnmarshalText(text []byte) error {
 
 // Passes reports whether a route of this mode passes a client's link. isSender is true for a
 // client's sender, and false for its receiver.
+//
+// It serves the router itself.
 func (m Mode) Passes(isSender bool) bool {
 	return m == ModeLink || (m == ModeLinkSenders && isSender)
 }

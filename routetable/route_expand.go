@@ -287,12 +287,16 @@ func forbidden(s string) int {
 
 // HasCaptures reports whether the route's address depends on the address that was looked up. It is
 // false for a Route that is not in a table.
+//
+// It serves the router itself.
 func (r *Route) HasCaptures() bool { return r.compiled != nil && !r.compiled.template.literal }
 
 // AppendName expands a route whose address is a "route:…" template, and appends the resulting name,
 // which is the LookupName of the hop. address must fit the route's pattern. For any other route, or
 // if the expansion is not usable, it returns dst unchanged and false. It does not allocate if dst
 // has enough capacity.
+//
+// It serves the router itself.
 func (r *Route) AppendName(dst []byte, address string) ([]byte, bool) {
 	const scheme = "route:"
 	if !r.HasCaptures() || !strings.HasPrefix(r.Address, scheme) {

@@ -166,6 +166,8 @@ func (r *Route) normalAddress() string {
 type ChangeLists struct{ Added, Removed, Updated, Before RouteList }
 
 // Lists returns the routes that the change touched.
+//
+// It serves the router itself.
 func (c Change) Lists() ChangeLists {
 	if c.packed != nil {
 		return *c.packed
@@ -175,6 +177,8 @@ func (c Change) Lists() ChangeLists {
 
 // Unpack returns the change with the fields Added, Removed, Updated and Before filled. Only the load
 // of a packed file (see [ScanFile]) and an op with Packed leave them empty. It costs about 1 KiB a route.
+//
+// It serves the router itself.
 func (c Change) Unpack() Change {
 	if l := c.packed; l != nil {
 		c.Added = l.Added.unpack()

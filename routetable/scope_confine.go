@@ -11,7 +11,7 @@ import (
 // afterwards. It also returns the errors of the edit itself.
 //
 // The result is valid only for s, so call Confine from the plan function of [Table.Plan]. Like
-// [Snapshot.Rehearse], Confine takes time in proportion to the size of the table.
+// [Table.Rehearse], Confine takes time in proportion to the size of the table.
 func (sc *Scope) Confine(t *Table, s *Snapshot, ops []Op) ([]Op, error) {
 	if sc == nil {
 		return ops, nil

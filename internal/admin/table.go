@@ -67,6 +67,9 @@ var tableOperations = map[string]tableOperation{
 	"TRACE":          {RoleOperator, false, false, nil}, // handled likewise by handleTrace
 }
 
+// ChangesTable reports whether an operation of the entity type table changes something.
+func ChangesTable(operation string) bool { return tableOperations[operation].changes }
+
 // command returns the handler of an edit operation, which makes the edit or its dry run.
 func command(operation string) func(*Core, Caller, args) (answer, error) {
 	return func(c *Core, caller Caller, a args) (answer, error) {
@@ -210,7 +213,7 @@ func (c *Core) handleLoadBegin(caller Caller, a args) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	// testsExpect tells routectl that LOAD-COMMIT runs the file's expect tests. Older routers ignore strict.
+	// testsExpect tells the routectl of 0.11.0 that LOAD-COMMIT runs the file's expect tests.
 	return answer{status: StatusOK, body: map[string]any{
 		"session": id, "mode": mode, "maxChunk": uint64(maxChunkBytes), "maxFile": uint64(MaxLoadBytes), "testsExpect": true,
 	}}, nil

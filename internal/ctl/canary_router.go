@@ -25,9 +25,6 @@ func (t *canaryRouter) Read(wantsPlan bool) (_ admin.CanaryReading, err error) {
 		}
 	}
 	a, err := t.ask(ctx, "CANARY", map[string]any{"pattern": t.name, "address": t.address, "sync": isNew, "plan": wantsPlan})
-	if hasStatus(err, admin.StatusNotImplemented) {
-		err = failure("the router is older than this routectl, and cannot judge a canary: upgrade it, or use routectl split")
-	}
 	var readings []admin.CanaryReading
 	if err == nil {
 		readings, err = readAnswers[admin.CanaryReading](a, "CANARY", 1)

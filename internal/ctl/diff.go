@@ -218,7 +218,7 @@ func readDifferenceRows(rows []differenceRow, list any) (_ []differenceRow, err 
 		if err != nil {
 			return nil, err
 		}
-		rows = append(rows, row.masked()) // An older router shows logins to operators.
+		rows = append(rows, row)
 	}
 	return rows, nil
 }

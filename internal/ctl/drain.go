@@ -107,9 +107,6 @@ func (r *run) previewDrain(ctx context.Context, operation, hop string) error {
 	}
 	defer m.close()
 	t := &remote{caller: m}
-	if err := t.needDryRuns(ctx); err != nil {
-		return err
-	}
 	a, err := m.call(ctx, call{operation: operation, kind: "drain", body: map[string]any{"hop": hop, "dryRun": true}})
 	if err != nil {
 		return refusalOf(err)
@@ -119,7 +116,7 @@ func (r *run) previewDrain(ctx context.Context, operation, hop string) error {
 		return err
 	}
 	if operation == "DRAIN" {
-		clients, _ := t.clients(ctx, stringOf(a.body, "hop"), survey.CloseNone) // An older router may refuse this.
+		clients, _ := t.clients(ctx, stringOf(a.body, "hop"), survey.CloseNone) // The preview stands without them.
 		r.announceBound(clients, false)
 	}
 	x.hasRevision = false // A drain has no --if-revision.

@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -25,9 +24,6 @@ func (x *drainResult) askClients(ctx context.Context, m caller, closes bool) (su
 		closing = survey.CloseBound
 	}
 	clients, err := (&remote{caller: m}).clients(ctx, x.Hop, closing)
-	if _, isRefused := errors.AsType[*statusError](err); isRefused && !closes {
-		return clients, nil // An older router lists clients only for an admin, or not at all.
-	}
 	if !closes {
 		x.Relayed = clients.Relayed
 	}

@@ -259,13 +259,6 @@ func (e edit) check() error {
 	return nil
 }
 
-// replacesAllWithColumns reports whether the edit is a replace-all with a column other than mode.
-func (e edit) replacesAllWithColumns() bool {
-	return e.operation == "REPLACE-ALL" && slices.ContainsFunc(columnFlags, func(c columnFlag) bool {
-		return c.name != "mode" && e.arguments[admin.AttributeName(c.name)] != nil
-	})
-}
-
 func (e edit) wrong(err error) error {
 	return usage("%s: %v", verbOf(e.operation), err)
 }

@@ -29,7 +29,7 @@ type revision struct {
 	Rows  []differenceRow `json:"rows,omitempty"`
 	Total int             `json:"total,omitempty"`
 
-	summary string // the change of that pattern in roles; an earlier release does not give it
+	summary string // the change of that pattern in roles
 }
 
 // who returns the user and the source of a change. A change by the router itself has neither.
@@ -103,9 +103,6 @@ func (r *run) patternHistory(ctx context.Context, pattern string, limit int) err
 	list := []revision{}
 	for _, v := range plainList(a.body) {
 		m, _ := v.(map[string]any)
-		if m["rows"] == nil {
-			return failure("history: the router is too old to list the changes of one pattern: upgrade it, or leave the pattern out")
-		}
 		x := readRevision(m)
 		x.Total = int(wholeOr(m["total"], 0))
 		for _, v := range plainList(m["summaries"]) {
@@ -245,9 +242,6 @@ func (t *remote) rollback(ctx context.Context, to uint64, o applyOptions) (resul
 		arguments["ifRevision"] = *o.ifRevision
 	}
 	if o.dryRun {
-		if err := t.needDryRuns(ctx); err != nil {
-			return result{}, err
-		}
 		arguments["dryRun"] = true
 	}
 	a, err := t.ask(ctx, "ROLLBACK", arguments)

@@ -30,7 +30,7 @@ func hopsCommand(r *run) *cobra.Command {
 
 // hopWord returns the state of a hop as people read it.
 func hopWord(hop entity) string {
-	health := cmp.Or(hop.text("health"), hop.text("state")) // An earlier release has only the state.
+	health := hop.text("health")
 	if admin.HopState(health) == admin.HopConnected && isDegraded(hop) {
 		return "degraded"
 	}

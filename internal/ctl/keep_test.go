@@ -71,13 +71,18 @@ func keepEdit(t *testing.T, form, before, command string) string {
 	}
 	after := edit(before)
 	crlf := func(s string) string { return strings.ReplaceAll(s, "\n", "\r\n") }
+	const mark = "\ufeff"
+	afterMarked := after // A file that is written loses its mark.
+	if after == before {
+		afterMarked = mark + before
+	}
 	for _, v := range []struct {
 		name         string
 		before, want string
 	}{
 		{"with CRLF", crlf(before), crlf(after)},
 		{"without the last line break", strings.TrimSuffix(before, "\n"), strings.TrimSuffix(after, "\n")},
-		{"with a byte order mark", "\xef\xbb\xbf" + before, "\xef\xbb\xbf" + after},
+		{"with a byte order mark", mark + before, afterMarked},
 	} {
 		if got := edit(v.before); got != v.want {
 			t.Errorf("%s %s: got\n%q\nwant\n%q", command, v.name, got, v.want)

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/Azure/go-amqp"
+
+	"github.com/fingerpost/fingerpost/internal/base/version"
 )
 
 // caller makes AMQP Management calls. Tests use a fake implementation.
@@ -42,6 +44,7 @@ type manager struct {
 	receiver *amqp.Receiver
 	next     uint64 // the correlation id of the latest call
 
+	version    string // the router's
 	maxRequest uint64 // the router's limit for a message, in bytes; 0 means no limit
 }
 
@@ -73,6 +76,7 @@ func openManager(ctx context.Context, at endpoint) (*manager, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	m := &manager{at: at, conn: conn}
+	m.version, _ = conn.Properties()["version"].(string)
 	m.receiver, err = session.NewReceiver(ctx, "", &amqp.ReceiverOptions{DynamicAddress: true, Credit: 4, MaxMessageSize: maxReplyBytes})
 	var sender *amqp.Sender
 	if err == nil {
@@ -148,6 +152,9 @@ func describe(e *amqp.Error) string {
 
 // call sends one request and waits for its answer. A status of 300 or more is a statusError.
 func (m *manager) call(ctx context.Context, q call) (reply, error) {
+	if err := q.checkRelease(m.version, version.Current().Version); err != nil {
+		return reply{}, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, q.timeout())
 	defer cancel()
 	m.next++

@@ -48,11 +48,6 @@ func (t *moveRouter) open(ctx context.Context) (err error) {
 	}
 	a, err := t.ask(ctx, "CALLER", nil)
 	who, _ := a.body.(map[string]any)
-	status, isStatus := errors.AsType[*statusError](err)
-	// The lists of an older router do not show which queues a carrier would alter.
-	if (isStatus && status.status == admin.StatusNotImplemented) || (err == nil && who["describesQueues"] != true) {
-		err = failure("the router is older than this routectl: upgrade it, or use the routectl of its version")
-	}
 	if err != nil {
 		t.close()
 		return err

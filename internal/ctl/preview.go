@@ -2,9 +2,7 @@ package ctl
 
 import (
 	"cmp"
-	"context"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -31,30 +29,6 @@ type shareChange struct {
 	After   float64 `json:"after"`
 }
 
-// needDryRuns refuses a router that would ignore dryRun in a rollback or a drain, and make the change.
-// Such dry runs came in the same release as SPLIT.
-func (t *remote) needDryRuns(ctx context.Context) error {
-	return t.needOperation(ctx, "SPLIT", "--dry-run: the router is too old to rehearse this command, so nothing was sent: upgrade it to 0.2.0")
-}
-
-// needOperation fails with the refusal unless the router's table has an operation.
-func (t *remote) needOperation(ctx context.Context, operation, refusal string) error {
-	a, err := t.do(ctx, call{
-		operation:  "GET-OPERATIONS",
-		name:       "self",
-		kind:       "org.amqp.management",
-		properties: map[string]any{"entityType": "table"},
-	})
-	if err != nil {
-		return err
-	}
-	operations, _ := plain(a.body).(map[string]any)
-	if !slices.Contains(plainList(operations["table"]), any(operation)) {
-		return failure("%s", refusal)
-	}
-	return nil
-}
-
 // reroute is a recently seen address that would go elsewhere.
 type reroute struct {
 	Address  string   `json:"address"`
@@ -63,7 +37,7 @@ type reroute struct {
 	After    []string `json:"after"`
 }
 
-// readPreview returns nil if the answer has no preview, as from an older router.
+// readPreview returns nil if the answer has no preview.
 func readPreview(answer map[string]any) (*preview, error) {
 	if answer["seen"] == nil {
 		return nil, nil

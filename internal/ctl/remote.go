@@ -22,8 +22,6 @@ import (
 type remote struct {
 	caller caller
 
-	testsExpect bool // the router runs the expect tests of a load; known once a load has begun
-
 	omitted []string // the router's warnings about what the last store left out
 }
 
@@ -64,14 +62,6 @@ func verbOf(operation string) string {
 }
 
 func (t *remote) apply(ctx context.Context, edits []edit, o applyOptions) (result, error) {
-	if slices.ContainsFunc(edits, edit.replacesAllWithColumns) {
-		// An older router would ignore the columns. They came in the same release as UNDO.
-		const refusal = "replace-all: the router is too old to take columns here, so nothing was sent: " +
-			"upgrade it, or apply a file with replace-all and a set for each route"
-		if err := t.needOperation(ctx, "UNDO", refusal); err != nil {
-			return result{}, err
-		}
-	}
 	if len(edits) == 1 && o == (applyOptions{}) {
 		a, err := t.ask(ctx, edits[0].operation, edits[0].arguments)
 		if err != nil {
@@ -138,13 +128,6 @@ func (t *remote) load(ctx context.Context, f *routetable.File, o loadOptions) (r
 	if err != nil {
 		return result{}, err
 	}
-	var failures []string
-	if !t.testsExpect { // An older router: the file is tested here, against its own routes.
-		if failures, err = admin.TestLoad(admin.Load{File: f}, nil, o.strict); err != nil {
-			t.abort(ctx, session)
-			return result{}, failure("%v", err)
-		}
-	}
 	o.tell("the router checks and loads %s", plural(f.Len(), "route"))
 	x, err := t.commit(ctx, session, o)
 	if err != nil {
@@ -153,7 +136,6 @@ func (t *remote) load(ctx context.Context, f *routetable.File, o loadOptions) (r
 	for i, text := range x.Warnings {
 		x.Warnings[i] = lineOfFile(text, f)
 	}
-	x.Warnings = append(failures, x.Warnings...)
 	told := x.Warnings
 	// The router got rewritten routes, so it cannot give all of these warnings.
 	for _, w := range f.Notices() {
@@ -268,7 +250,7 @@ func (t *remote) upload(ctx context.Context, f *routetable.File, o loadOptions) 
 		if f.Len() == 0 && !f.Empty() { // Only YAML can say that a table is meant to have no route.
 			return f.WriteYAML(w)
 		}
-		if err := f.WriteRows(w); err != nil || !t.testsExpect {
+		if err := f.WriteRows(w); err != nil {
 			return err
 		}
 		return f.WriteExpect(w)
@@ -391,7 +373,7 @@ func (t *remote) rows(ctx context.Context, f filter) ([]row, error) {
 		kind:       "org.amqp.management",
 		properties: map[string]any{"entityType": "route", "count": int32(pageRows)},
 	}
-	// An older router ignores these filters, so they are applied again below.
+	// These filters are applied again below, because list also reads routers of any earlier release.
 	for name, value := range map[string]string{"pattern": f.Pattern, "origin": f.Origin, "space": f.Space, "prefix": f.prefix, "search": f.search} {
 		if value != "" || (name == "pattern" && f.OfPattern) {
 			q.properties[name] = text(value)

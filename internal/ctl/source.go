@@ -41,7 +41,7 @@ func sourceAddCommand(r *run) *cobra.Command {
 				return usage("source add: --prefetch is negative: give a number of messages, or leave the flag out")
 			}
 			body := map[string]any{"name": argv[0], "url": argv[1], "to": to, "selector": selector, "capabilities": names, "member": member}
-			if prefetch > 0 { // An older router refuses the argument.
+			if prefetch > 0 {
 				body["prefetch"] = uint64(prefetch)
 			}
 			if detachWhenIdle {

@@ -64,9 +64,6 @@ func (r *run) trace(ctx context.Context, pattern string, count int, only admin.T
 			fmt.Fprintf(r.env.Stderr, "sampling: %d messages were skipped, because the trace is read too slowly\n", batch.Skipped)
 		}
 		for _, x := range batch.Messages {
-			if !only.Takes(x) { // An older router sends every record.
-				continue
-			}
 			if err := out.item(x, traceText(x)); err != nil {
 				return err
 			}

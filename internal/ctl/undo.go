@@ -2,11 +2,8 @@ package ctl
 
 import (
 	"context"
-	"errors"
 
 	"github.com/spf13/cobra"
-
-	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
 func undoCommand(r *run) *cobra.Command {
@@ -30,9 +27,7 @@ func undoCommand(r *run) *cobra.Command {
 				request["ifRevision"] = *revision
 			}
 			a, err := t.ask(c.Context(), "UNDO", request)
-			if status, ok := errors.AsType[*statusError](err); ok && status.status == admin.StatusNotImplemented {
-				return failure("undo: the router is too old for this command, so nothing was changed: upgrade it, or use routectl rollback")
-			} else if err != nil {
+			if err != nil {
 				return explainUndoneMove(c, err)
 			}
 			x, err := readResult(a)

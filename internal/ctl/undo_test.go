@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -105,31 +104,6 @@ func TestUndoRefusesToUndoAMove(t *testing.T) {
 			t.Errorf("undo has no --force: %s", said)
 		}
 	})
-}
-
-// beforeUndo is a router that has no UNDO, and ignores the pattern of a HISTORY.
-type beforeUndo struct{ *coreCaller }
-
-func (o beforeUndo) call(ctx context.Context, q call) (reply, error) {
-	switch q.operation {
-	case "GET-OPERATIONS":
-		return reply{body: map[string]any{"table": []any{"SPLIT"}}}, nil
-	case "UNDO":
-		q.operation = "UNKNOWN"
-	case "HISTORY":
-		q.body = map[string]any{}
-	}
-	return o.coreCaller.call(ctx, q)
-}
-
-func TestAnOlderRouterIsRefusedByName(t *testing.T) {
-	t.Parallel()
-	router := beforeUndo{newCoreCaller(t, admin.RoleOperator)}
-	wantParts(t, "a mode", runWords(router, "replace-all p amqp://a --mode link"), "1 added")
-	for _, line := range []string{"undo p", "history p", "replace-all p a b --pick first"} {
-		wantParts(t, line, runWords(router, line), "the router is too old")
-	}
-	wantParts(t, "apply", runOn(router, "replace-all p a b --pick first", "apply", "-"), "the router is too old")
 }
 
 func TestUndoingASwapAddsAndRemovesNothing(t *testing.T) {

@@ -21,7 +21,7 @@ func (t *remote) loadText(ctx context.Context, in io.Reader, size int64, o loadO
 	if err != nil {
 		return result{}, err
 	}
-	if size > maxFile || !t.testsExpect {
+	if size > maxFile {
 		t.abort(ctx, session)
 		return result{}, errNeedsRows
 	}
@@ -66,7 +66,6 @@ func (t *remote) begin(ctx context.Context, o loadOptions) (session string, maxF
 	}
 	a, err := t.ask(context.WithoutCancel(ctx), "LOAD-BEGIN", arguments)
 	m, _ := a.body.(map[string]any)
-	t.testsExpect = m["testsExpect"] == true
 	return stringOf(m, "session"), wholeOr(m["maxFile"], 0), err
 }
 

@@ -23,10 +23,10 @@ func largeTable() string {
 	return b.String() + "# end\n"
 }
 
-// releasedRouter answers as release 0.1.0 does, which does not offer to take a file as it is.
-type releasedRouter struct{ *coreCaller }
+// rowsOnlyRouter offers to take no file as it is, as if each were too large.
+type rowsOnlyRouter struct{ *coreCaller }
 
-func (d releasedRouter) call(ctx context.Context, q call) (reply, error) {
+func (d rowsOnlyRouter) call(ctx context.Context, q call) (reply, error) {
 	a, err := d.coreCaller.call(ctx, q)
 	if m, ok := a.body.(map[string]any); ok {
 		delete(m, "maxFile")

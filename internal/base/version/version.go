@@ -2,6 +2,7 @@ package version
 
 import (
 	"cmp"
+	"fmt"
 	"regexp"
 	"runtime/debug"
 	"strings"
@@ -48,4 +49,18 @@ func identify(stamped Build, info *debug.BuildInfo) Build {
 		}
 	}
 	return Build{cmp.Or(strings.TrimPrefix(stamped.Version, "v"), found.Version), cmp.Or(stamped.Revision, found.Revision)}
+}
+
+// IsTwoReleasesOlder reports whether another release lies between two versions. A patch is no
+// release. A text that is no version is not older.
+func IsTwoReleasesOlder(other, own string) bool {
+	var otherMajor, otherMinor, ownMajor, ownMinor int
+	if _, err := fmt.Sscanf(other, "%d.%d", &otherMajor, &otherMinor); err != nil {
+		return false
+	}
+	fmt.Sscanf(own, "%d.%d", &ownMajor, &ownMinor)
+	if otherMajor == ownMajor {
+		return otherMinor < ownMinor-1
+	}
+	return otherMajor < ownMajor && ownMinor > 0
 }

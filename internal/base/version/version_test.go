@@ -31,3 +31,23 @@ func TestIdentify(t *testing.T) {
 		})
 	}
 }
+
+func TestIsTwoReleasesOlder(t *testing.T) {
+	for _, c := range []struct {
+		other, own string
+		want       bool
+	}{
+		{"0.11.0", "0.12.0", false},
+		{"0.11.0+devel", "0.12.3", false},
+		{"0.10.9", "0.12.0", true},
+		{"0.9.0", "0.11.0+devel", true},
+		{"0.14.0", "0.12.0", false},
+		{"0.12.0", "1.0.0", false},
+		{"0.12.0", "1.1.0", true},
+		{"", "0.12.0", false},
+	} {
+		if got := IsTwoReleasesOlder(c.other, c.own); got != c.want {
+			t.Errorf("%q beside %q: got %t", c.other, c.own, got)
+		}
+	}
+}
