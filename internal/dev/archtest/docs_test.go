@@ -112,7 +112,7 @@ func TestTheVersionsAgree(t *testing.T) {
 		"internal/base/version/version.go":     `^const lastRelease = "(.+)"`,
 		"deploy/kubernetes/kustomization.yaml": `newTag: (\S+)`,
 		"deploy/helm/fingerpost/Chart.yaml":    `^version: (\S+)\nappVersion: \S+$`,
-		"clients/python/pyproject.toml":       `^version = "(.+)"`,
+		"clients/python/pyproject.toml":        `^version = "(.+)"`,
 		"README.md":                            `version (\d+\.\d+\.\d+)`,
 	} {
 		if got := versionsIn(file, pattern); !slices.Equal(got, releases[:1]) {
