@@ -31,6 +31,7 @@ func (p *peer) ensureConnected() {
 	mayDial := p.neighbour == nil || (p.neighbour.Dial != nil && p.leaving == 0)
 	if mayDial && !p.running {
 		p.lastUse = now()
+		p.dialBegan = p.lastUse
 		p.running = p.node.start(func() { p.node.hops.redial(p.node.ctx, 5*time.Second, p.wake, p.serveOnce) })
 	}
 }
@@ -62,6 +63,7 @@ func (p *peer) serveOnce(retry *backoff.Backoff) (again bool) {
 		retry.Reset()
 	}
 	p.failure = quarantine.RefusalOf(err)
+	p.dialBegan = now()
 	p.recovery.redial = false
 	if !p.isNeeded() {
 		p.running = false

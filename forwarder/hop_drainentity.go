@@ -2,7 +2,6 @@ package forwarder
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -232,52 +231,6 @@ func firstCapture(address string) int {
 		}
 	}
 	return -1
-}
-
-// warnOfDrain returns warnings if starting or ending a drain will not do what the operator probably
-// expects.
-func (hs *hopSet) warnOfDrain(hop pick.Drained, drained bool) (warnings []string) {
-	table := hs.node.table.Snapshot()
-	if drained {
-		isNamed, mayBe := leadsTo(table, hop)
-		if name, isName := hop.Name(); isName {
-			warnings = hs.warnOfShares(table, hop)
-			mayBe = hasReceivers(table, name)
-		}
-		if !isNamed && !mayBe {
-			warnings = append(warnings, "no route leads to "+hop.String()+": compare it with the addresses in routectl list")
-		}
-		return warnings
-	}
-	for _, d := range hs.drainStates() {
-		name, isName := d.hop.Name()
-		if d.hop != hop && (d.hop.Covers(hop) || hop.Covers(d.hop) || (isName && "amqp://"+name == hop.String())) {
-			warnings = append(warnings, d.hop.String()+" is still drained")
-		}
-	}
-	return warnings
-}
-
-// warnOfShares names the groups whose messages will not wait for a drained name.
-func (hs *hopSet) warnOfShares(s *routetable.Snapshot, name pick.Drained) (warnings []string) {
-	isName := func(r *routetable.Route) bool { to, _ := pick.ParseDrained(r.Address); return to == name }
-	for r := range s.Routes() {
-		if r.Pick == routetable.PickAll || !isName(r) {
-			continue
-		}
-		var others []string
-		routes, _ := s.RowsOf(r.Pattern, math.MaxInt)
-		for _, x := range routes {
-			isInGroup := x.Pick == r.Pick && x.Fallback == r.Fallback && x.Optional == r.Optional && x.Mode == r.Mode
-			if isInGroup && !isName(x) && !hs.isDrained(x.Address) {
-				others = append(others, routetable.MaskUserinfo(x.Address))
-			}
-		}
-		if len(others) > 0 {
-			warnings = append(warnings, fmt.Sprintf("the messages of %s do not wait: the share of %s goes to %s", r.Pattern, name, admin.ListSome(others)))
-		}
-	}
-	return warnings
 }
 
 // leadsTo reports whether any route's address is the hop, or could expand to the hop when its captures are

@@ -70,6 +70,7 @@ type peer struct {
 	silence     peerSilence
 	illNode     illNode
 	lastUse     int64
+	dialBegan   int64 // when the node began to dial, or its last attempt ended
 	answeredAt  int64 // the latest tick before which one of its links settled a copy
 
 	queued, queuedBytes     int // totals of all queues, as last published

@@ -3,6 +3,7 @@ package forwarder
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/failover"
@@ -52,7 +53,36 @@ type HopState struct {
 	// Received is the part of Copies that passed links have received from the hop. Traffic does not
 	// include these messages.
 	Received uint64
+
+	finding      admin.Finding // the parts of Reason
+	isConnecting bool          // State is "away" only because a dial is under way
 }
+
+// FindingOf returns the parts of a hop's Reason.
+//
+// It serves the router itself.
+func FindingOf(h *HopState) admin.Finding { return h.finding }
+
+// HealthOf returns the verdict on a hop that the problems, the health page and the console all show.
+//
+// It serves the router itself.
+func HealthOf(h *HopState) admin.HopState {
+	if h.isConnecting && admin.HopState(h.State) == admin.HopAway {
+		return admin.HopConnecting
+	}
+	return admin.HopState(h.State).Health(h.Silent > 0, h.Blocked, h.Failing)
+}
+
+func (x *HopState) setReason(f admin.Finding) {
+	x.finding = f
+	x.Reason = f.String()
+}
+
+// offerReason sets a reason unless the hop has one.
+func (x *HopState) offerReason(f admin.Finding) { x.setReason(cmp.Or(x.finding, f)) }
+
+// usualDialTime is how long a dial may be under way before its hop counts as down.
+const usualDialTime = 5 * time.Second
 
 // HopName returns the name under which [Node.Hops] lists a route's address, or "" if the address is
 // not dialled.
@@ -78,7 +108,7 @@ func (n *Node) Hops() []HopState {
 	all = n.hops.withDrains(n.hops.withStale(n.observer.withDownStandbys(n.passing.withPassed(all))))
 	for i, h := range all {
 		if h.Silent > 0 {
-			all[i].Reason = admin.DescribeSilence(h.Silent, "its work waits unless a replacement answers")
+			all[i].setReason(admin.Finding{Reason: admin.DescribeSilence(h.Silent, "its work waits unless a replacement answers")})
 			all[i].Condition = ""
 		}
 	}
@@ -92,7 +122,7 @@ func (p *peer) state() HopState {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	x.NodeID = p.nodeID
-	x.Reason = p.failure.Reason
+	x.setReason(admin.Finding{Error: p.failure.Reason})
 	x.Condition = string(p.failure.Condition)
 	switch {
 	case p.conn != nil:
@@ -100,18 +130,19 @@ func (p *peer) state() HopState {
 		x.Silent = p.conn.transport.SilentFor()
 		x.Blocked = p.intake.isBlocked()
 		if qu := p.quarantine; qu != nil && qu.last.ByFrame {
-			x.Reason = "messages in doubt are sent one at a time: " + qu.last.Reason
+			x.setReason(admin.Finding{Reason: "messages in doubt are sent one at a time", Error: qu.last.Reason})
 			x.Condition = string(qu.last.Condition)
 		}
 	case p.running:
 		x.State = string(admin.HopAway)
+		x.isConnecting = p.failure.Reason == "" && !p.down.Load() && now()-p.dialBegan < int64(usualDialTime)
 	case p.failure.Reason != "":
 		x.State = string(admin.HopFailed)
 	}
 	at := now()
 	p.describeQueues(&x, at)
 	unanswered, isFailing := p.describeUnanswered(at)
-	x.Reason = cmp.Or(x.Reason, unanswered)
+	x.offerReason(admin.Finding{Reason: unanswered})
 	x.Failing = isFailing
 	return x
 }
@@ -143,11 +174,11 @@ func (p *peer) describeQueues(x *HopState, at int64) {
 	}
 	switch {
 	case blocked != nil && (x.Blocked || refused == nil):
-		x.Reason = blocked.describeBlockage(at)
+		x.setReason(admin.Finding{Reason: blocked.describeBlockage(at)})
 		x.Condition = ""
 	case refused != nil:
 		why := refused.attachment.refusal
-		x.Reason = refused.describe() + ": " + why.Reason
+		x.setReason(admin.Finding{Reason: refused.describe(), Error: why.Reason})
 		x.Condition = string(why.Condition)
 	}
 }
@@ -159,7 +190,7 @@ func (hs *hopSet) entities() (list []Entity) {
 			"name": h.Hop, "identity": "hop/" + h.Hop, "state": h.State, "reason": h.Reason, "nodeId": h.NodeID,
 			"links": uint64(h.Links), "waiting": uint64(max(h.Waiting, 0)), "copies": h.Copies, "condition": h.Condition,
 			"blocked": h.Blocked, "passedLinks": uint64(max(h.PassedLinks, 0)), "passedConnections": uint64(max(h.PassedConnections, 0)),
-			"received": h.Received, "health": string(admin.HopState(h.State).Health(h.Silent > 0, h.Blocked, h.Failing)),
+			"received": h.Received, "health": string(HealthOf(&h)),
 			"addresses": addressEntities(addresses[h.Hop]),
 		}
 		for _, name := range admin.TrafficAttributes() {

@@ -334,7 +334,7 @@ func (hs *hopSet) withStale(hops []HopState) []HopState {
 	stale := hs.staleConnections()
 	for i := range hops {
 		if ids := stale[hops[i].Hop]; ids != nil {
-			hops[i].Reason = cmp.Or(hops[i].Reason, describeStale(ids))
+			hops[i].offerReason(admin.Finding{Reason: describeStale(ids)})
 		}
 	}
 	return hops

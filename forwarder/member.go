@@ -45,6 +45,7 @@ type member struct {
 	// cluster.mu guards these.
 	connected    bool   // the connection is up, and the node knows the member's receivers
 	reason       string // why it is not connected
+	isShutDown   bool   // it has announced its shutdown, and has not been heard of since
 	awaitedUntil int64  // until when the node delays joining for this member: see member_join.go
 	isStale      bool   // the node was paused since the connection began
 
@@ -100,11 +101,14 @@ func (m *member) noteDisconnected(all *membership, wasUp bool, err error) {
 	isGone := m.isGone(err) || !x.membership.Load().keeps(all, m.name)
 	x.mu.Lock()
 	x.noteRunning(now()) // A pause may be why the connection has ended.
+	wasShutDown := m.isShutDown && !wasUp
+	m.isShutDown = isLeaving(err) || (wasShutDown && !isRefusedLogin(err)) // A shutdown explains the failed dials.
+	if m.isShutDown {
+		reason = admin.ReasonShutDown
+	}
 	switch {
-	case reason == admin.ReasonShutDown && reason != m.reason:
+	case m.isShutDown && !wasShutDown:
 		level = slog.LevelInfo
-	case m.reason == admin.ReasonShutDown && !isRefusedLogin(err): // The shutdown explains the failed dials.
-		reason = m.reason
 	case wasUp || reason != m.reason:
 		level = slog.LevelWarn
 	}
@@ -116,7 +120,7 @@ func (m *member) noteDisconnected(all *membership, wasUp bool, err error) {
 	m.noteLogin(errors.Is(err, memberlogin.ErrUnlisted))
 	x.updateFastPath()
 	x.mu.Unlock()
-	m.node.log.Log(m.node.ctx, level, "no AMQP connection to a member: its receivers are unreachable",
+	m.node.log.Log(m.node.ctx, level, "no AMQP connection to a member: its receivers get no messages from here",
 		"member", m.name, "url", all.hops[m.name].Text, "reason", reason)
 	if isGone {
 		m.forget()
@@ -138,8 +142,11 @@ func (m *member) noteHangUp(wasUp bool, err error) {
 func (m *member) isGone(err error) bool {
 	keepsHangingUp := m.hangsUpSince != 0 && now()-m.hangsUpSince >= int64(refusingAfter)
 	nothingListens := errors.Is(err, socket.ErrRefused) || keepsHangingUp
-	return nothingListens || isRefusedLogin(err) || quarantine.RefusalOf(err).Condition == condLeaving
+	return nothingListens || isRefusedLogin(err) || isLeaving(err)
 }
+
+// isLeaving reports whether a member has ended a connection to announce its shutdown.
+func isLeaving(err error) bool { return quarantine.RefusalOf(err).Condition == condLeaving }
 
 // isRefusedLogin reports whether a server listens at a member's address, but does not act as that member.
 func isRefusedLogin(err error) bool {
@@ -172,8 +179,6 @@ func (m *member) forget() {
 
 func reasonOfMember(err error) string {
 	switch {
-	case quarantine.RefusalOf(err).Condition == condLeaving:
-		return admin.ReasonShutDown
 	case errors.Is(err, engine.ErrNoMechanism):
 		return "the peer is not in a cluster, has not joined it yet, or was removed"
 	case errors.Is(err, memberlogin.ErrUnlisted):

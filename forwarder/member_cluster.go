@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/interest"
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/dedup"
 	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -90,6 +89,8 @@ type MemberState struct {
 	Connected bool
 	// Reason says why the member is not connected. It is empty while Connected is true.
 	Reason string
+	// IsShutDown reports that the member is not connected, because it has announced its shutdown.
+	IsShutDown bool
 }
 
 // Members returns the other members of the cluster, sorted by name.
@@ -101,7 +102,7 @@ func (n *Node) Members() (all []MemberState) {
 	defer x.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(x.members)) {
 		if m := x.members[name]; x.membership.Load().Others[name] != nil {
-			all = append(all, MemberState{Name: name, Connected: m.connected, Reason: m.reason})
+			all = append(all, MemberState{Name: name, Connected: m.connected, Reason: m.reason, IsShutDown: m.isShutDown && !m.connected})
 		}
 	}
 	return all
@@ -112,7 +113,8 @@ func (x *cluster) wakeMember(name string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if m := x.members[name]; m != nil {
-		if m.reason == admin.ReasonShutDown {
+		if m.isShutDown {
+			m.isShutDown = false
 			m.reason = "it has started again"
 		}
 		signal(m.changed)

@@ -1,7 +1,6 @@
 package forwarder
 
 import (
-	"cmp"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -174,7 +173,7 @@ func (pa *passing) withPassed(hops []HopState) []HopState {
 		if i < 0 {
 			i = len(hops)
 			hops = append(hops, HopState{Hop: p.Name, State: string(admin.HopIdle)})
-			hops[i].Reason = p.Failure
+			hops[i].setReason(admin.Finding{Error: p.Failure})
 			hops[i].setTraffic(p.Counter.(passedHop).hopCount)
 		}
 		h := &hops[i]
@@ -184,7 +183,7 @@ func (pa *passing) withPassed(hops []HopState) []HopState {
 		h.Silent = max(h.Silent, p.Silent)
 		h.Links += p.Links
 		h.Copies += p.Messages
-		h.Reason = cmp.Or(h.Reason, p.Failure)
+		h.offerReason(admin.Finding{Error: p.Failure})
 		switch {
 		case h.State != string(admin.HopIdle):
 		case p.Connections > 0:

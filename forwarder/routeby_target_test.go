@@ -78,8 +78,8 @@ func TestWhichAddressDecides(t *testing.T) {
 				}
 				for _, p := range all {
 					for _, part := range []string{`"` + c.target + `"`, `"` + c.to + `"`, "127.0.0.1:", "routeBy: to"} {
-						if !strings.Contains(p.Text(), part) {
-							t.Errorf("%q lacks %s", p.Text(), part)
+						if text := p.Statement() + ": " + p.Advice; !strings.Contains(text, part) {
+							t.Errorf("%q lacks %s", text, part)
 						}
 					}
 				}

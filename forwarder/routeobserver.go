@@ -1,7 +1,6 @@
 package forwarder
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -90,11 +89,12 @@ func (o *routeObserver) FailingRoutes() []admin.Problem { return o.node.failingR
 // withDownStandbys adds the standbys that cannot be reached to the list of hops.
 func (o *routeObserver) withDownStandbys(hops []HopState) []HopState {
 	for _, p := range o.standbys.Problems() {
-		if i := slices.IndexFunc(hops, func(h HopState) bool { return h.Hop == p.Name }); i >= 0 {
-			hops[i].Reason = cmp.Or(hops[i].Reason, p.Reason)
-		} else {
-			hops = append(hops, HopState{Hop: p.Name, State: string(admin.HopIdle), Reason: p.Reason})
+		i := slices.IndexFunc(hops, func(h HopState) bool { return h.Hop == p.Name })
+		if i < 0 {
+			i = len(hops)
+			hops = append(hops, HopState{Hop: p.Name, State: string(admin.HopIdle)})
 		}
+		hops[i].offerReason(admin.Finding{Reason: p.Reason, Error: p.Error})
 	}
 	return hops
 }

@@ -72,7 +72,7 @@ func TestTheWarningOfAnOutlierGivesTheReasonAndEnds(t *testing.T) {
 		r := startWithTable(t, forwarder.Options{}, weighted("route:old", 1), weighted("route:new", 1), "old --> "+a, "new --> "+b)
 		r.sendEvery(10*time.Millisecond, 200)
 		const reason = "20% of its last 100 copies failed, against 0% for the others; last error: rejected app:schema"
-		if all := r.observer().Outliers(); len(all) != 1 || all[0].Name != "pay --> route:new" || all[0].Reason != reason {
+		if all := r.observer().Outliers(); len(all) != 1 || all[0].Name != "pay --> route:new" || all[0].Statement() != reason {
 			t.Errorf("got %+v", all)
 		}
 		if got := r.standings("new")[0]; got.FailedShare != 0.2 || got.Outlier {
@@ -176,7 +176,7 @@ func TestTheNextStandbyIsCheckedOnceItsGroupIsInUse(t *testing.T) {
 			switch {
 			case len(all) != 1 || all[0].Name != b.url || all[0].Pattern != "p":
 				t.Errorf("the standbys that are down are %+v, want only %s of the pattern p", all, b.url)
-			case r.hopNamed(b.url).Reason != all[0].Reason:
+			case r.hopNamed(b.url).Reason != all[0].Reason+": "+all[0].Error:
 				t.Errorf("the hop has the reason %q, want the standby's %q", r.hopNamed(b.url).Reason, all[0].Reason)
 			}
 			r.wantRoles("q", "active, down:unreachable, standby")

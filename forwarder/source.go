@@ -166,7 +166,7 @@ func (s *source) noteDisconnect(err error, acceptedBefore uint64) (isPrompt bool
 	if err == errReattach || err == errPrimaryBack {
 		return isPrompt
 	}
-	s.noteError(reasonOf(err))
+	s.noteError(admin.Finding{Error: reasonOf(err)})
 	if !s.warned {
 		s.warned = true
 		s.node.log.Warn("source unavailable; retrying", "source", s.config.Name, "url", s.config.URL, "error", s.report.LastError)
@@ -174,8 +174,8 @@ func (s *source) noteDisconnect(err error, acceptedBefore uint64) (isPrompt bool
 	return isPrompt
 }
 
-func (s *source) noteError(text string) {
-	s.report.LastError = text
+func (s *source) noteError(f admin.Finding) {
+	s.report.setLastError(f)
 	s.report.LastErrorAt = time.Now()
 }
 

@@ -69,7 +69,7 @@ func (s *source) failAttempt(c *Copy) {
 	wasTroubled := s.attempts.Trouble().Kind != attempts.None
 	s.attempts.Fail(c.delivery.seq, c.workerGroup(), c.cause == cause.Crashed, time.Duration(now()))
 	if missing := s.describeFailures(); !wasTroubled && missing.text != "" && !s.attempts.IsSpent(c.delivery.seq, c.workerGroup()) {
-		s.node.log.Warn("a source's jobs keep failing", "source", s.config.Name, "waitingFor", missing.text)
+		s.node.log.Warn("a source's jobs keep failing", "source", s.config.Name, "waitingFor", missing.String())
 	}
 }
 
@@ -129,5 +129,18 @@ func (s *source) describeFailures() lack {
 	if x.Kind == attempts.BadJobs {
 		others = "while later ones were done"
 	}
-	return lack{text: fmt.Sprintf("%s: %s met %d %s, %s", worker, jobs, x.Failures, failures, others), failure: x.Kind}
+	return lack{text: worker, failure: x.Kind, failures: fmt.Sprintf("%s met %d %s, %s", jobs, x.Failures, failures, others)}
+}
+
+// adviceFor says what to do about jobs that keep failing.
+func adviceFor(failure attempts.Kind) string {
+	switch failure {
+	case attempts.Outage:
+		return "this looks like an outage, which makes no dead letters: mend the workers, or what they depend on"
+	case attempts.LoneJob:
+		return "only a later job can show whether this one is bad: to get rid of it at once, have its worker reject it"
+	case attempts.BadJobs:
+		return "these are bad jobs: give their route a dead letter, or mend the worker"
+	}
+	return ""
 }

@@ -132,7 +132,7 @@ func TestARejectionPausesACarrierDespiteADeadLetter(t *testing.T) {
 		r.load("NAME --> "+next.url+" ; dead-letter=DEAD", "DEAD --> null")
 		r.carry(old)
 		pass(time.Minute)
-		r.awaitSource("paused", "app:bad), and stays in the old queue")
+		r.awaitSource("paused", "and stays in the old queue (app:bad)")
 		if s := old.state(); s.unsettled != 1 || r.source().DeadLettered != 0 {
 			t.Fatalf("the old broker has %+v", s)
 		}

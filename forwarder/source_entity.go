@@ -33,7 +33,7 @@ func (sourceEntity) Attributes() []string {
 	return []string{
 		"url", "to", "selector", "capabilities", "member", "origin", "state", "waitingFor", "lastError", "lastErrorAt",
 		"received", "accepted", "deadLettered", "expired", "retries", "inFlight", "held", "prefetch", "detachWhenIdle", "warning", "carry", "silentSeconds",
-		"waitingForName", "waitingForHop", "failure", "waitingSeconds", "mayBeRestart", "runsAt",
+		"waitingForName", "waitingForHop", "failure", "waitingSeconds", "mayBeRestart", "runsAt", "findings",
 	}
 }
 
@@ -56,7 +56,7 @@ func (e sourceEntity) List() (list []Entity) {
 			"prefetch": uint64(max(s.Prefetch, 0)), "detachWhenIdle": s.DetachWhenIdle, "warning": s.Warning, "carry": s.Carry,
 			"silentSeconds": uint64(s.Silent.Seconds()), "waitingForName": s.lack.name, "waitingForHop": s.lack.hop,
 			"failure": string(s.lack.failure), "waitingSeconds": uint64(waited.Seconds()), "mayBeRestart": mayBeRestart,
-			"runsAt": strings.Join(s.RunsAt, ","),
+			"runsAt": strings.Join(s.RunsAt, ","), "findings": admin.FindingsAttribute(s.findings()...),
 		})
 	}
 	return list

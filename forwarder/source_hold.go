@@ -4,6 +4,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder/internal/attempts"
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/forwarder/internal/keyorder"
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -56,7 +57,10 @@ func (s *source) admit(d *delivery) bool {
 		return false
 	}
 	if s.selects && !s.selector.Match(c.inquire(s.node.table.Snapshot(), &d.Message).property) {
-		s.pauseFor(nil, "the broker does not apply the selector, and has sent a message that does not match: use a source without a selector")
+		s.pauseFor(nil, admin.Finding{
+			Reason: "the broker does not apply the selector, and has sent a message that does not match",
+			Advice: "use a source without a selector",
+		})
 		s.hold(heldMessage{delivery: d, why: heldRefused})
 		return false
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -31,8 +32,10 @@ func isStreamAtRabbitMQ(answer *wire.Attach) bool {
 func (s *source) refusesStream() bool { return s.isStream && !s.readsTopic() }
 
 func (s *source) pauseForLog() {
-	s.pauseFor(nil, fmt.Sprintf("%q is a stream, in which a source keeps no position: read a queue, "+
-		"or give the source the capability topic if it may miss messages", s.peer.endpoint.Name))
+	s.pauseFor(nil, admin.Finding{
+		Reason: fmt.Sprintf("%q is a stream, in which a source keeps no position", s.peer.endpoint.Name),
+		Advice: "read a queue, or give the source the capability topic if it may miss messages",
+	})
 }
 
 // noteLog warns, once, that the source reads a log.

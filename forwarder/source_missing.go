@@ -1,11 +1,13 @@
 package forwarder
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/attempts"
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
 // A source takes no messages that it knows it cannot deliver, and tells the operator what it lacks.
@@ -16,12 +18,32 @@ import (
 
 // lack is what a source waits for. It is zero if nothing is missing.
 type lack struct {
-	text string
+	text string // what follows "it waits for"
 	name string // the name that has no receiver, if that is the lack
 	hop  string // the masked address of the hop that takes nothing, if that is the lack
 
+	refusal string // the error with which that hop has answered, if any
+
 	isDrained bool          // an operator has paused that hop
 	failure   attempts.Kind // what the failures look like, if jobs keep failing
+	failures  string        // how many jobs have failed, and how often
+}
+
+// String returns the lack as SourceState.WaitingFor has it.
+func (l lack) String() string {
+	return admin.Finding{Reason: l.text, Error: cmp.Or(l.refusal, l.failures)}.String()
+}
+
+// findings returns the lack as a problem has it.
+func (l lack) findings() []admin.Finding {
+	switch {
+	case l.name != "":
+		return []admin.Finding{{Reason: l.name + " has no receiver"}}
+	case l.isDrained:
+		return []admin.Finding{{Reason: l.text}}
+	}
+	waits := admin.Finding{Reason: "it waits for " + cmp.Or(l.text, "its link"), Error: l.refusal, Advice: adviceFor(l.failure)}
+	return []admin.Finding{waits, {Reason: l.failures}}
 }
 
 func lackOfReceiver(name string) lack {
@@ -40,7 +62,7 @@ func (s *source) unreadName(p *plan) string {
 		return m.hop.LookupName()
 	}
 	if !p.hasReceiver() {
-		return s.config.To
+		return cmp.Or(label(masked(p.problem.unmatchedName)), s.config.To)
 	}
 	return ""
 }
@@ -149,16 +171,18 @@ func (s *source) noteMissingAtHop(d *delivery) {
 		if !c.counts() || !c.cause.Rule().Outage || (!c.isDialled() && c.cause != cause.BackPressure) {
 			continue
 		}
-		missing := "the hop " + masked(c.Hop().Text)
+		hop := masked(c.Hop().Text)
+		missing := lack{text: "the hop " + hop, hop: hop}
 		if c.cause == cause.BackPressure {
-			missing = "capacity at " + masked(c.Hop().Text) + quoteError(c.outcome)
+			missing.text = "capacity at " + hop
+			missing.refusal = peerText(errorText(c.outcome))
 		} else if c.leadsToRouter() && c.state == copySent && !c.extras().inDoubt {
-			missing = "a receiver of " + strconv.Quote(s.link.addressOf(d)) + " at " + masked(c.Hop().Text)
+			missing.text = "a receiver of " + strconv.Quote(s.link.addressOf(d)) + " at " + hop
 		}
 		if s.missingAtHops == nil {
 			s.missingAtHops = map[uint64]lack{}
 		}
-		s.missingAtHops[d.seq] = lack{text: missing, hop: masked(c.Hop().Text)}
+		s.missingAtHops[d.seq] = missing
 		return
 	}
 }

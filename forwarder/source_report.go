@@ -48,8 +48,27 @@ type SourceState struct {
 	// Silent is how long the connected broker has been silent. It is zero until the node has noticed.
 	Silent time.Duration
 
-	lack     lack
-	flowedAt int64 // see source.flowedAt
+	lastError admin.Finding // the parts of LastError
+	lack      lack
+	flowedAt  int64 // see source.flowedAt
+}
+
+func (x *SourceState) setLastError(f admin.Finding) {
+	x.lastError = f
+	x.LastError = f.String()
+}
+
+// findings says why the source does not run as it should.
+func (x *SourceState) findings() []admin.Finding {
+	switch admin.SourceState(x.State) {
+	case admin.SourceRunning, admin.SourceConnecting:
+		return []admin.Finding{{Reason: x.Warning}}
+	case admin.SourceElsewhere, admin.SourceDetached:
+		return nil
+	case admin.SourceWaiting:
+		return x.lack.findings()
+	}
+	return []admin.Finding{x.lastError}
 }
 
 // describe returns the source's state. The caller holds sourceSet.mu.
@@ -73,7 +92,7 @@ func (s *source) describe() SourceState {
 	default:
 		x.State = string(admin.SourceWaiting)
 		x.lack = s.missingForTarget()
-		x.WaitingFor = cmp.Or(x.lack.text, "its link") + " (detached)"
+		x.WaitingFor = cmp.Or(x.lack.String(), "its link") + " (detached)"
 	}
 	if l == nil || !s.attached {
 		return x
@@ -83,9 +102,9 @@ func (s *source) describe() SourceState {
 	x.State = string(admin.SourceRunning)
 	if p := s.pause; p != nil {
 		x.State = string(admin.SourcePaused)
-		x.LastError = p.reason
+		x.setLastError(p.reason)
 	} else if x.lack = s.waitingFor(); x.lack.text != "" {
-		x.WaitingFor = x.lack.text
+		x.WaitingFor = x.lack.String()
 		x.State = string(admin.SourceWaiting)
 	}
 	return x

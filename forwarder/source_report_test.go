@@ -23,7 +23,7 @@ func TestALoopIsReportedAlthoughADeadLetterTakesItsMessages(t *testing.T) {
 	r := start(t, o, "NAME --> "+b.url, "DEAD --> null")
 	r.pull(forwarder.Source{URL: b.url, To: "NAME"})
 	r.until("the dead letters", func() bool { b.change(func() {}); return r.source().DeadLettered == 5 })
-	r.awaitSource("running", `in a loop (fingerpost:loop`)
+	r.awaitSource("running", `in a loop, and has gone to the dead letter "DEAD" (fingerpost:loop`)
 	if n := strings.Count(log.String(), "routing loop: a source"); n != 1 {
 		t.Errorf("%d warnings in\n%s", n, log.String())
 	}

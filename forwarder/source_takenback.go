@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 )
 
@@ -27,7 +28,7 @@ func (c *conn) TakenBack(in *engine.InDelivery) {
 	}
 	detachDelivery(in)
 	in.GiveBack()
-	s.noteError("the broker has taken back a message that was unsettled for too long")
+	s.noteError(admin.Finding{Reason: "the broker has taken back a message that was unsettled for too long"})
 	if isKnown {
 		s.forget(d)
 	} else {

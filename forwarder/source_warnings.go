@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -63,7 +63,11 @@ func (s *source) noteDeadLetter(x *deadLetter) {
 	if !x.cause.IsLoop() {
 		return
 	}
-	s.noteError(describeLoop(x.original) + ", and has gone to the dead letter " + strconv.Quote(x.name) + ": change the routes")
+	s.noteError(admin.Finding{
+		Reason: "a message is in a loop, and has gone to the dead letter " + strconv.Quote(x.name),
+		Error:  peerText(errorText(x.original)),
+		Advice: "change the routes",
+	})
 	s.loops++
 	if at := now(); at-s.loopWarnedAt >= int64(loopWarnEvery) {
 		s.loopWarnedAt = at
@@ -72,40 +76,32 @@ func (s *source) noteDeadLetter(x *deadLetter) {
 	}
 }
 
-func describeLoop(o Outcome) string { return "a message is in a loop" + quoteError(o) }
-
-// quoteError returns the error of a rejection on one line, in parentheses after a space, or "".
-func quoteError(o Outcome) string {
-	if text := errorText(o); text != "" {
-		return fmt.Sprintf(" (%.300s)", strings.Join(strings.Fields(text), " "))
-	}
-	return ""
-}
-
-// describeRejection says on one line why a message was refused, why no dead letter has taken it, and
-// what to do.
-func (d *delivery) describeRejection(o Outcome) string {
-	what := "a message was rejected" + quoteError(o)
+// describeRejection says why a message was refused, why no dead letter has taken it, and what to do.
+func (d *delivery) describeRejection(o Outcome) admin.Finding {
+	what := "a message was rejected"
 	fix := "fix the cause and run routectl source resume"
 	if d.extra.failure.cause.IsLoop() {
-		what = describeLoop(o)
+		what = "a message is in a loop"
 		fix = "change the routes"
 	}
-	const remove = ", or take the message out of the queue"
+	finding := func(fate, advice string) admin.Finding {
+		return admin.Finding{Reason: what + ", and " + fate, Error: peerText(errorText(o)), Advice: advice}
+	}
+	fixOrRemove := fix + ", or take the message out of the queue"
 	switch letters := d.failedLetters(); {
 	case d.isCarried():
-		return what + ", and stays in the old queue: " + fix + remove
+		return finding("stays in the old queue", fixOrRemove)
 	case d.stream != nil:
-		return what + ", and is too large for a dead letter: " + fix + remove
+		return finding("is too large for a dead letter", fixOrRemove)
 	case len(letters) > 0 && !d.isOpaque():
-		return what + ", and the dead letter " + strconv.Quote(letters[0].name) + " has not taken it: give that name a receiver that accepts it, or " + fix
+		return finding("the dead letter "+strconv.Quote(letters[0].name)+" has not taken it", "give that name a receiver that accepts it, or "+fix)
 	// The message's head may be unreadable.
 	case d.isOpaque(), d.extra.failure.cause.Rule().Letter == cause.NoLetter:
-		return what + ", and cannot become a dead letter: " + fix + remove
+		return finding("cannot become a dead letter", fixOrRemove)
 	case d.isDeadLetter():
-		return what + ", and is a dead letter already: " + fix + remove
+		return finding("is a dead letter already", fixOrRemove)
 	}
-	return what + ", and no dead letter takes it: set a dead letter, or " + fix
+	return finding("no dead letter takes it", "set a dead letter, or "+fix)
 }
 
 // failedLetters returns the dead letters of the message and of its copies that were not accepted.

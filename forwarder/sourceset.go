@@ -152,18 +152,22 @@ func (x *sourceSet) wanted() (all []SourceState) {
 			continue
 		}
 		s, err := parseSourceObject(name, text)
-		if err == nil && x.isConfigured(name) {
-			err = fmt.Errorf("the configuration has a source of this name, which runs in its place: routectl source delete %s removes this one", name)
-		}
 		w := SourceState{Source: s, Origin: routetable.OriginOperator}
-		if err != nil {
-			w.URL = masked(w.URL)
-			w.State = string(admin.SourceUnused)
-			w.LastError = err.Error()
-			x.unused = append(x.unused, w)
+		switch {
+		case err != nil:
+			w.setLastError(admin.Finding{Reason: err.Error()})
+		case x.isConfigured(name):
+			w.setLastError(admin.Finding{
+				Reason: "the configuration has a source of this name, which runs in its place",
+				Advice: "routectl source delete " + name + " removes this one",
+			})
+		default:
+			add(w)
 			continue
 		}
-		add(w)
+		w.URL = masked(w.URL)
+		w.State = string(admin.SourceUnused)
+		x.unused = append(x.unused, w)
 	}
 	return all
 }
@@ -180,7 +184,7 @@ func (x *sourceSet) place(w *SourceState, p *placement) bool {
 	switch {
 	case p.failure != nil:
 		w.State = p.failure.State
-		w.LastError = p.failure.LastError
+		w.setLastError(p.failure.lastError)
 		w.LastErrorAt = p.failure.LastErrorAt
 	case p.runner == x.view.self:
 		w.State = string(admin.SourceConnecting)

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/seriesset"
 )
 
@@ -81,7 +82,7 @@ func (h *hopCount) read(at int64) (reading, failures) {
 }
 
 // traffic returns the hop's outcomes and rates and, if it is failing, a sentence that says so.
-func (h *hopCount) traffic() (t Traffic, reason string) {
+func (h *hopCount) traffic() (t Traffic, reason admin.Finding) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	latest, f := h.read(now())
@@ -93,7 +94,7 @@ func (h *hopCount) traffic() (t Traffic, reason string) {
 	refused, of, isFailing := w.judge(latest, f.at)
 	t.Failing = isFailing
 	if isFailing {
-		reason = fmt.Sprintf("%d of its last %d copies failed; last error: %s", refused, of, t.LastError)
+		reason = admin.Finding{Reason: fmt.Sprintf("%d of its last %d copies failed", refused, of), Error: t.LastError}
 	}
 	return t, reason
 }
@@ -103,7 +104,7 @@ func (x *HopState) setTraffic(h *hopCount) {
 	t, reason := h.traffic()
 	t.Failing = t.Failing || x.Failing
 	x.Traffic = t
-	x.Reason = cmp.Or(x.Reason, reason)
+	x.offerReason(reason)
 }
 
 // advanceHops takes a reading of each hop, and logs when a hop starts or stops failing.
@@ -122,8 +123,8 @@ func (st *statistics) advanceHops(at int64) {
 		p.mu.Unlock()
 	}
 	for _, h := range all {
-		t, reason := h.traffic()
-		reason = cmp.Or(reason, unanswered[h])
+		t, failures := h.traffic()
+		reason := cmp.Or(failures.String(), unanswered[h])
 		t.Failing = reason != ""
 		h.mu.Lock()
 		latest, _ := h.read(at)

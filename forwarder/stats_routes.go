@@ -543,7 +543,7 @@ const maxFailingRoutes = 20
 func (n *Node) FailingRoutes() (all []FailingRoute) {
 	problems := n.failingRoutes()
 	for _, p := range problems[:min(len(problems), maxFailingRoutes)] {
-		all = append(all, FailingRoute{Name: p.Name, Reason: p.Reason, Optional: p.Severity == admin.SeverityWarning})
+		all = append(all, FailingRoute{Name: p.Name, Reason: p.Statement(), Optional: p.Severity == admin.SeverityWarning})
 	}
 	return all
 }
@@ -569,7 +569,8 @@ func (n *Node) failingRoutes() (all []admin.Problem) {
 			p.Severity = admin.SeverityWarning
 		}
 		p.State = admin.StateFailing
-		p.Reason = "most of its copies fail; last error: " + n.RouteTraffic(id).LastError
+		p.Reason = "most of its copies fail"
+		p.Error = n.RouteTraffic(id).LastError
 		p.Needs = HopName(r.Address)
 		all = append(all, p)
 	}

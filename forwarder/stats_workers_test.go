@@ -123,7 +123,7 @@ func TestAFailingWorkerIsNamedByItsHostAndConnection(t *testing.T) {
 		pass(time.Second)
 		worker := r.node.Connections()[0]
 		want := fmt.Sprintf("%s, connection %d", worker.Remote, worker.ID)
-		if got := read(); len(got) != 1 || !strings.Contains(got[0].Reason, want) {
+		if got := read(); len(got) != 1 || got[0].Client != want {
 			t.Errorf("got %+v, want one problem with %q", got, want)
 		}
 	})

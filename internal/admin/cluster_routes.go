@@ -310,7 +310,8 @@ func OutlierProblem(r *routetable.Route, sum failshare.Sum, lastError string) Pr
 	p.Severity = SeverityWarning
 	p.State = StateOutlier
 	p.Extent = sum.Share
-	p.Reason = fmt.Sprintf("%.0f%% of its last %d copies failed, against %.0f%% for the others; last error: %s",
-		100*sum.Share, sum.Copies, 100*sum.CompetitorsShare, lastError)
+	p.Reason = fmt.Sprintf("%.0f%% of its last %d copies failed, against %.0f%% for the others",
+		100*sum.Share, sum.Copies, 100*sum.CompetitorsShare)
+	p.Error = lastError
 	return p
 }

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -17,9 +18,14 @@ type Problem struct {
 	Name     string `json:"name"`
 	State    string `json:"state"`
 
-	// Reason says what is wrong and at what cost, in clauses that semicolons separate. It should have at
-	// most 15 words, apart from an error's own text, which follows a colon.
+	// Reason says what is wrong and at what cost, in the router's own words. It should have at most 15.
 	Reason string `json:"reason"`
+	// Error is the text of the error that a peer or the system has given last, if any.
+	Error string `json:"error,omitempty"`
+	// Client is the sender or the receiver that has the problem, if there is just one.
+	Client string `json:"client,omitempty"`
+	// Details has further facts, one clause each.
+	Details []string `json:"details,omitempty"`
 	// Advice says what to do, if something can help in this case. It may have several lines.
 	Advice string `json:"advice,omitempty"`
 
@@ -51,8 +57,53 @@ type Problem struct {
 	Silent time.Duration `json:"-"` // how long the peer has been silent, if that is the problem
 }
 
-// Text returns the reason and the advice as one sentence.
-func (p Problem) Text() string { return strings.TrimSuffix(p.Reason+": "+p.Advice, ": ") }
+// Finding returns the problem's reason, error and advice.
+func (p Problem) Finding() Finding { return Finding{p.Reason, p.Error, p.Advice} }
+
+// Text returns the reason, the error and the advice as one sentence.
+func (p Problem) Text() string { return p.Finding().String() }
+
+// With returns the problem with the parts of some findings. The first is its reason, and the others are details.
+func (p Problem) With(findings ...Finding) Problem {
+	for i, f := range findings {
+		if i == 0 {
+			p.Reason = cmp.Or(f.Reason, p.Reason)
+			p.Error = f.Error
+		} else {
+			p.AddDetail(Finding{Reason: f.Reason, Error: f.Error}.String())
+		}
+		p.Advice = joinTexts("\n", p.Advice, f.Advice)
+	}
+	return p
+}
+
+// AddDetail appends a detail, and leaves those of the problem's copies as they are.
+func (p *Problem) AddDetail(detail string) { p.Details = append(slices.Clip(p.Details), detail) }
+
+// ErrorLabel stands before a problem's error where people read it.
+const ErrorLabel = "last error:"
+
+// FurtherClauses returns the client and the details, as people read them.
+func (p Problem) FurtherClauses() []string {
+	switch {
+	case p.Client == "":
+		return p.Details
+	case p.Type == TypeUnrouted, p.Type == TypeAddress:
+		return append([]string{"the sender is " + p.Client}, p.Details...)
+	case p.Type == TypePeer:
+		return append([]string{"its address is " + p.Client}, p.Details...)
+	}
+	return append([]string{"the receiver is " + p.Client}, p.Details...)
+}
+
+// Statement returns all that the problem says, apart from its advice.
+func (p Problem) Statement() string {
+	clauses := []string{p.Reason}
+	if p.Error != "" {
+		clauses = append(clauses, ErrorLabel+" "+p.Error)
+	}
+	return strings.Join(append(clauses, p.FurtherClauses()...), "; ")
+}
 
 // Destination is a name or the address of a hop.
 type Destination struct{ Name, Hop string }
@@ -69,7 +120,8 @@ const (
 	StateStandbyDown = "standby-down"
 )
 
-// ReasonShutDown is why a member that has announced its shutdown is not connected. Members exchange it.
+// ReasonShutDown is why a member that has announced its shutdown is not connected. Members of release 0.11.0
+// know a shutdown only by this text.
 const ReasonShutDown = "it was shut down"
 
 // RouteProblem returns a problem with the fields that name a route.
@@ -88,7 +140,8 @@ func (p Problem) AsDegraded(copies uint64, share float64, lastError string) Prob
 	p.Severity = SeverityWarning
 	p.State = StateDegraded
 	p.Extent = share
-	p.Reason = fmt.Sprintf("%.0f%% of its last %d copies failed; last error: %s", 100*share, copies, lastError)
+	p.Reason = fmt.Sprintf("%.0f%% of its last %d copies failed", 100*share, copies)
+	p.Error = lastError
 	return p
 }
 
@@ -200,7 +253,7 @@ func ProblemList(list func() []Problem) Provider {
 		}
 		return all
 	}, "severity", "subject", "state", "reason", "advice", "pattern", "address", "since", "cause", "summary", "also", "omitted",
-		"addresses", "connection", "hasRoute")
+		"error", "client", "details", "addresses", "connection", "hasRoute")
 }
 
 func (p Problem) entity() Entity {
@@ -216,10 +269,17 @@ func (p Problem) entity() Entity {
 	if !p.Since.IsZero() {
 		e["since"] = p.Since.UTC().Format(time.RFC3339)
 	}
-	for name, text := range map[string]string{"advice": p.Advice, "cause": p.Cause, "summary": p.Summary, "also": p.Also} {
+	optional := map[string]string{
+		"error": p.Error, "client": p.Client, "advice": p.Advice, "cause": p.Cause, "summary": p.Summary, "also": p.Also,
+	}
+	for name, text := range optional {
 		if text != "" {
 			e[name] = text
 		}
+	}
+	for _, detail := range p.Details {
+		details, _ := e["details"].([]any)
+		e["details"] = append(details, detail)
 	}
 	if p.Omitted > 0 {
 		e["omitted"] = p.Omitted
@@ -232,12 +292,17 @@ func ProblemOf(e Entity) Problem {
 	text := func(name string) string { s, _ := e[name].(string); return s }
 	since, _ := time.Parse(time.RFC3339, text("since")) // An older router gives none.
 	omitted, _ := e["omitted"].(uint64)
-	return Problem{
+	p := Problem{
 		Severity: text("severity"), Type: text("subject"), Name: text("name"), State: text("state"), Reason: text("reason"),
-		Advice: text("advice"), Pattern: text("pattern"), Address: text("address"),
+		Error: text("error"), Client: text("client"), Advice: text("advice"), Pattern: text("pattern"), Address: text("address"),
 		Since: since, Cause: text("cause"), Summary: text("summary"), Also: text("also"), Omitted: omitted,
 		NameParts: namePartsOf(e),
 	}
+	details, _ := e["details"].([]any)
+	for _, detail := range details {
+		p.AddDetail(fmt.Sprint(detail))
+	}
+	return p
 }
 
 // Problems returns what is wrong now, as a caller may see it. The result is not nil.

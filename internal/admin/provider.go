@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/fingerpost/fingerpost/routetable"
@@ -171,13 +172,31 @@ func (l listed) remove(caller Caller, name, identity string) (answer, error) {
 // maskEntity hides userinfo in every text of an entity, and disguises the checksums of files and tables.
 func maskEntity(e Entity) {
 	for name, value := range e {
-		text, _ := value.(string)
-		switch {
-		case text == "":
-		case name == "hash", name == "checksum":
+		if text, _ := value.(string); text != "" && (name == "hash" || name == "checksum") {
 			e[name] = disguise(text)
-		default:
-			e[name] = routetable.MaskUserinfo(text)
+		} else {
+			e[name] = maskLogins(value)
 		}
 	}
+}
+
+// maskLogins masks the logins in a text, or in a copy of a list or a map.
+func maskLogins(value any) any {
+	switch v := value.(type) {
+	case string:
+		return routetable.MaskUserinfo(v)
+	case []any:
+		masked := slices.Clone(v)
+		for i, x := range v {
+			masked[i] = maskLogins(x)
+		}
+		return masked
+	case map[string]any:
+		masked := maps.Clone(v)
+		for name, x := range v {
+			masked[name] = maskLogins(x)
+		}
+		return masked
+	}
+	return value
 }

@@ -19,10 +19,11 @@ const (
 	// HopUnreachable appears only in problems: passed links or carriers cannot connect to the hop.
 	HopUnreachable HopState = "unreachable"
 
-	// Only Health returns these.
-	HopSilent  HopState = "silent"  // the connection is open, but the hop is not heard
-	HopBlocked HopState = "blocked" // the hop accepts no copies
-	HopFailing HopState = "failing" // the hop fails most copies
+	// Only a hop's health can be one of these.
+	HopConnecting HopState = "connecting" // a dial has begun a moment ago, and has not failed
+	HopSilent     HopState = "silent"     // the connection is open, but the hop is not heard
+	HopBlocked    HopState = "blocked"    // the hop accepts no copies
+	HopFailing    HopState = "failing"    // the hop fails most copies
 )
 
 // Health combines a hop's state with the fate of its copies. An outage or a drain takes precedence.

@@ -174,7 +174,7 @@ func (a *App) startCluster(name string) error {
 func (a *App) routing() cluster.Routing {
 	r := cluster.Routing{Settings: *a.settings.Load(), RelayDomains: a.relay.Domains(), IsStopping: a.isStopping.Load()}
 	for _, m := range a.node.Members() {
-		r.Connections = append(r.Connections, cluster.Connection{Member: m.Name, Connected: m.Connected, Reason: m.Reason})
+		r.Connections = append(r.Connections, cluster.Connection{Member: m.Name, Connected: m.Connected, Reason: m.Reason, IsShutDown: m.IsShutDown})
 	}
 	for _, p := range admin.PassedLinksOf(a.core).Problems() {
 		if p.State == admin.StandbyInUse {

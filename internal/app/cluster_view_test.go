@@ -271,7 +271,7 @@ func TestEachMemberAnswersForAll(t *testing.T) {
 	t.Log("A silent member is named.")
 	c.app.Stop()
 	a.awaitOutput("the member c is silent", "list", "pay")
-	a.awaitOutput("member c (unreachable)", "status")
+	a.awaitOutput("member c (shut-down)", "status")
 }
 
 func TestAMemberWithoutFiguresKeepsItsProblems(t *testing.T) {

@@ -59,7 +59,8 @@ func (d *stateDisk) problems() []admin.Problem {
 	}
 	return []admin.Problem{{
 		Severity: admin.SeverityError, Type: admin.TypeDisk, Name: "state", State: "failing",
-		Reason: "the state directory refuses edits: " + oneLine(r.cause),
+		Reason: "the state directory refuses edits",
+		Error:  oneLine(r.cause),
 		Advice: "free some space on its disk, or make it writable; no restart is needed",
 	}}
 }

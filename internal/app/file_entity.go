@@ -2,11 +2,13 @@ package app
 
 import (
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/move/guard"
 	"github.com/fingerpost/fingerpost/internal/web"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -20,41 +22,47 @@ import (
 //	warning  the expect tests that the content in force fails
 //	drift    the routes of that content which edits have removed or changed since
 //	hash     the SHA-256 of that content
+//	findings the parts of error, or else of warning, and then those of drift
 type fileEntity struct{ files *tableFiles }
 
 func (fileEntity) Type() string { return "file" }
 
 func (fileEntity) Attributes() []string {
-	return []string{"path", "rows", "loaded", "error", "warning", "drift", "hash"}
+	return []string{"path", "rows", "loaded", "error", "warning", "drift", "hash", "findings"}
 }
 
 func (e fileEntity) List() []admin.Entity {
 	list := []admin.Entity{}
 	for _, f := range e.files.list() {
+		drift := e.files.describeDrift(&f)
 		x := admin.Entity{
 			"name": f.name, "identity": "file/" + f.name, "path": f.path, "rows": uint64(f.rows),
-			"loaded": "", "error": "", "warning": "", "drift": e.files.describeDrift(&f), "hash": hex.EncodeToString(f.hash),
+			"loaded": "", "error": "", "warning": "", "drift": drift.String(), "hash": hex.EncodeToString(f.hash),
 		}
 		if !f.loaded.IsZero() {
 			x["loaded"] = f.loaded.UTC().Format(time.RFC3339)
 		}
+		var fault admin.Finding
+		if f.failures != "" {
+			fault.Reason = f.name + ": " + f.failures
+			x["warning"] = fault.Reason
+		}
 		if f.err != nil {
+			fault = findingOf(f.err)
 			x["error"] = f.err.Error()
 		}
-		if f.failures != "" {
-			x["warning"] = f.name + ": " + f.failures
-		}
+		x["findings"] = admin.FindingsAttribute(fault, drift)
 		list = append(list, x)
 	}
 	return list
 }
 
 // describeDrift names the routes of a file that the table lacks or has changed, or returns "".
-func (t *tableFiles) describeDrift(f *tableFile) string {
+func (t *tableFiles) describeDrift(f *tableFile) admin.Finding {
 	const maxNamed = 5
 	first, total := t.table.Drift(f.origin(), maxNamed)
 	if total == 0 {
-		return ""
+		return admin.Finding{}
 	}
 	var parts []string
 	for _, d := range first {
@@ -67,8 +75,18 @@ func (t *tableFiles) describeDrift(f *tableFile) string {
 	if more := total - len(first); more > 0 {
 		parts = append(parts, fmt.Sprintf("and %d more", more))
 	}
-	return fmt.Sprintf("the table differs from %s; %s; the edit lasts only until the file is loaded again: make it there too (routectl diff shows it)",
-		f.path, strings.Join(parts, ", "))
+	return admin.Finding{
+		Reason: fmt.Sprintf("the table differs from %s; %s", f.path, strings.Join(parts, ", ")),
+		Advice: "the edit lasts only until the file is loaded again: make it there too (routectl diff shows it)",
+	}
+}
+
+// findingOf returns why a file is refused. The refusal to undo a move has routes and commands to paste.
+func findingOf(err error) admin.Finding {
+	if refusal, ok := errors.AsType[*guard.Refusal](err); ok {
+		return admin.Finding{Reason: refusal.Reason, Advice: refusal.Advice}
+	}
+	return admin.Finding{Reason: err.Error()}
 }
 
 // metrics returns the files as the metrics page shows them.

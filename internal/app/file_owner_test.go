@@ -42,7 +42,7 @@ func (d *desk) do(cmd admin.Command) routetable.Change {
 	return change
 }
 
-func (d *desk) drift() string { return d.files.describeDrift(&d.files.list()[0]) }
+func (d *desk) drift() string { return d.files.describeDrift(&d.files.list()[0]).String() }
 
 func add(pattern, address string) admin.Command {
 	return admin.Add{Route: routetable.NewRoute(pattern, address)}

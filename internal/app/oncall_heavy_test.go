@@ -230,9 +230,9 @@ func TestOneFaultIsOneLineAndOneEndedEntry(t *testing.T) {
 			b.work("svc", false)
 			n.startTraffic("svc")
 			b.app.Stop()
-			n.expectOneLine([]*router{a, c}, "member b (unreachable): it was shut down")
+			n.expectOneLine([]*router{a, c}, "member b (shut-down): it was shut down")
 			b.start()
-			n.expectOneEnded("member b (unreachable)")
+			n.expectOneEnded("member b (shut-down)")
 		},
 		"workers are replaced": func(n *night) {
 			n.members[0].ctl("add", "pay", "route:svc")

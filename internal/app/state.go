@@ -118,10 +118,11 @@ func (a *App) openState() (err error) {
 	}
 	a.unstored = &admin.Problem{
 		Severity: admin.SeverityWarning, Type: admin.TypeDisk, Name: "state", State: "missing",
-		Reason: fmt.Sprintf("edits are refused, because the state directory %s cannot be made: %v", c.State, err),
+		Reason: fmt.Sprintf("edits are refused, because the state directory %s cannot be made", c.State),
+		Error:  err.Error(),
 		Advice: "start the router with --state DIR, or with --state off to keep edits only until it stops",
 	}
-	a.log.Warn(a.unstored.Reason, "do", a.unstored.Advice)
+	a.log.Warn(a.unstored.Reason, "error", a.unstored.Error, "do", a.unstored.Advice)
 	c.State = ""
 	return nil
 }

@@ -294,7 +294,7 @@ func TestAnEntryThatACrashInterruptedGoesOnWhereItStopped(t *testing.T) {
 
 func TestAFailedDiskDoesNotSayThatNothingWasChanged(t *testing.T) {
 	err := fmt.Errorf("apply: %w", &routetable.StateError{Err: errors.New("no space left")})
-	if got := reasonOf(err); strings.Contains(got, "nothing was changed") || !strings.Contains(got, "no space left") {
+	if got := findingOf(err).String(); strings.Contains(got, "nothing was changed") || !strings.Contains(got, "no space left") {
 		t.Error(got)
 	}
 }

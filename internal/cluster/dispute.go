@@ -112,9 +112,12 @@ func (m *Member) checkDisputes() error {
 		if own.lists(d.NodeID) {
 			howToExclude += ", or run `routectl cluster remove " + d.Name + "`"
 		}
-		return &stateError{state: StateDiverged, disputed: true, reason: fmt.Sprintf("the log lacks what member %s has applied (%s): "+
-			"run `routectl cluster reseed` at %[1]s, which refuses if it would drop an edit; to leave that member and its edits out of the cluster, %[3]s",
-			d.Name, strings.Join(lost, " and "), howToExclude)}
+		return &stateError{
+			state: StateDiverged, disputed: true,
+			reason: fmt.Sprintf("the log lacks what member %s has applied (%s)", d.Name, strings.Join(lost, " and ")),
+			advice: "run `routectl cluster reseed` at " + d.Name + ", which refuses if it would drop an edit; " +
+				"to leave that member and its edits out of the cluster, " + howToExclude,
+		}
 	}
 	return nil
 }

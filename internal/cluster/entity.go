@@ -9,7 +9,7 @@ func (memberEntity) Type() string { return "member" }
 
 func (memberEntity) Attributes() []string {
 	return []string{"state", "revision", "checksum", "reason", "warning", "advertise", "nodeId", "self", "applied", "lag", "replicas",
-		"logSurvives", "chunksSurvive", "connected", "disconnected"}
+		"logSurvives", "chunksSurvive", "connected", "disconnected", "findings"}
 }
 
 func (memberEntity) Operations() []string { return []string{"RESEED", "JOIN", "REMOVE"} }
@@ -19,7 +19,7 @@ func (e memberEntity) List() (list []admin.Entity) {
 		member := admin.Entity{
 			"name": r.Name, "identity": "member/" + r.NodeID, "state": string(r.State), "revision": r.Revision, "checksum": r.Checksum,
 			"reason": r.Reason, "warning": r.Warning, "advertise": r.Advertise, "nodeId": r.NodeID, "self": r.Instance == e.member.instance,
-			"applied": r.Applied, "lag": r.Lag, "replicas": uint64(max(r.Replicas, 0)),
+			"applied": r.Applied, "lag": r.Lag, "replicas": uint64(max(r.Replicas, 0)), "findings": admin.FindingsAttribute(r.findings()...),
 		}
 		if r.HasSurvival {
 			member["logSurvives"] = uint64(max(r.LogSurvives, 0))

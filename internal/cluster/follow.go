@@ -67,10 +67,10 @@ func (m *Member) checkServer() {
 	if version == "" {
 		return
 	}
-	warning := ""
+	var warning admin.Finding
 	if !canSync {
-		warning = fmt.Sprintf("nats-server %s cannot sync each write, so a power failure can lose acknowledged edits: "+
-			"use 2.10.23 or later, with sync_interval: always", version)
+		warning.Reason = fmt.Sprintf("nats-server %s cannot sync each write, so a power failure can lose acknowledged edits", version)
+		warning.Advice = "use 2.10.23 or later, with sync_interval: always"
 	}
 	m.setWarning(warningSync, warning)
 }

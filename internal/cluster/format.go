@@ -51,7 +51,7 @@ func (m *Member) askForFormat(f routetable.Format) error {
 	if err := refuseOlder(reports, f); err != nil {
 		return err
 	}
-	if i := slices.IndexFunc(reports, func(r Report) bool { return r.State == StateUnreachable }); i >= 0 {
+	if i := slices.IndexFunc(reports, func(r Report) bool { return r.State.IsAbsent() }); i >= 0 {
 		return admin.Refuse(admin.StatusUnavailable, "the edit is refused, and nothing was changed: the first route with the column %s "+
 			"needs every member to confirm that it knows the column, and %[2]s does not answer: start it, or run `routectl cluster remove %[2]s`",
 			f.Column, reports[i].Name)

@@ -131,14 +131,23 @@ func (m *Member) compare(e *entry, table []byte, last uint64) (theirs *replica, 
 }
 
 func errOwnTable(cluster string, own, theirs *routetable.Snapshot) error {
-	return &stateError{state: StateRefused, reason: fmt.Sprintf("this router has a table of its own (%d routes, %d objects); it is different from that of cluster %s "+
-		"(%d routes, %d objects), and neither is overwritten: to keep its routes, run `routectl store FILE` here and `routectl load --merge FILE` at a member; "+
-		"then run `routectl cluster join --discard-table` here, or start it with an empty state directory",
-		own.Len(), len(own.Objects()), cluster, theirs.Len(), len(theirs.Objects()))}
+	return &stateError{
+		state: StateRefused,
+		reason: fmt.Sprintf("this router has a table of its own (%d routes, %d objects); it is different from that of cluster %s "+
+			"(%d routes, %d objects), and neither is overwritten", own.Len(), len(own.Objects()), cluster, theirs.Len(), len(theirs.Objects())),
+		advice: "to keep its routes, run `routectl store FILE` here and `routectl load --merge FILE` at a member; " +
+			"then run `routectl cluster join --discard-table` here, or start it with an empty state directory",
+	}
 }
 
-var errRemoved = &stateError{state: StateRemoved, reason: "this router was removed from the cluster, or another has replaced it, so it accepts no messages: " +
-	"run `routectl cluster join` here to join again, or remove `cluster` from its configuration"}
+var errRemoved = &stateError{
+	state:  StateRemoved,
+	reason: "this router was removed from the cluster, or another has replaced it, so it accepts no messages",
+	advice: "run `routectl cluster join` here to join again, or remove `cluster` from its configuration",
+}
+
+// adviceForNamesake is for a router whose name another one has.
+const adviceForNamesake = "give this router another name and a state directory of its own, or stop that one to replace it"
 
 func (m *Member) isRemoved() bool {
 	return m.replica.roster.hasRemoved(m.self.NodeID)
@@ -157,8 +166,11 @@ func (m *Member) enrol(again bool) error {
 	if slices.ContainsFunc(m.replica.roster.Members, self.conflictsWith) {
 		for _, r := range m.survey(question{}, true) {
 			if r.Instance != m.instance && self.conflictsWith(r.Peer) && m.replica.roster.has(r.Peer) {
-				return &stateError{state: StateRefused, reason: fmt.Sprintf("member %s at %s is running with the same name or node id: "+
-					"give this router another name and a state directory of its own, or stop that one to replace it", r.Name, r.Advertise)}
+				return &stateError{
+					state:  StateRefused,
+					reason: fmt.Sprintf("member %s at %s is running with the same name or node id", r.Name, r.Advertise),
+					advice: adviceForNamesake,
+				}
 			}
 		}
 	}

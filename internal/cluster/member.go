@@ -81,7 +81,7 @@ type Member struct {
 	reseeding bool
 	hasBeenOK bool  // the state has been StateOK since the process started
 	cause     error // the error behind the state; nil in StateOK
-	warnings  [warningKinds]string
+	warnings  [warningKinds]admin.Finding
 	barred    map[string]time.Time // until when NATS bars each removed server; see noteRemovals
 }
 
@@ -254,7 +254,7 @@ func (m *Member) setState(err error) {
 		return
 	}
 	state := stateOf(err)
-	reason := reasonOf(err)
+	reason := findingOf(err).String()
 	cause, _ := errors.AsType[*stateError](err)
 	m.mu.Lock()
 	m.disputed = cause != nil && cause.disputed

@@ -275,9 +275,9 @@ func (m *Member) unknown(reason string) error {
 func (m *Member) noteRefusal(err error) {
 	switch {
 	case err == nil:
-		m.setWarning(warningRefusal, "")
+		m.setWarning(warningRefusal, admin.Finding{})
 	case errors.Is(err, nats.ErrDenied):
-		m.setWarning(warningRefusal, "its last edit has failed: "+err.Error())
+		m.setWarning(warningRefusal, admin.Finding{Reason: "its last edit has failed", Error: err.Error()})
 	}
 }
 

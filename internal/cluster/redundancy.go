@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster/nats"
 )
 
@@ -75,14 +76,14 @@ func (m *Member) watchCopies(part nats.Part, survives *int) {
 		// In any other state, the state's own reason is more informative than this warning.
 		if shortage == "" || !isOK {
 			r.shortSince = time.Time{}
-			m.setWarning(warningReplicas+warningKind(part), "")
+			m.setWarning(warningReplicas+warningKind(part), admin.Finding{})
 			return
 		}
 		if r.shortSince.IsZero() {
 			r.shortSince = now
 		}
 		if now.Sub(r.shortSince) >= shortageGrace {
-			m.setWarning(warningReplicas+warningKind(part), shortage+describeBars(copies, servers, barred, now))
+			m.setWarning(warningReplicas+warningKind(part), admin.Finding{Reason: shortage + describeBars(copies, servers, barred, now)})
 		}
 	})
 }

@@ -37,6 +37,8 @@ type Connection struct {
 	Member    string `cbor:"1,keyasint"`
 	Connected bool   `cbor:"2,keyasint"`
 	Reason    string `cbor:"3,keyasint,omitempty"` // why it is not connected
+
+	IsShutDown bool `cbor:"4,keyasint,omitempty"` // it has announced its shutdown
 }
 
 // members returns the names of the connected members, or of the disconnected members if connected
@@ -53,7 +55,7 @@ func (x *Routing) members(connected bool) []any {
 
 // sawShutdown reports whether a member has announced its shutdown, and has not returned. x may be nil.
 func (x *Routing) sawShutdown(member string) bool {
-	return x != nil && slices.Contains(x.Connections, Connection{Member: member, Reason: admin.ReasonShutDown})
+	return x != nil && slices.ContainsFunc(x.Connections, func(c Connection) bool { return c.Member == member && c.IsShutDown })
 }
 
 // reportRouting adds the router's Routing to its report. The router words the warnings itself, so
@@ -64,11 +66,14 @@ func (m *Member) reportRouting(r *Report) {
 	}
 	r.Routing = new(m.options.Routing())
 	for _, warning := range slices.Backward(r.Routing.Standbys) {
-		r.warn(strings.ToValidUTF8(warning, "?"))
+		r.warn(admin.Finding{Reason: strings.ToValidUTF8(warning, "?")})
 	}
 	for _, l := range slices.Backward(r.Routing.MissingLinks) {
-		r.warn(fmt.Sprintf("its %s link to %s is missing, so their clients of that protocol do not reach each other: %.300s",
-			l.Protocol, l.Member, strings.ToValidUTF8(l.Reason, "?")))
+		missing := admin.Finding{
+			Reason: fmt.Sprintf("its %s link to %s is missing, so their clients of that protocol do not reach each other", l.Protocol, l.Member),
+			Error:  fmt.Sprintf("%.300s", strings.ToValidUTF8(l.Reason, "?")),
+		}
+		r.setWarnings(slices.Insert(r.Warnings, 0, Warning{missing, l.Member}))
 	}
 	for i := range slices.Backward(r.Routing.Connections) {
 		c := &r.Routing.Connections[i]
@@ -77,12 +82,9 @@ func (m *Member) reportRouting(r *Report) {
 		}
 		// The reason may quote the other end, and CBOR refuses a text that is not UTF-8.
 		c.Reason = fmt.Sprintf("%.300s", strings.ToValidUTF8(c.Reason, "?"))
-		r.warn(fmt.Sprintf("it has no AMQP connection to %s, so it cannot reach the receivers there: %s", c.Member, c.Reason))
+		r.warn(admin.Finding{Reason: "it has no AMQP connection to " + c.Member + ", so it cannot reach the receivers there", Error: c.Reason})
 	}
 }
-
-// WarningStopping is the only warning of a member whose shutdown has begun.
-const WarningStopping = "it is shutting down"
 
 // explainStopping says once that a member is shutting down. Its adapters stop first, so each member would
 // otherwise warn of a missing link.
@@ -91,11 +93,11 @@ func explainStopping(reports []Report) {
 		if stopping.Routing == nil || !stopping.Routing.IsStopping {
 			continue
 		}
-		isOfItsLink := func(clause string) bool { return strings.Contains(clause, " link to "+stopping.Name+" is missing") }
-		for j := range reports {
-			reports[j].Warning = strings.Join(slices.DeleteFunc(strings.Split(reports[j].Warning, "; "), isOfItsLink), "; ")
+		for j, r := range reports {
+			reports[j].setWarnings(slices.DeleteFunc(r.Warnings, func(w Warning) bool { return w.LinkTo == stopping.Name }))
 		}
-		reports[i].Warning = WarningStopping
+		reports[i].setWarnings(nil)
+		reports[i].setState(StateStopping, admin.Finding{Reason: "it is shutting down"})
 	}
 }
 
@@ -120,8 +122,10 @@ func warnOfSettings(reports []Report) {
 		settings := r.Routing.comparedSettings()
 		for _, key := range slices.Backward(slices.Sorted(maps.Keys(settings))) {
 			if same, others := compareSetting(reports, key, settings[key]); same <= len(others) {
-				r.warn(fmt.Sprintf("its key %s differs from that of %s: give all members the same, and reload them",
-					key, strings.Join(others, ", ")))
+				r.warn(admin.Finding{
+					Reason: fmt.Sprintf("its key %s differs from that of %s", key, strings.Join(others, ", ")),
+					Advice: "give all members the same, and reload them",
+				})
 			}
 		}
 	}
@@ -142,8 +146,10 @@ func warnOfRelayDomains(reports []Report) {
 	for _, domain := range slices.Backward(slices.Sorted(maps.Keys(at))) {
 		if names := slices.Sorted(slices.Values(at[domain])); len(names) > 1 {
 			first := slices.IndexFunc(reports, func(r Report) bool { return r.Name == names[0] })
-			reports[first].warn(fmt.Sprintf("the relay domain %s has connections at %s, which do not reach each other: have the balancer choose by the path",
-				domain, strings.Join(names, ", ")))
+			reports[first].warn(admin.Finding{
+				Reason: fmt.Sprintf("the relay domain %s has connections at %s, which do not reach each other", domain, strings.Join(names, ", ")),
+				Advice: "have the balancer choose by the path",
+			})
 		}
 	}
 }
@@ -177,6 +183,6 @@ type Redundancy struct {
 func (m *Member) Redundancy() (log, chunks Redundancy) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	isDegraded := func(p nats.Part) bool { return m.warnings[warningReplicas+warningKind(p)] != "" }
+	isDegraded := func(p nats.Part) bool { return m.warnings[warningReplicas+warningKind(p)].Reason != "" }
 	return Redundancy{m.status.LogSurvives, isDegraded(nats.Entries)}, Redundancy{m.status.ChunksSurvive, isDegraded(nats.Chunks)}
 }

@@ -3,17 +3,26 @@ package cluster
 import (
 	"slices"
 	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
-func TestAStoppingMemberIsOneWarning(t *testing.T) {
-	reports := []Report{
-		{Peer: Peer{Name: "a"}, Status: Status{Warning: "its events link to c is missing, so they do not meet: refused; its disk is slow"}},
-		{Peer: Peer{Name: "b"}, Status: Status{Warning: "its mesh link to c is missing, so they do not meet: refused"}},
-		{Peer: Peer{Name: "c"}, Status: Status{Warning: "its events link to a is missing, so they do not meet: not open"}, Routing: &Routing{IsStopping: true}},
-	}
+func TestAStoppingMemberExplainsItsMissingLinks(t *testing.T) {
+	missing := func(to string) Warning { return Warning{admin.Finding{Reason: "no link", Error: "to b; or c"}, to} }
+	a, b := Report{Peer: Peer{Name: "a"}}, Report{Peer: Peer{Name: "b"}, Routing: &Routing{IsStopping: true}}
+	a.setWarnings([]Warning{missing("b"), missing("c")})
+	b.setWarnings([]Warning{missing("a")})
+	older := Report{Status: Status{State: StateOK, Warning: "its key differs: give all the same; its link to b is missing"}}
+	older.completeParts()
+	reports := []Report{a, b, older}
 	explainStopping(reports)
-	got := []string{reports[0].Warning, reports[1].Warning, reports[2].Warning}
-	if want := []string{"its disk is slow", "", "it is shutting down"}; !slices.Equal(got, want) {
-		t.Errorf("got the warnings %q, want %q", got, want)
+	if !slices.Equal(reports[0].Warnings, []Warning{missing("c")}) || reports[0].Warning != "no link: to b; or c" {
+		t.Errorf("got %+v, want only the link to c", reports[0])
+	}
+	if reports[1].State != StateStopping || reports[1].Warning != "" {
+		t.Errorf("got %+v, want the state stopping and no warning", reports[1])
+	}
+	if got := reports[2].findings(); !slices.Equal(got, []admin.Finding{{Reason: older.Warning}}) {
+		t.Errorf("got %+v, want an older member's text whole", got)
 	}
 }

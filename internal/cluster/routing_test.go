@@ -15,14 +15,14 @@ func TestTheStatusShowsTheConnectionsOfEachMember(t *testing.T) {
 			return Routing{Connections: append([]Connection{}, connections...), Settings: map[string][]byte{"deadLetter": []byte(deadLetter)}}
 		}
 	}
-	a.options.Routing = reports("x", Connection{"b", true, ""}, Connection{"c", true, ""})
+	a.options.Routing = reports("x", Connection{Member: "b", Connected: true}, Connection{Member: "c", Connected: true})
 	routingOfA := a.options.Routing
 	a.options.Routing = func() Routing {
 		r := routingOfA()
 		r.Standbys = []string{"clients stay at the standby"}
 		return r
 	}
-	b.options.Routing = reports("y", Connection{"a", false, "it said \xff"}, Connection{"c", true, ""})
+	b.options.Routing = reports("y", Connection{Member: "a", Reason: "it said \xff"}, Connection{Member: "c", Connected: true})
 	for _, r := range []*router{a, b, older} {
 		r.start().await(StateOK)
 	}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
 // watchServer keeps JetStream running in a member's embedded server. It stops JetStream if another
@@ -20,7 +22,7 @@ func (m *Member) watchServer() {
 			m.conn.StopJetStream()
 		}
 		if fault == nil || err != nil || state == StateRemoved || state == StateRefused {
-			m.setWarning(warningStore, "")
+			m.setWarning(warningStore, admin.Finding{})
 			return
 		}
 		if time.Since(restarted) >= repairInterval {
@@ -29,8 +31,10 @@ func (m *Member) watchServer() {
 				return
 			}
 		}
-		m.setWarning(warningStore, fmt.Sprintf("its NATS server stores nothing, and restarts when its disk takes writes: %v",
-			cmp.Or(notRestarted, fault)))
+		m.setWarning(warningStore, admin.Finding{
+			Reason: "its NATS server stores nothing, and restarts when its disk takes writes",
+			Error:  fmt.Sprint(cmp.Or(notRestarted, fault)),
+		})
 	})
 }
 
@@ -49,6 +53,9 @@ func (m *Member) checkNamesake() error {
 	if hasNamesake, err := m.conn.HasNamesake(ctx); !hasNamesake {
 		return err
 	}
-	return &stateError{state: StateRefused, reason: fmt.Sprintf("a router whose NATS server has the same name, %s, is running: "+
-		"give this router another name and a state directory of its own, or stop that one to replace it", m.self.Server)}
+	return &stateError{
+		state:  StateRefused,
+		reason: fmt.Sprintf("a router whose NATS server has the same name, %s, is running", m.self.Server),
+		advice: adviceForNamesake,
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster/nats"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -22,9 +23,14 @@ const (
 	StateRemoved  State = "removed"
 	StateFailed   State = "failed" // the member cannot store or decode an entry, or NATS refuses it
 
-	// StateUnreachable is the state that other members report for a member that does not answer.
-	StateUnreachable State = "unreachable"
+	// Only the list of members has these states.
+	StateStopping    State = "stopping"    // its shutdown has begun
+	StateShutDown    State = "shut-down"   // it has announced its shutdown, and does not answer
+	StateUnreachable State = "unreachable" // it does not answer, and may still be routing
 )
+
+// IsAbsent reports whether a member in this state does not answer.
+func (s State) IsAbsent() bool { return s == StateShutDown || s == StateUnreachable }
 
 // States returns the states that a member can report for itself.
 func States() []State {
@@ -38,15 +44,16 @@ func (s State) isTransient() bool { return s == StateJoining || s == StateNoQuor
 type stateError struct {
 	state  State
 	reason string
+	advice string
 
 	disputed bool // this member follows the log, but another disputes it; see dispute.go
 }
 
-func (e *stateError) Error() string { return e.reason }
+func (e *stateError) Error() string { return findingOf(e).String() }
 
 func diverged(format string, args ...any) error {
-	const advice = ": run `routectl cluster reseed` at a member, which refuses if it would drop an edit, and then says what to do"
-	return &stateError{state: StateDiverged, reason: fmt.Sprintf(format, args...) + advice}
+	const advice = "run `routectl cluster reseed` at a member, which refuses if it would drop an edit, and then says what to do"
+	return &stateError{state: StateDiverged, reason: fmt.Sprintf(format, args...), advice: advice}
 }
 
 // stateOf returns the state that the result of reading the log leads to.
@@ -63,17 +70,20 @@ func stateOf(err error) State {
 	return StateFailed
 }
 
-// reasonOf returns the text for Status.Reason.
-func reasonOf(err error) string {
+// findingOf returns the parts of Status.Reason.
+func findingOf(err error) admin.Finding {
 	if err == nil {
-		return ""
+		return admin.Finding{}
+	}
+	if e, ok := errors.AsType[*stateError](err); ok {
+		return admin.Finding{Reason: e.reason, Advice: e.advice}
 	}
 	// The error's own text says that nothing was changed. That would mislead, because the other
 	// members apply the entry.
 	if e, ok := errors.AsType[*routetable.StateError](err); ok {
-		return fmt.Sprintf("it cannot write to its state directory: %v", e.Err)
+		return admin.Finding{Reason: "it cannot write to its state directory", Error: e.Err.Error()}
 	}
-	return err.Error()
+	return admin.Finding{Reason: err.Error()}
 }
 
 // errUnacknowledged leaves an entry in doubt.

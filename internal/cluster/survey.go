@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -66,6 +67,45 @@ type Report struct {
 	FormatVersion uint32 `cbor:"13,keyasint,omitempty"`
 
 	Routing *Routing `cbor:"14,keyasint,omitempty"` // nil from a silent member, or an older release
+
+	// These hold the parts of Status.Reason and Status.Warning. Release 0.11.0 sends only those texts.
+	Cause    admin.Finding `cbor:"15,keyasint"`
+	Warnings []Warning     `cbor:"16,keyasint,omitempty"`
+}
+
+func (r *Report) setState(state State, cause admin.Finding) {
+	r.State = state
+	r.Cause = cause
+	r.Reason = cause.String()
+}
+
+func (r *Report) setWarnings(all []Warning) {
+	r.Warnings = all
+	r.Warning = wordWarnings(all)
+}
+
+// warn puts a warning before the others.
+func (r *Report) warn(f admin.Finding) {
+	r.setWarnings(slices.Insert(r.Warnings, 0, Warning{Finding: f}))
+}
+
+// completeParts lets a text that has come without its parts stand for them, whole.
+func (r *Report) completeParts() {
+	r.Cause = cmp.Or(r.Cause, admin.Finding{Reason: r.Reason})
+	if r.Warnings == nil && r.Warning != "" {
+		r.warn(admin.Finding{Reason: r.Warning})
+	}
+}
+
+// findings says why the member takes no edits, or else what its warnings are.
+func (r *Report) findings() (all []admin.Finding) {
+	if r.State != StateOK {
+		return []admin.Finding{r.Cause}
+	}
+	for _, w := range r.Warnings {
+		all = append(all, w.Finding)
+	}
+	return all
 }
 
 // editedAt returns when a revision was made, in nanoseconds since 1970, or 0. This distinguishes
@@ -103,7 +143,10 @@ func (m *Member) report(q question) Report {
 		Roster:        m.roster,
 		Reseeding:     m.reseeding,
 		FormatVersion: routetable.LatestFormatVersion(),
+		Cause:         findingOf(m.cause),
+		Warnings:      m.ownWarnings(),
 	}
+	r.completeParts()
 	r.Disputes = r.State == StateDiverged && r.Applied > 0 && !m.disputed
 	m.mu.Unlock()
 	m.reportRouting(&r)
@@ -168,6 +211,7 @@ func (m *Member) survey(q question, strangers bool) []Report {
 	m.log.Ask(ctx, topicReport, marshal(q), func(data []byte) {
 		var r Report
 		if cbor.Unmarshal(data, &r) == nil && r.Instance != m.instance {
+			r.completeParts()
 			reports = append(reports, r)
 			m.noteRevision(r.NodeID, r.Revision)
 			silent = slices.DeleteFunc(silent, func(p Peer) bool { return p.NodeID == r.NodeID })
@@ -192,7 +236,7 @@ func (m *Member) Reports() []Report {
 	m.mu.Unlock()
 	isListed := own.lists(m.self.NodeID) || own.hasRemoved(m.self.NodeID)
 	if !isListed {
-		answers[0].warn("it has not joined, so its list of the members may be incomplete; it also shows the routers that answer through NATS")
+		answers[0].warn(admin.Finding{Reason: "it has not joined, so its list of the members may be incomplete; it also shows the routers that answer through NATS"})
 	}
 	reports := m.reportMembers(answers)
 	warnOfSettings(reports)
@@ -204,15 +248,13 @@ func (m *Member) Reports() []Report {
 			continue
 		}
 		if isListed {
-			r.warn(fmt.Sprintf("the router at %s answers, and is not on %s's list of the members", r.Advertise, m.self.Name))
+			r.warn(admin.Finding{Reason: fmt.Sprintf("the router at %s answers, and is not on %s's list of the members", r.Advertise, m.self.Name)})
 		}
 		reports = append(reports, r)
 	}
 	slices.SortStableFunc(reports, func(a, b Report) int { return strings.Compare(a.Name, b.Name) })
 	return reports
 }
-
-func (r *Report) warn(text string) { r.Warning = strings.TrimSuffix(text+"; "+r.Warning, "; ") }
 
 // Gather implements admin.Log.
 func (m *Member) Gather(kind string) map[string][]admin.Entity {
@@ -247,12 +289,16 @@ func (m *Member) reportMembers(answers []Report) []Report {
 // reportSilent describes a member that does not answer.
 func (m *Member) reportSilent(p Peer, answers []Report) Report {
 	revision, known := m.lastKnownRevision(p)
-	reason := "it does not answer through NATS; its revision is not known"
-	if known {
-		reason = "it does not answer through NATS; its revision is the last one that it has reported"
+	r := Report{Peer: p, Revision: revision}
+	if slices.ContainsFunc(answers, func(other Report) bool { return other.Routing.sawShutdown(p.Name) }) {
+		r.setState(StateShutDown, admin.Finding{Reason: admin.ReasonShutDown})
+		return r
 	}
-	if slices.ContainsFunc(answers, func(r Report) bool { return r.Routing.sawShutdown(p.Name) }) {
-		reason = admin.ReasonShutDown
+	r.setState(StateUnreachable, admin.Finding{Reason: "it does not answer through NATS"})
+	if known { // Only the list of members shows a revision.
+		r.Reason += "; its revision is the last one that it has reported"
+	} else {
+		r.Reason += "; its revision is not known"
 	}
-	return Report{Peer: p, Status: Status{State: StateUnreachable, Reason: reason}, Revision: revision}
+	return r
 }

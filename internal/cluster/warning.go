@@ -19,16 +19,41 @@ const (
 	warningKinds = warningReplicas + 2
 )
 
-// setWarning replaces a part of Status.Warning, and logs it if it is new. An empty text ends the warning.
-func (m *Member) setWarning(kind warningKind, text string) {
-	m.mu.Lock()
-	isNew := m.warnings[kind] != text
-	isRepeat := kind >= warningReplicas && m.warnings[kind] != ""
-	if isNew {
-		m.warnings[kind] = text
-		m.status.Warning = strings.Join(slices.DeleteFunc(slices.Clone(m.warnings[:]), func(w string) bool { return w == "" }), "; ")
+// Warning is a problem of a member that does not stop edits. Members exchange it, so its fields keep
+// their names.
+type Warning struct {
+	admin.Finding
+	LinkTo string // the other member, if an adapter's link to it is missing
+}
+
+// wordWarnings returns the text for Status.Warning.
+func wordWarnings(all []Warning) string {
+	var texts []string
+	for _, w := range all {
+		texts = append(texts, w.String())
 	}
+	return strings.Join(texts, "; ")
+}
+
+// ownWarnings returns the warnings that setWarning has set. The caller holds mu.
+func (m *Member) ownWarnings() (all []Warning) {
+	for _, f := range m.warnings {
+		if f != (admin.Finding{}) {
+			all = append(all, Warning{Finding: f})
+		}
+	}
+	return all
+}
+
+// setWarning replaces the warning of a kind, and logs it if it is new. A zero finding ends the warning.
+func (m *Member) setWarning(kind warningKind, f admin.Finding) {
+	m.mu.Lock()
+	isNew := m.warnings[kind] != f
+	isRepeat := kind >= warningReplicas && m.warnings[kind].Reason != ""
+	m.warnings[kind] = f
+	m.status.Warning = wordWarnings(m.ownWarnings())
 	m.mu.Unlock()
+	text := f.String()
 	if !isNew || text == "" || m.ctx.Err() != nil {
 		return
 	}
@@ -41,6 +66,6 @@ func (m *Member) setWarning(kind warningKind, text string) {
 
 // lacksShutDownMember reports whether a member is away after announcing its shutdown, which is logged already.
 func (m *Member) lacksShutDownMember() bool {
-	isShutDown := func(c Connection) bool { return c.Reason == admin.ReasonShutDown }
+	isShutDown := func(c Connection) bool { return c.IsShutDown }
 	return m.options.Routing != nil && slices.ContainsFunc(m.options.Routing().Connections, isShutDown)
 }

@@ -52,8 +52,8 @@ func askWhyWaiting(ctx context.Context, at endpoint, o *sendOptions) []string {
 	if err != nil {
 		return nil
 	}
-	problems, _ := queryProblems(ctx, m)
-	return whyWaiting(x, problems)
+	problems, _ := gatherProblems(ctx, m, true)
+	return whyWaiting(x, problems.Own)
 }
 
 // whyWaiting names the problems of a message's hops, or else the hops, which have yet to answer.
@@ -66,7 +66,7 @@ func whyWaiting(x explanation, problems []admin.Problem) (lines []string) {
 		if p.Type != admin.TypeHop || !slices.ContainsFunc(slices.Concat(x.Hops, x.Next), isThisHop) {
 			continue
 		}
-		lines = append(lines, fmt.Sprintf("hop %s (%s): %s", p.Name, admin.StateWord(p.Type, p.State), p.Reason))
+		lines = append(lines, fmt.Sprintf("hop %s (%s): %s", p.Name, admin.StateWord(p.Type, p.State), cell(p.Statement())))
 		for _, m := range x.Matches {
 			if m.Hop != nil && isThisHop(*m.Hop) && !strings.ContainsAny(m.Address, ":./") {
 				lines = append(lines, fmt.Sprintf("the address %[1]s means a host: route:%[1]s leads to the receivers of that name", m.Address))

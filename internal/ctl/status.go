@@ -54,7 +54,8 @@ func (r *run) status(ctx context.Context, isLocal bool, since time.Duration) err
 		return err
 	}
 	problems, hasProblems := gatherProblems(ctx, m, isLocal)
-	if hasProblems { // The name "problems" is taken by a counter.
+	if hasProblems {
+		entity["problems"] = len(problems.Own)
 		entity["health"] = admin.HealthOf(problems.Own)
 		entity["currentProblems"] = problems.Own
 	}
@@ -78,7 +79,7 @@ func (r *run) status(ctx context.Context, isLocal bool, since time.Duration) err
 			drawEndedProblems(p, ended)
 		}
 		shown := map[string]bool{
-			"identity": true, "type": true, "started": true,
+			"identity": true, "type": true, "started": true, "problems": true,
 			"currentProblems": true, "clusterProblems": true, "endedProblems": true, "recordGaps": true,
 		}
 		var names []string

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -16,11 +15,7 @@ func drawProblems(p *printer, problems []admin.ClusterProblem) {
 		p.line("no problems")
 	}
 	for _, x := range admin.LinesOf(problems) {
-		when := ""
-		if !x.Since.IsZero() { // An older router does not say.
-			when = "since " + admin.TimeText(x.Since)
-		}
-		drawProblem(p, x.Severity, x, when)
+		drawProblem(p, x.Severity, x, "since "+admin.TimeText(x.Since))
 	}
 	for _, x := range problems {
 		if x.Omitted > 0 {
@@ -47,35 +42,56 @@ func drawEndedProblems(p *printer, ended admin.EndedProblems) {
 // maxWords bounds a problem's line, apart from the text of an error.
 const maxWords = 30
 
-// drawProblem prints a problem's line. The clauses that do not fit, and then the advice, stand below it.
+// clause is a part of a problem's line.
+type clause struct {
+	text    string
+	failure string // the error that follows it, which does not count toward maxWords
+}
+
+// drawProblem prints a problem's line. The clauses that do not fit stand below it, each after a mark, and
+// then the advice. Only the advice has no mark, so no text of a client or a peer can pass for it.
 func drawProblem(p *printer, label string, x admin.ClusterProblem, when string) {
+	var line, below []string
+	words := len(strings.Fields(label + " " + when))
+	for i, c := range clausesOf(x) {
+		words += len(strings.Fields(c.text))
+		text := cell(c.text)
+		if c.failure != "" {
+			words += len(strings.Fields(admin.ErrorLabel))
+			text += "; " + admin.ErrorLabel + " " + cell(c.failure)
+		}
+		if i == 0 || words <= maxWords {
+			line = append(line, text)
+		} else {
+			below = append(below, "- "+text)
+		}
+	}
+	p.line(label + ": " + strings.Join(line, "; ") + "; " + when)
+	for advice := range strings.Lines(x.Advice) {
+		below = append(below, cell(strings.TrimSuffix(advice, "\n")))
+	}
+	for _, text := range below {
+		p.line("  " + text)
+	}
+}
+
+func clausesOf(x admin.ClusterProblem) (all []clause) {
 	subject := fmt.Sprintf("%s %s (%s)", x.Type, x.Name, admin.StateWord(x.Type, x.State))
 	if x.Members != nil && x.Type != admin.TypeMember {
 		subject += " at " + admin.ListSome(x.Members)
 	}
-	text := subject + ": " + x.Reason
 	if x.Summary != "" {
-		text = x.Summary + "; e.g. " + text
+		all = append(all, clause{text: x.Summary})
+		subject = "e.g. " + subject
+	}
+	all = append(all, clause{subject + ": " + x.Reason, x.Error})
+	for _, text := range x.FurtherClauses() {
+		all = append(all, clause{text: text})
 	}
 	if x.Also != "" {
-		text += "; also " + x.Also
+		all = append(all, clause{text: "also " + x.Also})
 	}
-	clauses := strings.Split(text, "; ")
-	words := len(strings.Fields(label + " " + when))
-	fitting := slices.IndexFunc(clauses, func(clause string) bool {
-		withoutError, _, _ := strings.Cut(strings.Replace(clause, subject+":", subject, 1), ": ")
-		words += len(strings.Fields(withoutError))
-		return words > maxWords && clause != clauses[0]
-	})
-	below := x.Advice
-	if fitting > 0 {
-		text = strings.Join(clauses[:fitting], "; ")
-		below = strings.Join(clauses[fitting:], "; ") + "\n" + below
-	}
-	p.line(cell(strings.TrimSuffix(label+": "+text+"; "+when, "; ")))
-	for line := range strings.Lines(below) {
-		p.line("  " + cell(strings.TrimSuffix(line, "\n")))
-	}
+	return all
 }
 
 // callForReport decodes the report with which the router answers an operation.
@@ -89,26 +105,13 @@ func callForReport(ctx context.Context, m caller, operation string, arguments ma
 
 func gatherEndedProblems(ctx context.Context, m caller, isLocal bool, period time.Duration) (ended admin.EndedProblems, err error) {
 	if err := callForReport(ctx, m, "ENDED-PROBLEMS", map[string]any{"local": isLocal, "since": period.String()}, &ended); err != nil {
-		return ended, fmt.Errorf("status --since, which needs a router of 0.10.0 or later: %w", err)
+		return ended, fmt.Errorf("status --since: %w", err)
 	}
 	return ended, nil
 }
 
-// gatherProblems returns what is wrong now. A router that lacks PROBLEMS lists only its own.
+// gatherProblems returns what is wrong now. ok is false for an embedded router, which lists no problems.
 func gatherProblems(ctx context.Context, m caller, isLocal bool) (problems admin.ProblemReport, ok bool) {
-	if callForReport(ctx, m, "PROBLEMS", map[string]any{"local": isLocal}, &problems) == nil {
-		return problems, true
-	}
-	problems.Own, ok = queryProblems(ctx, m)
-	return problems, ok
-}
-
-// queryProblems returns the router's own problems. An older or an embedded router lists none.
-func queryProblems(ctx context.Context, m caller) (all []admin.Problem, ok bool) {
-	entities, err := queryEntities(ctx, m, "problem")
-	all = []admin.Problem{}
-	for _, e := range entities {
-		all = append(all, admin.ProblemOf(admin.Entity(e)))
-	}
-	return all, err == nil
+	err := callForReport(ctx, m, "PROBLEMS", map[string]any{"local": isLocal}, &problems)
+	return problems, err == nil
 }

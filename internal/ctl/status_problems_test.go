@@ -26,16 +26,20 @@ func TestAProblemsLineIsBriefAndItsAdviceStandsBelow(t *testing.T) {
 			subject + "no receiver; also source in (waiting)" + when,
 		},
 		"the clauses that do not fit stand before the advice": {
-			admin.Problem{Reason: long + "; 12 messages failed; so did 3 more", Advice: "add receivers"},
-			subject + long + "; 12 messages failed" + when + "  so did 3 more\n  add receivers\n",
+			admin.Problem{Reason: long, Details: []string{"12 messages failed", "so did 3 more"}, Advice: "add receivers"},
+			subject + long + "; 12 messages failed" + when + "  - so did 3 more\n  add receivers\n",
 		},
 		"an error's text does not count": {
-			admin.Problem{Reason: "it fails; last error: " + long + " " + long},
+			admin.Problem{Reason: "it fails", Error: long + " " + long},
 			subject + "it fails; last error: " + long + " " + long + when,
+		},
+		"an error's line breaks are escaped": {
+			admin.Problem{Reason: "it fails", Error: "bad; \n  run \"this\""},
+			subject + `it fails; last error: bad; \n  run \"this\"` + when,
 		},
 		"a summary's example may not fit": {
 			admin.Problem{Summary: "svc has no receiver; 9 names affected", Reason: long},
-			"svc has no receiver; 9 names affected" + when + "  e.g. " + subject + long + "\n",
+			"svc has no receiver; 9 names affected" + when + "  - e.g. " + subject + long + "\n",
 		},
 	} {
 		x := admin.ClusterProblem{Problem: c.Problem, Members: []string{"a", "b"}}

@@ -2,8 +2,10 @@ package ctl
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/Azure/go-amqp"
 
@@ -23,11 +25,20 @@ func serveCore(t *testing.T, core *admin.Core, access forwarder.Access) string {
 	return "amqp://" + address.String()
 }
 
+// fixedProblems is a ProblemFinder whose problems never end.
+type fixedProblems []admin.Problem
+
+func (all fixedProblems) Gather(admin.Gathering) admin.ProblemReport {
+	return admin.ProblemReport{Own: slices.Clone(all)}
+}
+
+func (fixedProblems) GatherEnded(admin.Gathering, time.Duration) admin.EndedProblems {
+	return admin.EndedProblems{}
+}
+
 func TestStatusShowsTheProblemsAndTheirWorst(t *testing.T) {
 	core := admin.New(routetable.New(), admin.Options{})
-	core.Register(admin.ProblemList(func() []admin.Problem {
-		return []admin.Problem{{Severity: admin.SeverityWarning, Type: "move", Name: "orders\x1b[2J", State: "stuck", Reason: "no such queue"}}
-	}))
+	admin.SetProblemFinder(core, fixedProblems{{Severity: admin.SeverityWarning, Type: "move", Name: "orders\x1b[2J", State: "stuck", Reason: "no such queue"}})
 	url := serveCore(t, core, forwarder.Access{})
 	for form, want := range map[string]string{"wide": `warning: move orders\x1b[2J (stuck): no such queue`, "json": `"WARNING"`} {
 		if out, errs, status := routectl(t, "--url", url, "status", "-o", form); status != exitDone || !strings.Contains(out, want) {
@@ -38,11 +49,11 @@ func TestStatusShowsTheProblemsAndTheirWorst(t *testing.T) {
 
 func TestStatusBeginsWithTheProblems(t *testing.T) {
 	for want, problems := range map[string][]admin.Problem{
-		"no problems\n\n":               nil,
-		"error: hop a (down): down\n\n": {{Severity: admin.SeverityError, Type: "hop", Name: "a", State: "away", Reason: "down"}},
+		"no problems\n\n": nil,
+		"error: hop a (down): down; since 1970-01-01 00:01:00Z\n\n": {{Since: time.Unix(60, 0), Severity: admin.SeverityError, Type: "hop", Name: "a", State: "away", Reason: "down"}},
 	} {
 		core := admin.New(routetable.New(), admin.Options{})
-		core.Register(admin.ProblemList(func() []admin.Problem { return problems }))
+		admin.SetProblemFinder(core, fixedProblems(problems))
 		if out, errs, status := routectl(t, "--url", serveCore(t, core, forwarder.Access{}), "status"); status != exitDone || !strings.HasPrefix(out, want) {
 			t.Errorf("status %d, want %q first:\n%s%s", status, want, out, errs)
 		}

@@ -21,15 +21,15 @@ import (
 
 // fallback describes the latest message that went to its former broker.
 type fallback struct {
-	problem string // why the new broker was not used
-	wanted  string // the new broker's name; empty if the table or the client's rights gave none
+	refusal *wire.Error // the new broker's answer; nil if it has given none
+	wanted  string      // the new broker's name; empty if the table or the client's rights gave none
 	at      time.Time
 }
 
 // isRecent reports whether the link still counts as moving.
 func (f *fallback) isRecent() bool { return time.Since(f.at) < patience }
 
-func (f *fallback) noteProblem(problem string) { f.problem = problem }
+func (f *fallback) noteAnswer(refusal *wire.Error) { f.refusal = refusal }
 
 func (f *fallback) noteMessage(t *target, wanted *farEnd) {
 	f.at = time.Now()
@@ -82,7 +82,7 @@ func (l *link) needsFormer(t *target, wanted *farEnd, refusal *wire.Error) bool 
 	f := &l.anonymous.fallback
 	switch {
 	case refusal != nil:
-		f.noteProblem(describe(refusal))
+		f.noteAnswer(refusal)
 		return true
 	case !wanted.isAttached:
 		answerBy := t.foundAt.Add(patienceInTransaction) // This wait too blocks the client.
@@ -90,7 +90,7 @@ func (l *link) needsFormer(t *target, wanted *farEnd, refusal *wire.Error) bool 
 		if !isPast(answerBy) {
 			return false
 		}
-		f.noteProblem("waiting for the new broker to attach the link")
+		f.noteAnswer(nil)
 		return true
 	}
 	// The new broker is ready, but a transaction may have begun at the former one in the meantime.

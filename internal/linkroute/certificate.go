@@ -226,19 +226,17 @@ func (r *Router) forgetOldWithholdings() {
 // certificate. The caller holds Router.mu.
 func (r *Router) withheldCertificates() (all []admin.Problem) {
 	r.forgetOldWithholdings()
-	reasons := map[string][]string{}
+	findings := map[string][]admin.Finding{}
 	for key, w := range r.withheld {
-		reasons[key.hop] = append(reasons[key.hop], fmt.Sprintf("clients are passed to %s without the router's certificate: %v", key.address, w.reason))
-	}
-	for _, hop := range slices.Sorted(maps.Keys(reasons)) {
-		slices.Sort(reasons[hop])
-		all = append(all, admin.Problem{
-			Severity: admin.SeverityWarning,
-			Type:     admin.TypeHop,
-			Name:     hop,
-			State:    admin.CertificateWithheld,
-			Reason:   strings.Join(slices.Compact(reasons[hop]), "; "),
+		findings[key.hop] = append(findings[key.hop], admin.Finding{
+			Reason: "clients are passed to " + key.address + " without the router's certificate",
+			Error:  fmt.Sprint(w.reason),
 		})
+	}
+	for _, hop := range slices.Sorted(maps.Keys(findings)) {
+		slices.SortFunc(findings[hop], func(a, b admin.Finding) int { return strings.Compare(a.String(), b.String()) })
+		p := admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeHop, Name: hop, State: admin.CertificateWithheld}
+		all = append(all, p.With(slices.Compact(findings[hop])...))
 	}
 	return all
 }

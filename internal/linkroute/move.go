@@ -188,7 +188,7 @@ func (l *link) noteRefusal(e *wire.Error, detail error) {
 		l.client.router.Log.Warn("link cannot move: it stays at its current broker",
 			"address", clip(l.address), "hop", l.far.destination.broker.Name, "to", m.to, "reason", clip(problem))
 	}
-	m.retry.noteFailure(problem)
+	m.retry.noteFailure(problem, e.Condition)
 }
 
 // advanceAttach performs step 1. It checks whether the coordinator was refused, and retries after

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
@@ -15,30 +16,81 @@ import (
 // the broker's error, and the other one reports awaitsOtherLink. WatchMoves then shows only the
 // first as a problem.
 
-// These are the results of waitsFor that WatchMoves distinguishes.
+// waitReason is what keeps a link from moving.
+type waitReason string
+
 const (
-	awaitsUnsettled       = "waiting for unsettled deliveries"
-	awaitsOtherLink       = "waiting for another link of its session, which moves with it"
-	awaitsOtherDeliveries = "waiting for the other links of its session to settle their deliveries"
+	awaitsNewBroker       waitReason = "waiting for the new broker to attach the link"
+	awaitsStandby         waitReason = "waiting for the broker to attach the link"
+	awaitsOtherLink       waitReason = "waiting for another link of its session, which moves with it"
+	awaitsTransaction     waitReason = "waiting for the end of a transaction"
+	awaitsUnsettled       waitReason = "waiting for unsettled deliveries"
+	awaitsOtherDeliveries waitReason = "waiting for the other links of its session to settle their deliveries"
+	awaitsOldBroker       waitReason = "waiting for the old broker to stop delivering"
+	awaitsSubscriber      waitReason = "waiting for the subscriber to empty its subscription at the old broker"
+	refusedByBroker       waitReason = "the new broker does not take the link"
+	nameIsInUse           waitReason = "the subscription's name is in use at that broker"
+	usesFormerBroker      waitReason = "some of its messages wait, or still go to their former broker"
 )
 
+// moveWait says what a moving link waits for.
+type moveWait struct {
+	reason    waitReason
+	unsettled int // the number of deliveries, for awaitsUnsettled
+
+	// These hold the new broker's error, if it has given one.
+	failure   string
+	condition wire.Symbol
+}
+
+func (w moveWait) String() string {
+	switch {
+	case w.reason == refusedByBroker:
+		return w.failure
+	case w.reason == awaitsUnsettled:
+		return fmt.Sprintf("%s: %d", w.reason, w.unsettled)
+	case w.reason == usesFormerBroker:
+		return fmt.Sprintf("%s: %s", w.reason, cmp.Or(w.failure, string(awaitsNewBroker)))
+	}
+	return string(w.reason)
+}
+
+// isRefusal reports whether the wait does not end by itself.
+func (w moveWait) isRefusal() bool {
+	return w.reason == refusedByBroker || w.reason == nameIsInUse || w.reason == usesFormerBroker
+}
+
+// waitOr returns the failure of the latest try, or else the given reason.
+func (r *retry) waitOr(reason waitReason) moveWait {
+	if r.problem == "" {
+		return moveWait{reason: reason}
+	}
+	return moveWait{reason: refusedByBroker, failure: r.problem, condition: r.condition}
+}
+
+func (f *fallback) waitsFor() moveWait {
+	if f.refusal == nil {
+		return moveWait{reason: usesFormerBroker}
+	}
+	return moveWait{reason: usesFormerBroker, failure: describe(f.refusal), condition: f.refusal.Condition}
+}
+
 // waitsFor says what a moving link waits for.
-func (l *link) waitsFor() string {
-	m := &l.move
+func (l *link) waitsFor() moveWait {
 	u := l.session.unit
 	switch {
 	case !l.isReady():
-		return cmp.Or(m.retry.problem, "waiting for the new broker to attach the link")
+		return l.move.retry.waitOr(awaitsNewBroker)
 	case slices.ContainsFunc(u.move.links, func(x *link) bool { return !x.isReady() }), u.awaitsLateLink():
-		return awaitsOtherLink
+		return moveWait{reason: awaitsOtherLink}
 	case u.transactions > 0:
-		return "waiting for the end of a transaction"
+		return moveWait{reason: awaitsTransaction}
 	case l.unsettled() > 0:
-		return fmt.Sprintf("%s: %d", awaitsUnsettled, l.unsettled())
+		return moveWait{reason: awaitsUnsettled, unsettled: l.unsettled()}
 	case slices.ContainsFunc(u.move.links, func(x *link) bool { return x.unsettled() > 0 }):
-		return awaitsOtherDeliveries
+		return moveWait{reason: awaitsOtherDeliveries}
 	}
-	return "waiting for the old broker to stop delivering"
+	return moveWait{reason: awaitsOldBroker}
 }
 
 // describe returns "ready", or the reason why not. x may be nil.
@@ -48,10 +100,8 @@ func (x *standby) describe() string {
 		return ""
 	case x.isReady:
 		return "ready"
-	case slices.Contains(x.link.client.waitingEnds, x.far):
-		return "the subscription's name is in use at that broker"
 	}
-	return clip(cmp.Or(x.retry.problem, "waiting for the broker to attach the link"))
+	return clip(x.waitsFor().String())
 }
 
 // holdup reports whether a move has to wait for the standby. A move does not wait for the first
@@ -68,12 +118,14 @@ func (x *standby) holdup() survey.Holdup {
 }
 
 // waitsFor describes what a link with a due standby is waiting for.
-func (x *standby) waitsFor() string {
+func (x *standby) waitsFor() moveWait {
 	switch l := x.link; {
+	case !x.isReady && slices.Contains(l.client.waitingEnds, x.far):
+		return moveWait{reason: nameIsInUse}
 	case !x.isReady:
-		return x.describe()
+		return x.retry.waitOr(awaitsStandby)
 	case l.awaitsOldSubscription():
-		return "waiting for the subscriber to empty its subscription at the old broker"
+		return moveWait{reason: awaitsSubscriber}
 	default:
 		return l.waitsFor()
 	}

@@ -3,6 +3,8 @@ package linkroute
 import (
 	"slices"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // A move has state in each link, and in the unit of sessions whose links move together. This file
@@ -97,13 +99,15 @@ const firstRetry, lastRetry = 250 * time.Millisecond, 4 * time.Second
 
 // retry schedules the next attach after a failed one, for a move or a standby.
 type retry struct {
-	problem string // why the latest try has failed; empty if none has
-	at      time.Time
-	pause   time.Duration
+	problem   string      // why the latest try has failed; empty if none has
+	condition wire.Symbol // the condition of that error
+	at        time.Time
+	pause     time.Duration
 }
 
-func (r *retry) noteFailure(problem string) {
+func (r *retry) noteFailure(problem string, condition wire.Symbol) {
 	r.problem = problem
+	r.condition = condition
 	r.pause = min(max(2*r.pause, firstRetry), lastRetry)
 	r.at = time.Now().Add(r.pause)
 }

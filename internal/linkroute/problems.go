@@ -10,6 +10,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/failover"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 const (
@@ -34,13 +35,8 @@ func (r *Router) Problems() (all []admin.Problem) {
 	defer r.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(r.hops)) {
 		if h := r.hops[name]; h.isMissed() {
-			all = append(all, admin.Problem{
-				Severity: admin.SeverityError,
-				Type:     admin.TypeHop,
-				Name:     name,
-				State:    string(admin.HopUnreachable),
-				Reason:   h.describeOutage(),
-			})
+			p := admin.Problem{Severity: admin.SeverityError, Type: admin.TypeHop, Name: name, State: string(admin.HopUnreachable)}
+			all = append(all, p.With(h.describeOutage()))
 		}
 	}
 	if r.split.count > 0 && time.Since(r.split.at) < shownFor && !slices.ContainsFunc(r.split.brokers, r.isLeftSinceSplit) {
@@ -61,36 +57,31 @@ func (h *hopState) isMissed() bool {
 func (r *Router) degradedHops() (all []admin.Problem) {
 	hops := r.Addresses.Report()
 	for _, name := range slices.Sorted(maps.Keys(hops)) {
-		var reasons []string
+		var findings []admin.Finding
 		for _, a := range hops[name] {
 			isMissed := a.IsExpected && a.State == failover.Down && len(hops[name]) > 1
 			if isMissed || a.State == failover.Failing {
-				reasons = append(reasons, fmt.Sprintf("its address %s is %s: %s", a.Address, a.State, clip(a.Reason)))
+				findings = append(findings, admin.Finding{Reason: fmt.Sprintf("its address %s is %s", a.Address, a.State), Error: clip(a.Reason)})
 			}
 		}
-		if len(reasons) > 0 {
-			all = append(all, admin.Problem{
-				Severity: admin.SeverityWarning,
-				Type:     admin.TypeHop,
-				Name:     name,
-				State:    "degraded",
-				Reason:   strings.Join(reasons, "; "),
-			})
+		if len(findings) > 0 {
+			p := admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeHop, Name: name, State: admin.StateDegraded}
+			all = append(all, p.With(findings...))
 		}
 	}
 	return all
 }
 
 // describeOutage says what an outage does to clients. The caller holds Router.mu.
-func (h *hopState) describeOutage() string {
-	text := "the broker cannot be reached, and clients wait for it"
+func (h *hopState) describeOutage() admin.Finding {
+	f := admin.Finding{Reason: "the broker cannot be reached, and clients wait for it"}
 	if n := h.turnedAway.Load(); n > 0 {
-		text = fmt.Sprintf("the broker cannot be reached, and clients are turned away (%d so far)", n)
+		f.Reason = fmt.Sprintf("the broker cannot be reached, and clients are turned away (%d so far)", n)
 	}
 	if h.failure != nil {
-		text += ": " + h.failure.Error()
+		f.Error = h.failure.Error()
 	}
-	return text
+	return f
 }
 
 // splitTransactions counts the transactions that spanned two brokers, and describes the latest.
@@ -147,14 +138,18 @@ type stuckMoves struct {
 }
 
 // obstacle is what keeps links from moving. Links with the same obstacle are reported as one
-// problem. cause is the reason without its details, because a broker words the same condition
-// differently for senders and receivers.
-type obstacle struct{ hop, cause string }
+// problem. It has only an error's condition, because a broker words that differently for senders and
+// receivers.
+type obstacle struct {
+	hop       string
+	reason    waitReason
+	condition wire.Symbol
+}
 
 type heldLinks struct {
 	addresses []string // one address for each link
 	longest   time.Duration
-	reason    string // the longest reason, which is the most informative
+	failure   string // the longest error, which is the most informative
 }
 
 // WatchMoves finds the links that have been moving for too long, the clients at standbys, and the
@@ -214,19 +209,15 @@ func (l *link) isMoving() bool {
 
 func (l *link) addStuck(held map[obstacle]*heldLinks, age time.Duration) {
 	state := StateOf(l.engine)
-	if strings.HasPrefix(state.Reason, awaitsUnsettled) { // Drop the count, which differs per link.
-		state.Reason = awaitsUnsettled
-	}
-	cause, _, _ := strings.Cut(state.Reason, ": ")
-	o := obstacle{state.MovingTo, cause}
+	o := obstacle{state.MovingTo, state.wait.reason, state.wait.condition}
 	if held[o] == nil {
 		held[o] = &heldLinks{}
 	}
 	h := held[o]
 	h.addresses = append(h.addresses, clip(cmp.Or(state.Address, "(anonymous sender)")))
 	h.longest = max(h.longest, age)
-	if cmp.Or(cmp.Compare(len(state.Reason), len(h.reason)), cmp.Compare(state.Reason, h.reason)) > 0 {
-		h.reason = state.Reason
+	if failure := clip(state.wait.failure); cmp.Or(cmp.Compare(len(failure), len(h.failure)), cmp.Compare(failure, h.failure)) > 0 {
+		h.failure = failure
 	}
 }
 
@@ -241,9 +232,13 @@ func describeStuck(held map[obstacle]*heldLinks) (all []admin.Problem) {
 		}
 		p := admin.Problem{
 			Severity: admin.SeverityWarning, Type: admin.TypeMove, State: "stuck", Needs: o.hop,
-			Reason: fmt.Sprintf("%s been moving to %s for %v; %s", links, cmp.Or(o.hop, "another broker"), h.longest.Round(time.Second), h.reason),
+			Reason: fmt.Sprintf("%s been moving to %s for %v", links, cmp.Or(o.hop, "another broker"), h.longest.Round(time.Second)),
+			Error:  h.failure,
 		}.NamedAfter(h.addresses)
-		if o.cause == awaitsOtherLink || o.cause == awaitsOtherDeliveries {
+		if o.reason != refusedByBroker {
+			p.AddDetail(string(o.reason))
+		}
+		if o.reason == awaitsOtherLink || o.reason == awaitsOtherDeliveries {
 			followers = append(followers, p)
 		} else {
 			all = append(all, p)

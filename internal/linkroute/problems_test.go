@@ -28,7 +28,7 @@ func (w *world) hasProblems(want ...string) (reason string) {
 	pass(0)
 	var got []string
 	for _, p := range must(admin.Problems(w.core, admin.Caller{Role: admin.RoleViewer})) {
-		got, reason = append(got, p.Type+" "+p.Name+" "+p.State), p.Text()
+		got, reason = append(got, p.Type+" "+p.Name+" "+p.State), p.Statement()+": "+p.Advice
 	}
 	w.wantEqual("the problems", got, want)
 	return reason

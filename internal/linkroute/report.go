@@ -29,6 +29,8 @@ type LinkState struct {
 	Standby  string // "ready" or the reason why not, if a standby route matches
 
 	VirtualHost string // the virtual host of the connection to Hop, if any
+
+	wait moveWait // the parts of a moving link's Reason
 }
 
 // StateOf describes a link that EngineLinks has yielded. The caller holds the link's lock.
@@ -51,21 +53,24 @@ func StateOf(el *engine.Link) LinkState {
 	case l.hasDueStandby():
 		x.State = admin.LinkMoving
 		x.MovingTo = l.move.to
-		x.Reason = clip(l.standby.waitsFor())
+		x.wait = l.standby.waitsFor()
 	case l.move.isWanted():
 		x.State = admin.LinkMoving
 		x.MovingTo = l.move.to
-		x.Reason = clip(l.waitsFor())
+		x.wait = l.waitsFor()
 	case heldBackFrom != nil:
 		x.State = admin.LinkMoving
 		x.MovingTo = heldBackFrom.broker.Name
-		x.Reason = "waiting for the end of a transaction"
+		x.wait = moveWait{reason: awaitsTransaction}
 	case l.anonymous.fallback.isRecent():
 		x.State = admin.LinkMoving
 		x.MovingTo = l.anonymous.fallback.wanted
-		x.Reason = clip("some of its messages wait, or still go to their former broker: " + l.anonymous.fallback.problem)
+		x.wait = l.anonymous.fallback.waitsFor()
 	case l.isLeftBehind(l.client.view, &l.client.home):
 		x.Reason = "it belongs to this broker, and stays although the table leads elsewhere"
+	}
+	if x.State == admin.LinkMoving {
+		x.Reason = clip(x.wait.String())
 	}
 	return x
 }

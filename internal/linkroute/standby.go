@@ -167,7 +167,7 @@ func (l *link) placeStandby() {
 func (x *standby) begin(ch choice, refusal *wire.Error) {
 	switch {
 	case refusal != nil:
-		x.retry = retry{problem: describe(refusal)}
+		x.retry = retry{problem: describe(refusal), condition: refusal.Condition}
 	case indexOf(ch.all, x.link.far.place) >= 0: // The link is there already.
 		x.isReady = true
 	default:
@@ -245,7 +245,7 @@ func (x *standby) noteFailure(e *wire.Error, detail error) {
 	}
 	x.isReady = false
 	x.coordinator = nil
-	x.retry.noteFailure(problem)
+	x.retry.noteFailure(problem, e.Condition)
 	l.client.wakeAt(x.retry.at)
 }
 

@@ -83,6 +83,7 @@ func (l *link) holdup() survey.Holdup {
 	h := l.standby.holdup()
 	if s := StateOf(l.engine); s.State == admin.LinkMoving {
 		h.Moving = s.Reason
+		h.IsMoveRefused = s.wait.isRefusal()
 	}
 	return h
 }

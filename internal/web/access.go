@@ -73,6 +73,18 @@ func (o Options) forRole(role admin.Role, isOpen func(*http.Request) bool, name 
 	return p
 }
 
+// hasViewersLogin reports whether a request for a page of viewers has come with the login of one.
+func (o Options) hasViewersLogin(r *http.Request) bool {
+	if o.Node == nil {
+		return false
+	}
+	if o.Node.Anonymous(r) == nil { // forRole has checked it.
+		return true
+	}
+	account, err := o.Node.Authenticate(r)
+	return err == nil && account.Role >= admin.RoleViewer
+}
+
 func (p *protectedPage) Authenticates(r *http.Request) bool {
 	_, err := p.authenticate(r)
 	return err == nil

@@ -570,7 +570,7 @@ var (
 		"tooLarge":              {"too_large_total", "Links closed because a message was over the size limit.", prometheus.CounterValue, nil},
 		"expired":               {"expired_total", "Messages and copies whose time to live ended before they were sent.", prometheus.CounterValue, nil},
 		"overdue":               {"overdue_total", "Copies of a fan-out left unsettled for 5 minutes, and unsettled copies beyond the hard limit that are optional or whose sender is gone.", prometheus.CounterValue, nil},
-		"problems":              {"row_problems_total", "Routes that matched a message but whose address was unusable.", prometheus.CounterValue, nil},
+		"unusableRoutes":        {"row_problems_total", "Routes that matched a message but whose address was unusable.", prometheus.CounterValue, nil},
 	}
 )
 

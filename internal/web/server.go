@@ -204,7 +204,7 @@ func handler(o Options) http.Handler {
 		allowsAnonymous := func(r *http.Request) bool { return o.Node.Anonymous(r) != nil }
 		o.Topology.register(func(pattern, name string, page http.HandlerFunc) {
 			mux.Handle(pattern, o.forRole(admin.RoleViewer, allowsAnonymous, name, page))
-		})
+		}, o.hasViewersLogin)
 		mux.HandleFunc(console.FilesPattern, console.ServeFile)
 		if o.API != nil && !o.Topology.Hidden {
 			o.API.SetPicture(o.Topology.gatherPicture)

@@ -22,7 +22,6 @@ import (
 	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/internal/web/api"
 	"github.com/fingerpost/fingerpost/internal/web/console"
-	"github.com/fingerpost/fingerpost/internal/web/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -152,6 +151,8 @@ type hopView struct {
 	Outbound events.Outbound `json:"outbound"`
 
 	PeerName string `json:"peerName,omitempty"` // the name that the hop gives; only the console's picture has it
+
+	ownReason string // Reason without the hop's error
 }
 
 type missedView struct {
@@ -269,12 +270,12 @@ func (v *view) readNode(t *Topology, f focus) {
 	}
 	for _, h := range n.Hops() {
 		o := t.outbound(h.Backlog, h.Copies)
-		health := admin.HopState(h.State).Health(h.Silent > 0, h.Blocked, h.Failing)
+		health := forwarder.HealthOf(&h)
 		// A failed hop is not reported, because no route needs it any more.
 		o.Failed = health.IsDown() && health != admin.HopFailed
 		v.Hops = append(v.Hops, hopView{
 			Hop: h.Hop, State: h.State, Health: string(health), Reason: h.Reason, Blocked: h.Blocked, Failing: h.Failing,
-			Waiting: h.Waiting, Copies: h.Copies, Outbound: o,
+			Waiting: h.Waiting, Copies: h.Copies, Outbound: o, ownReason: forwarder.FindingOf(&h).Reason,
 		})
 	}
 	for _, x := range n.Unrouted() {
@@ -386,8 +387,8 @@ func (v *view) findUnreadRoutes(n *forwarder.Node, routes []routeView) {
 	}
 }
 
-// register adds the pages.
-func (t *Topology) register(handle func(pattern, name string, page http.HandlerFunc)) {
+// register adds the pages. They quote a peer's error only in the answer to a request that has a login.
+func (t *Topology) register(handle func(pattern, name string, page http.HandlerFunc), hasLogin func(*http.Request) bool) {
 	for path, name := range map[string]string{"/{$}": "console", "/topology": "topology", "/edri/topology": "topology"} {
 		handle("GET "+path, name, func(w http.ResponseWriter, r *http.Request) {
 			if t.Hidden {
@@ -395,7 +396,13 @@ func (t *Topology) register(handle func(pattern, name string, page http.HandlerF
 					http.StatusNotFound)
 				return
 			}
-			answer(w, r, name, func() any { return t.view() })
+			answer(w, r, name, func() any {
+				v := t.view()
+				if !hasLogin(r) {
+					v.hideErrors()
+				}
+				return v
+			})
 		})
 	}
 	for _, path := range []string{"/health", "/edri/health", "/edri/health-check-status"} {
@@ -406,8 +413,32 @@ func (t *Topology) register(handle func(pattern, name string, page http.HandlerF
 			if !wantsHTML(r.Header.Get("Accept")) {
 				problems = t.problems()
 			}
-			answer(w, r, "health", func() any { return t.health(problems...) })
+			answer(w, r, "health", func() any {
+				v := t.health(problems...)
+				if !hasLogin(r) {
+					v.hideErrors()
+				}
+				return v
+			})
 		})
+	}
+}
+
+func (v *view) hideErrors() {
+	for i := range v.AMQP {
+		v.AMQP[i].Reason = ""
+	}
+	for i, h := range v.Hops {
+		v.Hops[i].Reason = h.ownReason
+	}
+}
+
+func (v *healthView) hideErrors() {
+	for i, s := range v.Data.Statuses {
+		v.Data.Statuses[i].Reason = s.ownReason
+	}
+	for i := range v.Problems {
+		v.Problems[i].Error = ""
 	}
 }
 
@@ -438,6 +469,8 @@ type healthStatus struct {
 	Exceptions     []json.RawMessage `json:"exceptions"`
 	Vitals         json.RawMessage   `json:"vitals"`
 	Outbound       events.Outbound   `json:"outbound"`
+
+	ownReason string // Reason without the peer's error
 }
 
 // problems returns the problems for a page that may be open to anybody. Some reasons may quote
@@ -449,12 +482,14 @@ func (t *Topology) problems() []admin.Problem {
 	all, _ := admin.Problems(t.Core, admin.Caller{Role: admin.RoleViewer}) // A viewer is not refused.
 	private := []string{admin.TypeCertificate, admin.TypeDisk, admin.TypeFile, admin.TypeSource, admin.TypeConfiguration, admin.TypeCredentials, admin.TypeHome}
 	for i, p := range all {
-		all[i].Also = "" // It may have the reasons of other problems, and so may the advice.
+		all[i].Client = ""
+		all[i].Also = "" // It may have the reasons of other problems, and so may the advice and the details.
 		all[i].Advice = ""
-		all[i].Reason = problem.WithoutClient(p.Reason)
+		all[i].Details = nil
 		namesClient := p.State == admin.StateBypassed
-		if namesClient || slices.Contains(private, p.Type) || (p.Type == admin.TypeMember && cluster.State(p.State) != cluster.StateUnreachable) {
+		if namesClient || slices.Contains(private, p.Type) || (p.Type == admin.TypeMember && !cluster.State(p.State).IsAbsent()) {
 			all[i].Reason = "a viewer can read the reason at /api/v1/problems"
+			all[i].Error = ""
 			all[i].Summary = ""
 		}
 	}
@@ -465,7 +500,7 @@ func (t *Topology) health(problems ...admin.Problem) *healthView {
 	v := &healthView{Status: "OK", Health: admin.HealthOf(problems), Problems: append([]admin.Problem{}, problems...)}
 	v.Data.Statuses = []healthStatus{}
 	for _, c := range t.Events.Statuses() {
-		s := healthStatus{c.Name, "component", c.Health, "", "", c.Connected, nil, c.Raised, c.Exceptions, c.Vitals, c.Outbound}
+		s := healthStatus{c.Name, "component", c.Health, "", "", c.Connected, nil, c.Raised, c.Exceptions, c.Vitals, c.Outbound, ""}
 		if c.LastReply != "" {
 			s.LastReply = &c.LastReply
 		}
@@ -490,14 +525,14 @@ func (t *Topology) addDownHops(v *healthView) {
 		o := t.outbound(h.Backlog, h.Copies)
 		state := admin.HopState(h.State)
 		isStalled := state == admin.HopConnected && !h.Failing && o.StalledSeconds != nil // This page has its own limit for a stall.
-		health := state.Health(h.Silent > 0, h.Blocked || isStalled, h.Failing)
+		health := forwarder.HealthOf(&h).Health(false, isStalled, false)
 		// A blocked hop is always listed, because it also holds up a drain.
 		if !health.IsError() && !h.Blocked {
 			continue
 		}
 		o.Failed = health.IsDown()
 		v.Data.Statuses = append(v.Data.Statuses, healthStatus{
-			Name: h.Hop, Class: "hop", Status: "ERROR", State: string(health), Reason: h.Reason,
+			Name: h.Hop, Class: "hop", Status: "ERROR", State: string(health), Reason: h.Reason, ownReason: forwarder.FindingOf(&h).Reason,
 			Connected: state == admin.HopConnected || state == admin.HopRefused, Exceptions: []json.RawMessage{}, Outbound: o,
 		})
 	}
@@ -513,6 +548,7 @@ func (t *Topology) addFailingRoutes(v *healthView) {
 			Reason:     r.Reason,
 			Connected:  true,
 			Exceptions: []json.RawMessage{},
+			ownReason:  "most of its copies fail",
 		}
 		if r.Optional {
 			s.Status = "WARNING"

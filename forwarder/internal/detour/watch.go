@@ -60,7 +60,8 @@ func (w *Watch) Problems() (all []admin.Problem) {
 		target = routetable.MaskUserinfo(target)
 		all = append(all, admin.Problem{
 			Severity: admin.SeverityWarning, Type: admin.TypeAddress, Name: target, State: admin.StateBypassed,
-			Reason: fmt.Sprintf(`the client %s links to %q, which has no route, so its messages go to their own address, %q`, d.client, target, routetable.MaskUserinfo(d.to)),
+			Reason: fmt.Sprintf("a sender links to %q, which has no route, so its messages go to their own address, %q", target, routetable.MaskUserinfo(d.to)),
+			Client: d.client,
 			Advice: "give the link's target a receiver or a route; if this is intended, use a link without a target, or give the listener routeBy: to",
 		})
 	}

@@ -49,7 +49,7 @@ func (j *judge) verdictOn(r *routetable.Route) (v verdict, isDown bool) {
 		return v, false
 	}
 	v.reason = j.roles.Of(r).DownReason
-	if v.reason == "" || v.reason == pick.DownDrained || j.leadsToTopic(r) {
+	if v.reason == "" || j.leadsToTopic(r) {
 		return v, false
 	}
 	others := j.siblingsOf(r.Pattern)
@@ -57,8 +57,11 @@ func (j *judge) verdictOn(r *routetable.Route) (v verdict, isDown bool) {
 	isServed := len(others.isUp) > 0
 	v.isPassedBy = isPickedAround || (v.reason == pick.DownNoReceiver && (isServed || !others.hasWaitable))
 	switch {
-	case others.isBehindUp[r.ID], others.hasOwnReceivers && isAlias(r):
+	case others.isBehindUp[r.ID], others.hasOwnReceivers && isAlias(r), v.reason == pick.DownDrained && isPickedAround:
 		return v, false
+	case v.reason == pick.DownDrained:
+		v.consequence = "failed"
+		v.advice = "give the name another route, or end the drain with routectl undrain"
 	case isPickedAround && r.Pick == routetable.PickFirst:
 		v.consequence = "went to a standby"
 	case isPickedAround:

@@ -79,14 +79,16 @@ func (w *Watch) Follow(now time.Time, table *routetable.Snapshot, roles *pick.Ro
 		if !wasDown {
 			missed.first = now
 		}
-		if wasActive { // Otherwise the total may include messages from before the outage.
+		if v.reason == pick.DownDrained { // The others still wait, and may see the drain end.
+			missed.messages += int64(present.Failed - before.Failed)
+		} else if wasActive { // Otherwise the total may include messages from before the outage.
 			missed.messages += int64(present.Matched - before.Matched)
 			if v.isPassedBy { // The backlog of a worker that keeps crashing matches again at each restart.
 				missed.messages -= int64(present.Failed - before.Failed)
 			}
 		}
 		outages[id] = missed
-		if now.Sub(missed.first) >= restartTime {
+		if now.Sub(missed.first) >= restartTime || v.reason == pick.DownDrained {
 			problems = append(problems, v.problem(r, missed))
 		}
 	}
@@ -99,7 +101,7 @@ func (w *Watch) Follow(now time.Time, table *routetable.Snapshot, roles *pick.Ro
 	w.problems = problems
 }
 
-// Problems returns a warning for each such route, sorted by name. The caller must not change them.
+// Problems returns a problem for each such route, sorted by name. The caller must not change them.
 func (w *Watch) Problems() []admin.Problem {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -109,6 +111,9 @@ func (w *Watch) Problems() []admin.Problem {
 func (v verdict) problem(r *routetable.Route, missed span) admin.Problem {
 	p := admin.RouteProblem(r.Pattern, r.Address)
 	p.Severity = admin.SeverityWarning
+	if v.reason == pick.DownDrained { // The drain itself is only a warning, and no other problem shows the cost.
+		p.Severity = admin.SeverityError
+	}
 	p.State = admin.StateDown
 	p.Since = missed.first
 	messages := "messages"

@@ -123,7 +123,8 @@ func (w *Watch) Problems() (all []admin.Problem) {
 			all = append(all, admin.Problem{
 				Severity: admin.SeverityWarning, Type: admin.TypeHop, Name: hop, State: admin.StateStandbyDown,
 				Pattern: r.Pattern, Address: routetable.MaskUserinfo(r.Address),
-				Reason: fmt.Sprintf("it is the next standby of %s, and cannot be reached: %v", r.Pattern, err),
+				Reason: fmt.Sprintf("it is the next standby of %s, and cannot be reached", r.Pattern),
+				Error:  err.Error(),
 				Advice: "start it or correct the route; a backup that is passive by design belongs under failover, in the first broker's entry of hops",
 			})
 		}

@@ -54,7 +54,7 @@ func TestWhichHopIsTheNextStandby(t *testing.T) {
 			var got []string
 			for _, p := range w.Problems() {
 				got = append(got, p.Name)
-				if !strings.Contains(p.Reason, "standby of q, and cannot be reached: refused") {
+				if !strings.Contains(p.Statement(), "standby of q, and cannot be reached; last error: refused") {
 					t.Errorf("the reason is %q", p.Reason)
 				}
 			}

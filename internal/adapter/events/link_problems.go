@@ -30,7 +30,8 @@ func (r *Router) Problems() (all []admin.Problem) {
 		}
 		all = append(all, admin.Problem{
 			Severity: admin.SeverityError, Type: admin.TypeEventLink, Name: l.shownURL(), State: "down",
-			Reason: fmt.Sprintf("%s; when it returns, only the events of the last %v cross it", disconnectReason(l.failure), r.options.Window),
+			Reason: fmt.Sprintf("no connection; when it returns, only the events of the last %v cross it", r.options.Window),
+			Error:  disconnectReason(l.failure),
 		})
 	}
 	return all

@@ -13,7 +13,9 @@ func (m *Mesh) Problems() (all []admin.Problem) {
 		c := key.(*conn)
 		s := c.session.Load()
 		if v := s.verdict(); v.IsSilent() && s.currentConn() == c {
-			all = append(all, admin.SilentProblem(admin.TypePeer, s.name, v.Since, "calls go to other exposers, if there are any; its address is "+c.from))
+			p := admin.SilentProblem(admin.TypePeer, s.name, v.Since, "calls go to other exposers, if there are any")
+			p.Client = c.from
+			all = append(all, p)
 		}
 	}
 	slices.SortFunc(all, func(a, b admin.Problem) int { return strings.Compare(a.Name, b.Name) })
@@ -27,7 +29,8 @@ func (m *Mesh) Problems() (all []admin.Problem) {
 				Type:     admin.TypePeer,
 				Name:     p.name,
 				State:    "unreachable",
-				Reason:   *reason,
+				Reason:   "no connection",
+				Error:    *reason,
 			})
 		}
 	}

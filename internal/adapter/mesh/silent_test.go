@@ -190,7 +190,7 @@ func TestAConfiguredPeerThatIsDownIsAProblem(t *testing.T) {
 	awaitReason := func(text string) {
 		near.until("the problem says "+text, func() bool {
 			all := near.mesh.Problems()
-			return len(all) == 1 && all[0].Name == "link" && strings.Contains(all[0].Reason, text)
+			return len(all) == 1 && all[0].Name == "link" && strings.Contains(all[0].Error, text)
 		})
 	}
 	squatter := far.component("link")

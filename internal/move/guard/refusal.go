@@ -18,9 +18,12 @@ const Headline = "only a move undoes a move"
 // Refusal is the error of a change that undoes a move. Its first line names the addresses. In the
 // others, table lines and commands are indented by two spaces. It has no password, since it ends up
 // in logs and in the status.
-type Refusal struct{ text string }
+type Refusal struct {
+	Reason string // the first line
+	Advice string // the others
+}
 
-func (r *Refusal) Error() string { return r.text }
+func (r *Refusal) Error() string { return r.Reason + "\n" + r.Advice }
 
 // These bound a refusal, since one move may have thousands of addresses.
 const (
@@ -45,8 +48,8 @@ func (g *Guard) refuse(found []finding, after *routetable.Snapshot) *Refusal {
 	if more := len(names) - maxNamed; more > 0 {
 		names = append(names[:maxNamed], fmt.Sprintf("and %d more", more+untold))
 	}
-	text := fmt.Sprintf("%s, so nothing was changed: this would undo the move of %s\n", Headline, strings.Join(names, ", "))
-	text += strings.Join(distinct(reasons), "")
+	reason := fmt.Sprintf("%s, so nothing was changed: this would undo the move of %s", Headline, strings.Join(names, ", "))
+	text := strings.Join(distinct(reasons), "")
 	if untold > 0 {
 		text += fmt.Sprintf("%d more are not shown: routectl store writes all their lines.\n", untold)
 	}
@@ -56,7 +59,7 @@ func (g *Guard) refuse(found []finding, after *routetable.Snapshot) *Refusal {
 	if strings.Contains(text, "***@") {
 		text += "Write the login in place of ***.\n"
 	}
-	return &Refusal{strings.TrimSuffix(text, "\n")}
+	return &Refusal{reason, strings.TrimSuffix(text, "\n")}
 }
 
 func section(title string, lines []string) string {

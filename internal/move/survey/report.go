@@ -116,11 +116,19 @@ type Holdup struct {
 	Preparing int    `json:"preparing,omitempty"` // links whose standby is not ready
 	Refusal   string `json:"refusal,omitempty"`   // why a broker has refused one of the standbys
 	Moving    string `json:"moving,omitempty"`    // what one of the moving links waits for
+
+	IsMoveRefused bool `json:"moveRefused,omitempty"` // that wait does not end by itself
 }
 
 // Plus returns the sum of two holdups.
 func (h Holdup) Plus(other Holdup) Holdup {
-	return Holdup{h.Preparing + other.Preparing, max(h.Refusal, other.Refusal), max(h.Moving, other.Moving)}
+	h.Preparing += other.Preparing
+	h.Refusal = max(h.Refusal, other.Refusal)
+	if other.Moving > h.Moving {
+		h.Moving = other.Moving
+		h.IsMoveRefused = other.IsMoveRefused
+	}
+	return h
 }
 
 // Demand describes how the receivers of an end ask for messages.

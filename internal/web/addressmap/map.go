@@ -114,8 +114,7 @@ func holdupOf(a *survey.Address) (reason string, isRefusal bool) {
 		if e.Refusal != "" {
 			return e.Refusal, true
 		}
-		// The text comes from a broker.
-		if e.Moving != "" && !strings.HasPrefix(e.Moving, "waiting ") {
+		if e.IsMoveRefused {
 			return e.Moving, true
 		}
 		reason = cmp.Or(reason, e.Moving)

@@ -827,7 +827,10 @@ components:
         type: *text
         name: *text
         state: *text
-        reason: *text
+        reason: {type: string, description: "What is wrong, in the router's own words."}
+        error: {type: string, description: "The text of the error that a peer or the system has given last."}
+        client: {type: string, description: "The sender or the receiver that has the problem, if there is just one."}
+        details: {type: array, items: *text, description: Further facts.}
         advice: {type: string, description: "What to do, if something can help. It may have several lines. An ended problem has none."}
         pattern: {type: string, description: "With address, the route that the problem concerns, if there is one."}
         address: *text

@@ -7,7 +7,6 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/cluster"
 )
 
 // A move can leave up to 900 carriers running. A cause that stops them all is reported as one
@@ -42,11 +41,7 @@ func orphanedCarriers(sources, members []admin.Entity) (all []admin.Problem) {
 		}
 		return attribute(e, "member")
 	})
-	for _, m := range members {
-		if memberState(m) != cluster.StateUnreachable {
-			delete(groups, attribute(m, "name"))
-		}
-	}
+	maps.DeleteFunc(groups, func(member string, _ []admin.Entity) bool { return isPresent(members, member) })
 	for _, member := range slices.Sorted(maps.Keys(groups)) {
 		all = append(all, admin.Problem{
 			Severity: admin.SeverityWarning, Type: admin.TypeSource, Name: nameCarriers(groups[member]), State: string(admin.SourceWaiting),
@@ -84,7 +79,8 @@ func foldWithCarriers(all []admin.Problem, sources []admin.Entity) []admin.Probl
 		}
 		if !slices.ContainsFunc(all, func(p admin.Problem) bool { return isOutage(p) && p.Name == hop }) {
 			outages = append(outages, admin.Problem{
-				Severity: admin.SeverityError, Type: admin.TypeHop, Name: hop, State: string(admin.HopUnreachable), Reason: attribute(groups[hop][0], "lastError"),
+				Severity: admin.SeverityError, Type: admin.TypeHop, Name: hop, State: string(admin.HopUnreachable),
+				Reason: reasonOfOutage, Error: attribute(groups[hop][0], "lastError"),
 			})
 		}
 	}
@@ -92,7 +88,7 @@ func foldWithCarriers(all []admin.Problem, sources []admin.Entity) []admin.Probl
 	all = foldOutages(all)
 	for i, p := range all {
 		if carriers := groups[p.Name]; isOutage(p) && carriers != nil {
-			all[i].Reason += "; it has carriers (" + nameCarriers(carriers) + ")"
+			all[i].AddDetail("it has carriers (" + nameCarriers(carriers) + ")")
 			all[i].Advice = "start the broker, or if it is gone for good, delete its carriers with routectl source delete"
 		}
 	}

@@ -12,6 +12,7 @@ func carriers(n int, state, member string) (all []admin.Entity) {
 	for i := range n {
 		all = append(all, admin.Entity{
 			"name": fmt.Sprint("carry-", member, i), "url": fmt.Sprint("amqp://old:1/q", i), "carry": true, "state": state, "member": member, "lastError": "refused",
+			"findings": admin.FindingsAttribute(admin.Finding{Error: "refused"}),
 		})
 	}
 	return all
@@ -25,12 +26,12 @@ func TestABrokerThatIsStoppedUnderItsCarriersIsOneProblem(t *testing.T) {
 		others  []admin.Problem
 		want    string
 	}{
-		{"only carriers use it", carriers(900, "reconnecting", ""), nil, "hop amqp://old:1: refused; it has carriers (carry-0 and 899 more): start the broker, or"},
+		{"only carriers use it", carriers(900, "reconnecting", ""), nil, "hop amqp://old:1: no connection; last error: refused; it has carriers (carry-0 and 899 more): start the broker, or"},
 		{"a route uses it too", carriers(1, "reconnecting", ""), []admin.Problem{away}, "hop amqp://old:1: no answer; it has carriers (carry-0): start"},
-		{"another carrier is connected", append(carriers(1, "reconnecting", "a"), carriers(1, "detached", "b")...), nil, "source carry-a0: refused"},
+		{"another carrier is connected", append(carriers(1, "reconnecting", "a"), carriers(1, "detached", "b")...), nil, "source carry-a0: it has no link to its queue; last error: refused"},
 	} {
 		got := foldWithCarriers(append(c.others, judgeAll("source", c.sources, judgeSource)...), c.sources)
-		if len(got) != 1 || !strings.HasPrefix(got[0].Type+" "+got[0].Name+": "+got[0].Text(), c.want) {
+		if len(got) != 1 || !strings.HasPrefix(got[0].Type+" "+got[0].Name+": "+got[0].Statement()+": "+got[0].Advice, c.want) {
 			t.Errorf("%s: got %+v", c.name, got)
 		}
 	}

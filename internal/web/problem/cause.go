@@ -47,7 +47,7 @@ func causesOf(now time.Time, table *routetable.Snapshot, problems []admin.Cluste
 	}
 	for _, c := range roots {
 		slices.SortStableFunc(c.problems, func(a, b admin.ClusterProblem) int {
-			return cmp.Compare(speakingOrder(a.Problem), speakingOrder(b.Problem))
+			return cmp.Or(compareMildLast(a.Problem, b.Problem), cmp.Compare(speakingOrder(a.Problem), speakingOrder(b.Problem)))
 		})
 		c.dropOutranked()
 		c.describe(table)
@@ -80,12 +80,15 @@ func groupByOrigin(table *routetable.Snapshot, problems []admin.ClusterProblem) 
 }
 
 // soleExplanation returns the one cause that can explain c. If there are several, naming one would be a
-// guess, so it returns nil.
+// guess, so it returns nil. But no line names the totals, so any of their causes will do.
 func (c *cause) soleExplanation(others []*cause) (sole *cause) {
 	for _, other := range others {
 		isUnrelated := c.Breadth == general && (other.since.Sub(c.since) > effectLeadsBy || other.problems[0].IsUnnoticed)
 		if isUnrelated || !c.suspects(other.origin) {
 			continue
+		}
+		if c.isTotals() {
+			return other
 		}
 		if sole != nil {
 			return nil
@@ -118,7 +121,7 @@ func speakingOrder(p admin.Problem) int {
 	isError := p.Severity == admin.SeverityError
 	isWayToMember := p.Type == admin.TypeHop && strings.HasPrefix(p.Name, routetable.OriginMember)
 	return slices.Index([]bool{
-		orderUnreachableMember: p.Type == admin.TypeMember && p.State == string(cluster.StateUnreachable),
+		orderUnreachableMember: p.Type == admin.TypeMember && cluster.State(p.State).IsAbsent(),
 		orderMemberError:       p.Type == admin.TypeMember && isError,
 		orderHopError:          p.Type == admin.TypeHop && isError && !isWayToMember,
 		orderOtherError:        p.Type != admin.TypeRoute && isError && !isWayToMember,
@@ -194,7 +197,7 @@ func (c *cause) listOthers() string {
 	hopError := ""
 	for _, p := range c.problems[1:] {
 		if p.Type == admin.TypeHop && !strings.HasPrefix(p.Name, routetable.OriginMember) {
-			hopError = "; at that hop, " + p.Reason // It may be the only one to quote the broker.
+			hopError = "; at that hop, " + p.Statement() // It may be the only one to quote the broker.
 		}
 		isInSummary := c.problems[0].Summary != "" && affectedName(p.Problem) != ""
 		if isOfLetters(p.Problem) {
@@ -226,11 +229,14 @@ func (c *cause) line() admin.ClusterProblem {
 	return line
 }
 
-// began returns the earliest time of which the cause's problems know, or else now.
+// began returns the earliest time of which the cause's worst problems know, or else now.
 func (c *cause) began(now time.Time) time.Time {
 	began := now
+	worst := c.harm()
 	for _, p := range c.problems {
-		began = earlier(began, cmp.Or(p.Since, now.Add(-p.Silent)))
+		if harmOf(p.Problem) == worst {
+			began = earlier(began, cmp.Or(p.Since, now.Add(-p.Silent)))
+		}
 	}
 	return began
 }

@@ -87,9 +87,9 @@ func TestOneCauseIsOneLine(t *testing.T) {
 			[]admin.Problem{warning(admin.TypeHop, "amqp://h:1", "connected"), routeWarning("a", "amqp://h:1/a", "degraded"), routeWarning("b", "amqp://h:1/b", "down")},
 			"warning a --> amqp://h:1/a; warning b --> amqp://h:1/b; warning amqp://h:1", 3,
 		},
-		"totals that two causes could explain stand alone": {
+		"totals that two causes explain get no line": {
 			[]admin.Problem{warning(admin.TypeMessages, nameOfOutcomes, "failing"), routeWarning("a", "route:x", "down"), routeWarning("b", "route:y", "down")},
-			"warning a --> route:x; warning b --> route:y; warning outcomes", 3,
+			"warning a --> route:x; warning b --> route:y", 3,
 		},
 		"receivers go with their member": {
 			[]admin.Problem{asError(routeWarning("svc", "link:b/1", "failing")), asError(warning(admin.TypeMember, "b", "unreachable"))},

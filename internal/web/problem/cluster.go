@@ -112,12 +112,12 @@ func addTo(groups []sameProblems, p admin.ClusterProblem) []sameProblems {
 	return append(groups, sameProblems{p})
 }
 
-// joined returns the worst description, with all members. Among equals it takes the longest reason, which
+// joined returns the worst description, with all members. Among equals it takes the longest one, which
 // has the most detail or the largest count. Counts are not added, since two members may count one message.
 func (g sameProblems) joined() admin.ClusterProblem {
 	worst := slices.MinFunc(g, func(a, b admin.ClusterProblem) int {
 		return cmp.Or(cmp.Compare(a.Severity, b.Severity), cmp.Compare(speakingOrder(a.Problem), speakingOrder(b.Problem)),
-			cmp.Compare(len(b.Reason), len(a.Reason)), cmp.Compare(b.Reason, a.Reason))
+			cmp.Compare(len(b.Statement()), len(a.Statement())), cmp.Compare(b.Statement(), a.Statement()))
 	})
 	p := admin.ClusterProblem{Problem: worst.Problem}
 	for _, x := range g {
@@ -127,7 +127,7 @@ func (g sameProblems) joined() admin.ClusterProblem {
 	}
 	slices.Sort(p.Members)
 	p.Members = slices.Compact(p.Members)
-	differs := slices.ContainsFunc(g, func(x admin.ClusterProblem) bool { return x.Reason != worst.Reason })
+	differs := slices.ContainsFunc(g, func(x admin.ClusterProblem) bool { return x.Statement() != worst.Statement() })
 	if differs && len(p.Members) > len(worst.Members) {
 		p.Reason = admin.ListSome(worst.Members) + " reports " + p.Reason
 	}

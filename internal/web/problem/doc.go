@@ -2,7 +2,7 @@
 //
 // Read [Finder.find] first. origin.go traces each problem to its cause, cause.go groups them for one line,
 // and cut.go bounds the list. record.go remembers when each cause began and ended, and ended.go joins the
-// members' records.
+// members' records. harm.go says when a cause's problem ends because another begins.
 //
 // fold.go removes the consequences of an outage from the list. hop.go judges a hop's health, and judge.go decides when
 // another entity is a problem. split.go watches the survey for split addresses, and waiting.go
@@ -18,7 +18,7 @@
 //     in [Finder.find], or pass it to [Register] if the node does not know of them.
 //  3. If a hop's outage would explain the problem, set Problem.Needs. If another problem can have the same
 //     cause, add a case to originOf.
-//     Keep its reason short, and put what to do into Problem.Advice.
+//     Keep its reason short. A peer's text, a client, further facts and advice have fields of their own.
 //  4. If its reason may quote a file or the configuration, list the type in Topology.problems of
 //     package web, which keeps such reasons out of /health.
 package problem

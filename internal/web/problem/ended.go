@@ -84,7 +84,7 @@ func joinRecords(answers []admin.MemberAnswer[memberRecord], from time.Time) adm
 func joinEpisodes(all []episode) (joined []episode) {
 	slices.SortStableFunc(all, func(a, b episode) int { return a.Line.Since.Compare(b.Line.Since) })
 	for _, e := range all {
-		i := slices.IndexFunc(joined, func(x episode) bool { return x.Origin.Key == e.Origin.Key && x.covers(e.Line.Since) })
+		i := slices.IndexFunc(joined, func(x episode) bool { return x.Origin.Key == e.Origin.Key && x.includes(e) })
 		if i < 0 {
 			joined = append(joined, e)
 		} else {
@@ -109,6 +109,7 @@ func (e *episode) merge(other episode) {
 	slices.Sort(members)
 	e.describe(other.Line, other.Order)
 	e.Line.Members = slices.Compact(members)
+	e.Harm = min(e.Harm, other.Harm)
 	if !e.Ended.IsZero() && (other.Ended.IsZero() || other.Ended.After(e.Ended)) {
 		e.Ended = other.Ended
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -176,7 +175,7 @@ func (f *Finder) find(memberEntities []admin.Entity) []*cause {
 	members = withoutRepeats(members, others)
 	others = foldWithCarriers(withoutHopsOf(members, others), sources)
 	all := slices.Concat(notInForce, admin.HomeProblems(f.core, f.core.Table().Snapshot()),
-		f.tightMemory(), members, orphanedCarriers(sources, memberEntities), others)
+		f.tightMemory(), members, orphanedCarriers(sources, memberEntities), orphanedSources(sources, memberEntities), others)
 	causes := causesOf(time.Now(), f.core.Table().Snapshot(), admin.ProblemReport{Own: all}.Widest(), f.record.openSince())
 	return f.record.note(time.Now(), causes)
 }
@@ -193,10 +192,6 @@ func (f *Finder) judge(kind string, verdict func(admin.Entity) admin.Problem) []
 	return judgeAll(kind, f.entities(kind), verdict)
 }
 
-// endsInAdvice splits an entity's text, which has no field for advice and may come from an older member.
-// The advice follows a colon, and begins with one of these words.
-var endsInAdvice = regexp.MustCompile(`^(.*): ((?:change|check|fix|give|have|if this lasts,|make|run|set|to keep|use) .*)$`)
-
 // judgeAll returns the problems among the entities of a type. verdict returns an empty severity for
 // a healthy entity.
 func judgeAll(kind string, entities []admin.Entity, verdict func(admin.Entity) admin.Problem) (all []admin.Problem) {
@@ -204,10 +199,6 @@ func judgeAll(kind string, entities []admin.Entity, verdict func(admin.Entity) a
 		if p := verdict(e); p.Severity != "" {
 			p.Type = kind
 			p.Name = attribute(e, "name")
-			if parts := endsInAdvice.FindStringSubmatch(p.Reason); parts != nil {
-				p.Reason = parts[1]
-				p.Advice = strings.TrimSpace(parts[2] + "\n" + p.Advice)
-			}
 			all = append(all, p)
 		}
 	}

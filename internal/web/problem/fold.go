@@ -1,6 +1,7 @@
 package problem
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -27,6 +28,7 @@ func foldOutages(all []admin.Problem) (folded []admin.Problem) {
 		// A later problem says how clients are affected.
 		if first, ok := outages[p.Name]; ok && isOutage(p) {
 			first.Reason = p.Reason
+			first.Error = cmp.Or(p.Error, first.Error)
 			outages[p.Name] = first
 		} else if isOutage(p) {
 			outages[p.Name] = p
@@ -34,7 +36,7 @@ func foldOutages(all []admin.Problem) (folded []admin.Problem) {
 	}
 	for _, p := range all {
 		if outage, isDown := outages[p.Name]; isDown && p.Type == admin.TypeHop && p.Silent > outage.Silent {
-			p.Reason += "; " + outage.Reason // The silence is the cause of the failed dials.
+			p.Error = outage.Error // The silence is the cause of the failed dials.
 			outages[p.Name] = p
 		}
 		if _, isDown := outages[p.Needs]; isDown {
@@ -50,18 +52,13 @@ func foldOutages(all []admin.Problem) (folded []admin.Problem) {
 			folded = append(folded, p)
 		case !isListed[p.Name]:
 			isListed[p.Name] = true
-			outage.Reason += describeConsequences(consequences[p.Name])
+			if effects := consequences[p.Name]; effects != nil {
+				outage.AddDetail("because of it, " + listConsequences(effects))
+			}
 			folded = append(folded, outage)
 		}
 	}
 	return folded
-}
-
-func describeConsequences(all []string) string {
-	if len(all) == 0 {
-		return ""
-	}
-	return "; because of it, " + listConsequences(all)
 }
 
 func listConsequences(all []string) string {
@@ -72,11 +69,11 @@ func listConsequences(all []string) string {
 	return text
 }
 
-// withoutHopsOf removes from others the problems of the hops that lead to unreachable members.
+// withoutHopsOf removes from others the problems of the hops that lead to absent members.
 func withoutHopsOf(members, others []admin.Problem) []admin.Problem {
 	return slices.DeleteFunc(others, func(p admin.Problem) bool {
 		return p.Type == admin.TypeHop && slices.ContainsFunc(members, func(m admin.Problem) bool {
-			return cluster.State(m.State) == cluster.StateUnreachable && p.Name == "member:"+m.Name
+			return cluster.State(m.State).IsAbsent() && p.Name == "member:"+m.Name
 		})
 	})
 }
@@ -97,7 +94,7 @@ func foldMissed(down, missed []admin.Problem) (all []admin.Problem) {
 			all[first].Since = p.Since
 		}
 		if i < len(missed) {
-			all[first].Reason += "; " + p.Reason
+			all[first].AddDetail(p.Reason)
 		}
 	}
 	return all
@@ -122,24 +119,23 @@ func withoutRepeats(members, own []admin.Problem) []admin.Problem {
 	})
 }
 
-// foldMembers leaves one problem for each unreachable member. It drops the resulting problems of
+// foldMembers leaves one problem for each absent member. It drops the resulting problems of
 // the other members, which warn of lost connections and replicas and may lack a majority. A warning
 // that several members report is listed once.
 func foldMembers(all []admin.Problem) (folded []admin.Problem) {
 	has := func(state cluster.State) bool {
 		return slices.ContainsFunc(all, func(p admin.Problem) bool { return cluster.State(p.State) == state })
 	}
-	hasSilent := has(cluster.StateUnreachable)
+	hasAbsent := has(cluster.StateUnreachable) || has(cluster.StateShutDown)
 	lacksMajority := has(cluster.StateNoQuorum)
 	for _, p := range all {
 		state := cluster.State(p.State)
-		isConsequence := hasSilent && (state == memberWarning || state == cluster.StateNoQuorum)
-		isRepeat := state != cluster.StateUnreachable && slices.ContainsFunc(folded, func(earlier admin.Problem) bool {
-			return earlier.State == p.State && earlier.Reason == p.Reason
+		isConsequence := hasAbsent && (state == memberWarning || state == cluster.StateNoQuorum)
+		isRepeat := !state.IsAbsent() && state != cluster.StateStopping && slices.ContainsFunc(folded, func(earlier admin.Problem) bool {
+			return earlier.State == p.State && earlier.Statement() == p.Statement()
 		})
-		p.Reason, _, _ = strings.Cut(p.Reason, "; its revision is") // Only the list of members shows one.
-		if state == cluster.StateUnreachable && lacksMajority {
-			p.Reason += "; without it there is no majority (no-quorum), so edits are refused"
+		if state.IsAbsent() && lacksMajority {
+			p.AddDetail("without it there is no majority (no-quorum), so edits are refused")
 		}
 		if !isConsequence && !isRepeat {
 			folded = append(folded, p)

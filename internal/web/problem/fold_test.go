@@ -22,6 +22,7 @@ func TestOneCauseMakesOneProblem(t *testing.T) {
 	}{
 		{"a dead member", foldMembers, []admin.Problem{member("a", "warning", "x"), member("b", "warning", "y"), member("c", "unreachable", "silent")}, []string{"c"}, "silent"},
 		{"two dead members", foldMembers, []admin.Problem{member("a", "no-quorum", ""), member("b", "unreachable", ""), member("c", "unreachable", "")}, []string{"b", "c"}, "no majority"},
+		{"two members that were shut down", foldMembers, []admin.Problem{member("a", "no-quorum", ""), member("b", "shut-down", ""), member("c", "shut-down", "")}, []string{"b", "c"}, "no majority"},
 		{"a warning that all share", foldMembers, []admin.Problem{member("a", "warning", "x"), member("b", "warning", "x"), member("c", "warning", "y")}, []string{"a", "c"}, "x"},
 		{"a dead member beside a diverged one", foldMembers, []admin.Problem{member("a", "diverged", ""), member("b", "unreachable", "")}, []string{"a", "b"}, ""},
 		{"a broker that is down", foldOutages, []admin.Problem{
@@ -34,7 +35,7 @@ func TestOneCauseMakesOneProblem(t *testing.T) {
 		for _, p := range got {
 			names = append(names, p.Name)
 		}
-		if !slices.Equal(names, c.want) || !strings.Contains(got[0].Reason, c.firstReason) {
+		if !slices.Equal(names, c.want) || !strings.Contains(got[0].Statement(), c.firstReason) {
 			t.Errorf("%s: got %+v", c.name, got)
 		}
 	}

@@ -11,13 +11,16 @@ import (
 	"github.com/fingerpost/fingerpost/internal/base/shellword"
 )
 
+// reasonOfOutage stands before the error of a hop's connection.
+const reasonOfOutage = "no connection"
+
 func (f *Finder) unwellHops() (all []admin.Problem) {
 	standbys := f.routes.DownStandbys()
 	for _, h := range f.node.Hops() {
 		i := slices.IndexFunc(standbys, func(p admin.Problem) bool { return p.Name == h.Hop })
 		if i >= 0 && admin.HopState(h.State) == admin.HopIdle { // Otherwise messages have needed the hop.
 			all = append(all, standbys[i])
-		} else if p := describeHop(&h); p.Severity != "" {
+		} else if p := describeHop(&h, forwarder.FindingOf(&h)); p.Severity != "" {
 			all = append(all, p)
 		}
 	}
@@ -25,9 +28,14 @@ func (f *Finder) unwellHops() (all []admin.Problem) {
 }
 
 // describeHop returns the problem of a hop. The severity is empty if the hop is healthy.
-func describeHop(h *forwarder.HopState) admin.Problem {
-	health := admin.HopState(h.State).Health(h.Silent > 0, h.Blocked, h.Failing)
-	p := admin.Problem{Type: admin.TypeHop, Name: h.Hop, State: string(health), Reason: h.Reason, Silent: h.Silent}
+func describeHop(h *forwarder.HopState, found admin.Finding) admin.Problem {
+	health := forwarder.HealthOf(h)
+	p := admin.Problem{Type: admin.TypeHop, Name: h.Hop, State: string(health), Silent: h.Silent}.With(found)
+	if p.Error != "" && health.IsDown() {
+		p.Reason = cmp.Or(p.Reason, reasonOfOutage)
+	} else if p.Error != "" {
+		p.Reason = cmp.Or(p.Reason, "a connection has failed")
+	}
 	switch {
 	case health.IsDown():
 		p.Severity = admin.SeverityError
@@ -36,6 +44,7 @@ func describeHop(h *forwarder.HopState) admin.Problem {
 		p.Severity = admin.SeverityError
 	case health == admin.HopDraining || health == admin.HopDrained:
 		p.Severity = admin.SeverityWarning
+		p.Error = ""
 		p.Reason = "an operator has drained it, so it gets no new messages"
 		if strings.HasPrefix(h.Hop, "route:") {
 			p.Reason = "an operator has drained it, so its receivers get no new messages"
@@ -50,7 +59,7 @@ func describeHop(h *forwarder.HopState) admin.Problem {
 		p = overloaded(admin.TypeHop, h.Hop)
 	}
 	if p.Severity == admin.SeverityError && health != admin.HopFailing && h.Waiting > 0 {
-		p.Reason += fmt.Sprintf("; copies waiting: %d", h.Waiting)
+		p.AddDetail(fmt.Sprintf("copies waiting: %d", h.Waiting))
 	}
 	return p
 }

@@ -32,7 +32,7 @@ func TestTheHealthOfAHopDecidesItsProblem(t *testing.T) {
 			admin.Problem{Severity: admin.SeverityWarning, State: "drained", Reason: "an operator has drained it, so it gets no new messages"}},
 	} {
 		c.want.Type = "hop"
-		if got := describeHop(&c.hop); !reflect.DeepEqual(got, c.want) {
+		if got := describeHop(&c.hop, admin.Finding{Reason: c.hop.Reason}); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: got %+v, want %+v", c.name, got, c.want)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
@@ -19,7 +18,10 @@ const (
 	toleratedLag = 1000        // entries of the cluster's log, as in the alert
 )
 
-const stateStalled = "stalled"
+const (
+	stateStalled    = "stalled"
+	stateOverloaded = "overloaded"
+)
 
 // unwellRoutes returns the first problem of each route: it fails most of its copies, is down or skipped,
 // is an outlier, or is degraded.
@@ -87,9 +89,6 @@ func receiverName(l forwarder.Link) string {
 	return fmt.Sprintf("%s, on connection %d", l.Address, l.Connection)
 }
 
-// receiverClause begins the part of a reason that says where a receiver is. Only viewers may read it.
-const receiverClause = "; the receiver is "
-
 // locateReceivers adds the host and the port to the problems of one receiver, or of its route.
 func (f *Finder) locateReceivers(all []admin.Problem, links []forwarder.Link) {
 	if !slices.ContainsFunc(all, isOfReceivers) {
@@ -108,7 +107,7 @@ func (f *Finder) locateReceivers(all []admin.Problem, links []forwarder.Link) {
 	}
 	for i, p := range all {
 		if place := places[cmp.Or(p.Address, p.Name)]; place != "" && isOfReceivers(p) {
-			all[i].Reason += receiverClause + place
+			all[i].Client = place
 		}
 	}
 }
@@ -116,7 +115,7 @@ func (f *Finder) locateReceivers(all []admin.Problem, links []forwarder.Link) {
 // overloaded returns the problem of a receiver or a hop that works, but more slowly than its senders.
 func overloaded(kind, name string) admin.Problem {
 	return admin.Problem{
-		Severity: admin.SeverityWarning, Type: kind, Name: name, State: "overloaded",
+		Severity: admin.SeverityWarning, Type: kind, Name: name, State: stateOverloaded,
 		Reason: "it works, but its backlog is older than the delivery timeout",
 		Advice: "add receivers, or slow the senders",
 	}
@@ -135,11 +134,13 @@ func sourceState(e admin.Entity) admin.SourceState { return admin.SourceState(at
 const memberWarning cluster.State = "warning"
 
 func judgeMember(e admin.Entity) admin.Problem {
-	if state := memberState(e); state != cluster.StateOK {
-		return admin.Problem{Severity: admin.SeverityError, State: string(state), Reason: attribute(e, "reason")}
-	}
-	if warning := attribute(e, "warning"); warning != "" {
-		return admin.Problem{Severity: admin.SeverityWarning, State: string(memberWarning), Reason: warning}
+	switch state, findings := memberState(e), admin.FindingsOf(e); {
+	case state == cluster.StateStopping:
+		return admin.Problem{Severity: admin.SeverityWarning, State: string(state)}.With(findings...)
+	case state != cluster.StateOK:
+		return admin.Problem{Severity: admin.SeverityError, State: string(state)}.With(findings...)
+	case findings != nil:
+		return admin.Problem{Severity: admin.SeverityWarning, State: string(memberWarning)}.With(findings...)
 	}
 	if lag, _ := e["lag"].(uint64); lag > toleratedLag {
 		reason := fmt.Sprintf("it is %d entries behind the log, and routes by an older table", lag)
@@ -157,69 +158,69 @@ func judgeSource(e admin.Entity) admin.Problem {
 		return p
 	}
 	state := sourceState(e)
+	findings := admin.FindingsOf(e)
+	if mayBeRestart, _ := e["mayBeRestart"].(bool); findings == nil || mayBeRestart {
+		return admin.Problem{}
+	}
+	p := admin.Problem{Severity: admin.SeverityWarning, State: string(state)}
 	awaits := admin.Destination{Name: cmp.Or(attribute(e, "waitingForName"), attribute(e, "to")), Hop: attribute(e, "waitingForHop")}
 	switch state {
-	case admin.SourceRunning, admin.SourceConnecting:
-		if warning := attribute(e, "warning"); warning != "" {
-			return admin.Problem{Severity: admin.SeverityWarning, State: string(state), Reason: warning}
-		}
-		return admin.Problem{}
 	case admin.SourceElsewhere, admin.SourceDetached:
 		return admin.Problem{}
+	case admin.SourceRunning, admin.SourceConnecting:
 	case admin.SourceWaiting:
-		if mayBeRestart, _ := e["mayBeRestart"].(bool); mayBeRestart {
-			return admin.Problem{}
-		}
 		seconds, _ := e["waitingSeconds"].(uint64)
-		since := time.Now().Add(-time.Duration(seconds) * time.Second)
-		p := admin.Problem{Severity: admin.SeverityWarning, State: string(state), Reason: attribute(e, "waitingFor"), Awaits: awaits, Since: since}
-		detaches, _ := e["detachWhenIdle"].(bool)
-		if failure := attribute(e, "failure"); failure != "" { // As an error, it speaks for the missing receivers too.
+		p.Since = time.Now().Add(-time.Duration(seconds) * time.Second)
+		p.Awaits = awaits
+		if attribute(e, "failure") != "" { // As an error, it speaks for the missing receivers too.
 			p.Severity = admin.SeverityError
-			p.Reason = "it waits for " + p.Reason
-			p.Advice = adviceForFailure(failure)
-		} else if !detaches && attribute(e, "to") != "" && attribute(e, "waitingForName") != "" {
-			p.Advice = "to give the source's prefetched messages back to its queue, use --detach-when-idle, or detachWhenIdle in the configuration"
 		}
-		return p
 	default:
-		return admin.Problem{
-			Severity: admin.SeverityError,
-			State:    string(state),
-			Reason:   attribute(e, "lastError"),
-			Needs:    forwarder.HopName(attribute(e, "url")),
-			Awaits:   awaits,
-		}
+		p.Severity = admin.SeverityError
+		p.Reason = "it has no link to its queue"
+		p.Needs = forwarder.HopName(attribute(e, "url"))
+		p.Awaits = awaits
 	}
+	return p.With(findings...)
 }
 
-// adviceForFailure says what to do about a source's attribute failure.
-func adviceForFailure(kind string) string {
-	switch kind {
-	case "outage":
-		return "this looks like an outage, which makes no dead letters: mend the workers, or what they depend on"
-	case "lone-job":
-		return "only a later job can show whether this one is bad: to get rid of it at once, have its worker reject it"
+// orphanedSources returns a problem for each source whose member is absent, or is none any more.
+func orphanedSources(sources, members []admin.Entity) (all []admin.Problem) {
+	for _, e := range sources {
+		member := attribute(e, "member")
+		if len(members) == 0 || member == "" || e["carry"] == true || sourceState(e) != admin.SourceElsewhere || isPresent(members, member) {
+			continue
+		}
+		all = append(all, admin.Problem{
+			Severity: admin.SeverityError, Type: admin.TypeSource, Name: attribute(e, "name"), State: admin.StateDown,
+			Reason: "it runs nowhere, because its member " + member + " is down",
+			Advice: "start that member, or add the source again without a member, so that any can run it",
+		})
 	}
-	return "these are bad jobs: give their route a dead letter, or mend the worker"
+	return all
+}
+
+// isPresent reports whether a member of that name answers.
+func isPresent(members []admin.Entity, name string) bool {
+	return slices.ContainsFunc(members, func(m admin.Entity) bool { return attribute(m, "name") == name && !memberState(m).IsAbsent() })
 }
 
 func judgeFile(e admin.Entity) admin.Problem {
-	if reason := attribute(e, "error"); reason != "" {
-		reason, commands, _ := strings.Cut(reason, "\n") // A refusal may have routes and commands to paste.
-		return admin.Problem{Severity: admin.SeverityError, State: "refused", Reason: reason, Advice: commands}
-	}
-	if reason := attribute(e, "warning"); reason != "" {
-		return admin.Problem{Severity: admin.SeverityWarning, State: "failing", Reason: reason}
+	switch {
+	case attribute(e, "error") != "":
+		return admin.Problem{Severity: admin.SeverityError, State: "refused"}.With(admin.FindingsOf(e)[0])
+	case attribute(e, "warning") != "":
+		return admin.Problem{Severity: admin.SeverityWarning, State: "failing"}.With(admin.FindingsOf(e)[0])
 	}
 	return admin.Problem{}
 }
 
 func judgeDrift(e admin.Entity) admin.Problem {
-	if reason := attribute(e, "drift"); reason != "" {
-		return admin.Problem{Severity: admin.SeverityWarning, State: "drifted", Reason: reason}
+	if attribute(e, "drift") == "" {
+		return admin.Problem{}
 	}
-	return admin.Problem{}
+	findings := admin.FindingsOf(e)
+	return admin.Problem{Severity: admin.SeverityWarning, State: "drifted"}.With(findings[len(findings)-1])
 }
 
 // unroutedJudge returns the verdict function for unrouted addresses. It ignores addresses whose

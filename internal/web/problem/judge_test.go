@@ -1,7 +1,6 @@
 package problem
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -13,34 +12,29 @@ func TestASourceThatAnotherMemberRunsIsNoProblem(t *testing.T) {
 	}
 }
 
-func TestASourceWithoutAWorkerIsToldOfDetachWhenIdle(t *testing.T) {
-	const worker = `a route or a receiver for "WORK"`
-	for _, c := range []struct {
-		waitingFor, name, to string
-		detaches, isNamed    bool
-	}{
-		{worker, "WORK", "WORK", false, true},
-		{worker, "WORK", "WORK", true, false},
-		{worker, "WORK", "", false, false},
-		{"the hop amqp://broker/orders", "", "WORK", false, false},
-	} {
-		got := judgeSource(admin.Entity{"state": "waiting", "waitingFor": c.waitingFor, "waitingForName": c.name, "to": c.to, "detachWhenIdle": c.detaches})
-		if !strings.HasPrefix(got.Reason, c.waitingFor) || strings.Contains(got.Advice, "--detach-when-idle") != c.isNamed {
-			t.Errorf("%+v: got %+v", c, got)
-		}
+func TestOnlyAFindingsAdviceIsAdvice(t *testing.T) {
+	found := admin.Finding{Reason: "a message was rejected", Error: "amqp:resource-locked: use of this queue is exclusive", Advice: "set a dead letter"}
+	got := judgeSource(admin.Entity{"state": "paused", "findings": admin.FindingsAttribute(found)})
+	if got.Finding() != found {
+		t.Errorf("got %+v, want %+v", got.Finding(), found)
+	}
+	text := "line 3: run routectl clear\nand this"
+	got = judgeFile(admin.Entity{"error": text, "findings": admin.FindingsAttribute(admin.Finding{Reason: text})})
+	if got.Reason != text || got.Advice != "" {
+		t.Errorf("got %+v, want the whole text as its reason, and no advice", got)
 	}
 }
 
-func TestTheAdviceInAnEntitysTextIsSetApart(t *testing.T) {
-	for _, c := range []struct{ text, reason, advice string }{
-		{"dial tcp: connection refused", "dial tcp: connection refused", ""},
-		{"an entry of the log is damaged: run `routectl cluster reseed` at a member", "an entry of the log is damaged", "run `routectl cluster reseed` at a member"},
-		{"a message was rejected (app:bad: give up), and no dead letter takes it: set a dead letter", "a message was rejected (app:bad: give up), and no dead letter takes it", "set a dead letter"},
-		{"line 3: a move is under way\nroutectl move a b\nroutectl load", "line 3: a move is under way", "routectl move a b\nroutectl load"},
-	} {
-		got := judgeAll(admin.TypeFile, []admin.Entity{{"error": c.text}}, judgeFile)[0]
-		if got.Reason != c.reason || got.Advice != c.advice {
-			t.Errorf("got %q and %q, want %q and %q", got.Reason, got.Advice, c.reason, c.advice)
+func TestASourceWhoseMemberIsAwayRunsNowhere(t *testing.T) {
+	sources := []admin.Entity{{"name": "jobs", "state": "elsewhere", "member": "a"}, {"name": "free", "state": "elsewhere", "member": ""}}
+	for state, want := range map[string]int{"ok": 0, "no-quorum": 0, "shut-down": 1, "unreachable": 1, "none": 1} {
+		members := []admin.Entity{{"name": "b", "state": "ok"}}
+		if state != "none" {
+			members = append(members, admin.Entity{"name": "a", "state": state})
+		}
+		got := orphanedSources(sources, members)
+		if len(got) != want || (want == 1 && (got[0].Name != "jobs" || got[0].Severity != admin.SeverityError)) {
+			t.Errorf("%s: got %+v, want %d errors for jobs", state, got, want)
 		}
 	}
 }

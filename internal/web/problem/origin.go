@@ -9,6 +9,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -25,6 +26,7 @@ const (
 	keyAllQueues   = keyDestination + "queues " // one that is connected, but takes nothing
 	keyQueue       = keyDestination + "queue "  // followed by the hop, and an address there
 	keyMember      = keyDestination + "member "
+	keyDrain       = "drain " // a drained broker, or a drained address there
 )
 
 // breadth says how many causes could explain a problem.
@@ -60,8 +62,6 @@ func originOf(table *routetable.Snapshot, p admin.Problem) origin {
 		return originOfHop(p, own)
 	case p.Type == admin.TypeSource:
 		return originOfSource(table, p)
-	case p.Type == admin.TypeMember && p.Reason == cluster.WarningStopping: // Its absence continues this problem.
-		return origin{Key: keyMember + p.Name}
 	case p.Type == admin.TypeMember && (p.State == string(memberWarning) || p.State == string(cluster.StateNoQuorum)):
 		return origin{own.Key, several, []string{keyMember + "*"}}
 	case p.Type == admin.TypeMember && p.State != string(admin.AbsenceOlder):
@@ -101,7 +101,7 @@ func originOfHop(p admin.Problem, own origin) origin {
 		if name, isName := strings.CutPrefix(p.Name, "route:"); isName { // It explains the sources that wait.
 			return origin{Key: keyName + name}
 		}
-		return origin{Key: "drain " + p.Name}
+		return origin{Key: keyDrain + p.Name}
 	case isOutage(p), p.Silent > 0:
 		return origin{Key: keyHop + p.Name}
 	case p.Severity == admin.SeverityError:
@@ -143,7 +143,9 @@ func originOfRoute(table *routetable.Snapshot, pattern, address string) origin {
 // originOfEnd returns the origin of a route that leads to no further name.
 func originOfEnd(pattern, address string) origin {
 	if hop := forwarder.HopName(address); hop != "" {
-		return origin{keyQueue + hop + " " + canonical(address), partial, []string{keyHop + hop, keyAllQueues + hop}}
+		drained, _ := pick.ParseEndpoint(address) // HopName has parsed it.
+		suspects := []string{keyHop + hop, keyAllQueues + hop, keyDrain + hop, keyDrain + drained.String()}
+		return origin{keyQueue + hop + " " + canonical(address), partial, suspects}
 	}
 	return origin{Key: keyName + nameOf(pattern)}
 }

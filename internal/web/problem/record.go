@@ -18,7 +18,8 @@ import (
 //	open --no longer found--> ended --after returnsWithin--> past
 //	  ^--------found again------'
 //
-// The log gets the end only at the last step, so a worker that keeps crashing causes two lines.
+// The log gets the end only at the last step, so a worker that keeps crashing causes two lines. An episode
+// also ends when its cause does another kind of harm: see harm.go.
 
 const (
 	recordEvery   = 5 * time.Second
@@ -47,9 +48,17 @@ type episode struct {
 	Line   admin.ClusterProblem
 	Order  int       // Line's speakingOrder, before its severity was raised to the cause's worst
 	Ended  time.Time // zero while it is open
+	Harm   harm
 
+	harmedAt   time.Time // when its cause was last found to do that harm
 	loggedAs   string    // the id of the cause in both log lines; empty until the first is written
 	reportedAt time.Time // when the log named or counted it
+}
+
+func newEpisode(c *cause, since time.Time) *episode {
+	e := &episode{Origin: c.origin, Line: c.line(), Order: speakingOrder(c.problems[0].Problem)}
+	e.Line.Since = since
+	return e
 }
 
 func (e *episode) isLogged() bool { return e.loggedAs != "" }
@@ -58,7 +67,7 @@ func (e *episode) isLogged() bool { return e.loggedAs != "" }
 // share or count always falls to its threshold before the end, so the highest one is kept.
 func (e *episode) describe(line admin.ClusterProblem, order int) {
 	old := e.Line
-	if cmp.Or(cmp.Compare(order, e.Order), cmp.Compare(old.Names, line.Names), cmp.Compare(old.Extent, line.Extent)) <= 0 {
+	if cmp.Or(compareMildLast(line.Problem, old.Problem), cmp.Compare(order, e.Order), cmp.Compare(old.Names, line.Names), cmp.Compare(old.Extent, line.Extent)) <= 0 {
 		e.Order = order
 		e.Line = line
 		e.Line.Since = old.Since
@@ -71,11 +80,13 @@ func (e *episode) describe(line admin.ClusterProblem, order int) {
 func (e *episode) log(log *slog.Logger) {
 	p := admin.ShownProblem(admin.Caller{Role: admin.RoleViewer}, e.Line.Problem)
 	details := []any{"severity", p.Severity, "type", p.Type, "name", p.Name, "state", p.State, "since", p.Since, "reason", p.Reason, "cause", e.loggedAs}
-	if p.Summary != "" {
-		details = append(details, "summary", p.Summary)
+	optional := [][2]string{
+		{"error", p.Error}, {"client", p.Client}, {"details", strings.Join(p.Details, "; ")}, {"summary", p.Summary}, {"also", p.Also},
 	}
-	if p.Also != "" {
-		details = append(details, "also", p.Also)
+	for _, x := range optional {
+		if x[1] != "" {
+			details = append(details, x[0], x[1])
+		}
 	}
 	if e.Ended.IsZero() {
 		log.Warn(LogBegan, details...)
@@ -91,6 +102,7 @@ type record struct {
 	mu        sync.Mutex          // a leaf
 	current   map[string]*episode // the open and the ended ones, by origin.Key
 	past      []episode
+	replaced  []episode // the logged ones among past that a change of harm has ended, until their end is logged
 	forgotten time.Time // the latest end among the episodes that maxPast has pushed out
 	noted     time.Time // the latest call of note
 	resumed   time.Time // the latest one that came late, because the process had stood still
@@ -131,12 +143,29 @@ func (r *record) note(now time.Time, causes []*cause) []*cause {
 		e := r.current[c.Key]
 		if e == nil {
 			e = r.begin(c, absent)
+		} else if changedAt, hasChanged := e.harmChangedAt(now, c); hasChanged {
+			e = r.replace(e, c, changedAt)
+		}
+		if c.harm() <= e.Harm || e.harmedAt.IsZero() {
+			e.Harm = c.harm()
+			e.harmedAt = now
 		}
 		e.Ended = time.Time{}
 		e.describe(c.line(), speakingOrder(c.problems[0].Problem))
 		c.setSince(e.Line.Since)
 	}
 	return causes
+}
+
+// replace ends an episode, and returns the one that follows it.
+func (r *record) replace(old *episode, c *cause, at time.Time) *episode {
+	old.Ended = earlier(old.Ended, at)
+	r.past = append(r.past, *old)
+	if old.isLogged() {
+		r.replaced = append(r.replaced, *old)
+	}
+	r.current[c.Key] = newEpisode(c, at)
+	return r.current[c.Key]
 }
 
 // isTraceOf reports whether an ended episode explains a cause that has only the totals.
@@ -157,7 +186,7 @@ func (r *record) isTentative(now time.Time, e *episode) bool {
 	switch {
 	case e.isLogged():
 		return false
-	case e.Line.Type == admin.TypeMember && e.Line.State != string(cluster.StateUnreachable):
+	case e.Line.Type == admin.TypeMember && !cluster.State(e.Line.State).IsAbsent():
 		return now.Sub(e.Line.Since) < joinsWithin
 	case strings.HasPrefix(e.Origin.Key, keyMember) && now.Sub(r.resumed) < joinsWithin:
 		return true
@@ -181,8 +210,7 @@ func (r *record) openSince() map[string]time.Time {
 // begin returns the episode of a new cause. The effects of a fault can show a little before the fault itself,
 // and outlast it. They get no entry of their own in the record.
 func (r *record) begin(c *cause, absent map[string]*episode) *episode {
-	e := &episode{Origin: c.origin, Line: c.line(), Order: speakingOrder(c.problems[0].Problem)}
-	e.Line.Since = c.since
+	e := newEpisode(c, c.since)
 	if e.Line.Type == admin.TypeUnrouted && e.Line.Summary == "" && len(r.current) >= maxCurrentUnrouted {
 		return e
 	}
@@ -220,6 +248,8 @@ func (r *record) advance(now time.Time, log *slog.Logger) {
 func (r *record) takeNews(now time.Time) (news []episode, omitted map[string]int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	news = r.replaced
+	r.replaced = nil
 	omitted = map[string]int{}
 	reported := map[string]int{}
 	for _, e := range r.current {

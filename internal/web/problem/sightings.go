@@ -10,7 +10,12 @@ import (
 // record of a problem that shows only in the sums, or only at an older member. The zero value is ready for use.
 type sightings struct {
 	mu    sync.Mutex // a leaf
-	byKey map[string]sighting
+	byKey map[sightingKey]sighting
+}
+
+type sightingKey struct {
+	origin string
+	harm   harm
 }
 
 type sighting struct{ since, last time.Time }
@@ -20,15 +25,16 @@ func (s *sightings) note(now time.Time, causes []*cause) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.byKey == nil {
-		s.byKey = map[string]sighting{}
+		s.byKey = map[sightingKey]sighting{}
 	}
-	maps.DeleteFunc(s.byKey, func(_ string, x sighting) bool { return now.Sub(x.last) > returnsWithin })
+	maps.DeleteFunc(s.byKey, func(_ sightingKey, x sighting) bool { return now.Sub(x.last) > returnsWithin })
 	for _, c := range causes {
 		since := c.since
-		if x, wasSeen := s.byKey[c.Key]; wasSeen {
+		key := sightingKey{c.Key, c.harm()}
+		if x, wasSeen := s.byKey[key]; wasSeen {
 			since = earlier(since, x.since)
 		}
-		s.byKey[c.Key] = sighting{since, now}
+		s.byKey[key] = sighting{since, now}
 		c.setSince(since)
 	}
 }

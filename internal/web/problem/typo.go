@@ -25,16 +25,6 @@ const (
 	searchEvery = 5 * time.Second
 )
 
-// senderClause begins the part of an unrouted address's reason that only viewers may read.
-const senderClause = "; the sender is "
-
-// WithoutClient returns a reason without the sender and the suggested name, or the receiver's place.
-func WithoutClient(reason string) string {
-	reason, _, _ = strings.Cut(reason, senderClause)
-	reason, _, _ = strings.Cut(reason, receiverClause)
-	return reason
-}
-
 // explainUnrouted adds the sender and the suggested name to the problems of unrouted addresses, and adds
 // the problems of waiting senders that have such a name.
 func (f *Finder) explainUnrouted(all []admin.Problem) []admin.Problem {
@@ -52,16 +42,16 @@ func (f *Finder) explainUnrouted(all []admin.Problem) []admin.Problem {
 	}
 	names := f.nearNames.find(table, senders)
 	for _, s := range senders {
-		text := senderClause + s.Sender
 		name := names[s.Address]
-		if name != "" {
-			text += fmt.Sprintf("; did you mean %q?", name)
+		if indexOf(s) < 0 && name != "" {
+			reason := fmt.Sprintf("a sender has waited %v for a route or a receiver", s.Waited.Round(time.Second))
+			all = append(all, admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeUnrouted, Name: s.Address, State: "waiting", Reason: reason})
 		}
 		if i := indexOf(s); i >= 0 {
-			all[i].Reason += text
-		} else if name != "" {
-			reason := fmt.Sprintf("a sender has waited %v for a route or a receiver", s.Waited.Round(time.Second)) + text
-			all = append(all, admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeUnrouted, Name: s.Address, State: "waiting", Reason: reason})
+			all[i].Client = s.Sender
+			if name != "" {
+				all[i].AddDetail(fmt.Sprintf("did you mean %q?", name))
+			}
 		}
 	}
 	return all

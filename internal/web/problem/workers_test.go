@@ -1,7 +1,6 @@
 package problem
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -22,12 +21,6 @@ func TestOnlyASendersWaitingMessagesMakeAReceiverAnError(t *testing.T) {
 		if got := stalled(nil, []forwarder.Link{{Backlog: c.backlog}}); len(got) != 1 || got[0].Severity != c.want {
 			t.Errorf("%s: got %+v, want one %s", name, got, c.want)
 		}
-	}
-}
-
-func TestAPublicReasonLacksTheReceiversHost(t *testing.T) {
-	if got := WithoutClient("it fails" + receiverClause + "10.0.0.7:4711"); strings.Contains(got, "4711") {
-		t.Errorf("got %q, want no host", got)
 	}
 }
 

@@ -13,8 +13,8 @@ export function stateWord(kind, state) {
 const TONES = [
   ["ok", ["ok", "up", "connected", "running", "accepted", "attached"]],
   ["warning", ["warning", "draining", "drained", "degraded", "waiting", "unrouted", "released", "modified", "unknown", "held"]],
-  ["warning", ["joining", "removed", "attaching", "moving", "skipped", "copied"]],
-  ["error", ["down", "failing", "unreachable", "no-quorum", "diverged", "stalled", "silent", "blocked"]],
+  ["warning", ["joining", "stopping", "removed", "attaching", "moving", "skipped", "copied"]],
+  ["error", ["down", "failing", "unreachable", "shut-down", "no-quorum", "diverged", "stalled", "silent", "blocked"]],
   ["error", ["error", "refused", "failed", "paused", "reconnecting", "unused", "rejected", "dropped"]],
 ];
 

@@ -10,6 +10,9 @@ const connections = (m) =>
   html`${m.connected.map((name) => html`${chip(name, "ok")} `)}${m.disconnected?.map((name) => html`${chip(`not ${name}`, "error")} `)}`;
 
 /** @param {Member} m */
+const answers = (m) => m.state !== "unreachable" && m.state !== "shut-down";
+
+/** @param {Member} m */
 const survives = (m) => typeof m.logSurvives === "number" && count(Math.min(m.logSurvives, m.chunksSurvive ?? 0));
 
 /** @param {{ members: Member[] }} props */
@@ -41,8 +44,8 @@ export function Cluster() {
         ["Connected to", connections],
         ["Survives failures", survives],
         ["Address", (m) => m.advertise && code(m.advertise)],
-        ["Revision", (m) => m.state !== "unreachable" && count(m.revision), "number"],
-        ["Lag", (m) => m.state !== "unreachable" && count(m.lag), "number"],
+        ["Revision", (m) => answers(m) && count(m.revision), "number"],
+        ["Lag", (m) => answers(m) && count(m.lag), "number"],
         ["Checksum", (m) => m.checksum && code(m.checksum.slice(0, 16)), "number"],
       ])}
     <//>
