@@ -91,15 +91,12 @@ func (p yamlPieces) isKey(n *yaml.Node) bool { return n.Line == p.keyLine && n.V
 func (p yamlPieces) eachRoute(do func(*yaml.Node) error) error {
 	lines := p.keyLine
 	for _, text := range p.texts {
-		var doc yaml.Node
-		if yaml.Unmarshal([]byte(text), &doc) != nil || len(doc.Content) != 1 || doc.Content[0].Kind != yaml.SequenceNode {
+		items, ok := parsePiece(text)
+		if !ok {
 			return errPieces
 		}
-		list := doc.Content[0]
-		moveDown(list, lines)
-		list.Content[0].HeadComment = doc.HeadComment + "\n" + list.Content[0].HeadComment
-		list.Content[len(list.Content)-1].FootComment += "\n" + doc.FootComment
-		for _, n := range list.Content {
+		for _, n := range items {
+			moveDown(n, lines)
 			if err := do(n); err != nil {
 				return err
 			}
@@ -107,6 +104,21 @@ func (p yamlPieces) eachRoute(do func(*yaml.Node) error) error {
 		lines += strings.Count(text, "\n")
 	}
 	return nil
+}
+
+// parsePiece returns the items of a piece.
+func parsePiece(text string) (items []*yaml.Node, ok bool) {
+	if items, ok := parseSimpleList(text); ok {
+		return items, true
+	}
+	var doc yaml.Node
+	if yaml.Unmarshal([]byte(text), &doc) != nil || len(doc.Content) != 1 || doc.Content[0].Kind != yaml.SequenceNode {
+		return nil, false
+	}
+	items = doc.Content[0].Content
+	items[0].HeadComment = doc.HeadComment + "\n" + items[0].HeadComment
+	items[len(items)-1].FootComment += "\n" + doc.FootComment
+	return items, true
 }
 
 // moveDown adds to the line numbers of a tree.
