@@ -13,17 +13,18 @@ import (
 // route. For a packed file the edit therefore works on an excerpt, in which each long run of
 // untouched routes is replaced by a comment. The runs are put back when the result is written.
 
-// contextRoutes is the number of routes on either side of a change that stay in the excerpt. They
-// determine where a new route is written and how it is formatted.
+// contextRoutes is the number of routes that stay in the excerpt on either side of a change of their
+// sequence, and at the ends of the file. They show the file's spacing, and let a short run move whole.
 const contextRoutes = 4
 
 // excerpt compares a packed file with the table that it is to hold.
 type excerpt struct {
 	old     *File
 	table   *finder
-	slots   []uint32 // the slot of each route of old, if the table has it unchanged
-	indexes []int32  // the index in old, plus 1, of the route in each such slot
-	shown   []bool   // whether each route of old is in the excerpt
+	slots   []uint32           // the slot of each route of old, if the table has it unchanged
+	indexes []int32            // for each slot, the index in old, plus 1, of the route whose place it takes
+	removed map[string][]int32 // by pattern, such indexes of the routes that the table lacks
+	shown   []bool             // whether each route of old is in the excerpt
 	runs    []hiddenRun
 	marker  string // the comment that replaces a run in the excerpt
 }
@@ -60,7 +61,7 @@ func (f *File) editedParts(yaml bool) (parts []string, ok bool) {
 	for i := range whole.Routes {
 		f.at(i, &whole.Routes[i])
 	}
-	text, ok := whole.edited(yaml)
+	text, _, ok := whole.edited(yaml)
 	return []string{text}, ok
 }
 
@@ -73,6 +74,7 @@ func (f *File) editedExcerpt(yaml bool) (parts []string, ok bool) {
 	// The marker contains an arrow, so that it is not treated as a comment about the next route.
 	x := &excerpt{old: f.old, table: newFinder(f.snapshot), marker: "# " + arrow + " " + rand.Text()}
 	x.findUnchanged(f)
+	x.pairReplaced(f.records)
 	x.showChanges(f.records)
 	small := *f
 	var err error
@@ -85,11 +87,11 @@ func (f *File) editedExcerpt(yaml bool) (parts []string, ok bool) {
 			f.at(i, &small.Routes[len(small.Routes)-1])
 		}
 	}
-	text, ok := small.edited(yaml)
+	text, edited, ok := small.edited(yaml)
 	if !ok {
 		return nil, false
 	}
-	return x.restore(text)
+	return x.restore(text, edited.Routes)
 }
 
 // shows reports whether routes are exactly the routes that the excerpt should contain.
@@ -115,49 +117,81 @@ func (x *excerpt) findUnchanged(f *File) {
 	x.slots = make([]uint32, len(records))
 	x.shown = make([]bool, len(records))
 	x.indexes = make([]int32, x.table.snapshot.slots.Len())
+	x.removed = map[string][]int32{}
 	var a, b Route
 	for i, rec := range records {
 		now := x.table.findRecord(rec.pattern(), rec.address(), rec.keyHash(), OriginOperator)
 		switch {
-		case now != nil && x.indexes[now.slot()] != 0: // The file has the route twice.
-			x.show(int(x.indexes[now.slot()]) - 1)
-			x.show(i)
-		case now == nil || !rec.decode(&a) || !now.decode(&b) || !sameRoute(&a, &b) || f.markDiffers(x.old, &a):
-			x.show(i)
+		case now == nil:
+			x.show(i, 0)
+			x.removed[rec.pattern()] = append(x.removed[rec.pattern()], int32(i+1))
+		case x.indexes[now.slot()] != 0: // The file has the route twice.
+			x.show(int(x.indexes[now.slot()])-1, contextRoutes)
+			x.show(i, contextRoutes)
 		default:
 			x.slots[i] = now.slot()
 			x.indexes[now.slot()] = int32(i + 1)
+			if !rec.decode(&a) || !now.decode(&b) || !sameRoute(&a, &b) || f.markDiffers(x.old, &a) {
+				x.show(i, 0)
+			}
 		}
 	}
 }
 
-// showChanges puts two routes into the excerpt wherever they are adjacent in the table, but not
-// adjacent among the file's routes with the same value of the column order. It also includes the
-// first and the last route of each such value.
+// pairReplaced gives each new route the place of a removed one with its pattern, as the edit will.
+func (x *excerpt) pairReplaced(table []record) {
+	for _, rec := range table {
+		if x.indexes[rec.slot()] != 0 {
+			continue
+		}
+		if left := x.removed[rec.pattern()]; len(left) > 0 {
+			x.indexes[rec.slot()] = left[0]
+			x.removed[rec.pattern()] = left[1:]
+		}
+	}
+}
+
+// showChanges puts the route before each new one into the excerpt. It does the same for two routes that
+// follow each other in the table, but not among the file's routes with the same value of the column
+// order. That includes the first and the last route of each such value.
 func (x *excerpt) showChanges(table []record) {
+	isGone := make([]bool, len(x.old.records))
+	for _, left := range x.removed {
+		for _, at := range left {
+			isGone[at-1] = true
+		}
+	}
 	previous := make([]int32, len(x.old.records))
 	last := map[int]int32{}
 	for i, rec := range x.old.records {
-		previous[i] = last[rec.order()]
-		last[rec.order()] = int32(i + 1)
+		if !isGone[i] {
+			previous[i] = last[rec.order()]
+			last[rec.order()] = int32(i + 1)
+		}
 	}
-	before := int32(0)
+	before := 0
+	order := 0 // of the route before
 	for _, rec := range table {
-		at := x.indexes[rec.slot()]
-		if at == 0 || before == 0 || previous[at-1] != before {
-			x.show(int(before) - 1)
-			x.show(int(at) - 1)
+		at := int(x.indexes[rec.slot()])
+		switch {
+		case at == 0:
+			x.show(before-1, 0)
+			continue
+		case before == 0 || int(previous[at-1]) != before || rec.order() != order:
+			x.show(before-1, contextRoutes)
+			x.show(at-1, contextRoutes)
 		}
 		before = at
+		order = rec.order()
 	}
-	x.show(int(before) - 1)
-	x.show(0)
-	x.show(len(x.shown) - 1)
+	x.show(before-1, contextRoutes)
+	x.show(0, contextRoutes)
+	x.show(len(x.shown)-1, contextRoutes)
 }
 
-// show puts route i of the old file and its context into the excerpt. It ignores -1.
-func (x *excerpt) show(i int) {
-	for j := max(0, i-contextRoutes); i >= 0 && j < min(len(x.shown), i+contextRoutes+1); j++ {
+// show puts route i of the old file into the excerpt, with some routes on either side. It ignores -1.
+func (x *excerpt) show(i, context int) {
+	for j := max(0, i-context); i >= 0 && j < min(len(x.shown), i+context+1); j++ {
 		x.shown[j] = true
 	}
 }
@@ -188,10 +222,10 @@ func (x *excerpt) cutText() string {
 		to = from + slices.Index(x.shown[from:], true)
 		b.WriteString(takeUpTo(from))
 		run := hiddenRun{from, to, takeUpTo(to)}
-		// A blank line at the end of the run stays in the excerpt, because new routes copy the spacing.
-		var blank string
-		run.text, blank = tabletext.CutBlankLine(run.text)
-		b.WriteString(x.markerLine(run) + blank)
+		// The comments above the next route go where it goes, and new routes copy the spacing.
+		var gap string
+		run.text, gap = tabletext.CutGap(run.text, rest)
+		b.WriteString(x.markerLine(run) + gap)
 		x.runs = append(x.runs, run)
 	}
 }
@@ -199,13 +233,9 @@ func (x *excerpt) cutText() string {
 // markerLine returns the line that replaces a run in the excerpt.
 func (x *excerpt) markerLine(run hiddenRun) string { return x.marker + tabletext.LineBreak(run.text) }
 
-// restore puts the runs back into the edited excerpt. It reports false if routes with the same
-// value of the column order would be listed in another sequence than in the table.
-func (x *excerpt) restore(text string) (parts []string, ok bool) {
-	edited, err := parseFile("", text, false)
-	if err != nil {
-		return nil, false
-	}
+// restore puts the runs back into the edited excerpt, given its text and its routes. It reports false if
+// routes with the same value of the column order would be listed in another sequence than in the table.
+func (x *excerpt) restore(text string, routes []Route) (parts []string, ok bool) {
 	last := map[int]int64{}
 	seen := map[uint32]bool{}
 	ok = true
@@ -214,7 +244,6 @@ func (x *excerpt) restore(text string) (parts []string, ok bool) {
 		ok = ok && (!begun || pos < rec.pos())
 		last[rec.order()] = rec.pos()
 	}
-	routes := edited.Routes
 	line := 1
 	// followUpTo follows the routes of the excerpt before a line.
 	followUpTo := func(line int) {

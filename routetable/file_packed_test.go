@@ -183,7 +183,7 @@ func TestAnEditOfAnExcerptWritesWhatAnEditOfTheWholeDoes(t *testing.T) {
 		if _, err := table.LoadFile(files[1], LoadReplace); err != nil {
 			t.Fatal(err)
 		}
-		for i := range 1 + rng.IntN(3) {
+		for i := range 1 + rng.IntN(8) {
 			switch r, name := routes[rng.IntN(len(routes))], fmt.Sprint("new", i); rng.IntN(7) {
 			case 0:
 				table.Add(name, "null", WithOrder(rng.IntN(3)))
@@ -207,6 +207,45 @@ func TestAnEditOfAnExcerptWritesWhatAnEditOfTheWholeDoes(t *testing.T) {
 		parts, ok := packed.editedExcerpt(yaml)
 		if got, want := strings.Join(parts, ""), writtenText(t, whole, yaml); !ok || len(parts) < 3 || got != want {
 			t.Errorf("seed %d: got %d parts, %v:\n%s\nwant:\n%s", seed, len(parts), ok, got, want)
+		}
+	}
+}
+
+func TestAnExcerptHasLittleButTheChangedRoutes(t *testing.T) {
+	t.Parallel()
+	const n = 3000
+	for yaml, format := range map[bool]string{false: "# about %d\np%[1]d --> route:%s\n", true: "  # about %d\n  - {pattern: p%[1]d, address: \"route:%s\"}\n"} {
+		var before, after strings.Builder
+		if yaml {
+			before.WriteString("routes:\n")
+			after.WriteString("routes:\n")
+		}
+		for i := range n {
+			fmt.Fprintf(&before, format, i, "old")
+			switch i % 20 {
+			case 5:
+				fmt.Fprintf(&after, format, i, "new")
+			case 15: // This one is deleted, with its comment.
+			default:
+				fmt.Fprintf(&after, format, i, "old")
+			}
+		}
+		table := New()
+		if _, err := table.LoadFile(parseBoth(t, after.String())[1], LoadReplace); err != nil {
+			t.Fatal(err)
+		}
+		f := table.Snapshot().PackedFile(false)
+		f.Keep(parseBoth(t, before.String())[1])
+		parts, ok := f.editedExcerpt(yaml)
+		if !ok || strings.Join(parts, "") != after.String() {
+			t.Fatalf("YAML %v: the edit of an excerpt fails, or gives another text", yaml)
+		}
+		edited := 0
+		for i := 0; i < len(parts); i += 2 { // The other parts are the hidden runs.
+			edited += strings.Count(parts[i], "route:")
+		}
+		if edited > n/20+3*contextRoutes {
+			t.Errorf("YAML %v: %d routes were written for %d changes", yaml, edited, n/20)
 		}
 	}
 }

@@ -8,24 +8,24 @@ import (
 )
 
 // edited returns the text of the file that was passed to Keep, with minimal changes so that it
-// holds the table of f. ok is false if the text cannot be split into routes, or if the result would
-// not parse back to f. The caller must then write the whole file anew.
-func (f *File) edited(yaml bool) (text string, ok bool) {
+// holds the table of f, and that text parsed. ok is false if the text cannot be split into routes, or
+// if the result would not parse back to f. The caller must then write the whole file anew.
+func (f *File) edited(yaml bool) (text string, back *File, ok bool) {
 	old := f.old
 	if old == nil || old.text == "" {
-		return "", false
+		return "", nil, false
 	}
 	isEditable := !old.verbatim && !old.listing
 	if !isEditable || len(f.live) > 0 || !sameExpects(f.Expect, old.Expect) {
-		return "", false
+		return "", nil, false
 	}
 	for i := range f.Routes {
 		if Learned(f.Routes[i].Origin) {
-			return "", false // a learned route needs a comment with its origin
+			return "", nil, false // a learned route needs a comment with its origin
 		}
 	}
 	if yaml && !old.yaml {
-		return "", false
+		return "", nil, false
 	}
 	doc := tabletext.Document{Text: old.text, IsYAML: yaml, Tree: old.doc, Match: old.Match.String()}
 	for i := range old.Routes {
@@ -37,24 +37,24 @@ func (f *File) edited(yaml bool) (text string, ok bool) {
 	}
 	text, ok = tabletext.Rewrite(doc, f.Match.String(), rows, fileSyntax{})
 	if !ok {
-		return "", false
+		return "", nil, false
 	}
 	back, err := ParseFile("", []byte(text))
 	if err == nil && !f.sameMarks(back) {
 		text = f.correctMarks(text, back)
 		if back, err = ParseFile("", []byte(text)); err == nil && !f.sameMarks(back) {
-			return "", false
+			return "", nil, false
 		}
 	}
 	if err != nil || back.verbatim {
-		return "", false
+		return "", nil, false
 	}
 	changesForm := back.yaml != old.yaml && len(back.Routes)+len(back.Expect) > 0 && len(old.Routes)+len(old.Expect) > 0
 	hasSameContent := back.Match == f.Match && sameExpects(back.Expect, f.Expect) && sameTables(back.Routes, f.Routes)
 	if changesForm || !hasSameContent {
-		return "", false
+		return "", nil, false
 	}
-	return text, true
+	return text, back, true
 }
 
 // sameMarks reports whether every route of other has the "# from" comment that f would give it.

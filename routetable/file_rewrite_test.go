@@ -23,7 +23,7 @@ func commentTexts(text string) []string {
 func keptText(t *testing.T, old *File, routes []Route, yaml bool) (text string, kept bool) {
 	f := &File{Match: old.Match, HasMatch: true, Routes: routes}
 	f.Keep(old)
-	_, kept = f.edited(yaml)
+	_, _, kept = f.edited(yaml)
 	var b strings.Builder
 	err := f.WriteArrow(&b)
 	if yaml {
@@ -198,7 +198,7 @@ func TestKeepMatch(t *testing.T) {
 		}
 		f := &File{Match: MatchFirst, HasMatch: true, Routes: old.Routes}
 		f.Keep(old)
-		if got, kept := f.edited(old.yaml); !kept || got != c.after {
+		if got, _, kept := f.edited(old.yaml); !kept || got != c.after {
 			t.Errorf("got %v\n%s\nwant\n%s", kept, got, c.after)
 		}
 	}

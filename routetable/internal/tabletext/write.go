@@ -174,13 +174,19 @@ func endsBlank(text string) bool {
 	return text != "" && strings.Trim(text[lineStart(text, len(text)):], " \t\r\n") == ""
 }
 
-// CutBlankLine splits off the last line of a text, if it is blank.
-func CutBlankLine(text string) (rest, blank string) {
-	if !endsBlank(text) {
-		return text, ""
+// CutGap splits off the blank lines and comments that lie between a text and the following one. A comment
+// that is indented further than the following text stays, since it may be part of a block scalar.
+func CutGap(text, following string) (rest, gap string) {
+	indentOf := func(text string) int { return len(text) - len(strings.TrimLeft(text, " \t")) }
+	end := len(text)
+	for end > 0 {
+		line := text[lineStart(text, end):end]
+		if !startsBlank(line) && (!IsComment(line) || indentOf(line) > indentOf(following)) {
+			break
+		}
+		end -= len(line)
 	}
-	at := lineStart(text, len(text))
-	return text[:at], text[at:]
+	return text[:end], text[end:]
 }
 
 // writeInline joins the items of an inline list in brackets.
