@@ -188,9 +188,12 @@ func (l *loads) chunk(now time.Time, caller Caller, id string, text []byte) (tot
 	switch {
 	case len(text) > maxChunkBytes:
 		return 0, refuse(StatusTooLarge, "LOAD-CHUNK: %d bytes: at most %d in one chunk", len(text), maxChunkBytes)
-	case x.size+len(text) > MaxLoadBytes, l.bytes+len(text) > maxLoadsBytes:
+	case x.size+len(text) > MaxLoadBytes:
 		l.drop(id)
-		return 0, refuse(StatusTooLarge, "LOAD-CHUNK: the table is over %d MiB: the load is dropped", MaxLoadBytes>>20)
+		return 0, refuse(StatusTooLarge, "the table is over %d MiB, which is the most that a running router takes at once", MaxLoadBytes>>20)
+	case l.bytes+len(text) > maxLoadsBytes:
+		l.drop(id)
+		return 0, refuse(StatusTooLarge, "the loads in progress are over %d MiB together: try again later", maxLoadsBytes>>20)
 	}
 	x.append(text)
 	x.touched = now

@@ -27,7 +27,7 @@ func TestLoadsAreBounded(t *testing.T) {
 	if l.bytes != MaxLoadBytes {
 		t.Errorf("got %d bytes held, want %d", l.bytes, MaxLoadBytes)
 	}
-	if _, err := l.chunk(now, Caller{User: "u"}, id, []byte("#")); err == nil || err.Error() != "LOAD-CHUNK: the table is over 256 MiB: the load is dropped" {
+	if _, err := l.chunk(now, Caller{User: "u"}, id, []byte("#")); err == nil || err.Error() != "the table is over 256 MiB, which is the most that a running router takes at once" {
 		t.Errorf("a load that is too large: got %v", err)
 	}
 	if l.bytes != 0 || len(l.byID) != 0 {

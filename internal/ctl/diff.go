@@ -89,7 +89,10 @@ func (r *run) diff(ctx context.Context, argv []string) error {
 	}
 	var f *routetable.File
 	if len(revisions) == 0 {
-		var err error
+		err := r.checkLoadSize("diff", argv[0])
+		if err != nil {
+			return err
+		}
 		if f, err = r.readTable(argv[0]); err != nil {
 			if _, ok := errors.AsType[*routetable.FileError](err); ok {
 				return usage("%v", err)

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"regexp"
 
 	"github.com/spf13/cobra"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -37,6 +39,9 @@ func (r *run) load(ctx context.Context, name string, o loadOptions) error {
 	o.source = name
 	o.progress = r.progress.set
 	o.say = func(text string) { fmt.Fprintln(r.env.Stderr, "load: "+text) }
+	if err := r.checkLoadSize("load", name); err != nil {
+		return err
+	}
 	var ed editor
 	in, size, err := r.openInput(name)
 	if err != nil {
@@ -107,4 +112,14 @@ func inputName(arg string) string {
 		return "standard input"
 	}
 	return arg
+}
+
+// checkLoadSize refuses a file that is too large to send to a router, without reading it.
+func (r *run) checkLoadSize(command, name string) error {
+	info, err := os.Stat(name)
+	if r.file != "" || name == "-" || err != nil || info.Size() <= admin.MaxLoadBytes {
+		return nil // Opening the file reports any error.
+	}
+	return failure("%s: %s is over %d MiB, which is the most that a running router takes at once: start the router with --table instead",
+		command, name, admin.MaxLoadBytes>>20)
 }

@@ -2,7 +2,9 @@ package ctl
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -74,5 +76,22 @@ func TestAnEditOfALargeFileKeepsItsText(t *testing.T) {
 	want := strings.NewReplacer("# route 100\np100 --> null ; note="+strings.Repeat("x", 4000)+"\n", "", "# end\n", "new  --> null\n# end\n").Replace(largeTable())
 	if got, _ := os.ReadFile(name); string(got) != want {
 		t.Errorf("got %d bytes that end with %q, want %d", len(got), got[len(got)-40:], len(want))
+	}
+}
+
+func TestAFileOverTheLimitIsRefusedByItsSize(t *testing.T) {
+	t.Parallel()
+	name := filepath.Join(t.TempDir(), "huge.routes")
+	if err := cmp.Or(os.WriteFile(name, []byte("a --> null\n"), 0o600), os.Truncate(name, admin.MaxLoadBytes+1)); err != nil {
+		t.Fatal(err)
+	}
+	for _, command := range []string{"load", "diff"} {
+		var out bytes.Buffer
+		r := &run{env: Env{Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }}}
+		r.open = func(context.Context) (editor, error) { return nil, errors.New("the router was asked") }
+		r.run(context.Background(), []string{command, name})
+		if want := command + ": " + name + " is over 256 MiB"; !strings.Contains(out.String(), want) {
+			t.Errorf("got %q, want %q", &out, want)
+		}
 	}
 }
