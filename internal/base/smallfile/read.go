@@ -20,7 +20,7 @@ func Read(name string, limit int64) ([]byte, error) {
 	defer f.Close()
 	text, err := io.ReadAll(io.LimitReader(f, limit+1))
 	if err == nil && int64(len(text)) > limit {
-		return nil, fmt.Errorf("%s: larger than %d bytes", name, limit)
+		return nil, fmt.Errorf("%s: larger than %s", name, sizeText(limit))
 	}
 	return text, err
 }
@@ -29,4 +29,15 @@ func Read(name string, limit int64) ([]byte, error) {
 func ReadText(name string, limit int64) ([]byte, error) {
 	data, err := Read(name, limit)
 	return textfile.Decode(data), err
+}
+
+// sizeText returns a limit as the manual gives it.
+func sizeText(bytes int64) string {
+	switch {
+	case bytes%(1<<20) == 0:
+		return fmt.Sprint(bytes>>20, " MiB")
+	case bytes%(1<<10) == 0:
+		return fmt.Sprint(bytes>>10, " KiB")
+	}
+	return fmt.Sprint(bytes, " bytes")
 }

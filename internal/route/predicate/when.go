@@ -250,7 +250,7 @@ func (p *parser) chain(depth int, kind byte, token string, one func(int) *expr) 
 
 func (p *parser) not(depth int) *expr {
 	if depth > maxWhenDepth {
-		p.fail("the predicate is nested too deep")
+		p.fail("the predicate is nested too deep: the limit is " + strconv.Itoa(maxWhenDepth) + " levels")
 		return &expr{}
 	}
 	switch {

@@ -41,7 +41,7 @@ func TestWhen(t *testing.T) {
 		{"", "column 1"}, {"Property(`a`)", "takes 2 arguments, not 1"}, {"Property(`a`,`b`", "column 17"}, {"Property(``,`b`)", "no name"},
 		{"Property(`a`,`{[}`)", "column 14"}, {"Property(a,`b`)", "column 10"}, {"Property(`a`,`b`) &", "column 19"},
 		{"Property(`a`,`b`) && ", "column 22"}, {"(Property(`a`,`b`)", "expected )"}, {"Hedder(`a`,`b`)", "unknown predicate"},
-		{"Property(`a`,'b')", "column 14"}, {"Property(`a`,`b`,`c`)", "takes 2 arguments, not 3"}, {strings.Repeat("(", 100), "too deep"},
+		{"Property(`a`,'b')", "column 14"}, {"Property(`a`,`b`,`c`)", "takes 2 arguments, not 3"}, {strings.Repeat("(", 100), "too deep: the limit is 64 levels"},
 		{"Property(`a`,`{a)|(b}`)", "column 14"},
 	} {
 		if _, err := Compile(c.text); err == nil || !strings.Contains(err.Error(), c.want) {
