@@ -3,6 +3,7 @@ package admin
 import (
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/fingerpost/fingerpost/routetable"
@@ -21,6 +22,8 @@ type heldSnapshot struct {
 	touched  time.Time
 
 	text map[storeForm]storedTable
+
+	listing atomic.Pointer[pagedListing] // nil while a page uses it
 }
 
 // storedTable is the answer to STORE, before it is cut into pages.

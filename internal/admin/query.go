@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -86,7 +87,15 @@ func (c *Core) handleQuery(caller Caller, q request) (answer, error) {
 		gathering.MaxAge = maxHeldIdle
 	}
 	routes.gathered = GatherRoutes(c, gathering)
+	listing := h.listing.Swap(nil)
+	if listing == nil || !q.properties.has("snapshot") || listing.offset != clampInt(offset) {
+		listing = &pagedListing{standings: sync.OnceValue(func() standings { return c.standingsIn(h.snapshot) })}
+	}
+	routes.standings = listing.standings
 	results, total := c.page(caller, kinds, routes, names, clampInt(offset), int(count))
+	if listing.offset = clampInt(offset) + len(results); listing.offset < total {
+		h.listing.Store(listing)
+	}
 	collectAfterPage(len(results))
 	page := map[string]any{"attributeNames": listOf(names), "results": results}
 	if routes.gathered != nil {
@@ -102,6 +111,15 @@ type asked struct {
 	count    int
 	from     func(i int) iter.Seq[*routetable.Route]
 	gathered *GatheredRoutes // nil unless the QUERY covers a cluster
+
+	standings func() standings
+}
+
+// pagedListing is what a QUERY leaves for its next page. A role depends on all routes of a pattern, so
+// each page would otherwise read the large patterns again.
+type pagedListing struct {
+	offset    int // of the next page
+	standings func() standings
 }
 
 // routesAsked returns the routes that match the request's pattern, origin and space, or all routes
@@ -241,7 +259,7 @@ func (c *Core) page(caller Caller, kinds []kind, routes asked, names []string, o
 			}
 			i := max(offset-total, 0)
 			total += i
-			standings := c.standingsIn(routes.snapshot)
+			standings := routes.standings()
 			standings.gathered = routes.gathered
 			for r := range routes.from(i) {
 				if len(results) >= count || room < 0 {
