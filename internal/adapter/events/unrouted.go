@@ -29,13 +29,17 @@ type Unrouted struct {
 	place *list.Element // in tally.byAge
 }
 
-// maxUnrouted limits the tally. The type with the oldest last drop is evicted first.
-const maxUnrouted = 1000
+// maxUnrouted limits the tally. The type with the oldest last drop is evicted first, but not within
+// leastListed of that drop. Otherwise more types than fit would cost a log line for each event.
+const (
+	maxUnrouted = 1000
+	leastListed = time.Second
+)
 
 // tally counts events that had no subscriber, by address.
 type tally struct {
 	of         map[string]*Unrouted
-	byAge      list.List // holds the addresses, the oldest last drop first
+	byAge      list.List // holds the same entries, the oldest last drop first
 	generation uint64    // the table generation at which no listed address had a route
 }
 
@@ -53,6 +57,9 @@ func (r *Router) dropped(k *kind, at int64) {
 		r.unrouted.byAge.MoveToBack(u.place)
 		return
 	}
+	if !r.unrouted.makeSpace(at) {
+		return
+	}
 	r.log.Info("an event without a subscriber was dropped", "type", k.typ, "direction", directionOf(k.response), "state", state)
 	r.unrouted.add(k.address, &Unrouted{
 		Type:      k.typ,
@@ -65,15 +72,25 @@ func (r *Router) dropped(k *kind, at int64) {
 	})
 }
 
-func (t *tally) add(address string, u *Unrouted) {
-	if len(t.of) >= maxUnrouted {
-		t.remove(t.byAge.Front().Value.(string))
+// makeSpace reports whether the tally can take another type at a time, and evicts one if it must.
+func (t *tally) makeSpace(at int64) bool {
+	if len(t.of) < maxUnrouted {
+		return true
 	}
+	oldest := t.byAge.Front().Value.(*Unrouted)
+	if time.Duration(at-oldest.last) < leastListed {
+		return false
+	}
+	t.remove(oldest.Address)
+	return true
+}
+
+func (t *tally) add(address string, u *Unrouted) {
 	if t.of == nil {
 		t.of = map[string]*Unrouted{}
 	}
 	t.of[address] = u
-	u.place = t.byAge.PushBack(address)
+	u.place = t.byAge.PushBack(u)
 }
 
 func (t *tally) remove(address string) {
