@@ -22,7 +22,7 @@ type leaders struct {
 	edited  uint64 // the generation of the last change that was more than servers coming and going
 }
 
-// leader is a server whose own route was the first of a topic at a generation of the table.
+// leader is a server whose own route was the first usable one of a topic at a generation of the table.
 type leader struct {
 	conn       *Conn
 	routeID    uint64
@@ -64,21 +64,32 @@ func (x *leaders) find(s *routetable.Snapshot, address string) *Conn {
 	return l.conn
 }
 
-// learn takes note of a topic's lookup in s, and of the active servers that it has led to.
-func (x *leaders) learn(s *routetable.Snapshot, address string, groups []routetable.Group, active []*Conn) {
+// learnLeader takes note of a topic's lookup in s, and of the active servers that it has led to.
+func (b *Broker) learnLeader(s *routetable.Snapshot, address string, groups []routetable.Group, active []*Conn) {
 	if len(groups) != 1 || len(groups[0].Matches) < manyServers || len(active) != 1 || active[0] == nil {
 		return
 	}
-	first := groups[0].Matches[0].Route
-	if !isServersOwn(first) || first.Origin != active[0].origin {
-		return
+	for _, m := range groups[0].Matches {
+		switch {
+		case !isServersOwn(m.Route) || m.Hop == nil:
+			return
+		case m.Route.Origin == active[0].origin:
+			b.leaders.set(address, leader{active[0], m.Route.ID, s.Generation()})
+			return
+		case b.named(m.Hop.Name) != nil: // Only a connection that has ended cannot take over again.
+			return
+		}
 	}
+}
+
+// set remembers a leader, from the earliest generation that is known.
+func (x *leaders) set(address string, l leader) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if old, ok := x.byTopic[address]; !ok || old.routeID != first.ID {
-		if x.byTopic == nil {
-			x.byTopic = map[string]leader{}
-		}
-		x.byTopic[address] = leader{active[0], first.ID, s.Generation()}
+	if x.byTopic == nil {
+		x.byTopic = map[string]leader{}
+	}
+	if old := x.byTopic[address]; old.routeID != l.routeID || l.generation < old.generation {
+		x.byTopic[address] = l
 	}
 }

@@ -241,7 +241,7 @@ func (b *Broker) active(s *routetable.Snapshot, address, domain string, scratch 
 	*scratch = s.LookupInto((*scratch)[:0], address, r.Property)
 	defer clear(*scratch)
 	found, _ := b.serversOf(r, *scratch)
-	b.leaders.learn(s, address, *scratch, found)
+	b.learnLeader(s, address, *scratch, found)
 	return found
 }
 
