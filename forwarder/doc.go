@@ -26,23 +26,12 @@
 //   - Pull from a queue: [Source] and [Node.SetSources].
 //   - Decide what becomes of messages: [Node.SetDeadLetter], [Node.SetLenientFanOut], and
 //     [Node.SetAddressRules] with an [AddressRule] from [NewAddressRule].
+//   - Lead a route to your own code: [Node.Handle] takes a [Scheme], whose [Outlet] gives each [Copy] of a
+//     [Message] an [Outcome].
 //   - Count traffic: [Node.Counters]; [Node.RouteTraffic] for [Traffic]; and [Node.Stats] for [Stats],
 //     which has [RouteStats], [HopStats], [Outcomes] and a [Histogram].
 //   - See who is there: [Node.Name] and [Node.ID]; [Node.Connections], [Node.Links], [Node.Hops] and
 //     [Node.Sources], for each [Connection], [Link] with its [Backlog], [HopState] and [SourceState].
 //   - See what fails: [Node.Unrouted] lists what is [Lost], and [Node.FailingRoutes] each [FailingRoute].
 //   - Stop: [Node.CloseConnection], [Node.StopListening] and [Node.Stop].
-//
-// # Names for the router itself
-//
-// The other types and functions are exported for the router's own packages, and their comments say so.
-// Any release may change them. Their main groups are:
-//
-//   - An adapter for another system sends through an [Inlet] or by [Node.Send], and receives as an
-//     [Outlet].
-//   - [Member], [MemberStreams] and [Node.SetMembers] link the routers of a cluster, and a
-//     [Neighbour] is a router that an adapter is connected to.
-//   - [Node.OpenOutbox], [Node.Deposit] and [Receipt] belong to the outbox, which stores the messages
-//     that an adapter has acknowledged until a broker has them.
-//   - [Seats] counts the sockets of the HTTP listener against the limit of connections.
 package forwarder

@@ -2,226 +2,135 @@ package forwarder
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/hex"
-	"log/slog"
-	"strconv"
-	"strings"
-	"sync"
-	"sync/atomic"
+	"net"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/amqp/engine"
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/base/dedup"
-	"github.com/fingerpost/fingerpost/internal/base/memory"
-	"github.com/fingerpost/fingerpost/internal/base/store/spool"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// nodeIDProperty is the property of the open frame by which routers recognise each other.
-const nodeIDProperty = "fingerpost-node-id"
+// Node is a running router. It owns the listeners, their clients' links, and the send queues to the hops
+// that the table names. Its methods are safe for concurrent use.
+type Node struct{ core *dataplane.Node }
 
-// capAnonymous is offered by a peer that accepts anonymous links.
-const capAnonymous = wire.Symbol("ANONYMOUS-RELAY")
-
-// Node is a running router. It owns the listeners, their clients' links, and the send queues to the
-// hops that the table names. Its methods are safe for concurrent use.
-type Node struct {
-	// These fields are set when the node is made.
-	options      Options
-	name         string
-	id           string
-	marker       marker
-	log          *slog.Logger
-	table        *routetable.Table
-	core         *admin.Core
-	traces       *admin.Traces
-	budget       *Budget
-	account      *memory.Account   // the part of budget that AMQP messages use
-	self         *conn             // the inlet of the node's own messages
-	schemes      map[string]Scheme // the outlets of adapters
-	awaiter      subscriberAwaiter // the scheme that is one, or nil
-	releaseTable func()            // ends NewNode's claim on the table; nil after New
-	ctx          context.Context
-	cancel       context.CancelFunc
-	running      sync.WaitGroup
-
-	// Each part owns the state and the methods of one feature. README.md draws them.
-	listeners      listenerSet
-	plans          planSet
-	hops           hopSet
-	passing        passing
-	sources        sourceSet
-	cluster        cluster
-	replies        replyRoutes
-	dynamicTargets dynamicTargets
-	edits          editQueue
-	stats          statistics
-	observer       routeObserver
-	clock          nodeClock
-	spool          spool.Store
-	outbox         *outbox
-	management     *managementEndpoint
-	embedding      *embedding // nil unless NewNode has made the node
-
-	// These settings may change while the node runs.
-	access        atomic.Pointer[access]
-	addressRules  atomic.Pointer[[]AddressRule]
-	deadLetter    atomic.Pointer[string]
-	lenientFanOut atomic.Bool
-
-	nextID        atomic.Uint64
-	stamps        atomic.Uint64             // numbers the messages that enter the mesh here
-	repeats       *dedup.Window[arrivalKey] // messages that neighbours have delivered
-	unsentLetters atomic.Int64              // counts the batches of dead letters that the clock has yet to deliver
-	wasShort      atomic.Bool               // a connection may be throttled
-	draining      atomic.Bool               // no more credit is given
-	cutoff        atomic.Pointer[cutoff]    // nil until a stop holds new work back
-
-	mu        sync.Mutex // guards the fields below, and those of the parts that say so; a leaf lock
-	stopping  bool
-	conns     map[uint64]*conn          // open, by id
-	receivers map[uint64]*receiver      // keyed by id
-	cursors   map[string]*cursor        // keyed by cursor.key
-	watched   map[*inboundLink]uint64   // links that hold messages, or whose target has no route
-	watches   uint64                    // numbers the links as they enter watched
-	blocked   map[*inboundLink]struct{} // links without credit for lack of capacity
-	streams   map[*stream]struct{}
-}
-
-// New starts a node whose commands go through core. It does not validate the options. Most programs
-// should use [NewNode]. [Node.Stop] ends the node.
+// NewNode starts a node that routes by table. [Node.Listen] accepts clients, and [Node.Stop] ends
+// the node. NewNode returns an error if an option is out of range, or if another node is running on
+// the table.
 //
-// It serves the router itself.
-func New(core *Core, o Options) *Node {
-	o = o.withDefaults()
-	n := &Node{
-		options: o, name: o.Name, id: o.ID, marker: markerOf(o.ID), log: o.Log, budget: memory.New(o.Memory),
-		table: core.Table(), core: core, traces: core.Traces(), schemes: map[string]Scheme{},
-		conns: map[uint64]*conn{}, receivers: map[uint64]*receiver{}, cursors: map[string]*cursor{},
-		watched: map[*inboundLink]uint64{}, blocked: map[*inboundLink]struct{}{}, streams: map[*stream]struct{}{},
+// The caller still owns the table. Its edits take effect at once, and Stop leaves it open. The node
+// adds a route for each attached receiver, so a table can serve only one running node at a time.
+// Clients on loopback may edit the table at $management, as routectl does, unless [Options.Access]
+// says otherwise.
+func NewNode(table *routetable.Table, o Options) (*Node, error) {
+	core, err := dataplane.NewNode(table, o.forCore())
+	if err != nil {
+		return nil, err
 	}
-	admin.SetAuditLog(core, n.log)
-	n.account = n.budget.Account("amqp")
-	n.stamps.Store(firstStamp())
-	n.repeats = dedup.NewWindow[arrivalKey](maxRepeats)
-	n.spool.Limit = o.Spool
-	n.access.Store(newAccess(o.Access))
-	n.deadLetter.Store(&o.DeadLetter)
-	n.lenientFanOut.Store(o.LenientFanOut)
-	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.self = &conn{node: n}
-
-	n.edits.node = n
-	n.clock.init(n)
-	n.stats.init(n)
-	n.listeners.init(n)
-	n.cluster.init(n)
-	n.replies.init()
-	n.sources.init(n)
-	n.outbox = newOutbox(n)
-	n.hops.init(n)
-	n.passing.init(n)
-	n.observer.init(n)
-	n.management = newManagementEndpoint(n)
-	n.plans.init(n)
-	n.registerEntities()
-
-	unwatch := n.table.OnPackedChange(func(c routetable.Change) {
-		n.stats.routes.forget(c.Lists().Removed)
-		n.stats.routes.update(c.Lists().Updated)
-		n.passing.links.NoteChange(c)
-		n.sources.noteChange(&c)
-		n.observer.absentWorkers.NoteChange(&c, n.table.Snapshot())
-		n.hops.noteDrains(c)
-		n.hops.noteRemovals(c.Lists())
-		n.clock.scheduleRecheck()
-	})
-	n.hops.followDrains()
-	for range managementWorkers {
-		n.start(n.management.work)
-	}
-	n.start(n.outbox.run)
-	n.start(n.observer.loop)
-	n.start(func() { defer unwatch(); n.clock.loop() })
-	return n
+	return &Node{core}, nil
 }
-
-// ID returns the node's id, 16 hexadecimal digits.
-func (n *Node) ID() string { return n.id }
 
 // Name returns the node's name, which its container ids begin with.
-func (n *Node) Name() string { return n.name }
+func (n *Node) Name() string { return n.core.Name() }
 
-// Budget counts the bytes that messages occupy against [Options.Memory]. It is safe for concurrent
-// use. Its main methods are:
-//
-//   - Limit and Used return the limit and the current use, in bytes.
-//   - ByProtocol returns the use of each protocol.
-//   - Tight reports whether half of the limit is used, and Full whether three quarters are.
-//   - Account(protocol) returns the [MemoryAccount] of a protocol.
-//   - Govern(ctx) sets the Go runtime's memory limit from the budget until ctx ends, unless
-//     GOMEMLIMIT is set. It affects the whole process, so only a main package should call it.
-//
-// It serves the router itself.
-type Budget = memory.Budget
+// ID returns the node's id, 16 hexadecimal digits.
+func (n *Node) ID() string { return n.core.ID() }
 
-// Budget returns the node's memory budget, which the other systems of a router share.
-//
-// It serves the router itself.
-func (n *Node) Budget() *Budget { return n.budget }
+// Listen opens an AMQP listener and returns its address. Its connections end with the node.
+func (n *Node) Listen(address string) (net.Addr, error) { return n.core.Listen(address) }
 
-func (n *Node) engineConfig() engine.Config {
-	cfg := engine.Config{
-		ContainerID: n.name, MaxFrameSize: n.options.MaxFrame, MaxMessageSize: n.options.MaxMessage,
-		OfferedCapabilities: []wire.Symbol{capAnonymous},
-		Properties: wire.Map{
-			{Key: wire.Symbol("product"), Value: "fingerpost"},
-			{Key: wire.Symbol("version"), Value: n.options.Version},
-			{Key: wire.Symbol(nodeIDProperty), Value: n.id},
-		},
-	}
-	if n.cluster.fastPathUntil.Load() != notInCluster {
-		cfg.Properties = append(cfg.Properties, wire.KV{Key: wire.Symbol(processProperty), Value: n.cluster.process})
-	}
-	if x := n.cluster.streams; x != nil {
-		cfg.Properties = append(cfg.Properties, wire.KV{Key: wire.Symbol(protocolsProperty), Value: strings.Join(x.Protocols(), " ")})
-	}
-	return cfg
+// ListenWith opens an AMQP listener with options. It fails once Stop has been called.
+func (n *Node) ListenWith(o ListenOptions) (net.Addr, error) {
+	return n.core.ListenWith(dataplane.ListenOptions(o))
 }
 
-// start runs f in a goroutine that Stop waits for, unless the node is stopping. It reports whether it did.
-func (n *Node) start(f func()) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if !n.stopping {
-		n.running.Go(f)
-	}
-	return !n.stopping
+// SetAccess changes who may connect and what they may do. Open connections get their user's new grants
+// and role, or are closed if the user is gone. Receivers that are no longer allowed are detached.
+func (n *Node) SetAccess(a Access) { n.core.SetAccess(a.forCore()) }
+
+// Reauthenticate returns the current account for a password or a token that was accepted before, or nil
+// if it is no longer valid. It neither waits nor counts failures, so never call it with unverified
+// credentials.
+func (n *Node) Reauthenticate(user, password string) *Account {
+	return n.core.Reauthenticate(user, password)
 }
 
-// receiver returns the receiver that a link: hop names, or nil.
-func (n *Node) receiver(name string) *receiver {
-	id, err := strconv.ParseUint(name, 10, 64)
-	if err != nil || name[0] == '0' {
-		return nil
+// SetHops changes how hops are dialled from now on. Open connections stay open, and a warning is logged
+// if the new settings lead elsewhere.
+func (n *Node) SetHops(h Hops) { n.core.SetHops(h.forCore()) }
+
+// SetSources replaces the sources of the node's configuration. An unchanged source keeps its connection.
+// If any source is invalid, SetSources returns an error and changes nothing.
+func (n *Node) SetSources(sources []Source) error {
+	var all []dataplane.Source
+	for _, s := range sources {
+		all = append(all, dataplane.Source(s))
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.receivers[id]
+	return n.core.SetSources(all)
 }
 
-// newReplyAddress returns a new address for a dynamic source or target.
-func (n *Node) newReplyAddress() string { return replyPrefix + n.id + "/" + randomID(12) }
+// SetDeadLetter changes [Options.DeadLetter] for the messages that fail from now on. It returns an error
+// if name is not a valid dead-letter name.
+func (n *Node) SetDeadLetter(name string) error { return n.core.SetDeadLetter(name) }
 
-// NewID returns a new node id of 64 random bits.
+// SetLenientFanOut changes [Options.LenientFanOut] for the messages that are routed from now on.
+func (n *Node) SetLenientFanOut(isLenient bool) { n.core.SetLenientFanOut(isLenient) }
+
+// SetAddressRules replaces the rules for receivers that attach from now on. The first rule that matches
+// an address applies, and overrides [ListenOptions.Shared].
+func (n *Node) SetAddressRules(rules []AddressRule) { n.core.SetAddressRules(rules) }
+
+// Handle registers s for the hops of a scheme. Call it before the node listens.
 //
-// It serves the router itself.
-func NewID() string { return admin.NewNodeID() }
+// A table knows a fixed set of schemes, and reads "webhook:orders" as a host and a port. An embedded node
+// has no mesh, so a program can use "peer" for its own hops, as in "peer:printer".
+func (n *Node) Handle(scheme string, s Scheme) { n.core.Handle(scheme, s) }
 
-func randomID(bytes int) string {
-	b := make([]byte, bytes)
-	rand.Read(b)
-	return hex.EncodeToString(b)
+// Counters returns the node's counters by name.
+func (n *Node) Counters() map[string]uint64 { return n.core.Counters() }
+
+// Stats returns the node's counters for metrics. It takes only the locks of sources, and of connections
+// that pass links.
+func (n *Node) Stats() Stats { return n.core.Stats() }
+
+// RouteTraffic returns the outcomes and the rates of the route with the given [routetable.Route.ID]. The
+// result is zero for a route that has not been used. A route to a name has no outcomes, but has the last
+// error of the copies that it caused.
+func (n *Node) RouteTraffic(id uint64) Traffic { return n.core.RouteTraffic(id) }
+
+// Connections returns the open connections, oldest first. It takes their locks one at a time.
+func (n *Node) Connections() []Connection { return n.core.Connections() }
+
+// Links returns at most 10,000 attached links, starting with the oldest connection.
+func (n *Node) Links() []Link { return n.core.Links() }
+
+// Hops returns the node's dialled hops, sorted by name.
+func (n *Node) Hops() []HopState { return n.core.Hops() }
+
+// Sources returns the node's sources, sorted by name.
+func (n *Node) Sources() (all []SourceState) {
+	for _, s := range n.core.Sources() {
+		all = append(all, sourceStateOf(s))
+	}
+	return all
 }
+
+// Unrouted returns at most 1000 addresses whose messages reached no receiver, the most recent first.
+func (n *Node) Unrouted() []Lost { return n.core.Unrouted() }
+
+// FailingRoutes returns up to 20 failing routes, the worst first. It omits a route whose dialled hop is
+// failing as a whole.
+func (n *Node) FailingRoutes() []FailingRoute { return n.core.FailingRoutes() }
+
+// CloseConnection closes the connection whose ID is id, in decimal, and reports whether it existed. It
+// sends a close frame. A hop is dialled again when it is needed.
+func (n *Node) CloseConnection(id string) bool { return n.core.CloseConnection(id) }
+
+// StopListening closes the listeners. Open connections stay until Stop.
+func (n *Node) StopListening() { n.core.StopListening() }
+
+// Stop closes the listeners, waits until the messages in flight are settled or ctx ends, and then closes
+// all connections. A passed client is closed as soon as it has nothing in flight.
+//
+// After half of the time until the deadline of ctx, or after 5 s if it has none, clients' new unsettled
+// messages are no longer routed, except for replies. They get no outcome. While a hop still works off its
+// backlog, that applies only to the messages for that hop, until a tenth of the time is left.
+func (n *Node) Stop(ctx context.Context) { n.core.Stop(ctx) }

@@ -1,81 +1,62 @@
 package forwarder
 
 import (
-	"errors"
-
-	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
-	"github.com/fingerpost/fingerpost/routetable"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
-// ErrGone means that the hop does not exist, or no longer does. The node tries another route, or
-// releases the copy.
-var ErrGone = errors.New("no such hop")
-
-// ErrBusy means that the hop's queue is full. The node tries another route of the group. If there is
-// none, it releases an unsettled copy, and drops and counts a pre-settled one.
-var ErrBusy = errors.New("the hop's queue is full")
-
-// Outlet delivers copies to one hop.
-//
-// The node does not slow senders down for an outlet: only their credit bounds its queue. So an outlet
-// should take every copy. Retries are its own work, since a route's retry does not bring a released
-// copy back to it, and such a copy may get no dead letter.
-//
-// In a node of [NewNode], [Node.Stop] waits for the copies that an outlet has taken, and the outlet
-// may keep the slice that Deliver gets. A node of [New] reuses that slice.
-//
-// It serves the router itself.
-type Outlet interface {
-	// Deliver queues the copies in order, and returns how many it took. The rest failed with err,
-	// which is ErrGone or ErrBusy. The outlet settles each copy that it took exactly once. The caller
-	// holds no lock.
-	Deliver(batch []*Copy) (taken int, err error)
-
-	// Present reports whether the hop can be expected to accept a copy now.
-	Present() bool
-	// Busy returns how many copies the outlet has taken and not yet settled.
-	Busy() int
-}
-
-// Asked is an [Outlet] that may serve requests. Among equally busy outlets that do, the first gets
-// the next message. Other equally busy outlets take turns.
-//
-// It serves the router itself.
-type Asked interface {
-	// IsAsked reports whether the outlet serves requests.
-	IsAsked() bool
-}
-
-// Scheme finds the outlets of one scheme of hop addresses.
-//
-// It serves the router itself.
-type Scheme interface {
-	// Outlet returns the hop's outlet, or nil if there is no such hop. route leads to the hop, and
-	// name is the name whose lookup found that route. Both are empty if the caller only wants
-	// Present.
+// These types lead a route to the program's own code.
+type (
+	// Scheme finds the outlets of one scheme of addresses. It is an interface with one method:
 	//
-	// A message gets one copy for each distinct outlet, so a scheme can give one hop several copies
-	// by returning different outlets for its routes. Outlets that cannot be compared, such as
-	// functions, count as one for each hop.
+	//	Outlet(hop *routetable.Hop, route *routetable.Route, name string) Outlet
 	//
-	// The node caches the result until the route changes, even after ErrGone. To replace an outlet,
-	// delete its route and add it again.
-	Outlet(hop *routetable.Hop, route *routetable.Route, name string) Outlet
-}
+	// It returns the hop's outlet, or nil if there is no such hop. route leads to the hop, and name is the
+	// name whose lookup found that route. Both are empty if the node only wants to call Present. A message
+	// gets one copy for each distinct outlet. The node caches the result until the route changes.
+	Scheme = dataplane.Scheme
+	// Outlet delivers copies to one hop. It is an interface with these methods:
+	//
+	//   - Deliver(batch []*Copy) (taken int, err error) takes the first copies, in order, and settles each
+	//     exactly once. The rest fail with err, which is [ErrGone] or [ErrBusy]. It may keep the slice.
+	//   - Present() bool reports whether the hop can be expected to accept a copy now.
+	//   - Busy() int returns how many copies the outlet has taken and not yet settled.
+	//
+	// Only the senders' credit bounds an outlet's queue, so it should take every copy. Retries are its own
+	// work: a route's retry does not bring a released copy back, and such a copy may get no dead letter.
+	// [Node.Stop] waits for the copies that it has taken.
+	Outlet = dataplane.Outlet
+	// Copy is one message on its way to one hop. Its method Message returns the [Message], and Hop its
+	// destination. Keep makes the payload outlive the call of Deliver. Settle(Outcome) reports the outcome:
+	// call it exactly once, from any goroutine.
+	Copy = dataplane.Copy
+	// Message is one message, which all its copies share, so do not change it. Its field Payload is the
+	// encoded message, and Settled reports that its sender wants no outcome. Its method Data returns the
+	// body and the content-type, if the body is one data section. To returns its own address, and
+	// Property(name) an application property or a standard one, as text.
+	Message = dataplane.Message
+	// Outcome is the result of delivering a copy. Set its field Kind to one of the constants, such as
+	// [OutcomeAccepted], or call [Rejected]. The zero Outcome tells the sender nothing.
+	Outcome = dataplane.Outcome
+)
 
-// discard is the outlet of null routes.
-type discard struct{ node *Node }
+// These are the kinds of an [Outcome].
+const (
+	OutcomeAccepted = wire.Accepted // the receiver has taken responsibility for the message
+	OutcomeRejected = wire.Rejected // the receiver refused the message as invalid
+	OutcomeReleased = wire.Released // the message was not processed, and can safely be sent again
+	OutcomeModified = wire.Modified // the message was not accepted, but may have been partly processed
+)
 
-func (discard) Present() bool { return true }
+// An [Outlet] returns one of these for the copies that it does not take. The node then tries another
+// route of the group. If there is none, it releases an unsettled copy, and drops a pre-settled one.
+var (
+	ErrGone = dataplane.ErrGone // the hop does not exist, or no longer does
+	ErrBusy = dataplane.ErrBusy // the hop's queue is full
+)
 
-func (discard) Busy() int { return 0 }
-
-// Deliver accepts everything.
-func (o discard) Deliver(batch []*Copy) (int, error) {
-	o.node.stats.count.discarded.Add(uint64(len(batch)))
-	for _, c := range batch {
-		c.end(cause.Accepted, nil)
-	}
-	o.node.settle(append([]*Copy(nil), batch...))
-	return len(batch), nil
+// Rejected returns the outcome of a copy that its hop refuses, with an AMQP error condition, such as
+// "amqp:not-found", and a description.
+func Rejected(condition, text string) Outcome {
+	return dataplane.Rejected(wire.Symbol(condition), text)
 }

@@ -10,10 +10,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin/users"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/routeby"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // allowsAnonymous reports whether an AMQP listener admits clients that do not log in. Where somebody
@@ -62,12 +62,12 @@ func (c *Config) httpSASL() []string {
 	if len(c.HTTP.SASL) > 0 {
 		return c.HTTP.SASL
 	}
-	return slices.DeleteFunc(forwarder.Mechanisms(), func(m string) bool { return m == "ANONYMOUS" && !c.httpAllowsAnonymous() })
+	return slices.DeleteFunc(dataplane.Mechanisms(), func(m string) bool { return m == "ANONYMOUS" && !c.httpAllowsAnonymous() })
 }
 
-func (c *Config) httpAccess() *forwarder.HTTPAccess {
+func (c *Config) httpAccess() *dataplane.HTTPAccess {
 	h := &c.HTTP
-	return &forwarder.HTTPAccess{
+	return &dataplane.HTTPAccess{
 		Hosts:              h.Hosts,
 		SASL:               c.httpSASL(),
 		AllowInsecurePlain: h.AllowInsecurePlain,
@@ -119,8 +119,8 @@ func (c *Config) checkSASL(sasl []string, t TLS, plainIsSafe, hasHome bool) (key
 		switch {
 		case amqp.IsOnlyDelegated(m) && !mayDelegate:
 			return at, fmt.Errorf("only a broker can check %s: it needs a listener with a home whose hop has login: client", m)
-		case !amqp.IsOnlyDelegated(m) && !slices.Contains(forwarder.Mechanisms(), m):
-			return at, fmt.Errorf("no mechanism %q: choose from %s", m, strings.Join(forwarder.Mechanisms(), ", "))
+		case !amqp.IsOnlyDelegated(m) && !slices.Contains(dataplane.Mechanisms(), m):
+			return at, fmt.Errorf("no mechanism %q: choose from %s", m, strings.Join(dataplane.Mechanisms(), ", "))
 		case slices.Contains(sasl[:i], m):
 			return at, fmt.Errorf("%s is listed twice", m)
 		case m == "EXTERNAL" && t.ClientCA == "":

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // Address says how the receivers of some addresses get their messages.
@@ -17,15 +17,15 @@ type Address struct {
 }
 
 // addressRules compiles the key addresses, and returns all that is wrong with it.
-func (c *Config) addressRules() ([]forwarder.AddressRule, error) {
-	var rules []forwarder.AddressRule
+func (c *Config) addressRules() ([]dataplane.AddressRule, error) {
+	var rules []dataplane.AddressRule
 	var all faults
 	for i, a := range c.Addresses {
 		path := fmt.Sprintf("addresses[%d]", i)
 		if a.Distribution != "share" && a.Distribution != "copy" {
 			all.add(c.at(path+".distribution", fmt.Errorf("%q: write share or copy", a.Distribution)))
 		}
-		rule, err := forwarder.NewAddressRule(a.Pattern, a.Distribution == "share")
+		rule, err := dataplane.NewAddressRule(a.Pattern, a.Distribution == "share")
 		if a.Pattern == "" {
 			err = errors.New(`it is missing: write a pattern such as "jobs/*"`)
 		}

@@ -7,8 +7,8 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/web"
 )
 
@@ -29,8 +29,8 @@ func (a *App) certificates() (all []web.Certificate) {
 		}
 	}
 	for i, h := range s.config.Hops {
-		if at, err := parsePeer(h.URL); err == nil && s.hops.By[forwarder.HopKey(at)] != nil {
-			add(fmt.Sprintf("hops[%d]", i), h.Cert, s.hops.By[forwarder.HopKey(at)].TLS)
+		if at, err := parsePeer(h.URL); err == nil && s.hops.By[dataplane.HopKey(at)] != nil {
+			add(fmt.Sprintf("hops[%d]", i), h.Cert, s.hops.By[dataplane.HopKey(at)].TLS)
 		}
 	}
 	if a.nats != nil {

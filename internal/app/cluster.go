@@ -13,9 +13,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/web"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -39,7 +39,7 @@ type Cluster struct {
 	PreferLocal bool `yaml:"preferLocal"`
 }
 
-// forgetAfter converts the setting for forwarder.Options, where 0 is the default and a negative
+// forgetAfter converts the setting for dataplane.Options, where 0 is the default and a negative
 // value means at once.
 func (c *Cluster) forgetAfter() time.Duration {
 	if c.ForgetAfter == nil {
@@ -159,9 +159,9 @@ func (a *App) startCluster(name string) error {
 	}
 	advertise := cmp.Or(a.config.Cluster.Advertise, firstAMQP(a.urls))
 	return a.member.Start(a.nats, advertise, func(key ed25519.PrivateKey, peers []cluster.Peer) {
-		members := make([]forwarder.Member, len(peers))
+		members := make([]dataplane.Member, len(peers))
 		for i, p := range peers {
-			members[i] = forwarder.Member{Name: p.Name, URL: p.Advertise, Key: p.Key[:], NodeID: p.NodeID}
+			members[i] = dataplane.Member{Name: p.Name, URL: p.Advertise, Key: p.Key[:], NodeID: p.NodeID}
 		}
 		a.links.SetMembers(members)
 		if err := a.node.SetMembers(name, key, members); err != nil {

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 )
@@ -88,7 +88,7 @@ nats: {%s, tls: {ca: ca.pem, cert: nats.pem, key: nats.key}}
 	b := open("b", "url: 'nats://"+server+"'")
 	const distrusted = "certificate"
 	a.eventually("a distrusts another CA", func() bool {
-		return slices.ContainsFunc(a.app.node.Members(), func(m forwarder.MemberState) bool { return strings.Contains(m.Reason, distrusted) })
+		return slices.ContainsFunc(a.app.node.Members(), func(m dataplane.MemberState) bool { return strings.Contains(m.Reason, distrusted) })
 	})
 
 	both := slices.Concat(ofNATS.PEM, ofListeners.PEM)
@@ -110,8 +110,8 @@ nats: {%s, tls: {ca: ca.pem, cert: nats.pem, key: nats.key}}
 		t.Errorf("the members' CAs are not the system's and the file's: %v", err)
 	}
 
-	source := forwarder.Source{Name: "from-b", URL: "amqps://" + b.at["amqps"] + "/queue", To: "orders"}
-	if err := a.app.node.SetSources([]forwarder.Source{source}); err != nil {
+	source := dataplane.Source{Name: "from-b", URL: "amqps://" + b.at["amqps"] + "/queue", To: "orders"}
+	if err := a.app.node.SetSources([]dataplane.Source{source}); err != nil {
 		t.Fatal(err)
 	}
 	a.eventually("a hop at the same address is distrusted", func() bool {

@@ -259,7 +259,7 @@ type Limits struct {
 	Links int `yaml:"links"`
 }
 
-// spool converts the limit for forwarder.Options, where 0 is the default.
+// spool converts the limit for dataplane.Options, where 0 is the default.
 func (l *Limits) spool() int64 {
 	if l.Spool == nil {
 		return 0

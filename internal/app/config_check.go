@@ -10,10 +10,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/base/store/spool"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -220,8 +220,8 @@ func (c *Config) validateQueues() error {
 		soft, hard               uint64
 		defaultSoft, defaultHard uint64
 	}{
-		{"Queue", uint64(l.SoftQueue), uint64(l.HardQueue), forwarder.DefaultSoftQueue, forwarder.DefaultHardQueue},
-		{"QueueBytes", uint64(l.SoftQueueBytes), uint64(l.HardQueueBytes), forwarder.DefaultSoftQueueBytes, forwarder.DefaultHardQueueBytes},
+		{"Queue", uint64(l.SoftQueue), uint64(l.HardQueue), dataplane.DefaultSoftQueue, dataplane.DefaultHardQueue},
+		{"QueueBytes", uint64(l.SoftQueueBytes), uint64(l.HardQueueBytes), dataplane.DefaultSoftQueueBytes, dataplane.DefaultHardQueueBytes},
 	} {
 		soft := cmp.Or(q.soft, q.defaultSoft)
 		hard := cmp.Or(q.hard, q.defaultHard)

@@ -13,11 +13,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/relay"
 	"github.com/fingerpost/fingerpost/internal/admin/users"
 	"github.com/fingerpost/fingerpost/internal/base/keyfile"
 	"github.com/fingerpost/fingerpost/internal/base/smallfile"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // TLS names the certificate files of a listener.
@@ -43,9 +43,9 @@ func isTrue(setting *bool) bool { return setting != nil && *setting }
 
 // secured holds the login and TLS settings of a configuration, with all files read.
 type secured struct {
-	access    forwarder.Access
+	access    dataplane.Access
 	listeners map[string]*tls.Config // keyed by the configuration path of the certificate
-	hops      forwarder.Hops
+	hops      dataplane.Hops
 	keys      *relay.Keys // nil if the relay is off
 	openFiles []string    // secret files that other users can read
 	began     time.Time   // before the first file was read
@@ -92,7 +92,7 @@ func (c *Config) secure() (*secured, error) {
 	var all faults
 	role, err := c.validate()
 	all.add(err)
-	s.access = forwarder.Access{AnonymousRole: role, DistrustLoopback: isOff(c.TrustLoopback), HTTP: c.httpAccess(), Limits: forwarder.Limits{
+	s.access = dataplane.Access{AnonymousRole: role, DistrustLoopback: isOff(c.TrustLoopback), HTTP: c.httpAccess(), Limits: dataplane.Limits{
 		Connections: c.Limits.Connections, ConnectionsPerHost: c.Limits.ConnectionsPerHost, Sessions: c.Limits.Sessions, Links: c.Limits.Links,
 	}}
 	if s.access.Users, err = c.users(); err != nil {
@@ -125,7 +125,7 @@ func (c *Config) secure() (*secured, error) {
 }
 
 // users reads the users file. It returns nil if none is configured.
-func (c *Config) users() (forwarder.Users, error) {
+func (c *Config) users() (dataplane.Users, error) {
 	if c.Users == "" {
 		return nil, nil
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // spareDescriptors are reserved for uses other than clients: hops, files and HTTP.
@@ -24,7 +24,7 @@ func maxFiles() (n uint64, ok bool) {
 // withinDescriptors lowers the connection limit to fit the open file limit. An excess client then
 // gets an error, and the state directory, tables, hops and /healthz keep working. Otherwise clients
 // could use up all descriptors.
-func withinDescriptors(l forwarder.Limits, files, perClient uint64) forwarder.Limits {
+func withinDescriptors(l dataplane.Limits, files, perClient uint64) dataplane.Limits {
 	room := files / 2
 	if files > 2*spareDescriptors {
 		room = files - spareDescriptors
@@ -38,7 +38,7 @@ func withinDescriptors(l forwarder.Limits, files, perClient uint64) forwarder.Li
 
 // boundByDescriptors returns the limits that fit the open file limit, and logs a warning if they
 // are lower than configured.
-func boundByDescriptors(log *slog.Logger, l forwarder.Limits, listeners []Listener) forwarder.Limits {
+func boundByDescriptors(log *slog.Logger, l dataplane.Limits, listeners []Listener) dataplane.Limits {
 	files, ok := maxFiles()
 	if !ok {
 		return l

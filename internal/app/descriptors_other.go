@@ -5,9 +5,9 @@ package app
 import (
 	"log/slog"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
-func boundByDescriptors(_ *slog.Logger, l forwarder.Limits, _ []Listener) forwarder.Limits {
+func boundByDescriptors(_ *slog.Logger, l dataplane.Limits, _ []Listener) dataplane.Limits {
 	return l
 }

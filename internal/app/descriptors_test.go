@@ -5,7 +5,7 @@ package app
 import (
 	"testing"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // Clients do not take every descriptor that the process may have.
@@ -22,11 +22,11 @@ func TestConnectionsAreBoundByDescriptors(t *testing.T) {
 		{"more are configured", 5000, 824, 1024},
 		{"next to none", 0, 1, 1},
 	} {
-		if got := withinDescriptors(forwarder.Limits{Connections: c.configured}, c.files, 1); got.Connections != c.want {
+		if got := withinDescriptors(dataplane.Limits{Connections: c.configured}, c.files, 1); got.Connections != c.want {
 			t.Errorf("%s: got %d, want %d", c.name, got.Connections, c.want)
 		}
 	}
-	if got := withinDescriptors(forwarder.Limits{}, 1024, 2); got.Connections != 412 {
+	if got := withinDescriptors(dataplane.Limits{}, 1024, 2); got.Connections != 412 {
 		t.Errorf("with a connection to a broker for each: got %d, want 412", got.Connections)
 	}
 }

@@ -5,15 +5,15 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh"
 	"github.com/fingerpost/fingerpost/internal/adapter/relay"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // registerAdapters adds the adapters' connections, peers and unrouted addresses to the node's own.
-func registerAdapters(core *admin.Core, n *forwarder.Node, r *relay.Broker, ev *events.Router, m *mesh.Mesh, b *broker) {
+func registerAdapters(core *admin.Core, n *dataplane.Node, r *relay.Broker, ev *events.Router, m *mesh.Mesh, b *broker) {
 	connections := core.Provider("connection")
 	peers := core.Provider("peer")
 	core.Register(admin.Connections(
@@ -147,10 +147,10 @@ func listPeers(m *mesh.Mesh, amqpRouters []admin.Entity, ev *events.Router) []ad
 
 // listUnrouted returns the addresses of unrouted messages and the types of unrouted events, the
 // most recent first.
-func listUnrouted(n *forwarder.Node, ev *events.Router) []admin.Entity {
+func listUnrouted(n *dataplane.Node, ev *events.Router) []admin.Entity {
 	all := n.Unrouted()
 	for _, u := range ev.Unrouted() {
-		all = append(all, forwarder.Lost{
+		all = append(all, dataplane.Lost{
 			Address: u.Address,
 			Reason:  strings.ToLower(u.State),
 			Count:   u.Drops,
@@ -158,7 +158,7 @@ func listUnrouted(n *forwarder.Node, ev *events.Router) []admin.Entity {
 			Last:    u.Last,
 		})
 	}
-	slices.SortStableFunc(all, func(a, b forwarder.Lost) int { return b.Last.Compare(a.Last) })
+	slices.SortStableFunc(all, func(a, b dataplane.Lost) int { return b.Last.Compare(a.Last) })
 	list := []admin.Entity{}
 	for _, u := range all {
 		list = append(list, admin.UnroutedEntity(u.Address, u.Reason, u.LacksReceiver, u.Count, u.First, u.Last))

@@ -45,7 +45,7 @@ func (h *Hop) addresses() (all []*routetable.Hop, key string, err error) {
 
 func hasTLS(at *routetable.Hop) bool { return at.Scheme == "amqps" || at.Scheme == "wss" }
 
-// parseDialURL reads an address as forwarder.Hop.Dial has it.
+// parseDialURL reads an address as dataplane.Hop.Dial has it.
 func parseDialURL(text string) (*routetable.Hop, error) {
 	scheme, _, hasScheme := strings.Cut(strings.ToLower(text), "://")
 	if !hasScheme || scheme == "amqp" || scheme == "amqps" {

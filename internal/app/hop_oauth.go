@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/oauthclient"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // HopOAuth says where the tokens for a hop come from.
@@ -74,7 +74,7 @@ func (h *Hop) checkOAuth() (key string, err error) {
 
 // source reads the files of a valid oauth setting, and returns its token source. After an error,
 // key is the configuration key at fault.
-func (o *HopOAuth) source() (_ forwarder.TokenSource, key string, err error) {
+func (o *HopOAuth) source() (_ dataplane.TokenSource, key string, err error) {
 	options := oauthclient.Options{
 		TokenURL: o.TokenURL, ClientID: o.ClientID, Scopes: o.Scopes, Parameters: o.Parameters, TLS: &tls.Config{MinVersion: tls.VersionTLS12},
 	}

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/admin/users"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -52,7 +52,7 @@ func (c *Config) warnOfTeamsHops(log *slog.Logger) {
 
 // coversHop reports whether an entry of an edit-to list allows some address at a hop.
 func coversHop(entry string, hop *routetable.Hop) bool {
-	key := forwarder.HopKey(hop)
+	key := dataplane.HopKey(hop)
 	head, isOpen := strings.CutSuffix(entry, "*")
 	if isOpen && strings.HasPrefix(key, strings.ToLower(head)) {
 		return true
@@ -61,7 +61,7 @@ func coversHop(entry string, hop *routetable.Hop) bool {
 		head += "x" // A name may not be empty.
 	}
 	named, err := routetable.ParseHop(head)
-	return err == nil && forwarder.HopKey(named) == key
+	return err == nil && dataplane.HopKey(named) == key
 }
 
 // warnOfLoopbackLogins logs the brokers that would mistake the router's remote clients for local
@@ -71,7 +71,7 @@ func (c *Config) warnOfLoopbackLogins(log *slog.Logger) {
 		return
 	}
 	isOnLoopback := func(at *routetable.Hop) bool {
-		_, hostAndPort, _ := strings.Cut(forwarder.HopKey(at), "://")
+		_, hostAndPort, _ := strings.Cut(dataplane.HopKey(at), "://")
 		return IsLoopbackAddress(hostAndPort)
 	}
 	for _, h := range c.Hops {

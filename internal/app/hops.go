@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -125,8 +125,8 @@ func (c *Config) warnOfVirtualHosts(log *slog.Logger) {
 }
 
 // hops reads the files of the hops.
-func (c *Config) hops() (forwarder.Hops, error) {
-	all := forwarder.Hops{By: map[string]*forwarder.Hop{}, TableCredentials: c.TableCredentials}
+func (c *Config) hops() (dataplane.Hops, error) {
+	all := dataplane.Hops{By: map[string]*dataplane.Hop{}, TableCredentials: c.TableCredentials}
 	var wrong faults
 	for i := range c.Hops {
 		h := &c.Hops[i]
@@ -136,7 +136,7 @@ func (c *Config) hops() (forwarder.Hops, error) {
 			wrong.add(c.at(path+".url", err))
 			continue
 		}
-		if all.By[forwarder.HopKey(at)] != nil {
+		if all.By[dataplane.HopKey(at)] != nil {
 			wrong.add(c.at(path+".url", fmt.Errorf("%s is listed twice: for a second login or virtual host, give url another name and set dial", at.Text)))
 			continue
 		}
@@ -148,7 +148,7 @@ func (c *Config) hops() (forwarder.Hops, error) {
 			wrong.add(c.at(path+key, err))
 			continue
 		}
-		all.By[forwarder.HopKey(at)] = o
+		all.By[dataplane.HopKey(at)] = o
 	}
 	var err error
 	all.MemberCAs, err = c.memberCAs()
@@ -157,8 +157,8 @@ func (c *Config) hops() (forwarder.Hops, error) {
 }
 
 // settings reads the files of a valid hop. After an error, key is the configuration key at fault.
-func (h *Hop) settings() (o *forwarder.Hop, key string, err error) {
-	o = &forwarder.Hop{
+func (h *Hop) settings() (o *dataplane.Hop, key string, err error) {
+	o = &dataplane.Hop{
 		User: cmp.Or(h.User, h.OAuth.ClientID), SASL: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, ClientLogin: h.Login == loginClient,
 		VirtualHost: h.VirtualHost, ForceVirtualHost: h.ForceVirtualHost, IdleTimeout: time.Duration(h.IdleTimeout), WholeOnly: isOff(h.Streaming),
 		Send: h.Send, Receive: h.Receive, ProxyProtocol: h.ProxyProtocol,
@@ -258,8 +258,8 @@ func (h *Hop) check() (key string, err error) {
 	}
 	for i, m := range h.SASL {
 		isForToken := m == "XOAUTH2" && h.OAuth.isSet()
-		if !isForToken && !slices.Contains(forwarder.Mechanisms(), m) {
-			return fmt.Sprintf(".sasl[%d]", i), fmt.Errorf("no mechanism %q: choose from %s", m, strings.Join(forwarder.Mechanisms(), ", "))
+		if !isForToken && !slices.Contains(dataplane.Mechanisms(), m) {
+			return fmt.Sprintf(".sasl[%d]", i), fmt.Errorf("no mechanism %q: choose from %s", m, strings.Join(dataplane.Mechanisms(), ", "))
 		}
 	}
 	switch {

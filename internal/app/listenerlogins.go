@@ -6,15 +6,15 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // loginProblems lists each clientCA that can have no effect, and each listener that can offer no
 // login. Both depend on the table, which says whether a home's broker checks the logins.
-func (c *Config) loginProblems(table *routetable.Snapshot, hops forwarder.Hops) (all []admin.Problem) {
+func (c *Config) loginProblems(table *routetable.Snapshot, hops dataplane.Hops) (all []admin.Problem) {
 	add := func(key, state, reason, advice string) {
 		all = append(all, admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeConfiguration, Name: key, State: state, Reason: reason, Advice: advice})
 	}
@@ -57,7 +57,7 @@ func allowsExternal(sasl []string) bool { return len(sasl) == 0 || slices.Contai
 
 // delegatesLogins reports whether a home's broker checks the logins. It guesses for a home that has no
 // route yet.
-func (c *Config) delegatesLogins(home string, table *routetable.Snapshot, hops forwarder.Hops) bool {
+func (c *Config) delegatesLogins(home string, table *routetable.Snapshot, hops dataplane.Hops) bool {
 	if home == "" {
 		return false
 	}
@@ -69,7 +69,7 @@ func (c *Config) delegatesLogins(home string, table *routetable.Snapshot, hops f
 		if m.Hop == nil {
 			return false
 		}
-		h := hops.By[forwarder.HopKey(m.Hop)]
+		h := hops.By[dataplane.HopKey(m.Hop)]
 		return h != nil && h.ClientLogin
 	})
 }

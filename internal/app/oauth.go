@@ -4,8 +4,8 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin/tokenlogin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // OAuth names the issuer of the tokens that clients log in with.
@@ -67,7 +67,7 @@ func (c *Config) loginKey() string {
 
 // useOAuth returns the verifier for a setting, which is nil if that is off. An unchanged setting keeps its
 // verifier, and with it the known keys and the clients' connections.
-func (s *secrets) useOAuth(o OAuth) forwarder.Tokens {
+func (s *secrets) useOAuth(o OAuth) dataplane.Tokens {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if v := s.tokens.Load(); v != nil && !reflect.DeepEqual(v.Options(), o.options()) {

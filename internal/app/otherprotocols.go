@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -45,7 +45,7 @@ func (c *Config) warnOfOtherProtocols(log *slog.Logger) {
 
 // warnOfRelayedHomes logs the homes that a table routes to a hop which cannot get other protocols. It
 // replaces the node's own check when no node is started.
-func (c *Config) warnOfRelayedHomes(log *slog.Logger, table *routetable.Snapshot, hops forwarder.Hops) {
+func (c *Config) warnOfRelayedHomes(log *slog.Logger, table *routetable.Snapshot, hops dataplane.Hops) {
 	for _, l := range c.Listeners {
 		if l.OtherProtocols == "" {
 			continue
@@ -55,7 +55,7 @@ func (c *Config) warnOfRelayedHomes(log *slog.Logger, table *routetable.Snapshot
 			if m.Hop == nil {
 				continue
 			}
-			key := forwarder.HopKey(m.Hop)
+			key := dataplane.HopKey(m.Hop)
 			if h := hops.By[key]; h == nil || !h.ClientLogin {
 				log.Warn("otherProtocols cannot relay to the home "+l.Home+": the hop "+key+" lacks login: client", "do",
 					"set that in its entry in hops")

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -299,7 +299,7 @@ func TestALoopOfHomesEndsOtherProtocols(t *testing.T) {
 	s.wantEnded(nc)
 	nc.Close()
 	s.awaitLog("does not lead back to this listener")
-	for _, n := range []*forwarder.Node{s.app.node, other.app.node} {
+	for _, n := range []*dataplane.Node{s.app.node, other.app.node} {
 		s.eventually("no connection is left", func() bool { return len(n.Connections()) == 0 })
 	}
 }

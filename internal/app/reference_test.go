@@ -18,7 +18,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/refpage"
 )
 
@@ -300,7 +300,7 @@ func runningDefaults(t *testing.T) map[string]string {
 	defer a.Stop()
 	options := map[string][]reflect.Value{
 		"Config":     {reflect.ValueOf(struct{ ShutdownGrace time.Duration }{a.Grace()})},
-		"Limits":     {optionsOf(t, a.node), reflect.ValueOf(forwarder.Limits{}.WithDefaults())},
+		"Limits":     {optionsOf(t, a.node), reflect.ValueOf(dataplane.Limits{}.WithDefaults())},
 		"Relay":      {optionsOf(t, a.relay)},
 		"Mesh":       {optionsOf(t, a.mesh)},
 		"Events":     {optionsOf(t, a.events)},

@@ -14,10 +14,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/relay"
 	"github.com/fingerpost/fingerpost/internal/admin/tokenlogin"
 	"github.com/fingerpost/fingerpost/internal/admin/users"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // secrets watches the files of users, certificates and passwords. A changed file is read again, and
@@ -25,7 +25,7 @@ import (
 // is listed as a problem until the file is corrected. It is logged again only if its text changes.
 type secrets struct {
 	// Set at construction, never changed.
-	node  *forwarder.Node
+	node  *dataplane.Node
 	relay *relay.Broker
 	fixed []*secretGroup // the files whose paths a reload cannot change
 	log   *slog.Logger
@@ -40,8 +40,8 @@ type secrets struct {
 	config Config
 	// the TLS settings in force, by configuration path
 	tls    map[string]*atomic.Pointer[tls.Config]
-	access forwarder.Access
-	hops   forwarder.Hops
+	access dataplane.Access
+	hops   dataplane.Hops
 	tokens atomic.Pointer[tokenlogin.Verifier] // nil without oauth; counters reads it without the lock
 	groups []*secretGroup
 }
@@ -198,7 +198,7 @@ func (s *secrets) groupsOf(c *Config) (groups []*secretGroup) {
 
 // checkNotBlank refuses a blank users file in place of one with users. A command that writes the file
 // leaves it blank until it has succeeded, and every client would be closed meanwhile. The caller holds mu.
-func (s *secrets) checkNotBlank(path string, next forwarder.Users) error {
+func (s *secrets) checkNotBlank(path string, next dataplane.Users) error {
 	inForce, hadFile := s.access.Users.(*users.Directory)
 	read, hasFile := next.(*users.Directory)
 	if hadFile && inForce.Len() > 0 && hasFile && read.IsBlank() {

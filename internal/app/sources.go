@@ -7,7 +7,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // Source is a queue of a broker that the router pulls from.
@@ -51,9 +51,9 @@ func (l *nameList) UnmarshalYAML(n *yaml.Node) error {
 	return nil
 }
 
-func (c *Config) sources() (all []forwarder.Source) {
+func (c *Config) sources() (all []dataplane.Source) {
 	for _, s := range c.Sources {
-		all = append(all, forwarder.Source{
+		all = append(all, dataplane.Source{
 			Name: s.Name, URL: s.URL, To: s.To, Selector: s.Selector, Capabilities: s.Capabilities, Member: s.Member,
 			Prefetch: s.Prefetch, DetachWhenIdle: s.DetachWhenIdle, Carry: s.Carry,
 		})
@@ -66,7 +66,7 @@ func (c *Config) checkSources() error {
 	sources := c.sources()
 	for i, s := range sources {
 		key, err := s.Check()
-		if err == nil && slices.ContainsFunc(sources[:i], func(o forwarder.Source) bool { return o.Name == s.Name }) {
+		if err == nil && slices.ContainsFunc(sources[:i], func(o dataplane.Source) bool { return o.Name == s.Name }) {
 			key = "name"
 			err = fmt.Errorf("another source is named %s: give each its own name", s.Name)
 		}

@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -76,7 +76,7 @@ func (a *App) openTable() (id string, err error) {
 	}
 	if a.config.State == "" {
 		a.table = routetable.New()
-		return forwarder.NewID(), nil
+		return dataplane.NewID(), nil
 	}
 	if id, err = nodeID(a.table); err != nil {
 		a.table.Close()
@@ -139,7 +139,7 @@ func (a *App) editRefusal() error {
 func nodeID(t *routetable.Table) (string, error) {
 	text, err := t.ReadValue(admin.NodeValue)
 	if errors.Is(err, fs.ErrNotExist) {
-		id := forwarder.NewID()
+		id := dataplane.NewID()
 		return id, t.WriteValue(admin.NodeValue, []byte(id+"\n"))
 	}
 	if err != nil {

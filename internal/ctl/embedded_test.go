@@ -4,14 +4,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 func TestCommandsWorkAgainstAnEmbeddedNode(t *testing.T) {
 	t.Parallel()
 	table := routetable.New()
-	node, err := forwarder.NewNode(table, forwarder.Options{Name: "inside"})
+	node, err := dataplane.NewNode(table, dataplane.Options{Name: "inside"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/components"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/admin/users"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/verifiers"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -25,14 +25,14 @@ func startRouter(t *testing.T) (core *admin.Core, host string) {
 	return core, host
 }
 
-func startNode(t *testing.T) (core *admin.Core, n *forwarder.Node, host string) {
+func startNode(t *testing.T) (core *admin.Core, n *dataplane.Node, host string) {
 	t.Helper()
 	core = admin.New(routetable.New(), admin.Options{Name: "r"})
-	n = forwarder.New(core, forwarder.Options{
+	n = dataplane.New(core, dataplane.Options{
 		DeliveryTimeout: time.Second,
-		Access:          forwarder.Access{Users: roleUsers(t)},
+		Access:          dataplane.Access{Users: roleUsers(t)},
 	})
-	addr, err := n.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", SASL: forwarder.Mechanisms()})
+	addr, err := n.ListenWith(dataplane.ListenOptions{Address: "127.0.0.1:0", SASL: dataplane.Mechanisms()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func startNode(t *testing.T) (core *admin.Core, n *forwarder.Node, host string) 
 }
 
 // startBroker gives the router a broker of components.
-func startBroker(t *testing.T, core *admin.Core, n *forwarder.Node, file string) {
+func startBroker(t *testing.T, core *admin.Core, n *dataplane.Node, file string) {
 	t.Helper()
 	o, err := objects.Read(file)
 	if err != nil {
@@ -221,9 +221,9 @@ func TestRefusedLogin(t *testing.T) {
 // Routectl logs in by SCRAM where a router takes nothing else, and says what else may be at a port where it is not understood.
 func TestLoginsAndPorts(t *testing.T) {
 	core := admin.New(routetable.New(), admin.Options{Name: "r"})
-	n := forwarder.New(core, forwarder.Options{Access: forwarder.Access{Users: roleUsers(t)}})
+	n := dataplane.New(core, dataplane.Options{Access: dataplane.Access{Users: roleUsers(t)}})
 	t.Cleanup(func() { n.Stop(context.Background()) })
-	addr, err := n.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", SASL: []string{"SCRAM-SHA-512"}})
+	addr, err := n.ListenWith(dataplane.ListenOptions{Address: "127.0.0.1:0", SASL: []string{"SCRAM-SHA-512"}})
 	if err != nil {
 		t.Fatal(err)
 	}

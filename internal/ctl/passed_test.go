@@ -7,7 +7,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 )
 
@@ -17,7 +17,7 @@ func TestTheViewsShowWhereALinkIsPassed(t *testing.T) {
 	_, old := startRouter(t)
 	_, next := startRouter(t)
 	_, node, host := startNode(t)
-	home, err := node.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", Home: "MAIN", SASL: []string{"ANONYMOUS"}})
+	home, err := node.ListenWith(dataplane.ListenOptions{Address: "127.0.0.1:0", Home: "MAIN", SASL: []string{"ANONYMOUS"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +76,7 @@ func TestTheViewsShowWhereALinkIsPassed(t *testing.T) {
 func TestAnEditWarnsOfAVirtualHostThatClientsCanOverride(t *testing.T) {
 	t.Parallel()
 	_, node, host := startNode(t)
-	node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{"amqp://green:5672": {ClientLogin: true, VirtualHost: "vhost:green"}}})
+	node.SetHops(dataplane.Hops{By: map[string]*dataplane.Hop{"amqp://green:5672": {ClientLogin: true, VirtualHost: "vhost:green"}}})
 	out, errs, _ := routectl(t, "add", "MAIN", "amqp://green", "--mode", "link", "--url", host)
 	if !strings.Contains(out, "set forceVirtualHost: true") {
 		t.Errorf("no warning in %q", out+errs)
@@ -103,7 +103,7 @@ func TestATapOnAPassedAddressWarns(t *testing.T) {
 	expect("will see nothing: a link route", "recv", "passed")
 	expect("will see nothing of the links", "recv", "*", "--pattern")
 	expect("", "recv", "other")
-	if _, err := node.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", Home: "passed"}); err != nil {
+	if _, err := node.ListenWith(dataplane.ListenOptions{Address: "127.0.0.1:0", Home: "passed"}); err != nil {
 		t.Fatal(err)
 	}
 	expect("will see nothing from listeners with a home", "recv", "other")

@@ -5,15 +5,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 func TestARouterTwoReleasesOlderIsReadButNotEdited(t *testing.T) {
 	t.Parallel()
 	table := routetable.New()
-	node := forwarder.New(admin.New(table, admin.Options{}), forwarder.Options{Version: "0.1.1"})
+	node := dataplane.New(admin.New(table, admin.Options{}), dataplane.Options{Version: "0.1.1"})
 	t.Cleanup(func() { node.Stop(context.Background()) })
 	address, err := node.Listen("127.0.0.1:0")
 	if err != nil {

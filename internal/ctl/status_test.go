@@ -9,14 +9,14 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // serveCore runs a node until the test ends, and returns its URL.
-func serveCore(t *testing.T, core *admin.Core, access forwarder.Access) string {
-	node := forwarder.New(core, forwarder.Options{Access: access})
+func serveCore(t *testing.T, core *admin.Core, access dataplane.Access) string {
+	node := dataplane.New(core, dataplane.Options{Access: access})
 	t.Cleanup(func() { node.Stop(context.Background()) })
 	address, err := node.Listen("127.0.0.1:0")
 	if err != nil {
@@ -39,7 +39,7 @@ func (fixedProblems) GatherEnded(admin.Gathering, time.Duration) admin.EndedProb
 func TestStatusShowsTheProblemsAndTheirWorst(t *testing.T) {
 	core := admin.New(routetable.New(), admin.Options{})
 	admin.SetProblemFinder(core, fixedProblems{{Severity: admin.SeverityWarning, Type: "move", Name: "orders\x1b[2J", State: "stuck", Reason: "no such queue"}})
-	url := serveCore(t, core, forwarder.Access{})
+	url := serveCore(t, core, dataplane.Access{})
 	for form, want := range map[string]string{"wide": `warning: move orders\x1b[2J (stuck): no such queue`, "json": `"WARNING"`} {
 		if out, errs, status := routectl(t, "--url", url, "status", "-o", form); status != exitDone || !strings.Contains(out, want) {
 			t.Errorf("status %d, want %s in:\n%s%s", status, want, out, errs)
@@ -54,7 +54,7 @@ func TestStatusBeginsWithTheProblems(t *testing.T) {
 	} {
 		core := admin.New(routetable.New(), admin.Options{})
 		admin.SetProblemFinder(core, fixedProblems(problems))
-		if out, errs, status := routectl(t, "--url", serveCore(t, core, forwarder.Access{}), "status"); status != exitDone || !strings.HasPrefix(out, want) {
+		if out, errs, status := routectl(t, "--url", serveCore(t, core, dataplane.Access{}), "status"); status != exitDone || !strings.HasPrefix(out, want) {
 			t.Errorf("status %d, want %q first:\n%s%s", status, want, out, errs)
 		}
 	}
@@ -62,7 +62,7 @@ func TestStatusBeginsWithTheProblems(t *testing.T) {
 
 func TestOnlyALocalAdminManagesAtTheConnectionLimit(t *testing.T) {
 	for _, isLocal := range []bool{true, false} {
-		access := forwarder.Access{Limits: forwarder.Limits{Connections: 1}, DistrustLoopback: !isLocal, AnonymousRole: admin.RoleAdmin}
+		access := dataplane.Access{Limits: dataplane.Limits{Connections: 1}, DistrustLoopback: !isLocal, AnonymousRole: admin.RoleAdmin}
 		url := serveCore(t, admin.New(routetable.New(), admin.Options{}), access)
 		leak, err := amqp.Dial(t.Context(), url, &amqp.ConnOptions{ContainerID: "the-leak"})
 		if err != nil {

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -51,7 +51,7 @@ func TestALoadKeepsToTheRoutersLargestMessage(t *testing.T) {
 	large := largeTable()
 	for limit, table := range map[uint64]string{1 << 20: large, 4 << 10: large[:strings.Index(large, "# route 10\n")]} {
 		core := admin.New(routetable.New(), admin.Options{})
-		node := forwarder.New(core, forwarder.Options{MaxMessage: limit})
+		node := dataplane.New(core, dataplane.Options{MaxMessage: limit})
 		defer node.Stop(context.Background())
 		address, err := node.Listen("127.0.0.1:0")
 		if err != nil {

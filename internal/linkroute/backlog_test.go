@@ -3,8 +3,8 @@ package linkroute_test
 import (
 	"testing"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
@@ -27,7 +27,7 @@ func TestAHopWithoutAUserOfItsOwnIsNotAskedForABacklog(t *testing.T) {
 	surveyScene(t, func(w surveyed) {
 		client, old := w.atHome()
 		passed(client, old, 0, sender("s", "orders"))
-		w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{w.old.url: {ClientLogin: true}}})
+		w.node.SetHops(dataplane.Hops{By: map[string]*dataplane.Hop{w.old.url: {ClientLogin: true}}})
 
 		report := must(admin.Survey(w.core, admin.Caller{Role: admin.RoleViewer}, survey.Query{Backlog: true}))
 		w.wantContains("the reason", report.Addresses[0].BacklogReason, "no user of its own")

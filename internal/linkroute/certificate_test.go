@@ -13,11 +13,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
 	"github.com/fingerpost/fingerpost/internal/web/problem"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -43,21 +43,21 @@ type certBroker struct {
 type certWorld struct {
 	*world
 	ca  *certs.Authority
-	hop *forwarder.Hop
+	hop *dataplane.Hop
 }
 
 const certHop = "amqps://broker:5671"
 
 // certScene makes the brokers the addresses of the home's hop.
 func certScene(t *testing.T, test func(w *certWorld), brokers ...*certBroker) {
-	setUp := func(w *world, _ *forwarder.Options, home *forwarder.ListenOptions) {
+	setUp := func(w *world, _ *dataplane.Options, home *dataplane.ListenOptions) {
 		w.core = admin.New(w.table, admin.Options{})
 		home.SASL = []string{"PLAIN", "XOAUTH2", "MSSBCBS", "ANONYMOUS"}
 	}
 	scene(t, func(plain *world) {
 		go problem.Register(plain.core, plain.node).Watch(plain.Context())
 		w := &certWorld{world: plain, ca: certs.New(plain)}
-		w.hop = &forwarder.Hop{ClientLogin: true, TLS: &tls.Config{RootCAs: w.ca.Pool, Certificates: []tls.Certificate{w.ca.Pair(w, "router")}}}
+		w.hop = &dataplane.Hop{ClientLogin: true, TLS: &tls.Config{RootCAs: w.ca.Pool, Certificates: []tls.Certificate{w.ca.Pair(w, "router")}}}
 		for _, b := range brokers {
 			w.serve(b, "127.0.0.1:0")
 			w.hop.Failover = append(w.hop.Failover, b.at)
@@ -71,7 +71,7 @@ func certScene(t *testing.T, test func(w *certWorld), brokers ...*certBroker) {
 }
 
 func (w *certWorld) reload() {
-	w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{certHop: new(*w.hop)}})
+	w.node.SetHops(dataplane.Hops{By: map[string]*dataplane.Hop{certHop: new(*w.hop)}})
 }
 
 func (w *certWorld) serve(b *certBroker, address string) {
@@ -298,7 +298,7 @@ func TestAMoveAsksTheNewBroker(t *testing.T) {
 		trusting := &certBroker{trustsCerts: true}
 		w.serve(trusting, "127.0.0.1:0")
 		url := "amqps://" + trusting.address()
-		w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{certHop: w.hop, url: {ClientLogin: true, TLS: w.hop.TLS}}})
+		w.node.SetHops(dataplane.Hops{By: map[string]*dataplane.Hop{certHop: w.hop, url: {ClientLogin: true, TLS: w.hop.TLS}}})
 		client := w.gets(wire.SASLOK, "PLAIN", alicePlain)
 		w.add("orders", url, asLink)
 		w.wantEqual("the refusal", client.attach(0, sender("s", "orders")).awaitRefusal().Condition, unauthorized)
@@ -371,7 +371,7 @@ func TestSilenceKeepsOnlyAnAnswerThatStillHolds(t *testing.T) {
 
 func TestAnotherProtocolWithoutTheCertificateMarksNothingDown(t *testing.T) {
 	certScene(t, func(w *certWorld) {
-		port := must(w.node.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", Home: "MAIN", OtherProtocols: true}))
+		port := must(w.node.ListenWith(dataplane.ListenOptions{Address: "127.0.0.1:0", Home: "MAIN", OtherProtocols: true}))
 		client := must(w.net.Dial(w.Context(), port.String()))
 		defer client.Close()
 		io.WriteString(client, "CONNECT\n\n\x00")

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // renewingClient has logged in with the token "first", and has management links at its home.
@@ -25,7 +25,7 @@ func openOf(product, version string) *wire.Open {
 }
 
 func (w *world) renewingClient() *renewingClient {
-	w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{w.old.url: {ClientLogin: true}, w.new.url: {ClientLogin: true}}})
+	w.node.SetHops(dataplane.Hops{By: map[string]*dataplane.Hop{w.old.url: {ClientLogin: true}, w.new.url: {ClientLogin: true}}})
 	w.add("MAIN", w.old.url, asLink)
 	w.add("jobs", w.new.url, asLink)
 	c := &renewingClient{}

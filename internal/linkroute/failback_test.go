@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -39,12 +39,12 @@ func TestAStandbyInUseIsReportedWhileTheFirstAnswers(t *testing.T) {
 		guide   string // empty if there is no warning
 	}{
 		"a failover address": {guide: "#a-pair", connect: func(w *world) io.Closer {
-			w.joinBrokers(forwarder.Hop{})
+			w.joinBrokers(dataplane.Hop{})
 			w.add("MAIN", w.old.url, asLink)
 			return atHome(w)
 		}},
 		"a spread hop": {connect: func(w *world) io.Closer {
-			w.joinBrokers(forwarder.Hop{Spread: true})
+			w.joinBrokers(dataplane.Hop{Spread: true})
 			w.add("MAIN", w.old.url, asLink)
 			return atHome(w)
 		}},
@@ -66,9 +66,9 @@ func TestAStandbyInUseIsReportedWhileTheFirstAnswers(t *testing.T) {
 			return client.nc
 		}},
 		"a relayed client": {guide: "#a-group", connect: func(w *world) io.Closer {
-			w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{w.old.url: {ClientLogin: true}, w.new.url: {ClientLogin: true}}})
+			w.node.SetHops(dataplane.Hops{By: map[string]*dataplane.Hop{w.old.url: {ClientLogin: true}, w.new.url: {ClientLogin: true}}})
 			group(w, "MAIN", routetable.PickFirst)
-			port := must(w.node.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", Home: "MAIN", OtherProtocols: true}))
+			port := must(w.node.ListenWith(dataplane.ListenOptions{Address: "127.0.0.1:0", Home: "MAIN", OtherProtocols: true}))
 			nc := must(w.net.Dial(w.Context(), port.String()))
 			io.WriteString(nc, "CONNECT\naccept-version:1.2\n\n\x00")
 			go func() {
@@ -115,14 +115,14 @@ func TestAStandbyInUseIsReportedWhileTheFirstAnswers(t *testing.T) {
 
 func TestAnAddressThatAReloadRemovesIsReportedWhileItHasClients(t *testing.T) {
 	monitored(t, func(w *world) {
-		w.joinBrokers(forwarder.Hop{})
+		w.joinBrokers(dataplane.Hop{})
 		w.add("MAIN", w.old.url, asLink)
 		w.old.port.Close()
 		client := w.dial(w.home)
 		next := w.new.accept()
 		passed(client.begin(), next, 0, receiver("r", "q"))
 		w.old.answerChecks()
-		w.node.SetHops(forwarder.Hops{})
+		w.node.SetHops(dataplane.Hops{})
 		w.stall(15 * time.Second)
 		w.wantContains("the reason", w.hasProblems("hop "+w.old.url+" standby"), "clients stay at "+w.new.port.Addr().String())
 		client.nc.Close()

@@ -5,15 +5,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // joinBrokers makes the new broker a failover address of the old one.
-func (w *world) joinBrokers(hop forwarder.Hop) {
+func (w *world) joinBrokers(hop dataplane.Hop) {
 	hop.Failover = []*routetable.Hop{must(routetable.ParseHop(w.new.url))}
-	w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{w.old.url: &hop}})
+	w.node.SetHops(dataplane.Hops{By: map[string]*dataplane.Hop{w.old.url: &hop}})
 }
 
 // refuseOneClient lets the old node of a spread home refuse a client, and the new one take the next.
@@ -28,7 +28,7 @@ func (w *world) refuseOneClient() {
 
 func TestASecondAddressAddsNoWaitToAnOpen(t *testing.T) {
 	scene(t, func(w *world) {
-		w.joinBrokers(forwarder.Hop{Spread: true})
+		w.joinBrokers(dataplane.Hop{Spread: true})
 		began := time.Now()
 		w.atHome()
 		w.wantEqual("the time of the open", time.Since(began), time.Duration(0))
@@ -39,7 +39,7 @@ func TestAClientThatOneNodeRefusesGetsTheNext(t *testing.T) {
 	for _, condition := range []wire.Symbol{wire.CondInternalError, wire.CondConnectionForced} {
 		for _, pattern := range []string{"MAIN", "q"} {
 			monitored(t, func(w *world) {
-				w.joinBrokers(forwarder.Hop{Spread: true})
+				w.joinBrokers(dataplane.Hop{Spread: true})
 				if pattern == "MAIN" {
 					w.refuseOneClient()
 				} else {
@@ -77,7 +77,7 @@ func TestAClientThatOneNodeRefusesGetsTheNext(t *testing.T) {
 
 func TestAClientLogsInAgainAtTheNextNodeAfterAHangUp(t *testing.T) {
 	scene(t, func(w *world) {
-		w.joinBrokers(forwarder.Hop{Spread: true, ClientLogin: true})
+		w.joinBrokers(dataplane.Hop{Spread: true, ClientLogin: true})
 		w.add("MAIN", w.old.url, asLink)
 		client, _ := w.logIn(w.home, "alice", "x")
 		old, _ := w.old.judge(wire.SASLOK)
@@ -98,7 +98,7 @@ func TestARefusalOfTheClientItselfIsFinal(t *testing.T) {
 		{Condition: wire.CondInvalidField, Info: wire.Map{{Key: wire.Symbol("invalid-field"), Value: wire.Symbol("container-id")}}},
 	} {
 		scene(t, func(w *world) {
-			w.joinBrokers(forwarder.Hop{Spread: true})
+			w.joinBrokers(dataplane.Hop{Spread: true})
 			w.add("MAIN", w.old.url, asLink)
 			client := w.dial(w.home)
 			w.old.accept().send(&wire.Close{Error: why})
@@ -110,7 +110,7 @@ func TestARefusalOfTheClientItselfIsFinal(t *testing.T) {
 
 func TestEachNodeIsAskedOnce(t *testing.T) {
 	scene(t, func(w *world) {
-		w.joinBrokers(forwarder.Hop{Spread: true})
+		w.joinBrokers(dataplane.Hop{Spread: true})
 		w.refuseOneClient()
 		client := w.dial(w.home)
 		why := &wire.Error{Condition: wire.CondNotAllowed}
@@ -150,7 +150,7 @@ func TestAnAddressThatGivesNoOutcomeIsNamed(t *testing.T) {
 
 func TestANodeThatRefusesTooLateForARetryIsNamed(t *testing.T) {
 	monitored(t, func(w *world) {
-		w.joinBrokers(forwarder.Hop{Spread: true})
+		w.joinBrokers(dataplane.Hop{Spread: true})
 		w.refuseOneClient()
 		pass(time.Second)
 		w.wantContains("the reason", w.hasProblems("hop "+w.old.url+" degraded"), w.old.port.Addr().String()+" is failing")

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -369,7 +369,7 @@ func TestAStalledPeerHoldsBoundedMemory(t *testing.T) {
 			near.receive()
 		}
 		<-done
-	}, func(_ *world, o *forwarder.Options, _ *forwarder.ListenOptions) { o.Memory = 16 << 20 })
+	}, func(_ *world, o *dataplane.Options, _ *dataplane.ListenOptions) { o.Memory = 16 << 20 })
 }
 
 func TestWhatARouteClaimsAtAHomeListener(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin/users"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/verifiers"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -17,8 +17,8 @@ import (
 const unauthorized = wire.Symbol(wire.CondUnauthorizedAccess)
 
 // clientLoginAtOld gives the old broker login: client beside a user of its own, and lets its clients send to "audit".
-func clientLoginAtOld(w *world, o *forwarder.Options, home *forwarder.ListenOptions) {
-	o.Hops.By = map[string]*forwarder.Hop{w.old.url: {ClientLogin: true, User: "router", Password: "own", HasPassword: true}}
+func clientLoginAtOld(w *world, o *dataplane.Options, home *dataplane.ListenOptions) {
+	o.Hops.By = map[string]*dataplane.Hop{w.old.url: {ClientLogin: true, User: "router", Password: "own", HasPassword: true}}
 	home.Send = []string{"audit"}
 }
 
@@ -29,8 +29,8 @@ func directory(list ...users.User) *users.Directory {
 	return must((&users.File{Users: list}).Directory())
 }
 
-func withUsers(_ *world, o *forwarder.Options, _ *forwarder.ListenOptions) {
-	o.Access.Users = directory(users.User{Name: "alice", Send: []string{"orders"}}, users.User{Name: "root", Role: forwarder.RoleAdmin})
+func withUsers(_ *world, o *dataplane.Options, _ *dataplane.ListenOptions) {
+	o.Access.Users = directory(users.User{Name: "alice", Send: []string{"orders"}}, users.User{Name: "root", Role: dataplane.RoleAdmin})
 }
 
 // logIn sends a login by PLAIN, and returns the mechanisms that were offered.
@@ -155,11 +155,11 @@ func TestTheBrokersVerdictIsTheLogin(t *testing.T) {
 func TestAnAnonymousClientWaitsOnceForASilentHome(t *testing.T) {
 	for addresses, want := range map[int]time.Duration{1: 10 * time.Second, 3: 12 * time.Second, 4: 16 * time.Second} {
 		scene(t, func(w *world) {
-			hop := forwarder.Hop{ClientLogin: true}
+			hop := dataplane.Hop{ClientLogin: true}
 			for range addresses - 1 {
 				hop.Failover = append(hop.Failover, must(routetable.ParseHop(w.broker().url)))
 			}
-			w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{w.old.url: &hop}})
+			w.node.SetHops(dataplane.Hops{By: map[string]*dataplane.Hop{w.old.url: &hop}})
 			w.add("MAIN", w.old.url, asLink)
 			began := time.Now()
 			client, _ := w.logInBy(w.home, "ANONYMOUS", nil)
@@ -183,8 +183,8 @@ func TestAnAnonymousClientReachesAHomeThatHangsUpOnSASL(t *testing.T) {
 }
 
 func TestALoginReachesBrokersAsTheClientSentIt(t *testing.T) {
-	listed := func(w *world, o *forwarder.Options, home *forwarder.ListenOptions) {
-		o.Hops.By = map[string]*forwarder.Hop{w.old.url: {ClientLogin: true}, w.new.url: {ClientLogin: true}}
+	listed := func(w *world, o *dataplane.Options, home *dataplane.ListenOptions) {
+		o.Hops.By = map[string]*dataplane.Hop{w.old.url: {ClientLogin: true}, w.new.url: {ClientLogin: true}}
 		home.SASL = []string{"SCRAM-SHA-256", "PLAIN", "XOAUTH2", "MSSBCBS"}
 	}
 	for _, tc := range []struct {
@@ -225,7 +225,7 @@ func TestTheRouterItselfTakesNoEmptyNameAndNoMechanismOfBrokers(t *testing.T) {
 		client, offered := w.logIn(w.home, "", "s3cret")
 		w.wantEqual("the mechanisms", offered, []wire.Symbol{"PLAIN"})
 		w.wantEqual("the SASL outcome", expect[*wire.SASLOutcome](client).Code, uint8(wire.SASLAuth))
-	}, withUsers, func(_ *world, _ *forwarder.Options, home *forwarder.ListenOptions) {
+	}, withUsers, func(_ *world, _ *dataplane.Options, home *dataplane.ListenOptions) {
 		home.SASL = []string{"PLAIN", "XOAUTH2", "MSSBCBS"}
 	})
 }
@@ -233,19 +233,19 @@ func TestTheRouterItselfTakesNoEmptyNameAndNoMechanismOfBrokers(t *testing.T) {
 func TestATokenDoesNotGoToARemoteBrokerWithoutTLS(t *testing.T) {
 	scene(t, func(w *world) {
 		remote := strings.Replace(w.old.url, "127.0.0.1", "192.0.2.1", 1) // The network in memory goes by the port.
-		w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{remote: {ClientLogin: true}}})
+		w.node.SetHops(dataplane.Hops{By: map[string]*dataplane.Hop{remote: {ClientLogin: true}}})
 		w.add("MAIN", remote, asLink)
 		w.logInBy(w.home, "XOAUTH2", []byte("user=alice\x01auth=Bearer token\x01\x01"))
 		old := w.old.socket()
 		io.WriteString(old.nc, expect[string](old))
 		old.write(wire.FrameSASL, &wire.SASLMechanisms{Mechanisms: []wire.Symbol{"XOAUTH2"}}, nil)
 		w.wantEqual("what the broker gets", expect[error](old), io.EOF)
-	}, func(_ *world, _ *forwarder.Options, home *forwarder.ListenOptions) { home.SASL = []string{"XOAUTH2"} })
+	}, func(_ *world, _ *dataplane.Options, home *dataplane.ListenOptions) { home.SASL = []string{"XOAUTH2"} })
 }
 
 func TestALoopOfHomesWithClientLoginsEnds(t *testing.T) {
 	scene(t, func(w *world) {
-		w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{"amqp://" + w.home: {ClientLogin: true}}})
+		w.node.SetHops(dataplane.Hops{By: map[string]*dataplane.Hop{"amqp://" + w.home: {ClientLogin: true}}})
 		w.add("MAIN", "amqp://"+w.home, asLink)
 		client, _ := w.logIn(w.home, "alice", "x")
 		w.wantEqual("the condition", client.loggedIn().begin().closed().Condition, wire.Symbol("fingerpost:loop"))
@@ -255,7 +255,7 @@ func TestALoopOfHomesWithClientLoginsEnds(t *testing.T) {
 func TestAPasswordDoesNotGoToARemoteBrokerWithoutTLS(t *testing.T) {
 	scene(t, func(w *world) {
 		remote := strings.Replace(w.old.url, "127.0.0.1", "192.0.2.1", 1) // The network in memory goes by the port.
-		w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{remote: {ClientLogin: true}}})
+		w.node.SetHops(dataplane.Hops{By: map[string]*dataplane.Hop{remote: {ClientLogin: true}}})
 		w.add("MAIN", remote, asLink)
 		client, _ := w.logIn(w.home, "alice", "x")
 		client.sendOpen()
@@ -299,7 +299,7 @@ func TestAUserNeedsAnEntryToUseTheHopsLogin(t *testing.T) {
 		},
 		"a link ends with its entry": func(w *world, client, fresh *peer) {
 			orders, _ := passed(client, fresh, 0, sender("s", "orders"))
-			w.node.SetAccess(forwarder.Access{Users: directory(users.User{Name: "alice"})})
+			w.node.SetAccess(dataplane.Access{Users: directory(users.User{Name: "alice"})})
 			w.wantEqual("the condition", orders.detached().Error.Condition, unauthorized)
 		},
 	} {

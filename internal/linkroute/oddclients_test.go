@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/journal"
 )
 
@@ -131,7 +131,7 @@ func TestALinkThatAHomeAttachesIsRefusedWithOneWarning(t *testing.T) {
 			old.send(&wire.Detach{Handle: handle, Closed: true})
 		}
 		w.wantEqual("the warnings", strings.Count(log.String(), "cannot attach links toward a client"), 1)
-	}, func(_ *world, o *forwarder.Options, _ *forwarder.ListenOptions) {
+	}, func(_ *world, o *dataplane.Options, _ *dataplane.ListenOptions) {
 		o.Log = slog.New(slog.NewTextHandler(&log, nil))
 	})
 }

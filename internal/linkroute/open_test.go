@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // getsNoOpen fails unless the router hangs up after its protocol header.
@@ -71,7 +71,7 @@ func TestAHomeWithoutAnIdleTimeoutLetsAClientBeSilent(t *testing.T) {
 
 func TestAListenerWithoutAHomeHasItsOwnIdleTimeout(t *testing.T) {
 	scene(t, func(w *world) {
-		address := must(w.node.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", IdleTimeout: 2 * time.Second}))
+		address := must(w.node.ListenWith(dataplane.ListenOptions{Address: "127.0.0.1:0", IdleTimeout: 2 * time.Second}))
 		client := w.dial(address.String()).begin()
 		w.wantEqual("the idle time-out", client.theirs.IdleTimeout, uint32(2000))
 		w.wantContains("the reason", client.closed().Description, "no frame for 4s")
@@ -94,7 +94,7 @@ func TestAHomeThatHangsUpAfterTheLoginGetsNoOpenInItsPlace(t *testing.T) {
 		hangUp(old)
 		client.getsNoOpen()
 
-		w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{w.old.url: {User: "router", HasPassword: true}}})
+		w.node.SetHops(dataplane.Hops{By: map[string]*dataplane.Hop{w.old.url: {User: "router", HasPassword: true}}})
 		client = w.dial(w.home)
 		old, _ = w.old.judge(wire.SASLOK)
 		hangUp(old)
@@ -152,17 +152,17 @@ func TestAHomeThatRefusesAtItsOpenIsSkipped(t *testing.T) {
 func TestAClientsVirtualHostWinsUnlessTheHopForcesItsOwn(t *testing.T) {
 	for _, tc := range []struct {
 		hostname string
-		hop      forwarder.Hop
+		hop      dataplane.Hop
 		want     string
 	}{
-		{"vhost:red", forwarder.Hop{VirtualHost: "vhost:green"}, "vhost:red"},
-		{"vhost:red", forwarder.Hop{VirtualHost: "vhost:green", ForceVirtualHost: true}, "vhost:green"},
-		{"router.example", forwarder.Hop{VirtualHost: "green"}, "green"},
-		{"router.example", forwarder.Hop{}, ""},
+		{"vhost:red", dataplane.Hop{VirtualHost: "vhost:green"}, "vhost:red"},
+		{"vhost:red", dataplane.Hop{VirtualHost: "vhost:green", ForceVirtualHost: true}, "vhost:green"},
+		{"router.example", dataplane.Hop{VirtualHost: "green"}, "green"},
+		{"router.example", dataplane.Hop{}, ""},
 	} {
 		scene(t, func(w *world) {
 			tc.hop.ClientLogin = true
-			w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{w.old.url: &tc.hop}})
+			w.node.SetHops(dataplane.Hops{By: map[string]*dataplane.Hop{w.old.url: &tc.hop}})
 			w.add("MAIN", w.old.url, asLink)
 			client := w.dial(w.home, &wire.Open{ContainerID: "app", Hostname: tc.hostname})
 			old := w.old.accept()

@@ -12,9 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/memnet"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -28,25 +28,25 @@ type world struct {
 	net         memnet.Network
 	table       *routetable.Table
 	core        *admin.Core // nil unless a setUp makes it
-	node        *forwarder.Node
+	node        *dataplane.Node
 	plain, home string
 	old, new    *broker
 	peers       []*peer
 }
 
 // scene runs a test in a new world. setUp may change the node's options and those of its home listener.
-func scene(t *testing.T, test func(w *world), setUp ...func(*world, *forwarder.Options, *forwarder.ListenOptions)) {
+func scene(t *testing.T, test func(w *world), setUp ...func(*world, *dataplane.Options, *dataplane.ListenOptions)) {
 	bubble.Test(t, func(t *testing.T) {
 		w := &world{T: t, table: routetable.New()}
 		w.old, w.new = w.broker(), w.broker()
-		o, home := forwarder.Options{Network: &w.net}, forwarder.ListenOptions{Address: "127.0.0.1:0", Home: "MAIN"}
+		o, home := dataplane.Options{Network: &w.net}, dataplane.ListenOptions{Address: "127.0.0.1:0", Home: "MAIN"}
 		for _, f := range setUp {
 			f(w, &o, &home)
 		}
 		if w.core != nil {
-			w.node = forwarder.New(w.core, o)
+			w.node = dataplane.New(w.core, o)
 		} else {
-			w.node = must(forwarder.NewNode(w.table, o))
+			w.node = must(dataplane.NewNode(w.table, o))
 		}
 		t.Cleanup(func() {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -57,9 +57,9 @@ func scene(t *testing.T, test func(w *world), setUp ...func(*world, *forwarder.O
 			}
 		})
 		if home.SASL == nil {
-			home.SASL = forwarder.Mechanisms() // ANONYMOUS, also beside users
+			home.SASL = dataplane.Mechanisms() // ANONYMOUS, also beside users
 		}
-		w.plain = must(w.node.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", SASL: forwarder.Mechanisms()})).String()
+		w.plain = must(w.node.ListenWith(dataplane.ListenOptions{Address: "127.0.0.1:0", SASL: dataplane.Mechanisms()})).String()
 		w.home = must(w.node.ListenWith(home)).String()
 		test(w)
 	})
@@ -110,7 +110,7 @@ func (w *world) wantContains(what, got, part string) {
 }
 
 // link returns the node's entry of a client's link.
-func (w *world) link(name string) forwarder.Link {
+func (w *world) link(name string) dataplane.Link {
 	w.Helper()
 	synctest.Wait()
 	for _, l := range w.node.Links() {
@@ -119,7 +119,7 @@ func (w *world) link(name string) forwarder.Link {
 		}
 	}
 	w.Fatalf("no link %q in %+v", name, w.node.Links())
-	return forwarder.Link{}
+	return dataplane.Link{}
 }
 
 // broker is a port at which the test accepts the router's connections.

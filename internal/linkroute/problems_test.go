@@ -4,16 +4,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/web/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // monitored is a scene whose problems are watched.
 func monitored(t *testing.T, test func(w *world)) {
-	withCore := func(w *world, _ *forwarder.Options, _ *forwarder.ListenOptions) {
+	withCore := func(w *world, _ *dataplane.Options, _ *dataplane.ListenOptions) {
 		w.core = admin.New(w.table, admin.Options{})
 	}
 	scene(t, func(w *world) {
@@ -217,8 +217,8 @@ func TestAHopIsDegradedWhileAnAddressThatShouldServeIsDown(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			monitored(t, func(w *world) {
-				hop := &forwarder.Hop{Spread: c.spreads, Failover: []*routetable.Hop{must(routetable.ParseHop(w.new.url))}}
-				w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{w.old.url: hop}})
+				hop := &dataplane.Hop{Spread: c.spreads, Failover: []*routetable.Hop{must(routetable.ParseHop(w.new.url))}}
+				w.node.SetHops(dataplane.Hops{By: map[string]*dataplane.Hop{w.old.url: hop}})
 				w.add("MAIN", w.old.url, asLink)
 				up, down := w.old, w.new
 				if c.isFirstDown {

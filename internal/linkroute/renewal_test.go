@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -23,13 +23,13 @@ type issuer struct {
 	rights  *admin.Grants
 }
 
-func (i *issuer) Token(context.Context, time.Time) (forwarder.Token, error) {
+func (i *issuer) Token(context.Context, time.Time) (dataplane.Token, error) {
 	expiry := time.Now().Add(tokenLife)
 	text := fmt.Sprint(base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"test"}`)), ".", i.subject(), ".", expiry.UnixNano())
-	return forwarder.Token{Password: text, RenewAt: expiry.Add(-tokenLife / 2), Expiry: expiry}, nil
+	return dataplane.Token{Password: text, RenewAt: expiry.Add(-tokenLife / 2), Expiry: expiry}, nil
 }
 
-func (*issuer) Discard(forwarder.Token) {}
+func (*issuer) Discard(dataplane.Token) {}
 
 func (i *issuer) Verify(_ context.Context, token string) (*admin.Account, error) {
 	parts, expiry := strings.Split(token, "."), int64(0)
@@ -41,13 +41,13 @@ func (i *issuer) Verify(_ context.Context, token string) (*admin.Account, error)
 }
 
 // behindTokens leads the address news to a second router, which takes the tokens of a subject. It returns that router's address.
-func (w *world) behindTokens(subject func() string, mode routetable.Column) (*forwarder.Node, string) {
+func (w *world) behindTokens(subject func() string, mode routetable.Column) (*dataplane.Node, string) {
 	tokens := &issuer{subject, must(admin.NewGrants([]string{"**"}))}
-	next := must(forwarder.NewNode(routetable.New(), forwarder.Options{Name: "next", Network: &w.net}))
+	next := must(dataplane.NewNode(routetable.New(), dataplane.Options{Name: "next", Network: &w.net}))
 	w.Cleanup(func() { next.Stop(w.Context()) })
-	next.SetAccess(forwarder.Access{Tokens: tokens})
-	at := must(next.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", SASL: []string{"PLAIN", "ANONYMOUS"}})).String()
-	w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{"amqp://" + at: {User: "router", Tokens: tokens}}})
+	next.SetAccess(dataplane.Access{Tokens: tokens})
+	at := must(next.ListenWith(dataplane.ListenOptions{Address: "127.0.0.1:0", SASL: []string{"PLAIN", "ANONYMOUS"}})).String()
+	w.node.SetHops(dataplane.Hops{By: map[string]*dataplane.Hop{"amqp://" + at: {User: "router", Tokens: tokens}}})
 	w.add("news", "amqp://"+at+"/news", mode)
 	return next, at
 }
@@ -325,7 +325,7 @@ func TestOnlyASourceOfADeclaredQueueFollows(t *testing.T) {
 				b := w.start(&tokenBroker{})
 				in := w.dial(w.plain).begin().attach(0, receiver("r", "news")).attached()
 				in.grant(10)
-				w.wantEqual("the error", w.node.SetSources([]forwarder.Source{{Name: "in", URL: b.url + "/in", To: "news", Capabilities: []string{capability}}}), nil)
+				w.wantEqual("the error", w.node.SetSources([]dataplane.Source{{Name: "in", URL: b.url + "/in", To: "news", Capabilities: []string{capability}}}), nil)
 				pass(time.Second)
 				for i := range 3 {
 					b.publish(fmt.Sprint(i))

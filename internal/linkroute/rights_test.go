@@ -4,19 +4,19 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin/users"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-func withTeams(_ *world, o *forwarder.Options, _ *forwarder.ListenOptions) {
+func withTeams(_ *world, o *dataplane.Options, _ *dataplane.ListenOptions) {
 	own, all := []string{"a.*", "a/*", "/queues/a*"}, []string{"*"}
 	o.Access.Users = directory(
 		users.User{Name: "a", Send: own, Receive: own},
 		users.User{Name: "all", Send: all, Receive: all},
 		users.User{Name: "unlisted"},
-		users.User{Name: "scoped", Role: forwarder.RoleOperator, Edit: []string{"a.*"}},
+		users.User{Name: "scoped", Role: dataplane.RoleOperator, Edit: []string{"a.*"}},
 	)
 }
 
@@ -191,7 +191,7 @@ func TestANewListAppliesToThePassedMessagesOfAnOpenLink(t *testing.T) {
 		passCredit(far, near, 100)
 		near.transfer(wire.Transfer{}, copiedTo("", "b"))
 		far.awaitMessage("b")
-		w.node.SetAccess(forwarder.Access{Users: directory(users.User{Name: "all", Send: []string{"/queues/a"}})})
+		w.node.SetAccess(dataplane.Access{Users: directory(users.User{Name: "all", Send: []string{"/queues/a"}})})
 		w.wantMissingEntry(client.outcome(near.transfer(wire.Transfer{}, copiedTo("", "b"))).Error, "/queues/b")
 	}, withTeams)
 }
@@ -303,20 +303,20 @@ func (p *peer) mayAttach(a *wire.Attach) bool {
 
 func TestWhatAHopMayAttach(t *testing.T) {
 	for name, c := range map[string]struct {
-		setUp func(*world, *forwarder.Options, *forwarder.ListenOptions)
-		entry *forwarder.Hop
+		setUp func(*world, *dataplane.Options, *dataplane.ListenOptions)
+		entry *dataplane.Hop
 		want  string
 	}{
 		"no teams":                {withUsers, nil, "a.x b.x $reply/x from:a.x from:b.x"},
 		"no entry":                {withTeams, nil, "$reply/x"},
-		"an entry without lists":  {withTeams, &forwarder.Hop{}, "a.x b.x $reply/x from:a.x from:b.x"},
-		"an entry with lists":     {withTeams, &forwarder.Hop{Send: []string{"a.*"}, Receive: []string{}}, "a.x $reply/x"},
-		"one list, without teams": {withUsers, &forwarder.Hop{Receive: []string{"a.*"}}, "a.x b.x $reply/x from:a.x"},
+		"an entry without lists":  {withTeams, &dataplane.Hop{}, "a.x b.x $reply/x from:a.x from:b.x"},
+		"an entry with lists":     {withTeams, &dataplane.Hop{Send: []string{"a.*"}, Receive: []string{}}, "a.x $reply/x"},
+		"one list, without teams": {withUsers, &dataplane.Hop{Receive: []string{"a.*"}}, "a.x b.x $reply/x from:a.x"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			scene(t, func(w *world) {
 				if c.entry != nil {
-					w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{w.new.url: c.entry}})
+					w.node.SetHops(dataplane.Hops{By: map[string]*dataplane.Hop{w.new.url: c.entry}})
 				}
 				hop := w.dialledHop()
 				var allowed []string
@@ -336,12 +336,12 @@ func TestWhatAHopMayAttach(t *testing.T) {
 func TestAHopLosesItsLinksWhenItsRightsChange(t *testing.T) {
 	for name, change := range map[string]func(*world){
 		"the first scoped operator": func(w *world) {
-			var o forwarder.Options
+			var o dataplane.Options
 			withTeams(w, &o, nil)
 			w.node.SetAccess(o.Access)
 		},
 		"new lists": func(w *world) {
-			w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{w.new.url: {Send: []string{}, Receive: []string{}}}})
+			w.node.SetHops(dataplane.Hops{By: map[string]*dataplane.Hop{w.new.url: {Send: []string{}, Receive: []string{}}}})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -361,7 +361,7 @@ func TestAHopLosesItsLinksWhenItsRightsChange(t *testing.T) {
 
 func TestAHopWithAListBorrowsNoRightsAtTheNextHop(t *testing.T) {
 	scene(t, func(w *world) {
-		w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{w.new.url: {Send: []string{"a.*"}}}})
+		w.node.SetHops(dataplane.Hops{By: map[string]*dataplane.Hop{w.new.url: {Send: []string{"a.*"}}}})
 		w.add("a.*", w.old.url)
 		hop := w.dialledHop()
 		sending := hop.attach(1, sender("s", "a.x")).attached()

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
@@ -23,8 +23,8 @@ func surveyScene(t *testing.T, test func(w surveyed)) {
 	scene(t, func(w *world) {
 		w.node.Stop(w.Context())
 		core := admin.New(w.table, admin.Options{})
-		w.node = forwarder.New(core, forwarder.Options{Network: &w.net})
-		w.home = must(w.node.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", Home: "MAIN"})).String()
+		w.node = dataplane.New(core, dataplane.Options{Network: &w.net})
+		w.home = must(w.node.ListenWith(dataplane.ListenOptions{Address: "127.0.0.1:0", Home: "MAIN"})).String()
 		test(surveyed{w, core})
 	})
 }

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -204,22 +204,22 @@ func TestAnAddressThatTheSurveyKnowsOverridesATemporaryOne(t *testing.T) {
 // Each has its own table, so that a test decides when an edit arrives.
 func (w *world) addMember() *world {
 	other := &world{T: w.T, table: routetable.New(), old: w.old, new: w.new}
-	other.node = must(forwarder.NewNode(other.table, forwarder.Options{Network: &w.net}))
+	other.node = must(dataplane.NewNode(other.table, dataplane.Options{Network: &w.net}))
 	w.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
 		other.node.Stop(ctx)
 	})
 	other.plain = must(other.node.Listen("127.0.0.1:0")).String()
-	other.home = must(other.node.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", Home: "MAIN"})).String()
+	other.home = must(other.node.ListenWith(dataplane.ListenOptions{Address: "127.0.0.1:0", Home: "MAIN"})).String()
 
 	keyOf := func(name string) ed25519.PrivateKey {
 		return ed25519.NewKeyFromSeed(fmt.Appendf(nil, "%*s", ed25519.SeedSize, name))
 	}
 	members := map[string]*world{"a": w, "b": other}
-	var list []forwarder.Member
+	var list []dataplane.Member
 	for name, m := range members {
-		list = append(list, forwarder.Member{Name: name, URL: "amqp://" + m.plain, Key: keyOf(name).Public().(ed25519.PublicKey)})
+		list = append(list, dataplane.Member{Name: name, URL: "amqp://" + m.plain, Key: keyOf(name).Public().(ed25519.PublicKey)})
 	}
 	for name, m := range members {
 		w.wantEqual("the error", m.node.SetMembers(name, keyOf(name), list), nil)

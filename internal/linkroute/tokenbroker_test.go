@@ -6,10 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // tokenBroker is a broker with one queue, which takes no new token. A login lasts for tokenLife.
@@ -49,11 +49,11 @@ func (w *world) start(b *tokenBroker) *tokenBroker {
 	w.Cleanup(func() { port.Close() })
 	go b.serve(port)
 	b.url = "amqp://" + port.Addr().String()
-	var tokens forwarder.TokenSource = &issuer{subject: func() string { return "router" }}
+	var tokens dataplane.TokenSource = &issuer{subject: func() string { return "router" }}
 	if b.keepConnections {
 		tokens = amqp.ForLoginOnly(tokens)
 	}
-	w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{b.url: {User: "router", Tokens: tokens}}})
+	w.node.SetHops(dataplane.Hops{By: map[string]*dataplane.Hop{b.url: {User: "router", Tokens: tokens}}})
 	return b
 }
 

@@ -5,10 +5,10 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/base/trust"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/web/api"
 	"github.com/fingerpost/fingerpost/internal/web/console"
 )
@@ -34,7 +34,7 @@ func refuse(w http.ResponseWriter, r *http.Request, status int, text string) {
 }
 
 // checkHosts refuses requests for an unknown host name, except probes and authenticated requests.
-func checkHosts(node *forwarder.Node, mux apiMux) http.Handler {
+func checkHosts(node *dataplane.Node, mux apiMux) http.Handler {
 	isExempt := func(r *http.Request) bool {
 		h, pattern := mux.Handler(r)
 		a, ok := h.(authenticator)

@@ -13,13 +13,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/adapter/memberlinks"
 	"github.com/fingerpost/fingerpost/internal/adapter/relay"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/version"
 	"github.com/fingerpost/fingerpost/internal/cluster"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/internal/web/problem"
@@ -34,11 +34,11 @@ type Metrics struct {
 	// Counters returns the node's counters, keyed by camel-case name.
 	Counters func() map[string]uint64
 	Files    func() []File
-	Node     func() forwarder.Stats
-	Sources  func() []forwarder.SourceState
+	Node     func() dataplane.Stats
+	Sources  func() []dataplane.SourceState
 	Relay    func() relay.Stats
 	Events   func() events.Stats
-	Memory   *forwarder.Budget
+	Memory   *dataplane.Budget
 	Cluster  func() Cluster
 
 	Certificates func() []Certificate
@@ -66,7 +66,7 @@ type Certificate struct {
 type Cluster struct {
 	cluster.Status
 	Log, Chunks cluster.Redundancy
-	Others      []forwarder.MemberState
+	Others      []dataplane.MemberState
 	Links       []memberlinks.State
 }
 
@@ -250,7 +250,7 @@ func collectRouteTotals(put func(d metric, v float64, labels ...string), routes 
 
 // collectNode emits the series by class, route and hop. Their number is bounded, because routes and
 // hops without a series of their own are counted under "other".
-func collectNode(s forwarder.Stats, put func(d metric, v float64, labels ...string)) {
+func collectNode(s dataplane.Stats, put func(d metric, v float64, labels ...string)) {
 	for class, n := range s.Connections {
 		put(connectionsBy, float64(n), class)
 	}
@@ -318,7 +318,7 @@ func collectPassed(c admin.PassedCounts, put func(d metric, v float64, labels ..
 	}
 }
 
-func byOutcome(o forwarder.Outcomes) map[string]uint64 {
+func byOutcome(o dataplane.Outcomes) map[string]uint64 {
 	return map[string]uint64{"accepted": o.Accepted, "rejected": o.Rejected, "released": o.Released, "modified": o.Modified}
 }
 

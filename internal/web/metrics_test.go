@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/leaks"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -92,15 +92,15 @@ func TestMetricsOfEvents(t *testing.T) {
 }
 
 func TestMetricsByClassRouteAndHop(t *testing.T) {
-	stats := forwarder.Stats{
+	stats := dataplane.Stats{
 		Connections: map[string]int64{"client": 2}, Links: map[string]int64{"receiver": 3}, Received: map[string]uint64{"anonymous": 4},
 		Copies: map[string]uint64{"hop": 5},
-		Routes: []forwarder.RouteStats{
+		Routes: []dataplane.RouteStats{
 			{Pattern: "A", Address: "amqp://b", Matched: 6, Copied: 7, Delivered: 8, Released: 9, Dropped: 10}, {Pattern: "other", Address: "other"},
 		},
-		Hops: []forwarder.HopStats{{Hop: "amqp://b", Copies: 11, Connected: 1, Waiting: 12}},
+		Hops: []dataplane.HopStats{{Hop: "amqp://b", Copies: 11, Connected: 1, Waiting: 12}},
 	}
-	status, page := get(t, handler(Options{Metrics: Metrics{Node: func() forwarder.Stats { return stats }}}), "/metrics")
+	status, page := get(t, handler(Options{Metrics: Metrics{Node: func() dataplane.Stats { return stats }}}), "/metrics")
 	if status != http.StatusOK {
 		t.Fatalf("got %d\n%s", status, page)
 	}
@@ -168,7 +168,7 @@ func BenchmarkScrape(b *testing.B) {
 // What a counter counts is told in words of its own: a help text stands alone where it is shown.
 func TestEveryCounterOfTheNodeHasHelp(t *testing.T) {
 	core := admin.New(routetable.New(), admin.Options{})
-	node := forwarder.New(core, forwarder.Options{})
+	node := dataplane.New(core, dataplane.Options{})
 	defer node.Stop(context.Background())
 	rembus := mesh.New(node, core, mesh.Options{})
 	defer rembus.Stop(context.Background())
@@ -191,7 +191,7 @@ func TestMetricsOfAMember(t *testing.T) {
 	_, page := get(t, handler(Options{Metrics: Metrics{Cluster: func() Cluster {
 		return Cluster{
 			Log: cluster.Redundancy{Survives: 2}, Chunks: cluster.Redundancy{Survives: 1, Degraded: true},
-			Others: []forwarder.MemberState{{Name: "b", Connected: true}, {Name: "c"}},
+			Others: []dataplane.MemberState{{Name: "b", Connected: true}, {Name: "c"}},
 		}
 	}}}), "/metrics")
 	for _, want := range []string{

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -79,7 +79,7 @@ func (t *Topology) ownPicture(f focus) *picture {
 	p := &picture{view: *t.viewOfClients(f), Members: []pictureMember{}, Sent: t.sentNames(self, f)}
 	p.IsCut = len(p.AMQP) == maxShownLinks || len(p.Sent) >= maxSentNames
 	hopNames := map[string]string{}
-	connections := map[uint64]forwarder.Connection{}
+	connections := map[uint64]dataplane.Connection{}
 	for _, c := range t.Node.Connections() {
 		if c.Class == "hop" {
 			hopNames[c.Hop] = c.Container

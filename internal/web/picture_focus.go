@@ -3,8 +3,8 @@ package web
 import (
 	"slices"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/web/namepath"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -59,12 +59,12 @@ func (f focus) covers(table *routetable.Snapshot, address string) bool {
 
 // linksFirst returns the links with the covered ones first. The senders and the receivers of each address on
 // the name's way take turns, so that a thousand senders do not displace the only worker.
-func (f focus) linksFirst(table *routetable.Snapshot, links []forwarder.Link) []forwarder.Link {
+func (f focus) linksFirst(table *routetable.Snapshot, links []dataplane.Link) []dataplane.Link {
 	type group struct{ class, address string }
 	taken := map[group]int{}
 	isCovered := map[string]bool{}
-	var rounds [][]forwarder.Link
-	var others []forwarder.Link
+	var rounds [][]dataplane.Link
+	var others []dataplane.Link
 	for _, l := range links {
 		if _, isKnown := isCovered[l.Address]; !isKnown {
 			isCovered[l.Address] = f.covers(table, l.Address)

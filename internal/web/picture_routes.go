@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/web/namepath"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -56,7 +56,7 @@ func (t *Topology) withRoutes(p picture, gathered *admin.GatheredRoutes, name, p
 
 // findUnreadNames lists, as route:NAME, each drawn name that has no receiver. It asks the table, since
 // the picture may merely have left a receiver out. names are those that senders use.
-func (p *picture) findUnreadNames(n *forwarder.Node, names []string) {
+func (p *picture) findUnreadNames(n *dataplane.Node, names []string) {
 	p.Unread = slices.DeleteFunc(p.Unread, func(address string) bool { return strings.HasPrefix(address, "route:") })
 	for _, r := range p.Routes {
 		names = append(names, nameBehind(r.Address), nameBehind(r.Result))
@@ -120,7 +120,7 @@ func (r *routeView) fillIn(step namepath.Step) {
 	r.Name = step.Name
 	r.Result = step.Result
 	r.IsShared = step.IsShared
-	r.Hop = forwarder.HopName(step.Result)
+	r.Hop = dataplane.HopName(step.Result)
 	if r.DownReason == "" { // Another member may know better that a hop is down.
 		r.Role = step.Role.String()
 		r.DownReason = step.Role.DownReason

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -21,7 +21,7 @@ import (
 // can be had again.
 func TestAnHTTPConnectionBeyondTheLimitIsToldSo(t *testing.T) {
 	const most, told = 3, 8
-	n := forwarder.New(admin.New(routetable.New(), admin.Options{}), forwarder.Options{Access: forwarder.Access{Limits: forwarder.Limits{Connections: most}}})
+	n := dataplane.New(admin.New(routetable.New(), admin.Options{}), dataplane.Options{Access: dataplane.Access{Limits: dataplane.Limits{Connections: most}}})
 	s, err := Listen("127.0.0.1:0", Options{Seats: n.Seats(), AMQP: n.WebSocket(amqp.WebSocketOptions{})})
 	if err != nil {
 		t.Fatal(err)

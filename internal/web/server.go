@@ -12,10 +12,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/base/trust"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/net/balancer"
 	"github.com/fingerpost/fingerpost/internal/net/listen"
 	"github.com/fingerpost/fingerpost/internal/web/api"
@@ -50,14 +50,14 @@ type Options struct {
 	Topology *Topology // served at /, /topology and /health
 
 	// Node supplies the access policy for pages and host names. If it is nil, everything is open.
-	Node *forwarder.Node
+	Node *dataplane.Node
 	// MetricsLogin reports whether /metrics needs a login. If it is nil, no login is needed.
 	MetricsLogin func() bool
 	// Profiles reports whether admins get Go's profiles. If it is nil, nobody does.
 	Profiles func() bool
 
 	// Seats limits the number of sockets, including WebSockets. If it is nil, there is no limit.
-	Seats *forwarder.Seats
+	Seats *dataplane.Seats
 
 	ProxyFrom []netip.Prefix // the load balancers, which send a PROXY header
 }

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // maxSourceSeries limits how many sources get their own series. The remaining sources share the
@@ -33,11 +33,11 @@ type sourceSeries struct {
 }
 
 // collect emits the series of the sources that are in use.
-func (x *sourceSeries) collect(list func() []forwarder.SourceState, put func(d metric, v float64, labels ...string)) {
+func (x *sourceSeries) collect(list func() []dataplane.SourceState, put func(d metric, v float64, labels ...string)) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	// An unused source may have the same name as another source.
-	sources := slices.DeleteFunc(list(), func(s forwarder.SourceState) bool { return admin.SourceState(s.State) == admin.SourceUnused })
+	sources := slices.DeleteFunc(list(), func(s dataplane.SourceState) bool { return admin.SourceState(s.State) == admin.SourceUnused })
 	own := map[string]bool{}
 	shared := map[string]sourceCounts{}
 	for _, s := range sources {

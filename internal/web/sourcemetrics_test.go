@@ -6,15 +6,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 func TestSourcesBeyondTheFirstShareTheirSeries(t *testing.T) {
-	var sources []forwarder.SourceState
+	var sources []dataplane.SourceState
 	add := func(name, state string) {
-		sources = append(sources, forwarder.SourceState{Source: forwarder.Source{Name: name}, State: state, Received: 10, Held: 1})
+		sources = append(sources, dataplane.SourceState{Source: dataplane.Source{Name: name}, State: state, Received: 10, Held: 1})
 	}
-	h := handler(Options{Metrics: Metrics{Sources: func() []forwarder.SourceState { return slices.Clone(sources) }}})
+	h := handler(Options{Metrics: Metrics{Sources: func() []dataplane.SourceState { return slices.Clone(sources) }}})
 	expect := func(own int, lines ...string) {
 		t.Helper()
 		_, page := get(t, h, "/metrics")

@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/components"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh"
@@ -19,6 +18,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/recent"
 	"github.com/fingerpost/fingerpost/internal/cluster"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/internal/web/api"
 	"github.com/fingerpost/fingerpost/internal/web/console"
@@ -30,7 +30,7 @@ type Topology struct {
 	Name, ID, Version string
 
 	Table  *routetable.Table
-	Node   *forwarder.Node
+	Node   *dataplane.Node
 	Events *events.Router
 	Relay  *relay.Broker // nil if there is no relay
 	Mesh   *mesh.Mesh    // nil if there is no mesh
@@ -167,7 +167,7 @@ type lostView struct {
 	Drops    uint64 `json:"drops"`
 	LastDrop string `json:"lastDrop"`
 
-	LacksReceiver bool `json:"lacksReceiver,omitempty"` // see forwarder.Lost
+	LacksReceiver bool `json:"lacksReceiver,omitempty"` // see dataplane.Lost
 }
 
 // These constants limit how many entries one response lists.
@@ -218,10 +218,10 @@ func sorted(list []string) []string {
 
 func stampOf(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
 
-func linkName(l *forwarder.Link) string { return strconv.FormatUint(l.Connection, 10) + "/" + l.Name }
+func linkName(l *dataplane.Link) string { return strconv.FormatUint(l.Connection, 10) + "/" + l.Name }
 
 // outbound converts the backlog of a hop or a receiver to the form that is reported for components.
-func (t *Topology) outbound(b forwarder.Backlog, sent uint64) events.Outbound {
+func (t *Topology) outbound(b dataplane.Backlog, sent uint64) events.Outbound {
 	o := events.Outbound{Depth: b.Depth, Bytes: b.Bytes, Slow: b.Slow, Sent: sent}
 	if b.Stalled >= t.Events.Stall() {
 		seconds := b.Stalled.Seconds()
@@ -239,7 +239,7 @@ func (t *Topology) missed() []missedView {
 }
 
 // stuckFor returns how long a link's messages have not moved on, or zero.
-func stuckFor(l *forwarder.Link) time.Duration {
+func stuckFor(l *dataplane.Link) time.Duration {
 	return max(l.AwaitsRoute, l.Silent, l.Stalled, l.Paused, l.Unanswered)
 }
 
@@ -247,7 +247,7 @@ func (v *view) readNode(t *Topology, f focus) {
 	n := t.Node
 	links := n.Links()
 	if len(links) > maxShownLinks {
-		slices.SortStableFunc(links, func(a, b forwarder.Link) int {
+		slices.SortStableFunc(links, func(a, b dataplane.Link) int {
 			return cmp.Or(cmp.Compare(stuckFor(&b), stuckFor(&a)), cmp.Compare(b.Messages, a.Messages))
 		})
 		links = f.linksFirst(t.Table.Snapshot(), links)
@@ -270,12 +270,12 @@ func (v *view) readNode(t *Topology, f focus) {
 	}
 	for _, h := range n.Hops() {
 		o := t.outbound(h.Backlog, h.Copies)
-		health := forwarder.HealthOf(&h)
+		health := dataplane.HealthOf(&h)
 		// A failed hop is not reported, because no route needs it any more.
 		o.Failed = health.IsDown() && health != admin.HopFailed
 		v.Hops = append(v.Hops, hopView{
 			Hop: h.Hop, State: h.State, Health: string(health), Reason: h.Reason, Blocked: h.Blocked, Failing: h.Failing,
-			Waiting: h.Waiting, Copies: h.Copies, Outbound: o, ownReason: forwarder.FindingOf(&h).Reason,
+			Waiting: h.Waiting, Copies: h.Copies, Outbound: o, ownReason: dataplane.FindingOf(&h).Reason,
 		})
 	}
 	for _, x := range n.Unrouted() {
@@ -286,7 +286,7 @@ func (v *view) readNode(t *Topology, f focus) {
 func (v *view) readPeers(t *Topology) {
 	add := func(hop, class, name, remote string, connected bool, waiting int) {
 		v.Peers = append(v.Peers, peerView{
-			Hop: hop, Class: class, Name: name, Remote: remote, Connected: connected, Waiting: waiting, Slow: waiting >= forwarder.DefaultSoftQueue,
+			Hop: hop, Class: class, Name: name, Remote: remote, Connected: connected, Waiting: waiting, Slow: waiting >= dataplane.DefaultSoftQueue,
 		})
 	}
 	if t.Relay != nil {
@@ -379,7 +379,7 @@ func (v *view) findUnread() {
 }
 
 // findUnreadRoutes lists the addresses of routes that have no reader.
-func (v *view) findUnreadRoutes(n *forwarder.Node, routes []routeView) {
+func (v *view) findUnreadRoutes(n *dataplane.Node, routes []routeView) {
 	for _, r := range routes {
 		if n.Unread(r.Address) && !slices.Contains(v.Unread, r.Address) {
 			v.Unread = append(v.Unread, r.Address)
@@ -525,14 +525,14 @@ func (t *Topology) addDownHops(v *healthView) {
 		o := t.outbound(h.Backlog, h.Copies)
 		state := admin.HopState(h.State)
 		isStalled := state == admin.HopConnected && !h.Failing && o.StalledSeconds != nil // This page has its own limit for a stall.
-		health := forwarder.HealthOf(&h).Health(false, isStalled, false)
+		health := dataplane.HealthOf(&h).Health(false, isStalled, false)
 		// A blocked hop is always listed, because it also holds up a drain.
 		if !health.IsError() && !h.Blocked {
 			continue
 		}
 		o.Failed = health.IsDown()
 		v.Data.Statuses = append(v.Data.Statuses, healthStatus{
-			Name: h.Hop, Class: "hop", Status: "ERROR", State: string(health), Reason: h.Reason, ownReason: forwarder.FindingOf(&h).Reason,
+			Name: h.Hop, Class: "hop", Status: "ERROR", State: string(health), Reason: h.Reason, ownReason: dataplane.FindingOf(&h).Reason,
 			Connected: state == admin.HopConnected || state == admin.HopRefused, Exceptions: []json.RawMessage{}, Outbound: o,
 		})
 	}
@@ -581,7 +581,7 @@ func (t *Topology) addOthers(v *healthView) {
 		return
 	}
 	for _, s := range t.Broker.Streams(maxShownLinks) {
-		add(s.Name, "grpc", events.Outbound{Depth: s.Waiting, Slow: s.Full || s.Waiting >= forwarder.DefaultSoftQueue})
+		add(s.Name, "grpc", events.Outbound{Depth: s.Waiting, Slow: s.Full || s.Waiting >= dataplane.DefaultSoftQueue})
 	}
 }
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -87,7 +87,7 @@ func (t *Topology) routeView(r *routetable.Route, standing admin.Standing) route
 	count := t.Node.RowCounters(r)
 	traffic := t.Node.RouteTraffic(r.ID)
 	return routeView{
-		Pattern: r.Pattern, Address: routetable.MaskUserinfo(r.Address), Pick: r.Pick.String(), Origin: r.Origin, Hop: forwarder.HopName(r.Address),
+		Pattern: r.Pattern, Address: routetable.MaskUserinfo(r.Address), Pick: r.Pick.String(), Origin: r.Origin, Hop: dataplane.HopName(r.Address),
 		Selector: r.Selector, Mode: r.Mode, Capabilities: r.Capabilities, Durability: r.Durability,
 		Matched: count.Matched, Copied: count.Copied, Rate: traffic.Rate, Failing: traffic.Failing, ReceiveRate: traffic.ReceiveRate,
 		Standing: standing,

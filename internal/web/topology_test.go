@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -28,7 +28,7 @@ func watched(t *testing.T, hidden bool) (h http.Handler, component *websocket.Co
 func watchedOn(t *testing.T, table *routetable.Table, hidden bool) (h http.Handler, component *websocket.Conn) {
 	t.Helper()
 	core := admin.New(table, admin.Options{})
-	node := forwarder.New(core, forwarder.Options{Name: "east"})
+	node := dataplane.New(core, dataplane.Options{Name: "east"})
 	router := events.New(core, events.Options{ID: node.ID()})
 	router.Attach(node)
 	doors := httptest.NewServer(router.Handler())
@@ -259,7 +259,7 @@ func TestHealthAsJSON(t *testing.T) {
 func TestHealthNamesAHopThatIsDown(t *testing.T) {
 	table := routetable.New()
 	core := admin.New(table, admin.Options{})
-	node := forwarder.New(core, forwarder.Options{})
+	node := dataplane.New(core, dataplane.Options{})
 	defer node.Stop(context.Background())
 	router := events.New(core, events.Options{ID: node.ID()})
 	defer router.Close()
@@ -274,9 +274,9 @@ func TestHealthNamesAHopThatIsDown(t *testing.T) {
 		t.Errorf("before the first message: %+v", v)
 	}
 	payload, _ := (&wire.Message{HasValue: true}).Append(nil)
-	inlet, ended := node.NewInlet(forwarder.InletOptions{}), make(chan struct{}, 1)
+	inlet, ended := node.NewInlet(dataplane.InletOptions{}), make(chan struct{}, 1)
 	for v := pages.health(); v.Health != "ERROR" || v.Data.Statuses[0].Reason == ""; v = pages.health() {
-		inlet.SendAs("orders", payload, func(forwarder.Outcome) { ended <- struct{}{} })
+		inlet.SendAs("orders", payload, func(dataplane.Outcome) { ended <- struct{}{} })
 		inlet.Flush()
 		<-ended
 	}

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/components"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/leaks"
 	"github.com/fingerpost/fingerpost/messenger/component"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -30,7 +30,7 @@ func router(t *testing.T) (broker *components.Broker, grpc, http string) {
 		t.Fatal(err)
 	}
 	core := admin.New(routetable.New(), admin.Options{})
-	node := forwarder.New(core, forwarder.Options{})
+	node := dataplane.New(core, dataplane.Options{})
 	b, err := components.New(node, core, components.Options{Objects: file, TTL: 5 * time.Second})
 	if err != nil {
 		t.Fatal(err)

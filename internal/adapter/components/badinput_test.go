@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // warnings is a log.
@@ -71,7 +71,7 @@ func TestABodyThatIsFarTooLarge(t *testing.T) {
 // Neither port takes connections without end.
 func TestTooManyConnections(t *testing.T) {
 	x := startBroker(t, Options{})
-	x.node.SetAccess(forwarder.Access{Limits: forwarder.Limits{Connections: 1}})
+	x.node.SetAccess(dataplane.Access{Limits: dataplane.Limits{Connections: 1}})
 	for at, greeting := range map[string]string{
 		strings.TrimPrefix(x.http, "http://"): "GET / HTTP/1.1\r\nHost: a\r\n\r\n",
 		x.grpc:                                "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00",

@@ -44,7 +44,7 @@ type boundRoute struct {
 	when   string // the predicate of its table routes
 	target proto.Component
 
-	// counters maps each *routetable.Route that has matched to its forwarder.RowCounter.
+	// counters maps each *routetable.Route that has matched to its dataplane.RowCounter.
 	counters sync.Map
 }
 

@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/auth"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
@@ -20,6 +19,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/cluster/nats"
 	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -71,7 +71,7 @@ func (o Options) withDefaults() Options {
 type Broker struct {
 	options Options
 	log     *slog.Logger
-	node    *forwarder.Node
+	node    *dataplane.Node
 	core    *admin.Core
 	id      proto.Component // the broker's own identity
 	web     proto.Component // the source of events made from HTTP requests
@@ -132,7 +132,7 @@ type pairing struct {
 }
 
 // New returns a broker on the node. The broker does not listen yet. Call Close to stop it.
-func New(node *forwarder.Node, core *admin.Core, o Options) (*Broker, error) {
+func New(node *dataplane.Node, core *admin.Core, o Options) (*Broker, error) {
 	o = o.withDefaults()
 	b := &Broker{options: o, log: o.Log, node: node, core: core}
 	b.id = proto.Component{Type: objects.TypeBroker, Name: "broker", Hash: o.Hash, ID: randomID()}

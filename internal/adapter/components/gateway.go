@@ -13,9 +13,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/net/listen"
 )
 
@@ -24,7 +24,7 @@ type Gateway struct {
 	broker   *Broker
 	listener net.Listener
 	srv      *http.Server
-	limit    *forwarder.Seats
+	limit    *dataplane.Seats
 	closing  atomic.Bool
 }
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 func TestTheContentLengthOfAnAnswerToHEAD(t *testing.T) {
@@ -59,7 +59,7 @@ func TestAHalfClosedClientGivesWayAtTheConnectionLimit(t *testing.T) {
 	t.Parallel()
 	x := startBroker(t, Options{})
 	f, nc := x.connect(frontend), x.dialTCP(x.http)
-	x.node.SetAccess(forwarder.Access{Limits: forwarder.Limits{Connections: 1}})
+	x.node.SetAccess(dataplane.Access{Limits: dataplane.Limits{Connections: 1}})
 	io.WriteString(nc, plainRequest)
 	x.must(nc.CloseWrite())
 	f.takes(0)

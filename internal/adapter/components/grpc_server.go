@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/net/listen"
 	"github.com/fingerpost/fingerpost/messenger/component/brokerpb"
 )
@@ -133,7 +133,7 @@ func (s listedServices) GetServiceInfo() map[string]grpc.ServiceInfo { return s.
 // connSet holds the open connections within the node's limit. Close needs them because grpc-go's
 // Stop waits for handshakes in progress, and cannot interrupt them.
 type connSet struct {
-	limit *forwarder.Seats
+	limit *dataplane.Seats
 
 	mu   sync.Mutex
 	open map[net.Addr]*grpcConn // keyed by the pointer that RemoteAddr returns; nil after closeAll

@@ -6,11 +6,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/cluster/nats"
 	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -114,8 +114,8 @@ func (o *others) tooLarge(e *proto.Event) *Failure {
 	return f
 }
 
-// Outlet finds the outlet of a subject. It is the broker's part of forwarder.Scheme.
-func (o *others) Outlet(hop *routetable.Hop, _ *routetable.Route, _ string) forwarder.Outlet {
+// Outlet finds the outlet of a subject. It is the broker's part of dataplane.Scheme.
+func (o *others) Outlet(hop *routetable.Hop, _ *routetable.Route, _ string) dataplane.Outlet {
 	if !strings.HasPrefix(hop.Name, o.broker.groupSubjects()) {
 		return nil
 	}
@@ -134,27 +134,27 @@ type subject struct {
 
 // Deliver publishes copies. It refuses copies that arrived by NATS. It also refuses all copies
 // while NATS is disconnected, so that the sender learns of the failure at once.
-func (s subject) Deliver(batch []*forwarder.Copy) (taken int, err error) {
+func (s subject) Deliver(batch []*dataplane.Copy) (taken int, err error) {
 	if !s.Present() {
-		return 0, forwarder.ErrGone
+		return 0, dataplane.ErrGone
 	}
 	if s.others.broker.options.Current {
 		defer s.others.conn.Ask()
 	}
 	for _, c := range batch {
 		if _, back := c.Message().Source().(natsSource); back {
-			return taken, forwarder.ErrGone
+			return taken, dataplane.ErrGone
 		}
 		data, ok := s.others.broker.tickets.data(c.Message())
 		if !ok {
-			c.Settle(forwarder.Rejected(wire.CondNotImplemented, "not an event of a component"))
+			c.Settle(dataplane.Rejected(wire.CondNotImplemented, "not an event of a component"))
 			taken++
 			continue
 		}
 		var e proto.Event
 		event := proto.EventOf(data)
 		if _, err := e.Parse(event); err != nil {
-			return taken, forwarder.ErrGone
+			return taken, dataplane.ErrGone
 		}
 		if s.others.broker.options.Between != proto.D4 {
 			event = e.Append(nil, s.others.broker.options.Between)
@@ -165,9 +165,9 @@ func (s subject) Deliver(batch []*forwarder.Copy) (taken int, err error) {
 		if err := s.publish(c, e.ID, event); err != nil {
 			s.others.awaited.drop(e.ID)
 			if !errors.Is(err, nats.ErrTooLarge) {
-				return taken, forwarder.ErrGone
+				return taken, dataplane.ErrGone
 			}
-			c.Settle(forwarder.Rejected(wire.CondMessageSizeExceeded, s.others.tooLarge(&e).Cause))
+			c.Settle(dataplane.Rejected(wire.CondMessageSizeExceeded, s.others.tooLarge(&e).Cause))
 		}
 		taken++
 	}
@@ -176,7 +176,7 @@ func (s subject) Deliver(batch []*forwarder.Copy) (taken int, err error) {
 
 // publish publishes a copy. The copy is accepted when the subject has a subscriber, or when
 // JetStream has stored it.
-func (s subject) publish(c *forwarder.Copy, id string, event []byte) error {
+func (s subject) publish(c *dataplane.Copy, id string, event []byte) error {
 	id = strings.Clone(id) // id aliases a buffer that is reused
 	size := len(event)
 	c.Keep()
@@ -186,18 +186,18 @@ func (s subject) publish(c *forwarder.Copy, id string, event []byte) error {
 		}
 		switch {
 		case err == nil:
-			c.Settle(forwarder.Outcome{Kind: wire.Accepted})
+			c.Settle(dataplane.Outcome{Kind: wire.Accepted})
 		case errors.Is(err, nats.ErrNobody) && s.others.broker.options.Current:
-			c.Settle(forwarder.Rejected(wire.CondNotFound, err.Error()))
+			c.Settle(dataplane.Rejected(wire.CondNotFound, err.Error()))
 		case errors.Is(err, nats.ErrTooLarge):
 			s.others.broker.warn(s.name+err.Error(), "nats: an event is too large for JetStream",
 				"subject", s.name, "bytes", size, "error", err)
-			c.Settle(forwarder.Rejected(wire.CondMessageSizeExceeded, "larger than the NATS stream's maximum message size"))
+			c.Settle(dataplane.Rejected(wire.CondMessageSizeExceeded, "larger than the NATS stream's maximum message size"))
 		case errors.Is(err, nats.ErrRefused):
 			s.others.broker.warn(s.name+err.Error(), "nats: an event was not stored", "subject", s.name, "error", err)
 			fallthrough
 		default:
-			c.Settle(forwarder.Outcome{Kind: wire.Released})
+			c.Settle(dataplane.Outcome{Kind: wire.Released})
 		}
 	}
 	if s.others.broker.options.Current {

@@ -6,11 +6,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -199,7 +199,7 @@ func (b *Broker) take(e *proto.Event, r *boundRoute, found rules.Found, now time
 		counter = b.node.CounterOf(found.Row)
 		r.counters.Store(found.Row, counter)
 	}
-	counter.(forwarder.RowCounter).Add(admin.RowCounters{Matched: 1, LastUsed: now})
+	counter.(dataplane.RowCounter).Add(admin.RowCounters{Matched: 1, LastUsed: now})
 	e.Target = r.target
 	e.HasTarget = true
 	for _, p := range found.Params {

@@ -10,13 +10,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // via is where an event came from.
@@ -132,7 +132,7 @@ func (x *inlet) sendTo(s *stream, e *proto.Event, r routed, from sender) (sent b
 // inlet feeds events into the node and holds scratch buffers. It is not safe for concurrent use.
 type inlet struct {
 	broker *Broker
-	inlet  *forwarder.Inlet
+	inlet  *dataplane.Inlet
 	buf    []byte // the latest event, alone or in an AMQP message
 
 	lastTarget proto.Component
@@ -168,7 +168,7 @@ func (b *Broker) newInletOf(source any) *inlet { return b.makeInlet(b.options.Qu
 
 func (b *Broker) makeInlet(window int, source any) *inlet {
 	account := &admin.Account{Name: "components", Send: admin.GrantsOfSchemes("comp")}
-	return &inlet{broker: b, inlet: b.node.NewInlet(forwarder.InletOptions{Account: account, Window: window, Source: source})}
+	return &inlet{broker: b, inlet: b.node.NewInlet(dataplane.InletOptions{Account: account, Window: window, Source: source})}
 }
 
 // contentType marks a message whose data is a MatchedEvent in dialect D4.
@@ -199,7 +199,7 @@ func (x *inlet) send(e *proto.Event, r routed, from sender) {
 	binary.BigEndian.PutUint32(x.buf[start-4:], uint32(len(x.buf)-start))
 	x.inlet.Tag = int64(start) // It saves tickets.data the search for the event.
 	x.broker.memory.Add(held)
-	err := x.inlet.Send(x.buf, func(o forwarder.Outcome) {
+	err := x.inlet.Send(x.buf, func(o dataplane.Outcome) {
 		x.broker.memory.Add(-held)
 		x.broker.tickets.drop(ticket)
 		from.answer(e, failureOfOutcome(o))
@@ -246,7 +246,7 @@ func heldBy(e *proto.Event, encoded int) int64 {
 }
 
 // failureOfOutcome converts an outcome to the failure for the event's sender, or nil if accepted.
-func failureOfOutcome(o forwarder.Outcome) *Failure {
+func failureOfOutcome(o dataplane.Outcome) *Failure {
 	switch {
 	case o.Kind == wire.Accepted:
 		return nil
@@ -288,7 +288,7 @@ func (t *tickets) drop(ticket string) {
 }
 
 // data returns the MatchedEvent that a message carries or refers to.
-func (t *tickets) data(m *forwarder.Message) (msg []byte, ok bool) {
+func (t *tickets) data(m *dataplane.Message) (msg []byte, ok bool) {
 	if _, local := m.Source().(localSource); local && int(m.Tag()) < len(m.Payload) {
 		return m.Payload[m.Tag():], true
 	}

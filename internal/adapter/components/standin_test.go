@@ -18,10 +18,10 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -31,7 +31,7 @@ type testBroker struct {
 	t      testing.TB
 	broker *Broker
 	core   *admin.Core
-	node   *forwarder.Node
+	node   *dataplane.Node
 	grpc   string // host:port
 	http   string // http://host:port
 }
@@ -47,7 +47,7 @@ func startBrokerOn(t testing.TB, table *routetable.Table, o Options) *testBroker
 		o.Objects = parseObjects(t, lab)
 	}
 	core := admin.New(table, admin.Options{})
-	node := forwarder.New(core, forwarder.Options{})
+	node := dataplane.New(core, dataplane.Options{})
 	b, err := New(node, core, o)
 	if err != nil {
 		t.Fatal(err)

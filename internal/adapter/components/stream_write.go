@@ -4,20 +4,20 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // outgoing is an entry of a stream's send queue.
 type outgoing struct {
-	copy *forwarder.Copy // nil for an event that did not pass through the node
+	copy *dataplane.Copy // nil for an event that did not pass through the node
 	msg  []byte          // a MatchedEvent in dialect D4
 	at   time.Time       // the time from which the ttl in msg counts
 }
 
 // settle tells the node the event's outcome. The caller must not hold the stream's lock.
-func (x outgoing) settle(o forwarder.Outcome) {
+func (x outgoing) settle(o dataplane.Outcome) {
 	if x.copy != nil {
 		x.copy.Settle(o)
 	}
@@ -26,21 +26,21 @@ func (x outgoing) settle(o forwarder.Outcome) {
 // maxQueueBytes bounds a stream's send queue, beside Options.Queue and the memory budget.
 const maxQueueBytes = 64 << 20
 
-// Deliver sends or queues copies. It implements forwarder.Outlet.
-func (s *stream) Deliver(batch []*forwarder.Copy) (taken int, err error) {
+// Deliver sends or queues copies. It implements dataplane.Outlet.
+func (s *stream) Deliver(batch []*dataplane.Copy) (taken int, err error) {
 	now := time.Now()
 	for _, c := range batch {
 		data, ok := s.broker.tickets.data(c.Message())
 		if !ok {
-			c.Settle(forwarder.Rejected(wire.CondNotImplemented, "not an event of a component"))
+			c.Settle(dataplane.Rejected(wire.CondNotImplemented, "not an event of a component"))
 			taken++
 			continue
 		}
 		c.Keep()
 		if err := s.deliver(outgoing{copy: c, msg: data, at: now}); err == errTooLarge {
-			c.Settle(forwarder.Rejected(wire.CondMessageSizeExceeded, err.Error()))
+			c.Settle(dataplane.Rejected(wire.CondMessageSizeExceeded, err.Error()))
 		} else if err != nil {
-			if err == forwarder.ErrBusy {
+			if err == dataplane.ErrBusy {
 				s.broker.warn(s.key, "slow component: its queue is full", "component", s.key)
 			}
 			return taken, err
@@ -85,11 +85,11 @@ func (s *stream) enqueue(x outgoing) error {
 	bytes := s.bytes + len(x.msg)
 	switch {
 	case s.reason != nil:
-		return forwarder.ErrGone
+		return dataplane.ErrGone
 	case s.isTooLarge(x.msg):
 		return errTooLarge
 	case len(s.queue)-s.next >= s.broker.options.Queue, bytes > maxQueueBytes && s.bytes > 0, !s.broker.memory.Fits(bytes):
-		return forwarder.ErrBusy
+		return dataplane.ErrBusy
 	}
 	s.addBytes(len(x.msg))
 	x.msg = slices.Clone(x.msg)
@@ -148,7 +148,7 @@ func (s *stream) sendNext() bool {
 	case encoded != nil:
 		s.write(x, encoded)
 	case ok:
-		x.settle(forwarder.Expired())
+		x.settle(dataplane.Expired())
 	}
 	return ok
 }
@@ -201,7 +201,7 @@ func (s *stream) write(x outgoing, encoded []byte) {
 		signal(s.queued)
 	}
 	s.mu.Unlock()
-	x.settle(forwarder.Outcome{Kind: outcome})
+	x.settle(dataplane.Outcome{Kind: outcome})
 }
 
 // finish accounts for an event that has left the queue. A request that was sent becomes pending. A
@@ -219,16 +219,16 @@ func (s *stream) finish(x outgoing, outcome wire.StateKind) {
 
 // releaseQueue returns the queued events of a stream that has ended to the node.
 func (s *stream) releaseQueue() {
-	s.dropQueued(forwarder.Outcome{Kind: wire.Released}, func(outgoing) bool { return true })
+	s.dropQueued(dataplane.Outcome{Kind: wire.Released}, func(outgoing) bool { return true })
 }
 
 // expire drops the queued events whose ttl is over at now.
 func (s *stream) expire(now time.Time) {
-	s.dropQueued(forwarder.Expired(), func(x outgoing) bool { return proto.TTLOf(x.msg) <= int64(now.Sub(x.at)) })
+	s.dropQueued(dataplane.Expired(), func(x outgoing) bool { return proto.TTLOf(x.msg) <= int64(now.Sub(x.at)) })
 }
 
 // dropQueued removes the queued events that match, and settles them with the outcome.
-func (s *stream) dropQueued(outcome forwarder.Outcome, match func(outgoing) bool) {
+func (s *stream) dropQueued(outcome dataplane.Outcome, match func(outgoing) bool) {
 	var dropped []outgoing
 	s.mu.Lock()
 	left := slices.DeleteFunc(s.queue[s.next:], func(x outgoing) bool {

@@ -9,8 +9,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -21,7 +21,7 @@ type streams struct {
 }
 
 // Outlet finds the stream of a hop.
-func (x *streams) Outlet(hop *routetable.Hop, _ *routetable.Route, _ string) forwarder.Outlet {
+func (x *streams) Outlet(hop *routetable.Hop, _ *routetable.Route, _ string) dataplane.Outlet {
 	if s := x.get(hop.Name); s != nil {
 		return s
 	}

@@ -7,10 +7,10 @@ import (
 	"sync"
 	"unicode/utf8"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/codec/jsonscan"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -22,9 +22,9 @@ const contentType = "application/json"
 // Attach connects the router to a node. The node passes messages for event: names to the router,
 // and the router passes back events that are routed to the node's hops. Call it before the node
 // listens. It fails if Options.TakersFile cannot be read.
-func (r *Router) Attach(n *forwarder.Node) error {
+func (r *Router) Attach(n *dataplane.Node) error {
 	inside := &admin.Account{Name: "events", Send: admin.GrantsOfSchemes("event")}
-	options := forwarder.InletOptions{Account: inside, Source: r, Inside: "event"}
+	options := dataplane.InletOptions{Account: inside, Source: r, Inside: "event"}
 	own := options
 	own.Filter = ownSubscribers{}
 	own.Asides = true
@@ -47,9 +47,9 @@ func (r *Router) Attach(n *forwarder.Node) error {
 // receivers of those addresses.
 type nameScheme struct{ router *Router }
 
-var _ forwarder.Replayer = nameScheme{}
+var _ dataplane.Replayer = nameScheme{}
 
-func (s nameScheme) Outlet(h *routetable.Hop, _ *routetable.Route, _ string) forwarder.Outlet {
+func (s nameScheme) Outlet(h *routetable.Hop, _ *routetable.Route, _ string) dataplane.Outlet {
 	o := &nameOutlet{router: s.router, address: h.Text}
 	o.typ, o.response, o.known = parseName(h.Name)
 	return o
@@ -81,7 +81,7 @@ func (o *nameOutlet) Busy() int     { return 0 }
 // What a component does with the event shows only in response events. An unsettled message that is
 // routed to an amqp: hop gets that hop's outcome. If the message is durable, the router takes over
 // responsibility for it instead.
-func (o *nameOutlet) Deliver(batch []*forwarder.Copy) (int, error) {
+func (o *nameOutlet) Deliver(batch []*dataplane.Copy) (int, error) {
 	var d dirty
 	var f frame
 	var e event
@@ -89,7 +89,7 @@ func (o *nameOutlet) Deliver(batch []*forwarder.Copy) (int, error) {
 		err := o.event(c.Message(), &f, &e)
 		if err != nil {
 			o.router.log.Info("message rejected: it is not a valid event", "address", o.address, "error", err)
-			c.Settle(forwarder.Rejected(wire.CondDecodeError, firstLine(err)))
+			c.Settle(dataplane.Rejected(wire.CondDecodeError, firstLine(err)))
 			continue
 		}
 		if e.form != formCBOR { // Receivers get a Rembus publish as JSON, like the event of a component.
@@ -98,19 +98,19 @@ func (o *nameOutlet) Deliver(batch []*forwarder.Copy) (int, error) {
 		e.wantsAnswer = !c.Message().Settled
 		e.retry = c.Message().Retry()
 		if e.wantsAnswer && o.router.mustWait(&e) {
-			c.Settle(forwarder.Postponed())
+			c.Settle(dataplane.Postponed())
 			continue
 		}
 		_, isPublished := o.router.publish(&e, &d)
 		switch {
-		case !isPublished && e.retry == forwarder.RetryBackPressure:
-			c.Settle(forwarder.Outcome{Kind: wire.Released})
+		case !isPublished && e.retry == dataplane.RetryBackPressure:
+			c.Settle(dataplane.Outcome{Kind: wire.Released})
 		case !isPublished:
-			c.Settle(forwarder.Postponed())
+			c.Settle(dataplane.Postponed())
 		case e.receipts != nil:
 			thenAll(e.receipts, c.Settle)
 		default:
-			c.Settle(forwarder.Outcome{Kind: wire.Accepted})
+			c.Settle(dataplane.Outcome{Kind: wire.Accepted})
 		}
 	}
 	d.flush()
@@ -118,7 +118,7 @@ func (o *nameOutlet) Deliver(batch []*forwarder.Copy) (int, error) {
 }
 
 // event reads the event that a message holds.
-func (o *nameOutlet) event(m *forwarder.Message, f *frame, e *event) error {
+func (o *nameOutlet) event(m *dataplane.Message, f *frame, e *event) error {
 	if !o.known {
 		return errors.New("an event must be sent to event:req/TYPE or event:res/TYPE")
 	}
@@ -157,7 +157,7 @@ func (o *nameOutlet) event(m *forwarder.Message, f *frame, e *event) error {
 // hopScheme lets the node route to components, linked routers and the ring.
 type hopScheme struct{ router *Router }
 
-func (s hopScheme) Outlet(h *routetable.Hop, _ *routetable.Route, _ string) forwarder.Outlet {
+func (s hopScheme) Outlet(h *routetable.Hop, _ *routetable.Route, _ string) dataplane.Outlet {
 	return hopOutlet{s.router, h.Name, h.Scheme == "replay"}
 }
 
@@ -184,15 +184,15 @@ func (o hopOutlet) Present() bool {
 
 // Deliver records that the node has picked this hop for the event in sendOn. It rejects other
 // messages, because a message is sequenced only if it is sent to an event: name.
-func (o hopOutlet) Deliver(batch []*forwarder.Copy) (int, error) {
+func (o hopOutlet) Deliver(batch []*dataplane.Copy) (int, error) {
 	for i, c := range batch {
 		switch m := c.Message(); {
 		case m.Source() != any(o.router):
-			c.Settle(forwarder.Rejected(wire.CondNotAllowed, "a component gets events by their names: lead the route to event:req/TYPE"))
+			c.Settle(dataplane.Rejected(wire.CondNotAllowed, "a component gets events by their names: lead the route to event:req/TYPE"))
 		case o.isRing || o.router.picked.add(m.Tag(), o.key):
-			c.Settle(forwarder.Outcome{Kind: wire.Accepted})
+			c.Settle(dataplane.Outcome{Kind: wire.Accepted})
 		default: // Another hop has given the event back, and later events have overtaken it.
-			return i, forwarder.ErrGone
+			return i, dataplane.ErrGone
 		}
 	}
 	return len(batch), nil
@@ -338,7 +338,7 @@ func (s nameScheme) CheckFrom(from string) error {
 // resolve.
 func linkTime(from string) (int64, error) {
 	switch from {
-	case "", forwarder.Restart:
+	case "", dataplane.Restart:
 		return 0, nil
 	case "now":
 		return 1<<63 - 1, nil
@@ -359,11 +359,11 @@ func (s nameScheme) Left(who string, from int64) {
 
 // Replay sends a receiver the events of a name from a time on, followed by live events, with no gap
 // and no duplicate.
-func (s nameScheme) Replay(name, who, from string, begin func(forwarder.Replay)) {
+func (s nameScheme) Replay(name, who, from string, begin func(dataplane.Replay)) {
 	r := s.router
 	typ, response, _ := parseName(name)
 	at, _ := linkTime(from)
-	if from == forwarder.Restart {
+	if from == dataplane.Restart {
 		at = r.restartPoint(linkWho(who))
 	}
 	r.mu.Lock()

@@ -11,7 +11,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -217,7 +217,7 @@ func TestAReceiverPastTheHardLimit(t *testing.T) {
 		"of other types": {"event:req/U", "event:req/U", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := startNodeWith(t, forwarder.Options{SoftQueue: 100, HardQueue: 200})
+			n := startNodeWith(t, dataplane.Options{SoftQueue: 100, HardQueue: 200})
 			if c.row != "" {
 				if _, err := n.table.Add("event:req/T", c.row); err != nil {
 					t.Fatal(err)
@@ -292,7 +292,7 @@ func (n *node) pastTheHardLimit(address, back string) {
 
 // A hop that takes nothing cannot be told that it misses events: they are counted.
 func TestAHopPastTheHardLimit(t *testing.T) {
-	n := startNodeWith(t, forwarder.Options{SoftQueue: 50, HardQueue: 100})
+	n := startNodeWith(t, dataplane.Options{SoftQueue: 50, HardQueue: 100})
 	var cancel func()
 	n.grace, cancel = context.WithCancel(t.Context())
 	cancel()

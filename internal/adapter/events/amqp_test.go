@@ -13,9 +13,9 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/journal"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
@@ -28,7 +28,7 @@ type node struct {
 	table     *routetable.Table
 	core      *admin.Core
 	events    *events.Router
-	forwarder *forwarder.Node
+	forwarder *dataplane.Node
 	session   *amqp.Session
 	url       string
 	log       journal.Journal
@@ -36,24 +36,24 @@ type node struct {
 	grace     context.Context // what waits for hops has until this is over, at the end
 }
 
-func startNode(t *testing.T) *node { return startNodeWith(t, forwarder.Options{}) }
+func startNode(t *testing.T) *node { return startNodeWith(t, dataplane.Options{}) }
 
-func startNodeWith(t *testing.T, o forwarder.Options) *node {
+func startNodeWith(t *testing.T, o dataplane.Options) *node {
 	t.Helper()
 	return startNodeOf(t, o, events.Options{})
 }
 
-func startNodeOf(t *testing.T, o forwarder.Options, eo events.Options) *node {
+func startNodeOf(t *testing.T, o dataplane.Options, eo events.Options) *node {
 	t.Helper()
 	return startNodeAfter(t, o, eo, func(*node) {})
 }
 
 // startNodeAfter calls prepare before the node listens.
-func startNodeAfter(t *testing.T, o forwarder.Options, eo events.Options, prepare func(*node)) *node {
+func startNodeAfter(t *testing.T, o dataplane.Options, eo events.Options, prepare func(*node)) *node {
 	t.Helper()
 	n := &node{t: t, table: routetable.New()}
 	core := admin.New(n.table, admin.Options{})
-	f := forwarder.New(core, o)
+	f := dataplane.New(core, o)
 	eo.ID, eo.Log = f.ID(), slog.New(slog.NewTextHandler(&n.log, nil))
 	n.events = events.New(core, eo)
 	if err := n.events.Attach(f); err != nil {
@@ -61,7 +61,7 @@ func startNodeAfter(t *testing.T, o forwarder.Options, eo events.Options, prepar
 	}
 	n.core, n.forwarder = core, f
 	prepare(n)
-	address, err := f.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0"})
+	address, err := f.ListenWith(dataplane.ListenOptions{Address: "127.0.0.1:0"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -286,7 +286,7 @@ func TestABurstIsNoBacklog(t *testing.T) {
 }
 
 func burst(t *testing.T, o events.Options) {
-	n := startNodeOf(t, forwarder.Options{}, o)
+	n := startNodeOf(t, dataplane.Options{}, o)
 	a := n.component(`{"op":"hello","name":"A"}`, `{"op":"subscribe","type":"T","direction":"request"}`)
 	c := n.component(`{"op":"hello","name":"C"}`)
 	const total = 600

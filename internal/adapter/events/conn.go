@@ -13,10 +13,10 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/codec/jsonscan"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
@@ -543,7 +543,7 @@ func (c *conn) handleEvent() {
 	}
 	e.sender = c
 	e.wantsAnswer = c.frame.ref != nil
-	e.retry = forwarder.RetryOutages
+	e.retry = dataplane.RetryOutages
 	if e.wantsAnswer && !c.awaitHops(e) {
 		return
 	}

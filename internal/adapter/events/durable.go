@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
@@ -36,7 +36,7 @@ type typeKey struct {
 }
 
 // sendToNode gives the inlet an event's message, and adds to e.receipts if the answer has to wait. The caller holds r.mu.
-func (r *Router) sendToNode(inlet *forwarder.Inlet, k *kind, e *event, payload []byte) error {
+func (r *Router) sendToNode(inlet *dataplane.Inlet, k *kind, e *event, payload []byte) error {
 	if !e.wantsAnswer || e.isRouted {
 		return inlet.SendAs(k.address, payload, nil)
 	}
@@ -58,7 +58,7 @@ func (c *conn) awaitHops(e *event) bool {
 		return true
 	}
 	if _, isUnreachable := c.router.fullTaker(e); isUnreachable && !e.isFromLink() {
-		c.refuse(&c.dirty, c.frame.ref, "try_again", forwarder.PostponedText)
+		c.refuse(&c.dirty, c.frame.ref, "try_again", dataplane.PostponedText)
 		return false
 	}
 	c.dirty.flush()
@@ -88,7 +88,7 @@ func (r *Router) mustWait(e *event) bool {
 	if full := r.fullAhead.Load(); full != nil && (*full)[typeKey{string(e.typ), e.response}] {
 		return true
 	}
-	if e.retry == forwarder.RetryBackPressure { // An AMQP sender's credit bounds its events.
+	if e.retry == dataplane.RetryBackPressure { // An AMQP sender's credit bounds its events.
 		return false
 	}
 	isFull, _ := r.fullTaker(e)
@@ -149,8 +149,8 @@ func (r *Router) updateFullAhead() {
 
 // thenAll calls f once. It waits for the receipts in order, and passes f the first outcome that is
 // not accepted, or else the last outcome.
-func thenAll(receipts []*forwarder.Receipt, f func(forwarder.Outcome)) {
-	receipts[0].Then(func(o forwarder.Outcome) {
+func thenAll(receipts []*dataplane.Receipt, f func(dataplane.Outcome)) {
+	receipts[0].Then(func(o dataplane.Outcome) {
 		if o.Kind == wire.Accepted && len(receipts) > 1 {
 			thenAll(receipts[1:], f)
 		} else {
@@ -160,8 +160,8 @@ func thenAll(receipts []*forwarder.Receipt, f func(forwarder.Outcome)) {
 }
 
 // answerLater answers an event when its receipts have an outcome. at is the event's time.
-func (c *conn) answerLater(receipts []*forwarder.Receipt, ref []byte, at int64) {
-	thenAll(receipts, func(o forwarder.Outcome) {
+func (c *conn) answerLater(receipts []*dataplane.Receipt, ref []byte, at int64) {
+	thenAll(receipts, func(o dataplane.Outcome) {
 		var d dirty
 		defer d.flush()
 		if o.Kind == wire.Accepted {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -88,7 +88,7 @@ func TestAnEventStaysDurableAtALinkedRouter(t *testing.T) {
 
 // smallOutbox is full with one largeEvent.
 var (
-	smallOutbox = forwarder.Options{SoftQueueBytes: 1 << 16, HardQueueBytes: 1 << 16}
+	smallOutbox = dataplane.Options{SoftQueueBytes: 1 << 16, HardQueueBytes: 1 << 16}
 	largeEvent  = `{"op":"event","id":"1","type":"T","ref":1,"data":"` + strings.Repeat("x", 1<<16) + `"}`
 )
 
@@ -99,7 +99,7 @@ func (n *node) routeToBroker() (accept func()) {
 			n.t.Fatal(err)
 		}
 	}
-	broker := forwarder.New(admin.New(routetable.New(), admin.Options{}), forwarder.Options{}) // It takes no events itself.
+	broker := dataplane.New(admin.New(routetable.New(), admin.Options{}), dataplane.Options{}) // It takes no events itself.
 	n.t.Cleanup(func() { broker.Stop(n.grace) })
 	address, err := broker.Listen("127.0.0.1:0")
 	check(err)
@@ -155,14 +155,14 @@ func TestAFullOutboxHoldsBackTheSendersAtOtherRouters(t *testing.T) {
 // publish sends a durable message to a name that leads to the events of type T, as the Rembus mesh does.
 func (n *node) publish(body string) <-chan string {
 	n.t.Helper()
-	in := n.forwarder.NewInlet(forwarder.InletOptions{})
+	in := n.forwarder.NewInlet(dataplane.InletOptions{})
 	payload, _ := amqp.NewMessage([]byte(body)).MarshalBinary()
-	receipt, err := in.SendDurable("X", payload, forwarder.RetryAll)
+	receipt, err := in.SendDurable("X", payload, dataplane.RetryAll)
 	if in.Flush(); receipt == nil {
 		n.t.Fatalf("the message is not durable: %v", err)
 	}
 	answer := make(chan string, 1)
-	receipt.Then(func(o forwarder.Outcome) { answer <- o.Kind.String() })
+	receipt.Then(func(o dataplane.Outcome) { answer <- o.Kind.String() })
 	return answer
 }
 

@@ -9,16 +9,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/tube"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
 // startWithState starts a router on a state directory, and a component that shares the type T.
 func startWithState(t *testing.T, state string) (*node, *websocket.Conn) {
-	n := startNodeOf(t, forwarder.Options{}, events.Options{TakersFile: filepath.Join(state, "routers")}).withOutbox(filepath.Join(state, "outbox"))
+	n := startNodeOf(t, dataplane.Options{}, events.Options{TakersFile: filepath.Join(state, "routers")}).withOutbox(filepath.Join(state, "outbox"))
 	return n, n.component(`{"op":"hello","name":"A"}`, shareT)
 }
 
@@ -72,7 +72,7 @@ func TestStoredEventsOutliveALongOutageAndRestarts(t *testing.T) {
 }
 
 func TestForgettingATakerAnswersItsSendersAndLastsUntilItReturns(t *testing.T) {
-	near, u := startNodeOf(t, forwarder.Options{}, events.Options{Window: 20 * time.Millisecond}), tube.Lay(t)
+	near, u := startNodeOf(t, dataplane.Options{}, events.Options{Window: 20 * time.Millisecond}), tube.Lay(t)
 	far, _ := startTaker(t, "far")
 	sender := near.component(`{"op":"hello","name":"A"}`, shareT)
 	near.dialBy(u, far)
@@ -120,7 +120,7 @@ func TestAForgottenTakerStaysForgottenAfterARestart(t *testing.T) {
 func TestStoredEventsThatAReachableTakerNoLongerTakesCanBeDiscarded(t *testing.T) {
 	u := tube.Lay(t)
 	far, _ := startTaker(t, "far")
-	near := startNodeOf(t, forwarder.Options{}, events.Options{Window: 20 * time.Millisecond}).withOutbox(t.TempDir())
+	near := startNodeOf(t, dataplane.Options{}, events.Options{Window: 20 * time.Millisecond}).withOutbox(t.TempDir())
 	sender := near.component(`{"op":"hello","name":"A"}`, shareT)
 	near.dialBy(u, far)
 	near.cut(u)
@@ -128,7 +128,7 @@ func TestStoredEventsThatAReachableTakerNoLongerTakesCanBeDiscarded(t *testing.T
 	near.wantAnswer(sender, "accepted")
 	near.until("the window is over", func() bool { return near.events.Stats().Kept == 0 })
 
-	far = startNodeOf(t, forwarder.Options{}, events.Options{Name: "far"})
+	far = startNodeOf(t, dataplane.Options{}, events.Options{Name: "far"})
 	far.component(`{"op":"hello","name":"B"}`, shareT, subscribeToT)
 	near.dialBy(tube.Lay(t), far)
 	refusing := farWith(1)

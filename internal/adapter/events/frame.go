@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/codec/jsonscan"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
@@ -171,8 +171,8 @@ type event struct {
 	isRouted bool // another member of the cluster applies the routes
 	// wantsAnswer is set if the event has a ref or arrived unsettled, here or at its first router.
 	wantsAnswer bool
-	retry       forwarder.Retry      // the failures to retry, if the sender wants an answer
-	receipts    []*forwarder.Receipt // what the answer waits for, once it is published
+	retry       dataplane.Retry      // the failures to retry, if the sender wants an answer
+	receipts    []*dataplane.Receipt // what the answer waits for, once it is published
 }
 
 // event reads the event that a frame holds.

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/handover"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // An acknowledged event stays in the outbox of its first router until every taker has stored or
@@ -39,12 +39,12 @@ func (r *Router) depositForTakers(k *kind, e *event, seq uint64, payload []byte,
 
 // frameOf returns the link frame in a deposit.
 func frameOf(message []byte) []byte {
-	text, _, _ := (&forwarder.Message{Payload: message}).Data()
+	text, _, _ := (&dataplane.Message{Payload: message}).Data()
 	return text
 }
 
 // restoreHandover restores a deposit that an earlier run left in the outbox.
-func (r *Router) restoreHandover(hop string, message []byte, receipt *forwarder.Receipt) {
+func (r *Router) restoreHandover(hop string, message []byte, receipt *dataplane.Receipt) {
 	var f frame
 	var e event
 	err := errors.Join(f.parse(frameOf(message)), f.event(&e))
@@ -118,8 +118,8 @@ type eventID struct {
 
 // awaitSafety removes an event from r.unsafe once its receipts are settled, and answers the event's
 // handover if a handover is waiting. publishFrom has added the event to r.unsafe.
-func (r *Router) awaitSafety(id eventID, receipts []*forwarder.Receipt) {
-	thenAll(receipts, func(forwarder.Outcome) {
+func (r *Router) awaitSafety(id eventID, receipts []*dataplane.Receipt) {
+	thenAll(receipts, func(dataplane.Outcome) {
 		var d dirty
 		defer d.flush()
 		r.mu.Lock()

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/tube"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -18,7 +18,7 @@ import (
 
 // startTaker starts a router that leads the events of type T to a broker. It returns what accepts the next one there.
 func startTaker(t *testing.T, name string) (n *node, accept func()) {
-	n = startNodeOf(t, forwarder.Options{}, events.Options{Name: name})
+	n = startNodeOf(t, dataplane.Options{}, events.Options{Name: name})
 	accept = n.routeToBroker()
 	n.component(`{"op":"hello","name":"B"}`, shareT)
 	return n, accept
@@ -57,7 +57,7 @@ const (
 func TestTheAnswerToAnEventWaitsForAnUnreachableTaker(t *testing.T) {
 	for _, returns := range []string{"as it was", "restarted", "restarted behind a hub"} {
 		t.Run(returns, func(t *testing.T) {
-			near, u := startNodeOf(t, forwarder.Options{}, events.Options{Window: 20 * time.Millisecond}), tube.Lay(t)
+			near, u := startNodeOf(t, dataplane.Options{}, events.Options{Window: 20 * time.Millisecond}), tube.Lay(t)
 			far, accept := startTaker(t, "")
 			sender := near.component(`{"op":"hello","name":"A"}`, shareT)
 			near.dialBy(u, far)
@@ -91,7 +91,7 @@ func TestVersion1OfTakersAndTheirEventsOpens(t *testing.T) {
 	if err := os.CopyFS(state, os.DirFS("testdata/takers-v1")); err != nil {
 		t.Fatal(err)
 	}
-	near := startNodeOf(t, forwarder.Options{}, events.Options{TakersFile: filepath.Join(state, "event-routers")}).withOutbox(filepath.Join(state, "outbox"))
+	near := startNodeOf(t, dataplane.Options{}, events.Options{TakersFile: filepath.Join(state, "event-routers")}).withOutbox(filepath.Join(state, "outbox"))
 	near.component(`{"op":"hello","name":"A"}`, shareT)
 	far, accept := startTaker(t, "far")
 	near.dialBy(tube.Lay(t), far)
@@ -121,7 +121,7 @@ func TestTheFileOfTakersIsReadOnlyInAKnownFormat(t *testing.T) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		n, r := forwarder.New(core, forwarder.Options{}), events.New(core, events.Options{TakersFile: file})
+		n, r := dataplane.New(core, dataplane.Options{}), events.New(core, events.Options{TakersFile: file})
 		if err := r.Attach(n); (err == nil) != isKnown {
 			t.Errorf("%s: %v", text, err)
 		}

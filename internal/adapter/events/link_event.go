@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // Links may form cycles, and a replay may repeat events, so an event can arrive more than once. It
@@ -39,7 +39,7 @@ func (c *conn) handleLinkEvent(path []string) error {
 	r.mu.Unlock()
 	e.sender = c
 	e.wantsAnswer = string(f.durable) == "true"
-	e.retry = forwarder.RetryAll
+	e.retry = dataplane.RetryAll
 	if c.done || (e.wantsAnswer && !c.awaitHops(e)) {
 		return nil // The link is closing, and the next one replays the event.
 	}

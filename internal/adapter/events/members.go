@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -46,7 +46,7 @@ func (r *Router) isRoutedElsewhere(origin string) bool {
 	return r.isOfCluster(origin) || slices.ContainsFunc(r.members.ids, func(id string) bool { return id < r.options.ID })
 }
 
-// ownSubscribers is the forwarder.RouteFilter for an event that another member routes. Competing
+// ownSubscribers is the dataplane.RouteFilter for an event that another member routes. Competing
 // consumers are left out, because that member chooses among the consumers of the whole cluster.
 type ownSubscribers struct{}
 
@@ -61,7 +61,7 @@ func (ownSubscribers) Follows(r *routetable.Route, hop *routetable.Hop) bool {
 }
 
 // ServeMember serves the link to another member until the stream ends.
-func (r *Router) ServeMember(s forwarder.MemberStream) error {
+func (r *Router) ServeMember(s dataplane.MemberStream) error {
 	c := r.newConn(&Account{}, s.Conn.RemoteAddr())
 	c.link = &linkPart{dialled: s.Dial != nil, isMember: true}
 	c.ws = websocket.New(s.Conn, nil, c.link.dialled, c.linkOptions())

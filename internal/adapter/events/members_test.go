@@ -8,9 +8,9 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/adapter/memberlinks"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/members"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
@@ -33,7 +33,7 @@ func startCluster(t *testing.T) *cluster {
 
 func (x *cluster) start(i int) {
 	name := fmt.Sprint("m", i)
-	o := forwarder.Options{Name: name, ID: fmt.Sprintf("%016x", i+1)}
+	o := dataplane.Options{Name: name, ID: fmt.Sprintf("%016x", i+1)}
 	x.all[i] = startNodeAfter(x.t, o, events.Options{InCluster: true}, func(n *node) {
 		x.list.Add(x.t, n.forwarder, memberlinks.Options{Self: name, SetNodes: n.events.SetMembers, Protocols: []memberlinks.Protocol{
 			{Name: "events", IsWanted: true, Serve: n.events.ServeMember, IsLinked: n.events.IsLinked},

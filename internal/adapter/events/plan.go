@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/codec/jsonscan"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -117,10 +117,10 @@ func (c *conn) addTo(to, links []*conn) (_, _ []*conn, added bool) {
 // properties returns a function that reads the properties that the node would see in e. Once a
 // property is read, the plan of k is valid only for this event.
 func (r *Router) properties(k *kind, e event) func(string) (string, bool) {
-	var m *forwarder.Message
+	var m *dataplane.Message
 	return func(name string) (string, bool) {
 		if m == nil {
-			m = &forwarder.Message{Payload: e.payload}
+			m = &dataplane.Message{Payload: e.payload}
 			k.plan.reusable = false
 			if e.payload == nil {
 				m.Payload = r.message(k, &e, r.last)
@@ -138,7 +138,7 @@ func (r *Router) properties(k *kind, e event) func(string) (string, bool) {
 
 // MessageProperty makes the members of an event's data and context available to `when`, `selector`
 // and `hash-key`, as data.NAME and context.NAME. Only strings, numbers and booleans have a value.
-func (r *Router) MessageProperty(m *forwarder.Message, name string) (string, bool) {
+func (r *Router) MessageProperty(m *dataplane.Message, name string) (string, bool) {
 	name, typed := strings.CutPrefix(name, wire.TypedPrefix)
 	part, member, ok := strings.Cut(name, ".")
 	if !ok || (part != "data" && part != "context") {

@@ -11,11 +11,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/handover"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/base/trust"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -178,9 +178,9 @@ type Router struct {
 	body        []byte
 	linkFrame   []byte
 	sent        []byte
-	inlet       *forwarder.Inlet // carries events to the node's hops; nil until Attach
-	ownInlet    *forwarder.Inlet // like inlet, for events that another member routes
-	node        *forwarder.Node  // nil until Attach
+	inlet       *dataplane.Inlet // carries events to the node's hops; nil until Attach
+	ownInlet    *dataplane.Inlet // like inlet, for events that another member routes
+	node        *dataplane.Node  // nil until Attach
 	stamp       stamp
 	stopping    bool
 	kept        bool // the route to the ring has been added

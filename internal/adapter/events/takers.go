@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/handover"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	routeaddress "github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -156,7 +156,7 @@ const takerScheme = "event-conn"
 // handoverRetry is how long a handover waits for its answer before it is sent again.
 const handoverRetry = 5 * time.Second
 
-func (r *Router) newTakers(n *forwarder.Node) *handover.Takers {
+func (r *Router) newTakers(n *dataplane.Node) *handover.Takers {
 	return handover.New(n, handover.Options{
 		Class: "event-router", Noun: "events",
 		HopOf:       func(key string) string { return takerScheme + ":" + linkPrefix + keyOf(key) },

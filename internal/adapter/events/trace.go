@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -14,11 +14,11 @@ import (
 const maxTraced = 1000
 
 // asSender returns the connection as traces show it. c may be nil.
-func (c *conn) asSender() forwarder.Sender {
+func (c *conn) asSender() dataplane.Sender {
 	if c == nil {
-		return forwarder.Sender{Name: "events"}
+		return dataplane.Sender{Name: "events"}
 	}
-	return forwarder.Sender{Name: c.origin, User: c.account.Name, Remote: c.remote}
+	return dataplane.Sender{Name: c.origin, User: c.account.Name, Remote: c.remote}
 }
 
 // trace adds an event's record to the traces that select it. It is used for events that the node

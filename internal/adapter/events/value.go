@@ -7,11 +7,11 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/dedup"
 	"github.com/fingerpost/fingerpost/internal/codec/convert"
 	"github.com/fingerpost/fingerpost/internal/codec/jsonscan"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // This file converts AMQP values and Rembus publishes to events, and responses to AMQP values.
@@ -30,7 +30,7 @@ const (
 const maxConverted = 1 << 20
 
 // eventJSON returns the JSON object of the event in a message.
-func eventJSON(m *forwarder.Message, response bool) (text []byte, form bodyForm, err error) {
+func eventJSON(m *dataplane.Message, response bool) (text []byte, form bodyForm, err error) {
 	data, kind, isData := m.Data()
 	if isData && kind != convert.ContentCBOR {
 		return data, formJSON, nil
@@ -82,7 +82,7 @@ func isEvent(m wire.Map, response bool) bool {
 
 // idOfMessage returns the id for an event whose body has none. A response that is a value names its
 // request by correlation-id, as AMQP services do.
-func idOfMessage(m *forwarder.Message, form bodyForm, response bool) string {
+func idOfMessage(m *dataplane.Message, form bodyForm, response bool) string {
 	if form == formValue && response {
 		if id, ok := m.Property("correlation-id"); ok {
 			return id

@@ -3,8 +3,8 @@ package handover
 import (
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // Message is a message that waits for a taker.
@@ -29,7 +29,7 @@ func (c Candidate) HasPattern(name string, f func(pattern string) bool) bool {
 
 // Deposit puts a message into the node's outbox for each taker of its name for which needs returns
 // true, and returns the receipts. It calls encode at most once. Both functions run under the lock.
-func (x *Takers) Deposit(id, name string, retry forwarder.Retry, needs func(Candidate) bool, encode func() []byte) (receipts []*forwarder.Receipt) {
+func (x *Takers) Deposit(id, name string, retry dataplane.Retry, needs func(Candidate) bool, encode func() []byte) (receipts []*dataplane.Receipt) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	var payload []byte
@@ -42,14 +42,14 @@ func (x *Takers) Deposit(id, name string, retry forwarder.Retry, needs func(Cand
 		}
 		r := x.node.Deposit(t.hop, payload, retry)
 		receipts = append(receipts, r)
-		x.enqueue(t, Message{id, name, payload, time.Now()}, r, retry == forwarder.RetryBackPressure)
+		x.enqueue(t, Message{id, name, payload, time.Now()}, r, retry == dataplane.RetryBackPressure)
 	}
 	return receipts
 }
 
 // Restore restores a deposit of an earlier run. If that run ended before it had persisted the
 // taker, the taker is created from unknown.
-func (x *Takers) Restore(unknown Record, m Message, r *forwarder.Receipt) {
+func (x *Takers) Restore(unknown Record, m Message, r *dataplane.Receipt) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	t := x.find(func(t *taker) bool { return t.hop == unknown.Hop })
@@ -60,7 +60,7 @@ func (x *Takers) Restore(unknown Record, m Message, r *forwarder.Receipt) {
 	x.enqueue(t, m, r, false)
 }
 
-func (x *Takers) enqueue(t *taker, m Message, r *forwarder.Receipt, isBrief bool) {
+func (x *Takers) enqueue(t *taker, m Message, r *dataplane.Receipt, isBrief bool) {
 	if t.byID[m.ID] == nil {
 		x.deposits++
 		t.push(&handover{Message: m, number: x.deposits, isBrief: isBrief}, t.hasRoute)
@@ -105,12 +105,12 @@ func (x *Takers) Confirm(router, id string) {
 	defer x.mu.Unlock()
 	for _, t := range x.all {
 		if t.Router == router {
-			t.end(id, forwarder.Outcome{Kind: wire.Accepted})
+			t.end(id, dataplane.Outcome{Kind: wire.Accepted})
 		}
 	}
 }
 
 // inDoubt is the outcome of a message that is given up. The taker may have it.
-func inDoubt() forwarder.Outcome {
-	return forwarder.Outcome{Kind: wire.Modified, State: &wire.State{Kind: wire.Modified, DeliveryFailed: true}}
+func inDoubt() dataplane.Outcome {
+	return dataplane.Outcome{Kind: wire.Modified, State: &wire.State{Kind: wire.Modified, DeliveryFailed: true}}
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // window limits the total cost of the messages in flight to one taker. It allows at most 256
@@ -19,7 +19,7 @@ const window = 1 << 20
 type handover struct {
 	Message
 	number   uint64               // increases with each deposit
-	receipts []*forwarder.Receipt // more than one if the message was deposited again
+	receipts []*dataplane.Receipt // more than one if the message was deposited again
 	sentAt   time.Time            // zero unless it is in flight
 	isBrief  bool                 // the sender still has the message, and waits for the outcome
 	hasEnded bool
@@ -66,7 +66,7 @@ func (q *queue) push(h *handover, hasRoute func(name string) bool) {
 }
 
 // end settles the message with the given id, if the queue has it.
-func (q *queue) end(id string, o forwarder.Outcome) {
+func (q *queue) end(id string, o dataplane.Outcome) {
 	h := q.byID[id]
 	if h == nil {
 		return

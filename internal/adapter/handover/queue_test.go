@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 func TestBrokersThatAreDownDoNotFillTheWindow(t *testing.T) {
@@ -33,7 +33,7 @@ func TestBrokersThatAreDownDoNotFillTheWindow(t *testing.T) {
 			if last := due[len(due)-1]; round >= c.waits && last.Name != "up" {
 				t.Fatalf("%d brokers are down: round %d ends with %+v", len(c.down), round, last)
 			} else if last.Name == "up" {
-				q.end(last.ID, forwarder.Outcome{})
+				q.end(last.ID, dataplane.Outcome{})
 			}
 			if due[0].ID != "1" || q.inFlight > window {
 				t.Fatalf("round %d begins with %+v, and has %d in flight", round, due[0], q.inFlight)

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // Options say what differs between adapters.
@@ -42,7 +42,7 @@ type Options struct {
 // Takers lists the takers of one adapter. Its methods are safe for concurrent use.
 type Takers struct {
 	options Options
-	node    *forwarder.Node
+	node    *dataplane.Node
 	hasAny  atomic.Bool
 
 	saving    sync.Mutex // held while the file is written
@@ -88,7 +88,7 @@ type taker struct {
 const maxTakers = 10_000
 
 // New returns an empty list.
-func New(node *forwarder.Node, o Options) *Takers { return &Takers{options: o, node: node} }
+func New(node *dataplane.Node, o Options) *Takers { return &Takers{options: o, node: node} }
 
 // IsEmpty reports whether there is no taker. It takes no lock.
 func (x *Takers) IsEmpty() bool { return !x.hasAny.Load() }

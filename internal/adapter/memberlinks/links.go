@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 )
 
@@ -20,7 +20,7 @@ type Protocol struct {
 	IsWanted bool   // two members are linked if either sets this
 
 	// Serve serves a stream until it ends, and returns the reason.
-	Serve func(forwarder.MemberStream) error
+	Serve func(dataplane.MemberStream) error
 
 	// IsLinked reports whether the adapter has a link to a node. A link from the configuration
 	// counts too.
@@ -37,7 +37,7 @@ type Options struct {
 	SetNodes func(ids []string)
 }
 
-// Links implements forwarder.MemberStreams.
+// Links implements dataplane.MemberStreams.
 type Links struct {
 	options Options
 
@@ -51,7 +51,7 @@ type Links struct {
 }
 
 type connection struct {
-	forwarder.MemberConnection
+	dataplane.MemberConnection
 	ctx      context.Context
 	failures map[string]error // why the latest stream ended, keyed by protocol
 }
@@ -70,11 +70,11 @@ const (
 	pollEvery = 10 * time.Millisecond
 )
 
-// New returns a Links, which the node starts: see forwarder.Node.SetMemberStreams.
+// New returns a Links, which the node starts: see dataplane.Node.SetMemberStreams.
 func New(o Options) *Links { return &Links{options: o, connections: map[string]*connection{}} }
 
 // SetMembers sets the list of members, which may include this router.
-func (x *Links) SetMembers(members []forwarder.Member) {
+func (x *Links) SetMembers(members []dataplane.Member) {
 	x.change(func() {
 		x.nodeIDs = nil
 		for _, m := range members {
@@ -111,7 +111,7 @@ func (x *Links) Protocols() (names []string) {
 }
 
 // Connected maintains the links to a member until ctx ends. The member with the lower name dials.
-func (x *Links) Connected(ctx context.Context, to forwarder.MemberConnection) {
+func (x *Links) Connected(ctx context.Context, to dataplane.MemberConnection) {
 	c := &connection{MemberConnection: to, ctx: ctx, failures: map[string]error{}}
 	x.change(func() {
 		// If ctx has ended, the map may already hold a later connection.
@@ -148,7 +148,7 @@ func (x *Links) keepDialling(c *connection, p Protocol) {
 func (c *connection) serve(p Protocol, nc net.Conn, dial func(context.Context) (net.Conn, error)) error {
 	defer nc.Close()
 	defer context.AfterFunc(c.ctx, func() { nc.Close() })()
-	return p.Serve(forwarder.MemberStream{Conn: nc, Member: c.Name, NodeID: c.NodeID, Dial: dial})
+	return p.Serve(dataplane.MemberStream{Conn: nc, Member: c.Name, NodeID: c.NodeID, Dial: dial})
 }
 
 // Serve serves a stream that a member has opened, once this router is connected to that member too.
@@ -182,9 +182,9 @@ func await(ctx context.Context, limit time.Duration, holds func() bool) bool {
 
 // AwaitStart returns when a starting node has joined its cluster and has its links, or has waited
 // long enough for them.
-func (x *Links) AwaitStart(ctx context.Context, node *forwarder.Node) {
+func (x *Links) AwaitStart(ctx context.Context, node *dataplane.Node) {
 	isPending := func(s State) bool { return s.Problem != nil && s.Problem != errOlder }
-	isUnknown := func(m forwarder.MemberState) bool {
+	isUnknown := func(m dataplane.MemberState) bool {
 		x.mu.Lock()
 		defer x.mu.Unlock()
 		return m.Connected && x.connections[m.Name] == nil

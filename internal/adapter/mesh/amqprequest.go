@@ -8,11 +8,11 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/codec/convert"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -35,7 +35,7 @@ const StatusTimeout wire.Status = 70
 
 // sendAMQPRequest sends an AMQP message as a request. taken is false if the peer is offline or
 // overloaded. bad is the reason if the message is invalid.
-func (sub *subscription) sendAMQPRequest(cp *forwarder.Copy) (taken bool, bad string) {
+func (sub *subscription) sendAMQPRequest(cp *dataplane.Copy) (taken bool, bad string) {
 	var e envelope
 	_, bad = e.openMessage(cp.Message())
 	if bad != "" {
@@ -109,7 +109,7 @@ type responder struct {
 	route   sync.Once // writes the route of the reply addresses
 
 	mu     sync.Mutex       // guards the fields below
-	inlet  *forwarder.Inlet // used by notifySubscribers
+	inlet  *dataplane.Inlet // used by notifySubscribers
 	source source
 }
 
@@ -166,7 +166,7 @@ type replyOutlet struct {
 	id   wire.ID
 }
 
-func (m *Mesh) replyOutletFor(name string) forwarder.Outlet {
+func (m *Mesh) replyOutletFor(name string) dataplane.Outlet {
 	text, ok := strings.CutPrefix(name, m.replyPrefix())
 	raw, err := hex.DecodeString(text)
 	if !ok || err != nil || len(raw) != wire.MaxIDSize {
@@ -181,18 +181,18 @@ func (replyOutlet) Busy() int     { return 0 }
 
 // Deliver passes the first response to the caller and rejects any others. A response that cannot be
 // converted is rejected too, and fails the call.
-func (a replyOutlet) Deliver(copies []*forwarder.Copy) (int, error) {
+func (a replyOutlet) Deliver(copies []*dataplane.Copy) (int, error) {
 	for _, cp := range copies {
 		q := a.mesh.responder.session.takePending(a.id)
 		if q == nil {
-			defer cp.Settle(forwarder.Rejected(amqpwire.CondNotFound, "no request is waiting for this response"))
+			defer cp.Settle(dataplane.Rejected(amqpwire.CondNotFound, "no request is waiting for this response"))
 			continue
 		}
 		f, err := parseAMQPResponse(cp.Message())
 		if err != nil {
 			reason := "the answer cannot be converted: " + err.Error()
 			q.from.send(nil, errorResponse(q.id, wire.StatusError, reason))
-			defer cp.Settle(forwarder.Rejected(amqpwire.CondNotAllowed, reason))
+			defer cp.Settle(dataplane.Rejected(amqpwire.CondNotAllowed, reason))
 			continue
 		}
 		f.ID = q.id
@@ -206,7 +206,7 @@ func (a replyOutlet) Deliver(copies []*forwarder.Copy) (int, error) {
 }
 
 // parseAMQPResponse converts an AMQP reply to a Rembus response.
-func parseAMQPResponse(m *forwarder.Message) (f *wire.Frame, err error) {
+func parseAMQPResponse(m *dataplane.Message) (f *wire.Frame, err error) {
 	f = &wire.Frame{Type: wire.Response}
 	if text, ok := m.Property(statusProperty); ok {
 		status, err := strconv.ParseUint(text, 10, 32)

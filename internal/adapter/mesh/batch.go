@@ -4,8 +4,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // batch holds consecutive publishes of one topic from one connection, so that they share a lookup.
@@ -17,7 +17,7 @@ type batch struct {
 
 	pooled *[]byte // returns data to batchBuffers
 
-	receipt *forwarder.Receipt // what the ack of the latest publish waits for, or nil
+	receipt *dataplane.Receipt // what the ack of the latest publish waits for, or nil
 }
 
 // batchBuffers lends payload buffers, so that an idle connection holds none.
@@ -106,20 +106,20 @@ func (c *conn) flushBatch() {
 }
 
 // deliverBatch delivers the batch to one subscription.
-func (c *conn) deliverBatch(o forwarder.Outlet) (taken int, err error) {
+func (c *conn) deliverBatch(o dataplane.Outlet) (taken int, err error) {
 	to, ok := o.(*subscription)
 	if ok {
 		to = to.current()
 	}
 	if !ok || !to.session.beginPublishes() {
-		return 0, forwarder.ErrGone
+		return 0, dataplane.ErrGone
 	}
 	var e envelope
 	var now time.Time
 	for b := &c.batch; taken < len(b.all); taken++ {
 		b.fillEnvelope(&b.all[taken], &e)
 		if to.send(nil, &e, c.source.session, b.all[taken].stamp, &now) == offerDropped {
-			err = forwarder.ErrBusy
+			err = dataplane.ErrBusy
 			break
 		}
 	}
@@ -143,7 +143,7 @@ func (c *conn) sendEnvelopes() {
 		if message := b.data[at:len(b.data):len(b.data)]; e.flags&wire.QoSMask == 0 {
 			err = inlet.Send(message, nil)
 		} else {
-			b.receipt, err = inlet.SendDurable(string(b.to), message, forwarder.RetryAll)
+			b.receipt, err = inlet.SendDurable(string(b.to), message, dataplane.RetryAll)
 		}
 		if err != nil {
 			c.transport.Abort(err)

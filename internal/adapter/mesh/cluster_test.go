@@ -11,8 +11,8 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/tube"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -20,7 +20,7 @@ import (
 // clusterOf starts n routers that are the members of a cluster, and have no mesh links.
 func clusterOf(t *testing.T, n int) (routers []*router) {
 	t.Helper()
-	var members []forwarder.Member
+	var members []dataplane.Member
 	var keys []ed25519.PrivateKey
 	for i := range n {
 		name := fmt.Sprint("r", i)
@@ -31,7 +31,7 @@ func clusterOf(t *testing.T, n int) (routers []*router) {
 		}
 		public, private, _ := ed25519.GenerateKey(nil)
 		routers, keys = append(routers, r), append(keys, private)
-		members = append(members, forwarder.Member{Name: name, URL: "amqp://" + address.String(), Key: public, NodeID: r.node.ID()})
+		members = append(members, dataplane.Member{Name: name, URL: "amqp://" + address.String(), Key: public, NodeID: r.node.ID()})
 	}
 	for i, r := range routers {
 		if err := r.node.SetMembers(members[i].Name, keys[i], members); err != nil {

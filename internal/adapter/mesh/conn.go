@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/auth"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
 	"github.com/fingerpost/fingerpost/internal/base/trust"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
@@ -50,9 +50,9 @@ type conn struct {
 	// The reader owns these fields.
 	frame        wire.Frame // the message being handled
 	login        auth.Login
-	inlet        *forwarder.Inlet
+	inlet        *dataplane.Inlet
 	source       source // belongs to inlet
-	noticeInlet  *forwarder.Inlet
+	noticeInlet  *dataplane.Inlet
 	noticeSource source // belongs to noticeInlet
 	batch        batch
 	ending       bool // the connection closes after this message
@@ -124,21 +124,21 @@ func (c *conn) serve() error {
 
 // newInlet returns an inlet for publishes. If asides is true, the inlet is for notices, which are
 // publishes that the router itself makes and that need no subscriber.
-func (m *Mesh) newInlet(src *source, asides bool) *forwarder.Inlet {
+func (m *Mesh) newInlet(src *source, asides bool) *dataplane.Inlet {
 	src.mesh = m
 	return m.node.NewInlet(m.inletOptions(src, asides))
 }
 
 // newPeersInlet returns an inlet for publishes that another member has already routed. It follows
 // only routes to peers.
-func (m *Mesh) newPeersInlet(src *source) *forwarder.Inlet {
+func (m *Mesh) newPeersInlet(src *source) *dataplane.Inlet {
 	o := m.inletOptions(src, true)
 	o.Filter = peersOnly{}
 	return m.node.NewInlet(o)
 }
 
-func (m *Mesh) inletOptions(src *source, asides bool) forwarder.InletOptions {
-	return forwarder.InletOptions{Account: m.account, Source: src, Asides: asides, Own: "peer", MaxMessage: m.opts.MaxMessage + 16<<10}
+func (m *Mesh) inletOptions(src *source, asides bool) dataplane.InletOptions {
+	return dataplane.InletOptions{Account: m.account, Source: src, Asides: asides, Own: "peer", MaxMessage: m.opts.MaxMessage + 16<<10}
 }
 
 // addConn registers a connection with an anonymous session. It fails at shutdown or at the limit.

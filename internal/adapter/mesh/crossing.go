@@ -4,9 +4,9 @@ import (
 	"encoding/binary"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -19,14 +19,14 @@ import (
 // record to no subscriber.
 const forRouters = ".\x01"
 
-// crossing is the node's forwarder.Retainer.
+// crossing is the node's dataplane.Retainer.
 type crossing struct{ mesh *Mesh }
 
 // Retain deposits a publish in the outbox for every taker of a topic. A taker is a remote router
 // that forwards the topic to a broker. A message from another protocol normally reaches a router
 // over AMQP, with its properties. It is therefore deposited only for takers that the table has no
 // route to.
-func (x crossing) Retain(address string, stamp [16]byte, message *forwarder.Message, retry forwarder.Retry, table *routetable.Snapshot) ([]*forwarder.Receipt, bool) {
+func (x crossing) Retain(address string, stamp [16]byte, message *dataplane.Message, retry dataplane.Retry, table *routetable.Snapshot) ([]*dataplane.Receipt, bool) {
 	f, from := x.publishOf(address, stamp, message)
 	if f == nil {
 		return nil, false
@@ -41,7 +41,7 @@ func (x crossing) Retain(address string, stamp [16]byte, message *forwarder.Mess
 	return deposits, x.mesh.retainForRouters(publisher, f) || len(deposits) > 0
 }
 
-func (x crossing) Rescue(address string, stamp [16]byte, message *forwarder.Message, retry forwarder.Retry, table *routetable.Snapshot) []*forwarder.Receipt {
+func (x crossing) Rescue(address string, stamp [16]byte, message *dataplane.Message, retry dataplane.Retry, table *routetable.Snapshot) []*dataplane.Receipt {
 	if f, from := x.publishOf(address, stamp, message); f != nil {
 		return x.deposit(f, from, retry, table)
 	}
@@ -52,7 +52,7 @@ func (x crossing) IsFull(address string) bool {
 	return x.mesh.isOutboxFull(strings.TrimPrefix(address, "topic:"))
 }
 
-func (x crossing) deposit(f *wire.Frame, from *session, retry forwarder.Retry, table *routetable.Snapshot) []*forwarder.Receipt {
+func (x crossing) deposit(f *wire.Frame, from *session, retry dataplane.Retry, table *routetable.Snapshot) []*dataplane.Receipt {
 	e := envelope{id: f.ID.Bytes(), hasID: true, flags: f.Flags, data: f.Data}
 	if from != nil {
 		e.subject = []byte(from.tenant)
@@ -62,7 +62,7 @@ func (x crossing) deposit(f *wire.Frame, from *session, retry forwarder.Retry, t
 
 // publishOf converts a message for a topic to a publish. It returns nil if no other router needs
 // the publish. from is nil for a message from another protocol.
-func (x crossing) publishOf(address string, stamp [16]byte, message *forwarder.Message) (f *wire.Frame, from *session) {
+func (x crossing) publishOf(address string, stamp [16]byte, message *dataplane.Message) (f *wire.Frame, from *session) {
 	topic := strings.TrimPrefix(address, "topic:")
 	if (x.mesh.native.reached.Load() == nil && x.mesh.takers.IsEmpty()) || wire.NameProblem(topic) != "" {
 		return nil, nil

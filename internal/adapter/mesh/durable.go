@@ -3,8 +3,8 @@ package mesh
 import (
 	"hash/maphash"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // A publish with QoS that is routed to an amqp: hop is acknowledged once the node has stored it.
@@ -42,7 +42,7 @@ func (s *session) isAwaitingHop(c *conn, id wire.ID, f *wire.Frame) bool {
 
 // acceptDurable delivers a publish with QoS, and returns the receipts that its ack must wait for.
 // The caller passes them to takeovers.endAfter.
-func (c *conn) acceptDurable(s *session, f *wire.Frame) ([]*forwarder.Receipt, error) {
+func (c *conn) acceptDurable(s *session, f *wire.Frame) ([]*dataplane.Receipt, error) {
 	if s.isNative() { // The publish's first router has made the deposits.
 		c.mesh.takeovers.deciding.Lock()
 		defer c.mesh.takeovers.deciding.Unlock()
@@ -51,14 +51,14 @@ func (c *conn) acceptDurable(s *session, f *wire.Frame) ([]*forwarder.Receipt, e
 	receipts, err := c.deliverDurable(s, f)
 	if err == nil && !c.mesh.takers.IsEmpty() {
 		e := envelope{id: f.ID.Bytes(), hasID: true, flags: f.Flags, data: f.Data, subject: []byte(s.tenant)}
-		receipts = append(receipts, c.mesh.deposit(string(f.Name), &e, forwarder.RetryAll, nil)...)
+		receipts = append(receipts, c.mesh.deposit(string(f.Name), &e, dataplane.RetryAll, nil)...)
 	}
 	return receipts, err
 }
 
 // deliverDurable routes a publish with QoS at once, without batching, because the ack may be sent
 // only after the subscribers' ack logs are written.
-func (c *conn) deliverDurable(s *session, f *wire.Frame) ([]*forwarder.Receipt, error) {
+func (c *conn) deliverDurable(s *session, f *wire.Frame) ([]*dataplane.Receipt, error) {
 	c.flushBatch() // A handover must not overtake the batched publishes.
 	err := c.acceptPublish(s, f)
 	c.flushBatch()
@@ -67,13 +67,13 @@ func (c *conn) deliverDurable(s *session, f *wire.Frame) ([]*forwarder.Receipt, 
 	if receipt == nil {
 		return nil, err
 	}
-	return []*forwarder.Receipt{receipt}, err
+	return []*dataplane.Receipt{receipt}, err
 }
 
 // deferAck returns a function that acknowledges a publish, to be called when its receipts are
 // settled. It returns nil if the ack need not wait. A router sends one publish at a time, so its
 // ack never waits for a hop, which would stall all its topics.
-func (c *conn) deferAck(s *session, f *wire.Frame, receipts []*forwarder.Receipt) (ack func()) {
+func (c *conn) deferAck(s *session, f *wire.Frame, receipts []*dataplane.Receipt) (ack func()) {
 	if len(receipts) == 0 || (s.isRouter.Load() && !receipts[0].IsStored()) {
 		return nil
 	}
@@ -110,7 +110,7 @@ func (c *conn) deferAck(s *session, f *wire.Frame, receipts []*forwarder.Receipt
 // so it also gets a response with the publish's id.
 func (c *conn) postpone(s *session, id wire.ID) {
 	if s.isNative() {
-		c.respond(id, wire.StatusMethodUnavailable, wire.AppendText(nil, forwarder.PostponedText))
+		c.respond(id, wire.StatusMethodUnavailable, wire.AppendText(nil, dataplane.PostponedText))
 	}
 }
 

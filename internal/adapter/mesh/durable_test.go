@@ -7,9 +7,9 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -36,14 +36,14 @@ func TestADurableMessageOfAnotherProtocolIsTakenOverAlongTheMesh(t *testing.T) {
 			near.awaitRoutes("topic:T", 2)
 			far.awaitRoutes("topic:T", 3)
 
-			in := near.node.NewInlet(forwarder.InletOptions{Account: &admin.Account{Send: admin.GrantsOfSchemes("topic")}})
+			in := near.node.NewInlet(dataplane.InletOptions{Account: &admin.Account{Send: admin.GrantsOfSchemes("topic")}})
 			payload, _ := amqp.NewMessage([]byte("reading")).MarshalBinary()
-			receipt, err := in.SendDurable("topic:T", payload, forwarder.RetryOutages)
+			receipt, err := in.SendDurable("topic:T", payload, dataplane.RetryOutages)
 			if in.Flush(); receipt == nil {
 				t.Fatalf("the message is not durable: %v", err)
 			}
-			answer := make(chan forwarder.Outcome, 1)
-			receipt.Then(func(o forwarder.Outcome) { answer <- o })
+			answer := make(chan dataplane.Outcome, 1)
+			receipt.Then(func(o dataplane.Outcome) { answer <- o })
 			if m := next(t, subscriber); len(m.DeliveryAnnotations) > 0 {
 				t.Errorf("the subscriber gets %v", m.DeliveryAnnotations)
 			}
@@ -72,7 +72,7 @@ func TestADurableMessageOfAnotherProtocolIsTakenOverAlongTheMesh(t *testing.T) {
 func TestALinkHoldsAPublishForAsLongAsTheFarOutboxIsFull(t *testing.T) {
 	near := startRouter(t, Options{Name: "near", AckTimeout: 50 * time.Millisecond})
 	far := startRouterWith(t, routetable.New(), Options{Name: "far", RequestTimeout: time.Hour},
-		forwarder.Options{SoftQueueBytes: 1 << 16, HardQueueBytes: 1 << 16})
+		dataplane.Options{SoftQueueBytes: 1 << 16, HardQueueBytes: 1 << 16})
 	queue := far.routeToBroker()
 	near.join(far, "near")
 	near.awaitRoutes("topic:T", 1)
@@ -92,13 +92,13 @@ func TestALinkHoldsAPublishForAsLongAsTheFarOutboxIsFull(t *testing.T) {
 }
 
 // slowAdapter handles a scheme of names, and leaves the outcomes of its copies to the test.
-type slowAdapter chan *forwarder.Copy
+type slowAdapter chan *dataplane.Copy
 
-func (a slowAdapter) Outlet(*routetable.Hop, *routetable.Route, string) forwarder.Outlet { return a }
+func (a slowAdapter) Outlet(*routetable.Hop, *routetable.Route, string) dataplane.Outlet { return a }
 func (a slowAdapter) Present() bool                                                      { return true }
 func (a slowAdapter) Busy() int                                                          { return 0 }
 
-func (a slowAdapter) Deliver(copies []*forwarder.Copy) (int, error) {
+func (a slowAdapter) Deliver(copies []*dataplane.Copy) (int, error) {
 	for _, c := range copies {
 		a <- c
 	}
@@ -123,7 +123,7 @@ func TestALinkHoldsAPublishUntilTheFarAdapterHasTakenItOver(t *testing.T) {
 	defer c.Settle(accepted)
 	before := link.received.Load()
 	far.until("the publish has outlived its retries", func() bool { return link.received.Load() > before+15 })
-	if retry, lost := c.Message().Retry(), near.mesh.count.gaveUp.Load(); retry != forwarder.RetryAll || lost != 0 {
+	if retry, lost := c.Message().Retry(), near.mesh.count.gaveUp.Load(); retry != dataplane.RetryAll || lost != 0 {
 		t.Errorf("the adapter is told retry %d, and %d publishes were given up", retry, lost)
 	}
 }

@@ -5,10 +5,10 @@ import (
 	"encoding/binary"
 	"errors"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/codec/convert"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // envelope is the AMQP message in which a Rembus publish or request crosses the node:
@@ -220,7 +220,7 @@ func (e *envelope) isFor(topic string) bool { return string(e.name()) == topic }
 func (e *envelope) name() []byte { return e.to[bytes.IndexByte(e.to, ':')+1:] }
 
 // openMessage decodes a message into e and returns its publisher, which is nil for other protocols.
-func (e *envelope) openMessage(m *forwarder.Message) (from *session, bad string) {
+func (e *envelope) openMessage(m *dataplane.Message) (from *session, bad string) {
 	if src, ok := m.Source().(*source); ok {
 		if e.open(m.Payload) != nil {
 			return src.session, "the message cannot be read"

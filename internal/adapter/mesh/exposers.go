@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -116,7 +116,7 @@ func (sub *subscription) isNamedBy(match routetable.Match) bool {
 
 // methodOf returns the method of a call to rpc:METHOD, also if a route has led it to a component. It
 // returns "" for a request that names its component.
-func (sub *subscription) methodOf(m *forwarder.Message) string {
+func (sub *subscription) methodOf(m *dataplane.Message) string {
 	if sub.kind == toMethod {
 		return sub.name
 	}

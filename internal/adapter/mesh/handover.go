@@ -4,9 +4,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/handover"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -18,7 +18,7 @@ import (
 
 // deposit puts a publish into the node's outbox for each taker of its topic. It skips the takers that
 // table already routes the topic to. table may be nil. The subject of e is the publisher's tenant.
-func (m *Mesh) deposit(topic string, e *envelope, retry forwarder.Retry, table *routetable.Snapshot) []*forwarder.Receipt {
+func (m *Mesh) deposit(topic string, e *envelope, retry dataplane.Retry, table *routetable.Snapshot) []*dataplane.Receipt {
 	needs := func(t handover.Candidate) bool {
 		return !isRoutedBy(table, t, topic) && m.mayCross(t.Via, string(e.subject), topic)
 	}
@@ -42,7 +42,7 @@ func (m *Mesh) isOutboxFull(topic string) bool {
 }
 
 // restoreDeposit restores a deposit that an earlier run left in the outbox.
-func (m *Mesh) restoreDeposit(hop string, message []byte, r *forwarder.Receipt) {
+func (m *Mesh) restoreDeposit(hop string, message []byte, r *dataplane.Receipt) {
 	var e envelope
 	if err := e.open(message); err != nil {
 		m.opts.Log.Error("a stored publish for another router cannot be read, and stays in the outbox", "hop", hop, "error", err)

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/tube"
 )
 
@@ -74,7 +74,7 @@ func TestNoFaultLosesAnAcknowledgedPublish(t *testing.T) {
 				case 6, 7:
 					text := fmt.Sprint("message ", len(foreign))
 					foreign[text] = true
-					x.send(text).Then(func(forwarder.Outcome) { answers <- text }) // Its sender cannot be told of a failure.
+					x.send(text).Then(func(dataplane.Outcome) { answers <- text }) // Its sender cannot be told of a failure.
 				default:
 					text := fmt.Sprint("publish ", len(sent))
 					sent[x.publish("T", text)] = text
@@ -155,7 +155,7 @@ func TestAMessageThatIsHeldWhileTheFarRouterLeavesIsHandedOver(t *testing.T) {
 	silent.Shut(true)
 	public, private, _ := ed25519.GenerateKey(nil)
 	otherKey, _, _ := ed25519.GenerateKey(nil)
-	members := []forwarder.Member{
+	members := []dataplane.Member{
 		{Name: "middle", URL: "amqp://" + tube.Lay(t).Address(), Key: public, NodeID: middle.node.ID()},
 		{Name: "absent", URL: "amqp://" + silent.Address(), Key: otherKey, NodeID: "0000000000000009"},
 	}

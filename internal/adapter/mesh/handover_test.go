@@ -13,10 +13,10 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/tube"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -68,7 +68,7 @@ func (x *farBroker) start(i int) {
 	if x.dirs[i] != "" {
 		id = fmt.Sprintf("%016x", i+1)
 	}
-	r := startRouterWith(x.t, routetable.New(), x.options[i], forwarder.Options{ID: id, HardQueueBytes: 1 << 16, SoftQueueBytes: 1 << 16})
+	r := startRouterWith(x.t, routetable.New(), x.options[i], dataplane.Options{ID: id, HardQueueBytes: 1 << 16, SoftQueueBytes: 1 << 16})
 	var err error
 	if x.routers[i] = r; id != "" {
 		err = r.node.OpenOutbox(filepath.Join(x.dirs[i], "outbox"))
@@ -127,11 +127,11 @@ func (x *farBroker) publish(topic, text string) wire.ID {
 }
 
 // send gives the near router a durable message of another protocol.
-func (x *farBroker) send(text string) *forwarder.Receipt {
+func (x *farBroker) send(text string) *dataplane.Receipt {
 	x.t.Helper()
-	in := x.near().node.NewInlet(forwarder.InletOptions{Account: &admin.Account{Send: admin.GrantsOfSchemes("topic")}})
+	in := x.near().node.NewInlet(dataplane.InletOptions{Account: &admin.Account{Send: admin.GrantsOfSchemes("topic")}})
 	payload, _ := amqp.NewMessage([]byte(text)).MarshalBinary()
-	receipt, err := in.SendDurable("topic:T", payload, forwarder.RetryAll)
+	receipt, err := in.SendDurable("topic:T", payload, dataplane.RetryAll)
 	if in.Flush(); receipt == nil {
 		x.t.Fatalf("nothing takes the message over: %v", err)
 	}
@@ -304,8 +304,8 @@ func TestWhatRoutesLeadToAFarBrokersTopicWaitsForIt(t *testing.T) {
 		x := newFarBroker(t, "mmm", noRetention)
 		for _, when := range []string{"never", "before", "meanwhile"} {
 			x.cut(when == "before")
-			answer := make(chan forwarder.Outcome, 1)
-			x.send(when).Then(func(o forwarder.Outcome) { answer <- o })
+			answer := make(chan dataplane.Outcome, 1)
+			x.send(when).Then(func(o dataplane.Outcome) { answer <- o })
 			if when == "meanwhile" { // The far router ends with the message.
 				next(t, x.queue)
 				x.restart(2)

@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/base/trust"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/internal/net/balancer"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
@@ -150,7 +150,7 @@ func (l *listener) serve(nc net.Conn, secure *tls.Config) {
 	t := newTCPTransport(nc, &l.mesh.opts)
 	err := l.mesh.serve(t, nil)
 	if err == errSwitchToAMQP {
-		l.mesh.acceptAMQPTCP(nc, t.token, (*forwarder.Neighbour).Take)
+		l.mesh.acceptAMQPTCP(nc, t.token, (*dataplane.Neighbour).Take)
 		return
 	}
 	l.mesh.logClose(nc.RemoteAddr(), err)

@@ -7,12 +7,12 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // hubWithoutLeaf returns a router that has just lost the router of the only subscriber of topic:news/**.
-func hubWithoutLeaf(t *testing.T, o forwarder.Options) *router {
+func hubWithoutLeaf(t *testing.T, o dataplane.Options) *router {
 	hub := startRouterWith(t, routetable.New(), Options{Name: "hub"}, o)
 	leaf := startRouter(t, Options{Name: "leaf"})
 	leaf.join(hub, "leaf")
@@ -30,7 +30,7 @@ func messageTo(to string, body []byte) *amqp.Message {
 }
 
 func TestAMessageWaitsForTheSubscriberOfALostRouter(t *testing.T) {
-	hub := hubWithoutLeaf(t, forwarder.Options{})
+	hub := hubWithoutLeaf(t, dataplane.Options{})
 	snd := sender(t, hub.session(), "")
 	var receipts []amqp.SendReceipt
 	for n, to := range []string{"topic:news/orders", "orders", "topic:news/orders"} {
@@ -66,7 +66,7 @@ func TestTheWaitForALostRouterEndsWithAccepted(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			hub := hubWithoutLeaf(t, forwarder.Options{DeliveryTimeout: tc.node})
+			hub := hubWithoutLeaf(t, dataplane.Options{DeliveryTimeout: tc.node})
 			if _, err := hub.table.Add("quick", "topic:news/quick", routetable.WithTimeout(tc.route)); err != nil {
 				t.Fatal(err)
 			}
@@ -88,7 +88,7 @@ func TestTheWaitForALostRouterEndsWithAccepted(t *testing.T) {
 }
 
 func TestWaitingMessagesNeverUseUpTheCreditOfOtherAddresses(t *testing.T) {
-	hub := hubWithoutLeaf(t, forwarder.Options{LinkCredit: 2})
+	hub := hubWithoutLeaf(t, dataplane.Options{LinkCredit: 2})
 	snd := sender(t, hub.session(), "")
 	for range 50 {
 		if _, err := snd.SendWithReceipt(within(t), messageTo("orders", nil), nil); err != nil {

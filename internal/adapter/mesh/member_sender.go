@@ -5,8 +5,8 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // Between members, a topic or method name is followed by a zero byte and the name of its sender. A
@@ -27,7 +27,7 @@ const maxStandIns = 1 << 10
 // memberConn is the extra state of a connection to another member.
 type memberConn struct {
 	name, node string
-	inlet      *forwarder.Inlet    // receives publishes that the member has already routed
+	inlet      *dataplane.Inlet    // receives publishes that the member has already routed
 	standIns   map[string]*session // belongs to the reader
 	passed     atomic.Int64        // the time up to which the member has forwarded all its publishes
 }
@@ -109,7 +109,7 @@ func (s *session) mayCall(o *session) bool {
 }
 
 // publishInlet returns the inlet for the connection's publishes.
-func (c *conn) publishInlet() *forwarder.Inlet {
+func (c *conn) publishInlet() *dataplane.Inlet {
 	if c.member != nil {
 		return c.member.inlet
 	}

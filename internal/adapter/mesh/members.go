@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -34,7 +34,7 @@ type linkedMember struct {
 }
 
 // ServeMember serves the link to another member until the stream ends.
-func (m *Mesh) ServeMember(s forwarder.MemberStream) error {
+func (m *Mesh) ServeMember(s dataplane.MemberStream) error {
 	if !m.enter() {
 		return errClosed
 	}
@@ -49,12 +49,12 @@ func (m *Mesh) ServeMember(s forwarder.MemberStream) error {
 	err := c.serve()
 	m.running.Done() // The node, not the mesh, waits for an AMQP connection to end.
 	if errors.Is(err, errSwitchToAMQP) {
-		m.acceptAMQPTCP(s.Conn, t.token, (*forwarder.Neighbour).Serve)
+		m.acceptAMQPTCP(s.Conn, t.token, (*dataplane.Neighbour).Serve)
 	}
 	return err
 }
 
-// peersOnly is the forwarder.RouteFilter for a message that another member has routed.
+// peersOnly is the dataplane.RouteFilter for a message that another member has routed.
 type peersOnly struct{}
 
 func (peersOnly) Follows(_ *routetable.Route, hop *routetable.Hop) bool { return hop.Scheme == "peer" }

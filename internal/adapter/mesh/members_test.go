@@ -8,9 +8,9 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/memberlinks"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/members"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -34,7 +34,7 @@ func (x *linkedCluster) add(name string) *router {
 	o := x.options
 	o.Name, o.LastingName, o.InCluster, o.RetentionDir = name, "cluster/test", true, x.t.TempDir()
 	o.AckTimeout = time.Minute
-	r := startRouterWith(x.t, routetable.New(), o, forwarder.Options{Name: name})
+	r := startRouterWith(x.t, routetable.New(), o, dataplane.Options{Name: name})
 	x.list.Add(x.t, r.node, memberlinks.Options{Self: name, SetNodes: r.mesh.SetMembers, Protocols: []memberlinks.Protocol{
 		{Name: "mesh", IsWanted: true, Serve: r.mesh.ServeMember, IsLinked: r.mesh.IsLinked},
 	}})

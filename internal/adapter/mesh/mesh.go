@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/handover"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/auth"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
@@ -20,6 +19,7 @@ import (
 	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/dedup"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/net/silence"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -28,7 +28,7 @@ import (
 type Mesh struct {
 	// New sets these fields, and they do not change afterwards.
 	opts      Options
-	node      *forwarder.Node
+	node      *dataplane.Node
 	core      *admin.Core
 	table     *routetable.Table
 	account   *admin.Account // limits the addresses that peers may send to
@@ -89,7 +89,7 @@ type directory struct {
 	listeners    []*listener
 	configured   []*peer
 	dialledNames map[string]bool                    // sessions of the routers that this one dials
-	tokens       map[amqpToken]*forwarder.Neighbour // expected AMQP connections
+	tokens       map[amqpToken]*dataplane.Neighbour // expected AMQP connections
 	stopping     bool
 }
 
@@ -100,14 +100,14 @@ type counters struct {
 }
 
 // New returns a mesh that handles the node's peer: hops until Stop is called.
-func New(node *forwarder.Node, core *admin.Core, o Options) *Mesh {
+func New(node *dataplane.Node, core *admin.Core, o Options) *Mesh {
 	m := &Mesh{
 		opts: o.withDefaults(node), node: node, core: core, table: core.Table(),
 		floodMark: cmp.Or(o.EID, newRouterID()), routerID: newRouterID(), started: time.Now(),
 		seenCommands: dedup.NewWindow[floodKey](maxRecent), seenPublishes: dedup.NewWindow[wire.ID](maxRecent),
 		directory: directory{
 			sessions: map[string]*session{}, timed: map[*session]struct{}{}, conns: map[*conn]struct{}{},
-			dialledNames: map[string]bool{}, tokens: map[amqpToken]*forwarder.Neighbour{},
+			dialledNames: map[string]bool{}, tokens: map[amqpToken]*dataplane.Neighbour{},
 		},
 	}
 	schemes, err := admin.NewGrants([]string{"topic:*", "rpc:*", "node:*"})
@@ -155,7 +155,7 @@ func New(node *forwarder.Node, core *admin.Core, o Options) *Mesh {
 	m.patterns.ignorePeers = m.opts.Server
 	m.unwatch = m.patterns.watch(m.table)
 	node.Handle("peer", m)
-	node.SetResendOptions("topic", forwarder.InletOptions{Account: m.account, Own: "peer"})
+	node.SetResendOptions("topic", dataplane.InletOptions{Account: m.account, Own: "peer"})
 	node.SetDepositor(takerScheme, m.restoreDeposit)
 	if !m.opts.Server {
 		node.SetRetainer("topic", crossing{m})
@@ -380,4 +380,4 @@ func (m *Mesh) StopListening() {
 	}
 }
 
-var accepted = forwarder.Outcome{Kind: amqpwire.Accepted}
+var accepted = dataplane.Outcome{Kind: amqpwire.Accepted}

@@ -14,13 +14,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// AMQP messages travel between native peers over AMQP (forwarder.Neighbour). The dialling router
+// AMQP messages travel between native peers over AMQP (dataplane.Neighbour). The dialling router
 // opens that connection at the Rembus port: a WebSocket at /amqp/TOKEN, or a TCP connection whose
 // first message is the token. It sends a fresh token in each setup, so the token proves its name.
 
@@ -38,12 +38,12 @@ func newToken() (k amqpToken) {
 }
 
 // newNeighbour returns the AMQP neighbour for a session. open is nil if the peer dials.
-func (m *Mesh) newNeighbour(s *session, open func(context.Context) (net.Conn, error)) *forwarder.Neighbour {
-	var filter forwarder.RouteFilter
+func (m *Mesh) newNeighbour(s *session, open func(context.Context) (net.Conn, error)) *dataplane.Neighbour {
+	var filter dataplane.RouteFilter
 	if s.isMember.Load() {
 		filter = peersOnly{}
 	}
-	return m.node.NewNeighbour(forwarder.NeighbourOptions{Name: s.name, Dial: open, Filter: filter,
+	return m.node.NewNeighbour(dataplane.NeighbourOptions{Name: s.name, Dial: open, Filter: filter,
 		May: func(address string) bool {
 			topic, ok := strings.CutPrefix(address, "topic:")
 			return ok && m.checkTopic(s, topic) == ""
@@ -51,7 +51,7 @@ func (m *Mesh) newNeighbour(s *session, open func(context.Context) (net.Conn, er
 }
 
 // Neighbour returns the AMQP neighbour and the topic for a hop, or nil. Requests never use AMQP.
-func (m *Mesh) Neighbour(hop *routetable.Hop, name string) (*forwarder.Neighbour, string) {
+func (m *Mesh) Neighbour(hop *routetable.Hop, name string) (*dataplane.Neighbour, string) {
 	s := m.findSession(hop.Name)
 	if s == nil {
 		return nil, ""
@@ -77,7 +77,7 @@ func (m *Mesh) expectNeighbour(s *session, key []byte) bool {
 	return true
 }
 
-func (m *Mesh) neighbourByToken(key amqpToken) *forwarder.Neighbour {
+func (m *Mesh) neighbourByToken(key amqpToken) *dataplane.Neighbour {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.tokens[key]
@@ -119,7 +119,7 @@ func (m *Mesh) closeNeighbour(s *session) {
 		return
 	}
 	m.mu.Lock()
-	maps.DeleteFunc(m.tokens, func(_ amqpToken, n *forwarder.Neighbour) bool { return n == nb })
+	maps.DeleteFunc(m.tokens, func(_ amqpToken, n *dataplane.Neighbour) bool { return n == nb })
 	m.mu.Unlock()
 	nb.Leave()
 }
@@ -254,7 +254,7 @@ func (c *conn) acceptToken(key []byte) bool {
 }
 
 // acceptAMQPTCP acknowledges a token, and passes the connection to the forwarder by calling take.
-func (m *Mesh) acceptAMQPTCP(nc net.Conn, key amqpToken, take func(*forwarder.Neighbour, net.Conn)) {
+func (m *Mesh) acceptAMQPTCP(nc net.Conn, key amqpToken, take func(*dataplane.Neighbour, net.Conn)) {
 	nb := m.neighbourByToken(key)
 	if nb == nil {
 		nc.Close()

@@ -1,8 +1,8 @@
 package mesh
 
 import (
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // Some publishes are made by the router, on a session's behalf: component_info announces a component
@@ -18,7 +18,7 @@ func (c *conn) publishNotice(s *session, topic string, data []byte) {
 
 // publishAs publishes on behalf of src.session. If that is nil, the subscriptions retain the
 // publish, as they do for AMQP messages.
-func (m *Mesh) publishAs(in *forwarder.Inlet, src *source, topic string, data []byte) {
+func (m *Mesh) publishAs(in *dataplane.Inlet, src *source, topic string, data []byte) {
 	in.Tag = 0
 	if src.session != nil {
 		in.Tag = m.retainPublish(&src.publisher, src.session, &wire.Frame{Type: wire.Publish, Name: []byte(topic), Data: data})

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // A publish may reach a subscriber that is offline, slow, or still catching up from the retention log.
@@ -44,12 +44,12 @@ const (
 
 // deliverPublishes offers the copies in order, and stops at the first for which the session has no
 // capacity. Copies are settled only after the logs are written and the session is unlocked.
-func (sub *subscription) deliverPublishes(copies []*forwarder.Copy) (taken int, err error) {
+func (sub *subscription) deliverPublishes(copies []*dataplane.Copy) (taken int, err error) {
 	s := sub.session
 	var by *conn
 	now := time.Time{}
 	if !s.beginPublishes() {
-		return 0, forwarder.ErrGone
+		return 0, dataplane.ErrGone
 	}
 	done := s.done[:0]
 	for _, cp := range copies {
@@ -58,7 +58,7 @@ func (sub *subscription) deliverPublishes(copies []*forwarder.Copy) (taken int, 
 		}
 		result, problem := sub.sendCopy(cp, &now)
 		if result == offerDropped {
-			err = forwarder.ErrBusy
+			err = dataplane.ErrBusy
 			break
 		}
 		taken++
@@ -66,14 +66,14 @@ func (sub *subscription) deliverPublishes(copies []*forwarder.Copy) (taken int, 
 		case offerDone:
 			done = append(done, cp)
 		case offerReleased:
-			defer cp.Settle(forwarder.Outcome{Kind: amqpwire.Released})
+			defer cp.Settle(dataplane.Outcome{Kind: amqpwire.Released})
 		case offerUnreadable:
-			defer cp.Settle(forwarder.Rejected(amqpwire.CondNotAllowed, problem))
+			defer cp.Settle(dataplane.Rejected(amqpwire.CondNotAllowed, problem))
 		}
 	}
 	s.done = nil
 	s.endPublishes()
-	forwarder.SettleAll(done, accepted)
+	dataplane.SettleAll(done, accepted)
 	s.mu.Lock()
 	s.done = done[:0]
 	s.mu.Unlock()
@@ -105,7 +105,7 @@ func (s *session) endPublishes() {
 
 // sendCopy opens, retains and offers one copy. problem explains offerUnreadable. The caller holds the
 // session's lock.
-func (sub *subscription) sendCopy(cp *forwarder.Copy, now *time.Time) (result offerResult, problem string) {
+func (sub *subscription) sendCopy(cp *dataplane.Copy, now *time.Time) (result offerResult, problem string) {
 	var e envelope
 	from, problem := e.openMessage(cp.Message())
 	if problem != "" {
@@ -115,7 +115,7 @@ func (sub *subscription) sendCopy(cp *forwarder.Copy, now *time.Time) (result of
 }
 
 // send offers a publish, unless the subscriber is a cluster member to which sendToMembers has sent it.
-func (sub *subscription) send(cp *forwarder.Copy, e *envelope, from *session, stamp int64, now *time.Time) offerResult {
+func (sub *subscription) send(cp *dataplane.Copy, e *envelope, from *session, stamp int64, now *time.Time) offerResult {
 	if sub.session.isMember.Load() && from != nil && e.isFor(sub.name) {
 		return offerDone
 	}
@@ -125,7 +125,7 @@ func (sub *subscription) send(cp *forwarder.Copy, e *envelope, from *session, st
 // offer sends a publish now, leaves it to a replay, or skips it. from is the publisher, or nil for
 // another protocol. cp may be nil if from is not. now caches the time for a run of publishes. The
 // caller holds the session's lock.
-func (sub *subscription) offer(cp *forwarder.Copy, e *envelope, from *session, stamp int64, now *time.Time) offerResult {
+func (sub *subscription) offer(cp *dataplane.Copy, e *envelope, from *session, stamp int64, now *time.Time) offerResult {
 	s := sub.session
 	e.sender = from.senderName()
 	// The subscriber of a pattern gets no id, and therefore cannot acknowledge.

@@ -5,9 +5,9 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -70,7 +70,7 @@ type Options struct {
 	memory *memory.Account // set by New
 }
 
-func (o Options) withDefaults(n *forwarder.Node) Options {
+func (o Options) withDefaults(n *dataplane.Node) Options {
 	o.Name = cmp.Or(o.Name, n.Name())
 	o.Version = cmp.Or(o.Version, "devel")
 	o.AckTimeout = cmp.Or(o.AckTimeout, 2*time.Second)

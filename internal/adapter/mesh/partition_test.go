@@ -8,9 +8,9 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/tube"
 )
 
@@ -25,9 +25,9 @@ func (a *apart) cut(link int) {
 func TestWhatARouteLeadsToATopicCrossesAPartitionOnce(t *testing.T) {
 	for name, send := range map[string]func(a *apart, text string){
 		"a message of another protocol": func(a *apart, text string) {
-			in := a.routers[0].node.NewInlet(forwarder.InletOptions{Account: &admin.Account{}})
+			in := a.routers[0].node.NewInlet(dataplane.InletOptions{Account: &admin.Account{}})
 			payload, _ := amqp.NewMessage([]byte(text)).MarshalBinary()
-			in.SendDurable("other", payload, forwarder.RetryOutages)
+			in.SendDurable("other", payload, dataplane.RetryOutages)
 			in.Flush()
 		},
 		"a publish on another topic": func(a *apart, text string) {

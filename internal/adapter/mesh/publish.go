@@ -1,8 +1,8 @@
 package mesh
 
 import (
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // A publisher with QoS sends a publish again until it is acknowledged. So the ack must wait until the
@@ -114,7 +114,7 @@ func (c *conn) isNewQoS2(s *session, id wire.ID) bool {
 // acceptPublish de-duplicates a publish, retains it and adds it to the batch.
 func (c *conn) acceptPublish(s *session, f *wire.Frame) error {
 	if len(f.Data)+len(f.Name)+envelopeOverhead > c.inlet.MaxMessage() {
-		return forwarder.ErrTooLarge
+		return dataplane.ErrTooLarge
 	}
 	replayed := f.Flags & wire.FlagReplayed
 	f.Flags &^= wire.FlagReplayed
@@ -166,7 +166,7 @@ func (m *Mesh) idOfStamp(stamp int64) wire.ID {
 // identify returns the identity by which a cluster delivers a publish to its AMQP receivers only
 // once. The mesh may bring the publish to several members, live or in a replay. stamp may be
 // notRetained.
-func (m *Mesh) identify(e *envelope, stamp int64) (p forwarder.Publish) {
+func (m *Mesh) identify(e *envelope, stamp int64) (p dataplane.Publish) {
 	reached := m.native.reached.Load()
 	switch {
 	case reached == nil: // No other router will get it, so a client may even repeat its id.

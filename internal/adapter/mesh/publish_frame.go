@@ -5,8 +5,8 @@ import (
 	"encoding/binary"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // Routers drop duplicates by a publish's id, so between them each publish has one. A component must
@@ -22,7 +22,7 @@ import (
 
 // setHeader sets the flags and id that the subscriber gets. senderWaits means that an AMQP sender
 // waits for the subscriber's ack. The caller holds the session's lock.
-func (sub *subscription) setHeader(f *wire.Frame, cp *forwarder.Copy, e *envelope, from *session, senderWaits bool) {
+func (sub *subscription) setHeader(f *wire.Frame, cp *dataplane.Copy, e *envelope, from *session, senderWaits bool) {
 	if sub.kind == toTopic {
 		f.ID, _ = wire.MakeID(e.id)
 		f.Flags = e.flags
@@ -43,7 +43,7 @@ func (sub *subscription) setHeader(f *wire.Frame, cp *forwarder.Copy, e *envelop
 }
 
 // completeForNative gives the publish an id by which the other routers recognise it.
-func (sub *subscription) completeForNative(f *wire.Frame, cp *forwarder.Copy, from *session, senderWaits bool) {
+func (sub *subscription) completeForNative(f *wire.Frame, cp *dataplane.Copy, from *session, senderWaits bool) {
 	replayed := f.Flags & wire.FlagReplayed
 	f.Flags &^= wire.FlagReplayed
 	if sub.kind == toTopic && f.Flags == 0 {
@@ -77,7 +77,7 @@ func completeForComponent(f *wire.Frame, from *session, senderWaits bool) {
 }
 
 // sendPublish writes or queues a publish. Its ack settles cp, if given. The caller holds s.mu.
-func (s *session) sendPublish(sub *subscription, f *wire.Frame, e *envelope, cp *forwarder.Copy, stamp int64, now *time.Time) {
+func (s *session) sendPublish(sub *subscription, f *wire.Frame, e *envelope, cp *dataplane.Copy, stamp int64, now *time.Time) {
 	if s.isBroker() && sub.kind == toTopic {
 		s.expectEcho(sub.name, e)
 	}
@@ -127,7 +127,7 @@ func (m *Mesh) idForTopic(id wire.ID, topic string) wire.ID {
 	return id
 }
 
-func serialID(cp *forwarder.Copy) (id wire.ID) {
+func serialID(cp *dataplane.Copy) (id wire.ID) {
 	id, _ = wire.MakeID(binary.LittleEndian.AppendUint64(nil, cp.Serial()))
 	return id
 }

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"cmp"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // A replay reads the retention log by topic, so a publish must be in the log under each topic that a
@@ -35,7 +35,7 @@ func (m *Mesh) retainPublish(by *retain.Publisher, s *session, f *wire.Frame) in
 }
 
 // retainCopy returns the stamp under which a replay finds a copy, or notRetained.
-func (sub *subscription) retainCopy(cp *forwarder.Copy, e *envelope, from *session) int64 {
+func (sub *subscription) retainCopy(cp *dataplane.Copy, e *envelope, from *session) int64 {
 	log := sub.session.mesh.retained
 	if log == nil || !sub.isTopic {
 		return notRetained
@@ -57,7 +57,7 @@ func (sub *subscription) retainCopy(cp *forwarder.Copy, e *envelope, from *sessi
 
 // foreignFrame returns the frame to retain for a message from another protocol. If the frame carries
 // no id, id is the id by which members know the message.
-func (sub *subscription) foreignFrame(cp *forwarder.Copy, e *envelope) (f *wire.Frame, id wire.ID) {
+func (sub *subscription) foreignFrame(cp *dataplane.Copy, e *envelope) (f *wire.Frame, id wire.ID) {
 	f = &wire.Frame{Type: wire.Publish, Name: []byte(sub.name), Data: e.appendPayload(nil)}
 	id = sub.meshID(cp)
 	if cp.Message().Settled {
@@ -71,7 +71,7 @@ func (sub *subscription) foreignFrame(cp *forwarder.Copy, e *envelope) (f *wire.
 
 // meshID returns the id under which all members retain a message from another protocol. It returns
 // the zero id if the message has not been sent between members.
-func (sub *subscription) meshID(cp *forwarder.Copy) wire.ID {
+func (sub *subscription) meshID(cp *dataplane.Copy) wire.ID {
 	stamp := cp.Message().Stamp()
 	if !sub.session.mesh.opts.InCluster || stamp == [16]byte{} {
 		return wire.ID{}

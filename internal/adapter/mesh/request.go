@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -119,7 +119,7 @@ func (c *conn) forwardToOtherProtocol(scheme string, name []byte, f *wire.Frame,
 	c.source.taken = false
 	m := c.mesh
 	asker := q.from
-	err := c.inlet.Send(appendEnvelope(nil, scheme, name, e), func(o forwarder.Outcome) {
+	err := c.inlet.Send(appendEnvelope(nil, scheme, name, e), func(o dataplane.Outcome) {
 		if o.Kind != amqpwire.Accepted && m.responder.session.takePending(id) != nil {
 			if o.Kind == amqpwire.Released { // The node tallies what it rejects.
 				m.noteDeclined(q)

@@ -1,9 +1,9 @@
 package mesh
 
 import (
-	"github.com/fingerpost/fingerpost/forwarder"
 	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // A request for a method goes to one of its exposers. Suppose that alice and bob expose add, and the
@@ -12,11 +12,11 @@ import (
 // session's pending requests (request.go), and not through the forwarder.
 
 // deliverRequests sends requests in order, and stops at the first that the peer cannot take.
-func (sub *subscription) deliverRequests(copies []*forwarder.Copy) (int, error) {
+func (sub *subscription) deliverRequests(copies []*dataplane.Copy) (int, error) {
 	for i, cp := range copies {
 		outcome, isTaken := sub.deliverRequest(cp)
 		if !isTaken {
-			return i, forwarder.ErrGone
+			return i, dataplane.ErrGone
 		}
 		defer cp.Settle(outcome)
 	}
@@ -24,7 +24,7 @@ func (sub *subscription) deliverRequests(copies []*forwarder.Copy) (int, error) 
 }
 
 // deliverRequest sends one request, or rejects it. If it is not taken, another exposer may get it.
-func (sub *subscription) deliverRequest(cp *forwarder.Copy) (outcome forwarder.Outcome, isTaken bool) {
+func (sub *subscription) deliverRequest(cp *dataplane.Copy) (outcome dataplane.Outcome, isTaken bool) {
 	src, isRembus := cp.Message().Source().(*source)
 	var caller *session
 	if isRembus {
@@ -36,14 +36,14 @@ func (sub *subscription) deliverRequest(cp *forwarder.Copy) (outcome forwarder.O
 	if !isRembus {
 		isSent, problem := sub.sendAMQPRequest(cp)
 		if problem != "" {
-			return forwarder.Rejected(amqpwire.CondNotAllowed, problem), true
+			return dataplane.Rejected(amqpwire.CondNotAllowed, problem), true
 		}
 		return accepted, isSent
 	}
 	var e envelope
 	switch {
 	case e.open(cp.Message().Payload) != nil:
-		return forwarder.Rejected(amqpwire.CondDecodeError, "the message cannot be read"), true
+		return dataplane.Rejected(amqpwire.CondDecodeError, "the message cannot be read"), true
 	case sub.kind == toMethod && sub.isReturn(caller, &e):
 		return outcome, false // A caller is not sent its own call.
 	case !caller.mayCall(sub.session):

@@ -7,10 +7,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -336,5 +336,5 @@ func propertiesOf(snap *routetable.Snapshot, address string, f *wire.Frame) func
 	if _, raw := oneByteString(f.Data); raw {
 		e.data = []byte{0x81, 0x40} // an array of one empty byte string
 	}
-	return (&forwarder.Message{Payload: appendEnvelope(nil, address, nil, &e)}).Property
+	return (&dataplane.Message{Payload: appendEnvelope(nil, address, nil, &e)}).Property
 }

@@ -23,9 +23,9 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/leaks"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
@@ -38,7 +38,7 @@ var rewrite = flag.Bool("rewrite", false, "write the answers into the conversati
 type router struct {
 	t     testing.TB
 	mesh  *Mesh
-	node  *forwarder.Node
+	node  *dataplane.Node
 	table *routetable.Table
 	once  sync.Once
 	ws    string // host:port
@@ -58,13 +58,13 @@ func startRouterOn(t testing.TB, table *routetable.Table, o Options) *router {
 // startRouterAs starts the router whose node has an id, as it is after a restart.
 func startRouterAs(t testing.TB, table *routetable.Table, o Options, id string) *router {
 	t.Helper()
-	return startRouterWith(t, table, o, forwarder.Options{Name: "router", ID: id})
+	return startRouterWith(t, table, o, dataplane.Options{Name: "router", ID: id})
 }
 
-func startRouterWith(t testing.TB, table *routetable.Table, o Options, node forwarder.Options) *router {
+func startRouterWith(t testing.TB, table *routetable.Table, o Options, node dataplane.Options) *router {
 	t.Helper()
 	core := admin.New(table, admin.Options{})
-	r := &router{t: t, table: table, node: forwarder.New(core, node)}
+	r := &router{t: t, table: table, node: dataplane.New(core, node)}
 	if o.Version == "" {
 		o.Version = "0"
 	}

@@ -3,8 +3,8 @@ package mesh
 import (
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // sendQueue is the ordered send queue of a session. A publish with QoS is resent until it is
@@ -22,7 +22,7 @@ type queuedPublish struct {
 	frame  []byte // encoded as CBOR
 	id     wire.ID
 	qos    byte
-	copy   *forwarder.Copy // settled by the ack; nil if no sender waits
+	copy   *dataplane.Copy // settled by the ack; nil if no sender waits
 	stamp  int64           // 0 if the publish is not retained
 	native bool            // the publish was queued for a native peer
 	sent   bool            // an earlier connection may have sent it

@@ -5,13 +5,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
 	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/dedup"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/net/silence"
 )
 
@@ -34,7 +34,7 @@ type session struct {
 	isMember     atomic.Bool                         // the peer is another member of the cluster
 	nativeID     atomic.Uint64                       // the router id of a native peer, or 0
 	pendingCount atomic.Int64                        // len(pending)
-	neighbour    atomic.Pointer[forwarder.Neighbour] // carries AMQP to a native peer; it may be nil
+	neighbour    atomic.Pointer[dataplane.Neighbour] // carries AMQP to a native peer; it may be nil
 	silent       atomic.Pointer[silence.Verdict]     // nil unless the peer is silent
 
 	exposed sync.Map // maps each method exposed on this connection to its pattern
@@ -83,7 +83,7 @@ type session struct {
 
 	// These fields are scratch space.
 	frame []byte
-	done  []*forwarder.Copy
+	done  []*dataplane.Copy
 }
 
 func newSession(m *Mesh, name string) *session {
@@ -306,7 +306,7 @@ func (s *session) awaitsDeadPeer() bool {
 }
 
 // inDoubt is the outcome of a publish that was sent but never acknowledged.
-var inDoubt = forwarder.Outcome{Kind: amqpwire.Modified, State: &amqpwire.State{Kind: amqpwire.Modified, DeliveryFailed: true}}
+var inDoubt = dataplane.Outcome{Kind: amqpwire.Modified, State: &amqpwire.State{Kind: amqpwire.Modified, DeliveryFailed: true}}
 
 func (s *session) hasTimers() bool {
 	s.mu.Lock()
@@ -387,7 +387,7 @@ func (s *session) releaseQueue() {
 	s.mu.Unlock()
 	for _, p := range queue {
 		if p.copy != nil {
-			p.copy.Settle(forwarder.Outcome{Kind: amqpwire.Released})
+			p.copy.Settle(dataplane.Outcome{Kind: amqpwire.Released})
 		}
 	}
 }

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/tube"
 	"github.com/fingerpost/fingerpost/internal/net/socket"
@@ -37,7 +37,7 @@ func (c *mortalConn) TCPState() socket.TCPState {
 func simulate(t *testing.T, play func(t *testing.T, r *router)) {
 	bubble.Test(t, func(t *testing.T) {
 		core := admin.New(routetable.New(), admin.Options{})
-		r := &router{t: t, table: core.Table(), node: forwarder.New(core, forwarder.Options{Name: "router"})}
+		r := &router{t: t, table: core.Table(), node: dataplane.New(core, dataplane.Options{Name: "router"})}
 		r.mesh = New(r.node, core, Options{})
 		defer r.stop()
 		play(t, r)

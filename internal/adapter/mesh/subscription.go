@@ -3,8 +3,8 @@ package mesh
 import (
 	"strings"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -47,7 +47,7 @@ const (
 const maxSubscriptions = 1 << 12
 
 // Outlet returns the subscription that a route to a peer: hop leads to.
-func (m *Mesh) Outlet(hop *routetable.Hop, route *routetable.Route, name string) forwarder.Outlet {
+func (m *Mesh) Outlet(hop *routetable.Hop, route *routetable.Route, name string) dataplane.Outlet {
 	if hop.Name == responderName {
 		return m.replyOutletFor(name)
 	}
@@ -143,7 +143,7 @@ func (sub *subscription) Busy() int { return int(sub.current().session.pendingCo
 func (sub *subscription) IsAsked() bool { return sub.kind == toMethod || sub.kind == toComponent }
 
 // Deliver sends copies as publishes or as requests.
-func (sub *subscription) Deliver(copies []*forwarder.Copy) (int, error) {
+func (sub *subscription) Deliver(copies []*dataplane.Copy) (int, error) {
 	sub = sub.current()
 	if sub.IsAsked() {
 		return sub.deliverRequests(copies)

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/base/dedup"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // takeovers is a taker's record of the publishes that other routers hold for it (handover.go). It
@@ -48,11 +48,11 @@ func (x *takeovers) begin(id wire.ID) {
 
 // endAfter waits for all receipts to settle without blocking. It then answers the publish's
 // handovers, and calls ack if ack is not nil.
-func (x *takeovers) endAfter(id wire.ID, receipts []*forwarder.Receipt, ack func()) {
+func (x *takeovers) endAfter(id wire.ID, receipts []*dataplane.Receipt, ack func()) {
 	if len(receipts) == 0 {
 		return
 	}
-	receipts[0].Then(func(forwarder.Outcome) {
+	receipts[0].Then(func(dataplane.Outcome) {
 		if len(receipts) > 1 {
 			x.endAfter(id, receipts[1:], ack)
 			return
@@ -102,7 +102,7 @@ func (x *takeovers) takeAnswers() (due []handoverFrame) {
 }
 
 // deliverOnce delivers a native peer's publish with QoS, unless it is a repeat. The caller holds takeovers.deciding.
-func (c *conn) deliverOnce(s *session, f *wire.Frame) ([]*forwarder.Receipt, error) {
+func (c *conn) deliverOnce(s *session, f *wire.Frame) ([]*dataplane.Receipt, error) {
 	receipts, err := c.deliverDurable(s, f)
 	if len(receipts) > 0 {
 		c.mesh.takeovers.begin(f.ID)
@@ -137,7 +137,7 @@ func (c *conn) takeHandover(s *session, f *wire.Frame, answer handoverFrame) {
 }
 
 // repeatForBrokers makes only the durable copies of a publish. The caller holds takeovers.deciding.
-func (c *conn) repeatForBrokers(f *wire.Frame) ([]*forwarder.Receipt, error) {
+func (c *conn) repeatForBrokers(f *wire.Frame) ([]*dataplane.Receipt, error) {
 	e := envelope{id: f.ID.Bytes(), hasID: true, flags: f.Flags, data: f.Data}
 	c.inlet.Tag = 0
 	receipt, err := c.inlet.RepeatDurable("topic:"+string(f.Name), appendEnvelope(nil, "topic:", f.Name, &e))
@@ -146,5 +146,5 @@ func (c *conn) repeatForBrokers(f *wire.Frame) ([]*forwarder.Receipt, error) {
 		return nil, err
 	}
 	c.mesh.takeovers.begin(f.ID)
-	return []*forwarder.Receipt{receipt}, err
+	return []*dataplane.Receipt{receipt}, err
 }

@@ -4,9 +4,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/base/dedup"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // A route such as topic:old --> topic:new translates a publish or a call. The result has an id of its
@@ -39,7 +39,7 @@ func (e *envelope) idUnder(name string) wire.ID {
 }
 
 // ClaimTopic reports whether a publish that a route leads to a topic is new to that topic.
-func (src *source) ClaimTopic(message *forwarder.Message, address string) bool {
+func (src *source) ClaimTopic(message *dataplane.Message, address string) bool {
 	var e envelope
 	return e.open(message.Payload) != nil || src.mesh.claimTopic(&e, strings.TrimPrefix(address, "topic:"))
 }

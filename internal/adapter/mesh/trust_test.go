@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
@@ -23,7 +23,7 @@ func TestOnlyLocalPeersAreServedBeforeTheyLogIn(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := startRouter(t, Options{Authenticated: true, ChallengeTimeout: 20 * time.Second})
-			r.node.SetAccess(forwarder.Access{DistrustLoopback: c.distrust})
+			r.node.SetAccess(dataplane.Access{DistrustLoopback: c.distrust})
 			ws, err := websocket.Dial(t.Context(), "ws://"+r.ws+"/", websocket.DialOptions{Header: c.header})
 			if err != nil {
 				t.Fatal(err)

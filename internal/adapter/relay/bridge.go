@@ -10,10 +10,10 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/codec/convert"
 	"github.com/fingerpost/fingerpost/internal/codec/jsonscan"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -27,7 +27,7 @@ import (
 // correlation-id or else its message-id.
 type bridge struct {
 	broker *Broker
-	node   *forwarder.Node
+	node   *dataplane.Node
 	next   atomic.Uint64
 
 	mu      sync.Mutex // guards the fields below; a leaf lock
@@ -52,14 +52,14 @@ const (
 )
 
 // Bridge lets the node's messages reach relay topics. Call it before either accepts connections.
-func (b *Broker) Bridge(n *forwarder.Node) {
+func (b *Broker) Bridge(n *dataplane.Node) {
 	x := &bridge{broker: b, node: n, ends: map[string]*Conn{}, replies: map[string]reply{}}
 	b.bridge.Store(x)
 	n.Handle("relay-conn", x)
 }
 
 // Outlet returns the outlet to a connection, for the topic in the relay: address that led there.
-func (x *bridge) Outlet(hop *routetable.Hop, _ *routetable.Route, name string) forwarder.Outlet {
+func (x *bridge) Outlet(hop *routetable.Hop, _ *routetable.Route, name string) dataplane.Outlet {
 	c := x.broker.named(hop.Name)
 	if c == nil {
 		return nil
@@ -108,12 +108,12 @@ func (o *outlet) Present() bool { return !o.conn.gone.Load() && !o.conn.isAvoide
 func (o *outlet) Busy() int     { return int(o.busy.Load()) }
 
 // Deliver queues messages for the connection.
-func (o *outlet) Deliver(list []*forwarder.Copy) (taken int, err error) {
+func (o *outlet) Deliver(list []*dataplane.Copy) (taken int, err error) {
 	b := o.bridge.broker.newBatch()
 	defer b.free()
 	for _, cp := range list {
 		if o.conn.gone.Load() {
-			err = forwarder.ErrGone
+			err = dataplane.ErrGone
 			break
 		}
 		o.deliver(cp)
@@ -125,30 +125,30 @@ func (o *outlet) Deliver(list []*forwarder.Copy) (taken int, err error) {
 }
 
 // deliver queues a message, or settles it.
-func (o *outlet) deliver(cp *forwarder.Copy) {
+func (o *outlet) deliver(cp *dataplane.Copy) {
 	id := fmt.Sprintf("amqp-%d", o.bridge.next.Add(1))
 	m := op{kind: kindHead, topic: appendText(nil, o.plan.topic), id: appendText(nil, id), done: []byte("true")}
 	r, err := m.read(cp.Message().Payload, o.bridge.broker.options.MaxData)
 	if err != nil {
-		cp.Settle(forwarder.Outcome{Kind: wire.Rejected, State: &wire.State{
+		cp.Settle(dataplane.Outcome{Kind: wire.Rejected, State: &wire.State{
 			Kind: wire.Rejected, Error: &wire.Error{Condition: wire.CondNotAllowed, Description: "the relay takes JSON: " + err.Error()},
 		}})
 		return
 	}
 	r.address = o.plan.address
 	if r.to != "" && !o.bridge.expect(id, r) {
-		cp.Settle(forwarder.Outcome{Kind: wire.Released})
+		cp.Settle(dataplane.Outcome{Kind: wire.Released})
 		return
 	}
 	o.busy.Add(1)
 	m.settle = func(result code) {
 		o.busy.Add(-1)
 		if result == codeNone {
-			cp.Settle(forwarder.Outcome{Kind: wire.Accepted})
+			cp.Settle(dataplane.Outcome{Kind: wire.Accepted})
 			return
 		}
 		o.bridge.take(id)
-		cp.Settle(forwarder.Outcome{Kind: wire.Released})
+		cp.Settle(dataplane.Outcome{Kind: wire.Released})
 	}
 	q := o.conn.queue(nil, &m, o.plan)
 	if q.wasToldActive {

@@ -3,12 +3,12 @@ package relay
 import (
 	"testing"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 func TestRequestsShowInTheNodesCounters(t *testing.T) {
 	h := newHarness(t, Options{})
-	node := forwarder.New(h.broker.core, forwarder.Options{})
+	node := dataplane.New(h.broker.core, dataplane.Options{})
 	defer node.Stop(t.Context())
 	h.broker.Bridge(node)
 	server := h.dial("server")

@@ -16,7 +16,7 @@ import (
 // The core names no adapter's scheme. It asks routetable for a scheme's traits, or the adapter
 // passes its scheme in.
 func TestCoreNamesNoAdapterScheme(t *testing.T) {
-	core := []string{"forwarder", "internal/pick"}
+	core := []string{"internal/dataplane", "internal/pick"}
 	own := []string{"link", "admin", "route"}
 	for _, p := range packages(t) {
 		if !slices.Contains(core, p.path()) {

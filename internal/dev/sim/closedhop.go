@@ -1,8 +1,8 @@
 package sim
 
 import (
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -14,14 +14,14 @@ const closedScheme = "event-conn"
 // closedHop is every hop of closedScheme. It rejects what it gets.
 type closedHop struct{}
 
-func (h closedHop) Outlet(*routetable.Hop, *routetable.Route, string) forwarder.Outlet { return h }
+func (h closedHop) Outlet(*routetable.Hop, *routetable.Route, string) dataplane.Outlet { return h }
 
 func (closedHop) Present() bool { return true }
 func (closedHop) Busy() int     { return 0 }
 
-func (closedHop) Deliver(copies []*forwarder.Copy) (int, error) {
+func (closedHop) Deliver(copies []*dataplane.Copy) (int, error) {
 	for _, c := range copies {
-		c.Settle(forwarder.Outcome{Kind: wire.Rejected})
+		c.Settle(dataplane.Outcome{Kind: wire.Rejected})
 	}
 	return len(copies), nil
 }

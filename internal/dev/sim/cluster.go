@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -77,7 +77,7 @@ func (n *node) key() ed25519.PrivateKey {
 // notifies all members.
 func (n *node) enlist() {
 	w := n.world
-	w.members = append(slices.DeleteFunc(w.members, func(m forwarder.Member) bool { return m.Name == n.name }), forwarder.Member{
+	w.members = append(slices.DeleteFunc(w.members, func(m dataplane.Member) bool { return m.Name == n.name }), dataplane.Member{
 		Name: n.name, URL: "amqp://" + n.name, Key: n.key().Public().(ed25519.PublicKey), NodeID: n.options.ID,
 	})
 	n.publishList()
@@ -107,7 +107,7 @@ func (n *node) applyMembers() {
 }
 
 func (n *node) isListed() bool {
-	return slices.ContainsFunc(n.world.members, func(m forwarder.Member) bool { return m.NodeID == n.options.ID })
+	return slices.ContainsFunc(n.world.members, func(m dataplane.Member) bool { return m.NodeID == n.options.ID })
 }
 
 // remove takes a running member off the list. It joins again when the fault ends.
@@ -118,7 +118,7 @@ func (n *node) remove(s Step) {
 	w := n.world
 	f := w.beginFault(removed, between{first: n.name})
 	n.isRemoved = true
-	w.members = slices.DeleteFunc(w.members, func(m forwarder.Member) bool { return m.Name == n.name })
+	w.members = slices.DeleteFunc(w.members, func(m dataplane.Member) bool { return m.Name == n.name })
 	n.publishList()
 	w.undoLater(s, func() {
 		n.isRemoved = false

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -116,7 +116,7 @@ type attempt struct {
 type pull struct {
 	span
 	broker, queue, node string
-	source              forwarder.Source
+	source              dataplane.Source
 	attempts            []*attempt
 	mayFollow           bool // a renewal may move it to a new connection
 	isRenewed           bool // the node has detached it while it had a new connection

@@ -59,7 +59,7 @@ func buildMutant(t *testing.T, file string) string {
 	overlay := write("overlay.json", must(json.Marshal(map[string]any{"Replace": map[string]string{source: mutated}})))
 	binary := filepath.Join(dir, "sim.test")
 	args := []string{"test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlay, "-o", binary}
-	for _, pkg := range []string{".", "../../../forwarder", "../../linkroute"} { // Optimizing these takes longer than most searches.
+	for _, pkg := range []string{".", "../../dataplane", "../../linkroute"} { // Optimizing these takes longer than most searches.
 		args = append(args, "-gcflags="+pkg+"=-N -l -dwarf=false")
 	}
 	if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {

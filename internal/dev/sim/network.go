@@ -368,7 +368,7 @@ func (l *listener) Close() error {
 
 func (l *listener) Addr() net.Addr { return loopback() }
 
-// host is the network as one run of a node sees it. It implements forwarder.Network.
+// host is the network as one run of a node sees it. It implements dataplane.Network.
 type host struct {
 	*listener
 	power    context.Context // ends when the node is killed

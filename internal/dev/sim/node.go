@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -23,11 +23,11 @@ type node struct {
 	world   *world
 	name    string
 	home    string // the home of its listener
-	options forwarder.Options
+	options dataplane.Options
 	table   *routetable.Table
-	sources []forwarder.Source
+	sources []dataplane.Source
 
-	known map[string]forwarder.Source // every source that it has ever had, keyed by BROKER/QUEUE
+	known map[string]dataplane.Source // every source that it has ever had, keyed by BROKER/QUEUE
 
 	listenerWait time.Duration // ListenOptions.RouteWait
 
@@ -38,7 +38,7 @@ type node struct {
 	isJammed    bool   // the state directory refuses the record of gaps
 	beforeStart func() // if not nil, runs before the next start
 
-	router   *forwarder.Node // nil from a stop to the next start
+	router   *dataplane.Node // nil from a stop to the next start
 	host     host
 	powerOff context.CancelFunc
 }
@@ -59,7 +59,7 @@ func (w *world) addNode(s Step) {
 func (w *world) newNode(s Step) *node {
 	timeout := s.duration("timeout", 5*time.Second)
 	n := &node{
-		world: w, name: s[1], table: routetable.New(), known: map[string]forwarder.Source{},
+		world: w, name: s[1], table: routetable.New(), known: map[string]dataplane.Source{},
 		settings: &settings{
 			deadLetter: s.text("deadLetter"), routeBy: s.text("routeBy"), timeout: timeout, routeWait: s.duration("routeWait", timeout),
 			credit: s.number("credit", 0), isStrict: !s.has("lenient"),
@@ -69,8 +69,8 @@ func (w *world) newNode(s Step) *node {
 		return nil
 	}
 	n.deletions = map[string][]time.Duration{}
-	queue := s.number("queue", forwarder.DefaultSoftQueue)
-	n.options = forwarder.Options{
+	queue := s.number("queue", dataplane.DefaultSoftQueue)
+	n.options = dataplane.Options{
 		Name: n.name, ID: fmt.Sprintf("%016x", len(w.nodes)+1), LinkCredit: n.credit, SoftQueue: queue, HardQueue: 6 * queue,
 		Memory: int64(s.number("memory", 1024)) << 20, MaxFrame: uint32(s.number("frame", 0)), DeadLetter: n.deadLetter,
 		DeliveryTimeout: timeout, RouteWait: cmp.Or(n.routeWait, -1), FanOutTimeout: fanOutTimeout, LenientFanOut: !n.isStrict,
@@ -118,14 +118,14 @@ func (n *node) start() {
 	if l := n.world.workload; l != nil {
 		n.router = l.startRouter(n)
 	} else {
-		n.router = must(forwarder.NewNode(n.table, n.options))
+		n.router = must(dataplane.NewNode(n.table, n.options))
 	}
 	n.router.Handle(closedScheme, closedHop{})
 	n.attachPublisher()
 	if n.isMember {
 		n.router.AwaitMembers()
 	}
-	must(n.router.ListenWith(forwarder.ListenOptions{Address: n.name + ":5672", Home: n.home, RouteWait: n.listenerWait, RouteBy: n.routeBy}))
+	must(n.router.ListenWith(dataplane.ListenOptions{Address: n.name + ":5672", Home: n.home, RouteWait: n.listenerWait, RouteBy: n.routeBy}))
 	n.applyMembers()
 	n.applySources()
 }
@@ -283,7 +283,7 @@ func (n *node) drain(s Step) {
 func (n *node) addSource(s Step) {
 	queue := s[2] + "/" + s[3]
 	if _, ok := n.known[queue]; !ok {
-		source := forwarder.Source{
+		source := dataplane.Source{
 			Name: s[2] + "." + s[3], URL: "amqp://" + queue, To: s.text("to"),
 			Prefetch: s.number("prefetch", 0), DetachWhenIdle: s.has("detachWhenIdle") && s.has("to"),
 			Carry: s.has("carry") && s.text("to") == carriedName,
@@ -304,8 +304,8 @@ func (n *node) deleteSource(s Step) {
 	n.applySources()
 }
 
-func (n *node) sourcesWithout(s Step) []forwarder.Source {
-	return slices.DeleteFunc(slices.Clone(n.sources), func(x forwarder.Source) bool { return x.Name == s[2]+"."+s[3] })
+func (n *node) sourcesWithout(s Step) []dataplane.Source {
+	return slices.DeleteFunc(slices.Clone(n.sources), func(x dataplane.Source) bool { return x.Name == s[2]+"."+s[3] })
 }
 
 func (n *node) applySources() {

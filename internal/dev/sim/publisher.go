@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -21,18 +21,18 @@ const feed = "topic:feed"
 // feedAdapter is a name whose adapter takes publishes over, and sends them on to feed.
 const feedAdapter = "event:req/feed"
 
-var publishOptions = forwarder.InletOptions{Account: &admin.Account{Send: admin.GrantsOfSchemes("topic", "event")}}
+var publishOptions = dataplane.InletOptions{Account: &admin.Account{Send: admin.GrantsOfSchemes("topic", "event")}}
 
 // secondAdapter handles feedAdapter, as the event router would.
-type secondAdapter struct{ inlet *forwarder.Inlet }
+type secondAdapter struct{ inlet *dataplane.Inlet }
 
-func (a secondAdapter) Outlet(*routetable.Hop, *routetable.Route, string) forwarder.Outlet { return a }
+func (a secondAdapter) Outlet(*routetable.Hop, *routetable.Route, string) dataplane.Outlet { return a }
 func (a secondAdapter) Present() bool                                                      { return true }
 func (a secondAdapter) Busy() int                                                          { return 0 }
 
-func (a secondAdapter) Deliver(copies []*forwarder.Copy) (int, error) {
+func (a secondAdapter) Deliver(copies []*dataplane.Copy) (int, error) {
 	for _, c := range copies {
-		var receipt *forwarder.Receipt
+		var receipt *dataplane.Receipt
 		if m := c.Message(); m.Settled {
 			must(a, a.inlet.SendAs(feed, m.Payload, nil))
 		} else {
@@ -42,7 +42,7 @@ func (a secondAdapter) Deliver(copies []*forwarder.Copy) (int, error) {
 		if receipt != nil {
 			receipt.Then(c.Settle)
 		} else {
-			c.Settle(forwarder.Outcome{Kind: wire.Accepted})
+			c.Settle(dataplane.Outcome{Kind: wire.Accepted})
 		}
 	}
 	return len(copies), nil
@@ -50,7 +50,7 @@ func (a secondAdapter) Deliver(copies []*forwarder.Copy) (int, error) {
 
 // publisher is a node's adapter.
 type publisher struct {
-	inlet     *forwarder.Inlet
+	inlet     *dataplane.Inlet
 	outboxDir string // empty if the node stores no publishes
 
 	mu   sync.Mutex // The node acknowledges from its own goroutines.
@@ -96,7 +96,7 @@ func (n *node) publish(s Step) {
 		m.durable = true
 		m.attempts = []*attempt{a}
 		w.log("%s publishes %s: %s", n.name, m.id, m.colour)
-		acknowledge := func(forwarder.Outcome) {
+		acknowledge := func(dataplane.Outcome) {
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			if power.Err() == nil {
@@ -104,10 +104,10 @@ func (n *node) publish(s Step) {
 				w.log("%s acknowledges %s", n.name, m.id)
 			}
 		}
-		if receipt := must(p.inlet.SendDurable(address, m.bare, forwarder.RetryAll)); receipt != nil {
+		if receipt := must(p.inlet.SendDurable(address, m.bare, dataplane.RetryAll)); receipt != nil {
 			receipt.Then(acknowledge)
 		} else {
-			acknowledge(forwarder.Outcome{})
+			acknowledge(dataplane.Outcome{})
 		}
 	}
 	p.inlet.Flush()

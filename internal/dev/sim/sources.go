@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/deadletter"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -58,7 +58,7 @@ func (c *brokerConn) checkNotDeleted(name string) {
 	w := c.broker.world
 	n := w.actors[c.node].(*node)
 	deletions := n.deletions[name]
-	if len(deletions) == 0 || slices.ContainsFunc(n.sources, func(s forwarder.Source) bool { return s.Name == name }) {
+	if len(deletions) == 0 || slices.ContainsFunc(n.sources, func(s dataplane.Source) bool { return s.Name == name }) {
 		return
 	}
 	if since := (span{deletions[len(deletions)-1], w.now()}); since.from < since.to && !w.isDisturbed(c.conn, since) {

@@ -3,13 +3,13 @@ package sim
 import (
 	"maps"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // setHop replaces the node's settings for a broker.
-func (n *node) setHop(broker string, hop *forwarder.Hop) {
-	hops := map[string]*forwarder.Hop{}
+func (n *node) setHop(broker string, hop *dataplane.Hop) {
+	hops := map[string]*dataplane.Hop{}
 	maps.Copy(hops, n.options.Hops.By)
 	hops["amqp://"+broker+":5672"] = hop
 	n.options.Hops.By = hops
@@ -22,7 +22,7 @@ func (n *node) setHop(broker string, hop *forwarder.Hop) {
 // same queues, as the nodes of a cluster do.
 func (n *node) spread(s Step) {
 	second := must(routetable.ParseHop("amqp://" + s[2] + ":5673"))
-	n.setHop(s[2], &forwarder.Hop{Spread: true, Failover: []*routetable.Hop{second}})
+	n.setHop(s[2], &dataplane.Hop{Spread: true, Failover: []*routetable.Hop{second}})
 }
 
 // illNode sends to a spread hop that leaves some copies, or all, without an outcome.

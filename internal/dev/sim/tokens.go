@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // issuer issues tokens with a fixed lifetime. Once isOver is set, it issues tokens that do not
@@ -20,14 +20,14 @@ type issuer struct {
 	isOver atomic.Bool
 }
 
-func (i *issuer) Token(context.Context, time.Time) (forwarder.Token, error) {
+func (i *issuer) Token(context.Context, time.Time) (dataplane.Token, error) {
 	if i.isOver.Load() {
-		return forwarder.Token{Password: "token"}, nil
+		return dataplane.Token{Password: "token"}, nil
 	}
-	return forwarder.Token{Password: "token", RenewAt: time.Now().Add(i.life / 2), Expiry: time.Now().Add(i.life)}, nil
+	return dataplane.Token{Password: "token", RenewAt: time.Now().Add(i.life / 2), Expiry: time.Now().Add(i.life)}, nil
 }
 
-func (*issuer) Discard(forwarder.Token) {}
+func (*issuer) Discard(dataplane.Token) {}
 
 // renew has the node's new connections to a broker log in with tokens that have a "life". This is no fault, and
 // the checker excuses nothing for it. With "keep" the hop has keepConnections. The other options describe the broker:
@@ -48,7 +48,7 @@ func (n *node) renew(s Step) {
 	case *store:
 		b.tokens[n.name] = rules
 	}
-	hop := &forwarder.Hop{User: n.name, Tokens: tokens, AllowInsecurePlain: true}
+	hop := &dataplane.Hop{User: n.name, Tokens: tokens, AllowInsecurePlain: true}
 	if s.has("keep") {
 		hop.Tokens = amqp.ForLoginOnly(tokens)
 	}

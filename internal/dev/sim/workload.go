@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/deadletter"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -169,7 +169,7 @@ const storedSource = "source/b1.jobs"
 
 // storeSource adds the workload's source to a member's table, as the cluster's log would.
 func storeSource(n *node) {
-	source := forwarder.Source{
+	source := dataplane.Source{
 		Name: "b1.jobs", URL: "amqp://b1/jobs", To: "WORK", Capabilities: []string{string(declaredSource("jobs").Capabilities[0])},
 	}
 	n.known["b1/jobs"] = source
@@ -180,7 +180,7 @@ func storeSource(n *node) {
 // configure gives a node the default settings, in place of the short timeouts of other scenarios.
 func (l *workload) configure(n *node) {
 	o := n.options
-	n.options = forwarder.Options{Name: o.Name, ID: o.ID, Memory: o.Memory, Log: o.Log}
+	n.options = dataplane.Options{Name: o.Name, ID: o.ID, Memory: o.Memory, Log: o.Log}
 	n.listenerWait = 0
 	if l.step.has("log") {
 		n.options.Log = slog.New(slog.NewTextHandler(n, &slog.HandlerOptions{Level: slog.LevelDebug}))

@@ -3,8 +3,8 @@ package sim
 import (
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/web/problem"
 )
 
@@ -16,9 +16,9 @@ import (
 const readProblemsEvery = 1700*time.Millisecond + 7*time.Microsecond
 
 // startRouter starts a node with the router's list of problems.
-func (l *workload) startRouter(n *node) *forwarder.Node {
+func (l *workload) startRouter(n *node) *dataplane.Node {
 	core := admin.New(n.table, admin.Options{Name: n.options.Name, NodeID: n.options.ID})
-	router := forwarder.New(core, n.options)
+	router := dataplane.New(core, n.options)
 	problem.Register(core, router)
 	l.readProblems(n, core)
 	return router

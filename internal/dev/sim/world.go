@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // world is one run of a scenario. One goroutine takes the steps and plays all clients and brokers, so
@@ -22,7 +22,7 @@ type world struct {
 	brokers   []*broker
 	senders   []*sender
 	receivers []*receiver
-	members   []forwarder.Member // the cluster's list
+	members   []dataplane.Member // the cluster's list
 	links     *linkWorld         // nil unless the scenario is one of link routes
 	workload  *workload          // nil unless the scenario is a workload
 	calls     *calls             // nil unless the scenario is one of requests and replies

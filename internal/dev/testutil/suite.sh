@@ -6,7 +6,7 @@
 set -euo pipefail
 
 # The longest come first.
-packages=$(go list ./interop ./forwarder ./routetable ./messenger ./internal/dev/sim ./...)
+packages=$(go list ./interop ./internal/dataplane ./routetable ./messenger ./internal/dev/sim ./...)
 
 # A program is named after its package's last element, so a second package of a name cannot be kept.
 kept=$(awk -F/ '!seen[$NF]++' <<<"$packages")

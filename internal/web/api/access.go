@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // Authenticate is Node.Authenticate for a request that may also prove its login by a session cookie.
@@ -119,7 +119,7 @@ const (
 // any DELETE, and a Bearer token across origins only after a preflight, which the API never grants.
 func (c *call) checkContentType(e endpoint) error {
 	header := c.request.Header.Get("Content-Type")
-	_, hasBearer := forwarder.BearerToken(c.request)
+	_, hasBearer := dataplane.BearerToken(c.request)
 	if e.method == http.MethodGet || ((e.method == http.MethodDelete || (hasBearer && e.role == admin.RoleNone)) && header == "" && c.request.ContentLength == 0) {
 		return nil
 	}

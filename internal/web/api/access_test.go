@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 const (
@@ -38,7 +38,7 @@ func TestEveryEndpointChecksRoleOriginAndContentType(t *testing.T) {
 
 func TestOnlyTheRoutersOwnPagesAndListedOnesAreServed(t *testing.T) {
 	r := newRouter(t, "https://ops.example")
-	r.node.SetAccess(forwarder.Access{Users: r.users("secret"), AnonymousRole: admin.RoleOperator, HTTP: &forwarder.HTTPAccess{Hosts: []string{"*"}, SASL: forwarder.Mechanisms()}})
+	r.node.SetAccess(dataplane.Access{Users: r.users("secret"), AnonymousRole: admin.RoleOperator, HTTP: &dataplane.HTTPAccess{Hosts: []string{"*"}, SASL: dataplane.Mechanisms()}})
 	byName := []string{"Host: router.example", "Origin: http://router.example"}
 	r.want(403, "GET routes", "", "Origin: https://other.example")
 	r.want(200, "GET routes", "", byName...)
@@ -76,7 +76,7 @@ func TestASessionEndsByLogoutOrANewPassword(t *testing.T) {
 	r.want(401, "GET routes", "", operator, proxied)
 
 	stream := r.send("GET changes", "", viewer, proxied)
-	r.node.SetAccess(forwarder.Access{Users: r.users("another")})
+	r.node.SetAccess(dataplane.Access{Users: r.users("another")})
 	r.want(401, "GET routes", "", viewer, proxied)
 	_, err := io.Copy(io.Discard, stream.Body) // It returns, since the stream has lost its role.
 	r.check(err)

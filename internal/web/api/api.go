@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/trust"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/move/guard"
 )
 
@@ -21,7 +21,7 @@ const Prefix = "/api/v1/"
 // API is the HTTP API of one router.
 type API struct {
 	core     *admin.Core
-	node     *forwarder.Node
+	node     *dataplane.Node
 	origins  trust.Origins
 	sessions sessions
 	picture  Picture // nil if the console is turned off
@@ -32,7 +32,7 @@ type API struct {
 
 // New returns the API of a node. origins lists the web pages that may use it, besides the router's
 // own.
-func New(core *admin.Core, node *forwarder.Node, origins trust.Origins) *API {
+func New(core *admin.Core, node *dataplane.Node, origins trust.Origins) *API {
 	a := &API{core: core, node: node, origins: origins}
 	a.streams, a.endStreams = context.WithCancel(context.Background())
 	return a

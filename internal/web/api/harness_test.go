@@ -12,10 +12,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/admin/users"
 	"github.com/fingerpost/fingerpost/internal/base/trust"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/verifiers"
 	"github.com/fingerpost/fingerpost/internal/web/problem"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -26,7 +26,7 @@ import (
 type router struct {
 	*testing.T
 	api   *API
-	node  *forwarder.Node
+	node  *dataplane.Node
 	table *routetable.Table
 	url   string
 }
@@ -38,7 +38,7 @@ func newRouter(t *testing.T, origins ...string) *router {
 		Name: "east", Counters: func() map[string]uint64 { return r.node.Counters() },
 		RowCounters: func(route *routetable.Route) admin.RowCounters { return r.node.RowCounters(route) },
 	})
-	r.node = forwarder.New(core, forwarder.Options{Access: forwarder.Access{Users: r.users("secret"), HTTP: &forwarder.HTTPAccess{SASL: forwarder.Mechanisms()}}})
+	r.node = dataplane.New(core, dataplane.Options{Access: dataplane.Access{Users: r.users("secret"), HTTP: &dataplane.HTTPAccess{SASL: dataplane.Mechanisms()}}})
 	r.check(r.node.SetSources(nil))
 	problem.Register(core, r.node)
 	r.api = New(core, r.node, origins)
@@ -63,7 +63,7 @@ func (r *router) check(err error) {
 	}
 }
 
-func (r *router) users(password string) forwarder.Users {
+func (r *router) users(password string) dataplane.Users {
 	path := filepath.Join(r.TempDir(), "users.yaml")
 	for _, role := range []admin.Role{admin.RoleViewer, admin.RoleOperator} {
 		made, err := verifiers.Of(role.String(), password)

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // testMessage is the body of POST messages.
@@ -60,8 +60,8 @@ func (c *call) sendMessage() error {
 		return err
 	}
 	results := make(chan map[string]any, 1)
-	inlet := c.node.NewInlet(forwarder.InletOptions{Account: c.account})
-	err = inlet.Send(payload, func(o forwarder.Outcome) {
+	inlet := c.node.NewInlet(dataplane.InletOptions{Account: c.account})
+	err = inlet.Send(payload, func(o dataplane.Outcome) {
 		result := map[string]any{"outcome": o.Kind.String()}
 		if o.State != nil && o.State.Error != nil {
 			result["condition"] = string(o.State.Error.Condition)

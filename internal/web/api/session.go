@@ -12,9 +12,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 const (
@@ -141,7 +141,7 @@ func (c *call) logIn() error {
 	if !c.node.TakesPasswords() {
 		return admin.Refuse(http.StatusUnauthorized, "this listener does not accept passwords: see the keys users, oauth and http.sasl")
 	}
-	if token, ok := forwarder.BearerToken(c.request); ok && login.Password == "" {
+	if token, ok := dataplane.BearerToken(c.request); ok && login.Password == "" {
 		login.Password = token
 	}
 	if token := amqp.TrimToken(login.Password); c.node.TakesTokens() && amqp.IsJWT(token) {

@@ -6,13 +6,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // someTraffic makes routes active without a message.
 type someTraffic struct {
-	*forwarder.Node
+	*dataplane.Node
 	active []admin.ActiveRoute
 }
 
@@ -44,7 +44,7 @@ func TestSortedRoutesBeginWithTheActiveOnes(t *testing.T) {
 }
 
 // receivingTraffic gives every route the same rates.
-type receivingTraffic struct{ *forwarder.Node }
+type receivingTraffic struct{ *dataplane.Node }
 
 func (receivingTraffic) RouteTraffic(uint64) admin.Traffic {
 	return admin.Traffic{Rate: 9, ReceiveRate: 4}

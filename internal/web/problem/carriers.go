@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // A move can leave up to 900 carriers running. A cause that stops them all is reported as one
@@ -59,7 +59,7 @@ func cutOffCarriers(sources []admin.Entity) map[string][]admin.Entity {
 		if state := sourceState(e); state == admin.SourceElsewhere || state == admin.SourceUnused || state == admin.SourceConnecting {
 			return ""
 		}
-		return forwarder.HopName(attribute(e, "url"))
+		return dataplane.HopName(attribute(e, "url"))
 	})
 	maps.DeleteFunc(groups, func(_ string, carriers []admin.Entity) bool {
 		return slices.ContainsFunc(carriers, func(e admin.Entity) bool { return sourceState(e) != admin.SourceReconnecting })

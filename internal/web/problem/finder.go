@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/recent"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // membersEvery is how often the members are asked for their status, which Counts uses.
@@ -24,7 +24,7 @@ type Finder struct {
 	Log *slog.Logger
 
 	core   *admin.Core
-	node   *forwarder.Node
+	node   *dataplane.Node
 	passed admin.PassedLinks
 	routes admin.RouteObserver
 	more   []func() []admin.Problem
@@ -46,7 +46,7 @@ type Finder struct {
 
 // Register exposes a node's problems as entities of its core. Problems that only show over time are
 // found only while Watch runs. more lists the problems that the node does not know of.
-func Register(core *admin.Core, node *forwarder.Node, more ...func() []admin.Problem) *Finder {
+func Register(core *admin.Core, node *dataplane.Node, more ...func() []admin.Problem) *Finder {
 	f := &Finder{core: core, node: node, passed: admin.PassedLinksOf(core), routes: admin.RouteObserverOf(core), more: more}
 	f.Log = slog.New(slog.DiscardHandler)
 	f.record = newRecord(time.Now())

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/shellword"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // reasonOfOutage stands before the error of a hop's connection.
@@ -20,7 +20,7 @@ func (f *Finder) unwellHops() (all []admin.Problem) {
 		i := slices.IndexFunc(standbys, func(p admin.Problem) bool { return p.Name == h.Hop })
 		if i >= 0 && admin.HopState(h.State) == admin.HopIdle { // Otherwise messages have needed the hop.
 			all = append(all, standbys[i])
-		} else if p := describeHop(&h, forwarder.FindingOf(&h)); p.Severity != "" {
+		} else if p := describeHop(&h, dataplane.FindingOf(&h)); p.Severity != "" {
 			all = append(all, p)
 		}
 	}
@@ -28,8 +28,8 @@ func (f *Finder) unwellHops() (all []admin.Problem) {
 }
 
 // describeHop returns the problem of a hop. The severity is empty if the hop is healthy.
-func describeHop(h *forwarder.HopState, found admin.Finding) admin.Problem {
-	health := forwarder.HealthOf(h)
+func describeHop(h *dataplane.HopState, found admin.Finding) admin.Problem {
+	health := dataplane.HealthOf(h)
 	p := admin.Problem{Type: admin.TypeHop, Name: h.Hop, State: string(health), Silent: h.Silent}.With(found)
 	if p.Error != "" && health.IsDown() {
 		p.Reason = cmp.Or(p.Reason, reasonOfOutage)

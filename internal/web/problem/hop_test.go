@@ -4,31 +4,31 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 func TestTheHealthOfAHopDecidesItsProblem(t *testing.T) {
-	failing := forwarder.Traffic{Failing: true}
+	failing := dataplane.Traffic{Failing: true}
 	for _, c := range []struct {
 		name string
-		hop  forwarder.HopState
+		hop  dataplane.HopState
 		want admin.Problem
 	}{
-		{"a connected hop is well", forwarder.HopState{State: "connected"},
+		{"a connected hop is well", dataplane.HopState{State: "connected"},
 			admin.Problem{State: "connected"}},
-		{"a reason is a warning", forwarder.HopState{State: "connected", Reason: "a link is refused"},
+		{"a reason is a warning", dataplane.HopState{State: "connected", Reason: "a link is refused"},
 			admin.Problem{Severity: admin.SeverityWarning, State: "connected", Reason: "a link is refused"}},
-		{"a blockage counts before failures", forwarder.HopState{State: "connected", Blocked: true, Traffic: failing, Reason: "no credit"},
+		{"a blockage counts before failures", dataplane.HopState{State: "connected", Blocked: true, Traffic: failing, Reason: "no credit"},
 			admin.Problem{Severity: admin.SeverityError, State: "blocked", Reason: "no credit"}},
-		{"an idle hop can be failing", forwarder.HopState{State: "idle", Traffic: failing, Reason: "rejected"},
+		{"an idle hop can be failing", dataplane.HopState{State: "idle", Traffic: failing, Reason: "rejected"},
 			admin.Problem{Severity: admin.SeverityError, State: "failing", Reason: "rejected"}},
-		{"an outage counts before failures", forwarder.HopState{State: "away", Traffic: failing},
+		{"an outage counts before failures", dataplane.HopState{State: "away", Traffic: failing},
 			admin.Problem{Severity: admin.SeverityError, State: "away", Reason: "the router is connecting"}},
-		{"passed links go on during a drain", forwarder.HopState{State: "draining", PassedLinks: 1},
+		{"passed links go on during a drain", dataplane.HopState{State: "draining", PassedLinks: 1},
 			admin.Problem{Severity: admin.SeverityWarning, State: "draining", Reason: "an operator has drained it, but passed links that have " +
 				"not moved still use it", Advice: "give them another link route, or close their clients with routectl drain --close"}},
-		{"a drain is a warning", forwarder.HopState{State: "drained", Traffic: failing},
+		{"a drain is a warning", dataplane.HopState{State: "drained", Traffic: failing},
 			admin.Problem{Severity: admin.SeverityWarning, State: "drained", Reason: "an operator has drained it, so it gets no new messages"}},
 	} {
 		c.want.Type = "hop"

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -40,7 +40,7 @@ func (f *Finder) unwellRoutes() (all []admin.Problem) {
 
 // stalled returns the receivers that accept nothing although copies wait for them, the receivers that
 // settle nothing or too little, and the senders whose messages have long waited for a route.
-func stalled(table *routetable.Snapshot, links []forwarder.Link) (all []admin.Problem) {
+func stalled(table *routetable.Snapshot, links []dataplane.Link) (all []admin.Problem) {
 	for _, l := range links {
 		p := admin.Problem{Type: admin.TypeReceiver, State: stateStalled}
 		switch {
@@ -76,7 +76,7 @@ func stalled(table *routetable.Snapshot, links []forwarder.Link) (all []admin.Pr
 }
 
 // describeRouteWait names the service that a sender waits for, if its address leads to another name.
-func describeRouteWait(table *routetable.Snapshot, l forwarder.Link) string {
+func describeRouteWait(table *routetable.Snapshot, l dataplane.Link) string {
 	for _, end := range endsOf(table, l.Address) {
 		if end.End == routetable.EndEmpty && end.Name != l.Address {
 			return fmt.Sprintf("its routes lead to %q, which has no receiver", end.Name)
@@ -85,12 +85,12 @@ func describeRouteWait(table *routetable.Snapshot, l forwarder.Link) string {
 	return fmt.Sprintf("a sender has waited %v for a route or a receiver", l.AwaitsRoute.Round(time.Second))
 }
 
-func receiverName(l forwarder.Link) string {
+func receiverName(l dataplane.Link) string {
 	return fmt.Sprintf("%s, on connection %d", l.Address, l.Connection)
 }
 
 // locateReceivers adds the host and the port to the problems of one receiver, or of its route.
-func (f *Finder) locateReceivers(all []admin.Problem, links []forwarder.Link) {
+func (f *Finder) locateReceivers(all []admin.Problem, links []dataplane.Link) {
 	if !slices.ContainsFunc(all, isOfReceivers) {
 		return
 	}
@@ -152,7 +152,7 @@ func judgeMember(e admin.Entity) admin.Problem {
 func judgeSource(e admin.Entity) admin.Problem {
 	if seconds, _ := e["silentSeconds"].(uint64); seconds > 0 {
 		since := time.Now().Add(-time.Duration(seconds) * time.Second)
-		hop := forwarder.HopName(attribute(e, "url"))
+		hop := dataplane.HopName(attribute(e, "url"))
 		p := admin.SilentProblem(admin.TypeSource, "", since, "it gets no messages from "+hop)
 		p.Awaits.Hop = hop
 		return p
@@ -178,7 +178,7 @@ func judgeSource(e admin.Entity) admin.Problem {
 	default:
 		p.Severity = admin.SeverityError
 		p.Reason = "it has no link to its queue"
-		p.Needs = forwarder.HopName(attribute(e, "url"))
+		p.Needs = dataplane.HopName(attribute(e, "url"))
 		p.Awaits = awaits
 	}
 	return p.With(findings...)
@@ -244,7 +244,7 @@ func (f *Finder) unroutedJudge() func(admin.Entity) admin.Problem {
 }
 
 // isMended reports whether an address lacked a route, and now leads to a hop.
-func isMended(table *routetable.Snapshot, x forwarder.Lost) bool {
+func isMended(table *routetable.Snapshot, x dataplane.Lost) bool {
 	if x.Reason != admin.UnroutedNotWired && x.Reason != admin.UnroutedHandlerGone {
 		return false
 	}

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -117,7 +117,7 @@ func originOfSource(table *routetable.Snapshot, p admin.Problem) origin {
 	case state == admin.SourceReconnecting, p.Silent > 0:
 		hop := cmp.Or(p.Needs, p.Awaits.Hop)
 		return origin{"sources at " + hop, partial, []string{keyHop + hop}}
-	case cannotDeliver && forwarder.HopName(p.Awaits.Hop) != "":
+	case cannotDeliver && dataplane.HopName(p.Awaits.Hop) != "":
 		return originOfEnd("", p.Awaits.Hop)
 	case cannotDeliver && p.Awaits.Name != "":
 		return originOfName(table, p.Awaits.Name)
@@ -142,7 +142,7 @@ func originOfRoute(table *routetable.Snapshot, pattern, address string) origin {
 
 // originOfEnd returns the origin of a route that leads to no further name.
 func originOfEnd(pattern, address string) origin {
-	if hop := forwarder.HopName(address); hop != "" {
+	if hop := dataplane.HopName(address); hop != "" {
 		drained, _ := pick.ParseEndpoint(address) // HopName has parsed it.
 		suspects := []string{keyHop + hop, keyAllQueues + hop, keyDrain + hop, keyDrain + drained.String()}
 		return origin{keyQueue + hop + " " + canonical(address), partial, suspects}

@@ -4,21 +4,21 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 func TestOnlyASendersWaitingMessagesMakeAReceiverAnError(t *testing.T) {
 	for name, c := range map[string]struct {
-		backlog forwarder.Backlog
+		backlog dataplane.Backlog
 		want    string
 	}{
-		"a sender's messages wait": {forwarder.Backlog{Stalled: time.Minute}, admin.SeverityError},
-		"a source's jobs wait":     {forwarder.Backlog{Paused: time.Minute}, admin.SeverityWarning},
-		"it has settled nothing":   {forwarder.Backlog{Unanswered: time.Minute}, admin.SeverityWarning},
+		"a sender's messages wait": {dataplane.Backlog{Stalled: time.Minute}, admin.SeverityError},
+		"a source's jobs wait":     {dataplane.Backlog{Paused: time.Minute}, admin.SeverityWarning},
+		"it has settled nothing":   {dataplane.Backlog{Unanswered: time.Minute}, admin.SeverityWarning},
 	} {
-		if got := stalled(nil, []forwarder.Link{{Backlog: c.backlog}}); len(got) != 1 || got[0].Severity != c.want {
+		if got := stalled(nil, []dataplane.Link{{Backlog: c.backlog}}); len(got) != 1 || got[0].Severity != c.want {
 			t.Errorf("%s: got %+v, want one %s", name, got, c.want)
 		}
 	}
@@ -26,8 +26,8 @@ func TestOnlyASendersWaitingMessagesMakeAReceiverAnError(t *testing.T) {
 
 func TestAnOutageDoesNotContinueTheWarningOfALongJob(t *testing.T) {
 	table := routetable.New().Snapshot()
-	longJob := stalled(table, []forwarder.Link{{Address: "jobs", Backlog: forwarder.Backlog{Unanswered: time.Minute}}})[0]
-	outage := stalled(table, []forwarder.Link{{Address: "jobs", AwaitsRoute: time.Minute}})[0]
+	longJob := stalled(table, []dataplane.Link{{Address: "jobs", Backlog: dataplane.Backlog{Unanswered: time.Minute}}})[0]
+	outage := stalled(table, []dataplane.Link{{Address: "jobs", AwaitsRoute: time.Minute}})[0]
 	warning, cause := originOf(table, longJob), originOf(table, outage)
 	if warning.Key == cause.Key || !warning.suspects(cause) {
 		t.Errorf("got the origins %+v and %+v, want two, of which the second explains the first", warning, cause)

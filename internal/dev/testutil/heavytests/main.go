@@ -1,6 +1,6 @@
 // Command heavytests prints a pattern for "go test -run" that selects what the build tag heavy adds.
 //
-//	go test -tags heavy -run "$(heavytests ./forwarder ./interop)" ./forwarder ./interop
+//	go test -tags heavy -run "$(heavytests ./internal/dataplane ./interop)" ./internal/dataplane ./interop
 //
 // It selects the tests in files that need the tag, and the tests whose counts the tag raises. Such a
 // count is declared twice, once in a file that needs the tag and once in a file that excludes it.

@@ -5,23 +5,23 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/memberlinks"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // Cluster is a list of members. The zero value has none.
 type Cluster struct{ members []*member }
 
 type member struct {
-	forwarder.Member
+	dataplane.Member
 	key   ed25519.PrivateKey
-	node  *forwarder.Node
+	node  *dataplane.Node
 	links *memberlinks.Links
 }
 
 // Add makes a node a member, replacing any earlier member of that name. The node must not be
 // listening yet.
-func (c *Cluster) Add(t testing.TB, node *forwarder.Node, o memberlinks.Options) *memberlinks.Links {
+func (c *Cluster) Add(t testing.TB, node *dataplane.Node, o memberlinks.Options) *memberlinks.Links {
 	t.Helper()
 	m := &member{node: node, links: memberlinks.New(o)}
 	node.SetMemberStreams(m.links)
@@ -29,7 +29,7 @@ func (c *Cluster) Add(t testing.TB, node *forwarder.Node, o memberlinks.Options)
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.Member = forwarder.Member{Name: o.Self, URL: "amqp://" + address.String(), NodeID: node.ID()}
+	m.Member = dataplane.Member{Name: o.Self, URL: "amqp://" + address.String(), NodeID: node.ID()}
 	m.Key, m.key, _ = ed25519.GenerateKey(nil)
 	c.members = append(c.without(o.Self), m)
 	c.announce(t)
@@ -47,7 +47,7 @@ func (c *Cluster) without(name string) []*member {
 }
 
 func (c *Cluster) announce(t testing.TB) {
-	var list []forwarder.Member
+	var list []dataplane.Member
 	for _, m := range c.members {
 		list = append(list, m.Member)
 	}

@@ -1,6 +1,0 @@
-//go:build heavy
-
-package forwarder
-
-// plannerSeeds is the count of "make interop".
-const plannerSeeds = 20

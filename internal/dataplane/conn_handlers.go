@@ -1,0 +1,270 @@
+package dataplane
+
+import (
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
+)
+
+// The engine calls the methods in this file under the connection's lock. The Context of a link says what
+// the link is to the node:
+//
+//	*inboundLink    messages arrive on it
+//	*receiver       a client or a router receives on it
+//	*sendQueue      the node has attached it to send to a dialled hop
+//	*kindAnswer     the node has attached it to learn whether an address at Artemis is a topic
+//	announcer, *memberConn, gapReport    members tell each other of their receivers and gaps
+//
+// The Context of a transfer is its *delivery if it arrives, and its *Copy or *replayed if it leaves.
+
+// Attached answers the peer's attach, or handles its answer to our attach.
+func (c *conn) Attached(l *engine.Link) {
+	if l.Local() {
+		c.handleAttachReply(l)
+		return
+	}
+	if c.dialled != nil {
+		c.account = c.dialled.grants() // A route may have named the peer since it connected.
+	}
+	var refusal *engine.LinkError
+	switch {
+	case c.hasAllLinks():
+		refusal = c.tooManyLinks()
+	case isWaypoint(l.Remote()):
+		refusal = c.refuseWaypoint()
+	case l.IsSender():
+		refusal = c.handleReceiverAttach(l)
+	default:
+		refusal = c.handleSenderAttach(l)
+	}
+	if refusal == nil {
+		c.links++
+		return
+	}
+	l.Refuse(refusal)
+	if refusal.Condition == wire.CondUnauthorizedAccess {
+		c.node.stats.count.byCause[cause.Unauthorized].Add(1)
+	}
+}
+
+// handleAttachReply continues a link of ours that the peer has accepted.
+func (c *conn) handleAttachReply(l *engine.Link) {
+	switch x := l.Context.(type) {
+	case *sendQueue:
+		x.handleAttached(l)
+	case *receiver:
+		x.isAnswered = true
+		x.sendWaiting()
+	case *inboundLink:
+		x.owner.handleAttached(l)
+	case *kindAnswer:
+		l.Detach(nil)
+	case gapReport:
+		signal(x)
+	}
+}
+
+// Detached cleans up after a link.
+func (c *conn) Detached(l *engine.Link, err error) {
+	c.node.stats.count.linkEnded(err)
+	switch x := l.Context.(type) {
+	case *inboundLink:
+		if x.owner != nil {
+			x.owner.handleDetached(err)
+		}
+		x.close()
+		if x.kind != replyLink { // The reply link is not counted.
+			c.links--
+			c.node.stats.count.by.links[x.class()].Add(-1)
+		}
+	case *receiver:
+		c.links--
+		c.node.stats.count.by.links[linkReceiver].Add(-1)
+		x.close()
+	case *sendQueue:
+		x.handleDetached(err)
+	case *kindAnswer:
+		x.noteAnswer(err)
+		c.dialled.recovery.attachDue = true
+	case announcer:
+		c.links--
+		signal(x)
+	case *memberConn:
+		if c.transport.Engine.IsOpen() {
+			c.transport.CloseLocked(&engine.ConnectionError{
+				Condition: wire.CondConnectionForced,
+				Text:      "the link for announcements has ended",
+			})
+		}
+	}
+}
+
+// Flow reacts to a receiver that gives credit, or a sender that returns it.
+func (c *conn) Flow(l *engine.Link) {
+	switch x := l.Context.(type) {
+	case *inboundLink:
+		x.scheduleCredit()
+	case *receiver:
+		if l.Credit() > 0 {
+			x.noteCredit()
+		}
+		x.sendWaiting()
+		x.awaitPulled()
+		x.publishCredit()
+	case announcer:
+		signal(x)
+	case *sendQueue:
+		if x.refused.Load() && l.Credit() > 0 {
+			x.refused.Store(false)
+		}
+		x.sendWaiting()
+	}
+}
+
+// Transfer handles an incoming message, or one frame of it.
+func (c *conn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
+	l, ok := d.Link().Context.(*inboundLink)
+	if !ok {
+		d.Link().Context.(*memberConn).handleTransfer(payload, last)
+		return
+	}
+	if c.memory.throttled {
+		c.noteTransfer(l, last)
+	}
+	switch {
+	case d.First && last:
+		c.handleMessage(l, d, payload, false, nil)
+	case d.First:
+		c.handleFirstPart(l, d, payload)
+	default:
+		c.handleNextPart(l, d, payload, last)
+	}
+}
+
+// Aborted discards the parts of a message that its sender aborted.
+func (c *conn) Aborted(d *engine.InDelivery) {
+	l, ok := d.Link().Context.(*inboundLink)
+	if !ok { // Announcements have no gaps.
+		d.Link().Detach(nil)
+		return
+	}
+	l.dropParts()
+	if l.reassembly.stream != nil {
+		l.reassembly.stream.abort()
+	}
+	l.scheduleCredit()
+}
+
+// RemoteSettled notes that the sender no longer waits for the outcome.
+func (c *conn) RemoteSettled(in *engine.InDelivery, _ []byte) {
+	d, ok := in.Context.(*delivery)
+	detachDelivery(in)
+	if ok {
+		d.handleSenderSettled()
+	}
+}
+
+// InDropped notes that the sender's link has ended. The copies are still delivered.
+func (c *conn) InDropped(in *engine.InDelivery) { detachDelivery(in) }
+
+func detachDelivery(in *engine.InDelivery) {
+	switch x := in.Context.(type) {
+	case *delivery:
+		x.forgetSender()
+	case *inboundLink: // The delivery was answered, and kept its credit until the sender settled it.
+		x.returnCredit()
+	}
+	in.Context = nil
+}
+
+// Sent notes that the last frame of a multi-frame copy has been sent.
+func (c *conn) Sent(d *engine.OutDelivery) {
+	if x, ok := d.Context.(*replayed); ok && d.Link() == nil {
+		x.to.checkpoint(x.tag)
+	}
+	cp, ok := d.Context.(*Copy)
+	if !ok {
+		return
+	}
+	if f := cp.queue.cursor; f != nil && d.Link() == nil {
+		f.checkpoint(cp.delivery.Tag())
+	}
+	t := cp.extras().reader
+	if t != nil && cp.queue.sending == t {
+		cp.queue.sending = nil
+		cp.queue.streamEndedAt = c.clock()
+	}
+	if t != nil && cp.timed { // The receiver's time to answer begins now.
+		cp.answerBy = (c.clock() + int64(c.node.options.FanOutTimeout)) &^ isSampled
+	}
+	if d.Link() == nil || (cp.delivery.isSettledBySender() && cp.queue.settlesEarly(cp)) {
+		cp.queue.finish(cp, cause.Accepted, nil)
+	}
+}
+
+// Received forwards a receiver's progress to the sender, if the copy is the only required one.
+func (c *conn) Received(out *engine.OutDelivery, state []byte) {
+	if cp, ok := out.Context.(*Copy); ok && (!cp.timed || cp.delivery.isPulled()) {
+		w := c.deferred()
+		w.progress = append(w.progress, progress{refTo(cp), append([]byte(nil), state...)})
+	}
+}
+
+// Settled handles a receiver's outcome.
+func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, raw []byte) {
+	cp, ok := d.Context.(*Copy)
+	if !ok {
+		return
+	}
+	if q := cp.queue; q.competes && q.isolation.isBlocking {
+		defer q.sendWaiting()
+	}
+	if c.dialled != nil && c.dialled.illNode.hasLeft {
+		c.dialled.illNode.hasLeft = false
+	}
+	isStream := cp.extras().reader != nil
+	if c.dialled != nil && kind == wire.Accepted && cp.queue.peer != nil {
+		c.dialled.noteAccepted(cp.queue)
+		if !isStream { // sendQueue.finish counts the streamed copies.
+			c.counters.accepted++
+		}
+	}
+	if cp.answerBy&isSampled != 0 {
+		c.observeSettled(cp)
+	}
+	if kind == wire.Transactional && c.passed != nil {
+		c.passed.MarkRollbackOnly(raw)
+		kind = wire.Released
+	}
+	if kind == wire.Accepted && !isStream {
+		c.deferAccepted(cp)
+		return
+	}
+	why, state := readOutcome(kind, raw, cp.queue.peerKind())
+	if said := cp.queue.defaultOutcome(); said != nil && (kind == wire.StateNone || kind == wire.Received) {
+		why, state = cause.Read(said, cause.Other)
+	}
+	if why == cause.NoRouteAhead && cp.queue.peer != nil && !cp.queue.anonymous {
+		cp.queue.pace.unroutedAt = c.clock()
+	}
+	if why == cause.Released && cp.queue.holdReleased(cp) {
+		return
+	}
+	cp.queue.finish(cp, why, state)
+	if isStream { // The link may be free for the next copy now.
+		cp.queue.resume()
+	}
+}
+
+// OutDropped handles a copy that was in flight on a link that has ended.
+func (c *conn) OutDropped(d *engine.OutDelivery, begun bool) {
+	switch x := d.Context.(type) {
+	case *Copy:
+		if f := x.queue.cursor; f != nil {
+			f.noteLost(x.delivery.Tag())
+		}
+		x.queue.handleLostCopy(x)
+	case *replayed:
+		x.to.noteLost(x.tag)
+	}
+}

@@ -1,0 +1,77 @@
+package dataplane
+
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/missedroute"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// No sender learns that a fan-out has accepted its message without one of its receivers. These methods
+// tell the operator, through the packages missedroute and absentworkers.
+
+// noteAccepted counts the receivers that an accepted message has missed. The caller holds the lock of d.conn.
+func (o *routeObserver) noteAccepted(d *delivery) {
+	x := &d.extras().fanOut
+	if d.extras().letter.sent != nil && !x.hasLetters() { // The whole message has become a dead letter.
+		return
+	}
+	for _, m := range x.missing {
+		if !x.lettered[m.letter()] {
+			o.node.stats.routes.countSkipped(m.route)
+			o.missed.NoteSkipped(m.route.id, m.hop, d.whySkipped(m))
+		}
+	}
+	if p := d.plan; p != nil && !p.isMembers {
+		o.absentWorkers.NoteAccepted(func(name string) bool { return p.hasLookedUp(&d.Message, name) && !p.hasLostReceiver() })
+	}
+}
+
+func (d *delivery) whySkipped(m missingRoute) missedroute.Reason {
+	switch {
+	case m.isExcused:
+		return missedroute.OwnReceivers
+	case d.Settled, !d.conn.node.lenientFanOut.Load():
+		return missedroute.Exempt
+	}
+	return missedroute.Lenient
+}
+
+// hasLookedUp reports whether a message of the plan is routed by a name, or through it.
+func (p *plan) hasLookedUp(m *Message, name string) bool {
+	names := p.deps.names
+	if p.anyName && len(names) > 0 { // The first is the address of the message that made the plan.
+		names = names[1:]
+	}
+	return p.addressOf(m) == name || slices.Contains(names, name)
+}
+
+func (c *routeCounts) countSkipped(r *routeCount) {
+	r.skipped.Add(1)
+	if r.isOther {
+		c.other.skipped.Add(1)
+	}
+}
+
+// noteAwaited records that a sender's message waits or fails for some routes of a plan.
+func (o *routeObserver) noteAwaited(p *plan, routes []missingRoute) {
+	isCurrent := func(table *routetable.Snapshot) bool { return p.hasSameRoutes(o.node, table) }
+	for _, m := range routes {
+		if m.declined == 0 { // A declined message is listed as unrouted.
+			o.missed.NoteAwaited(m.route.id, m.hop, isCurrent)
+		}
+	}
+}
+
+func (o *routeObserver) MissedRoutes() []admin.Problem {
+	return o.missed.Problems(o.node.table.Snapshot())
+}
+
+func (o *routeObserver) AbsentWorkers() []admin.Problem {
+	return o.absentWorkers.Problems(o.node.table.Snapshot())
+}
+
+func (o *routeObserver) WarnOfAbsentWorkers(edited []*routetable.Route, after *routetable.Snapshot) []routetable.Warning {
+	return o.absentWorkers.EditWarnings(edited, after)
+}

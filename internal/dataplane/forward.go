@@ -1,0 +1,198 @@
+package dataplane
+
+import (
+	"cmp"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
+)
+
+// Every message that arrives must be forwarded, held or ended, and nothing may block meanwhile. This
+// file makes that decision, under the lock of the sender's connection:
+//
+//	forward     screens the message (screen.go)
+//	  route     finds its plan (planset.go), and checks order and permission
+//	    ├─ dispatch             The plan has a receiver. Each hop gets a copy (dispatch.go).
+//	    ├─ hold                 The message waits, and the clock calls route again (held.go).
+//	    └─ endWithoutReceiver   It is rejected, released or accepted (unrouted.go).
+//
+// The copies are only added to a batch. The caller hands that to the outlets after it has released the
+// lock, since a goroutine may hold only one connection's lock. Each outlet later reports its copy's
+// outcome (settle.go), and delivery.finish then answers the sender.
+//
+// A call of fail, reject or accept ends the message, and may recycle its delivery at once. So each of
+// them is the last thing that its case does.
+
+// forward takes a message that has just arrived. The caller holds the lock.
+func (c *conn) forward(l *inboundLink, d *delivery) {
+	// A source screens each delivery attempt itself, after it has chosen the address to route by.
+	if l.kind != sourceLink && !l.screen(d) {
+		return
+	}
+	if !d.Settled {
+		d.copyPayload() // The message may have to be sent again.
+		c.prefetchBuffer(len(d.Payload))
+		if cutoff := c.node.cutoff.Load(); cutoff != nil && cutoff.applies(l, d) {
+			l.hold(heldMessage{delivery: d, why: heldUntilClose}) // The node is stopping.
+			return
+		}
+	}
+	if c.editsDone != c.editsBegun { // A message must see the receivers that its connection has attached.
+		l.hold(heldMessage{delivery: d, why: heldForEdit, due: c.editsBegun})
+		return
+	}
+	l.route(d, &c.reader.batch)
+}
+
+// route decides what becomes of a message that is new or was held: it gets copies, is held, or
+// fails. It reports whether it added copies to b. The caller holds the lock.
+func (l *inboundLink) route(d *delivery, b *batch) bool {
+	l.conn.assertLocked()
+	c := l.conn
+	if l.owner != nil && !l.owner.admit(d) {
+		return false
+	}
+	isExpired := d.expiresAt != 0 && d.isExpired(c.clock())
+	switch {
+	case l.held.blocks && !isExpired && l.mayHold(d): // It must wait whatever its plan is.
+		l.hold(heldMessage{delivery: d, why: heldInOrder})
+		return false
+	case l.kind == managementLink:
+		return c.handleRequest(d, b)
+	case l.kind == memberLink:
+		return l.routeFromMember(d, b)
+	}
+
+	l.putTargetFirst(d)
+	p := l.findPlan(d, b)
+	l.sampleAddress(d, p)
+	whole := p
+	if p.hasMissing || d.extras().fanOut.plan != nil {
+		p = l.applyFanOutRule(d, p)
+	}
+	switch {
+	case isExpired:
+		if !p.isFound() && l.owner == nil {
+			c.node.stats.countNotFound(l, d, p, false) // The message expired because it had no route.
+		}
+		d.fail(cause.Expired, nil)
+	case l.held.watched && l.wouldOvertake(b) && l.mayHold(d):
+		l.hold(heldMessage{delivery: d, why: heldInOrder})
+	case l.held.watched && d.extras().unrouted.wasOrphaned() && whole.hasLostReceiver():
+		// A receiver of the plan has detached, and its route is about to be removed.
+		l.hold(heldMessage{delivery: d, why: heldForRoute})
+	case !c.mayUse(l, d, whole):
+		d.fail(cause.Unauthorized, c.refusalOf(d, whole))
+	case !c.node.cluster.hasFastPath(c) && l.holdForMembers(d, p):
+		// The table may lack a member's receivers, so holdForMembers has held or ended the message.
+	case l.owner != nil && l.owner.holdUndeliverable(d, p):
+		// A source keeps a message that cannot be delivered now.
+	case p.hasReceiver():
+		return c.dispatch(l, d, p, b)
+
+	// No required receiver would get the message now.
+	case l.holdForLostRouter(d, p):
+		// The message waits for a subscriber to return.
+	case l.holdForReceiver(d, p):
+		// The message waits for a route.
+	default:
+		return c.endWithoutReceiver(l, d, p, b)
+	}
+	return false
+}
+
+// findPlan returns the plan by which a message is routed.
+func (l *inboundLink) findPlan(d *delivery, b *batch) *plan {
+	c := l.conn
+	p := cmp.Or(d.extras().durable.plan, l.hiddenPlan(d))
+	switch {
+	case p != nil: // The outbox or a link route has decided the plan.
+	case l.kind == senderLink && c.isReaderBatch(b):
+		p = c.node.plans.findInRead(l, &d.Message)
+	default:
+		p = c.node.plans.find(l, &d.Message)
+	}
+	if p.hasOptional && l.skipsOptional(d, p) {
+		return l.requiredPlan(d, p)
+	}
+	return p
+}
+
+// isReaderBatch reports whether b is for messages that have just arrived, and not for held ones.
+func (c *conn) isReaderBatch(b *batch) bool { return b == &c.reader.batch }
+
+// isRouted reports whether a plan has a route for the link. On a link with a target, taps alone do
+// not count as a route.
+func (l *inboundLink) isRouted(p *plan) bool { return p.isFound() && !(p.hasOnlyTaps() && l.hasTarget) }
+
+// dispatch carries out a plan that was found, and reports whether it added copies to b.
+func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
+	if d.traced {
+		d.traceRoutes(p)
+	}
+	switch {
+	// These messages cannot go where the plan leads, and get no copy at all.
+	case d.extras().loop.returned && l.wasRouted(&d.Message, p.addressOf(&d.Message)):
+		d.reject(cause.Loop, cause.CondLoop, "routing loop: this router has already routed the message by this address")
+	case d.isUnreadableFor(p):
+		c.rejectUnreadable(l, d, p)
+	case d.stream != nil && p.hops.foreign:
+		c.countLookup(p)
+		d.reject(cause.Refused, wire.CondMessageSizeExceeded, "message too large: a hop of this address accepts at most 1 MiB")
+	case d.isOpaque() && p.hops.foreign:
+		c.countLookup(p)
+		d.reject(cause.Refused, wire.CondNotImplemented, "a hop of this address accepts only AMQP messages of message-format 0")
+
+	// A large message that some hop needs whole is routed again after its last frame.
+	case d.stream != nil && !d.stream.arrived && p.wantsWhole():
+		d.stream.deferUntilWhole()
+
+	case p.isRefused():
+		c.countLookup(p)
+		c.node.stats.noteUnrouted(l, d, p.problem.text)
+		d.reject(cause.Unroutable, p.problem.condition, p.problem.text)
+	case p.isDiscarded():
+		c.countDiscarded(l, d, p)
+		d.plan = p // See routeObserver.noteAccepted.
+		d.accept()
+	default:
+		if p.hops.dynamic {
+			l.acceptIfReply(d, p)
+		}
+		return c.copyToHops(l, d, p, b)
+	}
+	return false
+}
+
+// copyToHops adds the message's copies to b, and reports whether there were any. If not, it ends the
+// message.
+func (c *conn) copyToHops(l *inboundLink, d *delivery, p *plan, b *batch) bool {
+	lacksReceiver := p.hasMissing && d.extras().fanOut.hasLetters() // The link's wait for it goes on.
+	if p.hasOnlyTaps() {
+		c.countTapsOnly(l, d, p)
+	} else if !lacksReceiver {
+		l.restoreCredit()
+	}
+	if l.isRouted(p) && !lacksReceiver {
+		l.plans.noteRouted(p, &d.Message)
+	}
+	if c.isReaderBatch(b) && !c.reader.delivering.Load() { // Held messages must not overtake this batch.
+		c.reader.delivering.Store(true)
+	}
+	switch {
+	case c.node.makeCopies(d, p, b) > 0:
+		return true
+	case d.hasServedAllHops():
+		d.finish() // The plan decides the outcome, since those hops may all be taps.
+	default:
+		d.fail(cause.Gone, nil)
+	}
+	return false
+}
+
+// hasServedAllHops reports whether a message got no copy because all its hops have had it: from a
+// source's earlier attempt, or by another path through the mesh.
+func (d *delivery) hasServedAllHops() bool {
+	x := d.extras()
+	return (x.pull.history != nil && x.pull.history.complete) || x.mesh.isRepeat
+}

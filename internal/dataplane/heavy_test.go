@@ -1,0 +1,17 @@
+//go:build heavy
+
+package dataplane_test
+
+// These are the counts of "make interop".
+const (
+	matrixStep        = 7 // Each combination of credit, frame, window and settlement then has one size.
+	matrixBytes       = 8 << 20
+	messagesToMany    = 100_000
+	returnRoutes      = 10_000
+	streamScripts     = 8
+	whimConnections   = 4
+	shiftSeeds        = 20
+	releasedJobs      = 100
+	vanishingMessages = 2000
+	floodedMessages   = 1_500
+)

@@ -1,0 +1,217 @@
+package dataplane
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/health"
+	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// A drained hop gets no new copies. It counts as down, so groups pick their other routes, and a
+// copy that can go nowhere else is held in the hop's send queue until its timeout. Copies that were
+// queued before the drain are still sent, unless the hop is stuck and another route can take them.
+// receiver_drain.go has what differs for the receivers of a name.
+//
+// A drain is stored as an object in the table. The node reacts to changes of these objects, not to
+// the drain commands, so a restart and a rollback need no code of their own.
+
+func (hs *hopSet) drains() pick.Drains { return *hs.drained.Load() }
+
+// isDrained reports whether a hop's address is drained.
+func (hs *hopSet) isDrained(address string) bool {
+	h, ok := pick.ParseDrained(address)
+	return ok && hs.drains().Covers(h)
+}
+
+// drainedHop returns the hop and target of a peer's queue, in the form that drains use. It returns
+// the zero value for a neighbour's queue.
+func (q *sendQueue) drainedHop() pick.Drained {
+	h, _ := pick.EndpointOf(&q.peer.endpoint)
+	h.Target = q.target
+	return h
+}
+
+// noteDrains reapplies the drains if a change of the table affects them.
+func (hs *hopSet) noteDrains(c routetable.Change) {
+	if slices.ContainsFunc(c.Objects, func(o routetable.ObjectChange) bool { return strings.HasPrefix(o.Name, pick.DrainPrefix) }) {
+		hs.followDrains()
+	}
+}
+
+// followDrains applies the table's drains to the send queues. A drain is in force when it returns.
+// The caller may hold a connection's lock.
+func (hs *hopSet) followDrains() {
+	var undrained []*sendQueue
+	var changed []*receiver
+	hs.node.mu.Lock()
+	hs.drained.Store(new(pick.DrainsOf(hs.node.table.Snapshot())))
+	for _, r := range hs.node.receivers {
+		if r.markDrained() {
+			changed = append(changed, r)
+		}
+	}
+	for q := range hs.queues {
+		if hs.markDrained(q) {
+			undrained = append(undrained, q)
+		}
+	}
+	hs.node.mu.Unlock()
+	hs.pruned.Add(1) // A plan may point to a retired queue, which was not marked.
+	hs.node.clock.schedule(func() {
+		for _, q := range undrained {
+			q.sendHeld()
+		}
+		for _, r := range changed {
+			r.mu.Lock()
+			r.followDrain()
+			r.unlock()
+		}
+	})
+}
+
+// markDrained updates q.drain, and reports whether a drain has ended. The caller holds Node.mu.
+func (hs *hopSet) markDrained(q *sendQueue) (ended bool) {
+	if drains := hs.drains(); len(drains) == 0 || !drains.Covers(q.drainedHop()) {
+		return q.drain.Swap(0) != 0
+	}
+	if q.drain.Load() == 0 {
+		q.drain.Store(hs.node.nextID.Add(1))
+	}
+	return false
+}
+
+func (q *sendQueue) isDrained() bool {
+	return q.is(health.Drained) || (q.outboundLink != nil && q.drain.Load() != 0)
+}
+
+// hold replaces add for a drained queue. It appends to back each copy that another route can take,
+// and queues the rest.
+func (q *sendQueue) hold(copies, back []*Copy) []*Copy {
+	for _, cp := range copies {
+		cp.queue = q
+		cp.state = copyQueued
+		if cp.hasAlternative() {
+			cp.end(cause.Returned, nil)
+			back = append(back, cp)
+			continue
+		}
+		q.arriving++
+		back = q.enqueue(cp, back)
+	}
+	return back
+}
+
+// holds reports whether a copy waits for the end of a drain. The caller holds the lock.
+func (q *sendQueue) holds(cp *Copy) bool {
+	by := cp.extras().heldBy
+	return q.is(health.Drained) || (by != 0 && q.outboundLink != nil && by == q.drain.Load())
+}
+
+// sendHeld sends the copies that waited for the end of a drain. The caller holds no lock.
+func (q *sendQueue) sendHeld() {
+	q.mu.Lock()
+	defer q.unlock()
+	if q.Busy() > 0 && !q.retired {
+		q.attach()
+		q.peer.ensureConnected()
+		q.sendWaiting()
+	}
+}
+
+// countDrained returns how many of the queue's copies are held, and how many are still to be sent or
+// settled. The caller holds no lock.
+func (q *sendQueue) countDrained() (held, inFlight int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for i := range q.waiting.count {
+		if q.holds(q.waiting.at(i)) {
+			held++
+		}
+	}
+	return held, q.Busy() - held
+}
+
+// drainState describes a drain for operators.
+type drainState struct {
+	hop  pick.Drained
+	held int // copies that wait for the end of the drain
+	// inFlight counts the copies from before the drain that have no outcome yet, and the passed
+	// links that have not moved yet.
+	inFlight int
+}
+
+func (s drainState) state() string {
+	if s.inFlight > 0 {
+		return string(admin.HopDraining)
+	}
+	return string(admin.HopDrained)
+}
+
+// drainStates returns the drains, sorted by hop.
+func (hs *hopSet) drainStates() (all []drainState) {
+	hs.node.mu.Lock()
+	drains := hs.drains()
+	queues := map[*sendQueue]pick.Drained{}
+	for q := range hs.queues {
+		if q.isDrained() {
+			queues[q] = q.drainedHop()
+		}
+	}
+	if len(drains) > 0 {
+		for _, r := range hs.node.receivers {
+			if r.isDrained() {
+				queues[&r.sendQueue] = r.drain()
+			}
+		}
+	}
+	hs.node.mu.Unlock()
+	for h := range drains {
+		s := drainState{hop: h, inFlight: hs.node.passing.links.CountLinks(pick.Drains{h: true}.CoversTarget)}
+		for q, at := range queues {
+			if h.Covers(at) {
+				held, inFlight := q.countDrained()
+				s.held += held
+				s.inFlight += inFlight
+			}
+		}
+		all = append(all, s)
+	}
+	slices.SortFunc(all, func(a, b drainState) int { return cmp.Compare(a.hop.String(), b.hop.String()) })
+	return all
+}
+
+// withDrains gives drained hops the state of their drain. A drain that matches no listed hop gets
+// its own entry. Such a drain covers a name, a single target, or a hop that has no connection.
+func (hs *hopSet) withDrains(hops []HopState) []HopState {
+	for _, d := range hs.drainStates() {
+		listed := false
+		for i := range hops {
+			if h, _ := pick.ParseEndpoint(hops[i].Hop); h == d.hop {
+				hops[i].State = d.state()
+				listed = true
+			}
+		}
+		if !listed {
+			hops = append(hops, HopState{Hop: d.hop.String(), State: d.state(), Waiting: d.held + d.inFlight})
+		}
+	}
+	return hops
+}
+
+// explainDrains lists the drained hops of an explanation.
+func (hs *hopSet) explainDrains(x *routetable.Explanation) {
+	hops := append(slices.Clone(x.Hops), "route:"+cmp.Or(x.Routed, x.Address))
+	for _, m := range x.Matches {
+		hops = append(hops, m.Hop)
+	}
+	for _, hop := range hops {
+		if hs.isDrained(hop) && !slices.Contains(x.Drained, hop) {
+			x.Drained = append(x.Drained, hop)
+		}
+	}
+}

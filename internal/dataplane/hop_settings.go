@@ -1,0 +1,341 @@
+package dataplane
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/failover"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Hops says how the peers that routes name are dialled. The zero value dials them without a login.
+type Hops struct {
+	// By holds the settings of each hop, keyed by [HopKey].
+	By map[string]*Hop
+
+	// TableCredentials allows the user and password in a route's address to be used, if By has no
+	// entry for the hop.
+	TableCredentials bool
+
+	// MemberCAs verifies the certificates of the other members of a cluster, unless a member's entry
+	// in By has CAs of its own. It does not apply to the hops of routes. Nil means the system's CAs.
+	MemberCAs *x509.CertPool
+}
+
+// Hop says how one peer is dialled.
+type Hop struct {
+	// User and Password are the login at the peer.
+	User, Password string
+	// HasPassword says that Password is set, even if it is empty.
+	HasPassword bool
+	// TLS configures amqps and wss connections. Nil verifies the peer against the system's roots.
+	// An empty ServerName defaults to the dialled host.
+	TLS *tls.Config
+	// SASL lists the mechanisms that may be used. If it is empty, any suitable mechanism may be
+	// used.
+	SASL []string
+
+	// Tokens, if not nil, provides the password. The token is renewed, or the connection replaced,
+	// before the token expires.
+	Tokens TokenSource
+
+	// AllowInsecurePlain allows PLAIN without TLS to hosts other than loopback.
+	AllowInsecurePlain bool
+
+	// Dial is the address to dial, or nil to dial the address that routes name. Its Scheme may also
+	// be ws or wss, and its Name is then the path without the first slash.
+	Dial *routetable.Hop
+	// Failover lists further addresses that serve the same queues, in the same form as Dial. A new
+	// connection tries the address that is in use, and then the others in order.
+	Failover []*routetable.Hop
+	// Spread gives new connections the hop's own address and those of Failover in turn. It suits a
+	// cluster whose nodes all serve every queue.
+	Spread bool
+
+	// Proxy is the HTTP proxy for all these addresses, or nil for none.
+	Proxy *url.URL
+
+	// ProxyProtocol begins each connection with a version 2 PROXY header. The header has the
+	// client's address for a passed or relayed client, and otherwise the node's address.
+	ProxyProtocol bool
+
+	// VirtualHost is sent verbatim as the hostname of the open frame. It defaults to the dialled
+	// host.
+	VirtualHost string
+
+	// ForceVirtualHost applies VirtualHost even with ClientLogin, where the client's own virtual
+	// host would otherwise override it.
+	ForceVirtualHost bool
+
+	// IdleTimeout is announced to the hop, which counts as down after twice that time without a
+	// frame. Copies that it has not settled then go to a standby route. If it is zero, the hop may
+	// be silent for two minutes, but is given up within seconds if a replacement answers.
+	IdleTimeout time.Duration
+
+	// WholeOnly keeps a large message in the spool until all of it has arrived.
+	WholeOnly bool
+
+	// ClientLogin makes passed links log in with their client's credentials. Message routes and
+	// sources still use User. The certificate in TLS is shown for a client only if that has given a
+	// password or a token, and the peer has refused a login with a random one.
+	ClientLogin bool
+
+	// Send and Receive limit the links that the hop itself attaches, as a user's lists do. Nil allows plain
+	// names, topics and events. A list with an invalid pattern allows nothing.
+	Send, Receive []string
+}
+
+type (
+	// Token is a password that expires. Its field Password is the secret. Expiry is when it
+	// expires, and RenewAt is when a connection should renew it. Both are zero if the token does
+	// not expire.
+	Token = amqp.Token
+
+	// TokenSource provides the tokens of a hop. It is an interface whose methods may be called from
+	// any goroutine:
+	//
+	//   - Token(ctx, expiresAfter) returns a valid [Token] that expires after the given time, which
+	//     may be zero. Its error must contain no secret.
+	//   - Discard(token) is called with a token that a broker has refused.
+	TokenSource = amqp.TokenSource
+)
+
+// HopKey returns the key of an amqp: or amqps: hop in [Hops.By]: its scheme, host and port.
+func HopKey(h *routetable.Hop) string { return h.Scheme + "://" + addressOf(h) }
+
+func addressOf(h *routetable.Hop) string { return net.JoinHostPort(h.Host, strconv.Itoa(int(h.Port))) }
+
+// SetHops changes how hops are dialled from now on. Open connections stay open, and a warning is
+// logged if the new settings lead elsewhere.
+func (n *Node) SetHops(h Hops) {
+	old := n.hops.settings.Swap(newHopSettings(h))
+	close(old.changed)
+	n.hops.updateAccounts()
+	n.detachForbidden()
+	n.hops.warnOfStaleConnections()
+	n.passing.warnOfOtherProtocols()
+}
+
+// hopSettings is the Hops in force.
+type hopSettings struct {
+	Hops
+	changed chan struct{} // closed by SetHops, so that hops that are down are redialled at once
+
+	accounts map[string]*admin.Account // keyed by HopKey
+
+	// sessions is discarded with the certificates and CAs that its TLS sessions used.
+	sessions tls.ClientSessionCache
+
+	// resumption remembers the addresses that fail to resume sessions, until the next SetHops.
+	resumption amqp.Resumption
+}
+
+// maxTLSSessions bounds the sessions that are kept for resumption. An address needs up to three.
+const maxTLSSessions = 1024
+
+func newHopSettings(h Hops) *hopSettings {
+	return &hopSettings{
+		Hops: h, changed: make(chan struct{}), accounts: accountsOf(h),
+		sessions: tls.NewLRUClientSessionCache(maxTLSSessions),
+	}
+}
+
+// completeTLS sets the oldest version and the resumption for dialling one address of a hop.
+func (h *hopSettings) completeTLS(o *amqp.DialOptions, hop *routetable.Hop) {
+	o.Resumption = &h.resumption
+	c := o.TLS
+	c.MinVersion = max(c.MinVersion, tls.VersionTLS12)
+	hasCallbacks := c.GetClientCertificate != nil || c.VerifyPeerCertificate != nil // A resumption would skip them.
+	if c.ClientSessionCache == nil && !hasCallbacks {
+		c.ClientSessionCache = amqp.SessionsOf(h.sessions, HopKey(hop)+" "+o.Address)
+	}
+}
+
+// errTableCredentials fails the dial of a hop whose route has credentials that may not be used.
+var errTableCredentials = errors.New("the route's address has a user or a password: they belong in hops: of the configuration (or set tableCredentials: true)")
+
+// LoginWarning returns why the login in a hop's URL cannot be used. It returns "" if the URL has
+// none, if it is used, or if the hop's entry in By has a login to replace it.
+//
+// It serves the router itself.
+func (h Hops) LoginWarning(hop *routetable.Hop) string {
+	if !hop.HasUser && !hop.HasPass {
+		return ""
+	}
+	switch listed := h.By[HopKey(hop)]; {
+	case h.refusesLogin(hop):
+		return HopKey(hop) + " will not be dialled: " + errTableCredentials.Error()
+	case listed != nil && !listed.hasLogin() && !listed.ClientLogin:
+		return "the login in the address is ignored, since " + HopKey(hop) + " is in hops: of the configuration: give the user there"
+	}
+	return ""
+}
+
+// refusesLogin reports whether a hop is never dialled, because of the login in its URL.
+func (h Hops) refusesLogin(hop *routetable.Hop) bool {
+	return (hop.HasUser || hop.HasPass) && h.By[HopKey(hop)] == nil && !h.TableCredentials
+}
+
+// hasLogin reports whether the router logs in at the hop with a user, a token or a certificate.
+func (h *Hop) hasLogin() bool {
+	hasCertificate := h.TLS != nil && (len(h.TLS.Certificates) > 0 || h.TLS.GetClientCertificate != nil)
+	return h.User != "" || h.Tokens != nil || hasCertificate
+}
+
+// dialOptions returns the options for an endpoint's own address, then for each failover address.
+func (hs *hopSet) dialOptions(e *routetable.Hop) ([]amqp.DialOptions, error) {
+	hops := hs.settings.Load()
+	h := hops.By[HopKey(e)]
+	switch {
+	case h != nil:
+	case !e.HasUser && !e.HasPass:
+		h = &Hop{}
+	case hops.TableCredentials:
+		h = &Hop{User: e.User, Password: e.Password, HasPassword: e.HasUser && e.HasPass}
+	default:
+		return nil, errTableCredentials
+	}
+	var addresses []amqp.DialOptions
+	destination := cmp.Or(hops.By[HopKey(e)], &Hop{}).destination(e) // A login in the table is part of the peer's key.
+	settings := failover.Settings{
+		TLS: h.TLS, VirtualHost: h.VirtualHost, IdleTimeout: h.IdleTimeout,
+		Common: amqp.DialOptions{
+			User: h.User, Password: h.Password, PLAIN: h.HasPassword || h.Password != "",
+			Mechanisms: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, Engine: hs.node.engineConfig(), Tokens: h.Tokens, Proxy: h.Proxy,
+			ProxyProtocol: h.ProxyProtocol, Destination: destination, Outdated: hops.changed,
+		},
+	}
+	if _, isTCP := hs.node.options.Network.(tcpNetwork); !isTCP {
+		settings.Common.Connect = hs.node.options.Network.Dial
+	}
+	for _, at := range append([]*routetable.Hop{cmp.Or(h.Dial, e)}, h.Failover...) {
+		o := settings.At(failover.URL{Scheme: at.Scheme, Host: at.Host, Port: at.Port, Path: at.Name})
+		if o.TLS != nil {
+			hops.completeTLS(&o, e)
+		}
+		addresses = append(addresses, o)
+	}
+	return addresses, nil
+}
+
+// memberDialOptions returns the options for dialling another member of the cluster.
+func (hs *hopSet) memberDialOptions(e *routetable.Hop) (amqp.DialOptions, error) {
+	addresses, err := hs.dialOptions(e)
+	if err != nil {
+		return amqp.DialOptions{}, err
+	}
+	o := addresses[0]
+	if hops := hs.settings.Load(); o.TLS != nil && o.TLS.RootCAs == nil && hops.MemberCAs != nil {
+		o.TLS.RootCAs = hops.MemberCAs
+		// A route to the same address must not resume a session that these CAs have verified.
+		o.TLS.ClientSessionCache = nil
+	}
+	return o, nil
+}
+
+// settings returns the entry of Hops.By for the peer, or the defaults.
+func (p *peer) settings() *Hop { return p.node.hops.settingsOf(&p.endpoint) }
+
+func (hs *hopSet) settingsOf(endpoint *routetable.Hop) *Hop {
+	if h := hs.settings.Load().By[HopKey(endpoint)]; h != nil {
+		return h
+	}
+	return &Hop{}
+}
+
+// SetHops leaves open connections alone, because the node cannot tell whether new settings lead to
+// the same broker. If the broker differs, the same hop name now leads to two brokers. The node
+// therefore reports which connections still have the old settings.
+
+// destination returns the hop's dial URL, proxy, virtual host and login, for comparison.
+func (h *Hop) destination(endpoint *routetable.Hop) amqp.Destination {
+	at := cmp.Or(h.Dial, endpoint)
+	path := ""
+	proxy := ""
+	if at != endpoint {
+		path = at.Name
+	}
+	if h.Proxy != nil {
+		proxy = h.Proxy.Scheme + "://" + h.Proxy.Host
+	}
+	place := fmt.Sprintf("%q %t %t", []string{HopKey(at), path, proxy, h.VirtualHost}, h.ClientLogin, h.ForceVirtualHost)
+	return amqp.Destination{Place: place, User: h.User}
+}
+
+// hasDestination reports whether a connection would be dialled for the same destination again. A passed
+// client that logs in as itself does not depend on the hop's user.
+func (h *Hop) hasDestination(endpoint *routetable.Hop, destination amqp.Destination, isPassed bool) bool {
+	present := h.destination(endpoint)
+	if isPassed && h.ClientLogin {
+		return destination.Place == present.Place
+	}
+	return destination == present
+}
+
+// staleConnections returns the ids of the connections that were dialled with outdated settings,
+// keyed by hop. For passed links it returns the id of the client's connection. The caller holds no
+// lock.
+func (hs *hopSet) staleConnections() map[string][]uint64 {
+	stale := map[string][]uint64{}
+	for _, c := range hs.node.listedConnections() {
+		check := func(endpoint *routetable.Hop, destination amqp.Destination, isPassed bool) {
+			// A mesh neighbour has no Place.
+			if destination.Place != "" && !hs.settingsOf(endpoint).hasDestination(endpoint, destination, isPassed) {
+				name := endpointText(endpoint)
+				stale[name] = append(stale[name], c.id)
+			}
+		}
+		if c.dialledBy != nil && c.dialled.member == nil { // A member dials again by itself.
+			check(&c.dialled.endpoint, c.dialledBy.Destination, false)
+		}
+		if c.hasPassed.Load() {
+			c.transport.Lock()
+			c.passed.EachBroker(func(hop *routetable.Hop, destination amqp.Destination) { check(hop, destination, true) })
+			c.transport.Mutex().Unlock()
+		}
+	}
+	for name, ids := range stale { // A client has two connections to a hop during a renewal.
+		stale[name] = slices.Compact(ids)
+	}
+	return stale
+}
+
+// describeStale tells the operator what to do about stale connections.
+func describeStale(ids []uint64) string {
+	const mostListed = 20
+	list := strings.Trim(fmt.Sprint(ids[:min(len(ids), mostListed)]), "[]")
+	if len(ids) > mostListed {
+		list += fmt.Sprintf(" and %d more", len(ids)-mostListed)
+	}
+	return "open connections keep an earlier dial, proxy, virtualHost, user or login; to end them, which may repeat messages in flight, run routectl connections --close with each of these ids: " + list
+}
+
+func (hs *hopSet) warnOfStaleConnections() {
+	stale := hs.staleConnections()
+	for _, hop := range slices.Sorted(maps.Keys(stale)) {
+		hs.node.log.Warn("changed hop settings apply only to new connections", "hop", hop, "reason", describeStale(stale[hop]))
+	}
+}
+
+// withStale adds the text of describeStale to each hop that has stale connections and no other problem.
+func (hs *hopSet) withStale(hops []HopState) []HopState {
+	stale := hs.staleConnections()
+	for i := range hops {
+		if ids := stale[hops[i].Hop]; ids != nil {
+			hops[i].offerReason(admin.Finding{Reason: describeStale(ids)})
+		}
+	}
+	return hops
+}

@@ -1,0 +1,67 @@
+package dataplane
+
+import (
+	"bytes"
+	"encoding/hex"
+)
+
+// The routers of a mesh have routes to each other for the same address, so a message could go back and
+// forth. A router therefore makes no copy for a neighbour that has had the message under the
+// same address. The marks of loop.go tell which have.
+//
+// For example, a message for topic:news has come from A through B to C. C sends it to neither of
+// them. If C translates it to topic:all, both get that, unless they have routed it by topic:all
+// themselves.
+
+// passedInMesh reports whether the given node has had a message under an address, since the
+// message entered the mesh.
+func (d *delivery) passedInMesh(node, address string) bool {
+	via := d.viaInMesh()
+	at := bytes.LastIndex(via, bytesOf(node))
+	switch {
+	case node == "" || at < 0:
+		return false
+	case !d.isFromNeighbour():
+		return true
+	case d.link.target == address && d.wasRoutedByAll(via[at+len(node):], address):
+		return true // No router since that node has changed the address.
+	}
+	return d.wasRoutedAt(node, address)
+}
+
+// viaInMesh returns the encoded viaKey from the router that has stamped the message onwards.
+func (d *delivery) viaInMesh() []byte {
+	via := d.annotation(viaKey)
+	if s := d.extras().identity.stamp; s != (stamp{}) {
+		via = via[max(bytes.LastIndex(via, hex.AppendEncode(nil, s[:8])), 0):]
+	}
+	return via
+}
+
+// wasRoutedByAll reports whether each node in some encoded entries of viaKey has routed the message by
+// an address.
+func (d *delivery) wasRoutedByAll(entries []byte, address string) bool {
+	const entrySize = 2 + nodeIDLen // a node id, encoded as str8
+	for ; len(entries) >= entrySize; entries = entries[entrySize:] {
+		if !d.wasRoutedAt(view(entries[entrySize-nodeIDLen:entrySize]), address) {
+			return false
+		}
+	}
+	return true
+}
+
+// wasRoutedAt reports whether the message has the mark of a node and an address.
+func (d *delivery) wasRoutedAt(node, address string) bool {
+	return bytes.Contains(d.annotation(passesKey), appendPassMark(make([]byte, 0, markSize), node, address))
+}
+
+// wouldLoop reports whether the queue leads to a mesh neighbour that has had the message under the
+// queue's address.
+func (q *sendQueue) wouldLoop(d *delivery) bool {
+	p := q.peer
+	if p == nil || p.neighbour == nil {
+		return false
+	}
+	entersHere := !d.isFromNeighbour() && d.extras().identity.stamp.isOf(q.node.id)
+	return !entersHere && d.passedInMesh(p.nodeID, q.target)
+}

@@ -1,0 +1,64 @@
+package dataplane
+
+import "time"
+
+// A requester at the member a attaches a receiver for its reply, and sends its request. The receiver's
+// announcement and the request reach b on different connections. If the request came first, a quick reply
+// would find no route.
+//
+// So before a member delivers another's message, it knows the receivers that had attached there before.
+// Interests are numbered in order, and both copies and announcements carry the number of the next one:
+//
+//	a                                    b
+//	a copy, with the next id 8     --->  knows the ids below 7, so the copy's link waits
+//	the interest 7, next id 8      --->  adds the route, and delivers the copy
+//
+// While no new interest appears, a copy costs one comparison.
+
+// maxCatchUp bounds the wait, since the announcements' connection may have failed alone. Usually the wait is
+// at most one round trip.
+const maxCatchUp = 2 * time.Second
+
+// mustCatchUp reports whether a member's message has to wait for the interests below nextID. The caller holds
+// the lock.
+func (c *conn) mustCatchUp(d *delivery, nextID uint64) bool {
+	if nextID <= c.member.caughtUpTo {
+		return false
+	}
+	if c.clock()-d.receivedAt < int64(maxCatchUp) && c.node.cluster.expectsInterests(c.member.name, nextID) {
+		return true
+	}
+	c.member.caughtUpTo = nextID
+	return false
+}
+
+// expectsInterests reports whether a connected member has yet to announce an interest below nextID.
+func (x *cluster) expectsInterests(name string, nextID uint64) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	m := x.members[name]
+	return m != nil && m.connected && m.nextID < nextID
+}
+
+// noteCaughtUp takes the NextID of a complete announcement, after its routes were added.
+func (m *member) noteCaughtUp(nextID uint64) {
+	x := &m.node.cluster
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if nextID != m.nextID {
+		m.node.clock.scheduleRecheck()
+	}
+	m.nextID = nextID
+	m.cannotCatchUp = nextID == 0
+	x.reviewReleases()
+}
+
+// reviewReleases sets someCannotCatchUp. A member that is down counts as it was last seen. The caller
+// holds x.mu.
+func (x *cluster) reviewReleases() {
+	some := false
+	for _, m := range x.members {
+		some = some || m.cannotCatchUp
+	}
+	x.someCannotCatchUp.Store(some)
+}

@@ -1,0 +1,171 @@
+package dataplane
+
+import (
+	"cmp"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/route/address"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// A message from a member goes to the receivers that its annotation names, and nowhere else. The
+// table is not consulted, so nothing is routed twice and no loop can form. If no receiver takes the
+// message, the member gets the reason and decides what to do: try another consumer, wait for a
+// route, or send a dead letter.
+//
+// For example, the member a sends a copy that names the interest 7:
+//
+//	the receivers of 7                                 a gets
+//	are attached                                       their outcome
+//	have left                                          the reason no-receiver: see unseenCondition
+//	are about to be detached, as this router stops     nothing yet: the message is held (member_leave.go)
+
+// fromMember is the state of a connection that a member has opened. The connection's lock guards it.
+type fromMember struct {
+	name    string
+	plans   map[string]*memberPlan // keyed by the encoded entries of the annotation
+	sweptAt int64
+
+	caughtUpTo uint64 // messages with a next id up to this one need not wait: see member_catchup.go
+}
+
+// routeFromMember replaces the lookup in route, for a message from a member. It reports whether it
+// added copies to b.
+func (l *inboundLink) routeFromMember(d *delivery, b *batch) bool {
+	c := l.conn
+	receivers, _ := d.receivers()
+	flags, nextID, entries := splitReceivers(receivers)
+	if (l.held.watched && l.wouldOvertake(b)) || c.mustCatchUp(d, nextID) {
+		l.hold(heldMessage{delivery: d, why: heldForMembers})
+		return false
+	}
+	p := c.planFromMember(l, entries)
+	if p != nil && c.node.traces.Any() && !d.traced {
+		d.traceFromMember(p)
+	}
+	switch {
+	case p == nil:
+		d.reject(cause.Refused, wire.CondDecodeError, "the annotation "+receiversKey+" is malformed")
+	case !p.isFound(), p.lacksLeg && flags&flagNeedsAll != 0:
+		d.fail(cause.NoReceiver, nil)
+	case !c.node.cluster.awaitsDetach(p):
+		return c.dispatch(l, d, p, b)
+	case p.hasTimeLeft(time.Duration(c.clock() - d.receivedAt)):
+		l.hold(heldMessage{delivery: d, why: heldForMembers})
+	default:
+		d.fail(cause.Late, nil)
+	}
+	return false
+}
+
+// traceFromMember starts a trace record if a trace selects the message's own address or its
+// receivers' address.
+func (d *delivery) traceFromMember(p *plan) {
+	if to, ok := d.To(); ok {
+		d.startRecord([]string{view(to), p.address})
+	} else {
+		d.startRecord([]string{p.address})
+	}
+}
+
+// screenFromMember reads the head of a message, and reports whether the message should be routed.
+func (l *inboundLink) screenFromMember(d *delivery) bool {
+	d.scanFromMember()
+	receivers, isAlone := d.receivers()
+	d.annotated = true
+	d.onlyAnnotated = isAlone && !d.scan.MessageAnnotations.Present()
+	if len(receivers) == 0 {
+		d.reject(cause.Refused, wire.CondDecodeError, "a message from a member lacks the annotation "+receiversKey)
+		return false
+	}
+	d.readHeader()
+	if d.isExpired(d.receivedAt) {
+		d.fail(cause.Expired, nil)
+		return false
+	}
+	l.conn.learnReplyRoute(d)
+
+	l.applySenderFlags(d, receivers[0])
+
+	// The sender's credit at the member covers an unsettled message. If the message held this
+	// link's credit too, a slow receiver would stop the other senders that share the link.
+	if !d.Settled && !l.conn.memory.throttled {
+		d.uncredited = true
+		l.credit.uncredited++
+		l.scheduleCredit()
+	}
+	return true
+}
+
+// isReassemblingJob reports whether the link's unfinished message is a large one with flagRecalls.
+func (l *inboundLink) isReassemblingJob() bool {
+	if l.kind != memberLink || len(l.reassembly.parts) <= streamThreshold {
+		return false
+	}
+	m := Message{Payload: l.reassembly.parts}
+	if wire.ScanHead(m.Payload, &m.scan) != nil {
+		return false
+	}
+	receivers, _ := m.receivers()
+	return len(receivers) > 0 && receivers[0]&flagRecalls != 0
+}
+
+// applySenderFlags takes over what the member knows of the message and its sender.
+func (l *inboundLink) applySenderFlags(d *delivery, flags byte) {
+	if flags&flagPulled != 0 {
+		d.ensureExtras().need.set(needReceiver)
+	}
+	if flags&flagRecalls != 0 {
+		d.ensureExtras().pull.allowRecall()
+	}
+	if flags&flagAlone != 0 {
+		d.ensureExtras().pull.setGoesAlone(true)
+	}
+	if flags&flagMeshID != 0 {
+		d.readMeshID()
+	}
+	several := flags&flagSeveralHops != 0
+	if l.plans.selective.Load() != several {
+		l.plans.selective.Store(several)
+	}
+	if several {
+		l.recent.noteSeveral(d.receivedAt)
+	}
+}
+
+// unseenCondition returns the condition that tells a member that no receiver has seen its message,
+// or "" if a receiver has. The outcome released cannot carry a reason, and is reserved for a
+// receiver's own release.
+func (d *delivery) unseenCondition() wire.Symbol {
+	why := d.extras().failure.cause
+	for i := range d.copies {
+		switch c := &d.copies[i]; {
+		case !c.counts():
+		case c.cause == cause.Late:
+			why = c.cause
+		case c.extras().acquired || c.state == copySent:
+			return ""
+		}
+	}
+	return cmp.Or(why.Rule().Member, cause.Busy.Rule().Member)
+}
+
+// fromMemberScheme is inletTraits.own of the link on which a member returns replies. It keeps that
+// link's plans separate from the plans of all other links.
+const fromMemberScheme = "member"
+
+func isReplyPattern(pattern string) bool { return strings.HasPrefix(pattern, replyPrefix) }
+
+// excludes reports whether a route does not apply to the link. A member has already applied the
+// shared table to a reply, so only the routes to its requester apply: over a link, or in the mesh.
+func (l *inboundLink) excludes(r *routetable.Route) bool {
+	if l.inlet.own != fromMemberScheme {
+		return false
+	}
+	kind, _, _ := strings.Cut(r.Origin, ":")
+	mesh, _ := address.NeighbourSchemes()
+	return !isReplyPattern(r.Pattern) || (kind != "link" && kind != mesh)
+}

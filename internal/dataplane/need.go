@@ -1,0 +1,75 @@
+package dataplane
+
+import "github.com/fingerpost/fingerpost/internal/amqp/wire"
+
+// A router accepts some messages that no receiver gets: messages for a topic without subscribers,
+// and messages that receivers of copies decline. A message that the router has pulled from a
+// broker's queue would then be lost, so it carries a requirement, called its need. The need travels to
+// the next router in a delivery annotation, by the same rules as a given name (routeby.go).
+
+// need is the requirement for accepting a message. Each value includes the values before it.
+type need uint8
+
+const (
+	needNothing  need = iota
+	needReceiver      // the topic has a subscriber, whose selector may decline the message
+	needDelivery      // a receiver takes it: it is a queue's job, or an earlier copy has failed
+)
+
+// needKey is the delivery annotation that holds the need.
+const needKey = "x-opt-fingerpost-needs"
+
+func (n need) String() string { return [...]string{"", "receiver", "delivery"}[n] }
+
+func (n *need) set(to need) { *n = to }
+
+func (n *need) raise(atLeast need) { *n = max(*n, atLeast) }
+
+// needsReceiver reports whether the message must fail if its topic has no subscriber.
+func (m *Message) needsReceiver() bool { return m.extras().need >= needReceiver }
+
+// readNeed applies the need that the router at the other end has given a message, if any.
+func (l *inboundLink) readNeed(d *delivery) {
+	section := d.scan.DeliveryAnnotations.Of(d.Payload)
+	if len(section) == 0 || !l.conn.claimsRouter() || !l.rules().takesNeeds {
+		return
+	}
+	if raw, ok, err := wire.LookupAnnotation(section, needKey); ok && err == nil {
+		x := d.ensureExtras()
+		if text, _ := textOf(raw); string(text) == needDelivery.String() {
+			x.need.set(needDelivery)
+		} else {
+			x.need.set(needReceiver)
+		}
+	}
+}
+
+// relaxNeed lets the subscribers at later routers decline a job, if one of its required copies goes to a
+// hop that surely takes what it accepts. The caller holds the lock, and no outlet has the copies yet.
+func (d *delivery) relaxNeed() {
+	for i := range d.copies {
+		c := &d.copies[i]
+		mayBeRouter := c.isDialled() && (!c.queue.peer.up.Load() || c.leadsToRouter())
+		if c.counts() && !mayBeRouter {
+			d.extra.need.set(needReceiver)
+		}
+	}
+}
+
+// hasFailedBefore reports whether the copy was sent before, or has come back from another route.
+func (c *Copy) hasFailedBefore() bool {
+	return c.extras().acquired || c.extras().hasMoved
+}
+
+// onwardOf returns the delivery annotations that a dialled router gets with a copy.
+func onwardOf(c *Copy) onward {
+	x := c.delivery.extras()
+	o := onward{name: x.naming.onward, need: x.need}
+	switch {
+	case c.plannedTarget().optional: // The message does not wait in its queue for this copy.
+		o.need = min(x.need, needReceiver)
+	case x.need >= needReceiver && c.hasFailedBefore():
+		o.need = needDelivery
+	}
+	return o
+}

@@ -1,0 +1,77 @@
+package dataplane
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+)
+
+// Stop closes the listeners, waits until the messages in flight are settled or ctx ends, and then
+// closes all connections. A passed client is closed as soon as it has nothing in flight.
+//
+// After half of the time until the deadline of ctx, or after 5 s if it has none, clients' new unsettled
+// messages are no longer routed, except for replies. They get no outcome. While a hop still works off its
+// backlog, that applies only to the messages for that hop, until a tenth of the time is left.
+func (n *Node) Stop(ctx context.Context) {
+	n.mu.Lock()
+	n.stopping = true
+	listeners := n.listeners.all
+	n.mu.Unlock()
+	n.StopListening()
+	n.cluster.local.leave()
+	n.draining.Store(true)
+	n.hops.markUndialledDown()
+	n.passing.links.Stop()
+	n.finishWork(ctx)
+	n.awaitOutcomes(ctx)
+	n.cluster.dismissMembers()
+	n.passing.others.Stop()
+	closing, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+	defer cancel()
+	var closed sync.WaitGroup // The listeners close in parallel, since each may wait for a silent client.
+	for _, l := range listeners {
+		closed.Go(func() { l.Close(closing) })
+	}
+	closed.Wait()
+	n.cancel()
+	n.running.Wait()
+	n.embedding.releaseIfStopped()
+	n.edits.await()
+	if n.releaseTable != nil {
+		n.releaseTable()
+	}
+}
+
+// DismissPassed closes the passed and relayed clients one after another, evenly over the duration
+// spread, while the rest of the node keeps working. A passed client gets grace, from its turn, to
+// settle its messages. DismissPassed returns after the last client's turn, or when ctx ends. Call
+// it between [Node.StopListening] and [Node.Stop].
+//
+// It serves the router itself.
+func (n *Node) DismissPassed(ctx context.Context, spread, grace time.Duration) {
+	n.passing.links.Dismiss(ctx, spread, grace, n.passing.others.Server)
+}
+
+// awaitOutcomes gives the last outcomes a moment to reach their senders. It waits only briefly,
+// because a message that waits for a route never gets an outcome.
+func (n *Node) awaitOutcomes(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
+	defer cancel()
+	waits := func(c *conn) bool {
+		c.lock()
+		defer c.release()
+		return c.memory.inFlight > 0
+	}
+	for ctx.Err() == nil && slices.ContainsFunc(n.connections(), waits) {
+		time.Sleep(5 * time.Millisecond)
+	}
+}
+
+func (n *Node) inFlight() int {
+	total := n.management.Busy() + int(n.unsentLetters.Load()) + n.passing.links.InFlight() + n.embedding.inFlight()
+	for _, q := range n.busyQueues() {
+		total += q.Busy()
+	}
+	return total
+}

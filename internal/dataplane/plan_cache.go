@@ -1,0 +1,180 @@
+package dataplane
+
+import (
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// planCache holds the plans of one link, by address. A hit saves the lookup and its allocations.
+type planCache struct {
+	byTo map[string]*plan
+	last *plan // the plan of the latest message that was routed
+	noTo *plan // the plan of messages without an address of their own
+
+	changed bool // the two latest messages had different plans
+
+	// A plan from the decision tree does not record its address, so these fields do.
+	lastName []byte // the address for which last was found
+	current  bool   // the table has not changed since then
+
+	selective atomic.Bool // predicates have chosen among the required hops of the link's messages
+
+	generation uint64 // the table's generation at the latest lookup
+	sweptAt    int64
+}
+
+const (
+	maxPlans    = 16 << 10  // the most plans in one link's cache
+	allPlans    = 128 << 10 // the most in all caches; beyond it a link keeps only fewPlans
+	fewPlans    = 16
+	maxPlanName = 1 << 10 // a longer address, in bytes, is looked up for each message
+	maxNames    = 32      // the most entries in planDeps.names
+
+	// planSweepInterval is how often invalid plans are removed. They keep closed connections in
+	// memory.
+	planSweepInterval = 10 * time.Second
+)
+
+// handleTableChange notes a new generation of the table, and now and then sweeps the link's cache.
+func (l *inboundLink) handleTableChange(s *routetable.Snapshot) {
+	l.plans.generation = s.Generation()
+	l.plans.current = false
+	if at := l.conn.clock(); at-l.plans.sweptAt > int64(planSweepInterval) {
+		l.plans.sweptAt = at
+		l.sweepPlans(s)
+	}
+}
+
+// noteRouted records the plan of a message that was just looked up and is routed.
+func (c *planCache) noteRouted(p *plan, m *Message) {
+	c.changed = p != c.last
+	c.last = p
+	// If the plan is repeated and serves only one address, lastName already holds that address.
+	if !p.isByAnswers() || (!c.changed && !p.anyName && c.current) {
+		return
+	}
+	name, _ := m.lookupName()
+	c.current = len(name) <= maxPlanName
+	if !c.current {
+		name = nil
+	}
+	c.lastName = append(c.lastName[:0], name...)
+	if p.selective && !c.selective.Load() {
+		c.selective.Store(true)
+	}
+}
+
+// repeatsLast reports whether a message has the same address as the last message, and that
+// message's plan tested no property.
+func (c *planCache) repeatsLast(to []byte) bool {
+	return !c.last.tested && c.current && string(to) == string(c.lastName)
+}
+
+// latest returns the plan of the latest routed message if the same message would get it again, or
+// else nil.
+func (c *planCache) latest(n *Node) *plan {
+	p := c.last
+	s := n.table.Snapshot()
+	isCurrent := c.current && c.generation == s.Generation()
+	if p == nil || (p.isByAnswers() && !isCurrent) || !p.isValid(n, s) {
+		return nil
+	}
+	return p
+}
+
+// cachePlan adds a plan to the link's cache, which is emptied when it is full.
+func (l *inboundLink) cachePlan(p *plan, hasTo bool) {
+	x := &l.plans
+	if !hasTo {
+		x.noTo = p
+		return
+	}
+	defer l.countPlans(len(x.byTo))
+	if x.byTo == nil || len(x.byTo) >= maxPlans || (len(x.byTo) >= fewPlans && l.conn.node.plans.inLinks.Load() >= allPlans) {
+		x.byTo = map[string]*plan{}
+	}
+	x.byTo[p.name] = p
+}
+
+// sweepPlans removes the plans that are no longer valid.
+func (l *inboundLink) sweepPlans(s *routetable.Snapshot) {
+	x := &l.plans
+	defer l.countPlans(len(x.byTo))
+	maps.DeleteFunc(x.byTo, func(_ string, p *plan) bool { return !p.isValid(l.conn.node, s) })
+	if x.noTo != nil && !x.noTo.isValid(l.conn.node, s) {
+		x.noTo = nil
+	}
+}
+
+// dropPlans empties the link's cache.
+func (l *inboundLink) dropPlans() {
+	defer l.countPlans(len(l.plans.byTo))
+	l.plans.byTo = nil
+}
+
+// countPlans updates planSet.inLinks. Inlets are not counted, since nothing reports their end.
+func (l *inboundLink) countPlans(before int) {
+	if l.link != nil {
+		l.conn.node.plans.inLinks.Add(int64(len(l.plans.byTo) - before))
+	}
+}
+
+// isValid reports whether makePlan would make the same plan from s or from a later table, given
+// the same answers.
+func (p *plan) isValid(n *Node, s *routetable.Snapshot) bool {
+	if (p.hops.dialled || p.hops.member) && p.deps.pruned != n.hops.pruned.Load() {
+		return false
+	}
+	return p.generation.Load() >= s.Generation() || p.hasSameRoutes(n, s)
+}
+
+// hasSameRoutes is isValid without regard to the send queues of dialled hops, which may have been
+// replaced.
+func (p *plan) hasSameRoutes(n *Node, s *routetable.Snapshot) bool {
+	known := p.generation.Load()
+	if known == s.Generation() {
+		return true
+	}
+	if p.deps.volatile {
+		return false
+	}
+	for _, name := range p.deps.names {
+		if n.plans.changedSince(s, known, name) {
+			return false
+		}
+	}
+	for _, q := range p.deps.queues {
+		if q.gone.Load() {
+			return false
+		}
+	}
+	if known < s.Generation() {
+		p.generation.CompareAndSwap(known, s.Generation())
+	}
+	return true
+}
+
+// planDeps records what a plan was made from. The plan is valid until one of these inputs changes.
+type planDeps struct {
+	pruned   uint64       // hopSet.pruned
+	names    []string     // the names that were looked up
+	queues   []*sendQueue // receivers and neighbours that may leave while their route stays
+	volatile bool         // the plan is valid for one generation of the table only
+}
+
+// add records that a name was looked up. A plan with too many names, or a very long one, becomes
+// volatile.
+func (d *planDeps) add(name string) {
+	switch {
+	case d.volatile || slices.Contains(d.names, name):
+	case len(d.names) == maxNames, len(name) > maxPlanName:
+		d.volatile = true
+		d.names = nil
+	default:
+		d.names = append(d.names, name)
+	}
+}

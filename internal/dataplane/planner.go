@@ -1,0 +1,163 @@
+package dataplane
+
+import (
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// The table answers with routes, but a message needs outlets. A route may lead to another name, two
+// routes may lead to one hop, and a hop may not be there. The planner settles all that once, and the
+// result is a plan: plan.go shows one.
+//
+// The planner descends through the names, and three of its methods call each other:
+//
+//	groups        planner_groups.go   adds the groups of one lookup, with a target for each route
+//	resolve       planner_hops.go     finds the outlet of one route's address
+//	followName    planner_names.go    looks that address up if it is a name, and calls groups again
+//
+// On the way it counts what the routes end in, which decides the plan's result (plan_result.go). It
+// also records each lookup, which decides how long the plan is valid, and which messages may share it
+// (plan_dependence.go).
+
+// planner is the state of one call of makePlan.
+type planner struct {
+	node  *Node
+	plan  *plan
+	from  *inboundLink
+	hasTo bool // the message has an address of its own
+
+	skipsOptional bool // optional routes are left out: see optional.go
+
+	// followName changes these for the time of each descent.
+	under         askedName            // the name whose routes are being added
+	table         *routetable.Snapshot // the table or the view in which that name was looked up
+	isBehindTopic bool                 // a route on the way leads to a name that needs no subscriber
+
+	// These record what has been added so far.
+	depends    dependence
+	count      targetCount
+	lookups    int                    // the names that were followed
+	all        map[Outlet]*planTarget // the targets that always get a copy, one for each hop
+	termini    map[hopTarget]terminus // the terminus of each dialled target
+	choosing   map[choosingName]reach // the names that must not be followed again
+	lastResort string                 // see noteRetained
+
+	hasFanOut        bool // some lookup has several legs: see planner_fanout.go
+	hasAliasInFanOut bool // one of them is an alias
+}
+
+// makePlan makes the plan for the address to or, failing that, for the link's target. It also returns
+// what the plan depends on. The caller holds the lock.
+func (ps *planSet) makePlan(x *inquiry, l *inboundLink, to string, hasTo bool) (*plan, dependence) {
+	return ps.planRoutes(x, l, to, hasTo, false)
+}
+
+// planRoutes is makePlan. With skipsOptional, the plan has no optional routes and serves only its own
+// address.
+func (ps *planSet) planRoutes(x *inquiry, l *inboundLink, to string, hasTo, skipsOptional bool) (*plan, dependence) {
+	p := ps.newPlan(to, x.snapshot)
+	if ps.planForSchemeOutlet(x, p, l, to, hasTo) { // An adapter takes the address without a lookup.
+		return p, dependence{plan: p}
+	}
+
+	// Optional routes yield groups even if found is false.
+	groups, address, found := x.snapshot.Route(x.groups[:0], routetable.Envelope{To: to, HasTo: hasTo, Target: l.target, HasTarget: l.hasTarget, Property: x.property})
+	var direct *routetable.Hop
+	if !found && areOptional(groups) {
+		direct = l.directHop(to, hasTo)
+	}
+	if direct != nil { // An optional route must not take the place of the hop that the sender names.
+		clear(groups)
+		groups = groups[:0]
+		address = ""
+	}
+	p.address = address
+
+	b := planner{
+		node:          ps.node,
+		plan:          p,
+		from:          l,
+		table:         x.snapshot,
+		hasTo:         hasTo,
+		skipsOptional: skipsOptional,
+		all:           map[Outlet]*planTarget{},
+		depends:       dependence{inquiry: x, plan: p},
+	}
+	b.under = b.depends.first(l, to, hasTo, groups, found)
+	switch {
+	case len(groups) > 0:
+		b.planGroups(groups)
+	case direct != nil && p.declined == 0:
+		ps.planDirect(p, l, direct, to, hasTo)
+	}
+	if b.skipsOptional {
+		b.depends.bind()
+	}
+	b.depends.conclude()
+
+	clear(groups)
+	x.groups = groups[:0]
+	return p, b.depends
+}
+
+// newPlan returns an unmatched plan that is valid for the table s.
+func (ps *planSet) newPlan(to string, s *routetable.Snapshot) *plan {
+	ps.node.stats.count.plans.Add(1)
+	p := &plan{
+		name:    to,
+		problem: planProblem{condition: wire.CondNotFound},
+		deps:    planDeps{pruned: ps.node.hops.pruned.Load()},
+	}
+	p.generation.Store(s.Generation())
+	return p
+}
+
+// planGroups completes the plan, given the groups of its first lookup.
+func (b *planner) planGroups(groups []routetable.Group) {
+	p := b.plan
+	if err := b.limitLookups(groups); err != nil {
+		p.refuseTooManyNames(err)
+		for i := range groups {
+			p.lookup.routes = append(p.lookup.routes, b.node.stats.routes.find(groups[i].Matches)...)
+		}
+		return
+	}
+	roots, found := b.groups(groups, &p.lookup, planTarget{retry: noRetryLimit}, 1)
+	p.roots = roots
+	b.concludeFanOut(found)
+
+	if b.lookups > 0 { // Two names may have led to the same route.
+		p.lookup.dedupe()
+	}
+	if b.lastResort != "" && b.count.endings() == 0 && len(p.retained) == 0 {
+		p.retained = []string{b.lastResort}
+	}
+	p.conclude(b.count)
+	if p.hops.member {
+		b.concludeMembers()
+	}
+	p.prepareCopies()
+	p.straight = p.isStraight(b.from.inlet.own)
+}
+
+// limitLookups returns an error if the groups lead to too many names to be planned. If only optional
+// routes make them too many, it leaves those routes out instead.
+func (b *planner) limitLookups(groups []routetable.Group) error {
+	isTested := false
+	property := func(name string) (string, bool) {
+		isTested = true
+		return b.depends.inquiry.property(name)
+	}
+	err := b.table.CheckLookups(groups, !b.skipsOptional, property)
+	if err == nil {
+		return nil
+	}
+	if !b.skipsOptional {
+		b.skipsOptional = true
+		err = b.table.CheckLookups(groups, false, property)
+	}
+	// The plan does not record which names and predicates have led to this result.
+	b.plan.deps.volatile = true
+	b.plan.temporary = isTested
+	return err
+}

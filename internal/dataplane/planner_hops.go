@@ -1,0 +1,191 @@
+package dataplane
+
+import "github.com/fingerpost/fingerpost/routetable"
+
+// The scheme of a route's address says where its outlet is found:
+//
+//	null                  discard, if a group can pick it; otherwise the route needs no target
+//	link:7                the send queue of an attached receiver, or that of its member
+//	amqp://broker/q       a send queue of the dialled hop, which is made if necessary
+//	route:x, topic:x      none: it is a name, and is looked up again (planner_names.go)
+//	event:x               the outlet of an adapter that owns all names of the scheme
+//	peer:x and others     a neighbour's send queue, or else the outlet that the adapter returns
+//
+// A route whose hop is not there, such as a receiver that has just left, gets no target. A dialled
+// hop that is down does get one.
+
+// resolve gives the target of a route its outlet or, for a name, its inner groups. It returns false if
+// the route leads nowhere. picksOne says whether the route's own group picks one route.
+func (b *planner) resolve(t *planTarget, m *routetable.Match, from *lookupContext, picksOne bool) (reach, bool) {
+	atHop := reach{kind: reachesHop}
+	switch scheme := m.Hop.Scheme; {
+	case scheme == "null":
+		return atHop, b.resolveNull(t, &from.outer, picksOne)
+	case scheme == "link":
+		if r := b.node.receiver(m.Hop.Name); r != nil {
+			b.resolveReceiver(t, r, m)
+		} else if in := b.node.cluster.remoteInterest(m.Hop.Name); in != nil && b.memberTarget(t, in, m.Route) {
+			return atHop, true
+		}
+	case scheme == "amqp" || scheme == "amqps":
+		b.resolveDialled(t, m, &from.outer)
+	case m.Hop.IsName():
+		t.outlet, _ = b.node.schemeOutlet(m.Hop.Text, b.from.inlet.inside)
+		if t.outlet == nil {
+			return b.followName(t, m.Route, from)
+		}
+		b.plan.hops.foreign = true
+		b.plan.hops.onward = true
+	default:
+		b.resolveAtAdapter(t, m, &from.outer)
+	}
+	if t.outlet == nil {
+		// Nothing signals when the hop appears, so the plan must not outlive this generation of the
+		// table.
+		b.plan.deps.volatile = true
+		b.plan.noteAbsentHop(m.Hop.Text)
+		return reach{}, false
+	}
+	t.ensureTimeout(b.node.options.DeliveryTimeout)
+	t.setOutlet(t.outlet)
+	b.tally(t)
+	return atHop, true
+}
+
+// tally counts a target that has a hop.
+func (b *planner) tally(t *planTarget) { b.count.noteHop(t.optional) }
+
+// resolveNull reports whether a route to null needs a target. It does only if a group can pick that
+// route, or a name that leads to it, in place of a hop.
+func (b *planner) resolveNull(t, outer *planTarget, picksOne bool) (canBePicked bool) {
+	t.outlet = discard{b.node}
+	t.isNull = true
+	t.names = nil
+	canBePicked = picksOne || (outer.inPickOneGroup && t.optional == outer.optional)
+	switch {
+	case !t.optional:
+		b.count.noteNull()
+	case canBePicked:
+		b.tally(t)
+	}
+	return canBePicked
+}
+
+func (b *planner) resolveReceiver(t *planTarget, r *receiver, m *routetable.Match) {
+	t.outlet = &r.sendQueue
+	t.interest = r.hashInterest()
+	if r.competes {
+		t.consumer = r
+	}
+	switch hops := &b.plan.hops; {
+	case r.toRouter:
+		hops.dialled = true
+		hops.replyLink = true
+	case r.toSource:
+		hops.dialled = true
+	default:
+		hops.receiver = true
+		hops.dynamic = hops.dynamic || isReplyPattern(r.address)
+	}
+	// The receiver's own route is removed with it, which ends the plan. Any other route stays.
+	if isOwnRoute := m.Route.Origin == "link:"+m.Hop.Name; !isOwnRoute {
+		b.plan.deps.queues = append(b.plan.deps.queues, &r.sendQueue)
+	}
+}
+
+// resolveDialled leaves the target without an outlet if the sender has chosen the host, and the node
+// may dial no further such hosts.
+func (b *planner) resolveDialled(t *planTarget, m *routetable.Match, outer *planTarget) {
+	p := b.plan
+	if capturesPeer(m.Route.Address) && !b.node.hops.mayChoose(m.Hop) {
+		p.unreachable++
+		p.temporary = true
+		return
+	}
+	q := b.dialled(m)
+	t.outlet = q
+	if !m.Route.DynamicHost {
+		q.peer.named.Store(true)
+	}
+	p.hops.dialled = true
+	p.hops.onward = true
+
+	// The sender needs permission for what it has put into the hop's target: see access_grants.go.
+	p.noteNames(m.Hop, m.Route, q.peer.isRouter.Load())
+	if isCheckedByOuter := outer.hop != nil && m.Hop.Name == outer.hop.Text; !isCheckedByOuter {
+		p.noteTarget(m.Hop.Name, m.Route.Address)
+	}
+}
+
+// hopTarget is a target at a dialled hop.
+type hopTarget struct {
+	peer *peer
+	key  queueKey
+}
+
+// dialled returns the send queue of a route to an amqp: hop. If several routes lead to one target,
+// the first sets the terminus, so that the target gets only one copy.
+func (b *planner) dialled(m *routetable.Match) *sendQueue {
+	key := b.from.queueKeyFor(m.Hop, b.plan, b.hasTo)
+	target := hopTarget{b.node.hops.peerFor(m.Hop), key}
+	if !m.Hop.HasName && !key.anonymous { // The address is the target.
+		b.depends.bind()
+	}
+	var seen bool
+	key.terminus, seen = b.termini[target]
+	if !seen {
+		key.terminus = terminus{m.Route.Capabilities, m.Route.Durability}
+		if key.capabilities == "" && b.from.isCarrier() { // A carrier's destination is a queue, whatever the broker has there.
+			key.capabilities = "queue"
+		}
+		if b.termini == nil {
+			b.termini = map[hopTarget]terminus{}
+		}
+		b.termini[target] = key.terminus
+	}
+	q := b.node.hops.queueFor(m.Hop, key)
+	if isTopicName(b.under.text) || (b.from.wantsTopic && (!m.Hop.HasName || m.Route.HasCaptures())) { // The sender names the topic.
+		q.wantsTopic.Store(true)
+	}
+	return q
+}
+
+// resolveAtAdapter leaves the target without an outlet if no adapter is enabled for the scheme, or if
+// the adapter has no such hop.
+func (b *planner) resolveAtAdapter(t *planTarget, m *routetable.Match, outer *planTarget) {
+	s := b.node.schemes[m.Hop.Scheme]
+	if s == nil {
+		b.plan.unreachable++
+		return
+	}
+	matchedName := b.plan.address
+	if outer.hop != nil {
+		matchedName = outer.hop.LookupName()
+	}
+	if q := b.neighbour(s, m.Hop, matchedName); q != nil {
+		t.outlet = q
+		return
+	}
+	t.outlet = comparableOutlet(s.Outlet(m.Hop, m.Route, matchedName), m.Hop, b.all)
+	b.plan.hops.foreign = true
+}
+
+// neighbour returns the send queue to a hop that is a neighbour, or nil. Messages from the hop's own
+// adapter go by its outlet instead.
+func (b *planner) neighbour(s Scheme, hop *routetable.Hop, name string) *sendQueue {
+	x, ok := s.(Neighbourly)
+	if !ok || b.from.inlet.own == hop.Scheme {
+		return nil
+	}
+	nb, lookedUp := x.Neighbour(hop, name)
+	if nb == nil {
+		return nil
+	}
+	q := nb.queueFor(hop, lookedUp)
+	if q != nil {
+		b.plan.hops.dialled = true
+		b.plan.hops.neighbour = true
+		b.plan.deps.queues = append(b.plan.deps.queues, q)
+	}
+	return q
+}

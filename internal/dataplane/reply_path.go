@@ -1,0 +1,133 @@
+package dataplane
+
+import (
+	"container/list"
+	"maps"
+	"sync/atomic"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// A path is learned from each request that comes from another router (reply.go). Any router can name any
+// id in a reply-to, so the paths are bounded, and the least recently used one makes room. A request only
+// stores its time in its path, without a lock. The lists are put in order when the oldest is needed.
+
+// These bound the learned paths.
+const (
+	maxPathsOfConn = 1000
+	maxPaths       = 10_000
+	pathLife       = 30 * time.Minute // a path without requests is removed after this
+	pathHold       = 10 * time.Second // no other connection gets a path this soon after a request
+)
+
+// replyPath is a learned route $reply/<id>/* → link:N.
+type replyPath struct {
+	id     string
+	to     *receiver
+	usedAt atomic.Int64
+	gone   atomic.Bool
+
+	// replyRoutes.mu guards these.
+	movedAt  int64         // usedAt when the path was last moved to the front
+	all, own *list.Element // the path's elements in replyRoutes.recent and to.paths
+}
+
+// learnPath routes the replies for a node over this connection.
+func (c *conn) learnPath(id []byte) {
+	at := c.clock()
+	if p := c.replies.paths[string(id)]; p != nil && !p.gone.Load() {
+		p.usedAt.Store(at)
+		return
+	}
+	if string(id) == c.peerID || string(id) == c.node.id {
+		return // The peer's id has the reply link's own route, and our id is local.
+	}
+	x := &c.node.replies
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	h := x.nodes[string(id)]
+	if h != nil && (len(h.own) > 0 || (h.path != nil && at-h.path.usedAt.Load() < int64(pathHold))) {
+		return // The connection that has the route keeps it.
+	}
+	x.addPath(string(id), c.replies.link, at)
+}
+
+// addPath routes the replies for a node to a link, replacing any earlier path. The caller holds x.mu
+// and the lock of the link's connection.
+func (x *replyRoutes) addPath(id string, r *receiver, usedAt int64) {
+	c := r.conn
+	p := &replyPath{id: id, to: r, movedAt: usedAt}
+	p.usedAt.Store(usedAt)
+	if r.paths.Len() >= maxPathsOfConn {
+		x.drop(c, x.oldest(r.paths))
+	}
+	if x.recent.Len() >= maxPaths && x.nodes[id] == nil {
+		x.drop(c, x.oldest(&x.recent))
+	}
+	c.editTable(admin.Subscribe{Origin: p.origin(), Pattern: replyPattern(id), Address: r.origin(), Pick: routetable.PickAny}, nil)
+	if h := x.nodes[id]; h != nil {
+		x.drop(c, h.path)
+	}
+	x.nodes[p.id] = &replyHolder{path: p}
+	p.all = x.recent.PushFront(p)
+	p.own = r.paths.PushFront(p)
+	c.replies.keepPath(p)
+}
+
+func (p *replyPath) origin() string { return p.to.origin() + "/" + p.id }
+
+// keepPath remembers a path that leads over the connection.
+func (r *connReplies) keepPath(p *replyPath) {
+	if len(r.paths) >= 2*maxPathsOfConn {
+		maps.DeleteFunc(r.paths, func(_ string, old *replyPath) bool { return old.gone.Load() })
+	}
+	if r.paths == nil {
+		r.paths = map[string]*replyPath{}
+	}
+	r.paths[p.id] = p
+}
+
+// oldest returns the least recently used path of a list, or nil. While searching, it moves to the
+// front any path that was used since it was last moved. The caller holds x.mu.
+func (x *replyRoutes) oldest(l *list.List) *replyPath {
+	for e := l.Back(); e != nil; e = l.Back() {
+		p := e.Value.(*replyPath)
+		at := p.usedAt.Load()
+		if at <= p.movedAt {
+			return p
+		}
+		p.movedAt = at
+		x.recent.MoveToFront(p.all)
+		p.to.paths.MoveToFront(p.own)
+	}
+	return nil
+}
+
+// drop removes a path and its route. The caller holds x.mu and the lock of c.
+func (x *replyRoutes) drop(c *conn, p *replyPath) {
+	if p != nil && !p.gone.Load() {
+		x.forget(p)
+		c.withdraw(p.origin())
+	}
+}
+
+// forget takes a path off the lists. The caller holds x.mu.
+func (x *replyRoutes) forget(p *replyPath) {
+	p.gone.Store(true)
+	x.recent.Remove(p.all)
+	p.to.paths.Remove(p.own)
+	delete(x.nodes, p.id)
+}
+
+// sweep removes the paths that have had no request for pathLife.
+func (x *replyRoutes) sweep(self *conn, at int64) {
+	self.lock()
+	defer self.release()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for p := x.oldest(&x.recent); p != nil && at-p.movedAt >= int64(pathLife); p = x.oldest(&x.recent) {
+		x.drop(self, p)
+	}
+}

@@ -1,0 +1,208 @@
+package dataplane_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
+)
+
+// deadHop refuses connections.
+const deadHop = "amqp://127.0.0.1:1/jobs"
+
+// shovel attaches a sender that names itself as RabbitMQ's shovel does.
+func (r *router) shovel(address string) *manualClient {
+	r.t.Helper()
+	o := engine.AttachOptions{Role: engine.RoleSender, Source: &wire.Source{}, Target: &wire.Target{Address: address, HasAddress: true}}
+	return r.connect(o, engine.Config{Properties: wire.Map{{Key: wire.Symbol("product"), Value: "AMQP 1.0 client"}}})
+}
+
+func (h *manualClient) wantEachOnce(n int) {
+	h.t.Helper()
+	if got := h.texts(); len(got) != n || len(slices.Compact(slices.Sorted(slices.Values(got)))) != n {
+		h.t.Errorf("the receiver got %v, want %d messages once each", got, n)
+	}
+}
+
+func TestAShovelOutlastsALateReceiver(t *testing.T) {
+	runLayouts(t, "", func(t *testing.T, near, far *router) {
+		letters := near.withDeadLetter()
+		s := near.shovel("jobs")
+		sent := s.putNumbers(1, false)
+		pass(time.Hour)
+		s.wantOutcomes(sent, "")
+		worker := far.accepting("jobs")
+		s.wantAccepted(sent...)
+		worker.wantEachOnce(1)
+		letters.wantEachOnce(0)
+	})
+}
+
+func TestAShovelOutlastsAHungReceiverAndItsRestart(t *testing.T) {
+	runLayouts(t, "", func(t *testing.T, near, far *router) {
+		letters := near.withDeadLetter()
+		hung := far.recv("jobs", asQueue)
+		pass(time.Second)
+		s := near.shovel("jobs")
+		sent := s.putNumbers(10, false)
+		pass(time.Hour)
+		hung.close()
+		pass(time.Hour)
+		s.wantOutcomes(sent, "")
+		worker := far.recv("jobs", asQueue).accepts()
+		pass(time.Minute)
+		s.wantOutcomes(sent, "accepted:10")
+		worker.wantEachOnce(10)
+		letters.wantEachOnce(0)
+	})
+}
+
+func TestAShovelsMessagesFollowAnEditInOrder(t *testing.T) {
+	for name, c := range map[string]struct{ before, after []string }{
+		"the route is replaced":          {[]string{"in --> " + deadHop}, []string{"in --> route:new"}},
+		"it has a long timeout":          {[]string{"in --> " + deadHop + " ; timeout=24h"}, []string{"in --> route:new"}},
+		"a route behind a name":          {[]string{"in --> route:x", "x --> " + deadHop}, []string{"in --> route:x", "x --> route:new"}},
+		"a standby is added":             {[]string{"in --> " + deadHop}, []string{"in --> " + deadHop + " ; pick=first", "in --> route:new ; pick=first"}},
+		"another route has had its copy": {[]string{"in --> route:audit", "in --> " + deadHop}, []string{"in --> route:audit", "in --> route:new"}},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			r := startWithTable(t, dataplane.Options{}, c.before...)
+			audit := r.accepting("audit")
+			successor := r.accepting("new")
+			tap := r.accepting("tap")
+			r.mergeLines("in* --> route:tap ; optional")
+			s := r.shovel("in")
+			sent := s.putNumbers(10, false)
+			pass(time.Hour)
+			s.wantOutcomes(sent, "")
+			audited := audit.arrived()
+
+			r.load(append(c.after, "in* --> route:tap ; optional")...)
+			pass(time.Second)
+			s.wantOutcomes(sent, "accepted:10")
+			successor.wantNumbers(t, 0, 10)
+			tap.wantEachOnce(10)
+			audit.wantEachOnce(audited)
+		})
+	}
+}
+
+func TestAShovelsMessageInDoubtFollowsAnEditAsARepeat(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		far := start(t, dataplane.Options{})
+		far.recv("jobs").credit(1)
+		r := start(t, dataplane.Options{}, "in --> "+far.url+"/jobs")
+		successor := r.accepting("new")
+		s := r.shovel("in")
+		sent := s.putNumbers(1, false)
+		pass(time.Second)
+		far.stopAtOnce()
+		pass(time.Hour)
+		r.edited(r.table.Replace("in", "route:new"))
+		s.wantAccepted(sent...)
+		if h := successor.message(0).message.Header; h == nil || h.DeliveryCount != 1 {
+			t.Errorf("got the header %+v, want the delivery count 1", h)
+		}
+	})
+}
+
+func TestAShovelsJobOutlastsItsWorker(t *testing.T) {
+	for name, leave := range map[string]func(*manualClient){"closes": (*manualClient).close, "crashes": (*manualClient).cut} {
+		runLayouts(t, name, func(t *testing.T, near, far *router) {
+			first := far.recv("jobs", asQueue, modeUnsettled)
+			first.credit(1)
+			pass(time.Second)
+			s := near.shovel("jobs")
+			sent := s.putNumbers(1, false)
+			first.message(0)
+			leave(first)
+			pass(time.Hour)
+			s.wantOutcomes(sent, "")
+			second := far.recv("jobs", asQueue).accepts()
+			pass(time.Minute)
+			s.wantOutcomes(sent, "accepted:1")
+			if h := second.message(0).message.Header; h == nil || h.DeliveryCount != 1 {
+				t.Errorf("got the header %+v, want the delivery count 1", h)
+			}
+		})
+	}
+}
+
+func TestAJobThatKillsEachWorkerReturnsToItsShovel(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		r := start(t, dataplane.Options{})
+		s := r.shovel("jobs")
+		sent := s.putNumbers(1, false)
+		for range 11 {
+			s.wantOutcomes(sent, "")
+			worker := r.recv("jobs", asQueue, modeUnsettled)
+			worker.credit(1)
+			worker.message(0)
+			worker.cut()
+			pass(5 * time.Second)
+		}
+		s.wantOutcomes(sent, "modified failed:1")
+	})
+}
+
+func TestWhatAShovelIsStillTold(t *testing.T) {
+	for name, c := range map[string]struct {
+		route  string
+		answer *wire.State
+		ttl    time.Duration
+		want   string
+	}{
+		"a route's own timeout": {route: "in --> " + deadHop + " ; timeout=1m", want: "released:1"},
+		"a ttl":                 {route: "in --> " + deadHop, ttl: time.Minute, want: "rejected fingerpost:expired:1"},
+		"a ttl without a route": {ttl: time.Minute, want: "rejected fingerpost:expired:1"},
+		"a rejection":           {route: "in --> route:jobs", answer: isRejected, want: "rejected x:no:1"},
+		"a failure":             {route: "in --> route:jobs", answer: isModified, want: "modified failed:1"},
+		"a route's retry limit": {route: "in --> route:jobs ; retry=2", answer: isReleased, want: "released:1"},
+		"but no other release":  {route: "in --> route:jobs", answer: isReleased},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			r := startWithTable(t, dataplane.Options{}, c.route, "other --> null")
+			r.answering("jobs", c.answer)
+			s := r.shovel("in")
+			m := text("", "0")
+			m.Header = &wire.Header{TTL: uint32(c.ttl.Milliseconds()), HasTTL: c.ttl > 0}
+			sent := []*dispatch{s.put(m, false)}
+			pass(2 * time.Minute)
+			s.wantOutcomes(sent, c.want)
+		})
+	}
+}
+
+func TestAListenersRouteWaitBoundsAShovelsWait(t *testing.T) {
+	runLayouts(t, "", func(t *testing.T, near, _ *router) {
+		addr, err := near.node.ListenWith(dataplane.ListenOptions{Address: "127.0.0.1:0", RouteWait: time.Minute})
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := (&router{t: t, hop: addr.String()}).shovel("jobs")
+		sent := s.putNumbers(1, false)
+		pass(55 * time.Second)
+		s.wantOutcomes(sent, "")
+		pass(time.Minute)
+		s.wantOutcomes(sent, "rejected amqp:not-found:1")
+	})
+}
+
+func TestTheCopiesOfAShovelThatHasLeftTimeOut(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		r := start(t, dataplane.Options{}, "in --> "+deadHop)
+		letters := r.withDeadLetter()
+		s := r.shovel("in")
+		s.putNumbers(10, false)
+		pass(time.Minute)
+		s.close()
+		pass(time.Second)
+		if left := r.node.Kept()["copies"]; left != 0 {
+			t.Errorf("%d copies still wait, and their sender will send them again", left)
+		}
+		letters.wantEachOnce(0)
+	})
+}

@@ -1,0 +1,196 @@
+package dataplane
+
+import (
+	"sync"
+	"unsafe"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/prefetch"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
+)
+
+// A copy gets its outcome under the lock of its receiver's connection, but its delivery is guarded by
+// the lock of the sender's. No goroutine holds both. So outlets collect the copies that have outcomes,
+// release their lock, and pass the copies to Node.settle. Under the sender's lock, each copy then takes
+// one of these ways:
+//
+//	accepted                     it ends
+//	released, with another way   it goes to an outlet again, once the lock is released: retry.go
+//	failed, with a dead letter   it ends when that letter has its outcome: deadletter.go
+//	failed otherwise             it ends with that outcome, or as modified if it is released and in doubt
+//
+// When the last copy that counts has ended, their outcomes are combined (outcome.go), and the sender is
+// answered (settle_sender.go).
+
+// settle passes the outcomes of copies to their deliveries, and clears the slice. It locks each
+// sender's connection once. The caller holds no connection's lock.
+func (n *Node) settle(copies []*Copy) {
+	if len(copies) == 0 {
+		return
+	}
+	x := settleScratches.Get().(*settleScratch)
+	var again []*Copy
+	many := len(copies) >= manyMessages
+	if src := soleSender(copies); src != nil {
+		x.settleAt(src, copies, many, &again)
+	} else {
+		for _, cp := range copies {
+			x.from.add(cp.delivery.conn, hashOf(cp.delivery.conn), cp)
+		}
+		for _, p := range x.from.all {
+			x.settleAt(p.key, p.copies, many, &again)
+		}
+		x.from.reset()
+	}
+	clear(copies)
+	x.held.release()
+	settleScratches.Put(x)
+	for _, cp := range again {
+		if cp.Hop().IsName() { // The caller may hold the lock of that name's adapter.
+			n.clock.schedule(func() { n.deliverAgain(cp) })
+		} else {
+			n.deliverAgain(cp)
+		}
+	}
+}
+
+// deliverAgain hands a copy that is retried to its current outlet.
+func (n *Node) deliverAgain(cp *Copy) {
+	cp.addRemoteBusy(1)
+	to := cp.outlet()
+	if cp.queue != nil {
+		to = cp.queue
+	}
+	if taken, err := deliverToOutlet(to, []*Copy{cp}); taken == 0 {
+		cp.markRefused(err)
+		n.settle([]*Copy{cp})
+	}
+}
+
+// settleScratch is reusable memory for settle.
+type settleScratch struct {
+	from buckets[*conn]
+	held heldConns
+}
+
+var settleScratches = sync.Pool{New: func() any { return new(settleScratch) }}
+
+// soleSender returns the connection that all the copies arrived on, or nil if there are several.
+func soleSender(copies []*Copy) *conn {
+	src := copies[0].delivery.conn
+	for _, cp := range copies[1:] {
+		if cp.delivery.conn != src {
+			return nil
+		}
+	}
+	return src
+}
+
+// settleAhead is how many copies ahead settleAt prefetches.
+const settleAhead = 6
+
+// settleAt settles copies that arrived on one connection.
+func (x *settleScratch) settleAt(src *conn, copies []*Copy, many bool, again *[]*Copy) {
+	src.lock()
+	prefetched := 0
+	if len(x.from.all) == 0 { // One sender's deliveries are few enough to be in the cache.
+		prefetched = len(copies)
+	}
+	for i, cp := range copies {
+		for ; prefetched < min(i+settleAhead, len(copies)); prefetched++ {
+			next := copies[prefetched]
+			prefetch.Bytes(next.delivery, unsafe.Offsetof(next.delivery.scan))
+			prefetch.Whole(next.delivery.incoming)
+		}
+		cp.delivery.handleCopyOutcome(cp, again)
+	}
+	if many && src.transport != nil {
+		x.held.hold(src)
+	} else {
+		src.release()
+	}
+}
+
+// handleCopyOutcome handles the outcome of one copy. Copies that are retried are appended to again.
+// The caller holds the lock of d.conn.
+func (d *delivery) handleCopyOutcome(c *Copy, again *[]*Copy) {
+	if d.toMembers {
+		d.handleMemberOutcome(c)
+	}
+	if c.outcome.Kind != wire.Accepted && d.recoverCopy(c, again) {
+		return
+	}
+	if d.extras().pull.canRecall {
+		c.noteOutcomeAtSource()
+	}
+	d.conn.countEnded(c)
+	d.endCopy(c)
+}
+
+// recoverCopy retries a copy that was not accepted, or sends its dead letter. It reports whether it
+// did either. If not, the caller ends the copy.
+func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
+	d.conn.countHopFailure(c)
+	if c.role == roleSharedAfterFailover && c.plannedTarget().member == nil {
+		c.isShared = true // This could not be set at the merge, while an outlet had the copy.
+	}
+	if c.findsReceiverGone() {
+		c.end(cause.Gone, nil)
+	}
+	c.releaseIfModifiedReply()
+
+	if d.isPulled() {
+		d.readAnswer(c)
+	}
+
+	step := retryEnded
+	switch {
+	case c.outcome.Kind == wire.Released:
+		step = d.nextStep(c, again)
+	case d.isPulled() && c.cause == cause.Modified && c.outcome.State.UndeliverableHere:
+		step = d.deliverElsewhere(c, again)
+	}
+	switch step {
+	case retryResend:
+		c.queue = d.queueFor(c.plannedTarget())
+		*again = append(*again, c)
+		return true
+	case retryAwaitRoute:
+		return true
+	}
+
+	// The copy goes nowhere else.
+	if c.outcome.Kind == wire.Released && c.extras().inDoubt {
+		// Released would promise that no receiver has the message, so the sender is told modified.
+		c.end(cause.InDoubt, nil)
+	}
+	if step == retryMerged { // Another copy serves its hop, so it has not failed.
+		return false
+	}
+	if c.role == roleOptional {
+		c.role = roleFailed
+	}
+	if s := c.ownSource(); s != nil {
+		s.rejectIfSpent(c)
+	}
+	return d.deadLetterCopy(c)
+}
+
+// endCopy ends a copy, and finishes the delivery after the last copy that counts.
+func (d *delivery) endCopy(c *Copy) {
+	d.conn.assertLocked()
+	c.ended = true
+	if d.traced {
+		c.ensureExtras().endedAt = now()
+	}
+	if reader := c.extras().reader; reader != nil && reader.remove() {
+		d.conn.updateWindow(reader.stream.session)
+	}
+	d.releaseCopy(c.role)
+	switch {
+	case d.counting == 0 && !d.answered:
+		d.finish()
+	case d.pending == 0:
+		d.recycle()
+	}
+}

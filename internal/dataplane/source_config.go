@@ -1,0 +1,189 @@
+package dataplane
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/fingerpost/fingerpost/internal/base/shellword"
+	"github.com/fingerpost/fingerpost/internal/move/guard"
+	"github.com/fingerpost/fingerpost/internal/route/predicate"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Source names a broker's queue from which the node pulls messages and routes them. A message is
+// accepted at the broker only when its copies are. [Options.Hops] says how the broker is dialled.
+type Source struct {
+	// Name identifies the source. It has up to 64 letters, digits, dots, hyphens and underscores,
+	// and begins with a letter or digit.
+	Name string `json:"-"`
+	// URL is the queue, as amqp://HOST:PORT/ADDRESS or the same with amqps. It must not contain a
+	// login.
+	URL string `json:"url"`
+
+	// To is the name by which the messages are routed. If it is empty, each message is routed by
+	// its own "to" property.
+	To string `json:"to,omitempty"`
+
+	// Selector is an optional JMS selector for the broker to apply.
+	Selector string `json:"selector,omitempty"`
+	// Capabilities lists the capabilities of the link's source, such as "queue".
+	Capabilities []string `json:"capabilities,omitempty"`
+
+	// Member is the name of the one router of a cluster that runs the source. If it is empty, a source
+	// of [Node.SetSources] runs at each node that is given it, and the members choose one for a source
+	// of the table.
+	Member string `json:"member,omitempty"`
+
+	// Prefetch limits the messages that the node has unsettled, including held messages. Zero means
+	// no limit.
+	Prefetch int `json:"prefetch,omitempty"`
+
+	// DetachWhenIdle detaches the link while To has no receiver. The detach deletes an auto-delete
+	// queue. It requires To.
+	DetachWhenIdle bool `json:"detachWhenIdle,omitempty"`
+
+	// Carry makes the source a carrier, which moves a queue's messages to the broker that To has
+	// moved to. A carrier is detached while To has no route or leads to the source's own broker. It
+	// requires To.
+	Carry bool `json:"carry,omitempty"`
+}
+
+// maxPrefetch is the largest Options.LinkCredit.
+const maxPrefetch = 1 << 24
+
+// These bound the texts of a source, in bytes. All but To travel in one attach frame.
+const (
+	maxSourceAddress      = 1 << 10
+	maxSourceCapabilities = 255
+)
+
+var (
+	sourceNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
+	capabilityPattern = regexp.MustCompile(`^[!-+\--~]+$`) // printable ASCII, without blank and comma
+)
+
+// Check validates the source. It returns the first error, and the key of the invalid field, such as
+// "url". The error never shows a password.
+func (s *Source) Check() (key string, err error) {
+	if !sourceNamePattern.MatchString(s.Name) {
+		return "name", fmt.Errorf("%.80q: write up to 64 letters, digits, dots, hyphens and underscores, with a letter or digit first",
+			masked(s.Name))
+	}
+	if _, err := s.hop(); err != nil {
+		return "url", err
+	}
+	if err := checkSourceTo(s.To); err != nil {
+		return "to", err
+	}
+	if _, err := predicate.CompileSelector(s.Selector); err != nil {
+		return "selector", err
+	}
+	for _, name := range s.Capabilities {
+		if !capabilityPattern.MatchString(name) {
+			return "capabilities", fmt.Errorf("%.80q: write a name without spaces, such as queue", name)
+		}
+	}
+	if len(strings.Join(s.Capabilities, ",")) > maxSourceCapabilities {
+		return "capabilities", fmt.Errorf("the list is longer than %d bytes", maxSourceCapabilities)
+	}
+	if s.Prefetch < 0 || s.Prefetch > maxPrefetch {
+		return "prefetch", fmt.Errorf("%d: write a number of messages up to %d, or 0 for no bound", s.Prefetch, maxPrefetch)
+	}
+	if s.DetachWhenIdle && s.To == "" {
+		return "detachWhenIdle", errors.New("the source needs a to: without one, it must take a message to learn whether that has a receiver")
+	}
+	if s.Carry && s.To == "" {
+		return "carry", errors.New("the source needs a to: give the name whose route leads to the new broker")
+	}
+	return "", nil
+}
+
+// hop parses the source's URL.
+func (s *Source) hop() (*routetable.Hop, error) {
+	const form = "write amqp://HOST:PORT/QUEUE, or for RabbitMQ amqp://HOST:PORT//queues/QUEUE"
+	if scheme, _, ok := strings.Cut(strings.ToLower(s.URL), "://"); !ok || (scheme != "amqp" && scheme != "amqps") {
+		return nil, fmt.Errorf("%.200q is not an amqp or amqps URL: %s", routetable.MaskUserinfo(s.URL), form)
+	}
+	hop, err := routetable.ParseHop(s.URL)
+	switch {
+	case err != nil:
+		return nil, err
+	case hop.HasUser || hop.HasPass:
+		return nil, errors.New("the URL has a user or a password: they belong in hops: of the configuration")
+	case hop.Name == "":
+		return nil, fmt.Errorf("%s names no queue: %s", hop.Text, form)
+	case !isOneLine(hop.Name) || len(hop.Name) > maxSourceAddress:
+		return nil, fmt.Errorf("the queue's name must be one line of UTF-8, of at most %d bytes", maxSourceAddress)
+	}
+	return hop, nil
+}
+
+func checkSourceTo(to string) error {
+	switch {
+	case !isOneLine(to) || len(to) > maxSourceAddress:
+		return fmt.Errorf("a name must be one line of UTF-8, of at most %d bytes", maxSourceAddress)
+	case strings.HasPrefix(to, "$"):
+		return fmt.Errorf("%q: names that begin with $ are reserved", to)
+	case strings.Contains(to, "://"):
+		return fmt.Errorf("%q is a URL: give a name, and add a route from that name to the URL", masked(to))
+	}
+	return nil
+}
+
+func isOneLine(text string) bool {
+	return utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
+}
+
+func (s *Source) equals(o *Source) bool {
+	return s.Name == o.Name && s.objectText() == o.objectText()
+}
+
+// sourceObjectPrefix begins the names of the table's objects that hold sources, as JSON.
+const sourceObjectPrefix = guard.SourcePrefix
+
+// objectText returns the source as the table stores it.
+func (s *Source) objectText() string {
+	text, _ := json.Marshal(s) // Strings always encode.
+	return string(text)
+}
+
+// parseSourceObject parses a stored source. An unknown JSON field is an error, since it might
+// restrict what the source pulls.
+func parseSourceObject(name, text string) (Source, error) {
+	s := Source{Name: name}
+	decoder := json.NewDecoder(strings.NewReader(text))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&s); err != nil {
+		return s, fmt.Errorf("the stored source cannot be read: %w", err)
+	}
+	if key, err := s.Check(); err != nil {
+		return s, fmt.Errorf("%s: %w", key, err)
+	}
+	return s, nil
+}
+
+// command returns the routectl command that adds the source, for the history.
+func (s *Source) command() string {
+	words := []string{"source", "add", s.Name, shellword.QuoteDouble(s.URL)}
+	for _, flag := range [][2]string{{"--to", s.To}, {"--member", s.Member}, {"--selector", s.Selector}, {"--capabilities", strings.Join(s.Capabilities, ",")}} {
+		if flag[1] != "" {
+			words = append(words, flag[0], shellword.QuoteDouble(flag[1]))
+		}
+	}
+	if s.Prefetch != 0 {
+		words = append(words, "--prefetch", strconv.Itoa(s.Prefetch))
+	}
+	if s.DetachWhenIdle {
+		words = append(words, "--detach-when-idle")
+	}
+	if s.Carry {
+		words = append(words, "--carry")
+	}
+	return strings.Join(words, " ")
+}

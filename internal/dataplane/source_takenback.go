@@ -1,0 +1,54 @@
+package dataplane
+
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
+)
+
+// A broker may put a message back into its queue because it has been unsettled for too long, while
+// the link lives on. The message may then go to another consumer, so the source must not deliver its
+// own copy too. If the message is held, it is dropped. If it has copies, those that are unsent are
+// withdrawn.
+
+// TakenBack settles a source's message that its broker has put back into the queue. A new link would
+// do too, but would cost all other unsettled messages a redelivery.
+func (c *conn) TakenBack(in *engine.InDelivery) {
+	l, _ := in.Link().Context.(*inboundLink)
+	d, isKnown := in.Context.(*delivery)
+	s := l.source()
+	if s == nil {
+		if isKnown && d.isPulledInCluster() { // A member has recalled it, and still awaits the outcome.
+			d.extra.pull.noteTakenBack()
+			c.node.clock.scheduleWithdrawal()
+		}
+		return
+	}
+	detachDelivery(in)
+	in.GiveBack()
+	s.noteError(admin.Finding{Reason: "the broker has taken back a message that was unsettled for too long"})
+	if isKnown {
+		s.forget(d)
+	} else {
+		s.abandoned = max(s.abandoned-1, 0)
+	}
+	l.scheduleCredit()
+}
+
+// forget does for one message what the end of the link does for all. The caller holds the lock.
+func (s *source) forget(d *delivery) {
+	delete(s.missingAtHops, d.seq)
+	s.window.forgetAside(d)
+	s.window.endAttempt(d)
+	s.attempts.Forget(d.seq)
+	s.forgetKey(d)
+	if slices.ContainsFunc(s.held(), func(h heldMessage) bool { return h.delivery == d }) {
+		d.link.unhold(d)
+		d.fail(cause.SenderGone, nil)
+		return
+	}
+	d.ensureExtras().pull.noteTakenBack()
+	s.node.clock.scheduleWithdrawal()
+}

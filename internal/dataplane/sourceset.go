@@ -1,0 +1,262 @@
+package dataplane
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/interest"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// sourceSet keeps the running sources in step with the configuration and the table's objects. It
+// follows the table and not the commands, because a rollback or a restart changes sources too.
+type sourceSet struct {
+	node *Node
+
+	stale   atomic.Bool   // the table's objects or the cluster have changed since the last sync
+	changes atomic.Uint32 // incremented for each source that is started; begins at a random value
+	// running lists every source that has a goroutine, even if retired. It is written under mu.
+	running atomic.Pointer[[]*source]
+
+	hasPlacements atomic.Bool                     // placements is not empty
+	claims        atomic.Pointer[interest.Claims] // those of placements; not nil
+
+	mu         sync.Mutex // guards the fields below; a source's lock may be taken under it
+	started    bool       // SetSources was called
+	configured []Source
+	active     map[string]*source    // keyed by name
+	unused     []SourceState         // sources that do not run here
+	placements map[string]*placement // of the table's sources that name no member, keyed by name
+	view       *claimView            // what the latest sync went by
+}
+
+func (x *sourceSet) init(n *Node) {
+	x.node = n
+	x.changes.Store(rand.Uint32())
+	x.claims.Store(&interest.Claims{})
+	admin.AnswerMembers(n.core, subjectResume, x.resumeHere)
+}
+
+// originConfig is the origin of the sources that SetSources names.
+const originConfig = "config"
+
+// SetSources replaces the sources of the node's configuration. An unchanged source keeps its
+// connection. If any source is invalid, SetSources returns an error and changes nothing.
+//
+// A node from [New] runs no source before the first call, not even the sources stored in its table.
+func (n *Node) SetSources(sources []Source) error {
+	for i := range sources {
+		s := &sources[i]
+		if key, err := s.Check(); err != nil {
+			return fmt.Errorf("source %d: %s: %w", i+1, key, err)
+		}
+		if slices.ContainsFunc(sources[:i], func(o Source) bool { return o.Name == s.Name }) {
+			return fmt.Errorf("source %d: name: another source is named %s", i+1, s.Name)
+		}
+	}
+	x := &n.sources
+	x.mu.Lock()
+	x.started = true
+	x.configured = slices.Clone(sources)
+	x.mu.Unlock()
+	x.sync()
+	return nil
+}
+
+// noteChange is called for each change of the table, and takes no lock.
+func (x *sourceSet) noteChange(c *routetable.Change) {
+	if len(c.Objects) > 0 {
+		x.stale.Store(true)
+	}
+}
+
+// reviewPlacements has the next recheck decide again where the sources run. It takes no lock.
+func (x *sourceSet) reviewPlacements() {
+	if x.hasPlacements.Load() {
+		x.stale.Store(true)
+	}
+}
+
+// sync starts the sources that are new or changed, and retires the sources that are gone or
+// changed.
+func (x *sourceSet) sync() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.stale.Store(false)
+	if !x.started {
+		return
+	}
+	wanted := x.wanted()
+	previous := x.active
+	x.active = map[string]*source{}
+	for _, w := range wanted {
+		s := previous[w.Name]
+		if s != nil && s.config.equals(&w.Source) {
+			delete(previous, w.Name)
+		} else {
+			s = x.start(w.Source)
+		}
+		s.origin = w.Origin
+		x.active[w.Name] = s
+	}
+	for _, s := range previous {
+		s.retire()
+	}
+	x.announceClaims()
+}
+
+// announceClaims tells the other members of the placements. The caller holds x.mu.
+func (x *sourceSet) announceClaims() {
+	claims := interest.Claims{}
+	for name, p := range x.placements {
+		if p.claim != interest.NoClaim {
+			claims[name] = p.claim
+		}
+	}
+	x.hasPlacements.Store(len(x.placements) > 0)
+	x.claims.Store(&claims)
+	x.node.cluster.local.with(func(s *interestSet) { s.SetClaims(claims) })
+}
+
+// wanted returns the sources that should run, and fills unused and placements. The caller holds x.mu.
+func (x *sourceSet) wanted() (all []SourceState) {
+	x.unused = nil
+	x.view = x.node.cluster.viewClaims()
+	earlier := x.placements
+	x.placements = map[string]*placement{}
+	add := func(w SourceState) {
+		w.State = string(admin.SourceElsewhere)
+		runs := x.runsHere(w.Source) && !x.node.cluster.isRemoved.Load()
+		if runs && w.Member == "" && w.Origin != originConfig {
+			runs = x.place(&w, cmp.Or(earlier[w.Name], &placement{since: now()}))
+		}
+		if runs {
+			all = append(all, w)
+		} else {
+			x.unused = append(x.unused, w)
+		}
+	}
+	for _, s := range x.configured {
+		add(SourceState{Source: s, Origin: originConfig})
+	}
+	for object, text := range x.node.table.Snapshot().Objects() {
+		name, ok := strings.CutPrefix(object, sourceObjectPrefix)
+		if !ok {
+			continue
+		}
+		s, err := parseSourceObject(name, text)
+		w := SourceState{Source: s, Origin: routetable.OriginOperator}
+		switch {
+		case err != nil:
+			w.setLastError(admin.Finding{Reason: err.Error()})
+		case x.isConfigured(name):
+			w.setLastError(admin.Finding{
+				Reason: "the configuration has a source of this name, which runs in its place",
+				Advice: "routectl source delete " + name + " removes this one",
+			})
+		default:
+			add(w)
+			continue
+		}
+		w.URL = masked(w.URL)
+		w.State = string(admin.SourceUnused)
+		x.unused = append(x.unused, w)
+	}
+	return all
+}
+
+// place updates a source's placement, and reports whether the source runs here. If not, it completes
+// the state w. The caller holds x.mu.
+func (x *sourceSet) place(w *SourceState, p *placement) bool {
+	ranHere := p.claim.Runs()
+	p.update(x.view, w.Name, x.active[w.Name], now())
+	x.placements[w.Name] = p
+	if x.view.isInCluster && p.claim.Runs() != ranHere {
+		x.node.log.Info("source placed", "source", w.Name, "member", p.runner)
+	}
+	switch {
+	case p.failure != nil:
+		w.State = p.failure.State
+		w.setLastError(p.failure.lastError)
+		w.LastErrorAt = p.failure.LastErrorAt
+	case p.runner == x.view.self:
+		w.State = string(admin.SourceConnecting)
+	}
+	return p.claim.Runs()
+}
+
+// runsHere reports whether a source may run on this node, because it names no member or names this
+// one.
+func (x *sourceSet) runsHere(s Source) bool { return s.Member == "" || s.Member == x.node.options.Name }
+
+// isConfigured reports whether the configuration has a source of a name. The caller holds x.mu.
+func (x *sourceSet) isConfigured(name string) bool {
+	return slices.ContainsFunc(x.configured, func(s Source) bool { return s.Name == name })
+}
+
+// start makes a source and starts its goroutine, unless the node is stopping. The caller holds x.mu.
+func (x *sourceSet) start(config Source) *source {
+	s := newSource(x.node, config)
+	x.changes.Add(1)
+	if x.node.start(func() { s.run(); x.forget(s) }) {
+		x.running.Store(new(append(slices.Clone(x.all()), s)))
+	}
+	return s
+}
+
+func (x *sourceSet) forget(s *source) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.running.Store(new(slices.DeleteFunc(slices.Clone(x.all()), func(o *source) bool { return o == s })))
+}
+
+func (x *sourceSet) all() []*source {
+	if all := x.running.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
+// recheck rechecks all sources, and returns their number. The clock calls it at each tick and after a
+// change of the table.
+func (x *sourceSet) recheck(at int64) int {
+	if x.stale.Load() {
+		x.sync()
+	}
+	all := x.all()
+	for _, s := range all {
+		release := s.lock()
+		s.peer.checkSilence(at)
+		s.checkPause(at)
+		s.checkLink(at)
+		release()
+	}
+	return len(all)
+}
+
+// Sources returns the node's sources, sorted by name.
+func (n *Node) Sources() []SourceState {
+	x := &n.sources
+	x.sync()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	var all []SourceState
+	for s := range maps.Values(x.active) {
+		all = append(all, s.describe())
+	}
+	all = append(all, x.unused...)
+	for i, s := range all {
+		if p := x.placements[s.Name]; p != nil && x.view.isInCluster {
+			all[i].RunsAt = slices.Sorted(slices.Values(append([]string{p.runner}, x.view.older...)))
+		}
+	}
+	slices.SortStableFunc(all, func(a, b SourceState) int { return strings.Compare(a.Name, b.Name) })
+	return all
+}
