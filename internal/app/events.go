@@ -20,8 +20,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/duration"
+	"github.com/fingerpost/fingerpost/internal/base/trust"
 	"github.com/fingerpost/fingerpost/internal/base/yamlsyntax"
-	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/web"
 )
 
@@ -392,7 +392,7 @@ func (a *App) topology() *web.Topology {
 }
 
 // eventsTrust says who may connect for events without a token: nobody, if HTTP needs a login.
-func (a *App) eventsTrust() dataplane.TrustPolicy {
+func (a *App) eventsTrust() trust.Policy {
 	policy := a.node.Trust()
 	policy.DistrustLoopback = policy.DistrustLoopback || a.secret.httpLogin.Load()
 	return policy

@@ -12,7 +12,6 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/oauthclient"
-	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // HopOAuth says where the tokens for a hop come from.
@@ -74,7 +73,7 @@ func (h *Hop) checkOAuth() (key string, err error) {
 
 // source reads the files of a valid oauth setting, and returns its token source. After an error,
 // key is the configuration key at fault.
-func (o *HopOAuth) source() (_ dataplane.TokenSource, key string, err error) {
+func (o *HopOAuth) source() (_ amqp.TokenSource, key string, err error) {
 	options := oauthclient.Options{
 		TokenURL: o.TokenURL, ClientID: o.ClientID, Scopes: o.Scopes, Parameters: o.Parameters, TLS: &tls.Config{MinVersion: tls.VersionTLS12},
 	}

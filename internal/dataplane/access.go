@@ -13,21 +13,13 @@ import (
 	"github.com/fingerpost/fingerpost/internal/base/trust"
 )
 
-// Access says who may connect and what they may do. [Node.SetAccess] changes it while the node
-// runs. With Users or Tokens every client has to log in, unless [ListenOptions.SASL] names ANONYMOUS.
+// Access says who may connect and what they may do. forwarder.Access documents its fields.
 type Access struct {
-	// Users holds the users who may log in. If it is nil, only a certificate or a token gives a
-	// client a name.
-	Users Users
-	// Tokens verifies tokens. If it is nil, no client can log in with a token.
-	Tokens Tokens
-	// AnonymousRole is the [Role] of ANONYMOUS clients that are not local.
-	AnonymousRole Role
-	// Limits bounds the clients' connections, sessions and links.
-	Limits Limits
+	Users         Users
+	Tokens        Tokens
+	AnonymousRole admin.Role
+	Limits        Limits
 
-	// DistrustLoopback makes no client local. Otherwise a client is local if it connects from
-	// loopback and shows no sign of a proxy. A local ANONYMOUS client is admin.
 	DistrustLoopback bool
 
 	// HTTP holds the rules for HTTP clients. Nil means the zero value. The node keeps the pointer,
@@ -39,17 +31,17 @@ type Access struct {
 // reports true, hops without an entry in Hops.By may only send replies.
 type Users interface {
 	// Account returns the named user's account, or nil if there is no such user.
-	Account(name string) *Account
+	Account(name string) *admin.Account
 	// Logins returns the checker of the users' passwords, or nil if nobody has one. A password
 	// cannot be checked by a callback.
-	Logins() *Logins
+	Logins() *amqp.Logins
 }
 
 // access is an Access with the values derived from it.
 type access struct {
 	Access
 	local, remote *admin.Account // the accounts of ANONYMOUS
-	noLogins      *Logins        // refuses every password
+	noLogins      *amqp.Logins   // refuses every password
 	trust         trust.Policy
 	http          ListenOptions // the options of Node.WebSocket's handler
 }
@@ -60,7 +52,7 @@ func newAccess(a Access) *access {
 	h := cmp.Or(a.HTTP, &HTTPAccess{})
 	return &access{
 		Access:   a,
-		noLogins: NewLogins(nil, nil),
+		noLogins: amqp.NewLogins(nil, nil),
 		trust:    trust.Policy{DistrustLoopback: a.DistrustLoopback, Hosts: h.Hosts},
 		http: ListenOptions{
 			SASL: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, WholeOnly: h.WholeOnly,

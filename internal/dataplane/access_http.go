@@ -16,8 +16,6 @@ import (
 )
 
 // HTTPAccess is the part of [Access] that concerns HTTP.
-//
-// It serves the router itself.
 type HTTPAccess struct {
 	// Hosts are the DNS names under which listeners on loopback answer HTTP and WebSocket clients
 	// that do not log in. IP addresses and localhost need no entry; "*" matches every name.
@@ -39,16 +37,12 @@ type HTTPAccess struct {
 }
 
 // Trust returns the current policy on local peers and host names.
-//
-// It serves the router itself.
-func (n *Node) Trust() TrustPolicy { return n.access.Load().trust }
+func (n *Node) Trust() trust.Policy { return n.access.Load().trust }
 
 // Anonymous returns the account of an HTTP request that does not log in. This is the account that
 // an ANONYMOUS AMQP client would get from the same address. It returns nil if the request has to
 // log in.
-//
-// It serves the router itself.
-func (n *Node) Anonymous(r *http.Request) *Account {
+func (n *Node) Anonymous(r *http.Request) *admin.Account {
 	account, _ := n.access.Load().account("", &clientOrigin{from: trust.RequestPeer(r)})
 	return account
 }
@@ -69,9 +63,7 @@ var (
 // Failures are counted together with failed AMQP logins from the same address. After many failures
 // the call may wait for some seconds, or return an error at once. A correct password is hashed only
 // once each time the users file is read.
-//
-// It serves the router itself.
-func (n *Node) Authenticate(r *http.Request) (*Account, error) {
+func (n *Node) Authenticate(r *http.Request) (*admin.Account, error) {
 	a := n.access.Load()
 	offered := a.http.mechanisms()
 	takesPasswords := a.takesPasswords()
@@ -111,23 +103,17 @@ func (a *access) tokenOf(r *http.Request) (token string, ok bool) {
 }
 
 // BearerToken returns the token in a request's Authorization header (RFC 6750, 2.1).
-//
-// It serves the router itself.
 func BearerToken(r *http.Request) (token string, ok bool) {
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	return strings.TrimSpace(token), strings.EqualFold(scheme, "Bearer")
 }
 
 // TakesTokens reports whether an HTTP request can log in with a token.
-//
-// It serves the router itself.
 func (n *Node) TakesTokens() bool { return n.access.Load().takesTokens() }
 
 func (a *access) takesTokens() bool { return a.Tokens != nil && a.takesPasswords() }
 
 // TakesPasswords reports whether an HTTP request can log in with a password or a token.
-//
-// It serves the router itself.
 func (n *Node) TakesPasswords() bool { return n.access.Load().takesPasswords() }
 
 func (a *access) takesPasswords() bool {
@@ -159,7 +145,7 @@ func (ls *listenerSet) checkLogin(r *http.Request, user string, check func() (*a
 // Reauthenticate returns the current account for a password or token that [Node.Authenticate] has
 // accepted before, or nil if it is no longer valid. It neither waits nor counts failures, so never
 // call it with unverified credentials.
-func (n *Node) Reauthenticate(user, password string) (account *Account) {
+func (n *Node) Reauthenticate(user, password string) (account *admin.Account) {
 	switch a := n.access.Load(); {
 	case a.takesTokens() && amqp.IsJWT(password):
 		noWait, cancel := context.WithCancel(n.ctx)

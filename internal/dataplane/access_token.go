@@ -21,7 +21,7 @@ import (
 type Tokens interface {
 	// Verify returns the account that a token proves, with Name and Expires set. It may wait until
 	// ctx ends. The error is logged and shown to the client, so it must not contain the token.
-	Verify(ctx context.Context, token string) (*Account, error)
+	Verify(ctx context.Context, token string) (*admin.Account, error)
 }
 
 // tokenLogin is the state of a client that has logged in with a token. Its account comes from the
@@ -55,7 +55,7 @@ func (t *tokenLogin) accountUnder(a *access) (*admin.Account, error) {
 func (a *access) hasLogins() bool { return a.Users != nil || a.Tokens != nil }
 
 // logins returns the checker of passwords. a.Users must not be nil.
-func (a *access) logins() *Logins { return cmp.Or(a.Users.Logins(), a.noLogins) }
+func (a *access) logins() *amqp.Logins { return cmp.Or(a.Users.Logins(), a.noLogins) }
 
 // plain returns the PLAIN mechanism for a client. a.hasLogins() must be true.
 func (c *conn) plain(a *access) engine.Mechanism {

@@ -3,7 +3,6 @@ package dataplane
 import (
 	"hash/maphash"
 	"strings"
-	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
@@ -18,8 +17,6 @@ import (
 //
 // A table knows a fixed set of schemes, and reads "webhook:orders" as a host and a port. An embedded
 // node has no mesh, so a program can use "peer" for its own hops.
-//
-// It serves the router itself.
 func (n *Node) Handle(scheme string, s Scheme) {
 	n.schemes[scheme] = s
 	if awaiter, ok := s.(subscriberAwaiter); ok {
@@ -29,8 +26,6 @@ func (n *Node) Handle(scheme string, s Scheme) {
 
 // AddTraffic counts messages that an adapter has accepted and routed without the node, and the copies
 // that it has sent of them. It takes no lock.
-//
-// It serves the router itself.
 func (n *Node) AddTraffic(messages, copies uint64) {
 	n.stats.count.by.received[linkInlet].Add(messages)
 	n.stats.count.by.copies[linkInlet].Add(copies)
@@ -61,23 +56,12 @@ func (m *Message) Stamp() [16]byte { return m.extras().identity.stamp }
 // it.
 func (c *Copy) Keep() { c.delivery.copyPayload() }
 
-// Expires returns the time at which the outlet must give up a copy that it has not sent. If life is
-// true, the message's time to live ends then, and the outlet settles the copy with [Expired].
-// Otherwise it releases the copy.
-func (c *Copy) Expires() (at time.Time, life bool) {
-	return time.Now().Add(time.Duration(c.expires - now())), c.delivery.isExpired(c.expires)
-}
-
 // Expired returns the outcome of a copy whose time to live ended before it was sent.
-//
-// It serves the router itself.
 func Expired() Outcome { return outcomeOf(cause.Expired, nil) }
 
 // Rejected returns the outcome of a copy that its hop refuses, with an AMQP error condition and a
 // description.
-//
-// It serves the router itself.
-func Rejected(condition Symbol, text string) Outcome {
+func Rejected(condition wire.Symbol, text string) Outcome {
 	return outcomeOf(cause.Rejected, cause.Rejection(condition, text))
 }
 
@@ -122,8 +106,6 @@ func (m *Message) Data() (data []byte, contentType string, ok bool) {
 
 // SettleAll gives all copies the same outcome, and is cheaper than calling [Copy.Settle] for each.
 // It overwrites the slice.
-//
-// It serves the router itself.
 func SettleAll(copies []*Copy, o Outcome) {
 	if len(copies) == 0 {
 		return

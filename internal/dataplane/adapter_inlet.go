@@ -10,11 +10,9 @@ import (
 )
 
 // InletOptions configures an Inlet. The zero value is usable.
-//
-// It serves the router itself.
 type InletOptions struct {
 	// Account says which addresses the inlet may send to. Nil allows all names without a scheme.
-	Account *Account
+	Account *admin.Account
 	// Source is returned by Message.Source, so that an outlet can tell where a message came from.
 	Source any
 	// Own is the scheme of the adapter's own hops. The inlet's messages reach these hops through
@@ -39,8 +37,6 @@ type InletOptions struct {
 // RouteFilter selects the routes for messages that another member of the cluster has already
 // routed. The node caches its results, so they must depend only on the arguments, and an adapter
 // must use a single filter.
-//
-// It serves the router itself.
 type RouteFilter interface {
 	// Follows reports whether a route, which leads to the given hop, applies.
 	Follows(*routetable.Route, *routetable.Hop) bool
@@ -48,8 +44,6 @@ type RouteFilter interface {
 
 // PropertySource is an [InletOptions.Source] that gives its messages further properties, for the
 // route options "when" and "hash-key".
-//
-// It serves the router itself.
 type PropertySource interface {
 	// MessageProperty returns a property that the message itself lacks. It may be called from any
 	// goroutine.
@@ -61,8 +55,6 @@ type PropertySource interface {
 //
 // An inlet has no credit: the adapter stops reading its connection while Window messages have no
 // outcome. Pre-settled messages are dropped and counted at a hop's hard limit.
-//
-// It serves the router itself.
 type Inlet struct {
 	// Tag is what [Message.Tag] returns for the messages sent from now on.
 	Tag int64
@@ -83,8 +75,6 @@ type Inlet struct {
 
 // Sender identifies an adapter's client in a trace. Name is the client's own name, User is its
 // login, and Remote is its network address.
-//
-// It serves the router itself.
 type Sender struct{ Name, User, Remote string }
 
 // inletTraits holds the InletOptions that routing needs. Other kinds of link have at most a filter.
@@ -98,8 +88,6 @@ type inletTraits struct {
 func (x *inletTraits) sharesPlans() bool { return x.inside == "" && x.filter == nil }
 
 // NewInlet returns a new inlet. An inlet does not need to be closed.
-//
-// It serves the router itself.
 func (n *Node) NewInlet(o InletOptions) *Inlet {
 	if o.Account == nil {
 		o.Account = &admin.Account{}
@@ -209,8 +197,6 @@ func (in *Inlet) Flush() {
 // Send sends an encoded AMQP message from the node itself to an address, and reports whether any
 // copy was made. The address outranks the message's "to", and the caller may reuse payload. A node
 // that has stopped makes no copy.
-//
-// It serves the router itself.
 func (n *Node) Send(to string, payload []byte) bool {
 	return n.ctx.Err() == nil && n.sendOwn(to, slices.Clone(payload), nil)
 }

@@ -30,13 +30,9 @@ import (
 // Each link carries the messages for one address, which is the link's target, and the other end
 // routes by that address. The other end accepts and drops a message that has already reached it for
 // the same address, unless its delivery-count is above 0.
-//
-// It serves the router itself.
 type Neighbour struct{ peer *peer }
 
 // NeighbourOptions configures a Neighbour. Name is required.
-//
-// It serves the router itself.
 type NeighbourOptions struct {
 	// Name is the name of the neighbour's hop.
 	Name string
@@ -52,16 +48,12 @@ type NeighbourOptions struct {
 }
 
 // Neighbourly is a Scheme that has neighbours among its hops.
-//
-// It serves the router itself.
 type Neighbourly interface {
 	// Neighbour returns the neighbour that a hop refers to, or nil, and the name to route by there.
 	Neighbour(hop *routetable.Hop, name string) (*Neighbour, string)
 }
 
 // NewNeighbour creates a neighbour. Call [Neighbour.Leave] to remove it.
-//
-// It serves the router itself.
 func (n *Node) NewNeighbour(o NeighbourOptions) *Neighbour {
 	scheme, carried := address.NeighbourSchemes()
 	hop := routetable.Hop{Scheme: scheme, Name: o.Name, Text: scheme + ":" + o.Name}

@@ -30,8 +30,6 @@ import (
 
 // Copy is one message on its way to one hop. The node passes copies to an [Outlet], which reports
 // each outcome with [Copy.Settle].
-//
-// It serves the router itself.
 type Copy struct {
 	// A Copy must stay small, since a fan-out holds one for every hop of every message in flight.
 	//

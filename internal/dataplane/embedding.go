@@ -37,7 +37,7 @@ func NewNode(table *routetable.Table, o Options) (*Node, error) {
 		Name: o.Name, NodeID: o.ID, Version: o.Version,
 		Counters:    func() map[string]uint64 { return n.Counters() },
 		Choose:      func(x *routetable.Explanation) { n.Choose(x) },
-		RowCounters: func(r *routetable.Route) RowCounters { return n.RowCounters(r) },
+		RowCounters: func(r *routetable.Route) admin.RowCounters { return n.RowCounters(r) },
 	})
 	n = New(core, o)
 	n.embedding = &embedding{node: n}

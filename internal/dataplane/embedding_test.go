@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 	"github.com/fingerpost/fingerpost/messenger"
@@ -73,9 +76,9 @@ func (f outletFunc) Deliver(batch []*dataplane.Copy) (int, error) {
 	return len(batch), nil
 }
 
-type tokensFunc func() *dataplane.Account
+type tokensFunc func() *admin.Account
 
-func (f tokensFunc) Verify(context.Context, string) (*dataplane.Account, error) { return f(), nil }
+func (f tokensFunc) Verify(context.Context, string) (*admin.Account, error) { return f(), nil }
 
 func TestEmbeddedSendCopiesItsPayloadAndGoesByItsAddress(t *testing.T) {
 	last := newHostProgram(t, dataplane.Options{}, "a --> null")
@@ -105,7 +108,7 @@ func TestEmbeddedStopWaitsForAFunctionThatKeepsItsBatch(t *testing.T) {
 	var copies, accepted atomic.Int32
 	h.node.Handle("peer", outletFunc(func(batch []*dataplane.Copy) {
 		copies.Add(int32(len(batch)))
-		time.AfterFunc(50*time.Millisecond, func() { dataplane.SettleAll(batch, dataplane.Outcome{Kind: dataplane.OutcomeAccepted}) })
+		time.AfterFunc(50*time.Millisecond, func() { dataplane.SettleAll(batch, dataplane.Outcome{Kind: wire.Accepted}) })
 	}))
 	inlet := h.node.NewInlet(dataplane.InletOptions{})
 	for range 20 {
@@ -129,7 +132,7 @@ func TestEmbeddedStopReleasesWhatWaitsAndRefusesMore(t *testing.T) {
 		ended, cancel := context.WithCancel(h.ctx)
 		cancel()
 		h.node.Stop(ended)
-		if len(outcomes) == 0 || (<-outcomes).Kind != dataplane.OutcomeReleased {
+		if len(outcomes) == 0 || (<-outcomes).Kind != wire.Released {
 			t.Errorf("with the dead letter %q, the message was not released", deadLetter)
 		}
 		if inlet.Send(h.payload("q"), nil) == nil || h.node.Send("q", h.payload("q")) {
@@ -140,7 +143,7 @@ func TestEmbeddedStopReleasesWhatWaitsAndRefusesMore(t *testing.T) {
 
 func TestEmbeddedLoginsDoNotPanic(t *testing.T) {
 	const token = "eyJhbGciOiJSUzI1NiJ9.eyJzdWIiOiJhIn0.c2ln"
-	valid := tokensFunc(func() *dataplane.Account { return &dataplane.Account{Name: "a", Expires: time.Now().Add(time.Hour)} })
+	valid := tokensFunc(func() *admin.Account { return &admin.Account{Name: "a", Expires: time.Now().Add(time.Hour)} })
 	for _, x := range []struct {
 		name, mechanism string
 		access          dataplane.Access
@@ -149,7 +152,7 @@ func TestEmbeddedLoginsDoNotPanic(t *testing.T) {
 		{"no passwords", "PLAIN", dataplane.Access{Users: staff{}}, messenger.ErrAuthentication},
 		{"no passwords", "SCRAM-SHA-256", dataplane.Access{Users: staff{}}, messenger.ErrAuthentication},
 		{"a function", "PLAIN", dataplane.Access{Tokens: valid}, nil},
-		{"no account", "PLAIN", dataplane.Access{Tokens: tokensFunc(func() *dataplane.Account { return nil })}, messenger.ErrAuthentication},
+		{"no account", "PLAIN", dataplane.Access{Tokens: tokensFunc(func() *admin.Account { return nil })}, messenger.ErrAuthentication},
 	} {
 		h := newHostProgram(t, dataplane.Options{Access: x.access}, "")
 		_, err := h.client(messenger.Options{User: "a", Password: token}).Subscribe(h.ctx, h.listen(x.mechanism)+"/q", nil)
@@ -180,5 +183,5 @@ func TestEmbeddedOptionsThatCannotWorkAreRefused(t *testing.T) {
 // staff is a set of users of whom nobody has a password.
 type staff struct{}
 
-func (staff) Account(string) *dataplane.Account { return nil }
-func (staff) Logins() *dataplane.Logins         { return nil }
+func (staff) Account(string) *admin.Account { return nil }
+func (staff) Logins() *amqp.Logins          { return nil }

@@ -303,7 +303,7 @@ func (n *Node) StallGapRecord() (resume func()) {
 }
 
 // TestCore returns the core that the node was made with.
-func (n *Node) TestCore() *Core { return n.core }
+func (n *Node) TestCore() *admin.Core { return n.core }
 
 // Recheck routes the held messages now, as the clock does soon after a change of the table.
 func (n *Node) Recheck() { n.recheckWatched(now()) }

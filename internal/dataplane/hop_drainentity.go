@@ -30,7 +30,7 @@ func (drainEntity) Operations() []string { return []string{"DRAIN", "UNDRAIN"} }
 
 // List adds up the copies at all members of a cluster. waitingFor names the members that have copies
 // in flight, do not have the drain yet, or do not answer.
-func (e drainEntity) List() []Entity {
+func (e drainEntity) List() []admin.Entity {
 	drains := e.ListLocal()
 	if len(drains) == 0 {
 		return nil
@@ -43,8 +43,8 @@ func (e drainEntity) List() []Entity {
 		var inFlight, held uint64
 		var waitingFor []string
 		for _, name := range slices.Sorted(maps.Keys(members)) {
-			var theirs Entity
-			if i := slices.IndexFunc(members[name], func(x Entity) bool { return x["name"] == drain["name"] }); i >= 0 {
+			var theirs admin.Entity
+			if i := slices.IndexFunc(members[name], func(x admin.Entity) bool { return x["name"] == drain["name"] }); i >= 0 {
 				theirs = members[name][i]
 			}
 			sent, _ := theirs["inFlight"].(uint64)
@@ -63,9 +63,9 @@ func (e drainEntity) List() []Entity {
 	return drains
 }
 
-func (e drainEntity) ListLocal() (list []Entity) {
+func (e drainEntity) ListLocal() (list []admin.Entity) {
 	for _, d := range e.node.hops.drainStates() {
-		list = append(list, Entity{
+		list = append(list, admin.Entity{
 			"name": d.hop.String(), "identity": pick.DrainPrefix + d.hop.String(),
 			"state": d.state(), "inFlight": uint64(max(d.inFlight, 0)), "held": uint64(d.held),
 		})

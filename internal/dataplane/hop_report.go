@@ -40,7 +40,7 @@ type HopState struct {
 	// Backlog sums up the hop's send queues.
 	Backlog
 	// Traffic counts each attempt to deliver a copy.
-	Traffic
+	admin.Traffic
 
 	// Blocked reports that a connected hop has accepted nothing for 5 seconds while copies waited.
 	// It stays set until the hop could accept a copy.
@@ -59,13 +59,9 @@ type HopState struct {
 }
 
 // FindingOf returns the parts of a hop's Reason.
-//
-// It serves the router itself.
 func FindingOf(h *HopState) admin.Finding { return h.finding }
 
 // HealthOf returns the verdict on a hop that the problems, the health page and the console all show.
-//
-// It serves the router itself.
 func HealthOf(h *HopState) admin.HopState {
 	if h.isConnecting && admin.HopState(h.State) == admin.HopAway {
 		return admin.HopConnecting
@@ -86,8 +82,6 @@ const usualDialTime = 5 * time.Second
 
 // HopName returns the name under which [Node.Hops] lists a route's address, or "" if the address is
 // not dialled.
-//
-// It serves the router itself.
 func HopName(address string) string {
 	h, err := routetable.ParseHop(address)
 	if err != nil || (h.Scheme != "amqp" && h.Scheme != "amqps") {
@@ -183,10 +177,10 @@ func (p *peer) describeQueues(x *HopState, at int64) {
 	}
 }
 
-func (hs *hopSet) entities() (list []Entity) {
+func (hs *hopSet) entities() (list []admin.Entity) {
 	addresses := hs.addresses.Report()
 	for _, h := range hs.node.Hops() {
-		e := Entity{
+		e := admin.Entity{
 			"name": h.Hop, "identity": "hop/" + h.Hop, "state": h.State, "reason": h.Reason, "nodeId": h.NodeID,
 			"links": uint64(h.Links), "waiting": uint64(max(h.Waiting, 0)), "copies": h.Copies, "condition": h.Condition,
 			"blocked": h.Blocked, "passedLinks": uint64(max(h.PassedLinks, 0)), "passedConnections": uint64(max(h.PassedConnections, 0)),

@@ -14,17 +14,12 @@ import (
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/memberlogin"
 )
 
-// Limits bounds what clients may use. A zero field takes its default. The other members of a
-// cluster do not count toward the connection limits.
+// Limits bounds what clients may use. forwarder.Limits documents its fields.
 type Limits struct {
-	// Connections limits the connections of all clients. Zero means 10000.
-	Connections int
-	// ConnectionsPerHost limits the connections from one IP address. Zero means no limit.
+	Connections        int
 	ConnectionsPerHost int
-	// Sessions limits the sessions of one connection. Zero means 1024.
-	Sessions int
-	// Links limits the links of one connection. Zero means 65536.
-	Links int
+	Sessions           int
+	Links              int
 }
 
 // WithDefaults returns l with each zero field replaced by its default.
@@ -171,16 +166,12 @@ func (h *hosts) removeClient(c *amqp.Conn) (wasSurplus bool) {
 
 // Seats counts the sockets of a listener that the node does not own, such as the HTTP listener,
 // against [Limits.Connections]. It accepts a few more, so that they can be sent an error.
-//
-// It serves the router itself.
 type Seats struct {
 	node  *Node
 	taken atomic.Int64
 }
 
 // Seats returns a new [Seats] for one such listener.
-//
-// It serves the router itself.
 func (n *Node) Seats() *Seats { return &Seats{node: n} }
 
 // Take reports whether a new socket is accepted. If it is, call [Seats.Leave] when the socket

@@ -181,9 +181,7 @@ func (ls *listenerSet) admit(c *conn) {
 
 // WebSocket returns a handler that accepts AMQP connections over WebSocket, under the rules of
 // Access.HTTP. The connections end with the node, not with the HTTP server.
-//
-// It serves the router itself.
-func (n *Node) WebSocket(o WebSocketOptions) http.Handler {
+func (n *Node) WebSocket(o amqp.WebSocketOptions) http.Handler {
 	ln := amqp.NewListener(amqp.ListenOptions{
 		Accept: n.listeners.reserveSocket, SocketClosed: n.listeners.releaseSocket,
 		CheckUpgrade: func(r *http.Request) error { return n.listeners.checkUpgrade(r, nil) },

@@ -218,7 +218,7 @@ func (n *Node) registerEntities() {
 	}, admin.TrafficAttributes()...)...))
 }
 
-func (n *Node) connectionEntities() (list []Entity) {
+func (n *Node) connectionEntities() (list []admin.Entity) {
 	for _, c := range n.Connections() {
 		list = append(list, admin.Connection{
 			Name: strconv.FormatUint(c.ID, 10), Class: c.Class, Container: c.Container,
@@ -231,7 +231,7 @@ func (n *Node) connectionEntities() (list []Entity) {
 }
 
 // peerEntities lists the other routers among the connections.
-func (n *Node) peerEntities() (list []Entity) {
+func (n *Node) peerEntities() (list []admin.Entity) {
 	for _, c := range n.Connections() {
 		if c.NodeID != "" {
 			id := strconv.FormatUint(c.ID, 10)
@@ -241,9 +241,9 @@ func (n *Node) peerEntities() (list []Entity) {
 	return list
 }
 
-func (n *Node) linkEntities() (list []Entity) {
+func (n *Node) linkEntities() (list []admin.Entity) {
 	for _, l := range n.Links() {
-		e := Entity{
+		e := admin.Entity{
 			"name": l.Name, "identity": fmt.Sprintf("link/%d/%s", l.Connection, l.Name),
 			"connection": l.Connection, "container": l.Container, "class": l.Class, "address": l.Address,
 			"credit": uint64(l.Credit), "inFlight": uint64(max(l.InFlight, 0)), "messages": l.Messages, "limited": l.Limited,

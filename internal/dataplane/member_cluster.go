@@ -80,8 +80,6 @@ func (x *cluster) init(n *Node) {
 // and memberlogin have the parts that need no lock.
 
 // MemberState describes the node's AMQP connection to another member.
-//
-// It serves the router itself.
 type MemberState struct {
 	// Name is the member's name.
 	Name string
@@ -94,8 +92,6 @@ type MemberState struct {
 }
 
 // Members returns the other members of the cluster, sorted by name.
-//
-// It serves the router itself.
 func (n *Node) Members() (all []MemberState) {
 	x := &n.cluster
 	x.mu.Lock()

@@ -56,8 +56,6 @@ type joining struct {
 // After this call, an empty list means that the cluster does not include this router. Once it is
 // sure of that, the router returns messages to their senders, and closes the connections of its
 // senders and receivers. It still routes replies.
-//
-// It serves the router itself.
 func (n *Node) AwaitMembers() {
 	x := &n.cluster
 	x.mu.Lock()
@@ -120,8 +118,6 @@ func (x *cluster) beginJoining(at int64) (until int64) {
 // waits for that for at most [Options.ForgetAfter].
 //
 // Joined is false while the cluster does not list the node, and true outside a cluster.
-//
-// It serves the router itself.
 func (n *Node) Joined() bool {
 	x := &n.cluster
 	x.mu.Lock()

@@ -20,8 +20,6 @@ import (
 // with a new key loses its connections in the same way.
 
 // Member is a router of a cluster.
-//
-// It serves the router itself.
 type Member struct {
 	// Name is the member's name, which is unique in the cluster.
 	Name string
@@ -70,8 +68,6 @@ func (m *membership) mechanism() engine.Mechanism {
 //
 // A member with an invalid URL or key is left out and reported in the error. The other members
 // still take effect.
-//
-// It serves the router itself.
 func (n *Node) SetMembers(self string, key ed25519.PrivateKey, members []Member) error {
 	if self == "" || len(key) != ed25519.PrivateKeySize {
 		return errors.New("set members: a member needs a name and an Ed25519 private key")

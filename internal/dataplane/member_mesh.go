@@ -29,8 +29,6 @@ import (
 // delivery.wasInCluster and Publish.ReplayedTo.
 
 // Publish identifies a message of an inlet that the mesh may also bring to other members of a cluster.
-//
-// It serves the router itself.
 type Publish struct {
 	// ID is the same at every router. The zero ID identifies nothing.
 	ID [16]byte

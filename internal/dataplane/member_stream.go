@@ -23,8 +23,6 @@ const protocolsProperty = "fingerpost-protocols"
 const maxMemberStreams = 3
 
 // MemberStreams opens and serves the streams between this node and the other members.
-//
-// It serves the router itself.
 type MemberStreams interface {
 	// Protocols returns the protocols for which this member wants streams. There must be at least
 	// one.
@@ -39,8 +37,6 @@ type MemberStreams interface {
 }
 
 // MemberConnection describes the node's AMQP connection to another member.
-//
-// It serves the router itself.
 type MemberConnection struct {
 	// Name and NodeID identify the member.
 	Name, NodeID string
@@ -53,8 +49,6 @@ type MemberConnection struct {
 }
 
 // MemberStream is an authenticated connection between the adapters of two members.
-//
-// It serves the router itself.
 type MemberStream struct {
 	// Conn is the connection, positioned after the login.
 	Conn net.Conn
@@ -66,8 +60,6 @@ type MemberStream struct {
 }
 
 // SetMemberStreams lets the node's AMQP listeners accept streams. Call it before the node listens.
-//
-// It serves the router itself.
 func (n *Node) SetMemberStreams(x MemberStreams) { n.cluster.streams = x }
 
 // offerStreams reports the connection to the node's MemberStreams. ctx ends with the connection.

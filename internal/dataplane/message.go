@@ -7,8 +7,6 @@ import (
 )
 
 // Message is one message, shared by all its copies. It does not change once an outlet has a copy.
-//
-// It serves the router itself.
 type Message struct {
 	// Payload is the encoded message as it was received: the header and annotations, then the bare
 	// message.

@@ -37,7 +37,7 @@ type Node struct {
 	table        *routetable.Table
 	core         *admin.Core
 	traces       *admin.Traces
-	budget       *Budget
+	budget       *memory.Budget
 	account      *memory.Account   // the part of budget that AMQP messages use
 	self         *conn             // the inlet of the node's own messages
 	schemes      map[string]Scheme // the outlets of adapters
@@ -92,9 +92,7 @@ type Node struct {
 
 // New starts a node whose commands go through core. It does not validate the options. Most programs
 // should use [NewNode]. [Node.Stop] ends the node.
-//
-// It serves the router itself.
-func New(core *Core, o Options) *Node {
+func New(core *admin.Core, o Options) *Node {
 	o = o.withDefaults()
 	n := &Node{
 		options: o, name: o.Name, id: o.ID, marker: markerOf(o.ID), log: o.Log, budget: memory.New(o.Memory),
@@ -154,23 +152,8 @@ func (n *Node) ID() string { return n.id }
 // Name returns the node's name, which its container ids begin with.
 func (n *Node) Name() string { return n.name }
 
-// Budget counts the bytes that messages occupy against [Options.Memory]. It is safe for concurrent
-// use. Its main methods are:
-//
-//   - Limit and Used return the limit and the current use, in bytes.
-//   - ByProtocol returns the use of each protocol.
-//   - Tight reports whether half of the limit is used, and Full whether three quarters are.
-//   - Account(protocol) returns the [MemoryAccount] of a protocol.
-//   - Govern(ctx) sets the Go runtime's memory limit from the budget until ctx ends, unless
-//     GOMEMLIMIT is set. It affects the whole process, so only a main package should call it.
-//
-// It serves the router itself.
-type Budget = memory.Budget
-
 // Budget returns the node's memory budget, which the other systems of a router share.
-//
-// It serves the router itself.
-func (n *Node) Budget() *Budget { return n.budget }
+func (n *Node) Budget() *memory.Budget { return n.budget }
 
 func (n *Node) engineConfig() engine.Config {
 	cfg := engine.Config{
@@ -216,8 +199,6 @@ func (n *Node) receiver(name string) *receiver {
 func (n *Node) newReplyAddress() string { return replyPrefix + n.id + "/" + randomID(12) }
 
 // NewID returns a new node id of 64 random bits.
-//
-// It serves the router itself.
 func NewID() string { return admin.NewNodeID() }
 
 func randomID(bytes int) string {

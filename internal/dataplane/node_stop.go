@@ -47,8 +47,6 @@ func (n *Node) Stop(ctx context.Context) {
 // spread, while the rest of the node keeps working. A passed client gets grace, from its turn, to
 // settle its messages. DismissPassed returns after the last client's turn, or when ctx ends. Call
 // it between [Node.StopListening] and [Node.Stop].
-//
-// It serves the router itself.
 func (n *Node) DismissPassed(ctx context.Context, spread, grace time.Duration) {
 	n.passing.links.Dismiss(ctx, spread, grace, n.passing.others.Server)
 }

@@ -62,8 +62,6 @@ func newOutbox(n *Node) *outbox {
 // SetResendOptions sets the options of the inlet that resends durable messages whose address has
 // the given scheme. The inlet that first sent such a message, by [Inlet.SendDurable], may be gone
 // by then. Call it before [Node.OpenOutbox], and before the node listens.
-//
-// It serves the router itself.
 func (n *Node) SetResendOptions(scheme string, o InletOptions) {
 	n.outbox.mu.Lock()
 	defer n.outbox.mu.Unlock()
@@ -72,8 +70,6 @@ func (n *Node) SetResendOptions(scheme string, o InletOptions) {
 
 // MayHaveToWait reports whether [Inlet.MustWait] can currently return true for any message. It is
 // cheaper than MustWait.
-//
-// It serves the router itself.
 func (n *Node) MayHaveToWait() bool {
 	return n.outbox.bytes.Load() >= n.outbox.hopLimit() || n.cluster.isRemoved.Load()
 }

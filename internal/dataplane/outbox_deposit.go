@@ -15,8 +15,6 @@ import "strings"
 // Deposit adds a message for a hop to the outbox, which stores it but does not route it. The
 // adapter sends the message itself, and then calls [Receipt.Settle]. The payload must be a
 // well-formed AMQP message, and must not change.
-//
-// It serves the router itself.
 func (n *Node) Deposit(hop string, payload []byte, retry Retry) *Receipt {
 	r := n.outbox.add(hop, payload, retry, true)
 	r.charge(hop)
@@ -25,8 +23,6 @@ func (n *Node) Deposit(hop string, payload []byte, retry Retry) *Receipt {
 
 // SetDepositor registers restore for a scheme. [Node.OpenOutbox] calls it, oldest first, for each
 // deposit that an earlier run has left for a hop of that scheme.
-//
-// It serves the router itself.
 func (n *Node) SetDepositor(scheme string, restore func(hop string, payload []byte, r *Receipt)) {
 	n.outbox.mu.Lock()
 	defer n.outbox.mu.Unlock()
@@ -34,8 +30,6 @@ func (n *Node) SetDepositor(scheme string, restore func(hop string, payload []by
 }
 
 // IsHopFull reports whether further deposits for a hop have to wait at their senders.
-//
-// It serves the router itself.
 func (n *Node) IsHopFull(hop string) bool { return n.outbox.isHopFull(hop) }
 
 // Settle removes a deposit from the outbox. Its sender gets the outcome, unless it has already been

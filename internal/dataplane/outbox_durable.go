@@ -34,8 +34,6 @@ import (
 
 // Retry says which failures of a durable message the node retries, instead of reporting them to the
 // sender.
-//
-// It serves the router itself.
 type Retry uint8
 
 const (

@@ -37,8 +37,6 @@ const PostponedText = "too many messages wait for an AMQP hop: send it again lat
 
 // Postponed returns the outcome for a copy that an adapter cannot take over because
 // [Inlet.MustWait] is true. The outbox resends the copy later, and makes the original sender wait.
-//
-// It serves the router itself.
 func Postponed() Outcome { return Rejected(wire.CondResourceLimitExceeded, PostponedText) }
 
 // takesOver reports whether the target is a required hop that looks messages up again.

@@ -9,8 +9,6 @@ import (
 )
 
 // Receipt tracks a message of [Inlet.SendDurable] or [Node.Deposit] until all its hops have it.
-//
-// It serves the router itself.
 type Receipt struct {
 	// These fields do not change.
 	outbox     *outbox

@@ -25,8 +25,6 @@ import (
 // Retainer keeps durable messages for the routers that cannot currently be routed to. Its methods
 // may run under a lock of the node, and may call no method of the node except [Node.Deposit] and
 // [Node.IsHopFull].
-//
-// It serves the router itself.
 type Retainer interface {
 	// Retain stores a message for a name before the message is routed. It returns the deposits (see
 	// [Node.Deposit]) that the sender's answer has to wait for, and reports whether it has stored
@@ -51,8 +49,6 @@ type retainer struct {
 
 // SetRetainer registers x to be called for each name of the scheme that a durable message passes
 // through. Call it before the node listens.
-//
-// It serves the router itself.
 func (n *Node) SetRetainer(scheme string, x Retainer) { n.outbox.retainer = retainer{x, scheme} }
 
 // noteRetained adds to the plan the name that a required route leads to, if the name has the

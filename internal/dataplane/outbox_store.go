@@ -63,8 +63,6 @@ type outboxStore struct {
 // OpenOutbox makes the node store durable messages in dir, which is created when the first message
 // is stored. It resends the messages that an earlier run has left there. Call it once, after the
 // table is loaded and the adapters are attached, and before the node listens.
-//
-// It serves the router itself.
 func (n *Node) OpenOutbox(dir string) error {
 	o := n.outbox
 	s := &outboxStore{dir: dir}

@@ -11,13 +11,11 @@ import (
 )
 
 // Outcome is the result of delivering a copy or a message.
-//
-// It serves the router itself.
 type Outcome struct {
-	// Kind is [OutcomeAccepted], [OutcomeRejected], [OutcomeReleased] or [OutcomeModified].
-	Kind OutcomeKind
-	// State is the full [DeliveryState]. It may be nil if there is nothing to add to Kind.
-	State *DeliveryState
+	// Kind is [wire.Accepted], [wire.Rejected], [wire.Released] or [wire.Modified].
+	Kind wire.StateKind
+	// State is the full [wire.State]. It may be nil if there is nothing to add to Kind.
+	State *wire.State
 }
 
 // outcomeOf returns the outcome for state or, if that is nil, the default outcome for the cause.

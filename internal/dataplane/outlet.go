@@ -23,8 +23,6 @@ var ErrBusy = errors.New("the hop's queue is full")
 //
 // In a node of [NewNode], [Node.Stop] waits for the copies that an outlet has taken, and the outlet
 // may keep the slice that Deliver gets. A node of [New] reuses that slice.
-//
-// It serves the router itself.
 type Outlet interface {
 	// Deliver queues the copies in order, and returns how many it took. The rest failed with err,
 	// which is ErrGone or ErrBusy. The outlet settles each copy that it took exactly once. The caller
@@ -39,16 +37,12 @@ type Outlet interface {
 
 // Asked is an [Outlet] that may serve requests. Among equally busy outlets that do, the first gets
 // the next message. Other equally busy outlets take turns.
-//
-// It serves the router itself.
 type Asked interface {
 	// IsAsked reports whether the outlet serves requests.
 	IsAsked() bool
 }
 
 // Scheme finds the outlets of one scheme of hop addresses.
-//
-// It serves the router itself.
 type Scheme interface {
 	// Outlet returns the hop's outlet, or nil if there is no such hop. route leads to the hop, and
 	// name is the name whose lookup found that route. Both are empty if the caller only wants

@@ -15,8 +15,6 @@ import (
 // Choose marks the routes of an explanation that the next such message would take. In a group with
 // pick all, it marks every route whose hop is up. In any other group it marks the route that the
 // group's balance picks, if that route's hop is up. Choose does not advance any rotation.
-//
-// It serves the router itself.
 func (n *Node) Choose(x *routetable.Explanation) {
 	table, groups, property := x.Lookup()
 	address := cmp.Or(x.Routed, x.Address)
@@ -158,8 +156,6 @@ func (p *peer) describe(hop *routetable.Hop) pick.Hop {
 // Unread reports whether an address has no reader: it is a receiver, component, peer or client that
 // is not connected, or a name without a route. It returns false for a dialled address, whose state
 // [Node.Hops] reports.
-//
-// It serves the router itself.
 func (n *Node) Unread(address string) bool {
 	hop, err := routetable.ParseHop(address)
 	if err != nil || strings.Contains(address, "$") || hop.Scheme == "amqp" || hop.Scheme == "amqps" {

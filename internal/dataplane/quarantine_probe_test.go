@@ -17,11 +17,11 @@ import (
 // briefTokens is a TokenSource whose tokens are due after 2 s.
 type briefTokens struct{}
 
-func (briefTokens) Token(context.Context, time.Time) (dataplane.Token, error) {
-	return dataplane.Token{Password: "token", RenewAt: time.Now().Add(2 * time.Second), Expiry: time.Now().Add(4 * time.Second)}, nil
+func (briefTokens) Token(context.Context, time.Time) (amqp.Token, error) {
+	return amqp.Token{Password: "token", RenewAt: time.Now().Add(2 * time.Second), Expiry: time.Now().Add(4 * time.Second)}, nil
 }
 
-func (briefTokens) Discard(dataplane.Token) {}
+func (briefTokens) Discard(amqp.Token) {}
 
 func TestMessagesInDoubtAreNotSentWithATokenThatIsDue(t *testing.T) {
 	if rerunSimulated(t, TestMessagesInDoubtAreNotSentWithATokenThatIsDue) {

@@ -22,8 +22,6 @@ import (
 // Replayer is a [Scheme] whose messages are ordered, as the messages of event: are. A receiver can
 // ask for past messages with from_time, as a source filter or a link property. A receiver that
 // would miss a message is detached instead.
-//
-// It serves the router itself.
 type Replayer interface {
 	// CheckName returns an error if name cannot be received from.
 	CheckName(name string) error
@@ -50,8 +48,6 @@ const Restart = "restart"
 
 // Replay is a sequence of past messages, oldest first. Its methods are called under a connection's
 // lock, and must not take any lock.
-//
-// It serves the router itself.
 type Replay interface {
 	// Append appends the current encoded message to dst. It appends nothing at the end of the
 	// sequence.

@@ -16,42 +16,18 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Source names a broker's queue from which the node pulls messages and routes them. A message is
-// accepted at the broker only when its copies are. [Options.Hops] says how the broker is dialled.
+// Source names a broker's queue from which the node pulls messages and routes them.
+// forwarder.Source documents its fields.
 type Source struct {
-	// Name identifies the source. It has up to 64 letters, digits, dots, hyphens and underscores,
-	// and begins with a letter or digit.
-	Name string `json:"-"`
-	// URL is the queue, as amqp://HOST:PORT/ADDRESS or the same with amqps. It must not contain a
-	// login.
-	URL string `json:"url"`
-
-	// To is the name by which the messages are routed. If it is empty, each message is routed by
-	// its own "to" property.
-	To string `json:"to,omitempty"`
-
-	// Selector is an optional JMS selector for the broker to apply.
-	Selector string `json:"selector,omitempty"`
-	// Capabilities lists the capabilities of the link's source, such as "queue".
-	Capabilities []string `json:"capabilities,omitempty"`
-
-	// Member is the name of the one router of a cluster that runs the source. If it is empty, a source
-	// of [Node.SetSources] runs at each node that is given it, and the members choose one for a source
-	// of the table.
-	Member string `json:"member,omitempty"`
-
-	// Prefetch limits the messages that the node has unsettled, including held messages. Zero means
-	// no limit.
-	Prefetch int `json:"prefetch,omitempty"`
-
-	// DetachWhenIdle detaches the link while To has no receiver. The detach deletes an auto-delete
-	// queue. It requires To.
-	DetachWhenIdle bool `json:"detachWhenIdle,omitempty"`
-
-	// Carry makes the source a carrier, which moves a queue's messages to the broker that To has
-	// moved to. A carrier is detached while To has no route or leads to the source's own broker. It
-	// requires To.
-	Carry bool `json:"carry,omitempty"`
+	Name           string   `json:"-"`
+	URL            string   `json:"url"`
+	To             string   `json:"to,omitempty"`
+	Selector       string   `json:"selector,omitempty"`
+	Capabilities   []string `json:"capabilities,omitempty"`
+	Member         string   `json:"member,omitempty"`
+	Prefetch       int      `json:"prefetch,omitempty"`
+	DetachWhenIdle bool     `json:"detachWhenIdle,omitempty"`
+	Carry          bool     `json:"carry,omitempty"`
 }
 
 // maxPrefetch is the largest Options.LinkCredit.

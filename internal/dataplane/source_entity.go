@@ -37,7 +37,7 @@ func (sourceEntity) Attributes() []string {
 	}
 }
 
-func (e sourceEntity) List() (list []Entity) {
+func (e sourceEntity) List() (list []admin.Entity) {
 	for _, s := range e.set.node.Sources() {
 		at := ""
 		if !s.LastErrorAt.IsZero() {
@@ -48,7 +48,7 @@ func (e sourceEntity) List() (list []Entity) {
 			waited = time.Duration(now() - s.flowedAt)
 		}
 		mayBeRestart := s.WaitingFor != "" && s.flowedAt != 0 && s.lack.hop == "" && s.lack.failure == "" && waited < e.set.node.restartTime()
-		list = append(list, Entity{
+		list = append(list, admin.Entity{
 			"name": s.Name, "identity": "source/" + s.Origin + "/" + s.Name, "url": s.URL, "to": s.To, "selector": s.Selector,
 			"capabilities": strings.Join(s.Capabilities, ","), "member": s.Member, "origin": s.Origin, "state": s.State, "waitingFor": s.WaitingFor,
 			"lastError": s.LastError, "lastErrorAt": at, "received": s.Received, "accepted": s.Accepted, "expired": s.Expired,

@@ -7,46 +7,27 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
-// SourceState describes a source for operators. The counts begin when the source starts.
+// SourceState describes a source for operators. forwarder.SourceState documents its fields.
 type SourceState struct {
-	// Source is the source's configuration.
 	Source
-	// Origin is "config", or "operator" for a source that is stored in the table.
 	Origin string
-	// State is "connecting", "running", "waiting", "detached", "paused", "refused", "reconnecting",
-	// "unused" or "elsewhere".
-	State string
+	State  string
 
-	// RunsAt names the members of a cluster that run a source of the table without a Member. That is one,
-	// and each member of release 0.11.0. It is empty for any other source.
 	RunsAt []string
 
-	// WaitingFor says what is missing, if State is "waiting" or "detached".
-	WaitingFor string
-	// Warning describes a risk of losing messages although the source runs. It is usually empty.
-	Warning string
-	// LastError is the latest error. It remains after the source has recovered.
-	LastError string
-	// LastErrorAt is the time of LastError, or zero if there was no error.
+	WaitingFor  string
+	Warning     string
+	LastError   string
 	LastErrorAt time.Time
 
-	// Received counts the messages that the broker has sent.
-	Received uint64
-	// Accepted counts the messages that were accepted at the broker, including dead-lettered
-	// messages.
-	Accepted uint64
-	// DeadLettered counts the dead letters that were accepted.
+	Received     uint64
+	Accepted     uint64
 	DeadLettered uint64
-	// Expired counts the messages that expired and were not dead-lettered.
-	Expired uint64
-	// Retries counts the failed attempts after which a message was held.
-	Retries uint64
-	// InFlight is the number of messages whose copies have no outcome yet.
-	InFlight int
-	// Held is the number of messages that wait for a route, a retry or an operator.
-	Held int
-	// Silent is how long the connected broker has been silent. It is zero until the node has noticed.
-	Silent time.Duration
+	Expired      uint64
+	Retries      uint64
+	InFlight     int
+	Held         int
+	Silent       time.Duration
 
 	lastError admin.Finding // the parts of LastError
 	lack      lack

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -70,7 +71,7 @@ type RouteStats struct {
 	// count for the routes behind that name.
 	Matched, Copied, Delivered, Released, Dropped uint64
 	// Outcomes counts the route's own copies by outcome.
-	Outcomes Outcomes
+	Outcomes admin.Outcomes
 	// Skipped counts the messages that a fan-out accepted while the route led to no receiver.
 	Skipped uint64
 }
@@ -87,7 +88,7 @@ type HopStats struct {
 	Waiting int
 
 	// Outcomes counts the attempts to deliver a copy, by outcome.
-	Outcomes Outcomes
+	Outcomes admin.Outcomes
 	// SettleTime is a histogram of the time that the hop took to settle a sample of the copies.
 	SettleTime *Histogram
 }

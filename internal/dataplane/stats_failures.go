@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
 )
@@ -71,8 +72,8 @@ func (f *failures) takeLatest(other failures) {
 func (f *failures) total() uint64 { return f.rejected + f.released + f.modified - f.reassigned }
 
 // report returns the outcomes, given the accepted copies, and the last error.
-func (f *failures) report(accepted uint64) Traffic {
-	t := Traffic{Outcomes: Outcomes{Accepted: accepted, Rejected: f.rejected, Released: f.released, Modified: f.modified}}
+func (f *failures) report(accepted uint64) admin.Traffic {
+	t := admin.Traffic{Outcomes: admin.Outcomes{Accepted: accepted, Rejected: f.rejected, Released: f.released, Modified: f.modified}}
 	if f.state == nil {
 		return t
 	}

@@ -82,7 +82,7 @@ func (h *hopCount) read(at int64) (reading, failures) {
 }
 
 // traffic returns the hop's outcomes and rates and, if it is failing, a sentence that says so.
-func (h *hopCount) traffic() (t Traffic, reason admin.Finding) {
+func (h *hopCount) traffic() (t admin.Traffic, reason admin.Finding) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	latest, f := h.read(now())

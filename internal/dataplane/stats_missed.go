@@ -14,8 +14,6 @@ import (
 
 // Missed describes a hop that did not get all ordered messages, such as events, and cannot be
 // notified of the gap. A receiver that attached here is notified by a detach instead.
-//
-// It serves the router itself.
 type Missed struct {
 	// Hop is the hop's address, without credentials.
 	Hop string
@@ -77,8 +75,6 @@ func (st *statistics) logMissed(at int64) {
 }
 
 // Missed returns the hops that did not get all events, sorted by name.
-//
-// It serves the router itself.
 func (n *Node) Missed() []Missed {
 	t := &n.stats.missed
 	t.mu.Lock()

@@ -75,16 +75,16 @@ func TestACanaryBehindANameIsJudgedByItsOwnCopies(t *testing.T) {
 			for _, r := range c[1:] {
 				r.wantCanary(0, false)
 			}
-			if x := c[0].traffic("pay", "route:pay-new"); x.LastError != "rejected app:schema" || x.Outcomes != (dataplane.Outcomes{}) || x.Rate == 0 {
+			if x := c[0].traffic("pay", "route:pay-new"); x.LastError != "rejected app:schema" || x.Outcomes != (admin.Outcomes{}) || x.Rate == 0 {
 				t.Errorf("the route has %+v", x)
 			}
-			var sum dataplane.Outcomes
+			var sum admin.Outcomes
 			var copied uint64
 			for _, series := range c[0].node.Stats().Routes {
 				sum.Add(series.Outcomes)
 				copied += series.Copied
 			}
-			if sum != (dataplane.Outcomes{Accepted: 180, Rejected: 60}) || copied != 240 {
+			if sum != (admin.Outcomes{Accepted: 180, Rejected: 60}) || copied != 240 {
 				t.Errorf("the metrics have %d copies and %+v", copied, sum)
 			}
 

@@ -90,8 +90,6 @@ func (c *routeCounts) one(route *routetable.Route) *routeCount {
 
 // RowCounter updates the counters of one route, for an adapter that routes messages without the
 // node. It is valid while the route is in the table.
-//
-// It serves the router itself.
 type RowCounter struct {
 	route *routeCount
 	all   *routeCounts
@@ -99,26 +97,18 @@ type RowCounter struct {
 
 // CounterOf returns the counter of a route. It takes a lock that all routes share, but no
 // connection's lock.
-//
-// It serves the router itself.
 func (n *Node) CounterOf(route *routetable.Route) RowCounter {
 	n.stats.routes.mu.Lock()
 	defer n.stats.routes.mu.Unlock()
 	return RowCounter{n.stats.routes.one(route), &n.stats.routes}
 }
 
-// Cursor is the position of a group of routes in its rotation. It is opaque and safe for concurrent
-// use, and its zero value is ready to use.
-//
-// It serves the router itself.
-type Cursor = pick.Cursor
-
 // Cursor returns the cursor of the group that begins with the route. An adapter that picks routes
 // itself uses it, so that it shares the rotation with the node and with Choose.
-func (c RowCounter) Cursor() *Cursor { return &c.route.cursor }
+func (c RowCounter) Cursor() *pick.Cursor { return &c.route.cursor }
 
 // Add adds x to the route's counters without taking a lock. x.LastUsed must be set.
-func (c RowCounter) Add(x RowCounters) {
+func (c RowCounter) Add(x admin.RowCounters) {
 	t := routeTally{
 		route:     c.route,
 		matched:   uint32(x.Matched),
@@ -184,9 +174,7 @@ func (c *routeCounts) update(updated routetable.RouteList) {
 }
 
 // RowCounters returns the counters of a route.
-//
-// It serves the router itself.
-func (n *Node) RowCounters(r *routetable.Route) RowCounters {
+func (n *Node) RowCounters(r *routetable.Route) admin.RowCounters {
 	n.stats.routes.flushMatches()
 	n.stats.routes.mu.Lock()
 	c := n.stats.routes.byID[r.ID]
@@ -504,13 +492,11 @@ func (c *routeCounts) addFailures(r *routeCount, f *failures) {
 
 // ActiveRoutes returns the routes that have had messages in the last few seconds, or failures in
 // the last hour, in no particular order. Some of them may have been removed from the table just now.
-//
-// It serves the router itself.
-func (n *Node) ActiveRoutes() []ActiveRoute {
-	return n.stats.routes.active.list(func(ActiveRoute) bool { return true })
+func (n *Node) ActiveRoutes() []admin.ActiveRoute {
+	return n.stats.routes.active.list(func(admin.ActiveRoute) bool { return true })
 }
 
-func (x *activeRoutes) list(takes func(ActiveRoute) bool) (all []ActiveRoute) {
+func (x *activeRoutes) list(takes func(admin.ActiveRoute) bool) (all []admin.ActiveRoute) {
 	x.lock()
 	defer x.mu.Unlock()
 	at := now()
@@ -549,7 +535,7 @@ func (n *Node) FailingRoutes() (all []FailingRoute) {
 }
 
 func (n *Node) failingRoutes() (all []admin.Problem) {
-	failing := n.stats.routes.active.list(func(r ActiveRoute) bool { return r.Failing })
+	failing := n.stats.routes.active.list(func(r admin.ActiveRoute) bool { return r.Failing })
 	if len(failing) == 0 {
 		return nil
 	}
@@ -593,11 +579,11 @@ func (n *Node) isStopping(r *routetable.Route) bool {
 // RouteTraffic returns the outcomes and the rates of the route with the given
 // [routetable.Route.ID]. The result is zero for a route that has not been used. A route to a name has
 // no outcomes, but has the last error of the copies that it caused.
-func (n *Node) RouteTraffic(id uint64) Traffic {
+func (n *Node) RouteTraffic(id uint64) admin.Traffic {
 	c := &n.stats.routes
 	r, caused := c.counts(id)
 	if r == nil {
-		return Traffic{}
+		return admin.Traffic{}
 	}
 	f := r.failures.read()
 	if caused != nil {

@@ -7,11 +7,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
-func (r *router) traffic(pattern, address string) dataplane.Traffic {
+func (r *router) traffic(pattern, address string) admin.Traffic {
 	return r.node.RouteTraffic(r.find(pattern, address).ID)
 }
 
@@ -31,15 +32,15 @@ func TestACanaryThatRejectsIsSeenToFailAndToRecover(t *testing.T) {
 	r.sendFor("pay", 10*time.Second)
 
 	good, bad := r.traffic("pay", a), r.traffic("pay", b)
-	if good.Outcomes != (dataplane.Outcomes{Accepted: 180}) || good.Failing {
+	if good.Outcomes != (admin.Outcomes{Accepted: 180}) || good.Failing {
 		t.Errorf("the stable route has the outcomes %+v and failing %v, want 180 accepted and false", good.Outcomes, good.Failing)
 	}
 	if good.Rate < 17 || good.Rate > 19 {
 		t.Errorf("the stable route has the rate %v, want 17 to 19", good.Rate)
 	}
 	const lastError = "rejected app:schema: no currency"
-	for _, x := range []dataplane.Traffic{bad, r.hopNamed(b).Traffic} {
-		if x.Outcomes != (dataplane.Outcomes{Rejected: 20}) || !x.Failing {
+	for _, x := range []admin.Traffic{bad, r.hopNamed(b).Traffic} {
+		if x.Outcomes != (admin.Outcomes{Rejected: 20}) || !x.Failing {
 			t.Errorf("the canary has the outcomes %+v and failing %v, want 20 rejected and true", x.Outcomes, x.Failing)
 		}
 		if x.LastError != lastError {
@@ -212,8 +213,8 @@ func TestAHopThatClosesAfterTakingACopyCountsItAsModified(t *testing.T) {
 	pass(time.Second)
 	next.stopAtOnce()
 	pass(35 * time.Second)
-	for _, x := range []dataplane.Traffic{r.traffic("pay", hop), r.hopNamed(hop).Traffic} {
-		if x.Outcomes != (dataplane.Outcomes{Modified: 1}) || x.LastError != "modified: the link to the hop broke before the outcome" {
+	for _, x := range []admin.Traffic{r.traffic("pay", hop), r.hopNamed(hop).Traffic} {
+		if x.Outcomes != (admin.Outcomes{Modified: 1}) || x.LastError != "modified: the link to the hop broke before the outcome" {
 			t.Errorf("got %+v", x)
 		}
 	}

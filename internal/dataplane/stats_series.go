@@ -24,7 +24,7 @@ func (o *routeObserver) CausedSeries() (all []admin.CausedSeries) {
 }
 
 // ReceiverFailures implements admin.RouteObserver.
-func (o *routeObserver) ReceiverFailures() map[string]Outcomes {
+func (o *routeObserver) ReceiverFailures() map[string]admin.Outcomes {
 	return o.node.stats.routes.receivers.collect(now())
 }
 
@@ -37,7 +37,7 @@ type receiverFailures struct {
 }
 
 type receiverSeries struct {
-	outcomes Outcomes
+	outcomes admin.Outcomes
 	failedAt int64
 }
 
@@ -53,18 +53,18 @@ func (x *receiverFailures) add(address string, f *failures) {
 		series = &receiverSeries{}
 		x.byAddress[address] = series
 	}
-	series.outcomes.Add(Outcomes{Rejected: f.rejected, Released: f.released - f.reassigned, Modified: f.modified})
+	series.outcomes.Add(admin.Outcomes{Rejected: f.rejected, Released: f.released - f.reassigned, Modified: f.modified})
 	series.failedAt = f.at
 }
 
 // collect returns the totals. If all series are taken, it first frees those that have long had no failure.
-func (x *receiverFailures) collect(at int64) map[string]Outcomes {
+func (x *receiverFailures) collect(at int64) map[string]admin.Outcomes {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if len(x.byAddress) >= maxRouteSeries {
 		maps.DeleteFunc(x.byAddress, func(_ string, s *receiverSeries) bool { return at-s.failedAt > int64(failuresListedFor) })
 	}
-	totals := map[string]Outcomes{otherSeries: x.other.outcomes}
+	totals := map[string]admin.Outcomes{otherSeries: x.other.outcomes}
 	for address, series := range x.byAddress {
 		totals[address] = series.outcomes
 	}

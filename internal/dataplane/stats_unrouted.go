@@ -195,8 +195,6 @@ func (st *statistics) noteUnrouted(l *inboundLink, d *delivery, reason string) {
 
 // AddUnrouted tallies an address for which an adapter's own lookup found nobody. It takes no
 // connection's lock.
-//
-// It serves the router itself.
 func (n *Node) AddUnrouted(address string, at time.Time) {
 	n.stats.count.unrouted.Add(1)
 	table := n.table.Snapshot()
@@ -247,7 +245,7 @@ func (c *conn) countDiscarded(l *inboundLink, d *delivery, p *plan) {
 	}
 }
 
-func (st *statistics) unroutedEntities() (list []Entity) {
+func (st *statistics) unroutedEntities() (list []admin.Entity) {
 	for _, u := range st.node.Unrouted() {
 		list = append(list, admin.UnroutedEntity(u.Address, u.Reason, u.LacksReceiver, u.Count, u.First, u.Last))
 	}

@@ -78,8 +78,6 @@ func (w *window) isIdle(r reading) bool {
 }
 
 // Sample is a snapshot of the node's main counters. The counts are totals since the node started.
-//
-// It serves the router itself.
 type Sample struct {
 	// Time is when the sample was taken, in UTC.
 	Time time.Time `json:"time"`
@@ -91,23 +89,16 @@ type Sample struct {
 	// Unrouted counts the messages that had no route.
 	Unrouted uint64 `json:"unrouted"`
 	// Outcomes counts the outcomes that senders were given.
-	Outcomes
+	admin.Outcomes
 
 	// Passed counts the traffic of passed links, which the counters above exclude.
-	Passed PassedTotals `json:"passed"`
+	Passed admin.PassedTotals `json:"passed"`
 
-	// MessageMemory is the number of bytes in use in the [Budget].
+	// MessageMemory is the number of bytes in use in the [memory.Budget].
 	MessageMemory int64 `json:"messageMemory"`
 	// ProcessMemory is the number of bytes that the Go runtime holds from the operating system.
 	ProcessMemory uint64 `json:"processMemory"`
 }
-
-// PassedTotals sums up the counters of passed links. Its uint64 fields ToBrokers and ToClients
-// count messages by direction, and Refusals counts refusals. Its field Outcomes counts
-// the [Outcomes] that senders were given.
-//
-// It serves the router itself.
-type PassedTotals = admin.PassedTotals
 
 // maxSamples covers an hour.
 const maxSamples = int(time.Hour/readEvery) + 1
@@ -136,23 +127,19 @@ func (st *statistics) takeReadings(at int64) {
 }
 
 // Sample returns the counters as they are now.
-//
-// It serves the router itself.
 func (n *Node) Sample() Sample {
 	c := &n.stats.count
 	memory := [...]metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
 	metrics.Read(memory[:])
 	return Sample{
 		Time: time.Now().UTC(), Received: c.received(), Copies: sumOf(c.by.copies[:]), Unrouted: c.unrouted.Load(),
-		Outcomes:      Outcomes{Accepted: c.outcome(wire.Accepted), Rejected: c.outcome(wire.Rejected), Released: c.outcome(wire.Released), Modified: c.outcome(wire.Modified)},
+		Outcomes:      admin.Outcomes{Accepted: c.outcome(wire.Accepted), Rejected: c.outcome(wire.Rejected), Released: c.outcome(wire.Released), Modified: c.outcome(wire.Modified)},
 		Passed:        n.passing.links.Counts().Totals(),
 		MessageMemory: n.budget.Used(), ProcessMemory: memory[0].Value.Uint64() - memory[1].Value.Uint64(),
 	}
 }
 
 // Samples returns a sample for every 5 s of the last hour, the oldest first.
-//
-// It serves the router itself.
 func (n *Node) Samples() []Sample {
 	n.stats.samples.mu.Lock()
 	defer n.stats.samples.mu.Unlock()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -23,13 +24,13 @@ type issuer struct {
 	rights  *admin.Grants
 }
 
-func (i *issuer) Token(context.Context, time.Time) (dataplane.Token, error) {
+func (i *issuer) Token(context.Context, time.Time) (amqp.Token, error) {
 	expiry := time.Now().Add(tokenLife)
 	text := fmt.Sprint(base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"test"}`)), ".", i.subject(), ".", expiry.UnixNano())
-	return dataplane.Token{Password: text, RenewAt: expiry.Add(-tokenLife / 2), Expiry: expiry}, nil
+	return amqp.Token{Password: text, RenewAt: expiry.Add(-tokenLife / 2), Expiry: expiry}, nil
 }
 
-func (*issuer) Discard(dataplane.Token) {}
+func (*issuer) Discard(amqp.Token) {}
 
 func (i *issuer) Verify(_ context.Context, token string) (*admin.Account, error) {
 	parts, expiry := strings.Split(token, "."), int64(0)

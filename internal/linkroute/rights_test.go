@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/admin/users"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
@@ -16,7 +17,7 @@ func withTeams(_ *world, o *dataplane.Options, _ *dataplane.ListenOptions) {
 		users.User{Name: "a", Send: own, Receive: own},
 		users.User{Name: "all", Send: all, Receive: all},
 		users.User{Name: "unlisted"},
-		users.User{Name: "scoped", Role: dataplane.RoleOperator, Edit: []string{"a.*"}},
+		users.User{Name: "scoped", Role: admin.RoleOperator, Edit: []string{"a.*"}},
 	)
 }
 

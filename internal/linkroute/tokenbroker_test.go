@@ -49,7 +49,7 @@ func (w *world) start(b *tokenBroker) *tokenBroker {
 	w.Cleanup(func() { port.Close() })
 	go b.serve(port)
 	b.url = "amqp://" + port.Addr().String()
-	var tokens dataplane.TokenSource = &issuer{subject: func() string { return "router" }}
+	var tokens amqp.TokenSource = &issuer{subject: func() string { return "router" }}
 	if b.keepConnections {
 		tokens = amqp.ForLoginOnly(tokens)
 	}

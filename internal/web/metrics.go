@@ -17,6 +17,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/memberlinks"
 	"github.com/fingerpost/fingerpost/internal/adapter/relay"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/base/version"
 	"github.com/fingerpost/fingerpost/internal/cluster"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
@@ -38,7 +39,7 @@ type Metrics struct {
 	Sources  func() []dataplane.SourceState
 	Relay    func() relay.Stats
 	Events   func() events.Stats
-	Memory   *dataplane.Budget
+	Memory   *memory.Budget
 	Cluster  func() Cluster
 
 	Certificates func() []Certificate
@@ -318,7 +319,7 @@ func collectPassed(c admin.PassedCounts, put func(d metric, v float64, labels ..
 	}
 }
 
-func byOutcome(o dataplane.Outcomes) map[string]uint64 {
+func byOutcome(o admin.Outcomes) map[string]uint64 {
 	return map[string]uint64{"accepted": o.Accepted, "rejected": o.Rejected, "released": o.Released, "modified": o.Modified}
 }
 

@@ -3,7 +3,7 @@ package relay
 import (
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/dataplane"
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -38,9 +38,9 @@ func (b *Broker) flushUsage(u *usage) {
 	if x := b.bridge.Load(); x != nil && u.routes.last != nil {
 		now := time.Now()
 		x.node.AddTraffic(u.requests, u.copies)
-		x.node.CounterOf(u.routes.last).Add(dataplane.RowCounters{Matched: u.requests, Copied: u.copies, Delivered: u.requests, LastUsed: now})
+		x.node.CounterOf(u.routes.last).Add(admin.RowCounters{Matched: u.requests, Copied: u.copies, Delivered: u.requests, LastUsed: now})
 		if u.routes.first.ID != u.routes.last.ID {
-			x.node.CounterOf(u.routes.first).Add(dataplane.RowCounters{Matched: u.requests, LastUsed: now})
+			x.node.CounterOf(u.routes.first).Add(admin.RowCounters{Matched: u.requests, LastUsed: now})
 		}
 	}
 	*u = usage{}

@@ -20,14 +20,14 @@ type issuer struct {
 	isOver atomic.Bool
 }
 
-func (i *issuer) Token(context.Context, time.Time) (dataplane.Token, error) {
+func (i *issuer) Token(context.Context, time.Time) (amqp.Token, error) {
 	if i.isOver.Load() {
-		return dataplane.Token{Password: "token"}, nil
+		return amqp.Token{Password: "token"}, nil
 	}
-	return dataplane.Token{Password: "token", RenewAt: time.Now().Add(i.life / 2), Expiry: time.Now().Add(i.life)}, nil
+	return amqp.Token{Password: "token", RenewAt: time.Now().Add(i.life / 2), Expiry: time.Now().Add(i.life)}, nil
 }
 
-func (*issuer) Discard(dataplane.Token) {}
+func (*issuer) Discard(amqp.Token) {}
 
 // renew has the node's new connections to a broker log in with tokens that have a "life". This is no fault, and
 // the checker excuses nothing for it. With "keep" the hop has keepConnections. The other options describe the broker:

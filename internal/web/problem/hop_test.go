@@ -9,7 +9,7 @@ import (
 )
 
 func TestTheHealthOfAHopDecidesItsProblem(t *testing.T) {
-	failing := dataplane.Traffic{Failing: true}
+	failing := admin.Traffic{Failing: true}
 	for _, c := range []struct {
 		name string
 		hop  dataplane.HopState
