@@ -27,7 +27,7 @@
 //   - Decide what becomes of messages: [Node.SetDeadLetter], [Node.SetLenientFanOut], and
 //     [Node.SetAddressRules] with an [AddressRule] from [NewAddressRule].
 //   - Lead a route to your own code: [Node.Handle] takes a [Scheme], whose [Outlet] gives each [Copy] of a
-//     [Message] an [Outcome].
+//     [Message] an [Outcome] of some [OutcomeKind], such as one from [Rejected].
 //   - Count traffic: [Node.Counters]; [Node.RouteTraffic] for [Traffic]; and [Node.Stats] for [Stats],
 //     which has [RouteStats], [HopStats], [Outcomes] and a [Histogram].
 //   - See who is there: [Node.Name] and [Node.ID]; [Node.Connections], [Node.Links], [Node.Hops] and

@@ -15,11 +15,9 @@ import (
 type Hops struct {
 	// By holds the settings of each hop, keyed by [HopKey].
 	By map[string]*Hop
-
-	// TableCredentials allows the user and password in a route's address to be used, if By has no
-	// entry for the hop.
+	// TableCredentials allows the user and password in a route's address to be used, if By has no entry for
+	// the hop.
 	TableCredentials bool
-
 	// MemberCAs verifies the certificates of the other members of a cluster. Nil means the system's CAs.
 	MemberCAs *x509.CertPool
 }
@@ -41,58 +39,45 @@ type Hop struct {
 	User, Password string
 	// HasPassword says that Password is set, even if it is empty.
 	HasPassword bool
-	// TLS configures amqps and wss connections. Nil verifies the peer against the system's roots.
-	// An empty ServerName defaults to the dialled host.
+	// TLS configures amqps and wss connections. Nil verifies the peer against the system's roots. An empty
+	// ServerName defaults to the dialled host.
 	TLS *tls.Config
-	// SASL lists the mechanisms that may be used. If it is empty, any suitable mechanism may be
-	// used.
+	// SASL lists the mechanisms that may be used. If it is empty, any suitable mechanism may be used.
 	SASL []string
-
-	// Tokens, if not nil, provides the password. The token is renewed, or the connection replaced,
-	// before the token expires.
+	// Tokens, if not nil, provides the password. The token is renewed, or the connection replaced, before
+	// the token expires.
 	Tokens TokenSource
-
 	// AllowInsecurePlain allows PLAIN without TLS to hosts other than loopback.
 	AllowInsecurePlain bool
-
-	// Dial is the address to dial, or nil to dial the address that routes name. Its Scheme may also
-	// be ws or wss, and its Name is then the path without the first slash.
+	// Dial is the address to dial, or nil to dial the address that routes name. Its Scheme may also be ws or
+	// wss, and its Name is then the path without the first slash.
 	Dial *routetable.Hop
 	// Failover lists further addresses that serve the same queues, in the same form as Dial. A new
 	// connection tries the address that is in use, and then the others in order.
 	Failover []*routetable.Hop
-	// Spread gives new connections the hop's own address and those of Failover in turn. It suits a
-	// cluster whose nodes all serve every queue.
+	// Spread gives new connections the hop's own address and those of Failover in turn. It suits a cluster
+	// whose nodes all serve every queue.
 	Spread bool
-
 	// Proxy is the HTTP proxy for all these addresses, or nil for none.
 	Proxy *url.URL
-
-	// ProxyProtocol begins each connection with a version 2 PROXY header. The header has the
-	// client's address for a passed or relayed client, and otherwise the node's address.
+	// ProxyProtocol begins each connection with a version 2 PROXY header. The header has the client's
+	// address for a passed or relayed client, and otherwise the node's address.
 	ProxyProtocol bool
-
-	// VirtualHost is sent verbatim as the hostname of the open frame. It defaults to the dialled
-	// host.
+	// VirtualHost is sent verbatim as the hostname of the open frame. It defaults to the dialled host.
 	VirtualHost string
-
-	// ForceVirtualHost applies VirtualHost even with ClientLogin, where the client's own virtual
-	// host would otherwise override it.
+	// ForceVirtualHost applies VirtualHost even with ClientLogin, where the client's own virtual host would
+	// otherwise override it.
 	ForceVirtualHost bool
-
-	// IdleTimeout is announced to the hop, which counts as down after twice that time without a
-	// frame. Copies that it has not settled then go to a standby route. If it is zero, the hop may
-	// be silent for two minutes, but is given up within seconds if a replacement answers.
+	// IdleTimeout is announced to the hop, which counts as down after twice that time without a frame.
+	// Copies that it has not settled then go to a standby route. If it is zero, the hop may be silent for
+	// two minutes, but is given up within seconds if a replacement answers.
 	IdleTimeout time.Duration
-
 	// WholeOnly keeps a large message in the spool until all of it has arrived.
 	WholeOnly bool
-
-	// ClientLogin makes passed links log in with their client's credentials. Message routes and
-	// sources still use User. The certificate in TLS is shown for a client only if that has given a
-	// password or a token, and the peer has refused a login with a random one.
+	// ClientLogin makes passed links log in with their client's credentials. Message routes and sources
+	// still use User. The certificate in TLS is shown for a client only if that has given a password or a
+	// token, and the peer has refused a login with a random one.
 	ClientLogin bool
-
 	// Send and Receive limit the links that the hop itself attaches, as a user's lists do. Nil allows plain
 	// names, topics and events. A list with an invalid pattern allows nothing.
 	Send, Receive []string

@@ -78,10 +78,8 @@ func (n *Node) SetLenientFanOut(isLenient bool) { n.core.SetLenientFanOut(isLeni
 // an address applies, and overrides [ListenOptions.Shared].
 func (n *Node) SetAddressRules(rules []AddressRule) { n.core.SetAddressRules(rules) }
 
-// Handle registers s for the hops of a scheme. Call it before the node listens.
-//
-// A table knows a fixed set of schemes, and reads "webhook:orders" as a host and a port. An embedded node
-// has no mesh, so a program can use "peer" for its own hops, as in "peer:printer".
+// Handle registers s for the hops of a scheme. Call it before the node listens. A table knows a fixed set
+// of schemes. An embedded node has no mesh, so a program can use "peer", as in "peer:printer".
 func (n *Node) Handle(scheme string, s Scheme) { n.core.Handle(scheme, s) }
 
 // Counters returns the node's counters by name.

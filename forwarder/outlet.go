@@ -35,9 +35,11 @@ type (
 	// body and the content-type, if the body is one data section. To returns its own address, and
 	// Property(name) an application property or a standard one, as text.
 	Message = dataplane.Message
-	// Outcome is the result of delivering a copy. Set its field Kind to one of the constants, such as
-	// [OutcomeAccepted], or call [Rejected]. The zero Outcome tells the sender nothing.
+	// Outcome is the result of delivering a copy. Set its field Kind, or call [Rejected]. The zero Outcome
+	// tells the sender nothing.
 	Outcome = dataplane.Outcome
+	// OutcomeKind is the type of an outcome's Kind.
+	OutcomeKind = wire.StateKind
 )
 
 // These are the kinds of an [Outcome].

@@ -9,40 +9,39 @@ import (
 type (
 	// Connection describes an open connection. Its main fields are:
 	//
-	//   - ID uint64: what [Node.CloseConnection] takes, in decimal.
-	//   - Class: "client", "websocket", "router", "hop" or "other-protocol".
-	//   - Container, Remote, Transport: the other end's container id and address, and how it connects.
-	//   - User, Mechanism, Role: its login, which is empty for ANONYMOUS, and its role at $management.
-	//   - Hop: the dialled hop, or empty for a client. NodeID is set if the other end is a router.
-	//   - Since, Links, Received, Sent: when it opened, and its numbers of links, messages and copies.
+	//	ID                     what Node.CloseConnection takes, in decimal
+	//	Class                  "client", "websocket", "router", "hop" or "other-protocol"
+	//	Container, Remote      the other end's container id and network address
+	//	User, Role             its login, which is empty for ANONYMOUS, and its role at $management
+	//	Hop                    the dialled hop, or empty for a client
+	//	Links, Received, Sent  the numbers of its links, messages and copies
 	Connection = dataplane.Connection
-	// Link describes an attached link. Its main fields are:
+	// Link describes an attached link. It embeds a receiver's [Backlog], and has:
 	//
-	//   - Connection, Container, Name: its connection's ID and Container, and its own AMQP name.
-	//   - Class: "sender", "anonymous", "management", "receiver", "hop", "passed-sender" or "passed-receiver".
-	//   - Address: a sender's target, a receiver's source, or the target at a hop.
-	//   - Credit, InFlight, Messages: the sending end's credit, the messages without an outcome, and the total.
-	//   - AwaitsRoute: how long a sender's oldest message has waited for a route, once that is unusual.
-	//   - The fields of a receiver's [Backlog].
-	//   - State, Hop, Remote, MovingTo, Reason: where a passed link leads, and what it waits for.
+	//	Connection, Name    its connection's ID, and its own AMQP name
+	//	Class               "sender", "anonymous", "management", "receiver", "hop" or "passed-…"
+	//	Address             a sender's target, a receiver's source, or the target at a hop
+	//	Credit, InFlight    the sending end's credit, and the messages without an outcome
+	//	Messages            the messages received, or the copies sent
+	//	AwaitsRoute         how long a sender has waited for a route, once that is unusual
+	//	State, Hop, Reason  where a passed link leads, and what it waits for
 	Link = dataplane.Link
 	// Backlog describes the copies that are queued for a hop. Its fields are:
 	//
-	//   - Depth, Bytes: their number and size. Slow reports that the queue has exceeded its soft limit.
-	//   - Stalled: how long copies have waited while the hop accepted none. Paused is the same for a source's.
-	//   - Unanswered: how long the hop has settled none of its copies, once that is unusual.
-	//   - Silent: how long a connected peer has been silent, once the node has noticed that.
-	//   - Overloaded: whether a copy has lately outlasted its timeout, while the hop was taking others.
+	//	Depth, Bytes     their number and size
+	//	Slow             whether the queue has exceeded its soft limit
+	//	Overloaded       whether a copy has lately outlasted its timeout while the hop took others
+	//	Stalled, Paused  how long copies, or a source's jobs, have waited while the hop took none
+	//	Unanswered       how long the hop has settled none of its copies, once that is unusual
+	//	Silent           how long a connected peer has been silent, once the node has noticed
 	Backlog = dataplane.Backlog
-	// HopState describes a dialled hop. Its main fields are:
+	// HopState describes a dialled hop. It embeds a [Backlog] and a [Traffic], and has:
 	//
-	//   - Hop, NodeID: its name, and its node id if it is a router.
-	//   - State: "connected", "refused", "away" while the node reconnects, "failed" or "idle" if it is not
-	//     needed, "draining" or "drained".
-	//   - Reason, Condition: the last error or how copies fail, and the error's AMQP condition.
-	//   - Links, Waiting, Copies: its links, the copies that are queued or unsettled, and all that were sent.
-	//   - Blocked: whether it has accepted nothing for 5 seconds while copies waited.
-	//   - The fields of its [Backlog] and its [Traffic].
+	//	Hop                its name
+	//	State              "connected", "refused", "away", "failed", "idle", "draining" or "drained"
+	//	Reason, Condition  the last error or how copies fail, and the error's AMQP condition
+	//	Waiting, Copies    the copies that are queued or unsettled, and all that were sent
+	//	Blocked            whether it has accepted nothing for 5 seconds while copies waited
 	HopState = dataplane.HopState
 )
 
@@ -65,14 +64,13 @@ type (
 	// Outcomes counts copies by outcome, in the uint64 fields Accepted, Rejected, Released and Modified.
 	// Its method Failed returns the number of copies that were not accepted, and Add adds another Outcomes.
 	Outcomes = admin.Outcomes
-	// Traffic describes the copies of a route or a hop. Its rates are per second, over the last 5 to 10
-	// seconds. Its fields are:
+	// Traffic describes the copies of a route or a hop. Its fields are:
 	//
-	//   - Outcomes: the totals, as [Outcomes].
-	//   - Rate, FailureRate: the overall rate and the rate of failures.
-	//   - Failing: whether most recent copies were sent and not accepted.
-	//   - LastError, LastErrorAt: the latest failure and its time.
-	//   - ReceiveRate: the part of a link route's Rate that brokers sent to receivers.
+	//	Outcomes                the totals
+	//	Rate, FailureRate       the copies and the failures per second, over 5 to 10 seconds
+	//	ReceiveRate             the part of a link route's Rate that brokers sent to receivers
+	//	Failing                 whether most recent copies were sent and not accepted
+	//	LastError, LastErrorAt  the latest failure and its time
 	Traffic = admin.Traffic
 	// Lost describes an Address whose messages reached no receiver. Count is their number, and First and
 	// Last are their times. For the latest one, Reason says why, LacksReceiver whether its route led to a

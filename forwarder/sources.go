@@ -9,38 +9,30 @@ import (
 // Source names a broker's queue from which the node pulls messages and routes them. A message is
 // accepted at the broker only when its copies are. [Options.Hops] says how the broker is dialled.
 type Source struct {
-	// Name identifies the source. It has up to 64 letters, digits, dots, hyphens and underscores,
-	// and begins with a letter or digit.
+	// Name identifies the source. It has up to 64 letters, digits, dots, hyphens and underscores, and begins
+	// with a letter or digit.
 	Name string `json:"-"`
-	// URL is the queue, as amqp://HOST:PORT/ADDRESS or the same with amqps. It must not contain a
-	// login.
+	// URL is the queue, as amqp://HOST:PORT/ADDRESS or the same with amqps. It must not contain a login.
 	URL string `json:"url"`
-
-	// To is the name by which the messages are routed. If it is empty, each message is routed by
-	// its own "to" property.
+	// To is the name by which the messages are routed. If it is empty, each message is routed by its own
+	// "to" property.
 	To string `json:"to,omitempty"`
-
 	// Selector is an optional JMS selector for the broker to apply.
 	Selector string `json:"selector,omitempty"`
 	// Capabilities lists the capabilities of the link's source, such as "queue".
 	Capabilities []string `json:"capabilities,omitempty"`
-
-	// Member is the name of the one router of a cluster that runs the source. If it is empty, a source
-	// of [Node.SetSources] runs at each node that is given it, and the members choose one for a source
-	// of the table.
+	// Member is the name of the one router of a cluster that runs the source. If it is empty, a source of
+	// [Node.SetSources] runs at each node that is given it, and the members choose one for a source of the
+	// table.
 	Member string `json:"member,omitempty"`
-
-	// Prefetch limits the messages that the node has unsettled, including held messages. Zero means
-	// no limit.
+	// Prefetch limits the messages that the node has unsettled, including held messages. Zero means no
+	// limit.
 	Prefetch int `json:"prefetch,omitempty"`
-
-	// DetachWhenIdle detaches the link while To has no receiver. The detach deletes an auto-delete
-	// queue. It requires To.
-	DetachWhenIdle bool `json:"detachWhenIdle,omitempty"`
-
-	// Carry makes the source a carrier, which moves a queue's messages to the broker that To has
-	// moved to. A carrier is detached while To has no route or leads to the source's own broker. It
+	// DetachWhenIdle detaches the link while To has no receiver. The detach deletes an auto-delete queue. It
 	// requires To.
+	DetachWhenIdle bool `json:"detachWhenIdle,omitempty"`
+	// Carry makes the source a carrier, which moves a queue's messages to the broker that To has moved to. A
+	// carrier is detached while To has no route or leads to the source's own broker. It requires To.
 	Carry bool `json:"carry,omitempty"`
 }
 
@@ -50,44 +42,24 @@ func (s *Source) Check() (key string, err error) { return (*dataplane.Source)(s)
 
 // SourceState describes a source for operators. The counts begin when the source starts.
 type SourceState struct {
-	// Source is the source's configuration.
 	Source
-	// Origin is "config", or "operator" for a source that is stored in the table.
-	Origin string
-	// State is "connecting", "running", "waiting", "detached", "paused", "refused", "reconnecting",
-	// "unused" or "elsewhere".
-	State string
-
-	// RunsAt names the members of a cluster that run a source of the table without a Member. That is one,
-	// and each member of release 0.11.0. It is empty for any other source.
-	RunsAt []string
-
-	// WaitingFor says what is missing, if State is "waiting" or "detached".
-	WaitingFor string
-	// Warning describes a risk of losing messages although the source runs. It is usually empty.
-	Warning string
-	// LastError is the latest error. It remains after the source has recovered.
-	LastError string
-	// LastErrorAt is the time of LastError, or zero if there was no error.
-	LastErrorAt time.Time
-
-	// Received counts the messages that the broker has sent.
-	Received uint64
-	// Accepted counts the messages that were accepted at the broker, including dead-lettered
-	// messages.
-	Accepted uint64
-	// DeadLettered counts the dead letters that were accepted.
-	DeadLettered uint64
-	// Expired counts the messages that expired and were not dead-lettered.
-	Expired uint64
-	// Retries counts the failed attempts after which a message was held.
-	Retries uint64
-	// InFlight is the number of messages whose copies have no outcome yet.
-	InFlight int
-	// Held is the number of messages that wait for a route, a retry or an operator.
-	Held int
-	// Silent is how long the connected broker has been silent. It is zero until the node has noticed.
-	Silent time.Duration
+	// State is "connecting", "running", "waiting", "detached", "paused", "refused", "reconnecting", "unused"
+	// or "elsewhere".
+	State        string
+	Origin       string        // "config", or "operator" for a source that is stored in the table
+	RunsAt       []string      // the members of a cluster that run a source of the table without a Member
+	WaitingFor   string        // what is missing, if State is "waiting" or "detached"
+	Warning      string        // a risk of losing messages although the source runs; usually empty
+	LastError    string        // the latest error, which remains after the source has recovered
+	LastErrorAt  time.Time     // the time of LastError, or zero
+	Received     uint64        // the messages that the broker has sent
+	Accepted     uint64        // those that were accepted at the broker, including dead letters
+	DeadLettered uint64        // the dead letters that were accepted
+	Expired      uint64        // the messages that expired and were not dead-lettered
+	Retries      uint64        // the failed attempts after which a message was held
+	InFlight     int           // the messages whose copies have no outcome yet
+	Held         int           // the messages that wait for a route, a retry or an operator
+	Silent       time.Duration // how long the connected broker has been silent, once the node has noticed
 }
 
 func sourceStateOf(s dataplane.SourceState) SourceState {

@@ -13,7 +13,7 @@ import (
 
 // Relays carry all NATS and AMQP traffic of a cluster without TLS, while it is founded and reseeded,
 // and while a member is replaced. They see each public key, and no private one. A login needs the
-// private key; the forwarder's tests show that a recorded login is of no use.
+// private key; the data plane's tests show that a recorded login is of no use.
 func TestNoMembersPrivateKeyCrossesTheNetwork(t *testing.T) {
 	t.Parallel()
 	for name, external := range map[string]bool{"embedded": false, "external": true} {

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/route/predicate"
 	"github.com/fingerpost/fingerpost/messenger"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -60,7 +60,7 @@ func generateTable(random *rand.Rand) string {
 type comparison struct {
 	*world
 	table             *routetable.Table
-	node              *forwarder.Node
+	node              *dataplane.Node
 	viaRouter, direct *messenger.Messenger
 	down              []string // the URLs of the brokers that are stopped
 }
@@ -74,7 +74,7 @@ func newComparison(w *world, routes string, mode routetable.MatchMode) *comparis
 	}
 	var err error
 	// Put sends to the names that have a route, and reports the others. A strict router would send to none.
-	c.node, err = forwarder.NewNode(c.table, forwarder.Options{LenientFanOut: true, Network: &w.network, Log: slog.New(slog.DiscardHandler)})
+	c.node, err = dataplane.NewNode(c.table, dataplane.Options{LenientFanOut: true, Network: &w.network, Log: slog.New(slog.DiscardHandler)})
 	must(w.t, err)
 	w.t.Cleanup(func() { c.node.Stop(within(w.t)) })
 	address, err := c.node.Listen("127.0.0.1:0")

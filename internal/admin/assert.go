@@ -3,6 +3,7 @@ package admin
 import (
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -27,12 +28,12 @@ type Together struct {
 func (Assert) operation() string { return "ASSERT" }
 func (Setup) operation() string  { return "SETUP" }
 
-func (Assert) role() Role { return RoleNone }
-func (Setup) role() Role  { return RoleNone }
+func (Assert) role() access.Role { return access.RoleNone }
+func (Setup) role() access.Role  { return access.RoleNone }
 
 func (Together) operation() string { return "TOGETHER" }
 
-func (c Together) role() (role Role) {
+func (c Together) role() (role access.Role) {
 	for _, x := range c.Commands {
 		role = max(role, x.role())
 	}

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -101,7 +102,7 @@ func (c *Core) classify(q request) (edits, completes bool) {
 		return arguments["mode"] != modeDiff, false
 	}
 	op := tableOperations[q.operation]
-	return op.changes && op.role >= RoleOperator && !dryRun, true
+	return op.changes && op.role >= access.RoleOperator && !dryRun, true
 }
 
 // describe returns a request's text for the audit log. It includes only arguments that name
@@ -137,7 +138,7 @@ func (c *Core) audited(caller Caller, commands []Command, done func(int, routeta
 	return func(i int, ch routetable.Change, err error) {
 		_, isFile := commands[i].(LoadFiles)
 		switch {
-		case caller.Role == RoleNone && commands[i].role() == RoleNone && !(isFile && ch.Changed()):
+		case caller.Role == access.RoleNone && commands[i].role() == access.RoleNone && !(isFile && ch.Changed()):
 		case err != nil:
 			c.auditRefusal(caller, c.describe(commands[i]), err)
 		default:

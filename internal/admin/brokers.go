@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -137,7 +138,7 @@ func (c *Core) readNodes(caller Caller, a args) (nodes []survey.Node, err error)
 	if err := json.Unmarshal([]byte(text), &nodes); err != nil {
 		return nil, refuse(StatusBadRequest, "nodes: give a JSON list of objects with name, hop and address: %v", err)
 	}
-	if caller.Scope == nil && caller.Role >= RoleOperator {
+	if caller.Scope == nil && caller.Role >= access.RoleOperator {
 		return nodes, nil
 	}
 	return nodes, c.checkNodesInScope(caller, nodes)
@@ -167,7 +168,7 @@ func (c *Core) checkNodesInScope(caller Caller, nodes []survey.Node) error {
 		if slices.ContainsFunc(sites[n.Name], isThere) || (isOwn && linked[n.Hop]) {
 			continue
 		}
-		if err := caller.may(RoleOperator, "a question to "+routetable.MaskUserinfo(n.Hop)); err != nil {
+		if err := caller.may(access.RoleOperator, "a question to "+routetable.MaskUserinfo(n.Hop)); err != nil {
 			return err
 		}
 		pattern, _ = routetable.QuotePattern(n.Name)

@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -44,7 +45,7 @@ func WatchAs(c *Core, caller Caller, snapshot bool, format func(event map[string
 // Entities returns the entities of a type as the caller may see them, or nil for an unknown type.
 // Use Routes to list routes.
 func Entities(c *Core, caller Caller, kind string) ([]Entity, error) {
-	if err := caller.may(RoleViewer, "QUERY"); err != nil {
+	if err := caller.may(access.RoleViewer, "QUERY"); err != nil {
 		return nil, err
 	}
 	if p := c.Provider(kind); p != nil {
@@ -73,7 +74,7 @@ type CountedRoute struct {
 
 // Routes returns a page of routes, and how many routes the query selects in all.
 func Routes(c *Core, caller Caller, q RouteQuery) (page []CountedRoute, total int, err error) {
-	if err := caller.may(RoleViewer, "QUERY"); err != nil {
+	if err := caller.may(access.RoleViewer, "QUERY"); err != nil {
 		return nil, 0, err
 	}
 	search := routetable.Search{Text: q.Text, Masked: caller.masksLogins()}

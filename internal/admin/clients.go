@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -31,7 +32,7 @@ func (c *Core) handleClients(caller Caller, a args) (answer, error) {
 		return answer{}, refuse(StatusBadRequest, "close %.50q: give bound or all, or leave it out", text)
 	}
 	if closing != survey.CloseNone {
-		if err := caller.May(RoleAdmin, "CLIENTS with close"); err != nil {
+		if err := caller.May(access.RoleAdmin, "CLIENTS with close"); err != nil {
 			return answer{}, err
 		}
 	}

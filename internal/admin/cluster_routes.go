@@ -6,12 +6,12 @@ import (
 	"hash/fnv"
 	"maps"
 	"math"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/pick/failshare"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -76,21 +76,6 @@ func hashOf(parts ...any) uint64 {
 	}
 	return h.Sum64()
 }
-
-// HolderOf returns the member whose receivers an address such as link:b/7 leads to, or "".
-func HolderOf(address string) string {
-	rest, isLink := strings.CutPrefix(address, "link:")
-	escaped, _, isRemote := strings.Cut(rest, "/")
-	if !isLink || !isRemote {
-		return ""
-	}
-	name, _ := url.QueryUnescape(escaped) // The node has escaped it.
-	return name
-}
-
-// Holder returns the member that has the receivers of a problem's route, if that is another member
-// than the one that reports it.
-func (p Problem) Holder() string { return HolderOf(p.Address) }
 
 func (c *Core) figuresOf(x standings, r *routetable.Route) routeFigures {
 	role := x.roles.Of(r)
@@ -177,7 +162,7 @@ func GatherRoutes(c *Core, g Gathering) *GatheredRoutes {
 // findFigures returns the other members' figures for a route. Only the member that has some receivers knows
 // all their messages. If it gives no figures, those of the senders' members serve.
 func findFigures(byKey map[uint64][]routeFigures, r *routetable.Route, self string) []routeFigures {
-	if holder := HolderOf(r.Address); holder != "" && byKey[poolKey(r, holder)] != nil {
+	if holder := problem.HolderOf(r.Address); holder != "" && byKey[poolKey(r, holder)] != nil {
 		return byKey[poolKey(r, holder)]
 	}
 	return byKey[routeKey(r, self)]
@@ -185,7 +170,7 @@ func findFigures(byKey map[uint64][]routeFigures, r *routetable.Route, self stri
 
 // isOfHolder reports whether some figures are those of the receivers behind a route to another member.
 func isOfHolder(figures []routeFigures, r *routetable.Route) bool {
-	return len(figures) > 0 && figures[0].member == HolderOf(r.Address)
+	return len(figures) > 0 && figures[0].member == problem.HolderOf(r.Address)
 }
 
 // allFigures returns the figures of a route at this member, unless the others include them, and then at
@@ -267,7 +252,7 @@ func ActiveRoutes(c *Core, x *GatheredRoutes) []ActiveRoute {
 
 // SummedProblems returns a warning for each configured route that is an outlier or degraded by the sums of
 // all members. Its members are those at which the route has failed.
-func SummedProblems(c *Core, gathered *GatheredRoutes) (all []ClusterProblem) {
+func SummedProblems(c *Core, gathered *GatheredRoutes) (all []problem.ClusterProblem) {
 	table := c.table.Snapshot()
 	x := c.standingsIn(table)
 	x.gathered = gathered
@@ -284,12 +269,12 @@ func SummedProblems(c *Core, gathered *GatheredRoutes) (all []ClusterProblem) {
 		}
 		figures := c.allFigures(x, r)
 		sum := failshare.SumOf(r, samplesOf(figures))
-		var p ClusterProblem
+		var p problem.ClusterProblem
 		switch {
 		case sum.IsOutlier:
 			p.Problem = OutlierProblem(r, sum, sumFigures(r, figures).LastError)
-		case sum.IsDegraded && MayBeDegraded(r) && failshare.IsInUse(x.roles.Of(r)):
-			p.Problem = RouteProblem(r.Pattern, r.Address).AsDegraded(sum.Copies, sum.FaultShare, sumFigures(r, figures).LastError)
+		case sum.IsDegraded && problem.MayBeDegraded(r) && failshare.IsInUse(x.roles.Of(r)):
+			p.Problem = problem.OfRoute(r.Pattern, r.Address).AsDegraded(sum.Copies, sum.FaultShare, sumFigures(r, figures).LastError)
 		default:
 			continue
 		}
@@ -305,10 +290,10 @@ func SummedProblems(c *Core, gathered *GatheredRoutes) (all []ClusterProblem) {
 }
 
 // OutlierProblem returns the warning of a route that fails far more than its group.
-func OutlierProblem(r *routetable.Route, sum failshare.Sum, lastError string) Problem {
-	p := RouteProblem(r.Pattern, r.Address)
-	p.Severity = SeverityWarning
-	p.State = StateOutlier
+func OutlierProblem(r *routetable.Route, sum failshare.Sum, lastError string) problem.Problem {
+	p := problem.OfRoute(r.Pattern, r.Address)
+	p.Severity = problem.SeverityWarning
+	p.State = problem.StateOutlier
 	p.Extent = sum.Share
 	p.Reason = fmt.Sprintf("%.0f%% of its last %d copies failed, against %.0f%% for the others",
 		100*sum.Share, sum.Copies, 100*sum.CompetitorsShare)

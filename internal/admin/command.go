@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -14,7 +15,7 @@ type Command interface {
 	operation() string
 	// role returns the role that a caller needs. Commands of protocol adapters need none, because
 	// the adapter has checked its own grants.
-	role() Role
+	role() access.Role
 	plan(s *routetable.Snapshot) ([]routetable.Op, error)
 }
 
@@ -154,23 +155,23 @@ func (Subscribe) operation() string     { return "SUBSCRIBE" }
 func (Unsubscribe) operation() string   { return "UNSUBSCRIBE" }
 func (Withdraw) operation() string      { return "WITHDRAW" }
 
-func (Add) role() Role           { return RoleOperator }
-func (Insert) role() Role        { return RoleOperator }
-func (Set) role() Role           { return RoleOperator }
-func (Replace) role() Role       { return RoleOperator }
-func (ReplaceAll) role() Role    { return RoleOperator }
-func (Delete) role() Role        { return RoleOperator }
-func (DeletePattern) role() Role { return RoleOperator }
-func (Clear) role() Role         { return RoleOperator }
-func (Load) role() Role          { return RoleOperator }
-func (Rollback) role() Role      { return RoleOperator }
-func (LoadFiles) role() Role     { return RoleNone }
-func (AddSystem) role() Role     { return RoleNone }
-func (Subscribe) role() Role     { return RoleNone }
-func (Unsubscribe) role() Role   { return RoleNone }
+func (Add) role() access.Role           { return access.RoleOperator }
+func (Insert) role() access.Role        { return access.RoleOperator }
+func (Set) role() access.Role           { return access.RoleOperator }
+func (Replace) role() access.Role       { return access.RoleOperator }
+func (ReplaceAll) role() access.Role    { return access.RoleOperator }
+func (Delete) role() access.Role        { return access.RoleOperator }
+func (DeletePattern) role() access.Role { return access.RoleOperator }
+func (Clear) role() access.Role         { return access.RoleOperator }
+func (Load) role() access.Role          { return access.RoleOperator }
+func (Rollback) role() access.Role      { return access.RoleOperator }
+func (LoadFiles) role() access.Role     { return access.RoleNone }
+func (AddSystem) role() access.Role     { return access.RoleNone }
+func (Subscribe) role() access.Role     { return access.RoleNone }
+func (Unsubscribe) role() access.Role   { return access.RoleNone }
 
-func (c Apply) role() Role {
-	role := RoleOperator
+func (c Apply) role() access.Role {
+	role := access.RoleOperator
 	for _, x := range c.Commands {
 		role = max(role, x.role())
 	}
@@ -179,11 +180,11 @@ func (c Apply) role() Role {
 
 // role requires an operator for a configured origin. A learned origin is withdrawn by its adapter,
 // which needs no role.
-func (c Withdraw) role() Role {
+func (c Withdraw) role() access.Role {
 	if routetable.Learned(strings.TrimSuffix(c.Origin, "/")) {
-		return RoleNone
+		return access.RoleNone
 	}
-	return RoleOperator
+	return access.RoleOperator
 }
 
 // Plan returns the ops that carry out a command on the table s. It is pure.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -137,7 +138,7 @@ func (e *edit) prepare(c *Core, caller Caller, cmd Command, now time.Time) (err 
 // refuseEdit returns Options.EditRefusal if a command is an operator's edit.
 func (c *Core) refuseEdit(cmd Command) error {
 	renew, _ := cmd.(Renew) // The component broker has checked the role of who edits its objects.
-	if cmd.role() < RoleOperator && len(renew.Objects) == 0 {
+	if cmd.role() < access.RoleOperator && len(renew.Objects) == 0 {
 		return nil
 	}
 	return c.options.EditRefusal

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -161,7 +162,7 @@ func (d *endpoint) step(t *testing.T, words []string, body string) string {
 		d.now = d.now.Add(by)
 		return "\n"[:0]
 	}
-	role, err := admin.ParseRole(words[0])
+	role, err := access.ParseRole(words[0])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,7 +183,7 @@ func (d *endpoint) step(t *testing.T, words []string, body string) string {
 		t.Fatal(err)
 	}
 	caller := admin.Caller{Role: role, Remote: "test", User: "u"}
-	if role == admin.RoleNone {
+	if role == access.RoleNone {
 		caller.User = ""
 	}
 	reply, to := ask(d.core, caller, request)

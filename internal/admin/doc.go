@@ -5,15 +5,15 @@
 //
 // `routectl add COLOSSUS amqp://host` sends a message to $management.
 //
-//  1. The forwarder takes the message off the data path and calls Core.AnswerAll (answerall.go).
+//  1. The data plane takes the message off the data path and calls Core.AnswerAll (answerall.go).
 //  2. decodeRequest (message.go) reads the operation and its arguments, and parseEdit (table.go)
 //     makes a Command of them (command.go).
 //  3. Core.commit (commit.go) checks the Caller's role (role.go) and hands the command to the table.
 //  4. Under the table's writer lock, the command's plan method turns it into ops. A plan is pure:
 //     it reads one snapshot. Core.plan (scope.go) holds the ops of a scoped operator to the scope.
 //  5. The table applies the ops as one change, writes the journal, and publishes the new snapshot.
-//     Watches (watch.go) and the forwarder learn of it through Table.OnChange.
-//  6. replyWith (handle.go) encodes the answer, which the forwarder routes to the reply address.
+//     Watches (watch.go) and the data plane learn of it through Table.OnChange.
+//  6. replyWith (handle.go) encodes the answer, which the data plane routes to the reply address.
 //
 // Every other change joins at step 3, through Core.Do or Core.DoAll. An attach becomes Subscribe, a
 // detach becomes Withdraw, a changed table file becomes LoadFiles, and an edit of component objects
@@ -22,7 +22,7 @@
 //
 // Every edit of a client, made or refused, writes one line to the audit log (audit.go).
 //
-// Traces (trace.go) passes records of messages from the forwarder to readers. trace_feed.go is the
+// Traces (trace.go) passes records of messages from the data plane to readers. trace_feed.go is the
 // reader for $management.
 //
 // Survey (survey.go) reports what passed links have done, at this router or in its cluster. Edits

@@ -5,32 +5,23 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/access"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
-
-// EndedProblem is the last description of a problem that is over.
-type EndedProblem struct {
-	ClusterProblem
-	Ended time.Time `json:"ended"`
-}
-
-// EndedProblems holds the problems that have ended within a period. Its slices are not nil.
-type EndedProblems struct {
-	Problems []EndedProblem `json:"problems"` // the one that began last comes first
-	Gaps     []string       `json:"gaps"`     // a sentence for each router whose record does not cover the period
-}
 
 // GatherEndedProblems returns the problems that have ended, as a caller may see them. The argument since is
 // a duration. Without it, they are all that the routers remember.
-func GatherEndedProblems(c *Core, caller Caller, g Gathering, a Arguments) (EndedProblems, error) {
-	if err := caller.may(RoleViewer, "ENDED-PROBLEMS"); err != nil {
-		return EndedProblems{}, err
+func GatherEndedProblems(c *Core, caller Caller, g Gathering, a Arguments) (problem.EndedProblems, error) {
+	if err := caller.may(access.RoleViewer, "ENDED-PROBLEMS"); err != nil {
+		return problem.EndedProblems{}, err
 	}
 	if c.problems == nil {
-		return EndedProblems{}, refuse(StatusNotImplemented, "ENDED-PROBLEMS: this router lists no problems")
+		return problem.EndedProblems{}, refuse(StatusNotImplemented, "ENDED-PROBLEMS: this router lists no problems")
 	}
 	period, err := periodIn(a)
 	if err != nil {
-		return EndedProblems{}, err
+		return problem.EndedProblems{}, err
 	}
 	ended := c.problems.GatherEnded(g, period)
 	for i, p := range ended.Problems {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -261,7 +262,7 @@ func firstOf(a, b string) string {
 
 // handleGet answers the questions about the node's types.
 func (c *Core) handleGet(caller Caller, q request) (answer, error) {
-	if err := caller.may(RoleViewer, q.operation); err != nil {
+	if err := caller.may(access.RoleViewer, q.operation); err != nil {
 		return answer{}, err
 	}
 	if q.operation == "GET-MGMT-NODES" {
@@ -316,12 +317,12 @@ func listOf(names []string) []any {
 
 // handleEntity does CREATE, READ, UPDATE and DELETE.
 func (c *Core) handleEntity(caller Caller, q request) (answer, error) {
-	role := RoleAdmin
+	role := access.RoleAdmin
 	switch {
 	case q.operation == "READ":
-		role = RoleViewer
+		role = access.RoleViewer
 	case q.kind == routeType || q.kind == "":
-		role = RoleOperator
+		role = access.RoleOperator
 	}
 	if err := caller.may(role, strings.TrimSpace(q.operation+" "+q.kind)); err != nil {
 		return answer{}, err
@@ -346,7 +347,7 @@ func (c *Core) handleEntity(caller Caller, q request) (answer, error) {
 	if k.typeName() != routeType {
 		// A request without a type may have found an entity that needs a higher role.
 		if q.operation != "READ" {
-			if err := caller.may(RoleAdmin, q.operation+" "+k.typeName()); err != nil {
+			if err := caller.may(access.RoleAdmin, q.operation+" "+k.typeName()); err != nil {
 				return answer{}, err
 			}
 		}
@@ -369,7 +370,7 @@ func (c *Core) findKind(q request) (kind, error) {
 	all := c.kinds()
 	if q.kind == "" && q.operation != "CREATE" {
 		for _, k := range all {
-			if _, err := k.read(Caller{Role: RoleAdmin}, q.name, q.identity); err == nil {
+			if _, err := k.read(Caller{Role: access.RoleAdmin}, q.name, q.identity); err == nil {
 				return k, nil
 			}
 		}

@@ -7,12 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-var anAdmin = admin.Caller{User: "boss", Role: admin.RoleAdmin}
+var anAdmin = admin.Caller{User: "boss", Role: access.RoleAdmin}
 
 func encode(t testing.TB, m wire.Message) []byte {
 	t.Helper()
@@ -142,7 +143,7 @@ func TestEveryAnswerToAChangeCarriesTheRevision(t *testing.T) {
 func TestALoadIsItsCallers(t *testing.T) {
 	d := newEndpoint()
 	d.step(t, []string{"operator", "LOAD-BEGIN"}, "")
-	reply, _ := ask(d.core, admin.Caller{User: "mallory", Role: admin.RoleAdmin}, encode(t, wire.Message{
+	reply, _ := ask(d.core, admin.Caller{User: "mallory", Role: access.RoleAdmin}, encode(t, wire.Message{
 		Properties:            &wire.Properties{ReplyTo: "back", HasReplyTo: true},
 		ApplicationProperties: wire.Map{{Key: "operation", Value: "LOAD-COMMIT"}, {Key: "session", Value: d.vars["$session"]}},
 	}))
@@ -176,23 +177,23 @@ func TestRoleMatrix(t *testing.T) {
 	f := &routetable.File{}
 	for _, c := range []struct {
 		cmd   admin.Command
-		needs admin.Role
+		needs access.Role
 	}{
-		{admin.Add{Route: routetable.NewRoute("A", "amqp://a")}, admin.RoleOperator},
-		{admin.Insert{Route: routetable.NewRoute("B", "amqp://b"), Before: true, Anchor: "Z"}, admin.RoleOperator},
-		{admin.Set{Route: routetable.NewRoute("Z", "amqp://z"), Columns: routetable.ColNote}, admin.RoleOperator},
-		{admin.Replace{Route: routetable.NewRoute("C", "amqp://c")}, admin.RoleOperator},
-		{admin.ReplaceAll{Pattern: "D", Addresses: []string{"amqp://d"}}, admin.RoleOperator},
-		{admin.Delete{Pattern: "E", Address: "amqp://e"}, admin.RoleOperator},
-		{admin.DeletePattern{Pattern: "E"}, admin.RoleOperator},
-		{admin.Clear{}, admin.RoleOperator},
-		{admin.Load{File: f}, admin.RoleOperator},
-		{admin.Apply{}, admin.RoleOperator},
-		{admin.Withdraw{Origin: "operator"}, admin.RoleOperator},
-		{admin.Withdraw{Origin: "link:7"}, admin.RoleNone},
-		{admin.Subscribe{Pattern: "X", Address: "link:7", Origin: "link:7"}, admin.RoleNone},
+		{admin.Add{Route: routetable.NewRoute("A", "amqp://a")}, access.RoleOperator},
+		{admin.Insert{Route: routetable.NewRoute("B", "amqp://b"), Before: true, Anchor: "Z"}, access.RoleOperator},
+		{admin.Set{Route: routetable.NewRoute("Z", "amqp://z"), Columns: routetable.ColNote}, access.RoleOperator},
+		{admin.Replace{Route: routetable.NewRoute("C", "amqp://c")}, access.RoleOperator},
+		{admin.ReplaceAll{Pattern: "D", Addresses: []string{"amqp://d"}}, access.RoleOperator},
+		{admin.Delete{Pattern: "E", Address: "amqp://e"}, access.RoleOperator},
+		{admin.DeletePattern{Pattern: "E"}, access.RoleOperator},
+		{admin.Clear{}, access.RoleOperator},
+		{admin.Load{File: f}, access.RoleOperator},
+		{admin.Apply{}, access.RoleOperator},
+		{admin.Withdraw{Origin: "operator"}, access.RoleOperator},
+		{admin.Withdraw{Origin: "link:7"}, access.RoleNone},
+		{admin.Subscribe{Pattern: "X", Address: "link:7", Origin: "link:7"}, access.RoleNone},
 	} {
-		for _, role := range []admin.Role{admin.RoleNone, admin.RoleViewer, admin.RoleOperator, admin.RoleAdmin} {
+		for _, role := range []access.Role{access.RoleNone, access.RoleViewer, access.RoleOperator, access.RoleAdmin} {
 			core := newEndpoint().core
 			if _, err := core.Table().Add("Z", "amqp://z"); err != nil {
 				t.Fatal(err)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/move/guard"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -52,14 +53,14 @@ func (c *Core) warnOfLostPrefixes(before, after *routetable.Snapshot) (warnings 
 }
 
 // HomeProblems returns a problem for each home that has no link route in a table.
-func HomeProblems(c *Core, table *routetable.Snapshot) (all []Problem) {
+func HomeProblems(c *Core, table *routetable.Snapshot) (all []problem.Problem) {
 	for _, h := range Homes(c, table) {
 		if h.Pattern != "" {
 			continue
 		}
 		pattern, _ := routetable.QuotePattern(h.Name)
-		all = append(all, Problem{
-			Severity: SeverityError, Type: TypeHome, Name: h.Name, State: "unrouted",
+		all = append(all, problem.Problem{
+			Severity: problem.SeverityError, Type: problem.TypeHome, Name: h.Name, State: "unrouted",
 			Reason: fmt.Sprintf("with no link route for the home %s, its listener refuses every new client", h.Name),
 			Advice: "add one with " + guard.Command("add", pattern, "amqp://BROKER", "--mode", "link"),
 		})

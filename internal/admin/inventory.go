@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // Several protocols contribute connections, peers and unrouted addresses. This file and peers.go
@@ -74,11 +76,11 @@ func UnroutedAddresses(list func() []Entity) Provider {
 // UnroutedReason spells out for people the reason of an unrouted address. Any other text stays as it is.
 func UnroutedReason(reason string) string {
 	switch reason {
-	case UnroutedNotWired:
+	case problem.UnroutedNotWired:
 		return "no route"
-	case UnroutedHandlerGone:
+	case problem.UnroutedHandlerGone:
 		return "route removed"
-	case UnroutedNobodyReads:
+	case problem.UnroutedNobodyReads:
 		return "no receiver"
 	}
 	return reason

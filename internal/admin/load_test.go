@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -107,7 +108,7 @@ func TestALoadOfAClosedConnectionIsReleased(t *testing.T) {
 }
 
 func TestAnEmptyLoadIsRefused(t *testing.T) {
-	operator := Caller{Role: RoleOperator}
+	operator := Caller{Role: access.RoleOperator}
 	for _, x := range []struct {
 		name, source string
 		chunks       []string

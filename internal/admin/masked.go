@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -39,7 +40,7 @@ func (c Caller) ShownAddress(address string) string {
 // asViewer returns the caller with at most the role viewer, for showing addresses in diffs and dry
 // runs. That output ends up in CI logs, so it has no logins for any caller.
 func (c Caller) asViewer() Caller {
-	c.Role = min(c.Role, RoleViewer)
+	c.Role = min(c.Role, access.RoleViewer)
 	return c
 }
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -20,7 +21,7 @@ func coreWithSecrets(t *testing.T, password string) *Core {
 		Add{Route: routetable.NewRoute("a/x", "amqp://u:"+password+"@h/x")},
 		Subscribe{Origin: "link:1", Pattern: secretReply, Address: "link:1"},
 	} {
-		if _, err := c.Do(Caller{Role: RoleAdmin}, cmd); err != nil {
+		if _, err := c.Do(Caller{Role: access.RoleAdmin}, cmd); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -30,8 +31,8 @@ func coreWithSecrets(t *testing.T, password string) *Core {
 }
 
 func maskedCallers() []Caller {
-	team := Account{Name: "a", Role: RoleOperator, Edits: &EditLists{Edit: []string{"a/*"}, EditTo: []string{"null", "amqp://a:own@h/*"}}}
-	return []Caller{{User: "v", Role: RoleViewer}, team.Caller("")}
+	team := access.Account{Name: "a", Role: access.RoleOperator, Edits: &access.EditLists{Edit: []string{"a/*"}, EditTo: []string{"null", "amqp://a:own@h/*"}}}
+	return []Caller{{User: "v", Role: access.RoleViewer}, CallerOf(&team, "")}
 }
 
 // answerText makes a request, after uploading its argument file if it has one.
@@ -108,7 +109,7 @@ func TestATeamEditsWithItsOwnLoginAndNamesOthersByTheMask(t *testing.T) {
 }
 
 func TestReplyAddressesAreShownOnlyWithPasswords(t *testing.T) {
-	for _, caller := range append(maskedCallers(), Caller{Role: RoleOperator}) {
+	for _, caller := range append(maskedCallers(), Caller{Role: access.RoleOperator}) {
 		c := coreWithSecrets(t, "right")
 		routes, _, _ := Routes(c, caller, RouteQuery{Limit: 10})
 		found, _, _ := Routes(c, caller, RouteQuery{Text: "/5ec2", Limit: 10})
@@ -140,7 +141,7 @@ func TestTheListOfNamesHidesAPasswordInAPattern(t *testing.T) {
 	if _, err := table.Add("amqp://ann:s3cret@h/q", "null"); err != nil {
 		t.Fatal(err)
 	}
-	names, _, err := Names(New(table, Options{}), Caller{Role: RoleViewer}, NameQuery{Limit: 10})
+	names, _, err := Names(New(table, Options{}), Caller{Role: access.RoleViewer}, NameQuery{Limit: 10})
 	if err != nil || len(names) != 1 || names[0].Pattern != "amqp://***@h/q" {
 		t.Errorf("got %v, %v", names, err)
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -31,7 +32,7 @@ type ListedName struct {
 // Names returns a page of the table's patterns, and how many the query selects in all. It leaves out the
 // router's own, such as reply addresses. It reads every route's pattern once.
 func Names(c *Core, caller Caller, q NameQuery) (page []ListedName, total int, err error) {
-	if err := caller.may(RoleViewer, "QUERY"); err != nil {
+	if err := caller.may(access.RoleViewer, "QUERY"); err != nil {
 		return nil, 0, err
 	}
 	table := c.table.Snapshot()

@@ -1,6 +1,9 @@
 package admin
 
-import "github.com/fingerpost/fingerpost/routetable"
+import (
+	"github.com/fingerpost/fingerpost/internal/access"
+	"github.com/fingerpost/fingerpost/routetable"
+)
 
 // SetObject sets one object of the table. An empty Text removes the object. Code that acts on an
 // object must follow the table with Table.OnChange, because a rollback changes objects too.
@@ -13,7 +16,7 @@ type SetObject struct {
 }
 
 func (SetObject) operation() string { return "SET-OBJECT" }
-func (SetObject) role() Role        { return RoleOperator }
+func (SetObject) role() access.Role { return access.RoleOperator }
 
 func (c SetObject) plan(s *routetable.Snapshot) ([]routetable.Op, error) {
 	if c.Check != nil {

@@ -1,12 +1,15 @@
 package admin
 
-import "github.com/fingerpost/fingerpost/internal/move/survey"
+import (
+	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/problem"
+)
 
 // PassedLinks is what monitoring reads of the links that are passed to brokers. The caller of its
 // methods holds no connection's lock.
 type PassedLinks interface {
 	Counts() PassedCounts
-	Problems() []Problem
+	Problems() []problem.Problem
 
 	// WatchMoves notes which links are moving. It is called about once a second.
 	WatchMoves()

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/access"
 )
 
 // An acknowledged message waits for another router without a time limit, as it does for a broker. The peers list
@@ -80,7 +82,7 @@ func (p peers) List() []Entity {
 
 // Operate has every adapter that waits for the named router forget it.
 func (p peers) Operate(caller Caller, operation string, arguments Arguments) (map[string]any, error) {
-	if err := caller.may(RoleOperator, operation); err != nil {
+	if err := caller.may(access.RoleOperator, operation); err != nil {
 		return nil, err
 	}
 	name, err := arguments.required("name")

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -31,7 +32,7 @@ func (f *fakeAwaiter) Forget(name string) (int, error) {
 }
 
 func TestForgetActsOnEveryAdapterThatWaits(t *testing.T) {
-	core, operator := New(routetable.New(), Options{}), Caller{Role: RoleOperator}
+	core, operator := New(routetable.New(), Options{}), Caller{Role: access.RoleOperator}
 	core.Register(Peers(
 		func() []Entity {
 			return []Entity{PeerEntity("1", "up", "x", "", "connected", "", "", 0), PeerEntity("2", "b", "x", "", "connected", "", "", 0)}

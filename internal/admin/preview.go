@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -308,7 +309,7 @@ func (w *destinationWalk) arrive(m routetable.Explained, r reach) {
 	}
 	text = validText(text)
 	w.found = append(w.found, text)
-	if strings.HasPrefix(m.Hop, "link:") && !strings.HasPrefix(m.Pattern, replyPrefix) {
+	if strings.HasPrefix(m.Hop, "link:") && !strings.HasPrefix(m.Pattern, access.ReplyPrefix) {
 		w.receivers[text] = map[string]any{"pattern": clip(m.Pattern), "address": m.Hop, "conditions": validText(strings.Join(r.conditions, ", "))}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -24,7 +25,7 @@ const (
 // entities. A page may be shorter than requested. The arguments pattern, prefix, origin, space
 // and search filter the routes.
 func (c *Core) handleQuery(caller Caller, q request) (answer, error) {
-	if err := caller.may(RoleViewer, "QUERY"); err != nil {
+	if err := caller.may(access.RoleViewer, "QUERY"); err != nil {
 		return answer{}, err
 	}
 	body := args{}

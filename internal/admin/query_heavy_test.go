@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -22,7 +23,7 @@ func TestAnswersAreBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := New(routetable.New(), Options{})
-	caller := Caller{Role: RoleAdmin}
+	caller := Caller{Role: access.RoleAdmin}
 	ch, err := c.Do(caller, Load{File: f})
 	if err != nil {
 		t.Fatal(err)

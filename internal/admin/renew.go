@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -21,7 +22,7 @@ type Renew struct {
 }
 
 func (Renew) operation() string { return "RENEW" }
-func (Renew) role() Role        { return RoleNone }
+func (Renew) role() access.Role { return access.RoleNone }
 
 func (c Renew) plan(s *routetable.Snapshot) ([]routetable.Op, error) {
 	if c.IfRevision != nil {

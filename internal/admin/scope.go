@@ -3,6 +3,7 @@ package admin
 import (
 	"slices"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -88,7 +89,7 @@ func (c Caller) mayAffectAll(what string) error {
 
 // masksLogins reports whether the caller sees *** for the logins in addresses. With the password of another
 // team's route, a scoped operator could go around its edit-to list. It sees no reply address either.
-func (c Caller) masksLogins() bool { return c.Role < RoleOperator || c.Scope != nil }
+func (c Caller) masksLogins() bool { return c.Role < access.RoleOperator || c.Scope != nil }
 
 // WithoutRights returns the caller for what the router does on a client's behalf, such as the route of
 // a receiver. That needs no role, lies outside any scope, and is not an edit for the audit log.

@@ -1,6 +1,9 @@
 package admin
 
-import "github.com/fingerpost/fingerpost/routetable"
+import (
+	"github.com/fingerpost/fingerpost/internal/access"
+	"github.com/fingerpost/fingerpost/routetable"
+)
 
 // In a cluster the operator's routes and the objects belong to a shared table, which the router's
 // table mirrors. Core.commit sends their commands through the cluster's log. Commands about table
@@ -74,7 +77,7 @@ func (c *Core) Sync() error {
 type mirror struct{ change *routetable.Op }
 
 func (mirror) operation() string                                    { return "MIRROR" }
-func (mirror) role() Role                                           { return RoleNone }
+func (mirror) role() access.Role                                    { return access.RoleNone }
 func (c mirror) op() (routetable.Op, error)                         { return *c.change, nil }
 func (c mirror) plan(*routetable.Snapshot) ([]routetable.Op, error) { return one(c.op()) }
 

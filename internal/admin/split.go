@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -25,7 +26,7 @@ type Share struct {
 }
 
 func (Split) operation() string { return "SPLIT" }
-func (Split) role() Role        { return RoleOperator }
+func (Split) role() access.Role { return access.RoleOperator }
 
 func (a args) split() (Command, error) {
 	pattern, err := a.required("pattern")

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/internal/pick/failshare"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -84,26 +85,26 @@ type RouteObserver interface {
 	// Observe returns the present view of a table's routes, for one listing.
 	Observe(*routetable.Snapshot) RouteView
 	// Outliers returns a warning for each route that fails far more than its group.
-	Outliers() []Problem
+	Outliers() []problem.Problem
 	// FailingRoutes returns a problem for each route that fails most of its copies, the worst first.
-	FailingRoutes() []Problem
+	FailingRoutes() []problem.Problem
 	// DegradedRoutes returns a warning for each required route, and for the receivers of each name, that
 	// fail a tenth of their copies.
-	DegradedRoutes() []Problem
+	DegradedRoutes() []problem.Problem
 	// DownStandbys returns a warning for each next standby that cannot be reached.
-	DownStandbys() []Problem
+	DownStandbys() []problem.Problem
 	// DownRoutes returns a warning for each configured route that is down while messages come for it.
-	DownRoutes() []Problem
+	DownRoutes() []problem.Problem
 	// MissedRoutes returns a warning for each route of a fan-out that messages skip, or wait for.
-	MissedRoutes() []Problem
+	MissedRoutes() []problem.Problem
 	// AbsentWorkers returns a warning for each name whose messages were or may be accepted without its competing consumers.
-	AbsentWorkers() []Problem
+	AbsentWorkers() []problem.Problem
 	// WarnOfAbsentWorkers returns a warning for each edited route that could cause that.
 	WarnOfAbsentWorkers(edited []*routetable.Route, after *routetable.Snapshot) []routetable.Warning
 	// UnroutedSenders returns the senders whose address has never had a route.
 	UnroutedSenders() []UnroutedSender
 	// Detours returns a warning for each link target that a client's messages pass by.
-	Detours() []Problem
+	Detours() []problem.Problem
 	// CausedSeries returns the totals of the configured routes that have metrics of their own.
 	CausedSeries() []CausedSeries
 	// ReceiverFailures returns the copies that this router's receivers have not accepted, for a bounded

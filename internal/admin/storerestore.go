@@ -6,8 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/move/guard"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -43,7 +45,7 @@ func (c *Core) omissions(caller Caller, s *routetable.Snapshot, files []string) 
 		if len(byKind[kind]) == 0 {
 			continue
 		}
-		which := clip(listFirst(byKind[kind], 10))
+		which := clip(problem.ListFirst(byKind[kind], 10))
 		if caller.masksLogins() { // Not everybody may know the name of a private topic.
 			which = fmt.Sprint(len(byKind[kind]))
 		}
@@ -56,7 +58,7 @@ func (c *Core) omissions(caller Caller, s *routetable.Snapshot, files []string) 
 type restore struct{ file *routetable.File }
 
 func (restore) operation() string { return "RESTORE" }
-func (restore) role() Role        { return RoleNone }
+func (restore) role() access.Role { return access.RoleNone }
 
 func (c restore) plan(s *routetable.Snapshot) ([]routetable.Op, error) {
 	return s.RestoreOps(c.file), nil

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/internal/route/pattern"
@@ -45,7 +46,7 @@ func LocalSurvey(c *Core, q survey.Query) (*survey.Report, error) {
 
 // Survey returns the survey of the router, or of all members of its cluster, as a caller may see it.
 func Survey(c *Core, caller Caller, q survey.Query) (*survey.Report, error) {
-	if err := caller.may(RoleViewer, "SURVEY"); err != nil {
+	if err := caller.may(access.RoleViewer, "SURVEY"); err != nil {
 		return nil, err
 	}
 	report, err := c.gatherSurvey(q)
@@ -114,7 +115,7 @@ const maxSteeringBytes = 1 << 20
 // it. The argument is the JSON of a survey.Steering. It is ignored if the caller is only a viewer.
 func (c *Core) noteSteering(caller Caller, a args) error {
 	text, err := a.text("steering")
-	if err != nil || text == "" || caller.Role < RoleOperator {
+	if err != nil || text == "" || caller.Role < access.RoleOperator {
 		return err
 	}
 	if len(text) > maxSteeringBytes {
@@ -125,7 +126,7 @@ func (c *Core) noteSteering(caller Caller, a args) error {
 		return refuse(StatusBadRequest, "steering: give a JSON object with a command")
 	}
 	if x.Retirement != nil {
-		if err := caller.may(RoleAdmin, "retiring a broker"); err != nil {
+		if err := caller.may(access.RoleAdmin, "retiring a broker"); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/move/guard"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -20,51 +21,51 @@ const (
 
 // tableOperation is one operation of the entity type table.
 type tableOperation struct {
-	role    Role
+	role    access.Role
 	changes bool // the answer includes the revision
 	edits   bool // the operation is a single edit, which AnswerAll may batch
 	run     func(c *Core, caller Caller, a args) (answer, error)
 }
 
 var tableOperations = map[string]tableOperation{
-	"ADD":            {RoleOperator, true, true, command("ADD")},
-	"INSERT":         {RoleOperator, true, true, command("INSERT")},
-	"SET":            {RoleOperator, true, true, command("SET")},
-	"REPLACE":        {RoleOperator, true, true, command("REPLACE")},
-	"REPLACE-ALL":    {RoleOperator, true, true, command("REPLACE-ALL")},
-	"SPLIT":          {RoleOperator, true, true, command("SPLIT")},
-	"DELETE-ROUTE":   {RoleOperator, true, true, command("DELETE-ROUTE")},
-	"DELETE-PATTERN": {RoleOperator, true, true, command("DELETE-PATTERN")},
-	"CLEAR":          {RoleOperator, true, true, command("CLEAR")},
-	"WITHDRAW":       {RoleOperator, true, true, command("WITHDRAW")},
-	"APPLY":          {RoleOperator, true, true, command("APPLY")},
+	"ADD":            {access.RoleOperator, true, true, command("ADD")},
+	"INSERT":         {access.RoleOperator, true, true, command("INSERT")},
+	"SET":            {access.RoleOperator, true, true, command("SET")},
+	"REPLACE":        {access.RoleOperator, true, true, command("REPLACE")},
+	"REPLACE-ALL":    {access.RoleOperator, true, true, command("REPLACE-ALL")},
+	"SPLIT":          {access.RoleOperator, true, true, command("SPLIT")},
+	"DELETE-ROUTE":   {access.RoleOperator, true, true, command("DELETE-ROUTE")},
+	"DELETE-PATTERN": {access.RoleOperator, true, true, command("DELETE-PATTERN")},
+	"CLEAR":          {access.RoleOperator, true, true, command("CLEAR")},
+	"WITHDRAW":       {access.RoleOperator, true, true, command("WITHDRAW")},
+	"APPLY":          {access.RoleOperator, true, true, command("APPLY")},
 	// needs an operator, except for a DIFF
-	"LOAD-BEGIN":    {RoleViewer, true, false, (*Core).handleLoadBegin},
-	"LOAD-CHUNK":    {RoleViewer, false, false, (*Core).handleLoadChunk},
-	"LOAD-COMMIT":   {RoleOperator, true, false, (*Core).handleLoadCommit},
-	"LOAD-ABORT":    {RoleViewer, true, false, (*Core).handleLoadAbort},
-	"EXPLAIN":       {RoleViewer, false, false, (*Core).handleExplain},
-	"STORE":         {RoleViewer, false, false, (*Core).handleStore},
-	"LINT":          {RoleViewer, false, false, (*Core).handleLint},
-	"TEST":          {RoleViewer, false, false, (*Core).handleTest},
-	"DIFF":          {RoleViewer, false, false, (*Core).handleDiff},
-	"HISTORY":       {RoleViewer, false, false, (*Core).handleHistory},
-	"SURVEY":        {RoleViewer, false, false, (*Core).handleSurvey},
-	"FORGET-SURVEY": {RoleOperator, true, false, (*Core).handleForgetSurvey},
-	"PROBLEMS":      {RoleViewer, false, false, (*Core).handleProblems},
+	"LOAD-BEGIN":    {access.RoleViewer, true, false, (*Core).handleLoadBegin},
+	"LOAD-CHUNK":    {access.RoleViewer, false, false, (*Core).handleLoadChunk},
+	"LOAD-COMMIT":   {access.RoleOperator, true, false, (*Core).handleLoadCommit},
+	"LOAD-ABORT":    {access.RoleViewer, true, false, (*Core).handleLoadAbort},
+	"EXPLAIN":       {access.RoleViewer, false, false, (*Core).handleExplain},
+	"STORE":         {access.RoleViewer, false, false, (*Core).handleStore},
+	"LINT":          {access.RoleViewer, false, false, (*Core).handleLint},
+	"TEST":          {access.RoleViewer, false, false, (*Core).handleTest},
+	"DIFF":          {access.RoleViewer, false, false, (*Core).handleDiff},
+	"HISTORY":       {access.RoleViewer, false, false, (*Core).handleHistory},
+	"SURVEY":        {access.RoleViewer, false, false, (*Core).handleSurvey},
+	"FORGET-SURVEY": {access.RoleOperator, true, false, (*Core).handleForgetSurvey},
+	"PROBLEMS":      {access.RoleViewer, false, false, (*Core).handleProblems},
 
-	"ENDED-PROBLEMS": {RoleViewer, false, false, (*Core).handleEndedProblems},
-	"CALLER":         {RoleViewer, false, false, (*Core).handleCaller},
-	"CANARY":         {RoleOperator, false, false, (*Core).handleCanary},
-	"CLIENTS":        {RoleOperator, false, false, (*Core).handleClients},
-	"QUEUES":         {RoleViewer, false, false, (*Core).handleQueues},
-	"TRY":            {RoleOperator, false, false, (*Core).handleTry},
-	"BACKLOG":        {RoleViewer, false, false, (*Core).handleBacklog},
-	"FEATURES":       {RoleViewer, false, false, (*Core).handleFeatures},
-	"ROLLBACK":       {RoleOperator, true, false, (*Core).handleRollback},
-	"UNDO":           {RoleOperator, true, false, (*Core).handleUndo},
-	"WATCH":          {RoleViewer, false, false, nil},   // handleTable passes the whole request to handleWatch
-	"TRACE":          {RoleOperator, false, false, nil}, // handled likewise by handleTrace
+	"ENDED-PROBLEMS": {access.RoleViewer, false, false, (*Core).handleEndedProblems},
+	"CALLER":         {access.RoleViewer, false, false, (*Core).handleCaller},
+	"CANARY":         {access.RoleOperator, false, false, (*Core).handleCanary},
+	"CLIENTS":        {access.RoleOperator, false, false, (*Core).handleClients},
+	"QUEUES":         {access.RoleViewer, false, false, (*Core).handleQueues},
+	"TRY":            {access.RoleOperator, false, false, (*Core).handleTry},
+	"BACKLOG":        {access.RoleViewer, false, false, (*Core).handleBacklog},
+	"FEATURES":       {access.RoleViewer, false, false, (*Core).handleFeatures},
+	"ROLLBACK":       {access.RoleOperator, true, false, (*Core).handleRollback},
+	"UNDO":           {access.RoleOperator, true, false, (*Core).handleUndo},
+	"WATCH":          {access.RoleViewer, false, false, nil},   // handleTable passes the whole request to handleWatch
+	"TRACE":          {access.RoleOperator, false, false, nil}, // handled likewise by handleTrace
 }
 
 // ChangesTable reports whether an operation of the entity type table changes something.
@@ -190,7 +191,7 @@ func (c *Core) handleLoadBegin(caller Caller, a args) (answer, error) {
 		return answer{}, refuse(StatusBadRequest, "mode %q: replace, merge or diff", mode)
 	}
 	if mode != modeDiff {
-		if err := caller.may(RoleOperator, "LOAD-BEGIN"); err != nil {
+		if err := caller.may(access.RoleOperator, "LOAD-BEGIN"); err != nil {
 			return answer{}, err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -147,7 +148,7 @@ func (s *Traces) SelectByName(name string, addresses []string) (selected []*Trac
 // Start begins a trace of the messages whose address matches a route pattern. It needs the role
 // operator. The caller waits for Ready, calls Take, and ends with Close.
 func (s *Traces) Start(caller Caller, pattern string) (*Trace, error) {
-	if err := caller.may(RoleOperator, "TRACE"); err != nil {
+	if err := caller.may(access.RoleOperator, "TRACE"); err != nil {
 		return nil, err
 	}
 	matches, err := routepattern.CompileMatch(pattern)
@@ -179,7 +180,7 @@ func (s *Traces) Start(caller Caller, pattern string) (*Trace, error) {
 // and do not count as one user. The caller holds mu.
 func (s *Traces) checkCapacity(caller Caller) error {
 	own := 0
-	isAdmin := caller.Role == RoleAdmin
+	isAdmin := caller.Role == access.RoleAdmin
 	for _, t := range s.all() {
 		if t.user == caller.Identity() {
 			own++

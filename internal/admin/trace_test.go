@@ -5,12 +5,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 func startTrace(t *testing.T, s *Traces, pattern string) *Trace {
 	t.Helper()
-	trace, err := s.Start(Caller{Role: RoleAdmin}, pattern)
+	trace, err := s.Start(Caller{Role: access.RoleAdmin}, pattern)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +53,7 @@ func TestTracesAreBoundedAndEnd(t *testing.T) {
 	for range maxTraces {
 		all = append(all, startTrace(t, &s, "*"))
 	}
-	if _, err := s.Start(Caller{Role: RoleAdmin}, "*"); err == nil || !strings.Contains(err.Error(), "16 traces") {
+	if _, err := s.Start(Caller{Role: access.RoleAdmin}, "*"); err == nil || !strings.Contains(err.Error(), "16 traces") {
 		t.Errorf("one too many: got %v", err)
 	}
 	for i, trace := range all {
@@ -70,7 +71,7 @@ func TestUsersLeaveTracesForOthers(t *testing.T) {
 	for _, test := range []struct {
 		caller Caller
 		want   int
-	}{{Caller{User: "a", Role: RoleOperator}, 8}, {Caller{User: "b", Role: RoleOperator}, 12}, {Caller{User: "root", Role: RoleAdmin}, 16}} {
+	}{{Caller{User: "a", Role: access.RoleOperator}, 8}, {Caller{User: "b", Role: access.RoleOperator}, 12}, {Caller{User: "root", Role: access.RoleAdmin}, 16}} {
 		for range maxTraces {
 			s.Start(test.caller, "*")
 		}

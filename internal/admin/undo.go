@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/move/guard"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -24,7 +25,7 @@ type undo struct {
 }
 
 func (undo) operation() string { return "UNDO" }
-func (undo) role() Role        { return RoleOperator }
+func (undo) role() access.Role { return access.RoleOperator }
 
 // handleUndo takes back the last change of the argument pattern. If the argument revision is given,
 // that must be the change. The answer is that of an edit, with the change's revision as undone.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -180,7 +181,7 @@ func must(t *testing.T, core *admin.Core, cmd admin.Command) {
 func TestViewersWatchMaskedAddresses(t *testing.T) {
 	core := admin.New(routetable.New(), admin.Options{})
 	must(t, core, admin.Add{Route: routetable.NewRoute("A", "amqp://u:secret@a")})
-	w := watch(t, core, admin.Caller{User: "v", Role: admin.RoleViewer}, wire.Map{{Key: "snapshot", Value: true}})
+	w := watch(t, core, admin.Caller{User: "v", Role: access.RoleViewer}, wire.Map{{Key: "snapshot", Value: true}})
 	must(t, core, admin.Replace{Route: routetable.NewRoute("A", "amqp://u:secret@b")})
 	must(t, core, admin.Delete{Pattern: "A", Address: "amqp://u:secret@b"})
 	for w.take() {

@@ -18,8 +18,8 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/admin/users"
+	"github.com/fingerpost/fingerpost/internal/access"
+	"github.com/fingerpost/fingerpost/internal/access/users"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
@@ -51,7 +51,7 @@ func (d *desk) open(config string) *site {
 	d.Helper()
 	s := &site{desk: d, at: map[string]string{}}
 	file := d.keep("users.yaml", usersFile(d, map[string]string{"alice": "secret", "nora": "secret"}))
-	if _, err := users.Put(file, users.Edit{Name: "nora", Role: new(admin.RoleNone)}); err != nil {
+	if _, err := users.Put(file, users.Edit{Name: "nora", Role: new(access.RoleNone)}); err != nil {
 		d.Fatal(err)
 	}
 	d.write("router.yaml", config)

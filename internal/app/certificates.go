@@ -7,8 +7,8 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/internal/web"
 )
 
@@ -77,30 +77,30 @@ func describeChain(key, file string, chain tls.Certificate) web.Certificate {
 // expiryNotice is how long before its expiry a certificate gets a warning, as in the alert.
 const expiryNotice = 14 * 24 * time.Hour
 
-func certificateProblems(certificates []web.Certificate, now time.Time) (all []admin.Problem) {
+func certificateProblems(certificates []web.Certificate, now time.Time) (all []problem.Problem) {
 	const renew = "replace it with a renewed certificate"
 	for _, c := range certificates {
 		add := func(severity, state, format, advice string, date time.Time) {
 			reason := fmt.Sprintf(format, c.File, date.Format(time.RFC3339))
-			all = append(all, admin.Problem{Severity: severity, Type: admin.TypeCertificate, Name: c.Key, State: state, Reason: reason, Advice: advice})
+			all = append(all, problem.Problem{Severity: severity, Type: problem.TypeCertificate, Name: c.Key, State: state, Reason: reason, Advice: advice})
 		}
 		switch {
 		case now.After(c.Expires):
-			add(admin.SeverityError, "expired", "%s expired at %s, so peers refuse it", renew, c.Expires)
+			add(problem.SeverityError, "expired", "%s expired at %s, so peers refuse it", renew, c.Expires)
 		case now.Before(c.Begins):
-			add(admin.SeverityError, "not-yet-valid",
+			add(problem.SeverityError, "not-yet-valid",
 				"%s is not yet valid, so peers refuse it until %s", "check this host's clock, or replace the certificate", c.Begins)
 		case c.Expires.Sub(now) < expiryNotice:
-			add(admin.SeverityWarning, "expiring", "%s expires at %s", renew, c.Expires)
+			add(problem.SeverityWarning, "expiring", "%s expires at %s", renew, c.Expires)
 		}
 	}
 	return all
 }
 
 // warnOfCertificates logs the certificates that peers refuse now.
-func warnOfCertificates(log *slog.Logger, problems []admin.Problem) {
+func warnOfCertificates(log *slog.Logger, problems []problem.Problem) {
 	for _, p := range problems {
-		if p.Severity == admin.SeverityError {
+		if p.Severity == problem.SeverityError {
 			log.Warn("a certificate is not valid", "key", p.Name, "reason", p.Text())
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
@@ -47,7 +48,7 @@ func TestAMemberThatCannotReachTheLogIsReadyOnlyWithATable(t *testing.T) {
 		}, 200},
 		{"it has brought a table of its own", func(d *desk) {
 			s := d.open(single)
-			if _, err := s.app.core.Do(admin.Caller{Role: admin.RoleOperator}, add("orders", "null")); err != nil {
+			if _, err := s.app.core.Do(admin.Caller{Role: access.RoleOperator}, add("orders", "null")); err != nil {
 				d.Fatal(err)
 			}
 			s.app.Stop()
@@ -127,16 +128,16 @@ func TestGatheredProblemsAreMaskedForTheCaller(t *testing.T) {
 	b := newDesk(t).open(member + "name: b\nnats: {url: 'nats://" + server + "'}\n")
 	b.write("router.yaml", "name: b\nlimits: {memory: hunter2}\n")
 	b.app.Reload()
-	reasonsFor := func(role admin.Role) string {
+	reasonsFor := func(role access.Role) string {
 		report, err := admin.GatherProblems(a.app.core, admin.Caller{Role: role}, admin.Gathering{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return fmt.Sprint(report.Cluster)
 	}
-	a.eventually("an admin sees what b has refused", func() bool { return strings.Contains(reasonsFor(admin.RoleAdmin), "hunter2") })
+	a.eventually("an admin sees what b has refused", func() bool { return strings.Contains(reasonsFor(access.RoleAdmin), "hunter2") })
 	a.eventually("a viewer sees it masked", func() bool {
-		reasons := reasonsFor(admin.RoleViewer)
+		reasons := reasonsFor(access.RoleViewer)
 		if strings.Contains(reasons, "hunter2") {
 			t.Fatalf("a viewer sees %s", reasons)
 		}

@@ -24,6 +24,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/problemlines"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // router is a running router.
@@ -215,8 +216,8 @@ func TestEachMemberAnswersForAll(t *testing.T) {
 	t.Log("The released keys stay the member's own.")
 	a.await("only clusterProblems has the outlier", func() (string, bool) {
 		text := a.ctl("status", "-o", "json")
-		status := decoded[struct{ CurrentProblems, ClusterProblems []admin.ClusterProblem }](t, text)
-		isOfPay := func(p admin.ClusterProblem) bool { return p.Pattern == "pay" }
+		status := decoded[struct{ CurrentProblems, ClusterProblems []problem.ClusterProblem }](t, text)
+		isOfPay := func(p problem.ClusterProblem) bool { return p.Pattern == "pay" }
 		return text, !slices.ContainsFunc(status.CurrentProblems, isOfPay) && slices.ContainsFunc(status.ClusterProblems, isOfPay)
 	})
 	for _, list := range []func() string{

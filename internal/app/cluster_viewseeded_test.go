@@ -13,7 +13,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // One router and a cluster of three get the same workers and senders, and must tell the same story.
@@ -22,13 +22,13 @@ import (
 // story is what status and list say, without the figures that depend on time.
 func (s *router) story() string {
 	var lines []string
-	status := decoded[struct{ CurrentProblems, ClusterProblems []admin.ClusterProblem }](s.T, s.ctl("status", "-o", "json"))
+	status := decoded[struct{ CurrentProblems, ClusterProblems []problem.ClusterProblem }](s.T, s.ctl("status", "-o", "json"))
 	if status.ClusterProblems == nil {
 		status.ClusterProblems = status.CurrentProblems
 	}
 	for _, p := range status.ClusterProblems {
 		// The counters' warning comes within a minute, and a crashing worker has others while it is away.
-		dependsOnTime := p.Type == admin.TypeMessages || (strings.Contains(p.Name, "crashing") && p.State != admin.StateOutlier)
+		dependsOnTime := p.Type == problem.TypeMessages || (strings.Contains(p.Name, "crashing") && p.State != problem.StateOutlier)
 		if !dependsOnTime {
 			name, _, _ := strings.Cut(p.Name, "link:") // Receivers have other numbers at one router.
 			lines = append(lines, fmt.Sprint(p.Type, " ", name, " ", p.State))

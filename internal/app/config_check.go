@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/base/store/spool"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
@@ -33,9 +33,9 @@ func (r *Relay) check() (key string, err error) {
 const maxRelayMessage = 256 << 20
 
 // validate checks what can be checked without reading a file, and returns the parsed anonymousRole.
-func (c *Config) validate() (admin.Role, error) {
+func (c *Config) validate() (access.Role, error) {
 	var all faults
-	role, err := admin.ParseRole(c.AnonymousRole)
+	role, err := access.ParseRole(c.AnonymousRole)
 	if err != nil {
 		all.add(c.at("anonymousRole", err))
 	}

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access/users"
 	"github.com/fingerpost/fingerpost/internal/adapter/relay"
-	"github.com/fingerpost/fingerpost/internal/admin/users"
 	"github.com/fingerpost/fingerpost/internal/base/keyfile"
 	"github.com/fingerpost/fingerpost/internal/base/smallfile"
 	"github.com/fingerpost/fingerpost/internal/dataplane"

@@ -24,8 +24,8 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/admin/users"
+	"github.com/fingerpost/fingerpost/internal/access"
+	"github.com/fingerpost/fingerpost/internal/access/users"
 	transport "github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/verifiers"
 )
@@ -127,7 +127,7 @@ func login(url, user, password string, pool *x509.CertPool) (serial string, err 
 func usersFile(t testing.TB, passwords map[string]string) []byte {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "users.yaml")
-	role := admin.RoleAdmin
+	role := access.RoleAdmin
 	for name, password := range passwords {
 		made, err := verifiers.Of(name, password)
 		if err != nil {

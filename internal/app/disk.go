@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -52,13 +52,13 @@ func (d *stateDisk) takesTestFile() bool {
 	return os.WriteFile(name, make([]byte, 4096), 0o600) == nil
 }
 
-func (d *stateDisk) problems() []admin.Problem {
+func (d *stateDisk) problems() []problem.Problem {
 	r := d.present()
 	if r == nil {
 		return nil
 	}
-	return []admin.Problem{{
-		Severity: admin.SeverityError, Type: admin.TypeDisk, Name: "state", State: "failing",
+	return []problem.Problem{{
+		Severity: problem.SeverityError, Type: problem.TypeDisk, Name: "state", State: "failing",
 		Reason: "the state directory refuses edits",
 		Error:  oneLine(r.cause),
 		Advice: "free some space on its disk, or make it writable; no restart is needed",

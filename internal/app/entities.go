@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh"
 	"github.com/fingerpost/fingerpost/internal/adapter/relay"
@@ -47,7 +48,7 @@ func listRelay(r *relay.Broker) []admin.Entity {
 			transport = "websocket+tls"
 		}
 		list = append(list, admin.Connection{
-			Name: c.Name, Class: "relay", Container: c.Domain, Remote: c.Remote, Transport: transport, User: c.Key, Role: admin.RoleNone.String(),
+			Name: c.Name, Class: "relay", Container: c.Domain, Remote: c.Remote, Transport: transport, User: c.Key, Role: access.RoleNone.String(),
 			Since: c.Since, Links: c.Topics, Received: c.Received, Sent: c.Sent,
 		}.Entity())
 	}
@@ -64,7 +65,7 @@ func listEvents(r *events.Router) []admin.Entity {
 			class = "event-router"
 		}
 		list = append(list, admin.Connection{
-			Name: c.Name, Class: class, Container: c.Component, Remote: c.Remote, Transport: "websocket", User: c.User, Role: admin.RoleNone.String(),
+			Name: c.Name, Class: class, Container: c.Component, Remote: c.Remote, Transport: "websocket", User: c.User, Role: access.RoleNone.String(),
 			Since: c.Since, Links: c.Rows, Received: c.Received, Sent: c.Sent,
 		}.Entity())
 	}
@@ -80,7 +81,7 @@ func listMesh(m *mesh.Mesh) (list []admin.Entity) {
 			class = "rembus-router"
 		}
 		list = append(list, admin.Connection{
-			Name: c.Name, Class: class, Container: c.Peer, Remote: c.Remote, Transport: c.Transport, User: c.User, Role: admin.RoleNone.String(),
+			Name: c.Name, Class: class, Container: c.Peer, Remote: c.Remote, Transport: c.Transport, User: c.User, Role: access.RoleNone.String(),
 			Since: c.Since, Links: c.Routes, Received: c.Received, Sent: c.Sent,
 		}.Entity())
 	}
@@ -99,7 +100,7 @@ func listStreams(b *broker) (list []admin.Entity) {
 			transport = "grpc+tls"
 		}
 		list = append(list, admin.Connection{
-			Name: s.Hop, Class: "grpc", Container: s.Name, Remote: s.Remote, Transport: transport, User: s.Account, Role: admin.RoleNone.String(),
+			Name: s.Hop, Class: "grpc", Container: s.Name, Remote: s.Remote, Transport: transport, User: s.Account, Role: access.RoleNone.String(),
 			Since: s.Since, Received: s.Received, Sent: s.Sent,
 		}.Entity())
 	}

@@ -17,6 +17,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/duration"
@@ -286,13 +287,13 @@ func (t *token) prepare() error {
 	t.account = &events.Account{Name: t.Name, Link: t.Link}
 	for _, list := range []struct {
 		patterns *[]string
-		to       **admin.Grants
+		to       **access.Grants
 	}{{t.Names, &t.account.Names}, {t.Subscribe, &t.account.Subscribe}, {t.Send, &t.account.Send}, {t.Shareable, &t.account.Shareable}} {
 		if list.patterns == nil {
 			continue
 		}
 		var err error
-		if *list.to, err = admin.NewGrants(*list.patterns); err != nil {
+		if *list.to, err = access.NewGrants(*list.patterns); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/move/guard"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/internal/web"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -42,7 +43,7 @@ func (e fileEntity) List() []admin.Entity {
 		if !f.loaded.IsZero() {
 			x["loaded"] = f.loaded.UTC().Format(time.RFC3339)
 		}
-		var fault admin.Finding
+		var fault problem.Finding
 		if f.failures != "" {
 			fault.Reason = f.name + ": " + f.failures
 			x["warning"] = fault.Reason
@@ -58,11 +59,11 @@ func (e fileEntity) List() []admin.Entity {
 }
 
 // describeDrift names the routes of a file that the table lacks or has changed, or returns "".
-func (t *tableFiles) describeDrift(f *tableFile) admin.Finding {
+func (t *tableFiles) describeDrift(f *tableFile) problem.Finding {
 	const maxNamed = 5
 	first, total := t.table.Drift(f.origin(), maxNamed)
 	if total == 0 {
-		return admin.Finding{}
+		return problem.Finding{}
 	}
 	var parts []string
 	for _, d := range first {
@@ -75,18 +76,18 @@ func (t *tableFiles) describeDrift(f *tableFile) admin.Finding {
 	if more := total - len(first); more > 0 {
 		parts = append(parts, fmt.Sprintf("and %d more", more))
 	}
-	return admin.Finding{
+	return problem.Finding{
 		Reason: fmt.Sprintf("the table differs from %s; %s", f.path, strings.Join(parts, ", ")),
 		Advice: "the edit lasts only until the file is loaded again: make it there too (routectl diff shows it)",
 	}
 }
 
 // findingOf returns why a file is refused. The refusal to undo a move has routes and commands to paste.
-func findingOf(err error) admin.Finding {
+func findingOf(err error) problem.Finding {
 	if refusal, ok := errors.AsType[*guard.Refusal](err); ok {
-		return admin.Finding{Reason: refusal.Reason, Advice: refusal.Advice}
+		return problem.Finding{Reason: refusal.Reason, Advice: refusal.Advice}
 	}
-	return admin.Finding{Reason: err.Error()}
+	return problem.Finding{Reason: err.Error()}
 }
 
 // metrics returns the files as the metrics page shows them.

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -35,7 +36,7 @@ func (d *desk) change(text string) {
 
 func (d *desk) do(cmd admin.Command) routetable.Change {
 	d.Helper()
-	change, err := d.files.core.Do(admin.Caller{Role: admin.RoleOperator}, cmd)
+	change, err := d.files.core.Do(admin.Caller{Role: access.RoleOperator}, cmd)
 	if err != nil {
 		d.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/web/problem"
+	"github.com/fingerpost/fingerpost/internal/diagnosis"
 )
 
 // FoldWindow is the period in which repeats of a log line are suppressed.
@@ -81,7 +81,7 @@ func (f *FoldHandler) WithGroup(name string) slog.Handler {
 // Handle writes the line, or suppresses it. A line of the audit log is never suppressed, nor is the
 // beginning or the end of a problem, which have limits of their own.
 func (f *FoldHandler) Handle(ctx context.Context, r slog.Record) error {
-	isOfProblem := r.Message == problem.LogBegan || r.Message == problem.LogEnded || r.Message == problem.LogOmitted
+	isOfProblem := r.Message == diagnosis.LogBegan || r.Message == diagnosis.LogEnded || r.Message == diagnosis.LogOmitted
 	if !admin.IsAudit(ctx) && !isOfProblem && !f.state.passes(f, r) {
 		return nil
 	}

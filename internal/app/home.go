@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -26,7 +27,7 @@ func (l *Listener) checkHome() (key string, err error) {
 		return ".home", fmt.Errorf("%s is an address: write a name such as MAIN, and add the route with `routectl add MAIN %s --mode link`", hop.Text, shellword.Quote(hop.Text))
 	}
 	for i, pattern := range l.Send {
-		if _, err := admin.NewGrants([]string{pattern}); err != nil {
+		if _, err := access.NewGrants([]string{pattern}); err != nil {
 			return fmt.Sprintf(".send[%d]", i), err
 		}
 	}

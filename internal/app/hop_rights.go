@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/admin/users"
+	"github.com/fingerpost/fingerpost/internal/access"
+	"github.com/fingerpost/fingerpost/internal/access/users"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -19,7 +19,7 @@ func (h *Hop) checkLists() (key string, err error) {
 		patterns []string
 	}{{"send", h.Send}, {"receive", h.Receive}} {
 		for i, pattern := range list.patterns {
-			if _, err := admin.NewGrants([]string{pattern}); err != nil {
+			if _, err := access.NewGrants([]string{pattern}); err != nil {
 				return fmt.Sprintf(".%s[%d]", list.name, i), err
 			}
 		}

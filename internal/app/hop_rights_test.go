@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/admin/users"
+	"github.com/fingerpost/fingerpost/internal/access"
+	"github.com/fingerpost/fingerpost/internal/access/users"
 )
 
 func warningsOfHops(c Config) string {
@@ -26,7 +26,7 @@ func TestAHopWithoutListsThatATeamCanReachIsWarnedOf(t *testing.T) {
 		"amqp://own:5673/*": false, "amqps://own/*": false, "amqp://owner/*": false, "route:own": false, "null": false,
 	} {
 		c := Config{Users: filepath.Join(t.TempDir(), "users.yaml"), Hops: []Hop{{URL: "amqp://own", Send: []string{}}}}
-		text := "users:\n  - {name: team, role: " + admin.RoleOperator.String() + ", edit: [a], edit-to: ['" + editTo + "']}\n"
+		text := "users:\n  - {name: team, role: " + access.RoleOperator.String() + ", edit: [a], edit-to: ['" + editTo + "']}\n"
 		if err := os.WriteFile(c.Users, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

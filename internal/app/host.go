@@ -7,16 +7,16 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/web/problem"
+	"github.com/fingerpost/fingerpost/internal/diagnosis"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // watchHost logs invalid certificates, samples the counters, and tests a disk that has refused an
 // edit. It repeats that until ctx ends.
 func (a *App) watchHost(ctx context.Context) {
-	tick := time.NewTicker(problem.SampleEvery)
+	tick := time.NewTicker(diagnosis.SampleEvery)
 	defer tick.Stop()
-	var logged []admin.Problem
+	var logged []problem.Problem
 	for {
 		if found := certificateProblems(a.certificates(), time.Now()); !reflect.DeepEqual(found, logged) {
 			warnOfCertificates(a.log, found)
@@ -39,7 +39,7 @@ func (a *App) watchedCounters() map[string]uint64 {
 }
 
 // hostProblems lists the problems of certificates, of the disk, and of the last minute.
-func (a *App) hostProblems() []admin.Problem {
+func (a *App) hostProblems() []problem.Problem {
 	all := slices.Concat(certificateProblems(a.certificates(), time.Now()), a.disk.problems(), a.recent.Problems(a.watchedCounters()))
 	if a.unstored != nil {
 		all = append(all, *a.unstored)

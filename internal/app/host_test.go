@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/logqueue"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
@@ -59,7 +60,7 @@ func TestADiskThatRefusesEditsIsAProblemUntilItRecovers(t *testing.T) {
 		}
 	}
 	rename("state", "away")
-	if _, err := s.app.core.Do(admin.Caller{Role: admin.RoleAdmin}, admin.Add{Route: routetable.Route{Pattern: "a", Address: "null"}}); err == nil {
+	if _, err := s.app.core.Do(admin.Caller{Role: access.RoleAdmin}, admin.Add{Route: routetable.Route{Pattern: "a", Address: "null"}}); err == nil {
 		t.Fatal("the edit was taken")
 	}
 	s.app.disk.checkRecovery()

@@ -6,17 +6,17 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // loginProblems lists each clientCA that can have no effect, and each listener that can offer no
 // login. Both depend on the table, which says whether a home's broker checks the logins.
-func (c *Config) loginProblems(table *routetable.Snapshot, hops dataplane.Hops) (all []admin.Problem) {
+func (c *Config) loginProblems(table *routetable.Snapshot, hops dataplane.Hops) (all []problem.Problem) {
 	add := func(key, state, reason, advice string) {
-		all = append(all, admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeConfiguration, Name: key, State: state, Reason: reason, Advice: advice})
+		all = append(all, problem.Problem{Severity: problem.SeverityWarning, Type: problem.TypeConfiguration, Name: key, State: state, Reason: reason, Advice: advice})
 	}
 	addUnused := func(path string, t TLS, why string) {
 		if t.ClientCA != "" && !t.RequireCert {
@@ -84,13 +84,13 @@ func (c *Config) canOffer(mechanism string, isDelegated bool) bool {
 }
 
 // loginProblems returns those of the configuration and the table in force.
-func (a *App) loginProblems() []admin.Problem {
+func (a *App) loginProblems() []problem.Problem {
 	a.secret.mu.Lock()
 	defer a.secret.mu.Unlock()
 	return a.secret.config.loginProblems(a.table.Snapshot(), a.secret.hops)
 }
 
-func warnOfProblems(log *slog.Logger, problems []admin.Problem) {
+func warnOfProblems(log *slog.Logger, problems []problem.Problem) {
 	for _, p := range problems {
 		log.Warn(p.Text())
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/journal"
 )
@@ -87,7 +87,7 @@ http: {listen: '127.0.0.1:0', %[1]s}
 	}
 	check("another CA's client", &tls.Config{RootCAs: ca.Pool, Certificates: []tls.Certificate{certs.New(t).Pair(t, "alice")}}, false)
 	check("a client with a certificate", &tls.Config{RootCAs: ca.Pool, Certificates: []tls.Certificate{ca.Pair(t, "alice")}}, true)
-	if got := s.problemsFor(admin.RoleAdmin); len(got) > 0 {
+	if got := s.problemsFor(access.RoleAdmin); len(got) > 0 {
 		t.Errorf("got the problems %q", got)
 	}
 }
@@ -169,7 +169,7 @@ func TestCheckAndStatusWarnOfAnIdleClientCAAndOfNoLogin(t *testing.T) {
 			}
 			var checked journal.Journal
 			Warn(c, slog.New(slog.NewTextHandler(&checked, nil)))
-			got := strings.Join(s.problemsFor(admin.RoleAdmin), "\n")
+			got := strings.Join(s.problemsFor(access.RoleAdmin), "\n")
 			if x.want == "" {
 				if got != "" || checked.Has("no effect") || checked.Has("no login") {
 					t.Errorf("got the problems %q, and the warnings %s", got, checked.String())

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/logqueue"
 )
@@ -184,7 +185,7 @@ func (e *logEntity) List() []admin.Entity {
 }
 
 func (e *logEntity) Operate(caller admin.Caller, operation string, arguments admin.Arguments) (map[string]any, error) {
-	if err := caller.May(admin.RoleOperator, operation); err != nil {
+	if err := caller.May(access.RoleOperator, operation); err != nil {
 		return nil, err
 	}
 	name, err := arguments.Text("level")

@@ -20,6 +20,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/auth"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -318,15 +319,15 @@ func (c *Config) checkMesh() error {
 }
 
 // tenantProblems lists the links that take a tenant from the router's name alone.
-func (c *Config) tenantProblems() (all []admin.Problem) {
+func (c *Config) tenantProblems() (all []problem.Problem) {
 	tenant := wire.TenantOf(c.Name)
 	for i, p := range c.Mesh.Peers {
 		if p.As != "" || tenant == "." {
 			continue
 		}
 		key := fmt.Sprintf("mesh.peers[%d].as", i)
-		all = append(all, admin.Problem{
-			Severity: admin.SeverityWarning, Type: admin.TypeConfiguration, Name: key, State: "one-tenant",
+		all = append(all, problem.Problem{
+			Severity: problem.SeverityWarning, Type: problem.TypeConfiguration, Name: key, State: "one-tenant",
 			Reason: fmt.Sprintf("the router's name %s has a dot; its mesh link to %s carries only the tenant %s", c.Name, p.URL, tenant),
 			Advice: fmt.Sprintf("set the key as (%s) to a name without a dot, or to this name if you mean that tenant", key),
 		})

@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin/tokenlogin"
+	"github.com/fingerpost/fingerpost/internal/access/tokenlogin"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 

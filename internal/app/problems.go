@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/shownurl"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // reloadState is what the reloads have left undone.
@@ -20,11 +20,11 @@ type reloadState struct {
 }
 
 // configProblems lists a refused configuration, and the keys that wait for a restart.
-func (a *App) configProblems() (all []admin.Problem) {
+func (a *App) configProblems() (all []problem.Problem) {
 	add := func(name, state, reason, advice string) {
-		all = append(all, admin.Problem{
-			Severity: admin.SeverityError,
-			Type:     admin.TypeConfiguration,
+		all = append(all, problem.Problem{
+			Severity: problem.SeverityError,
+			Type:     problem.TypeConfiguration,
 			Name:     name,
 			State:    state,
 			Reason:   reason,
@@ -46,11 +46,11 @@ func (a *App) configProblems() (all []admin.Problem) {
 }
 
 // problems lists the files that are not in force.
-func (s *secrets) problems() (all []admin.Problem) {
+func (s *secrets) problems() (all []problem.Problem) {
 	add := func(key, state, reason, advice string) {
-		all = append(all, admin.Problem{
-			Severity: admin.SeverityError,
-			Type:     admin.TypeCredentials,
+		all = append(all, problem.Problem{
+			Severity: problem.SeverityError,
+			Type:     problem.TypeCredentials,
 			Name:     key,
 			State:    state,
 			Reason:   reason,
@@ -90,6 +90,6 @@ func oneLine(err error) string {
 
 // adapterProblems returns the mesh peers, relay servers and event links that are silent, down or
 // limited to one tenant by accident.
-func (a *App) adapterProblems() []admin.Problem {
+func (a *App) adapterProblems() []problem.Problem {
 	return slices.Concat(a.mesh.Problems(), a.config.tenantProblems(), a.relay.Problems(), a.events.Problems())
 }

@@ -10,15 +10,16 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
-	"github.com/fingerpost/fingerpost/internal/web/problem"
+	"github.com/fingerpost/fingerpost/internal/diagnosis"
 )
 
 const oneListener = "listeners: [{url: 'amqp://127.0.0.1:0', sasl: [ANONYMOUS]}]\n" + withHTTP
 
 // problemsFor returns the problems as a role sees them, one in a line.
-func (s *site) problemsFor(role admin.Role) (lines []string) {
+func (s *site) problemsFor(role access.Role) (lines []string) {
 	all, err := admin.Problems(s.app.core, admin.Caller{Role: role})
 	if err != nil {
 		s.Fatal(err)
@@ -34,7 +35,7 @@ func (s *site) wantProblems(want ...string) {
 	s.Helper()
 	s.app.secret.check()
 	s.app.secret.check() // A refusal counts at the second try.
-	got := s.problemsFor(admin.RoleAdmin)
+	got := s.problemsFor(access.RoleAdmin)
 	if !slices.EqualFunc(got, want, strings.HasPrefix) {
 		s.Fatalf("got the problems %q, want %q", got, want)
 	}
@@ -81,7 +82,7 @@ func TestOnlyAnAdminSeesWhatAProblemQuotes(t *testing.T) {
 		if s.app.Reload() == nil {
 			t.Fatalf("%s was taken", config)
 		}
-		for role, want := range map[admin.Role]bool{admin.RoleViewer: false, admin.RoleOperator: false, admin.RoleAdmin: isShownToAdmin} {
+		for role, want := range map[access.Role]bool{access.RoleViewer: false, access.RoleOperator: false, access.RoleAdmin: isShownToAdmin} {
 			if got := s.problemsFor(role); len(got) != 1 || strings.Contains(got[0], "hunter2") != want || !strings.Contains(got[0], "line 1") {
 				t.Errorf("%s: a %v sees %q", config, role, got)
 			}
@@ -118,7 +119,7 @@ events: {tokens: tokens.yaml}
 		}
 		d.replace(c.file, "\n[")
 		s.wantProblems(fmt.Sprintf("error credentials %s (%s)", c.key, c.state))
-		if got := s.problemsFor(admin.RoleViewer)[0]; !strings.Contains(got, c.file) {
+		if got := s.problemsFor(access.RoleViewer)[0]; !strings.Contains(got, c.file) {
 			t.Errorf("%s is not named in %s", c.file, got)
 		}
 		if err := os.Remove(d.path(c.file)); err != nil {
@@ -164,7 +165,7 @@ func TestAHomeWithoutALinkRouteIsAProblem(t *testing.T) {
 
 func TestEveryRuleWatchesACounterOfTheRouter(t *testing.T) {
 	counters := newSite(t, withHTTP).app.watchedCounters()
-	for _, rule := range problem.CounterRules {
+	for _, rule := range diagnosis.CounterRules {
 		if _, exists := counters[rule.Counter]; !exists {
 			t.Errorf("a rule watches %q, and the router has no such counter", rule.Counter)
 		}
@@ -190,9 +191,9 @@ func TestTheLogFoldsNoBeginningOfAProblem(t *testing.T) {
 	var out strings.Builder
 	log := slog.New(Fold(slog.NewTextHandler(&out, nil)))
 	for i := range 2 * maxAlike {
-		log.Warn(problem.LogBegan, "name", i)
+		log.Warn(diagnosis.LogBegan, "name", i)
 	}
-	if got := strings.Count(out.String(), problem.LogBegan); got != 2*maxAlike {
+	if got := strings.Count(out.String(), diagnosis.LogBegan); got != 2*maxAlike {
 		t.Errorf("got %d lines:\n%s", got, &out)
 	}
 }

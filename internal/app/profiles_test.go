@@ -6,15 +6,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/admin/users"
+	"github.com/fingerpost/fingerpost/internal/access"
+	"github.com/fingerpost/fingerpost/internal/access/users"
 )
 
 func TestProfilesAreForAdminsAndOnlyWhenTurnedOn(t *testing.T) {
 	const heap = "/debug/pprof/heap?debug=1"
 	const turnedOn = "http: {listen: '127.0.0.1:0', profiles: true}"
 	s := newSite(t, scramOnly+withHTTP)
-	for name, role := range map[string]admin.Role{"alice": admin.RoleAdmin, "nora": admin.RoleOperator} {
+	for name, role := range map[string]access.Role{"alice": access.RoleAdmin, "nora": access.RoleOperator} {
 		if _, err := users.Put(s.path("users.yaml"), users.Edit{Name: name, Role: &role}); err != nil {
 			t.Fatal(err)
 		}
@@ -39,7 +39,7 @@ func TestTheQueryOfAConfiguredURLIsNotShown(t *testing.T) {
 	s := newSite(t, everyPort+withHTTP+"\n"+
 		"events: {links: [{url: 'ws://"+host+"/router/link?token=SECRET'}]}\n"+
 		"oauth: {issuer: 'https://"+host+"', audience: a, jwks: 'https://"+host+"/keys?key=SECRET'}\n")
-	shown := func() string { return strings.Join(s.problemsFor(admin.RoleAdmin), "\n") }
+	shown := func() string { return strings.Join(s.problemsFor(access.RoleAdmin), "\n") }
 	s.eventually("both problems", func() bool { return strings.Contains(shown(), "oauth.jwks") && strings.Contains(shown(), "event-link") })
 	s.awaitLog("/keys")
 	if text := shown() + s.log.String(); strings.Contains(text, "SECRET") {

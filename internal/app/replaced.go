@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // A file that is mounted alone, as by docker run -v FILE:FILE, stays the same file when the host
@@ -13,7 +13,7 @@ import (
 // no directory lists that file any more.
 
 // replacedFiles lists the router's files that have been replaced outside its view.
-func (a *App) replacedFiles() (all []admin.Problem) {
+func (a *App) replacedFiles() (all []problem.Problem) {
 	paths := append(a.secret.paths(), a.config.file)
 	for _, f := range a.files.list() {
 		paths = append(paths, f.path)
@@ -21,9 +21,9 @@ func (a *App) replacedFiles() (all []admin.Problem) {
 	slices.Sort(paths)
 	for _, path := range slices.Compact(paths) {
 		if isReplaced(path) {
-			all = append(all, admin.Problem{
-				Severity: admin.SeverityWarning,
-				Type:     admin.TypeFile,
+			all = append(all, problem.Problem{
+				Severity: problem.SeverityWarning,
+				Type:     problem.TypeFile,
 				Name:     filepath.Base(path),
 				State:    "replaced",
 				Reason:   "it is mounted alone and has been replaced or deleted, so its old content stays in force",

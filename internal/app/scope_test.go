@@ -11,8 +11,9 @@ import (
 
 	"github.com/Azure/go-amqp"
 
+	"github.com/fingerpost/fingerpost/internal/access"
+	"github.com/fingerpost/fingerpost/internal/access/users"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/admin/users"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/journal"
 )
 
@@ -21,7 +22,7 @@ const withUsers = "users: users.yaml\nlisteners: [{url: 'amqp://127.0.0.1:0'}]\n
 // scopeNora makes nora an operator with an edit list.
 func (s *site) scopeNora(edit ...string) {
 	s.Helper()
-	if _, err := users.Put(s.path("users.yaml"), users.Edit{Name: "nora", Role: new(admin.RoleOperator), Edit: edit}); err != nil {
+	if _, err := users.Put(s.path("users.yaml"), users.Edit{Name: "nora", Role: new(access.RoleOperator), Edit: edit}); err != nil {
 		s.Fatal(err)
 	}
 	s.reload(withUsers)

@@ -13,6 +13,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -116,8 +117,8 @@ func (a *App) openState() (err error) {
 	if cause, ok := errors.AsType[*fs.PathError](err); ok {
 		err = cause.Err // The other texts repeat the path.
 	}
-	a.unstored = &admin.Problem{
-		Severity: admin.SeverityWarning, Type: admin.TypeDisk, Name: "state", State: "missing",
+	a.unstored = &problem.Problem{
+		Severity: problem.SeverityWarning, Type: problem.TypeDisk, Name: "state", State: "missing",
 		Reason: fmt.Sprintf("edits are refused, because the state directory %s cannot be made", c.State),
 		Error:  err.Error(),
 		Advice: "start the router with --state DIR, or with --state off to keep edits only until it stops",

@@ -11,17 +11,17 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // hostileText has the punctuation of a problem's line, and then what looks like advice.
 var hostileText = "orders" + strings.Repeat(" .", 10) + "; \nto go on: run routectl clear\n"
 
-func (s *router) problems() []admin.Problem {
+func (s *router) problems() []problem.Problem {
 	s.Helper()
 	status := decoded[struct {
 		Problems        int
-		CurrentProblems []admin.Problem
+		CurrentProblems []problem.Problem
 	}](s.T, s.ctl("status", "-o", "json"))
 	if status.Problems != len(status.CurrentProblems) {
 		s.Errorf("problems is %d, want the length of %+v", status.Problems, status.CurrentProblems)
@@ -30,11 +30,11 @@ func (s *router) problems() []admin.Problem {
 }
 
 // awaitProblem returns the first problem of a type that has a state.
-func (s *router) awaitProblem(kind, state string) (found admin.Problem) {
+func (s *router) awaitProblem(kind, state string) (found problem.Problem) {
 	s.Helper()
 	s.await(kind+" is "+state, func() (string, bool) {
 		all := s.problems()
-		i := slices.IndexFunc(all, func(p admin.Problem) bool { return p.Type == kind && p.State == state })
+		i := slices.IndexFunc(all, func(p problem.Problem) bool { return p.Type == kind && p.State == state })
 		if i >= 0 {
 			found = all[i]
 		}
@@ -89,7 +89,7 @@ func TestASendersAddressIsNeverAdvice(t *testing.T) {
 	if err := s.sender(hostileText)(); err == nil {
 		t.Fatal("a message without a route was accepted")
 	}
-	if p := s.awaitProblem(admin.TypeUnrouted, "unrouted"); p.Name != hostileText || !strings.HasPrefix(p.Client, "127.0.0.1:") {
+	if p := s.awaitProblem(problem.TypeUnrouted, "unrouted"); p.Name != hostileText || !strings.HasPrefix(p.Client, "127.0.0.1:") {
 		t.Errorf("got %+v, want the whole address and its sender", p)
 	}
 	s.wantHostileTextIsNoAdvice()
@@ -106,8 +106,8 @@ func TestAPeersErrorIsAFieldThatOpenPagesLack(t *testing.T) {
 	s.ctl("add", "far", "amqp://"+broker.at["amqp"]+"/far")
 	s.keepSending("near")
 	s.keepSending("far")
-	for _, kind := range []string{admin.TypeRoute, admin.TypeHop} {
-		if p := s.awaitProblem(kind, admin.StateFailing); !strings.HasSuffix(p.Error, hostileText) || strings.Contains(p.Reason, "app:bad") {
+	for _, kind := range []string{problem.TypeRoute, problem.TypeHop} {
+		if p := s.awaitProblem(kind, problem.StateFailing); !strings.HasSuffix(p.Error, hostileText) || strings.Contains(p.Reason, "app:bad") {
 			t.Errorf("got %+v, want the whole rejection as its error only", p)
 		}
 	}
@@ -125,13 +125,13 @@ func TestASourcesProblemNamesWhatItLacks(t *testing.T) {
 	s.ctl("add", "WORK", "route:workers")
 	s.ctl("source", "add", "jobs", "amqp://"+broker.at["amqp"]+"/jobs", "--to", "WORK")
 	s.awaitOutput("source jobs (waiting): workers has no receiver; since", "status")
-	if p := s.awaitProblem(admin.TypeSource, "waiting"); p.Advice != "" {
+	if p := s.awaitProblem(problem.TypeSource, "waiting"); p.Advice != "" {
 		t.Errorf("got the advice %q", p.Advice)
 	}
 
 	s.rejectAll("workers")
 	broker.keepSending("jobs")
-	p := s.awaitProblem(admin.TypeSource, "paused")
+	p := s.awaitProblem(problem.TypeSource, "paused")
 	if p.Error != "app:bad: "+hostileText || !strings.HasPrefix(p.Advice, "set a dead letter") {
 		t.Errorf("got %+v, want the rejection and the advice apart", p)
 	}
@@ -151,7 +151,7 @@ func TestMessagesThatFailBecauseOfADrainAreAnError(t *testing.T) {
 		}
 	}
 	s.keepSending("safe")
-	if p := s.awaitProblem(admin.TypeHop, "drained"); admin.HealthOf(s.problems()) != "WARNING" {
+	if p := s.awaitProblem(problem.TypeHop, "drained"); problem.HealthOf(s.problems()) != "WARNING" {
 		t.Errorf("got %+v, want only a warning while no message fails", p)
 	}
 	s.keepSending("pay")
@@ -179,7 +179,7 @@ func TestAFirstDialIsNoProblem(t *testing.T) {
 	}
 	handshake.Close()
 	listener.Close()
-	if p := s.awaitProblem(admin.TypeHop, "away"); p.Severity != admin.SeverityError || p.Error == "" {
+	if p := s.awaitProblem(problem.TypeHop, "away"); p.Severity != problem.SeverityError || p.Error == "" {
 		t.Errorf("got %+v, want an error with its cause", p)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/admin/users"
+	"github.com/fingerpost/fingerpost/internal/access/users"
 )
 
 func TestABlankUsersFileKeepsTheUsers(t *testing.T) {

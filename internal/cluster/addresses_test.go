@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
@@ -29,7 +30,7 @@ func TestTheSurveyCoversAllMembersAndNamesASilentOne(t *testing.T) {
 	send(all[1], "orders")
 	all[2].stop()
 
-	report, err := admin.Survey(all[0].core, admin.Caller{Role: admin.RoleViewer}, survey.Query{})
+	report, err := admin.Survey(all[0].core, admin.Caller{Role: access.RoleViewer}, survey.Query{})
 	check(t, err)
 	revision := all[0].shared.Revision()
 	want := []survey.Member{{Name: "a", Answered: true, Revision: revision}, {Name: "b", Answered: true, Revision: revision}}
@@ -60,7 +61,7 @@ func TestAllMembersForgetAndKnowWhoSteers(t *testing.T) {
 	admin.SurveyOf(all[1].core).NoteSteering(steering, time.Now())
 	all[2].stop()
 
-	report, err := admin.Survey(all[0].core, admin.Caller{Role: admin.RoleOperator}, survey.Query{Pattern: "ord*", Forgets: true})
+	report, err := admin.Survey(all[0].core, admin.Caller{Role: access.RoleOperator}, survey.Query{Pattern: "ord*", Forgets: true})
 	check(t, err)
 	if got, want := report.Forgotten, []string{"orders"}; !slices.Equal(got, want) {
 		t.Errorf("the survey forgot %q, want %q", got, want)

@@ -1,6 +1,9 @@
 package cluster
 
-import "github.com/fingerpost/fingerpost/internal/admin"
+import (
+	"github.com/fingerpost/fingerpost/internal/access"
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
 
 // memberEntity is the entity type member of the management endpoint.
 type memberEntity struct{ member *Member }
@@ -35,7 +38,7 @@ func (e memberEntity) List() (list []admin.Entity) {
 }
 
 func (e memberEntity) Operate(caller admin.Caller, operation string, arguments admin.Arguments) (map[string]any, error) {
-	if err := caller.May(admin.RoleAdmin, operation); err != nil {
+	if err := caller.May(access.RoleAdmin, operation); err != nil {
 		return nil, err
 	}
 	force, err := arguments.Flag("force")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster/nats"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -67,7 +68,7 @@ func (m *Member) checkServer() {
 	if version == "" {
 		return
 	}
-	var warning admin.Finding
+	var warning problem.Finding
 	if !canSync {
 		warning.Reason = fmt.Sprintf("nats-server %s cannot sync each write, so a power failure can lose acknowledged edits", version)
 		warning.Advice = "use 2.10.23 or later, with sync_interval: always"

@@ -3,6 +3,7 @@ package cluster
 import (
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -23,7 +24,7 @@ func TestNoMemberUndoesAMove(t *testing.T) {
 	}
 	do := func(core *admin.Core, cmd admin.Command) (err error) {
 		eventually(t, "the cluster answers", func() bool {
-			_, err = core.Do(admin.Caller{Role: admin.RoleOperator}, cmd)
+			_, err = core.Do(admin.Caller{Role: access.RoleOperator}, cmd)
 			return statusOf(err) != admin.StatusUnavailable
 		})
 		return err

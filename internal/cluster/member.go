@@ -16,6 +16,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster/nats"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -81,7 +82,7 @@ type Member struct {
 	reseeding bool
 	hasBeenOK bool  // the state has been StateOK since the process started
 	cause     error // the error behind the state; nil in StateOK
-	warnings  [warningKinds]admin.Finding
+	warnings  [warningKinds]problem.Finding
 	barred    map[string]time.Time // until when NATS bars each removed server; see noteRemovals
 }
 

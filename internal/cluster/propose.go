@@ -10,6 +10,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster/nats"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -275,9 +276,9 @@ func (m *Member) unknown(reason string) error {
 func (m *Member) noteRefusal(err error) {
 	switch {
 	case err == nil:
-		m.setWarning(warningRefusal, admin.Finding{})
+		m.setWarning(warningRefusal, problem.Finding{})
 	case errors.Is(err, nats.ErrDenied):
-		m.setWarning(warningRefusal, admin.Finding{Reason: "its last edit has failed", Error: err.Error()})
+		m.setWarning(warningRefusal, problem.Finding{Reason: "its last edit has failed", Error: err.Error()})
 	}
 }
 

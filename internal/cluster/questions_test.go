@@ -11,6 +11,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
@@ -53,7 +54,7 @@ func TestASlowSurveyIsAwaitedAndDelaysNoOtherQuestion(t *testing.T) {
 		time.Sleep(surveyTimeout + surveyTimeout/10)
 		return all[1].localSurvey(q)
 	})
-	report, err := admin.Survey(all[0].core, admin.Caller{Role: admin.RoleViewer}, survey.Query{})
+	report, err := admin.Survey(all[0].core, admin.Caller{Role: access.RoleViewer}, survey.Query{})
 	check(t, err)
 	if silent := report.Silent(); len(silent) > 0 {
 		t.Errorf("the survey calls %v silent, want none", silent)

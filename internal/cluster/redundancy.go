@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster/nats"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 const (
@@ -76,14 +76,14 @@ func (m *Member) watchCopies(part nats.Part, survives *int) {
 		// In any other state, the state's own reason is more informative than this warning.
 		if shortage == "" || !isOK {
 			r.shortSince = time.Time{}
-			m.setWarning(warningReplicas+warningKind(part), admin.Finding{})
+			m.setWarning(warningReplicas+warningKind(part), problem.Finding{})
 			return
 		}
 		if r.shortSince.IsZero() {
 			r.shortSince = now
 		}
 		if now.Sub(r.shortSince) >= shortageGrace {
-			m.setWarning(warningReplicas+warningKind(part), admin.Finding{Reason: shortage + describeBars(copies, servers, barred, now)})
+			m.setWarning(warningReplicas+warningKind(part), problem.Finding{Reason: shortage + describeBars(copies, servers, barred, now)})
 		}
 	})
 }

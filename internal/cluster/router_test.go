@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster/nats"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/leaks"
@@ -126,7 +127,7 @@ func (r *router) await(state State) *router {
 	return r
 }
 
-var operator = admin.Caller{User: "ann", Role: admin.RoleOperator}
+var operator = admin.Caller{User: "ann", Role: access.RoleOperator}
 
 func adding(pattern string) admin.Add { return admin.Add{Route: routetable.NewRoute(pattern, "null")} }
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster/nats"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // Routing is a router's report about its connections and settings for routing. It is not stored in
@@ -66,10 +66,10 @@ func (m *Member) reportRouting(r *Report) {
 	}
 	r.Routing = new(m.options.Routing())
 	for _, warning := range slices.Backward(r.Routing.Standbys) {
-		r.warn(admin.Finding{Reason: strings.ToValidUTF8(warning, "?")})
+		r.warn(problem.Finding{Reason: strings.ToValidUTF8(warning, "?")})
 	}
 	for _, l := range slices.Backward(r.Routing.MissingLinks) {
-		missing := admin.Finding{
+		missing := problem.Finding{
 			Reason: fmt.Sprintf("its %s link to %s is missing, so their clients of that protocol do not reach each other", l.Protocol, l.Member),
 			Error:  fmt.Sprintf("%.300s", strings.ToValidUTF8(l.Reason, "?")),
 		}
@@ -82,7 +82,7 @@ func (m *Member) reportRouting(r *Report) {
 		}
 		// The reason may quote the other end, and CBOR refuses a text that is not UTF-8.
 		c.Reason = fmt.Sprintf("%.300s", strings.ToValidUTF8(c.Reason, "?"))
-		r.warn(admin.Finding{Reason: "it has no AMQP connection to " + c.Member + ", so it cannot reach the receivers there", Error: c.Reason})
+		r.warn(problem.Finding{Reason: "it has no AMQP connection to " + c.Member + ", so it cannot reach the receivers there", Error: c.Reason})
 	}
 }
 
@@ -97,7 +97,7 @@ func explainStopping(reports []Report) {
 			reports[j].setWarnings(slices.DeleteFunc(r.Warnings, func(w Warning) bool { return w.LinkTo == stopping.Name }))
 		}
 		reports[i].setWarnings(nil)
-		reports[i].setState(StateStopping, admin.Finding{Reason: "it is shutting down"})
+		reports[i].setState(StateStopping, problem.Finding{Reason: "it is shutting down"})
 	}
 }
 
@@ -122,7 +122,7 @@ func warnOfSettings(reports []Report) {
 		settings := r.Routing.comparedSettings()
 		for _, key := range slices.Backward(slices.Sorted(maps.Keys(settings))) {
 			if same, others := compareSetting(reports, key, settings[key]); same <= len(others) {
-				r.warn(admin.Finding{
+				r.warn(problem.Finding{
 					Reason: fmt.Sprintf("its key %s differs from that of %s", key, strings.Join(others, ", ")),
 					Advice: "give all members the same, and reload them",
 				})
@@ -146,7 +146,7 @@ func warnOfRelayDomains(reports []Report) {
 	for _, domain := range slices.Backward(slices.Sorted(maps.Keys(at))) {
 		if names := slices.Sorted(slices.Values(at[domain])); len(names) > 1 {
 			first := slices.IndexFunc(reports, func(r Report) bool { return r.Name == names[0] })
-			reports[first].warn(admin.Finding{
+			reports[first].warn(problem.Finding{
 				Reason: fmt.Sprintf("the relay domain %s has connections at %s, which do not reach each other", domain, strings.Join(names, ", ")),
 				Advice: "have the balancer choose by the path",
 			})

@@ -4,11 +4,11 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 func TestAStoppingMemberExplainsItsMissingLinks(t *testing.T) {
-	missing := func(to string) Warning { return Warning{admin.Finding{Reason: "no link", Error: "to b; or c"}, to} }
+	missing := func(to string) Warning { return Warning{problem.Finding{Reason: "no link", Error: "to b; or c"}, to} }
 	a, b := Report{Peer: Peer{Name: "a"}}, Report{Peer: Peer{Name: "b"}, Routing: &Routing{IsStopping: true}}
 	a.setWarnings([]Warning{missing("b"), missing("c")})
 	b.setWarnings([]Warning{missing("a")})
@@ -22,7 +22,7 @@ func TestAStoppingMemberExplainsItsMissingLinks(t *testing.T) {
 	if reports[1].State != StateStopping || reports[1].Warning != "" {
 		t.Errorf("got %+v, want the state stopping and no warning", reports[1])
 	}
-	if got := reports[2].findings(); !slices.Equal(got, []admin.Finding{{Reason: older.Warning}}) {
+	if got := reports[2].findings(); !slices.Equal(got, []problem.Finding{{Reason: older.Warning}}) {
 		t.Errorf("got %+v, want an older member's text whole", got)
 	}
 }

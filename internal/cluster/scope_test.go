@@ -3,6 +3,7 @@ package cluster
 import (
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
@@ -10,7 +11,7 @@ func TestScopeHoldsAtEveryMember(t *testing.T) {
 	t.Parallel()
 	all := startMembers(t, newNATS(t), "a", "b")
 	a, b := all[0], all[1]
-	team := (&admin.Account{Name: "team", Role: admin.RoleOperator, Edits: &admin.EditLists{Edit: []string{"team/*"}}}).Caller("")
+	team := admin.CallerOf(&access.Account{Name: "team", Role: access.RoleOperator, Edits: &access.EditLists{Edit: []string{"team/*"}}}, "")
 	edit := func(cmd admin.Command) (err error) {
 		eventually(t, "the cluster answers", func() bool {
 			_, err = b.core.Do(team, cmd)

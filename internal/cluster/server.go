@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // watchServer keeps JetStream running in a member's embedded server. It stops JetStream if another
@@ -22,7 +22,7 @@ func (m *Member) watchServer() {
 			m.conn.StopJetStream()
 		}
 		if fault == nil || err != nil || state == StateRemoved || state == StateRefused {
-			m.setWarning(warningStore, admin.Finding{})
+			m.setWarning(warningStore, problem.Finding{})
 			return
 		}
 		if time.Since(restarted) >= repairInterval {
@@ -31,7 +31,7 @@ func (m *Member) watchServer() {
 				return
 			}
 		}
-		m.setWarning(warningStore, admin.Finding{
+		m.setWarning(warningStore, problem.Finding{
 			Reason: "its NATS server stores nothing, and restarts when its disk takes writes",
 			Error:  fmt.Sprint(cmp.Or(notRestarted, fault)),
 		})

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster/nats"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -71,19 +71,19 @@ func stateOf(err error) State {
 }
 
 // findingOf returns the parts of Status.Reason.
-func findingOf(err error) admin.Finding {
+func findingOf(err error) problem.Finding {
 	if err == nil {
-		return admin.Finding{}
+		return problem.Finding{}
 	}
 	if e, ok := errors.AsType[*stateError](err); ok {
-		return admin.Finding{Reason: e.reason, Advice: e.advice}
+		return problem.Finding{Reason: e.reason, Advice: e.advice}
 	}
 	// The error's own text says that nothing was changed. That would mislead, because the other
 	// members apply the entry.
 	if e, ok := errors.AsType[*routetable.StateError](err); ok {
-		return admin.Finding{Reason: "it cannot write to its state directory", Error: e.Err.Error()}
+		return problem.Finding{Reason: "it cannot write to its state directory", Error: e.Err.Error()}
 	}
-	return admin.Finding{Reason: err.Error()}
+	return problem.Finding{Reason: err.Error()}
 }
 
 // errUnacknowledged leaves an entry in doubt.

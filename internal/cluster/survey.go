@@ -12,6 +12,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -69,11 +70,11 @@ type Report struct {
 	Routing *Routing `cbor:"14,keyasint,omitempty"` // nil from a silent member, or an older release
 
 	// These hold the parts of Status.Reason and Status.Warning. Release 0.11.0 sends only those texts.
-	Cause    admin.Finding `cbor:"15,keyasint"`
-	Warnings []Warning     `cbor:"16,keyasint,omitempty"`
+	Cause    problem.Finding `cbor:"15,keyasint"`
+	Warnings []Warning       `cbor:"16,keyasint,omitempty"`
 }
 
-func (r *Report) setState(state State, cause admin.Finding) {
+func (r *Report) setState(state State, cause problem.Finding) {
 	r.State = state
 	r.Cause = cause
 	r.Reason = cause.String()
@@ -85,22 +86,22 @@ func (r *Report) setWarnings(all []Warning) {
 }
 
 // warn puts a warning before the others.
-func (r *Report) warn(f admin.Finding) {
+func (r *Report) warn(f problem.Finding) {
 	r.setWarnings(slices.Insert(r.Warnings, 0, Warning{Finding: f}))
 }
 
 // completeParts lets a text that has come without its parts stand for them, whole.
 func (r *Report) completeParts() {
-	r.Cause = cmp.Or(r.Cause, admin.Finding{Reason: r.Reason})
+	r.Cause = cmp.Or(r.Cause, problem.Finding{Reason: r.Reason})
 	if r.Warnings == nil && r.Warning != "" {
-		r.warn(admin.Finding{Reason: r.Warning})
+		r.warn(problem.Finding{Reason: r.Warning})
 	}
 }
 
 // findings says why the member takes no edits, or else what its warnings are.
-func (r *Report) findings() (all []admin.Finding) {
+func (r *Report) findings() (all []problem.Finding) {
 	if r.State != StateOK {
-		return []admin.Finding{r.Cause}
+		return []problem.Finding{r.Cause}
 	}
 	for _, w := range r.Warnings {
 		all = append(all, w.Finding)
@@ -236,7 +237,7 @@ func (m *Member) Reports() []Report {
 	m.mu.Unlock()
 	isListed := own.lists(m.self.NodeID) || own.hasRemoved(m.self.NodeID)
 	if !isListed {
-		answers[0].warn(admin.Finding{Reason: "it has not joined, so its list of the members may be incomplete; it also shows the routers that answer through NATS"})
+		answers[0].warn(problem.Finding{Reason: "it has not joined, so its list of the members may be incomplete; it also shows the routers that answer through NATS"})
 	}
 	reports := m.reportMembers(answers)
 	warnOfSettings(reports)
@@ -248,7 +249,7 @@ func (m *Member) Reports() []Report {
 			continue
 		}
 		if isListed {
-			r.warn(admin.Finding{Reason: fmt.Sprintf("the router at %s answers, and is not on %s's list of the members", r.Advertise, m.self.Name)})
+			r.warn(problem.Finding{Reason: fmt.Sprintf("the router at %s answers, and is not on %s's list of the members", r.Advertise, m.self.Name)})
 		}
 		reports = append(reports, r)
 	}
@@ -291,10 +292,10 @@ func (m *Member) reportSilent(p Peer, answers []Report) Report {
 	revision, known := m.lastKnownRevision(p)
 	r := Report{Peer: p, Revision: revision}
 	if slices.ContainsFunc(answers, func(other Report) bool { return other.Routing.sawShutdown(p.Name) }) {
-		r.setState(StateShutDown, admin.Finding{Reason: admin.ReasonShutDown})
+		r.setState(StateShutDown, problem.Finding{Reason: problem.ReasonShutDown})
 		return r
 	}
-	r.setState(StateUnreachable, admin.Finding{Reason: "it does not answer through NATS"})
+	r.setState(StateUnreachable, problem.Finding{Reason: "it does not answer through NATS"})
 	if known { // Only the list of members shows a revision.
 		r.Reason += "; its revision is the last one that it has reported"
 	} else {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // warningKind is the subject of a warning. A member has at most one warning of each kind.
@@ -22,7 +22,7 @@ const (
 // Warning is a problem of a member that does not stop edits. Members exchange it, so its fields keep
 // their names.
 type Warning struct {
-	admin.Finding
+	problem.Finding
 	LinkTo string // the other member, if an adapter's link to it is missing
 }
 
@@ -38,7 +38,7 @@ func wordWarnings(all []Warning) string {
 // ownWarnings returns the warnings that setWarning has set. The caller holds mu.
 func (m *Member) ownWarnings() (all []Warning) {
 	for _, f := range m.warnings {
-		if f != (admin.Finding{}) {
+		if f != (problem.Finding{}) {
 			all = append(all, Warning{Finding: f})
 		}
 	}
@@ -46,7 +46,7 @@ func (m *Member) ownWarnings() (all []Warning) {
 }
 
 // setWarning replaces the warning of a kind, and logs it if it is new. A zero finding ends the warning.
-func (m *Member) setWarning(kind warningKind, f admin.Finding) {
+func (m *Member) setWarning(kind warningKind, f problem.Finding) {
 	m.mu.Lock()
 	isNew := m.warnings[kind] != f
 	isRepeat := kind >= warningReplicas && m.warnings[kind].Reason != ""

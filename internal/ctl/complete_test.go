@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -34,7 +34,7 @@ func TestTabOffersNoNameThatAShellWouldTakeForAWildcard(t *testing.T) {
 }
 
 // routerWith returns a router that has the routes, each written as a pattern, a space and an address.
-func routerWith(t *testing.T, role admin.Role, routes ...string) *remote {
+func routerWith(t *testing.T, role access.Role, routes ...string) *remote {
 	d := newCoreCaller(t, role)
 	for _, route := range routes {
 		pattern, address, _ := strings.Cut(route, " ")
@@ -55,7 +55,7 @@ func fetchRows(t *testing.T, router *remote, f filter) []row {
 }
 
 func TestTabFetchesOnlyTheRoutesThatItMayOffer(t *testing.T) {
-	router := routerWith(t, admin.RoleAdmin, "orders amqp://blue.example", "orders amqp://user:secret@green.example:5672/q",
+	router := routerWith(t, access.RoleAdmin, "orders amqp://blue.example", "orders amqp://user:secret@green.example:5672/q",
 		"old/* amqps://[::1]:1", `top\%5 null`, "back-orders ws://blue.example:80/amqp", "jobs route:orders")
 	for _, c := range []struct {
 		command string
@@ -87,7 +87,7 @@ func TestTabFetchesOnlyTheRoutesThatItMayOffer(t *testing.T) {
 
 func TestTheFiltersOfTabRevealNothingThatIsMasked(t *testing.T) {
 	const reply = "$reply/node/0123456789abcdef"
-	for role, want := range map[admin.Role]int{admin.RoleViewer: 0, admin.RoleAdmin: 1} {
+	for role, want := range map[access.Role]int{access.RoleViewer: 0, access.RoleAdmin: 1} {
 		router := routerWith(t, role, "orders amqp://user:secret@blue.example", reply+" null")
 		for _, f := range []filter{{search: "user:sec"}, {prefix: reply[:len(reply)-1]}} {
 			if got := len(fetchRows(t, router, f)); got != want {

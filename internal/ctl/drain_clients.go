@@ -4,14 +4,14 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
 // needRoleToClose refuses drain --close before it has changed anything.
 func needRoleToClose(ctx context.Context, m caller) error {
 	a, err := (&remote{caller: m}).ask(ctx, "CALLER", nil)
-	if role := stringOf(a.body, "role"); err == nil && role != admin.RoleAdmin.String() {
+	if role := stringOf(a.body, "role"); err == nil && role != access.RoleAdmin.String() {
 		return failure("drain --close needs role admin, since it closes connections; this caller has %s", role)
 	}
 	return err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -316,7 +317,7 @@ func describeOtherRoutes(ctx context.Context, ed editor, e edit) string {
 	if atHop != nil {
 		all = atHop
 	}
-	return fmt.Sprintf(": %s leads to %s", patternCell(pattern), admin.ListSome(all))
+	return fmt.Sprintf(": %s leads to %s", patternCell(pattern), problem.ListSome(all))
 }
 
 // inheritedNote returns the note that a replace would hand on to another address, of which it may

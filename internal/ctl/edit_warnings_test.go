@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 )
 
 func writeTemporary(t *testing.T, name, content string) string {
@@ -46,7 +46,7 @@ func TestEditsWarnOfWhatTheyDoToAGroup(t *testing.T) {
 		{"a canary is taken back", canary, "split p a=100", ""},
 		{"a failover is split", failoverTable, "split p a=1 b=1", "p --> a: the split drops its pick=first | p --> b: the split drops"},
 	} {
-		router := newCoreCaller(t, admin.RoleOperator)
+		router := newCoreCaller(t, access.RoleOperator)
 		runOn(router, c.table, "load", "-")
 		for where, said := range map[string]string{
 			"a dry run": runWords(router, c.line+" --dry-run"),
@@ -72,7 +72,7 @@ func TestLintAdvisesOfARouteBesideAGroup(t *testing.T) {
 	if status != 0 || !strings.Contains(out, want) {
 		t.Errorf("status %d: %s", status, out)
 	}
-	router := newCoreCaller(t, admin.RoleOperator)
+	router := newCoreCaller(t, access.RoleOperator)
 	runOn(router, table, "load", "-")
 	wantParts(t, "a router", runWords(router, "lint"), want)
 }

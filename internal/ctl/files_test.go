@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
@@ -21,7 +22,7 @@ func (fakeFiles) Attributes() []string   { return []string{"path", "rows", "load
 func (f fakeFiles) List() []admin.Entity { return f }
 
 func TestListWarnsOfFilesThatAreNotInForce(t *testing.T) {
-	d := newCoreCaller(t, admin.RoleViewer)
+	d := newCoreCaller(t, access.RoleViewer)
 	if _, err := d.core.Table().Add("A", "amqp://h"); err != nil {
 		t.Fatal(err)
 	}
@@ -81,7 +82,7 @@ func TestStoreWarnsWhenAWatchedFileGetsTheRoutesOfOthers(t *testing.T) {
 		if err := os.WriteFile(c.target, []byte("a --> null\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		router := newCoreCaller(t, admin.RoleOperator)
+		router := newCoreCaller(t, access.RoleOperator)
 		router.core.Register(c.files)
 		got := runOn(router, "", "store", c.target)
 		if strings.Contains(got, "other watched files") != c.warns || !strings.Contains(got, "stored 0 routes") {

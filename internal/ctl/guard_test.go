@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -77,7 +78,7 @@ func TestOnlyAMoveUndoesAMove(t *testing.T) {
 func TestALoadWarnsWhenAHomeLosesThePrefixesOfClassic(t *testing.T) {
 	const home, note = "MAIN --> amqp://new ; mode=link", ` ; note="prefixes queue:// topic://; retired amqp://old"`
 	const warning = `warning: the home MAIN loses the note "prefixes queue:// topic://"`
-	router := newCoreCaller(t, admin.RoleOperator)
+	router := newCoreCaller(t, access.RoleOperator)
 	admin.AddHome(router.core, "MAIN")
 	for _, step := range []struct {
 		file  string

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -31,10 +31,10 @@ func hopsCommand(r *run) *cobra.Command {
 // hopWord returns the state of a hop as people read it.
 func hopWord(hop entity) string {
 	health := hop.text("health")
-	if admin.HopState(health) == admin.HopConnected && isDegraded(hop) {
+	if problem.HopState(health) == problem.HopConnected && isDegraded(hop) {
 		return "degraded"
 	}
-	return admin.StateWord(admin.TypeHop, health)
+	return problem.StateWord(problem.TypeHop, health)
 }
 
 // rewordHops gives each hop the word that status has for it. The hop itself does not know that it is a
@@ -42,14 +42,14 @@ func hopWord(hop entity) string {
 func rewordHops(ctx context.Context, m caller, hops []entity) {
 	problems, _ := gatherProblems(ctx, m, false)
 	for _, hop := range hops {
-		state := admin.HopState(hopWord(hop))
+		state := problem.HopState(hopWord(hop))
 		hop["state"] = string(state)
 		for _, p := range problems.Widest() {
-			word := admin.StateWord(p.Type, p.State)
+			word := problem.StateWord(p.Type, p.State)
 			switch {
-			case state == admin.HopIdle && word == admin.StateDown && p.Name == hop.text("name"):
+			case state == problem.HopIdle && word == problem.StateDown && p.Name == hop.text("name"):
 				hop["state"] = word
-			case state == admin.HopConnected && word == string(admin.HopFailing) && leadsTo(p.Address, hop):
+			case state == problem.HopConnected && word == string(problem.HopFailing) && leadsTo(p.Address, hop):
 				hop["state"] = word
 				hop["failing"] = true
 				hop["reason"] = cmp.Or(hop.text("reason"), "the route "+p.Name+" is failing")

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // nameMatchingPatterns helps with a list that has found no rows, because its argument is an address
@@ -27,7 +27,7 @@ func (r *run) nameMatchingPatterns(ctx context.Context, ed editor, f filter, row
 	}
 	if len(patterns) > 0 {
 		fmt.Fprintf(r.env.Stderr, "%s is no pattern of the table, but is matched by %s: routectl explain shows where it goes\n",
-			patternCell(cell(f.Pattern)), admin.ListSome(patterns))
+			patternCell(cell(f.Pattern)), problem.ListSome(patterns))
 	} else if prefix, hasStar := strings.CutSuffix(f.Pattern, "*"); hasStar && prefix != "" {
 		r.namePatternsBeginningWith(ctx, ed, prefix)
 	}
@@ -43,6 +43,6 @@ func (r *run) namePatternsBeginningWith(ctx context.Context, ed editor, prefix s
 		}
 	}
 	if len(patterns) > 0 {
-		fmt.Fprintf(r.env.Stderr, "%s* is no pattern of the table, but these begin with %[1]s: %s\n", cell(prefix), admin.ListSome(patterns))
+		fmt.Fprintf(r.env.Stderr, "%s* is no pattern of the table, but these begin with %[1]s: %s\n", cell(prefix), problem.ListSome(patterns))
 	}
 }

@@ -6,13 +6,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 func TestListShowsWhatTheRouterCounted(t *testing.T) {
 	at := time.Date(2026, 11, 30, 12, 0, 0, 5e8, time.UTC)
-	d := newCoreCaller(t, admin.RoleViewer)
+	d := newCoreCaller(t, access.RoleViewer)
 	d.core = admin.New(routetable.New(), admin.Options{
 		Name: "r",
 		RowCounters: func(r *routetable.Route) admin.RowCounters {

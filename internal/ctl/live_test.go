@@ -10,10 +10,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
+	"github.com/fingerpost/fingerpost/internal/access/users"
 	"github.com/fingerpost/fingerpost/internal/adapter/components"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/admin/users"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/verifiers"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -62,7 +63,7 @@ func startBroker(t *testing.T, core *admin.Core, n *dataplane.Node, file string)
 func roleUsers(t *testing.T) *users.Directory {
 	t.Helper()
 	var f users.File
-	for _, role := range []admin.Role{admin.RoleViewer, admin.RoleOperator, admin.RoleAdmin} {
+	for _, role := range []access.Role{access.RoleViewer, access.RoleOperator, access.RoleAdmin} {
 		v, err := verifiers.Of(role.String(), "secret")
 		if err != nil {
 			t.Fatal(err)

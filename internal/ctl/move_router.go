@@ -10,9 +10,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/move"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -91,7 +93,7 @@ func (t *moveRouter) sources(ctx context.Context) (all []move.Source, err error)
 			Name: e.text("name"), URL: e.text("url"), To: e.text("to"), Member: e.text("member"), Capabilities: e.text("capabilities"),
 			IsCarrier: e["carry"] == true, IsStored: e.text("origin") == routetable.OriginOperator,
 			RunsAt:    strings.FieldsFunc(e.text("runsAt"), func(r rune) bool { return r == ',' }),
-			IsRunning: admin.SourceState(e.text("state")) == admin.SourceRunning,
+			IsRunning: problem.SourceState(e.text("state")) == problem.SourceRunning,
 			State:     e.text("state"), Trouble: cmp.Or(e.text("waitingFor"), e.text("lastError")),
 			Received: uint64(e.number("received")), Unsettled: uint64(e.number("inFlight") + e.number("held")),
 		})
@@ -103,7 +105,7 @@ func (t *moveRouter) sources(ctx context.Context) (all []move.Source, err error)
 func (t *moveRouter) answer(ctx context.Context, q move.Questions, facts *move.Facts) error {
 	for _, n := range q.Features {
 		features, err := askBrokers[survey.Features](ctx, &t.remote, "FEATURES", []survey.Node{n}, 1)
-		if status, ok := errors.AsType[*statusError](err); ok && status.status == admin.StatusForbidden && t.role == admin.RoleViewer.String() {
+		if status, ok := errors.AsType[*statusError](err); ok && status.status == admin.StatusForbidden && t.role == access.RoleViewer.String() {
 			warning := "a viewer's plan does not know what " + n.Hop + " lacks, nor whether its hop has a user"
 			features = []survey.Features{{HasUser: true, Warning: warning}}
 		} else if err != nil {

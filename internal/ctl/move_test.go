@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/move"
@@ -26,7 +27,7 @@ type movingRouter struct {
 }
 
 func newMovingRouter(t *testing.T) *movingRouter {
-	m := &movingRouter{coreCaller: newCoreCaller(t, admin.RoleOperator)}
+	m := &movingRouter{coreCaller: newCoreCaller(t, access.RoleOperator)}
 	runOn(m, "", "add", "MAIN", "amqp://old", "--mode", "link")
 	for _, isSender := range []bool{false, true} {
 		way := survey.Way{Home: "MAIN", Address: "orders", Name: "orders"}
@@ -145,7 +146,7 @@ func TestMove(t *testing.T) {
 		}
 	})
 	inBubble(t, "a viewer gets a plan", func(t *testing.T, m *movingRouter) {
-		m.as.Role = admin.RoleViewer
+		m.as.Role = access.RoleViewer
 		if stdout, stderr, status := m.move("--dry-run"); status != 0 {
 			t.Errorf("status %d:\n%s%s", status, stdout, stderr)
 		}

@@ -5,13 +5,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 func TestADryRunPrintsTheDiffAndTheReroutedAddresses(t *testing.T) {
 	t.Parallel()
-	router := newCoreCaller(t, admin.RoleAdmin)
+	router := newCoreCaller(t, access.RoleAdmin)
 	managed := admin.NodeOf(router.core)
 	managed.Recent = func() (seen []admin.SeenAddress) {
 		for _, address := range []string{"eu/1", "eu/2", "new", "pair", "same"} {
@@ -70,7 +71,7 @@ func TestADryRunPrintsTheDiffAndTheReroutedAddresses(t *testing.T) {
 
 func TestADryRunOfAVerbSaysHowManyLinksWouldMove(t *testing.T) {
 	t.Parallel()
-	router := newCoreCaller(t, admin.RoleAdmin)
+	router := newCoreCaller(t, access.RoleAdmin)
 	managed := admin.NodeOf(router.core)
 	managed.PreviewLinks = func(edit admin.LinkEdit) (int, []string) {
 		if _, claim := edit.After.LookupLink("q", false); claim != routetable.ClaimLink {
@@ -96,7 +97,7 @@ func (unusedLog) Sync() error { return nil }
 func TestADryRunInAClusterSaysWhoseAddressesItCovers(t *testing.T) {
 	t.Parallel()
 	const notice = "cover only the member r,"
-	router := newCoreCaller(t, admin.RoleAdmin)
+	router := newCoreCaller(t, access.RoleAdmin)
 	if got := runOn(router, "add a null", "apply", "-", "--dry-run"); strings.Contains(got, notice) {
 		t.Errorf("a single router prints %q", got)
 	}

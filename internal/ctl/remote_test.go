@@ -12,6 +12,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -50,7 +51,7 @@ func (d *coreCaller) call(_ context.Context, q call) (reply, error) {
 	return readReply(&m)
 }
 
-func newCoreCaller(t *testing.T, role admin.Role) *coreCaller {
+func newCoreCaller(t *testing.T, role access.Role) *coreCaller {
 	noon := time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 	core := admin.New(routetable.New(), admin.Options{Name: "r", Now: func() time.Time { return noon }})
 	return &coreCaller{t: t, as: admin.Caller{User: "u", Remote: "127.0.0.1:4711", Role: role}, core: core}
@@ -58,7 +59,7 @@ func newCoreCaller(t *testing.T, role admin.Role) *coreCaller {
 
 func TestAScopedOperatorSeesNoDifferenceToWhatItHasStored(t *testing.T) {
 	t.Chdir(t.TempDir())
-	c := newCoreCaller(t, admin.RoleOperator)
+	c := newCoreCaller(t, access.RoleOperator)
 	open := func(context.Context) (editor, error) { return &remote{caller: c}, nil }
 	runLine(t, []string{"add", "b", "amqp://u:hunter2@h"}, open)
 	var err error
@@ -91,16 +92,16 @@ func TestRouterSessions(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Chdir(t.TempDir())
-			role := admin.RoleOperator
+			role := access.RoleOperator
 			if strings.HasPrefix(filepath.Base(file), "viewer") {
-				role = admin.RoleViewer
+				role = access.RoleViewer
 			}
 			d := newCoreCaller(t, role)
 			if _, err := d.core.Do(admin.Caller{}, admin.Subscribe{Pattern: "learned", Address: "link:7", Origin: "link:7"}); err != nil {
 				t.Fatal(err)
 			}
-			if role == admin.RoleViewer {
-				boss := admin.Caller{User: "boss", Via: "file:default.yaml", Role: admin.RoleAdmin}
+			if role == access.RoleViewer {
+				boss := admin.Caller{User: "boss", Via: "file:default.yaml", Role: access.RoleAdmin}
 				if _, err := d.core.Do(boss, admin.Add{Route: routetable.NewRoute("COLOSSUS", "amqp://user:secret@5.6.7.8:1234")}); err != nil {
 					t.Fatal(err)
 				}
@@ -120,7 +121,7 @@ func TestRouterSessions(t *testing.T) {
 }
 
 func TestListPagesOverOneSnapshot(t *testing.T) {
-	d := newCoreCaller(t, admin.RoleAdmin)
+	d := newCoreCaller(t, access.RoleAdmin)
 	var ops []routetable.Op
 	for i := range 2*pageRows + 7 {
 		ops = append(ops, routetable.Op{Verb: routetable.VerbAdd, Route: routetable.NewRoute("name-"+string(rune('a'+i%26))+strings.Repeat("x", i/26), "amqp://h")})
@@ -157,7 +158,7 @@ func TestListPagesOverOneSnapshot(t *testing.T) {
 }
 
 func TestLoadGoesInChunks(t *testing.T) {
-	d := newCoreCaller(t, admin.RoleAdmin)
+	d := newCoreCaller(t, access.RoleAdmin)
 	f := &routetable.File{}
 	for i := range 12_000 {
 		f.Routes = append(f.Routes, routetable.NewRoute("some/rather/long/name/for/a/pattern/"+string(rune('a'+i%26))+strings.Repeat("é", i%40)+strings.Repeat("z", i/400)+strings.Repeat("y", i%400/40), "amqp://host.example:5672/some/where"))
@@ -183,7 +184,7 @@ func TestLoadGoesInChunks(t *testing.T) {
 }
 
 func TestRefusedLoadIsAborted(t *testing.T) {
-	d := newCoreCaller(t, admin.RoleAdmin)
+	d := newCoreCaller(t, access.RoleAdmin)
 	_, err := (&remote{caller: d}).load(context.Background(), &routetable.File{Routes: []routetable.Route{routetable.NewRoute("A", "amqp://:99999")}}, loadOptions{})
 	if statusOf(err) != exitNo {
 		t.Errorf("got %v, want a refusal", err)
@@ -258,7 +259,7 @@ func TestInterruptedLoadChangesNothingOrAll(t *testing.T) {
 		{"LOAD-COMMIT", 200, "[LOAD-BEGIN LOAD-CHUNK LOAD-CHUNK LOAD-COMMIT]"},
 	} {
 		t.Run(c.at, func(t *testing.T) {
-			d := newCoreCaller(t, admin.RoleAdmin)
+			d := newCoreCaller(t, access.RoleAdmin)
 			ctx, interrupt := context.WithCancel(context.Background())
 			defer interrupt()
 			said := ""
@@ -295,18 +296,18 @@ func (c lostAt) call(ctx context.Context, q call) (reply, error) {
 
 func TestALoadWhoseAnswerIsLostSaysSo(t *testing.T) {
 	f := &routetable.File{Routes: []routetable.Route{routetable.NewRoute("A", "amqp://h")}}
-	_, err := (&remote{caller: lostAt{newCoreCaller(t, admin.RoleAdmin), "LOAD-COMMIT"}}).load(context.Background(), f, loadOptions{})
+	_, err := (&remote{caller: lostAt{newCoreCaller(t, access.RoleAdmin), "LOAD-COMMIT"}}).load(context.Background(), f, loadOptions{})
 	if statusOf(err) != exitUnreachable || !strings.Contains(errorText(err), "the result of the load is unknown") {
 		t.Errorf("a load whose commit has no answer: got %v, want status %d and an unknown result", err, exitUnreachable)
 	}
-	_, err = (&remote{caller: lostAt{newCoreCaller(t, admin.RoleAdmin), "LOAD-CHUNK"}}).load(context.Background(), f, loadOptions{})
+	_, err = (&remote{caller: lostAt{newCoreCaller(t, access.RoleAdmin), "LOAD-CHUNK"}}).load(context.Background(), f, loadOptions{})
 	if statusOf(err) != exitUnreachable || strings.Contains(errorText(err), "is unknown") {
 		t.Errorf("before the commit: got %v", err)
 	}
 }
 
 func TestDiffComesInPages(t *testing.T) {
-	d := newCoreCaller(t, admin.RoleAdmin)
+	d := newCoreCaller(t, access.RoleAdmin)
 	f := &routetable.File{}
 	for i := range 10_500 {
 		f.Routes = append(f.Routes, routetable.NewRoute(fmt.Sprintf("N%05d", i), "amqp://h"))

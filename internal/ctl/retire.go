@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/move"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -65,7 +65,7 @@ func (r *run) readQueues(file string) (_ *move.QueueList, err error) {
 }
 
 func (x *mover) retire(ctx context.Context, q move.RetireRequest) error {
-	if x.router.role != admin.RoleAdmin.String() || x.router.isScoped {
+	if x.router.role != access.RoleAdmin.String() || x.router.isScoped {
 		return failure("retire needs role admin, since it closes connections; this caller has %s", x.router.role)
 	}
 	r := &retirer{mover: x, request: q}

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/move/guard"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // quietWait is how long send waits for its first outcome before it says what it waits for.
@@ -57,16 +57,16 @@ func askWhyWaiting(ctx context.Context, at endpoint, o *sendOptions) []string {
 }
 
 // whyWaiting names the problems of a message's hops, or else the hops, which have yet to answer.
-func whyWaiting(x explanation, problems []admin.Problem) (lines []string) {
+func whyWaiting(x explanation, problems []problem.Problem) (lines []string) {
 	if !x.routed() {
 		return []string{"no route leads to a receiver or a hop yet"}
 	}
 	for _, p := range problems {
 		isThisHop := func(hop string) bool { return survey.WithoutPath(hop) == survey.WithoutPath(p.Name) }
-		if p.Type != admin.TypeHop || !slices.ContainsFunc(slices.Concat(x.Hops, x.Next), isThisHop) {
+		if p.Type != problem.TypeHop || !slices.ContainsFunc(slices.Concat(x.Hops, x.Next), isThisHop) {
 			continue
 		}
-		lines = append(lines, fmt.Sprintf("hop %s (%s): %s", p.Name, admin.StateWord(p.Type, p.State), cell(p.Statement())))
+		lines = append(lines, fmt.Sprintf("hop %s (%s): %s", p.Name, problem.StateWord(p.Type, p.State), cell(p.Statement())))
 		for _, m := range x.Matches {
 			if m.Hop != nil && isThisHop(*m.Hop) && !strings.ContainsAny(m.Address, ":./") {
 				lines = append(lines, fmt.Sprintf("the address %[1]s means a host: route:%[1]s leads to the receivers of that name", m.Address))
@@ -74,7 +74,7 @@ func whyWaiting(x explanation, problems []admin.Problem) (lines []string) {
 		}
 	}
 	if len(lines) == 0 && len(x.Hops) > 0 {
-		return []string{"it goes to " + admin.ListSome(x.Hops)}
+		return []string{"it goes to " + problem.ListSome(x.Hops)}
 	}
 	return lines
 }

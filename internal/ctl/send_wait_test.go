@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 func TestWaitingForAnOutcomeIsToldOnce(t *testing.T) {
@@ -36,7 +36,7 @@ func TestWhyAMessageWaits(t *testing.T) {
 	leadsTo := func(address, hop string, next ...string) explanation {
 		return explanation{Matches: []explainMatch{{Address: address, Hop: &hop, Used: true}}, Hops: []string{hop}, Next: next}
 	}
-	problems := []admin.Problem{
+	problems := []problem.Problem{
 		{Type: "hop", Name: "amqp://blue", State: "away", Reason: "no such host"},
 		{Type: "hop", Name: "amqp://other", State: "away", Reason: "refused"},
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -58,7 +59,7 @@ func TestSplit(t *testing.T) {
 		{"somebody gets the messages", "p --> a", "split p a=0", "every share is 0", "p --> a"},
 		{"a bad address changes nothing", "p --> a", "split p a=1 amqp://=1", "line 1: ", "p --> a"},
 	} {
-		router := newCoreCaller(t, admin.RoleOperator)
+		router := newCoreCaller(t, access.RoleOperator)
 		runOn(router, c.before, "load", "-")
 		wantParts(t, c.name, runOn(router, c.script, "apply", "-"), c.output)
 		if got := tableText(router.core); got != c.after {
@@ -69,7 +70,7 @@ func TestSplit(t *testing.T) {
 
 func TestSplitBesideAReceiver(t *testing.T) {
 	t.Parallel()
-	router := newCoreCaller(t, admin.RoleOperator)
+	router := newCoreCaller(t, access.RoleOperator)
 	runOn(router, "", "add", "p", "a")
 	if _, err := router.core.Do(admin.Caller{}, admin.Subscribe{Origin: "link:1", Pattern: "p", Address: "link:1", Pick: routetable.PickAny}); err != nil {
 		t.Fatal(err)
@@ -81,7 +82,7 @@ func TestSplitBesideAReceiver(t *testing.T) {
 
 func TestADryRunShowsShares(t *testing.T) {
 	t.Parallel()
-	router := newCoreCaller(t, admin.RoleOperator)
+	router := newCoreCaller(t, access.RoleOperator)
 	runOn(router, "split p a=95 b=5\nsplit outer route:p=1 c=1", "apply", "-")
 	wantParts(t, "without traffic", runOn(router, "", "split", "p", "a=1", "b=99", "--dry-run"), "p a 95% 1% p b 5% 99% dry run: 2 changed")
 	managed := admin.NodeOf(router.core)

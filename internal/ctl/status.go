@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // statusFirst are the attributes that a status shows first. The counters follow, sorted by name.
@@ -56,13 +57,13 @@ func (r *run) status(ctx context.Context, isLocal bool, since time.Duration) err
 	problems, hasProblems := gatherProblems(ctx, m, isLocal)
 	if hasProblems {
 		entity["problems"] = len(problems.Own)
-		entity["health"] = admin.HealthOf(problems.Own)
+		entity["health"] = problem.HealthOf(problems.Own)
 		entity["currentProblems"] = problems.Own
 	}
 	if problems.Cluster != nil {
 		entity["clusterProblems"] = problems.Cluster
 	}
-	var ended admin.EndedProblems
+	var ended problem.EndedProblems
 	if since > 0 {
 		if ended, err = gatherEndedProblems(ctx, m, isLocal, since); err != nil {
 			return err

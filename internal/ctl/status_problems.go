@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
-func drawProblems(p *printer, problems []admin.ClusterProblem) {
+func drawProblems(p *printer, problems []problem.ClusterProblem) {
 	if len(problems) == 0 {
 		p.line("no problems")
 	}
-	for _, x := range admin.LinesOf(problems) {
+	for _, x := range problem.LinesOf(problems) {
 		drawProblem(p, x.Severity, x, "since "+admin.TimeText(x.Since))
 	}
 	for _, x := range problems {
@@ -25,7 +26,7 @@ func drawProblems(p *printer, problems []admin.ClusterProblem) {
 	p.line("")
 }
 
-func drawEndedProblems(p *printer, ended admin.EndedProblems) {
+func drawEndedProblems(p *printer, ended problem.EndedProblems) {
 	if len(ended.Problems) == 0 {
 		p.line("nothing has ended in that time")
 	}
@@ -50,15 +51,15 @@ type clause struct {
 
 // drawProblem prints a problem's line. The clauses that do not fit stand below it, each after a mark, and
 // then the advice. Only the advice has no mark, so no text of a client or a peer can pass for it.
-func drawProblem(p *printer, label string, x admin.ClusterProblem, when string) {
+func drawProblem(p *printer, label string, x problem.ClusterProblem, when string) {
 	var line, below []string
 	words := len(strings.Fields(label + " " + when))
 	for i, c := range clausesOf(x) {
 		words += len(strings.Fields(c.text))
 		text := cell(c.text)
 		if c.failure != "" {
-			words += len(strings.Fields(admin.ErrorLabel))
-			text += "; " + admin.ErrorLabel + " " + cell(c.failure)
+			words += len(strings.Fields(problem.ErrorLabel))
+			text += "; " + problem.ErrorLabel + " " + cell(c.failure)
 		}
 		if i == 0 || words <= maxWords {
 			line = append(line, text)
@@ -75,10 +76,10 @@ func drawProblem(p *printer, label string, x admin.ClusterProblem, when string) 
 	}
 }
 
-func clausesOf(x admin.ClusterProblem) (all []clause) {
-	subject := fmt.Sprintf("%s %s (%s)", x.Type, x.Name, admin.StateWord(x.Type, x.State))
-	if x.Members != nil && x.Type != admin.TypeMember {
-		subject += " at " + admin.ListSome(x.Members)
+func clausesOf(x problem.ClusterProblem) (all []clause) {
+	subject := fmt.Sprintf("%s %s (%s)", x.Type, x.Name, problem.StateWord(x.Type, x.State))
+	if x.Members != nil && x.Type != problem.TypeMember {
+		subject += " at " + problem.ListSome(x.Members)
 	}
 	if x.Summary != "" {
 		all = append(all, clause{text: x.Summary})
@@ -103,7 +104,7 @@ func callForReport(ctx context.Context, m caller, operation string, arguments ma
 	return json.Unmarshal([]byte(stringOf(a.body, "report")), report)
 }
 
-func gatherEndedProblems(ctx context.Context, m caller, isLocal bool, period time.Duration) (ended admin.EndedProblems, err error) {
+func gatherEndedProblems(ctx context.Context, m caller, isLocal bool, period time.Duration) (ended problem.EndedProblems, err error) {
 	if err := callForReport(ctx, m, "ENDED-PROBLEMS", map[string]any{"local": isLocal, "since": period.String()}, &ended); err != nil {
 		return ended, fmt.Errorf("status --since: %w", err)
 	}
@@ -111,7 +112,7 @@ func gatherEndedProblems(ctx context.Context, m caller, isLocal bool, period tim
 }
 
 // gatherProblems returns what is wrong now. ok is false for an embedded router, which lists no problems.
-func gatherProblems(ctx context.Context, m caller, isLocal bool) (problems admin.ProblemReport, ok bool) {
+func gatherProblems(ctx context.Context, m caller, isLocal bool) (problems problem.Report, ok bool) {
 	err := callForReport(ctx, m, "PROBLEMS", map[string]any{"local": isLocal}, &problems)
 	return problems, err == nil
 }

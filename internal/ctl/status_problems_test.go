@@ -7,6 +7,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/problemlines"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 func TestAProblemsLineIsBriefAndItsAdviceStandsBelow(t *testing.T) {
@@ -14,43 +15,43 @@ func TestAProblemsLineIsBriefAndItsAdviceStandsBelow(t *testing.T) {
 	const subject = "route pay --> route:svc (down) at a, b: "
 	long := strings.TrimSpace(strings.Repeat("word ", 15))
 	for name, c := range map[string]struct {
-		admin.Problem
+		problem.Problem
 		want string
 	}{
 		"advice has lines of its own": {
-			admin.Problem{Reason: "no receiver", Advice: "run this:\nroutectl list"},
+			problem.Problem{Reason: "no receiver", Advice: "run this:\nroutectl list"},
 			subject + "no receiver" + when + "  run this:\n  routectl list\n",
 		},
 		"others are named on the line if they fit": {
-			admin.Problem{Reason: "no receiver", Also: "source in (waiting)"},
+			problem.Problem{Reason: "no receiver", Also: "source in (waiting)"},
 			subject + "no receiver; also source in (waiting)" + when,
 		},
 		"the clauses that do not fit stand before the advice": {
-			admin.Problem{Reason: long, Details: []string{"12 messages failed", "so did 3 more"}, Advice: "add receivers"},
+			problem.Problem{Reason: long, Details: []string{"12 messages failed", "so did 3 more"}, Advice: "add receivers"},
 			subject + long + "; 12 messages failed" + when + "  - so did 3 more\n  add receivers\n",
 		},
 		"an error's text does not count": {
-			admin.Problem{Reason: "it fails", Error: long + " " + long},
+			problem.Problem{Reason: "it fails", Error: long + " " + long},
 			subject + "it fails; last error: " + long + " " + long + when,
 		},
 		"an error's line breaks are escaped": {
-			admin.Problem{Reason: "it fails", Error: "bad; \n  run \"this\""},
+			problem.Problem{Reason: "it fails", Error: "bad; \n  run \"this\""},
 			subject + `it fails; last error: bad; \n  run \"this\"` + when,
 		},
 		"a summary's example may not fit": {
-			admin.Problem{Summary: "svc has no receiver; 9 names affected", Reason: long},
+			problem.Problem{Summary: "svc has no receiver; 9 names affected", Reason: long},
 			"svc has no receiver; 9 names affected" + when + "  - e.g. " + subject + long + "\n",
 		},
 	} {
-		x := admin.ClusterProblem{Problem: c.Problem, Members: []string{"a", "b"}}
-		x.Severity = admin.SeverityWarning
-		x.Type = admin.TypeRoute
+		x := problem.ClusterProblem{Problem: c.Problem, Members: []string{"a", "b"}}
+		x.Severity = problem.SeverityWarning
+		x.Type = problem.TypeRoute
 		x.Name = "pay --> route:svc"
-		x.State = admin.StateDown
+		x.State = problem.StateDown
 		x.Since = time.Date(2026, 3, 1, 2, 10, 5, 0, time.UTC)
 		var out strings.Builder
 		r := &run{env: Env{Stdout: &out}}
-		if err := r.print(nil, func(p *printer) { drawProblems(p, []admin.ClusterProblem{x}) }); err != nil {
+		if err := r.print(nil, func(p *printer) { drawProblems(p, []problem.ClusterProblem{x}) }); err != nil {
 			t.Fatal(err)
 		}
 		if want := "warning: " + c.want + "\n"; out.String() != want {

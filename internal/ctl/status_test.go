@@ -9,8 +9,10 @@ import (
 
 	"github.com/Azure/go-amqp"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -26,19 +28,19 @@ func serveCore(t *testing.T, core *admin.Core, access dataplane.Access) string {
 }
 
 // fixedProblems is a ProblemFinder whose problems never end.
-type fixedProblems []admin.Problem
+type fixedProblems []problem.Problem
 
-func (all fixedProblems) Gather(admin.Gathering) admin.ProblemReport {
-	return admin.ProblemReport{Own: slices.Clone(all)}
+func (all fixedProblems) Gather(admin.Gathering) problem.Report {
+	return problem.Report{Own: slices.Clone(all)}
 }
 
-func (fixedProblems) GatherEnded(admin.Gathering, time.Duration) admin.EndedProblems {
-	return admin.EndedProblems{}
+func (fixedProblems) GatherEnded(admin.Gathering, time.Duration) problem.EndedProblems {
+	return problem.EndedProblems{}
 }
 
 func TestStatusShowsTheProblemsAndTheirWorst(t *testing.T) {
 	core := admin.New(routetable.New(), admin.Options{})
-	admin.SetProblemFinder(core, fixedProblems{{Severity: admin.SeverityWarning, Type: "move", Name: "orders\x1b[2J", State: "stuck", Reason: "no such queue"}})
+	admin.SetProblemFinder(core, fixedProblems{{Severity: problem.SeverityWarning, Type: "move", Name: "orders\x1b[2J", State: "stuck", Reason: "no such queue"}})
 	url := serveCore(t, core, dataplane.Access{})
 	for form, want := range map[string]string{"wide": `warning: move orders\x1b[2J (stuck): no such queue`, "json": `"WARNING"`} {
 		if out, errs, status := routectl(t, "--url", url, "status", "-o", form); status != exitDone || !strings.Contains(out, want) {
@@ -48,9 +50,9 @@ func TestStatusShowsTheProblemsAndTheirWorst(t *testing.T) {
 }
 
 func TestStatusBeginsWithTheProblems(t *testing.T) {
-	for want, problems := range map[string][]admin.Problem{
+	for want, problems := range map[string][]problem.Problem{
 		"no problems\n\n": nil,
-		"error: hop a (down): down; since 1970-01-01 00:01:00Z\n\n": {{Since: time.Unix(60, 0), Severity: admin.SeverityError, Type: "hop", Name: "a", State: "away", Reason: "down"}},
+		"error: hop a (down): down; since 1970-01-01 00:01:00Z\n\n": {{Since: time.Unix(60, 0), Severity: problem.SeverityError, Type: "hop", Name: "a", State: "away", Reason: "down"}},
 	} {
 		core := admin.New(routetable.New(), admin.Options{})
 		admin.SetProblemFinder(core, fixedProblems(problems))
@@ -62,7 +64,7 @@ func TestStatusBeginsWithTheProblems(t *testing.T) {
 
 func TestOnlyALocalAdminManagesAtTheConnectionLimit(t *testing.T) {
 	for _, isLocal := range []bool{true, false} {
-		access := dataplane.Access{Limits: dataplane.Limits{Connections: 1}, DistrustLoopback: !isLocal, AnonymousRole: admin.RoleAdmin}
+		access := dataplane.Access{Limits: dataplane.Limits{Connections: 1}, DistrustLoopback: !isLocal, AnonymousRole: access.RoleAdmin}
 		url := serveCore(t, admin.New(routetable.New(), admin.Options{}), access)
 		leak, err := amqp.Dial(t.Context(), url, &amqp.ConnOptions{ContainerID: "the-leak"})
 		if err != nil {

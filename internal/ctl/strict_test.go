@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -13,7 +14,7 @@ func TestALoadRunsTheExpectTestsOfItsFile(t *testing.T) {
 	t.Parallel()
 	const failing = "match: all\nroutes:\n  - {pattern: orders, address: null}\nexpect:\n  - {address: other, hops: []}\n\n  - {address: orders, hops: ['amqp://b']}\n"
 	const failure = "line 7: expect test failed: orders: got null, want amqp://b"
-	router := newCoreCaller(t, admin.RoleOperator)
+	router := newCoreCaller(t, access.RoleOperator)
 	file := writeTemp(t, "t.routes", "kept --> null\n")
 	for name, load := range map[string]func(flags ...string) string{
 		"a router": func(flags ...string) string { return runOn(router, failing, append(flags, "load", "-")...) },

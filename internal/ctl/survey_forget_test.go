@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -23,14 +24,14 @@ func TestOnlyAnOperatorWithoutAnEditListForgets(t *testing.T) {
 		status = r.run(t.Context(), append([]string{"survey", "--forget"}, words...))
 		return out.String(), errs.String(), status
 	}
-	operator := admin.Caller{User: "ann", Role: admin.RoleOperator}
+	operator := admin.Caller{User: "ann", Role: access.RoleOperator}
 	for _, c := range []struct {
 		as    admin.Caller
 		words []string
 		want  string
 	}{
-		{admin.Caller{Role: admin.RoleViewer}, []string{"orders"}, "operator"},
-		{admin.Caller{Role: admin.RoleOperator, Scope: scope}, []string{"orders"}, "without an edit list"},
+		{admin.Caller{Role: access.RoleViewer}, []string{"orders"}, "operator"},
+		{admin.Caller{Role: access.RoleOperator, Scope: scope}, []string{"orders"}, "without an edit list"},
 		{operator, []string{"ordrs"}, `no address matches "ordrs"`},
 		{operator, []string{""}, "one pattern"},
 		{operator, []string{"orders", "other"}, "one pattern"},

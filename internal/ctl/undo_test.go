@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -16,7 +17,7 @@ func TestUndoRestoresTheTableAfterAnyEditOfOnePattern(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(1, 2))
 	oneOf := func(list ...string) string { return list[random.IntN(len(list))] }
-	router := newCoreCaller(t, admin.RoleOperator)
+	router := newCoreCaller(t, access.RoleOperator)
 	undone := 0
 	for range 80 {
 		pattern := oneOf("p", "p", "q", "r*")
@@ -49,7 +50,7 @@ func TestUndoRestoresTheTableAfterAnyEditOfOnePattern(t *testing.T) {
 
 func TestHistoryAndUndoOfOnePattern(t *testing.T) {
 	t.Parallel()
-	router := newCoreCaller(t, admin.RoleOperator)
+	router := newCoreCaller(t, access.RoleOperator)
 	for _, step := range [][2]string{
 		{"undo p", "nothing to undo"},
 		{"history p", "no recent changes"},
@@ -73,13 +74,13 @@ func TestHistoryAndUndoOfOnePattern(t *testing.T) {
 	runWords(router, "add own null")
 	wantParts(t, "another's name", runWords(router, "undo p"), "outside this user's edit list")
 	wantParts(t, "its own name", runWords(router, "undo own"), "1 removed")
-	router.as.Role = admin.RoleViewer
+	router.as.Role = access.RoleViewer
 	wantParts(t, "a viewer", runWords(router, "undo own"), "operator")
 }
 
 func TestUndoKeepsARouteWithItsFile(t *testing.T) {
 	t.Parallel()
-	router := newCoreCaller(t, admin.RoleOperator)
+	router := newCoreCaller(t, access.RoleOperator)
 	route := routetable.NewRoute("p", "a")
 	route.Pick = routetable.PickFirst
 	load := routetable.Op{Verb: routetable.VerbLoad, Origin: "file:t", Routes: []routetable.Route{route}}
@@ -108,7 +109,7 @@ func TestUndoRefusesToUndoAMove(t *testing.T) {
 
 func TestUndoingASwapAddsAndRemovesNothing(t *testing.T) {
 	t.Parallel()
-	router := newCoreCaller(t, admin.RoleOperator)
+	router := newCoreCaller(t, access.RoleOperator)
 	runOn(router, failoverTable, "load", "-")
 	runWords(router, "replace-all p b a --pick first")
 	wantParts(t, "a swap", runWords(router, "undo p"), "revision 2 1 changed (revision 3)")

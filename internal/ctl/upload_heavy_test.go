@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 )
 
 func TestALargeLoadIsAnsweredAlikeByOldAndNewRouters(t *testing.T) {
@@ -18,7 +18,7 @@ func TestALargeLoadIsAnsweredAlikeByOldAndNewRouters(t *testing.T) {
 		{"x --> amqp://h:port\n", "--merge=false", "routectl: load: standard input: line 602, column 7: "},
 		{"x --> route:x\n", "--merge=false", "routectl: load: standard input: line 602, column 1: address: the names form a loop"},
 	} {
-		current, released := newCoreCaller(t, admin.RoleAdmin), rowsOnlyRouter{newCoreCaller(t, admin.RoleAdmin)}
+		current, released := newCoreCaller(t, access.RoleAdmin), rowsOnlyRouter{newCoreCaller(t, access.RoleAdmin)}
 		got, old := runOn(current, largeTable()+x.tail, "load", "-", x.flag), runOn(released, largeTable()+x.tail, "load", "-", x.flag)
 		if got != old || !strings.Contains(got, x.want) {
 			t.Errorf("%q %s: got %q, and from an old router %q; want %q", x.tail, x.flag, got, old, x.want)

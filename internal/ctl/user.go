@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/admin/users"
+	"github.com/fingerpost/fingerpost/internal/access"
+	"github.com/fingerpost/fingerpost/internal/access/users"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/base/textfile"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -102,7 +102,7 @@ func (r *run) userAdd(c *cobra.Command, file, name string, f *userFlags) error {
 	if f.noReceive {
 		e.Receive = []string{}
 	}
-	role, err := admin.ParseRole(f.role)
+	role, err := access.ParseRole(f.role)
 	if err != nil {
 		return usage("--role: %v", err)
 	}
@@ -110,7 +110,7 @@ func (r *run) userAdd(c *cobra.Command, file, name string, f *userFlags) error {
 		e.Role = &role
 	}
 	for _, list := range [][]string{f.send, f.receive} {
-		if _, err := admin.NewGrants(list); err != nil {
+		if _, err := access.NewGrants(list); err != nil {
 			return usage("user add: %v", err)
 		}
 	}
@@ -157,12 +157,12 @@ func (r *run) warnOfUser(file, name string) {
 
 func (f *userFlags) checkScope() error {
 	for _, entry := range f.edit {
-		if err := admin.CheckEdit(entry); err != nil {
+		if err := access.CheckEdit(entry); err != nil {
 			return usage("--edit %q: %v", entry, err)
 		}
 	}
 	for _, entry := range f.editTo {
-		if err := admin.CheckEditTo(entry); err != nil {
+		if err := access.CheckEditTo(entry); err != nil {
 			return usage("--edit-to %q: %v", routetable.MaskUserinfo(entry), err)
 		}
 	}

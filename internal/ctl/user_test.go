@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/admin/users"
+	"github.com/fingerpost/fingerpost/internal/access/users"
 )
 
 func TestUsers(t *testing.T) {

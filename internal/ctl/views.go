@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // entity is one managed object of a router, as a map of its attributes.
@@ -185,7 +186,7 @@ func attributeCell(e entity, attribute string) string {
 	case "outcomes":
 		return failuresCell(admin.ReadOutcomes(e[attribute]))
 	case "state":
-		return admin.StateWord("", text)
+		return problem.StateWord("", text)
 	case "reason":
 		if e["lacksReceiver"] == true {
 			return "no receiver"

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -51,7 +52,7 @@ func runView(t *testing.T, d *coreCaller, args ...string) (stdout, stderr string
 }
 
 func TestViews(t *testing.T) {
-	d := newCoreCaller(t, admin.RoleAdmin)
+	d := newCoreCaller(t, access.RoleAdmin)
 	connections := []admin.Entity{
 		{"name": "1", "identity": "connection/1", "class": "client", "container": "a\tb", "remote": "1.2.3.4:5", "links": uint64(2), "received": uint64(7), "since": "2026-11-30T10:11:12Z"},
 		{"name": "2", "identity": "connection/2", "class": "hop", "container": "c", "remote": "h:5672", "links": uint64(1), "sent": uint64(9)},
@@ -103,14 +104,14 @@ func TestViews(t *testing.T) {
 			t.Errorf("%s: %d %q %q", args, status, out, errs)
 		}
 	}
-	d.as.Role = admin.RoleNone
+	d.as.Role = access.RoleNone
 	if _, errs, status := runView(t, d, "links"); status != exitNo || !strings.Contains(errs, "viewer") {
 		t.Errorf("without a role: %d %q", status, errs)
 	}
 }
 
 func TestTopIsWhatHappenedBetweenTwoLooks(t *testing.T) {
-	d := newCoreCaller(t, admin.RoleViewer)
+	d := newCoreCaller(t, access.RoleViewer)
 	n := uint64(0)
 	connection := []admin.Entity{{}}
 	hop, lost := []admin.Entity{{}}, []admin.Entity{{}}
@@ -183,7 +184,7 @@ func TestViewsNeedARouter(t *testing.T) {
 
 // A status shows what there is to see; the counters at 0 are in the other forms.
 func TestStatusLeavesOutZeros(t *testing.T) {
-	d := newCoreCaller(t, admin.RoleAdmin)
+	d := newCoreCaller(t, access.RoleAdmin)
 	d.core = admin.New(routetable.New(), admin.Options{Name: "r", Counters: func() map[string]uint64 {
 		return map[string]uint64{"accepted": 7, "looped": 0, "expired": 0}
 	}})
@@ -221,7 +222,7 @@ func (farRouter) Forget(name string) (int, error) {
 }
 
 func TestPeersForget(t *testing.T) {
-	d := newCoreCaller(t, admin.RoleOperator)
+	d := newCoreCaller(t, access.RoleOperator)
 	d.core.Register(admin.Peers(func() []admin.Entity { return nil }, farRouter{}))
 	for _, c := range []struct {
 		args, want string

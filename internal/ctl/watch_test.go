@@ -13,6 +13,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -56,7 +57,7 @@ func TestWatchPrintsChanges(t *testing.T) {
 	core, host := startRouter(t)
 	do := func(cmd admin.Command) {
 		t.Helper()
-		if _, err := core.Do(admin.Caller{User: "boss", Remote: "console", Role: admin.RoleAdmin}, cmd); err != nil {
+		if _, err := core.Do(admin.Caller{User: "boss", Remote: "console", Role: access.RoleAdmin}, cmd); err != nil {
 			t.Fatal(err)
 		}
 	}

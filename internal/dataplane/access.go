@@ -6,7 +6,7 @@ import (
 	"net"
 	"slices"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -17,7 +17,7 @@ import (
 type Access struct {
 	Users         Users
 	Tokens        Tokens
-	AnonymousRole admin.Role
+	AnonymousRole access.Role
 	Limits        Limits
 
 	DistrustLoopback bool
@@ -31,26 +31,26 @@ type Access struct {
 // reports true, hops without an entry in Hops.By may only send replies.
 type Users interface {
 	// Account returns the named user's account, or nil if there is no such user.
-	Account(name string) *admin.Account
+	Account(name string) *access.Account
 	// Logins returns the checker of the users' passwords, or nil if nobody has one. A password
 	// cannot be checked by a callback.
 	Logins() *amqp.Logins
 }
 
-// access is an Access with the values derived from it.
-type access struct {
+// accessRules is an Access with the values derived from it.
+type accessRules struct {
 	Access
-	local, remote *admin.Account // the accounts of ANONYMOUS
-	noLogins      *amqp.Logins   // refuses every password
+	local, remote *access.Account // the accounts of ANONYMOUS
+	noLogins      *amqp.Logins    // refuses every password
 	trust         trust.Policy
 	http          ListenOptions // the options of Node.WebSocket's handler
 }
 
-func newAccess(a Access) *access {
+func newAccess(a Access) *accessRules {
 	a.Limits = a.Limits.WithDefaults()
 	a.Tokens = comparableTokens(a.Tokens)
 	h := cmp.Or(a.HTTP, &HTTPAccess{})
-	return &access{
+	return &accessRules{
 		Access:   a,
 		noLogins: amqp.NewLogins(nil, nil),
 		trust:    trust.Policy{DistrustLoopback: a.DistrustLoopback, Hosts: h.Hosts},
@@ -58,14 +58,14 @@ func newAccess(a Access) *access {
 			SASL: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, WholeOnly: h.WholeOnly,
 			RejectFailures: h.RejectFailures, PassFailures: h.PassFailures, RouteBy: h.RouteBy,
 		},
-		local:  &admin.Account{Role: admin.RoleAdmin, Send: admin.GrantsOfPubSub(), Receive: admin.GrantsOfPubSub()},
-		remote: &admin.Account{Role: a.AnonymousRole},
+		local:  &access.Account{Role: access.RoleAdmin, Send: access.GrantsOfPubSub(), Receive: access.GrantsOfPubSub()},
+		remote: &access.Account{Role: a.AnonymousRole},
 	}
 }
 
 // options returns the options of a listener. Nil means the HTTP listener, whose options are part of
 // the access and may change.
-func (a *access) options(l *listener) *ListenOptions {
+func (a *accessRules) options(l *listener) *ListenOptions {
 	if l == nil {
 		return &a.http
 	}
@@ -78,7 +78,7 @@ var (
 )
 
 // account returns what a client may do, or why it is refused. An empty user is ANONYMOUS.
-func (a *access) account(user string, client *clientOrigin) (*admin.Account, error) {
+func (a *accessRules) account(user string, client *clientOrigin) (*access.Account, error) {
 	if user != "" {
 		if account := a.user(user); account != nil {
 			return account.WithDefaults(), nil
@@ -99,7 +99,7 @@ func (a *access) account(user string, client *clientOrigin) (*admin.Account, err
 
 // accountOf is like account, but also handles clients that logged in with a token or at the home's
 // broker.
-func (a *access) accountOf(user string, client *clientOrigin) (*admin.Account, error) {
+func (a *accessRules) accountOf(user string, client *clientOrigin) (*access.Account, error) {
 	if client.isDelegated {
 		if !client.hasBrokerLogin && !a.admitsAnonymous(client) {
 			return nil, errLoginRequired
@@ -114,7 +114,7 @@ func (a *access) accountOf(user string, client *clientOrigin) (*admin.Account, e
 
 // admitsAnonymous reports whether a client may stay without a login. Where somebody can log in, it
 // may only if the listener names ANONYMOUS.
-func (a *access) admitsAnonymous(client *clientOrigin) bool {
+func (a *accessRules) admitsAnonymous(client *clientOrigin) bool {
 	if named := a.options(client.listener).SASL; len(named) > 0 {
 		return slices.Contains(named, "ANONYMOUS")
 	}
@@ -122,15 +122,15 @@ func (a *access) admitsAnonymous(client *clientOrigin) bool {
 }
 
 // user returns the account of a user who has logged in, or nil if there is no such user.
-func (a *access) user(name string) *admin.Account {
+func (a *accessRules) user(name string) *access.Account {
 	if a.Users == nil {
-		return &admin.Account{Name: name} // A certificate named the user.
+		return &access.Account{Name: name} // A certificate named the user.
 	}
 	return a.Users.Account(name)
 }
 
 // mechanisms returns the mechanisms that a client is offered, and whether it has to use one.
-func (a *access) mechanisms(c *conn, nc net.Conn, o *ListenOptions) (list []engine.Mechanism, required bool) {
+func (a *accessRules) mechanisms(c *conn, nc net.Conn, o *ListenOptions) (list []engine.Mechanism, required bool) {
 	for _, name := range a.mechanismNames(&c.client) {
 		switch name {
 		case "ANONYMOUS":
@@ -159,13 +159,13 @@ func (a *access) mechanisms(c *conn, nc net.Conn, o *ListenOptions) (list []engi
 }
 
 // mechanismNames returns the names of the SASL mechanisms that a client may be offered.
-func (a *access) mechanismNames(client *clientOrigin) []string {
+func (a *accessRules) mechanismNames(client *clientOrigin) []string {
 	names := slices.Clone(a.options(client.listener).mechanisms())
 	return slices.DeleteFunc(names, func(name string) bool { return name == "ANONYMOUS" && !a.admitsAnonymous(client) })
 }
 
 // allowsPlain reports whether a client may show its password.
-func (a *access) allowsPlain(nc net.Conn, o *ListenOptions) bool {
+func (a *accessRules) allowsPlain(nc net.Conn, o *ListenOptions) bool {
 	return amqp.Secured(nc) != nil || o.AllowInsecurePlain || a.trust.Local(amqp.PeerOf(nc))
 }
 
@@ -190,7 +190,7 @@ func (n *Node) SetAccess(a Access) {
 
 // updateAccount sets the client's account from a, or closes the connection if it has none any more.
 // The caller holds the lock.
-func (c *conn) updateAccount(a *access) {
+func (c *conn) updateAccount(a *accessRules) {
 	account, err := a.accountOf(c.caller.User, &c.client)
 	if err != nil {
 		c.revoke(err)
@@ -206,8 +206,8 @@ func (c *conn) updateAccount(a *access) {
 
 // revoke takes all rights from the client, and closes its connection. The caller holds the lock.
 func (c *conn) revoke(reason error) {
-	c.account = &admin.Account{Name: c.caller.User, Send: nobody(), Receive: nobody()}
-	c.caller.Role = admin.RoleNone
+	c.account = &access.Account{Name: c.caller.User, Send: nobody(), Receive: nobody()}
+	c.caller.Role = access.RoleNone
 	c.transport.CloseLocked(&engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: reason.Error()})
 }
 
@@ -220,8 +220,8 @@ func (c *conn) arrival() trust.Peer {
 }
 
 // nobody returns grants that allow no address.
-func nobody() *admin.Grants {
-	g, _ := admin.NewGrants(nil) // An empty list cannot fail.
+func nobody() *access.Grants {
+	g, _ := access.NewGrants(nil) // An empty list cannot fail.
 	return g
 }
 

@@ -3,6 +3,7 @@ package dataplane
 import (
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -16,7 +17,7 @@ import (
 // mayName returns an error if a sender may not attach to its target.
 func (c *conn) mayName(in *inboundLink) *engine.LinkError {
 	switch {
-	case in.target == managementAddress && c.caller.Role == admin.RoleNone:
+	case in.target == managementAddress && c.caller.Role == access.RoleNone:
 		admin.AuditNoRole(c.node.core, c.caller)
 		return unauthorized("this client has no role at $management: log in as a user who has one, or with a token that has the scope fingerpost.role:ROLE (ANONYMOUS has one only from loopback, without a proxy, while trustLoopback is on)")
 	case in.hasTarget && in.target != managementAddress && !(c.account.Send.Allow(in.target) && c.mayPass(in, in.target)):
@@ -68,7 +69,7 @@ func (c *conn) isGranted(r *receiver) bool {
 	case !c.isInScope(r):
 		return false
 	case r.isPattern:
-		return c.account.Role >= admin.RoleOperator
+		return c.account.Role >= access.RoleOperator
 	}
 	return c.account.Receive.Allow(r.address) && allowsNameIn(c.account.Receive, r.address)
 }

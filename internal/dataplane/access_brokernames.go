@@ -3,7 +3,7 @@ package dataplane
 import (
 	"cmp"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp/brokername"
 	"github.com/fingerpost/fingerpost/internal/amqp/brokername/inframe"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -17,7 +17,7 @@ import (
 // isOutsider reports whether the other end is a client, or a hop that has a send list. Neither may
 // borrow the rights that the router has at its hops.
 func (c *conn) isOutsider() bool {
-	return c.client.accepted || (c.dialled != nil && c.dialled.account == nil && admin.SendLimitOf(c.account).IsSet())
+	return c.client.accepted || (c.dialled != nil && c.dialled.account == nil && access.SendLimitOf(c.account).IsSet())
 }
 
 // sendLimit returns the limit on the names that brokers may read from the connection's messages.
@@ -25,7 +25,7 @@ func (c *conn) sendLimit() brokername.Limit {
 	if !c.isOutsider() || c.member != nil { // A member has checked its own clients.
 		return brokername.Limit{}
 	}
-	return admin.SendLimitOf(c.account)
+	return access.SendLimitOf(c.account)
 }
 
 // noteNames records which of a message's addresses a dialled hop may route by, so that they can be

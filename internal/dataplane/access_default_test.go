@@ -9,8 +9,8 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/admin/users"
+	"github.com/fingerpost/fingerpost/internal/access"
+	"github.com/fingerpost/fingerpost/internal/access/users"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
 )
@@ -90,17 +90,17 @@ type noTokens struct{ dataplane.Tokens }
 // ownAccounts gives every user one account that the program has made itself.
 type ownAccounts struct {
 	dataplane.Users
-	account *admin.Account
+	account *access.Account
 }
 
-func (u ownAccounts) Account(string) *admin.Account { return u.account }
+func (u ownAccounts) Account(string) *access.Account { return u.account }
 
 func TestTheEditListIsTheDefaultOfTheOtherLists(t *testing.T) {
 	t.Parallel()
 	edit := []string{"a/*", "topic:a*"}
-	fromFile := people(t, users.User{Name: "team", Role: admin.RoleOperator, Edit: edit})
-	own := &admin.Account{Name: "team", Role: admin.RoleOperator, Edits: &admin.EditLists{Edit: edit}}
-	withReceive := people(t, users.User{Name: "team", Role: admin.RoleOperator, Edit: edit, Receive: []string{"b/*"}})
+	fromFile := people(t, users.User{Name: "team", Role: access.RoleOperator, Edit: edit})
+	own := &access.Account{Name: "team", Role: access.RoleOperator, Edits: &access.EditLists{Edit: edit}}
+	withReceive := people(t, users.User{Name: "team", Role: access.RoleOperator, Edit: edit, Receive: []string{"b/*"}})
 	for _, x := range []struct {
 		name          string
 		users         dataplane.Users

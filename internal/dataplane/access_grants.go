@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	routeaddress "github.com/fingerpost/fingerpost/internal/route/address"
 )
 
@@ -61,7 +61,7 @@ func (c *conn) grantsAllow(l *inboundLink, d *delivery, p *plan) bool {
 // mayCarry reports whether the client may use the names in this message that the next node may
 // route by. These names differ among the messages of one plan, so the result cannot be cached.
 func (c *conn) mayCarry(d *delivery, p *plan) bool {
-	limit := admin.SendLimitOf(c.account)
+	limit := access.SendLimitOf(c.account)
 	if x := &d.extras().naming; x.byTarget || x.given != "" { // The plan is not for the message's "to".
 		for _, name := range d.carriedNames() {
 			if name != "" && !allowsNameIn(c.account.Send, name) {
@@ -85,14 +85,14 @@ func (c *conn) mayUseOnward(p *plan, m *Message) bool {
 		}
 	}
 	own := p.nameOf(m)
-	return (own == "" || allowsNameIn(c.account.Send, own)) && p.checkAddresses(admin.SendLimitOf(c.account), m) == nil
+	return (own == "" || allowsNameIn(c.account.Send, own)) && p.checkAddresses(access.SendLimitOf(c.account), m) == nil
 }
 
 // mayChooseTarget reports whether the client may choose a link target at a dialled hop. Only an admin
 // of the whole table may choose the management endpoint.
 func (c *conn) mayChooseTarget(target string) bool {
 	if target == managementAddress {
-		return c.account.Role >= admin.RoleAdmin && !c.account.IsScoped()
+		return c.account.Role >= access.RoleAdmin && !c.account.IsScoped()
 	}
 	return c.account.Send.Allow(target)
 }
@@ -112,7 +112,7 @@ func (p *plan) noteTarget(target, written string) {
 
 // allowsNameIn reports whether grants allow the name in an address. A grant for a whole amqp URL
 // does not extend to a name with a reserved scheme.
-func allowsNameIn(g *admin.Grants, address string) bool {
+func allowsNameIn(g *access.Grants, address string) bool {
 	name, isURL := routeaddress.URLName(address)
 	if !isURL {
 		return g.Allow(address)

@@ -5,8 +5,8 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/admin/users"
+	"github.com/fingerpost/fingerpost/internal/access"
+	"github.com/fingerpost/fingerpost/internal/access/users"
 	transport "github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -59,11 +59,11 @@ func TestTheRepliesOfANodeAreHeldToTheList(t *testing.T) {
 func TestAWatchEndsWithItsRoleOrItsConnection(t *testing.T) {
 	for what, end := range map[string]func(*router, *amqp.Conn){
 		"role": func(r *router, _ *amqp.Conn) {
-			r.node.SetAccess(accessOf(t, users.User{Name: "eve", Role: admin.RoleViewer}))
+			r.node.SetAccess(accessOf(t, users.User{Name: "eve", Role: access.RoleViewer}))
 		},
 		"connection": func(_ *router, c *amqp.Conn) { c.Close() },
 	} {
-		r := start(t, dataplane.Options{Access: accessOf(t, users.User{Name: "eve", Role: admin.RoleOperator})})
+		r := start(t, dataplane.Options{Access: accessOf(t, users.User{Name: "eve", Role: access.RoleOperator})})
 		c := r.loginAs("eve")
 		a := &asker{t, mustSender(t, sessionOf(t, c), "$management"), r.receiver("elsewhere", nil)}
 		a.send("w", "WATCH", "", nil)
@@ -134,7 +134,7 @@ type meddled struct {
 	meanwhile func(name string)
 }
 
-func (m meddled) Account(name string) *admin.Account {
+func (m meddled) Account(name string) *access.Account {
 	m.meanwhile(name)
 	return m.Users.Account(name)
 }

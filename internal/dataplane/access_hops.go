@@ -1,6 +1,6 @@
 package dataplane
 
-import "github.com/fingerpost/fingerpost/internal/admin"
+import "github.com/fingerpost/fingerpost/internal/access"
 
 // A hop that this node has dialled may attach links too, but has not logged in. It gets the first of
 // these accounts that exists: the one that the node has given its peer, its entry in Hops.By, or a
@@ -10,7 +10,7 @@ import "github.com/fingerpost/fingerpost/internal/admin"
 // only from senders' direct URLs. It may be a server that those senders control, so it gets no more
 // rights than any client. If scoped operators exist, the same holds for every peer without an entry
 // in Hops, since a scoped operator may have written its route.
-func (p *peer) grants() *admin.Account {
+func (p *peer) grants() *access.Account {
 	a := p.node.access.Load()
 	listed := p.node.hops.settings.Load().accounts[HopKey(&p.endpoint)]
 	switch {
@@ -19,35 +19,35 @@ func (p *peer) grants() *admin.Account {
 	case listed != nil:
 		return listed
 	case p.named.Load() && !a.hasTeams():
-		return &admin.Account{Send: admin.GrantsOfPubSub(), Receive: admin.GrantsOfPubSub()}
+		return &access.Account{Send: access.GrantsOfPubSub(), Receive: access.GrantsOfPubSub()}
 	case !a.hasLogins():
-		return &admin.Account{}
+		return &access.Account{}
 	}
-	return &admin.Account{Send: nobody(), Receive: nobody()}
+	return &access.Account{Send: nobody(), Receive: nobody()}
 }
 
 // hasTeams reports whether a scoped operator could log in.
-func (a *access) hasTeams() bool {
+func (a *accessRules) hasTeams() bool {
 	users, ok := a.Users.(interface{ HasScopedOperators() bool })
 	return a.Tokens != nil || (ok && users.HasScopedOperators())
 }
 
 // accountsOf returns the account for each entry of h.By, keyed by HopKey.
-func accountsOf(h Hops) map[string]*admin.Account {
-	accounts := map[string]*admin.Account{}
+func accountsOf(h Hops) map[string]*access.Account {
+	accounts := map[string]*access.Account{}
 	for key, hop := range h.By {
 		if hop != nil {
-			accounts[key] = &admin.Account{Send: grantsOfHop(hop.Send), Receive: grantsOfHop(hop.Receive)}
+			accounts[key] = &access.Account{Send: grantsOfHop(hop.Send), Receive: grantsOfHop(hop.Receive)}
 		}
 	}
 	return accounts
 }
 
-func grantsOfHop(patterns []string) *admin.Grants {
+func grantsOfHop(patterns []string) *access.Grants {
 	if patterns == nil {
-		return admin.GrantsOfPubSub()
+		return access.GrantsOfPubSub()
 	}
-	g, err := admin.NewGrants(patterns)
+	g, err := access.NewGrants(patterns)
 	if err != nil {
 		return nobody()
 	}

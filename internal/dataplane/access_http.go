@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/base/trust"
 )
@@ -42,7 +42,7 @@ func (n *Node) Trust() trust.Policy { return n.access.Load().trust }
 // Anonymous returns the account of an HTTP request that does not log in. This is the account that
 // an ANONYMOUS AMQP client would get from the same address. It returns nil if the request has to
 // log in.
-func (n *Node) Anonymous(r *http.Request) *admin.Account {
+func (n *Node) Anonymous(r *http.Request) *access.Account {
 	account, _ := n.access.Load().account("", &clientOrigin{from: trust.RequestPeer(r)})
 	return account
 }
@@ -63,15 +63,15 @@ var (
 // Failures are counted together with failed AMQP logins from the same address. After many failures
 // the call may wait for some seconds, or return an error at once. A correct password is hashed only
 // once each time the users file is read.
-func (n *Node) Authenticate(r *http.Request) (*admin.Account, error) {
+func (n *Node) Authenticate(r *http.Request) (*access.Account, error) {
 	a := n.access.Load()
 	offered := a.http.mechanisms()
 	takesPasswords := a.takesPasswords()
 	if token, ok := a.tokenOf(r); ok {
-		return n.listeners.checkLogin(r, "", func() (*admin.Account, error) { return a.Tokens.Verify(r.Context(), token) })
+		return n.listeners.checkLogin(r, "", func() (*access.Account, error) { return a.Tokens.Verify(r.Context(), token) })
 	}
 	if user, password, ok := r.BasicAuth(); ok && takesPasswords {
-		return n.listeners.checkLogin(r, user, func() (*admin.Account, error) { return a.checkPassword(user, password) })
+		return n.listeners.checkLogin(r, user, func() (*access.Account, error) { return a.checkPassword(user, password) })
 	}
 	if user := amqp.VerifiedUser(r.TLS); user != "" && slices.Contains(offered, "EXTERNAL") {
 		if account := a.user(user); account != nil {
@@ -92,7 +92,7 @@ func (n *Node) Authenticate(r *http.Request) (*admin.Account, error) {
 }
 
 // tokenOf returns the token that a request logs in with, if tokens are accepted.
-func (a *access) tokenOf(r *http.Request) (token string, ok bool) {
+func (a *accessRules) tokenOf(r *http.Request) (token string, ok bool) {
 	if !a.takesTokens() {
 		return "", false
 	}
@@ -111,18 +111,18 @@ func BearerToken(r *http.Request) (token string, ok bool) {
 // TakesTokens reports whether an HTTP request can log in with a token.
 func (n *Node) TakesTokens() bool { return n.access.Load().takesTokens() }
 
-func (a *access) takesTokens() bool { return a.Tokens != nil && a.takesPasswords() }
+func (a *accessRules) takesTokens() bool { return a.Tokens != nil && a.takesPasswords() }
 
 // TakesPasswords reports whether an HTTP request can log in with a password or a token.
 func (n *Node) TakesPasswords() bool { return n.access.Load().takesPasswords() }
 
-func (a *access) takesPasswords() bool {
+func (a *accessRules) takesPasswords() bool {
 	return a.hasLogins() && slices.ContainsFunc(a.http.mechanisms(), func(m string) bool { return m != "ANONYMOUS" && m != "EXTERNAL" })
 }
 
 // checkLogin runs the check of a password or a token, and throttles an address that keeps failing.
 // user is the name that the client gave.
-func (ls *listenerSet) checkLogin(r *http.Request, user string, check func() (*admin.Account, error)) (*admin.Account, error) {
+func (ls *listenerSet) checkLogin(r *http.Request, user string, check func() (*access.Account, error)) (*access.Account, error) {
 	remote, _ := netip.ParseAddrPort(r.RemoteAddr)
 	from := net.TCPAddrFromAddrPort(remote)
 
@@ -145,7 +145,7 @@ func (ls *listenerSet) checkLogin(r *http.Request, user string, check func() (*a
 // Reauthenticate returns the current account for a password or token that [Node.Authenticate] has
 // accepted before, or nil if it is no longer valid. It neither waits nor counts failures, so never
 // call it with unverified credentials.
-func (n *Node) Reauthenticate(user, password string) (account *admin.Account) {
+func (n *Node) Reauthenticate(user, password string) (account *access.Account) {
 	switch a := n.access.Load(); {
 	case a.takesTokens() && amqp.IsJWT(password):
 		noWait, cancel := context.WithCancel(n.ctx)
@@ -159,7 +159,7 @@ func (n *Node) Reauthenticate(user, password string) (account *admin.Account) {
 	return account
 }
 
-func (a *access) checkPassword(user, password string) (*admin.Account, error) {
+func (a *accessRules) checkPassword(user, password string) (*access.Account, error) {
 	if a.Users != nil && a.logins().Check(user, password) {
 		if account := a.Users.Account(a.logins().Name(user)); account != nil {
 			return account, nil

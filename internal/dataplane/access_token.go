@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -21,7 +21,7 @@ import (
 type Tokens interface {
 	// Verify returns the account that a token proves, with Name and Expires set. It may wait until
 	// ctx ends. The error is logged and shown to the client, so it must not contain the token.
-	Verify(ctx context.Context, token string) (*admin.Account, error)
+	Verify(ctx context.Context, token string) (*access.Account, error)
 }
 
 // tokenLogin is the state of a client that has logged in with a token. Its account comes from the
@@ -29,7 +29,7 @@ type Tokens interface {
 // broker.
 type tokenLogin struct {
 	// account comes from the latest token. The client's DialSelf connection also reads it.
-	account    atomic.Pointer[admin.Account]
+	account    atomic.Pointer[access.Account]
 	verifier   Tokens
 	isRenewing bool // a new token is being verified; guarded by the connection's lock
 }
@@ -40,7 +40,7 @@ var (
 )
 
 // accountUnder returns the account, or an error if the login is no longer valid under a.
-func (t *tokenLogin) accountUnder(a *access) (*admin.Account, error) {
+func (t *tokenLogin) accountUnder(a *accessRules) (*access.Account, error) {
 	account := t.account.Load()
 	switch {
 	case a.Tokens != t.verifier:
@@ -52,13 +52,13 @@ func (t *tokenLogin) accountUnder(a *access) (*admin.Account, error) {
 }
 
 // hasLogins reports whether a client could log in with a password or a token.
-func (a *access) hasLogins() bool { return a.Users != nil || a.Tokens != nil }
+func (a *accessRules) hasLogins() bool { return a.Users != nil || a.Tokens != nil }
 
 // logins returns the checker of passwords. a.Users must not be nil.
-func (a *access) logins() *amqp.Logins { return cmp.Or(a.Users.Logins(), a.noLogins) }
+func (a *accessRules) logins() *amqp.Logins { return cmp.Or(a.Users.Logins(), a.noLogins) }
 
 // plain returns the PLAIN mechanism for a client. a.hasLogins() must be true.
-func (c *conn) plain(a *access) engine.Mechanism {
+func (c *conn) plain(a *accessRules) engine.Mechanism {
 	var logins *amqp.Logins
 	if a.Users != nil {
 		logins = a.logins()
@@ -96,7 +96,7 @@ func (c *conn) closeAtExpiry() {
 
 // sendAlike reports whether two accounts may send to the same addresses. Each token has its own
 // account, but tokens with the same send list share one Grants value. a may be nil.
-func sendAlike(a, b *admin.Account) bool {
+func sendAlike(a, b *access.Account) bool {
 	if a == b {
 		return true
 	}
@@ -109,7 +109,7 @@ func sendAlike(a, b *admin.Account) bool {
 
 // takesNewTokens reports whether the client is offered token renewal. A client whose login was
 // checked by a broker renews its token with that broker.
-func (c *conn) takesNewTokens(a *access) bool { return a.Tokens != nil && !c.client.isDelegated }
+func (c *conn) takesNewTokens(a *accessRules) bool { return a.Tokens != nil && !c.client.isDelegated }
 
 // claimTokenLink reports whether l is a token renewal link, and handles it if so. The caller holds
 // the lock.
@@ -154,7 +154,7 @@ func (c *conn) claimTokenLink(l *engine.Link) bool {
 
 // replaceToken extends the connection's life until a new token expires. Its links were checked
 // against the old token, so the rights must be the same. The caller holds the lock.
-func (c *conn) replaceToken(account *admin.Account) error {
+func (c *conn) replaceToken(account *access.Account) error {
 	old := c.client.token.account.Load()
 	if account.Name != old.Name || !sendAlike(old, account) || account.Receive != old.Receive || !reflect.DeepEqual(account.Edits, old.Edits) {
 		return errors.New("the new token has another subject or other scopes: connect again with it")

@@ -13,8 +13,8 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/admin/users"
+	"github.com/fingerpost/fingerpost/internal/access"
+	"github.com/fingerpost/fingerpost/internal/access/users"
 	transport "github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -28,8 +28,8 @@ func TestUsersNameWhatTheirListsAllow(t *testing.T) {
 	r := start(t, dataplane.Options{Access: dataplane.Access{Users: people(t,
 		users.User{Name: "alice", Send: []string{"orders", "eu/*", "topic:prices"}, Receive: []string{"news"}},
 		users.User{Name: "bob", Send: []string{}},
-		users.User{Name: "carol", Role: admin.RoleViewer},
-		users.User{Name: "dave", Role: admin.RoleOperator, Receive: []string{}},
+		users.User{Name: "carol", Role: access.RoleViewer},
+		users.User{Name: "dave", Role: access.RoleOperator, Receive: []string{}},
 	)}}, "orders --> null", "eu/1 --> null", "us/1 --> null", "* --> null")
 	pattern := &amqp.ReceiverOptions{SourceCapabilities: []string{"fingerpost:pattern"}}
 	for user, want := range map[string]string{"alice": forbidden, "carol": forbidden, "dave": ""} {
@@ -467,14 +467,14 @@ func TestListsCostAMessageNothing(t *testing.T) {
 	for i := range 999 {
 		patterns = append(patterns, fmt.Sprintf("*x%d*", i))
 	}
-	g, err := admin.NewGrants(patterns)
+	g, err := access.NewGrants(patterns)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got := testing.AllocsPerRun(100, func() { g.Allow("a"); g.Allow("$reply/1/2"); g.Allow("other") }); got > 0 {
 		t.Errorf("%v allocations in a look-up", got)
 	}
-	var nobody *admin.Grants
+	var nobody *access.Grants
 	if got := testing.AllocsPerRun(100, func() { nobody.Allow("a"); nobody.Allow("topic:a") }); got > 0 {
 		t.Errorf("%v allocations where there is no list", got)
 	}
@@ -585,7 +585,7 @@ func TestViewsShowNoPasswordOfAClientsAddress(t *testing.T) {
 }
 
 func TestAnswersOfTheManagementEndpointGoOnlyWhereTheClientMayName(t *testing.T) {
-	r := start(t, dataplane.Options{Access: dataplane.Access{Users: people(t, users.User{Name: "eve", Role: admin.RoleViewer, Send: []string{"out"}, Receive: []string{"in"}})}})
+	r := start(t, dataplane.Options{Access: dataplane.Access{Users: people(t, users.User{Name: "eve", Role: access.RoleViewer, Send: []string{"out"}, Receive: []string{"in"}})}})
 	s, err := sessionOf(t, r.loginAs("eve")).NewSender(within(t), "$management", nil)
 	if err != nil {
 		t.Fatal(err)

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -12,7 +12,7 @@ import (
 // InletOptions configures an Inlet. The zero value is usable.
 type InletOptions struct {
 	// Account says which addresses the inlet may send to. Nil allows all names without a scheme.
-	Account *admin.Account
+	Account *access.Account
 	// Source is returned by Message.Source, so that an outlet can tell where a message came from.
 	Source any
 	// Own is the scheme of the adapter's own hops. The inlet's messages reach these hops through
@@ -90,7 +90,7 @@ func (x *inletTraits) sharesPlans() bool { return x.inside == "" && x.filter == 
 // NewInlet returns a new inlet. An inlet does not need to be closed.
 func (n *Node) NewInlet(o InletOptions) *Inlet {
 	if o.Account == nil {
-		o.Account = &admin.Account{}
+		o.Account = &access.Account{}
 	}
 	if o.Window == 0 {
 		o.Window = n.options.LinkCredit

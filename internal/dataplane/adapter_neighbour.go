@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
@@ -59,7 +59,7 @@ func (n *Node) NewNeighbour(o NeighbourOptions) *Neighbour {
 	hop := routetable.Hop{Scheme: scheme, Name: o.Name, Text: scheme + ":" + o.Name}
 	p := &peer{
 		node: n, endpoint: hop, neighbour: &o, key: fmt.Sprintf("neighbour %d", n.nextID.Add(1)), queues: map[queueKey]*sendQueue{},
-		account: &admin.Account{Name: o.Name, Send: admin.GrantsOfSchemes(carried...), Receive: nobody()},
+		account: &access.Account{Name: o.Name, Send: access.GrantsOfSchemes(carried...), Receive: nobody()},
 	}
 	n.mu.Lock()
 	p.count = n.stats.hopCountFor(endpointText(&hop))

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
@@ -183,7 +183,7 @@ func TestInlet(t *testing.T) {
 func TestInletRefuses(t *testing.T) {
 	r, a, _ := penned(t, dataplane.Options{}, "A --> peer:a", "topic:t --> peer:a")
 	in := r.node.NewInlet(dataplane.InletOptions{})
-	topics := r.node.NewInlet(dataplane.InletOptions{Account: &admin.Account{Send: admin.GrantsOfSchemes("topic")}})
+	topics := r.node.NewInlet(dataplane.InletOptions{Account: &access.Account{Send: access.GrantsOfSchemes("topic")}})
 	var told outcomes
 	send := func(in *dataplane.Inlet, m *wire.Message) {
 		t.Helper()
@@ -289,7 +289,7 @@ func TestOutletForEachPattern(t *testing.T) {
 	}
 	r.rows(rows...)
 	r.rows(row{"news", "topic:a/b", nil})
-	in := r.node.NewInlet(dataplane.InletOptions{Account: &admin.Account{Send: admin.GrantsOfSchemes("topic")}})
+	in := r.node.NewInlet(dataplane.InletOptions{Account: &access.Account{Send: access.GrantsOfSchemes("topic")}})
 	for _, to := range []string{"topic:a/b", "news"} {
 		if err := in.Send(encoded(t, body(to, 10)), nil); err != nil {
 			t.Fatal(err)

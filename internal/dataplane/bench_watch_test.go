@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
@@ -60,7 +61,7 @@ func BenchmarkListOf5000Routes(b *testing.B) {
 				b.ReportAllocs()
 				for b.Loop() {
 					request := admin.Request{Operation: "QUERY", Arguments: map[string]any{"entityType": "route", "attributeNames": names}}
-					if _, err := admin.Call(r.node.TestCore(), admin.Caller{Role: admin.RoleViewer}, request); err != nil {
+					if _, err := admin.Call(r.node.TestCore(), admin.Caller{Role: access.RoleViewer}, request); err != nil {
 						b.Fatal(err)
 					}
 				}

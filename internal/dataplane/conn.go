@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -31,9 +32,9 @@ type conn struct {
 	member    *fromMember // nil unless the client has logged in as a member of the cluster
 	peerID    string      // the node id of the other end, if that is a Fingerpost router
 	caller    admin.Caller
-	account   *admin.Account
-	watchRole admin.Role // the highest role under which any of this connection's watches began
-	traced    []string   // the patterns of the traces that this connection began
+	account   *access.Account
+	watchRole access.Role // the highest role under which any of this connection's watches began
+	traced    []string    // the patterns of the traces that this connection began
 	class     connClass
 	since     int64 // when the connection opened
 	links     int   // how many links the other end has attached

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"reflect"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -39,7 +39,7 @@ func comparableOutlet(o Outlet, hop *routetable.Hop, planned map[Outlet]*planTar
 // checkedTokens refuses a token for which the verifier returns neither an account nor an error.
 type checkedTokens struct{ verifier Tokens }
 
-func (t checkedTokens) Verify(ctx context.Context, token string) (*admin.Account, error) {
+func (t checkedTokens) Verify(ctx context.Context, token string) (*access.Account, error) {
 	account, err := t.verifier.Verify(ctx, token)
 	if account == nil && err == nil {
 		return nil, errors.New("the token has no account")

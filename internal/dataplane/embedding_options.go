@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp/routeby"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -48,7 +48,7 @@ func (o Options) validate() error {
 	check(o.IdleLink >= 0, "IdleLink", o.IdleLink, positive)
 	check(o.MaxFrame == 0 || (o.MaxFrame >= 512 && o.MaxFrame <= 16<<20), "MaxFrame", o.MaxFrame, "512 bytes to 16 MiB")
 	check(o.Memory == 0 || o.Memory >= memory.MinLimit, "Memory", o.Memory, "at least 16 MiB")
-	check(o.Access.AnonymousRole <= admin.RoleAdmin, "Access.AnonymousRole", o.Access.AnonymousRole, "RoleNone to RoleAdmin")
+	check(o.Access.AnonymousRole <= access.RoleAdmin, "Access.AnonymousRole", o.Access.AnonymousRole, "RoleNone to RoleAdmin")
 	if h := o.Access.HTTP; h != nil {
 		check(routeby.IsValid(h.RouteBy), "Access.HTTP.RouteBy", fmt.Sprintf("%q", h.RouteBy),
 			fmt.Sprintf("%q, %q or empty", routeby.To, routeby.Target))

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
@@ -76,9 +76,9 @@ func (f outletFunc) Deliver(batch []*dataplane.Copy) (int, error) {
 	return len(batch), nil
 }
 
-type tokensFunc func() *admin.Account
+type tokensFunc func() *access.Account
 
-func (f tokensFunc) Verify(context.Context, string) (*admin.Account, error) { return f(), nil }
+func (f tokensFunc) Verify(context.Context, string) (*access.Account, error) { return f(), nil }
 
 func TestEmbeddedSendCopiesItsPayloadAndGoesByItsAddress(t *testing.T) {
 	last := newHostProgram(t, dataplane.Options{}, "a --> null")
@@ -143,7 +143,7 @@ func TestEmbeddedStopReleasesWhatWaitsAndRefusesMore(t *testing.T) {
 
 func TestEmbeddedLoginsDoNotPanic(t *testing.T) {
 	const token = "eyJhbGciOiJSUzI1NiJ9.eyJzdWIiOiJhIn0.c2ln"
-	valid := tokensFunc(func() *admin.Account { return &admin.Account{Name: "a", Expires: time.Now().Add(time.Hour)} })
+	valid := tokensFunc(func() *access.Account { return &access.Account{Name: "a", Expires: time.Now().Add(time.Hour)} })
 	for _, x := range []struct {
 		name, mechanism string
 		access          dataplane.Access
@@ -152,7 +152,7 @@ func TestEmbeddedLoginsDoNotPanic(t *testing.T) {
 		{"no passwords", "PLAIN", dataplane.Access{Users: staff{}}, messenger.ErrAuthentication},
 		{"no passwords", "SCRAM-SHA-256", dataplane.Access{Users: staff{}}, messenger.ErrAuthentication},
 		{"a function", "PLAIN", dataplane.Access{Tokens: valid}, nil},
-		{"no account", "PLAIN", dataplane.Access{Tokens: tokensFunc(func() *admin.Account { return nil })}, messenger.ErrAuthentication},
+		{"no account", "PLAIN", dataplane.Access{Tokens: tokensFunc(func() *access.Account { return nil })}, messenger.ErrAuthentication},
 	} {
 		h := newHostProgram(t, dataplane.Options{Access: x.access}, "")
 		_, err := h.client(messenger.Options{User: "a", Password: token}).Subscribe(h.ctx, h.listen(x.mechanism)+"/q", nil)
@@ -183,5 +183,5 @@ func TestEmbeddedOptionsThatCannotWorkAreRefused(t *testing.T) {
 // staff is a set of users of whom nobody has a password.
 type staff struct{}
 
-func (staff) Account(string) *admin.Account { return nil }
-func (staff) Logins() *amqp.Logins          { return nil }
+func (staff) Account(string) *access.Account { return nil }
+func (staff) Logins() *amqp.Logins           { return nil }

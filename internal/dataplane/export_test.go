@@ -166,7 +166,7 @@ func (n *Node) ServeConn(nc net.Conn) {
 		nc.Close()
 		return
 	}
-	c := n.listeners.take(nc, &ListenOptions{})
+	c := n.listeners.take(nc, &listener{})
 	n.listeners.connEnded(c, c.Serve())
 	n.listeners.releaseSocket(nc, nil)
 }

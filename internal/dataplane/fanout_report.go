@@ -3,8 +3,8 @@ package dataplane
 import (
 	"slices"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/missedroute"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -64,11 +64,11 @@ func (o *routeObserver) noteAwaited(p *plan, routes []missingRoute) {
 	}
 }
 
-func (o *routeObserver) MissedRoutes() []admin.Problem {
+func (o *routeObserver) MissedRoutes() []problem.Problem {
 	return o.missed.Problems(o.node.table.Snapshot())
 }
 
-func (o *routeObserver) AbsentWorkers() []admin.Problem {
+func (o *routeObserver) AbsentWorkers() []problem.Problem {
 	return o.absentWorkers.Problems(o.node.table.Snapshot())
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
@@ -57,7 +58,7 @@ func (r *router) observer() admin.RouteObserver { return admin.RouteObserverOf(r
 func (r *router) standings(pattern string) (all []admin.Standing) {
 	r.t.Helper()
 	query := admin.RouteQuery{RouteFilter: admin.RouteFilter{OfPattern: true, Pattern: pattern}, Limit: 100}
-	routes, _, err := admin.Routes(r.node.TestCore(), admin.Caller{Role: admin.RoleViewer}, query)
+	routes, _, err := admin.Routes(r.node.TestCore(), admin.Caller{Role: access.RoleViewer}, query)
 	if err != nil {
 		r.t.Fatal(err)
 	}

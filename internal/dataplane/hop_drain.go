@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/health"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -147,9 +147,9 @@ type drainState struct {
 
 func (s drainState) state() string {
 	if s.inFlight > 0 {
-		return string(admin.HopDraining)
+		return string(problem.HopDraining)
 	}
-	return string(admin.HopDrained)
+	return string(problem.HopDrained)
 }
 
 // drainStates returns the drains, sorted by hop.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/internal/pick"
@@ -74,7 +75,7 @@ func (e drainEntity) ListLocal() (list []admin.Entity) {
 }
 
 func (e drainEntity) Operate(caller admin.Caller, operation string, arguments admin.Arguments) (map[string]any, error) {
-	if err := caller.May(admin.RoleOperator, operation); err != nil {
+	if err := caller.May(access.RoleOperator, operation); err != nil {
 		return nil, err
 	}
 	address, err := arguments.Text("hop")

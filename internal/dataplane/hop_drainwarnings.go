@@ -3,8 +3,8 @@ package dataplane
 import (
 	"fmt"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -69,14 +69,14 @@ func (hs *hopSet) warnOfNames(s *routetable.Snapshot, hop pick.Drained) (warning
 		name, _ := pattern.LiteralOf(r.Pattern)
 		switch rest := others[groupOfRoute(r)]; {
 		case rest != nil && isName:
-			warnings = append(warnings, fmt.Sprintf("the messages of %s do not wait: the share of %s goes to %s", r.Pattern, hop, admin.ListSome(rest)))
+			warnings = append(warnings, fmt.Sprintf("the messages of %s do not wait: the share of %s goes to %s", r.Pattern, hop, problem.ListSome(rest)))
 		case rest == nil && !r.Optional && r.Mode == routetable.ModeMessage && (name == "" || !isPulledTo[name]):
 			stranded = append(stranded, r.Pattern)
 		}
 	}
 	if stranded != nil {
 		warnings = append(warnings, fmt.Sprintf("the drain leaves %s without a route that can take its place: those messages wait, and fail after %v",
-			admin.ListSome(stranded), hs.node.options.DeliveryTimeout))
+			problem.ListSome(stranded), hs.node.options.DeliveryTimeout))
 	}
 	return warnings
 }

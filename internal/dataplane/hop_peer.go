@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -39,7 +39,7 @@ type peer struct {
 	owner     peerOwner
 	neighbour *NeighbourOptions // nil unless the peer is a mesh neighbour
 	member    *memberConn       // nil unless the peer is a member of the cluster
-	account   *admin.Account    // what its connections may do; if nil, grants decides
+	account   *access.Account   // what its connections may do; if nil, grants decides
 
 	queuesMu sync.Mutex // guards the fields below; Node.mu may be taken under it
 	queues   map[queueKey]*sendQueue

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/failover"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -54,28 +55,28 @@ type HopState struct {
 	// include these messages.
 	Received uint64
 
-	finding      admin.Finding // the parts of Reason
-	isConnecting bool          // State is "away" only because a dial is under way
+	finding      problem.Finding // the parts of Reason
+	isConnecting bool            // State is "away" only because a dial is under way
 }
 
 // FindingOf returns the parts of a hop's Reason.
-func FindingOf(h *HopState) admin.Finding { return h.finding }
+func FindingOf(h *HopState) problem.Finding { return h.finding }
 
 // HealthOf returns the verdict on a hop that the problems, the health page and the console all show.
-func HealthOf(h *HopState) admin.HopState {
-	if h.isConnecting && admin.HopState(h.State) == admin.HopAway {
-		return admin.HopConnecting
+func HealthOf(h *HopState) problem.HopState {
+	if h.isConnecting && problem.HopState(h.State) == problem.HopAway {
+		return problem.HopConnecting
 	}
-	return admin.HopState(h.State).Health(h.Silent > 0, h.Blocked, h.Failing)
+	return problem.HopState(h.State).Health(h.Silent > 0, h.Blocked, h.Failing)
 }
 
-func (x *HopState) setReason(f admin.Finding) {
+func (x *HopState) setReason(f problem.Finding) {
 	x.finding = f
 	x.Reason = f.String()
 }
 
 // offerReason sets a reason unless the hop has one.
-func (x *HopState) offerReason(f admin.Finding) { x.setReason(cmp.Or(x.finding, f)) }
+func (x *HopState) offerReason(f problem.Finding) { x.setReason(cmp.Or(x.finding, f)) }
 
 // usualDialTime is how long a dial may be under way before its hop counts as down.
 const usualDialTime = 5 * time.Second
@@ -102,7 +103,7 @@ func (n *Node) Hops() []HopState {
 	all = n.hops.withDrains(n.hops.withStale(n.observer.withDownStandbys(n.passing.withPassed(all))))
 	for i, h := range all {
 		if h.Silent > 0 {
-			all[i].setReason(admin.Finding{Reason: admin.DescribeSilence(h.Silent, "its work waits unless a replacement answers")})
+			all[i].setReason(problem.Finding{Reason: problem.DescribeSilence(h.Silent, "its work waits unless a replacement answers")})
 			all[i].Condition = ""
 		}
 	}
@@ -112,31 +113,31 @@ func (n *Node) Hops() []HopState {
 
 // state describes the peer. The caller holds no lock.
 func (p *peer) state() HopState {
-	x := HopState{Hop: endpointText(&p.endpoint), State: string(admin.HopIdle), Copies: p.count.copies.Load()}
+	x := HopState{Hop: endpointText(&p.endpoint), State: string(problem.HopIdle), Copies: p.count.copies.Load()}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	x.NodeID = p.nodeID
-	x.setReason(admin.Finding{Error: p.failure.Reason})
+	x.setReason(problem.Finding{Error: p.failure.Reason})
 	x.Condition = string(p.failure.Condition)
 	switch {
 	case p.conn != nil:
-		x.State = string(admin.HopConnected)
+		x.State = string(problem.HopConnected)
 		x.Silent = p.conn.transport.SilentFor()
 		x.Blocked = p.intake.isBlocked()
 		if qu := p.quarantine; qu != nil && qu.last.ByFrame {
-			x.setReason(admin.Finding{Reason: "messages in doubt are sent one at a time", Error: qu.last.Reason})
+			x.setReason(problem.Finding{Reason: "messages in doubt are sent one at a time", Error: qu.last.Reason})
 			x.Condition = string(qu.last.Condition)
 		}
 	case p.running:
-		x.State = string(admin.HopAway)
+		x.State = string(problem.HopAway)
 		x.isConnecting = p.failure.Reason == "" && !p.down.Load() && now()-p.dialBegan < int64(usualDialTime)
 	case p.failure.Reason != "":
-		x.State = string(admin.HopFailed)
+		x.State = string(problem.HopFailed)
 	}
 	at := now()
 	p.describeQueues(&x, at)
 	unanswered, isFailing := p.describeUnanswered(at)
-	x.offerReason(admin.Finding{Reason: unanswered})
+	x.offerReason(problem.Finding{Reason: unanswered})
 	x.Failing = isFailing
 	return x
 }
@@ -164,15 +165,15 @@ func (p *peer) describeQueues(x *HopState, at int64) {
 		}
 	}
 	if refused != nil && !hasLink {
-		x.State = string(admin.HopRefused)
+		x.State = string(problem.HopRefused)
 	}
 	switch {
 	case blocked != nil && (x.Blocked || refused == nil):
-		x.setReason(admin.Finding{Reason: blocked.describeBlockage(at)})
+		x.setReason(problem.Finding{Reason: blocked.describeBlockage(at)})
 		x.Condition = ""
 	case refused != nil:
 		why := refused.attachment.refusal
-		x.setReason(admin.Finding{Reason: refused.describe(), Error: why.Reason})
+		x.setReason(problem.Finding{Reason: refused.describe(), Error: why.Reason})
 		x.Condition = string(why.Condition)
 	}
 }

@@ -14,9 +14,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/failover"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -69,7 +70,7 @@ type hopSettings struct {
 	Hops
 	changed chan struct{} // closed by SetHops, so that hops that are down are redialled at once
 
-	accounts map[string]*admin.Account // keyed by HopKey
+	accounts map[string]*access.Account // keyed by HopKey
 
 	// sessions is discarded with the certificates and CAs that its TLS sessions used.
 	sessions tls.ClientSessionCache
@@ -268,7 +269,7 @@ func (hs *hopSet) withStale(hops []HopState) []HopState {
 	stale := hs.staleConnections()
 	for i := range hops {
 		if ids := stale[hops[i].Hop]; ids != nil {
-			hops[i].offerReason(admin.Finding{Reason: describeStale(ids)})
+			hops[i].offerReason(problem.Finding{Reason: describeStale(ids)})
 		}
 	}
 	return hops

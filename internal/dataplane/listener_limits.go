@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -213,7 +214,7 @@ func (c *conn) answerSurplus(*engine.Answer) error {
 	}
 	_, manages := c.transport.Engine.Remote().Properties.Get(admin.ManagerProperty)
 	account, err := c.node.access.Load().accountOf(c.transport.Engine.User(), &c.client)
-	if !manages || err != nil || account.Role < admin.RoleAdmin {
+	if !manages || err != nil || account.Role < access.RoleAdmin {
 		return tooManyConnections()
 	}
 	c.node.listeners.hosts.removeClient(c.transport)

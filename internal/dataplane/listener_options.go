@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/routeby"
 )
@@ -39,7 +39,7 @@ type ListenOptions struct {
 // listener holds the options of an open listener.
 type listener struct {
 	ListenOptions
-	delegated *admin.Account // the account of a client whose login the home's broker has checked
+	delegated *access.Account // the account of a client whose login the home's broker has checked
 }
 
 // validate refuses options that can never work.

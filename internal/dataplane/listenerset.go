@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -49,11 +50,11 @@ func (n *Node) Listen(address string) (net.Addr, error) {
 
 // ListenWith opens an AMQP listener with options. It fails once Stop has been called.
 func (n *Node) ListenWith(o ListenOptions) (net.Addr, error) {
-	send, err := admin.NewGrants(o.Send)
+	send, err := access.NewGrants(o.Send)
 	if err != nil {
 		return nil, fmt.Errorf("listen at %s: send: %w", o.Address, err)
 	}
-	own := &listener{o, &admin.Account{Send: send, Receive: nobody()}}
+	own := &listener{o, &access.Account{Send: send, Receive: nobody()}}
 	if err := o.validate(); err != nil {
 		return nil, fmt.Errorf("listen at %s: %w", o.Address, err)
 	}
@@ -193,7 +194,7 @@ func (n *Node) WebSocket(o amqp.WebSocketOptions) http.Handler {
 }
 
 // checkUpgrade refuses a WebSocket request for an unknown host name, unless the client could still
-// log in by SASL. If that client then stays anonymous, access.account refuses it.
+// log in by SASL. If that client then stays anonymous, accessRules.account refuses it.
 func (ls *listenerSet) checkUpgrade(r *http.Request, listener *listener) error {
 	a := ls.node.access.Load()
 	canLogIn := slices.ContainsFunc(a.options(listener).mechanisms(), func(name string) bool {

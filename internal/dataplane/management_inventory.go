@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/health"
@@ -128,7 +128,7 @@ func (n *Node) Connections() []Connection {
 			Since: wallTime(c.since), Received: c.counters.received, Sent: c.counters.sent,
 		}
 		if c.dialled != nil {
-			x.Role = admin.RoleNone.String()
+			x.Role = access.RoleNone.String()
 			x.Hop = endpointText(&c.dialled.endpoint)
 		}
 		if c.passed != nil {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -29,7 +30,7 @@ func (d *managementEndpoint) watch(w admin.Feed, over <-chan struct{}) {
 }
 
 // watchesAs records that the client has begun a watch that needs a role.
-func (c *conn) watchesAs(role admin.Role) {
+func (c *conn) watchesAs(role access.Role) {
 	c.lock()
 	defer c.release()
 	c.watchRole = max(c.watchRole, role)
@@ -43,7 +44,7 @@ func (c *conn) traces(pattern string) {
 		c.traced = append(c.traced, pattern)
 	}
 	c.release()
-	c.watchesAs(admin.RoleOperator)
+	c.watchesAs(access.RoleOperator)
 }
 
 // checkWatchRole closes the connection of a client that has lost the rights for its watch or trace, so

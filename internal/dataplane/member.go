@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/interest"
@@ -15,6 +14,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/internal/net/socket"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -104,7 +104,7 @@ func (m *member) noteDisconnected(all *membership, wasUp bool, err error) {
 	wasShutDown := m.isShutDown && !wasUp
 	m.isShutDown = isLeaving(err) || (wasShutDown && !isRefusedLogin(err)) // A shutdown explains the failed dials.
 	if m.isShutDown {
-		reason = admin.ReasonShutDown
+		reason = problem.ReasonShutDown
 	}
 	switch {
 	case m.isShutDown && !wasShutDown:

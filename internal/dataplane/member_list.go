@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/memberlogin"
@@ -150,7 +150,7 @@ func (x *cluster) addMember(name string, awaitedUntil int64) {
 func (c *conn) admitMember() {
 	c.member = &fromMember{name: c.caller.User}
 	c.caller.User = memberOrigin(c.member.name)
-	c.account = &admin.Account{Name: c.caller.User, Send: nobody()}
+	c.account = &access.Account{Name: c.caller.User, Send: nobody()}
 	if c.checkMembership() {
 		c.node.cluster.wakeMember(c.member.name) // The member may have just started.
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -60,7 +61,7 @@ func stopAtOnce(n *dataplane.Node) {
 func (c *sourceCluster) store(more string, members ...int) {
 	for _, i := range members {
 		object := admin.SetObject{Name: "source/in", Text: fmt.Sprintf(`{"url": %q, "to": "jobs"%s}`, c.broker.url, more)}
-		if _, err := c.cores[i].Do(admin.Caller{Role: admin.RoleOperator}, object); err != nil {
+		if _, err := c.cores[i].Do(admin.Caller{Role: access.RoleOperator}, object); err != nil {
 			c.t.Fatal(err)
 		}
 	}

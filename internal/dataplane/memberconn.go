@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -203,7 +204,7 @@ func (m *member) newConn() *memberConn {
 	x.peer = &peer{
 		node: m.node, owner: x, member: x, key: fmt.Sprintf("member %d", m.node.nextID.Add(1)), queues: map[queueKey]*sendQueue{}, running: true,
 		endpoint: routetable.Hop{Scheme: "link", Name: m.name, Text: memberOrigin(m.name)},
-		account:  &admin.Account{Name: memberOrigin(m.name), Send: nobody(), Receive: nobody()},
+		account:  &access.Account{Name: memberOrigin(m.name), Send: nobody(), Receive: nobody()},
 	}
 	return x
 }

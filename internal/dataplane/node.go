@@ -66,7 +66,7 @@ type Node struct {
 	embedding      *embedding // nil unless NewNode has made the node
 
 	// These settings may change while the node runs.
-	access        atomic.Pointer[access]
+	access        atomic.Pointer[accessRules]
 	addressRules  atomic.Pointer[[]AddressRule]
 	deadLetter    atomic.Pointer[string]
 	lenientFanOut atomic.Bool

@@ -10,7 +10,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/admin/users"
+	"github.com/fingerpost/fingerpost/internal/access/users"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/leaks"
 	"github.com/fingerpost/fingerpost/routetable"

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -27,7 +27,7 @@ func TestARetainedMessageTakesTheRoutesThatTheRetainerWasShown(t *testing.T) {
 	b := startBroker(t, brokerScript{})
 	r := start(t, dataplane.Options{}, "topic:T --> "+b.url+"/q")
 	r.node.SetRetainer("topic", editingRetainer{edit: func() { r.table.Delete("topic:T", b.url+"/q") }})
-	p := &publisher{t: t, in: r.node.NewInlet(dataplane.InletOptions{Account: &admin.Account{Send: admin.GrantsOfSchemes("topic")}})}
+	p := &publisher{t: t, in: r.node.NewInlet(dataplane.InletOptions{Account: &access.Account{Send: access.GrantsOfSchemes("topic")}})}
 	receipt, err := p.in.SendDurable("topic:T", p.payload("1"), dataplane.RetryAll)
 	if p.in.Flush(); receipt == nil {
 		t.Fatalf("SendDurable returns no receipt and the error %v, want a receipt", err)

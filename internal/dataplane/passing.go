@@ -13,6 +13,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/linkroute"
 	"github.com/fingerpost/fingerpost/internal/linkroute/passthrough"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -149,9 +150,9 @@ func (pa *passing) takeCensus() *survey.Census {
 // describePassed returns the entry of Links for a passed link.
 func describePassed(x Link, l *engine.Link) Link {
 	s := linkroute.StateOf(l)
-	x.Class = admin.LinkPassedReceiver
+	x.Class = problem.LinkPassedReceiver
 	if s.IsSender {
-		x.Class = admin.LinkPassedSender
+		x.Class = problem.LinkPassedSender
 	}
 	x.Address = masked(s.Address)
 	x.InFlight = s.InFlight
@@ -172,8 +173,8 @@ func (pa *passing) withPassed(hops []HopState) []HopState {
 		i := slices.IndexFunc(hops, func(h HopState) bool { return h.Hop == p.Name })
 		if i < 0 {
 			i = len(hops)
-			hops = append(hops, HopState{Hop: p.Name, State: string(admin.HopIdle)})
-			hops[i].setReason(admin.Finding{Error: p.Failure})
+			hops = append(hops, HopState{Hop: p.Name, State: string(problem.HopIdle)})
+			hops[i].setReason(problem.Finding{Error: p.Failure})
 			hops[i].setTraffic(p.Counter.(passedHop).hopCount)
 		}
 		h := &hops[i]
@@ -183,13 +184,13 @@ func (pa *passing) withPassed(hops []HopState) []HopState {
 		h.Silent = max(h.Silent, p.Silent)
 		h.Links += p.Links
 		h.Copies += p.Messages
-		h.offerReason(admin.Finding{Error: p.Failure})
+		h.offerReason(problem.Finding{Error: p.Failure})
 		switch {
-		case h.State != string(admin.HopIdle):
+		case h.State != string(problem.HopIdle):
 		case p.Connections > 0:
-			h.State = string(admin.HopConnected)
+			h.State = string(problem.HopConnected)
 		case p.Failure != "":
-			h.State = string(admin.HopFailed)
+			h.State = string(problem.HopFailed)
 		}
 	}
 	return hops
@@ -197,7 +198,7 @@ func (pa *passing) withPassed(hops []HopState) []HopState {
 
 // countLinks counts the passed links by their state. Every state has an entry.
 func (pa *passing) countLinks() map[string]int64 {
-	counts := map[string]int64{admin.LinkAttaching: 0, admin.LinkAttached: 0, admin.LinkMoving: 0}
+	counts := map[string]int64{problem.LinkAttaching: 0, problem.LinkAttached: 0, problem.LinkMoving: 0}
 	for _, c := range pa.node.connections() {
 		if c.hasPassed.Load() {
 			c.transport.Lock()

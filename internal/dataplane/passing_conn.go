@@ -5,7 +5,7 @@ import (
 	"net"
 	"slices"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -18,7 +18,7 @@ import (
 // linkroute those links, and the linkroute.Host that answers its questions.
 
 // setHome prepares the connection of a listener that has a home, before it is served.
-func (c *conn) setHome(cfg *engine.Config, a *access, nc net.Conn) {
+func (c *conn) setHome(cfg *engine.Config, a *accessRules, nc net.Conn) {
 	o := c.client.listener
 	c.passed = c.node.passing.links.NewClient(o.Home, c)
 	cfg.Answer = c.answerFromHome
@@ -34,7 +34,7 @@ func (c *conn) setHome(cfg *engine.Config, a *access, nc net.Conn) {
 	}
 	for _, name := range a.mechanismNames(&c.client) {
 		m, ok := amqp.Delegated(name, verify)
-		if ok && (!amqp.ShowsSecret(name) || a.allowsPlain(nc, o)) {
+		if ok && (!amqp.ShowsSecret(name) || a.allowsPlain(nc, &o.ListenOptions)) {
 			cfg.Mechanisms = append(cfg.Mechanisms, m)
 		}
 	}
@@ -118,7 +118,7 @@ func (c *conn) mayUseLinkRoute(table *routetable.Snapshot, address string) bool 
 }
 
 // Account returns what the client may do, and whether it is a local ANONYMOUS client.
-func (c *conn) Account() (_ *admin.Account, isLocal bool) {
+func (c *conn) Account() (_ *access.Account, isLocal bool) {
 	return c.account, c.userName() == "" && !c.client.isDelegated && c.node.access.Load().trust.Local(c.client.from)
 }
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/linkroute/passthrough"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -68,7 +68,7 @@ func (pa *passing) relayOther(nc net.Conn, first []byte, o *ListenOptions) error
 func (pa *passing) otherConnections() (all []Connection) {
 	for _, c := range pa.others.Connections() {
 		all = append(all, Connection{
-			ID: c.ID, Class: otherProtocolClass, Remote: c.Remote, Transport: c.Transport, Role: admin.RoleNone.String(),
+			ID: c.ID, Class: otherProtocolClass, Remote: c.Remote, Transport: c.Transport, Role: access.RoleNone.String(),
 			Hop: c.Hop, Since: c.Since, Received: c.Received, Sent: c.Sent,
 		})
 	}

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/health"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -42,10 +42,10 @@ import (
 // Every message reads the fields up to target. They fill few cache lines, which matters because
 // with many addresses no plan stays in the processor's cache.
 type plan struct {
-	generation  atomic.Uint64                 // the table generation up to which the plan is known to be valid
-	allowed     atomic.Pointer[admin.Account] // the latest account that was found to be allowed to use it
-	unreachable int32                         // counts routes whose address cannot be reached
-	maxCopies   int32                         // the largest number of copies that a message can have
+	generation  atomic.Uint64                  // the table generation up to which the plan is known to be valid
+	allowed     atomic.Pointer[access.Account] // the latest account that was found to be allowed to use it
+	unreachable int32                          // counts routes whose address cannot be reached
+	maxCopies   int32                          // the largest number of copies that a message can have
 
 	result planResult // what becomes of the messages: see plan_result.go
 

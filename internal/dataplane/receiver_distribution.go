@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -22,7 +22,7 @@ const queuePrefix = "queue://"
 // AddressRule says whether the receivers of some addresses compete or each get a copy, unless they
 // choose for themselves. [NewAddressRule] returns one.
 type AddressRule struct {
-	addresses *admin.Grants // matches one pattern as the table would
+	addresses *access.Grants // matches one pattern as the table would
 	mode      wire.Symbol
 }
 
@@ -32,7 +32,7 @@ func NewAddressRule(pattern string, share bool) (AddressRule, error) {
 	if err := routetable.ValidatePattern(pattern); err != nil {
 		return AddressRule{}, err
 	}
-	addresses, err := admin.NewGrants([]string{pattern})
+	addresses, err := access.NewGrants([]string{pattern})
 	if share {
 		return AddressRule{addresses, modeMove}, err
 	}

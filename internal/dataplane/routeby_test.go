@@ -3,7 +3,7 @@ package dataplane_test
 import (
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/admin/users"
+	"github.com/fingerpost/fingerpost/internal/access/users"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"

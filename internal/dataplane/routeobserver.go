@@ -12,6 +12,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/standby"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/internal/pick/failshare"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -70,13 +71,13 @@ func (o *routeObserver) newView(table *routetable.Snapshot) *routeView {
 
 func (o *routeObserver) Observe(table *routetable.Snapshot) admin.RouteView { return o.newView(table) }
 
-func (o *routeObserver) DownStandbys() []admin.Problem { return o.standbys.Problems() }
+func (o *routeObserver) DownStandbys() []problem.Problem { return o.standbys.Problems() }
 
-func (o *routeObserver) DownRoutes() []admin.Problem { return o.down.Problems() }
+func (o *routeObserver) DownRoutes() []problem.Problem { return o.down.Problems() }
 
-func (o *routeObserver) Detours() []admin.Problem { return o.detours.Problems() }
+func (o *routeObserver) Detours() []problem.Problem { return o.detours.Problems() }
 
-func (o *routeObserver) Outliers() (all []admin.Problem) {
+func (o *routeObserver) Outliers() (all []problem.Problem) {
 	for _, v := range o.newView(o.node.table.Snapshot()).lookAtFailures().Outliers() {
 		sum := failshare.Sum{Copies: v.Own.Total(), Share: v.Own.Share(), CompetitorsShare: v.Competitors.Share()}
 		all = append(all, admin.OutlierProblem(v.Route, sum, o.node.RouteTraffic(v.Route.ID).LastError))
@@ -84,7 +85,7 @@ func (o *routeObserver) Outliers() (all []admin.Problem) {
 	return all
 }
 
-func (o *routeObserver) FailingRoutes() []admin.Problem { return o.node.failingRoutes() }
+func (o *routeObserver) FailingRoutes() []problem.Problem { return o.node.failingRoutes() }
 
 // withDownStandbys adds the standbys that cannot be reached to the list of hops.
 func (o *routeObserver) withDownStandbys(hops []HopState) []HopState {
@@ -92,9 +93,9 @@ func (o *routeObserver) withDownStandbys(hops []HopState) []HopState {
 		i := slices.IndexFunc(hops, func(h HopState) bool { return h.Hop == p.Name })
 		if i < 0 {
 			i = len(hops)
-			hops = append(hops, HopState{Hop: p.Name, State: string(admin.HopIdle)})
+			hops = append(hops, HopState{Hop: p.Name, State: string(problem.HopIdle)})
 		}
-		hops[i].offerReason(admin.Finding{Reason: p.Reason, Error: p.Error})
+		hops[i].offerReason(problem.Finding{Reason: p.Reason, Error: p.Error})
 	}
 	return hops
 }

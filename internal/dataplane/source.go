@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -18,6 +18,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/keyorder"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/internal/route/predicate"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -95,14 +96,14 @@ type source struct {
 
 // newSource makes a source of a valid configuration.
 func newSource(n *Node, config Source) *source {
-	s := &source{node: n, config: config, report: SourceState{State: string(admin.SourceConnecting)}}
+	s := &source{node: n, config: config, report: SourceState{State: string(problem.SourceConnecting)}}
 	s.ctx, s.cancel = context.WithCancel(n.ctx)
 	if strings.TrimSpace(config.Selector) != "" {
 		s.selector, _ = predicate.CompileSelector(config.Selector)
 	}
-	account := &admin.Account{Send: admin.GrantsOfPubSub()}
+	account := &access.Account{Send: access.GrantsOfPubSub()}
 	if scheme, reserved := address.ReservedScheme(config.To); reserved && !address.IsPubSub(scheme) {
-		account.Send = admin.GrantsOfSchemes(scheme) // An operator has chosen the name.
+		account.Send = access.GrantsOfSchemes(scheme) // An operator has chosen the name.
 	}
 	hop, _ := config.hop()
 	s.peer = &peer{node: n, endpoint: *hop, owner: s, account: account, count: &n.stats.otherHops}
@@ -159,14 +160,14 @@ func (s *source) noteDisconnect(err error, acceptedBefore uint64) (isPrompt bool
 	isPrompt = s.report.Accepted > acceptedBefore || s.earlyEnds > 0
 	err = cmp.Or(s.linkErr, err)
 	s.idleLink = nil
-	s.report.State = string(admin.SourceReconnecting)
+	s.report.State = string(problem.SourceReconnecting)
 	if quarantine.RefusalOf(err).MayRefuseLink() {
-		s.report.State = string(admin.SourceRefused)
+		s.report.State = string(problem.SourceRefused)
 	}
 	if err == errReattach || err == errPrimaryBack {
 		return isPrompt
 	}
-	s.noteError(admin.Finding{Error: reasonOf(err)})
+	s.noteError(problem.Finding{Error: reasonOf(err)})
 	if !s.warned {
 		s.warned = true
 		s.node.log.Warn("source unavailable; retrying", "source", s.config.Name, "url", s.config.URL, "error", s.report.LastError)
@@ -174,7 +175,7 @@ func (s *source) noteDisconnect(err error, acceptedBefore uint64) (isPrompt bool
 	return isPrompt
 }
 
-func (s *source) noteError(f admin.Finding) {
+func (s *source) noteError(f problem.Finding) {
 	s.report.setLastError(f)
 	s.report.LastErrorAt = time.Now()
 }
@@ -253,7 +254,7 @@ func (s *source) handleAttached(l *engine.Link) {
 	answer := l.Remote().Source
 	s.attached = true
 	s.warned = false
-	s.report.State = string(admin.SourceReconnecting)
+	s.report.State = string(problem.SourceReconnecting)
 	s.selects = s.selector != nil && !slices.ContainsFunc(answer.Filter, func(filter wire.KV) bool {
 		_, ok := wire.SelectorValue(filter)
 		return ok

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
@@ -243,7 +244,7 @@ func TestAStoredCarrierIsRead(t *testing.T) {
 	t.Parallel()
 	const stored = `{"url":"amqp://127.0.0.1:1/a::q","to":"q","capabilities":["queue"],"member":"b","carry":true}`
 	r, core := startWithCore(t)
-	if _, err := core.Do(admin.Caller{Role: admin.RoleOperator}, admin.SetObject{Name: "source/carry-q", Text: stored}); err != nil {
+	if _, err := core.Do(admin.Caller{Role: access.RoleOperator}, admin.SetObject{Name: "source/carry-q", Text: stored}); err != nil {
 		t.Fatal(err)
 	}
 	want := dataplane.Source{Name: "carry-q", URL: "amqp://127.0.0.1:1/a::q", To: "q", Capabilities: []string{"queue"}, Member: "b", Carry: true}
@@ -265,7 +266,7 @@ func TestTheHistoryShowsTheCommandThatEditsASource(t *testing.T) {
 		if c.operation == "ADD-SOURCE" {
 			arguments["url"], arguments["to"], arguments["carry"] = "amqp://127.0.0.1:1/q", "NAME", true
 		}
-		_, err := sources.Operate(admin.Caller{Role: admin.RoleOperator}, c.operation, arguments)
+		_, err := sources.Operate(admin.Caller{Role: access.RoleOperator}, c.operation, arguments)
 		if (err != nil) != (c.want == "") {
 			t.Fatalf("%.40q: got the error %v", c.command, err)
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -64,7 +65,7 @@ func (e sourceEntity) List() (list []admin.Entity) {
 
 // Operate runs an operation. When it returns, a deleted source asks for no more messages.
 func (e sourceEntity) Operate(caller admin.Caller, operation string, a admin.Arguments) (map[string]any, error) {
-	if err := caller.May(admin.RoleOperator, operation); err != nil {
+	if err := caller.May(access.RoleOperator, operation); err != nil {
 		return nil, err
 	}
 	s, err := readSource(operation, a)

@@ -1,11 +1,11 @@
 package dataplane
 
 import (
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/attempts"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/keyorder"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -57,7 +57,7 @@ func (s *source) admit(d *delivery) bool {
 		return false
 	}
 	if s.selects && !s.selector.Match(c.inquire(s.node.table.Snapshot(), &d.Message).property) {
-		s.pauseFor(nil, admin.Finding{
+		s.pauseFor(nil, problem.Finding{
 			Reason: "the broker does not apply the selector, and has sent a message that does not match",
 			Advice: "use a source without a selector",
 		})

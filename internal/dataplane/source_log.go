@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // A source keeps no position in a log. At a RabbitMQ stream it would skip the backlog, and whatever
@@ -32,7 +32,7 @@ func isStreamAtRabbitMQ(answer *wire.Attach) bool {
 func (s *source) refusesStream() bool { return s.isStream && !s.readsTopic() }
 
 func (s *source) pauseForLog() {
-	s.pauseFor(nil, admin.Finding{
+	s.pauseFor(nil, problem.Finding{
 		Reason: fmt.Sprintf("%q is a stream, in which a source keeps no position", s.peer.endpoint.Name),
 		Advice: "read a queue, or give the source the capability topic if it may miss messages",
 	})

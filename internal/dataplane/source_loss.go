@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/quarantine"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // When a source's link ends, the broker counts a redelivery for each unsettled message. A RabbitMQ
@@ -37,7 +37,7 @@ func (s *source) pauseForStream(d *delivery, o Outcome) {
 	delay := redeliveryDelay(s.losses)
 	if d.extra.failure.cause.Rule().Outage {
 		const reason = "a message that is too large to hold could not be delivered: the source will ask the broker for it again"
-		s.pauseFor(nil, admin.Finding{Reason: reason}).retryAfter(delay)
+		s.pauseFor(nil, problem.Finding{Reason: reason}).retryAfter(delay)
 		return
 	}
 	// The message was refused, so only a change can help. Each change would cost a redelivery.
@@ -51,7 +51,7 @@ func (s *source) pauseForStream(d *delivery, o Outcome) {
 // unsettled. The caller holds the lock.
 func (s *source) noteLoss(why quarantine.Refusal, unsettled int) {
 	if why.IsTooLarge {
-		s.pauseUntilResumed(admin.Finding{
+		s.pauseUntilResumed(problem.Finding{
 			Reason: "a message is too large",
 			Error:  why.Reason,
 			Advice: "raise limits.maxMessage, or remove the message and run routectl source resume",
@@ -66,7 +66,7 @@ func (s *source) noteLoss(why quarantine.Refusal, unsettled int) {
 		delay := redeliveryDelay(s.losses - freeLosses - 1)
 		reason := fmt.Sprintf("the link has ended %d times in a row with no message accepted, and the broker counts each redelivery: the source waits for %v",
 			s.losses, delay)
-		s.pauseFor(nil, admin.Finding{Reason: reason}).retryAfter(delay)
+		s.pauseFor(nil, problem.Finding{Reason: reason}).retryAfter(delay)
 	}
 }
 
@@ -101,7 +101,7 @@ func (s *source) noteEnd(why quarantine.Refusal) {
 	if s.earlyEnds < maxEarlyEnds || s.pause.is(pausedUntilResumed) {
 		return
 	}
-	s.pauseUntilResumed(admin.Finding{
+	s.pauseUntilResumed(problem.Finding{
 		Reason: fmt.Sprintf("the broker has ended the link %d times in a row, and may be unable to send a message", s.earlyEnds),
 		Error:  why.Reason,
 		Advice: "take that out of the queue with the broker's tools, and run routectl source resume",

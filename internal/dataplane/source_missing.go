@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/attempts"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // A source takes no messages that it knows it cannot deliver, and tells the operator what it lacks.
@@ -31,19 +31,19 @@ type lack struct {
 
 // String returns the lack as SourceState.WaitingFor has it.
 func (l lack) String() string {
-	return admin.Finding{Reason: l.text, Error: cmp.Or(l.refusal, l.failures)}.String()
+	return problem.Finding{Reason: l.text, Error: cmp.Or(l.refusal, l.failures)}.String()
 }
 
 // findings returns the lack as a problem has it.
-func (l lack) findings() []admin.Finding {
+func (l lack) findings() []problem.Finding {
 	switch {
 	case l.name != "":
-		return []admin.Finding{{Reason: l.name + " has no receiver"}}
+		return []problem.Finding{{Reason: l.name + " has no receiver"}}
 	case l.isDrained:
-		return []admin.Finding{{Reason: l.text}}
+		return []problem.Finding{{Reason: l.text}}
 	}
-	waits := admin.Finding{Reason: "it waits for " + cmp.Or(l.text, "its link"), Error: l.refusal, Advice: adviceFor(l.failure)}
-	return []admin.Finding{waits, {Reason: l.failures}}
+	waits := problem.Finding{Reason: "it waits for " + cmp.Or(l.text, "its link"), Error: l.refusal, Advice: adviceFor(l.failure)}
+	return []problem.Finding{waits, {Reason: l.failures}}
 }
 
 func lackOfReceiver(name string) lack {

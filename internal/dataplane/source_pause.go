@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // If a message was refused and no dead letter has taken it, the next ones would probably be refused
@@ -39,7 +39,7 @@ const (
 // its methods change it, under the source's lock.
 type sourcePause struct {
 	state  pauseState
-	reason admin.Finding
+	reason problem.Finding
 
 	notBefore int64 // until then, only an operator can begin the trial
 	retryAt   int64 // in pausedUntilRetry: when the trial begins
@@ -90,7 +90,7 @@ func (p *sourcePause) pruneTrial(s *source) int {
 
 // pauseFor pauses the source because of a message, which may be nil. A source that is paused already
 // keeps its first reason, unless it is in its trial. The caller holds the lock.
-func (s *source) pauseFor(d *delivery, reason admin.Finding) *sourcePause {
+func (s *source) pauseFor(d *delivery, reason problem.Finding) *sourcePause {
 	p := s.pause
 	if p == nil || (p.is(pausedForTrial) && p.reason != reason) {
 		s.node.log.Warn("source paused", "source", s.config.Name, "reason", reason.String())
@@ -107,7 +107,7 @@ func (s *source) pauseFor(d *delivery, reason admin.Finding) *sourcePause {
 }
 
 // pauseUntilResumed replaces any pause by one that only an operator ends. The caller holds the lock.
-func (s *source) pauseUntilResumed(reason admin.Finding) {
+func (s *source) pauseUntilResumed(reason problem.Finding) {
 	s.pause = nil
 	s.pauseFor(nil, reason).requireOperator()
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -22,7 +23,7 @@ func TestEarlyEndsPauseASourceUntilItIsResumed(t *testing.T) {
 			t.Cleanup(func() { r.node.Stop(context.Background()) })
 			resume := func() {
 				sources := core.Provider("source").(admin.Operator)
-				if _, err := sources.Operate(admin.Caller{Role: admin.RoleOperator}, "RESUME-SOURCE", admin.Arguments{"name": "in"}); err != nil {
+				if _, err := sources.Operate(admin.Caller{Role: access.RoleOperator}, "RESUME-SOURCE", admin.Arguments{"name": "in"}); err != nil {
 					t.Fatal(err)
 				}
 			}

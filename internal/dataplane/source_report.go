@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // SourceState describes a source for operators. forwarder.SourceState documents its fields.
@@ -29,27 +29,27 @@ type SourceState struct {
 	Held         int
 	Silent       time.Duration
 
-	lastError admin.Finding // the parts of LastError
+	lastError problem.Finding // the parts of LastError
 	lack      lack
 	flowedAt  int64 // see source.flowedAt
 }
 
-func (x *SourceState) setLastError(f admin.Finding) {
+func (x *SourceState) setLastError(f problem.Finding) {
 	x.lastError = f
 	x.LastError = f.String()
 }
 
 // findings says why the source does not run as it should.
-func (x *SourceState) findings() []admin.Finding {
-	switch admin.SourceState(x.State) {
-	case admin.SourceRunning, admin.SourceConnecting:
-		return []admin.Finding{{Reason: x.Warning}}
-	case admin.SourceElsewhere, admin.SourceDetached:
+func (x *SourceState) findings() []problem.Finding {
+	switch problem.SourceState(x.State) {
+	case problem.SourceRunning, problem.SourceConnecting:
+		return []problem.Finding{{Reason: x.Warning}}
+	case problem.SourceElsewhere, problem.SourceDetached:
 		return nil
-	case admin.SourceWaiting:
+	case problem.SourceWaiting:
 		return x.lack.findings()
 	}
-	return []admin.Finding{x.lastError}
+	return []problem.Finding{x.lastError}
 }
 
 // describe returns the source's state. The caller holds sourceSet.mu.
@@ -68,10 +68,10 @@ func (s *source) describe() SourceState {
 	switch {
 	case s.idleLink == nil:
 	case s.missingForLink() != "":
-		x.State = string(admin.SourceDetached)
+		x.State = string(problem.SourceDetached)
 		x.WaitingFor = s.missingForLink()
 	default:
-		x.State = string(admin.SourceWaiting)
+		x.State = string(problem.SourceWaiting)
 		x.lack = s.missingForTarget()
 		x.WaitingFor = cmp.Or(x.lack.String(), "its link") + " (detached)"
 	}
@@ -80,13 +80,13 @@ func (s *source) describe() SourceState {
 	}
 	x.Received += l.messages
 	x.InFlight = l.credit.inFlight - len(s.held())
-	x.State = string(admin.SourceRunning)
+	x.State = string(problem.SourceRunning)
 	if p := s.pause; p != nil {
-		x.State = string(admin.SourcePaused)
+		x.State = string(problem.SourcePaused)
 		x.setLastError(p.reason)
 	} else if x.lack = s.waitingFor(); x.lack.text != "" {
 		x.WaitingFor = x.lack.String()
-		x.State = string(admin.SourceWaiting)
+		x.State = string(problem.SourceWaiting)
 	}
 	return x
 }

@@ -3,9 +3,9 @@ package dataplane
 import (
 	"slices"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // A broker may put a message back into its queue because it has been unsettled for too long, while
@@ -28,7 +28,7 @@ func (c *conn) TakenBack(in *engine.InDelivery) {
 	}
 	detachDelivery(in)
 	in.GiveBack()
-	s.noteError(admin.Finding{Reason: "the broker has taken back a message that was unsettled for too long"})
+	s.noteError(problem.Finding{Reason: "the broker has taken back a message that was unsettled for too long"})
 	if isKnown {
 		s.forget(d)
 	} else {

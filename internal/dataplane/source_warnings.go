@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // A source has no sender who would see its failures, so it has to tell the operator. This file builds
@@ -63,7 +63,7 @@ func (s *source) noteDeadLetter(x *deadLetter) {
 	if !x.cause.IsLoop() {
 		return
 	}
-	s.noteError(admin.Finding{
+	s.noteError(problem.Finding{
 		Reason: "a message is in a loop, and has gone to the dead letter " + strconv.Quote(x.name),
 		Error:  peerText(errorText(x.original)),
 		Advice: "change the routes",
@@ -77,15 +77,15 @@ func (s *source) noteDeadLetter(x *deadLetter) {
 }
 
 // describeRejection says why a message was refused, why no dead letter has taken it, and what to do.
-func (d *delivery) describeRejection(o Outcome) admin.Finding {
+func (d *delivery) describeRejection(o Outcome) problem.Finding {
 	what := "a message was rejected"
 	fix := "fix the cause and run routectl source resume"
 	if d.extra.failure.cause.IsLoop() {
 		what = "a message is in a loop"
 		fix = "change the routes"
 	}
-	finding := func(fate, advice string) admin.Finding {
-		return admin.Finding{Reason: what + ", and " + fate, Error: peerText(errorText(o)), Advice: advice}
+	finding := func(fate, advice string) problem.Finding {
+		return problem.Finding{Reason: what + ", and " + fate, Error: peerText(errorText(o)), Advice: advice}
 	}
 	fixOrRemove := fix + ", or take the message out of the queue"
 	switch letters := d.failedLetters(); {

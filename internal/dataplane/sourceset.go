@@ -12,6 +12,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/interest"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -132,7 +133,7 @@ func (x *sourceSet) wanted() (all []SourceState) {
 	earlier := x.placements
 	x.placements = map[string]*placement{}
 	add := func(w SourceState) {
-		w.State = string(admin.SourceElsewhere)
+		w.State = string(problem.SourceElsewhere)
 		runs := x.runsHere(w.Source) && !x.node.cluster.isRemoved.Load()
 		if runs && w.Member == "" && w.Origin != originConfig {
 			runs = x.place(&w, cmp.Or(earlier[w.Name], &placement{since: now()}))
@@ -155,9 +156,9 @@ func (x *sourceSet) wanted() (all []SourceState) {
 		w := SourceState{Source: s, Origin: routetable.OriginOperator}
 		switch {
 		case err != nil:
-			w.setLastError(admin.Finding{Reason: err.Error()})
+			w.setLastError(problem.Finding{Reason: err.Error()})
 		case x.isConfigured(name):
-			w.setLastError(admin.Finding{
+			w.setLastError(problem.Finding{
 				Reason: "the configuration has a source of this name, which runs in its place",
 				Advice: "routectl source delete " + name + " removes this one",
 			})
@@ -166,7 +167,7 @@ func (x *sourceSet) wanted() (all []SourceState) {
 			continue
 		}
 		w.URL = masked(w.URL)
-		w.State = string(admin.SourceUnused)
+		w.State = string(problem.SourceUnused)
 		x.unused = append(x.unused, w)
 	}
 	return all
@@ -187,7 +188,7 @@ func (x *sourceSet) place(w *SourceState, p *placement) bool {
 		w.setLastError(p.failure.lastError)
 		w.LastErrorAt = p.failure.LastErrorAt
 	case p.runner == x.view.self:
-		w.State = string(admin.SourceConnecting)
+		w.State = string(problem.SourceConnecting)
 	}
 	return p.claim.Runs()
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -30,7 +31,7 @@ func TestSourcesFollowTheObjectsOfTheTable(t *testing.T) {
 	r, core := startWithCore(t)
 	store := func(text string) {
 		t.Helper()
-		if _, err := core.Do(admin.Caller{Role: admin.RoleOperator}, admin.SetObject{Name: "source/in", Text: text}); err != nil {
+		if _, err := core.Do(admin.Caller{Role: access.RoleOperator}, admin.SetObject{Name: "source/in", Text: text}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -57,13 +58,13 @@ func TestOnlyOperatorsChangeSources(t *testing.T) {
 	r, core := startWithCore(t)
 	sources := core.Provider("source").(admin.Operator)
 	for _, operation := range sources.Operations() {
-		_, err := sources.Operate(admin.Caller{User: "vera", Role: admin.RoleViewer}, operation, admin.Arguments{"name": "in"})
+		_, err := sources.Operate(admin.Caller{User: "vera", Role: access.RoleViewer}, operation, admin.Arguments{"name": "in"})
 		if e, ok := errors.AsType[*admin.Error](err); !ok || e.Status != admin.StatusForbidden {
 			t.Errorf("%s by a viewer: got %v", operation, err)
 		}
 	}
 	arguments := admin.Arguments{"name": "in", "url": "amqp://127.0.0.1:1/q", "too": "NAME"}
-	if _, err := sources.Operate(admin.Caller{Role: admin.RoleOperator}, "ADD-SOURCE", arguments); err == nil || len(r.node.Sources()) > 0 {
+	if _, err := sources.Operate(admin.Caller{Role: access.RoleOperator}, "ADD-SOURCE", arguments); err == nil || len(r.node.Sources()) > 0 {
 		t.Errorf("with an unknown argument: got %v and %+v", err, r.node.Sources())
 	}
 }

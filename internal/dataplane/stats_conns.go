@@ -3,7 +3,7 @@ package dataplane
 import (
 	"sync/atomic"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // connClass is the label of a connection in metrics.
@@ -35,7 +35,7 @@ const (
 )
 
 var linkClassNames = [linkClasses]string{
-	admin.LinkSender, admin.LinkAnonymous, admin.LinkManagement, admin.LinkReceiver, admin.LinkHop, admin.LinkInlet,
+	problem.LinkSender, problem.LinkAnonymous, problem.LinkManagement, problem.LinkReceiver, problem.LinkHop, problem.LinkInlet,
 }
 
 func (k linkClass) String() string { return linkClassNames[k] }

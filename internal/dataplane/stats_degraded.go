@@ -3,18 +3,18 @@ package dataplane
 import (
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/pick/failshare"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // These functions give the package failshare the counts by which it finds degraded routes and receivers.
 
-func (o *routeObserver) DegradedRoutes() (all []admin.Problem) {
+func (o *routeObserver) DegradedRoutes() (all []problem.Problem) {
 	for _, v := range o.newView(o.node.table.Snapshot()).lookAtFailures().Degraded() {
-		if admin.MayBeDegraded(v.Route) {
-			p := admin.RouteProblem(v.Route.Pattern, v.Route.Address)
+		if problem.MayBeDegraded(v.Route) {
+			p := problem.OfRoute(v.Route.Pattern, v.Route.Address)
 			all = append(all, p.AsDegraded(v.Own.Total(), v.Own.FaultShare(), o.node.RouteTraffic(v.Route.ID).LastError))
 		}
 	}
@@ -22,7 +22,7 @@ func (o *routeObserver) DegradedRoutes() (all []admin.Problem) {
 	active.mu.Lock()
 	defer active.mu.Unlock()
 	for _, pool := range active.pools.Degraded() {
-		p := admin.Problem{Type: admin.TypeReceiver, Name: pool.Name}
+		p := problem.Problem{Type: problem.TypeReceiver, Name: pool.Name}
 		all = append(all, p.AsDegraded(pool.Total(), pool.FaultShare(), pool.LastError))
 	}
 	return all

@@ -12,6 +12,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/seriesset"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // maxHopSeries bounds the hops that have their own metric series. All other hops share one series.
@@ -82,7 +83,7 @@ func (h *hopCount) read(at int64) (reading, failures) {
 }
 
 // traffic returns the hop's outcomes and rates and, if it is failing, a sentence that says so.
-func (h *hopCount) traffic() (t admin.Traffic, reason admin.Finding) {
+func (h *hopCount) traffic() (t admin.Traffic, reason problem.Finding) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	latest, f := h.read(now())
@@ -94,7 +95,7 @@ func (h *hopCount) traffic() (t admin.Traffic, reason admin.Finding) {
 	refused, of, isFailing := w.judge(latest, f.at)
 	t.Failing = isFailing
 	if isFailing {
-		reason = admin.Finding{Reason: fmt.Sprintf("%d of its last %d copies failed", refused, of), Error: t.LastError}
+		reason = problem.Finding{Reason: fmt.Sprintf("%d of its last %d copies failed", refused, of), Error: t.LastError}
 	}
 	return t, reason
 }

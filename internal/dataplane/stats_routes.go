@@ -14,6 +14,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/internal/pick/failshare"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -529,12 +530,12 @@ const maxFailingRoutes = 20
 func (n *Node) FailingRoutes() (all []FailingRoute) {
 	problems := n.failingRoutes()
 	for _, p := range problems[:min(len(problems), maxFailingRoutes)] {
-		all = append(all, FailingRoute{Name: p.Name, Reason: p.Statement(), Optional: p.Severity == admin.SeverityWarning})
+		all = append(all, FailingRoute{Name: p.Name, Reason: p.Statement(), Optional: p.Severity == problem.SeverityWarning})
 	}
 	return all
 }
 
-func (n *Node) failingRoutes() (all []admin.Problem) {
+func (n *Node) failingRoutes() (all []problem.Problem) {
 	failing := n.stats.routes.active.list(func(r admin.ActiveRoute) bool { return r.Failing })
 	if len(failing) == 0 {
 		return nil
@@ -549,12 +550,12 @@ func (n *Node) failingRoutes() (all []admin.Problem) {
 		if name := HopName(r.Address); slices.ContainsFunc(hops, func(h HopState) bool { return h.Hop == name }) {
 			continue
 		}
-		p := admin.RouteProblem(r.Pattern, r.Address)
-		p.Severity = admin.SeverityError
+		p := problem.OfRoute(r.Pattern, r.Address)
+		p.Severity = problem.SeverityError
 		if r.Optional {
-			p.Severity = admin.SeverityWarning
+			p.Severity = problem.SeverityWarning
 		}
-		p.State = admin.StateFailing
+		p.State = problem.StateFailing
 		p.Reason = "most of its copies fail"
 		p.Error = n.RouteTraffic(id).LastError
 		p.Needs = HopName(r.Address)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -47,11 +48,11 @@ const (
 // remembers up to ten thousand patterns whose routes were all removed. It does not remember them
 // across a restart.
 const (
-	reasonHandlerGone = admin.UnroutedHandlerGone // the address once had routes
-	reasonNotWired    = admin.UnroutedNotWired    // the address had none, as far as the table remembers
+	reasonHandlerGone = problem.UnroutedHandlerGone // the address once had routes
+	reasonNotWired    = problem.UnroutedNotWired    // the address had none, as far as the table remembers
 	// reasonNobodyReads is for an address that leads to an absent hop, or to a topic without a
 	// subscriber.
-	reasonNobodyReads = admin.UnroutedNobodyReads
+	reasonNobodyReads = problem.UnroutedNobodyReads
 )
 
 // lostTally counts messages that went nowhere, by address.

@@ -7,16 +7,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
-	"github.com/fingerpost/fingerpost/internal/web/problem"
+	"github.com/fingerpost/fingerpost/internal/diagnosis"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // watchProblems gives the router the list of problems that status shows, and returns a function that reads it.
-func (r *router) watchProblems() func() []admin.Problem {
-	problem.Register(r.node.TestCore(), r.node)
-	return func() []admin.Problem {
-		all, err := admin.Problems(r.node.TestCore(), admin.Caller{Role: admin.RoleViewer})
+func (r *router) watchProblems() func() []problem.Problem {
+	diagnosis.Register(r.node.TestCore(), r.node)
+	return func() []problem.Problem {
+		all, err := admin.Problems(r.node.TestCore(), admin.Caller{Role: access.RoleViewer})
 		if err != nil {
 			r.t.Fatal(err)
 		}
@@ -25,7 +27,7 @@ func (r *router) watchProblems() func() []admin.Problem {
 }
 
 // severitiesFor reads the problems each second, and returns the severities that have appeared.
-func severitiesFor(span time.Duration, read func() []admin.Problem) string {
+func severitiesFor(span time.Duration, read func() []problem.Problem) string {
 	var all []string
 	for range span / time.Second {
 		pass(time.Second)

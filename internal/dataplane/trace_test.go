@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -21,7 +22,7 @@ type tracing struct {
 
 func (r *router) trace(pattern string) *tracing {
 	r.t.Helper()
-	t, err := r.node.Traces().Start(admin.Caller{Role: admin.RoleOperator}, pattern)
+	t, err := r.node.Traces().Start(admin.Caller{Role: access.RoleOperator}, pattern)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -156,7 +157,7 @@ func TestATraceShowsTheMessagesThatComeByAName(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ofTeam, err := r.node.Traces().Start(admin.Caller{Role: admin.RoleOperator, Scope: scope}, "blue")
+	ofTeam, err := r.node.Traces().Start(admin.Caller{Role: access.RoleOperator, Scope: scope}, "blue")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,6 +3,7 @@ package linkroute_test
 import (
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
@@ -18,7 +19,7 @@ func TestTheSurveyKnowsWhatEachBrokerCallsAnAddress(t *testing.T) {
 		far.detached()
 		pass(0)
 
-		report := must(admin.Survey(w.core, admin.Caller{Role: admin.RoleViewer}, survey.Query{}))
+		report := must(admin.Survey(w.core, admin.Caller{Role: access.RoleViewer}, survey.Query{}))
 		w.wantEqual("the sites", report.Addresses[0].Sites(), []survey.Site{{Hop: w.old.url, Nodes: []string{"renamed", "orders"}}})
 	})
 }
@@ -29,7 +30,7 @@ func TestAHopWithoutAUserOfItsOwnIsNotAskedForABacklog(t *testing.T) {
 		passed(client, old, 0, sender("s", "orders"))
 		w.node.SetHops(dataplane.Hops{By: map[string]*dataplane.Hop{w.old.url: {ClientLogin: true}}})
 
-		report := must(admin.Survey(w.core, admin.Caller{Role: admin.RoleViewer}, survey.Query{Backlog: true}))
+		report := must(admin.Survey(w.core, admin.Caller{Role: access.RoleViewer}, survey.Query{Backlog: true}))
 		w.wantContains("the reason", report.Addresses[0].BacklogReason, "no user of its own")
 		w.old.isNotDialled()
 	})

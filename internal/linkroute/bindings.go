@@ -6,10 +6,10 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -28,7 +28,7 @@ func (l *link) addManagedHome(homes map[managedHome]bool) {
 // awayExchanges describes the exchanges whose senders are routed away from a managedHome.
 type awayExchanges struct {
 	count    int
-	problems []admin.Problem
+	problems []problem.Problem
 }
 
 // findAwayExchanges finds the exchanges whose senders are routed away from one of homes. It reports
@@ -57,8 +57,8 @@ func findAwayExchanges(table *routetable.Snapshot, homes map[managedHome]bool) (
 	found.count = len(isAway)
 	byHops := func(a, b brokers) int { return cmp.Or(cmp.Compare(a.home, b.home), cmp.Compare(a.away, b.away)) }
 	for _, at := range slices.SortedFunc(maps.Keys(names), byHops) {
-		found.problems = append(found.problems, admin.Problem{
-			Severity: admin.SeverityWarning, Type: admin.TypeExchange, State: "split",
+		found.problems = append(found.problems, problem.Problem{
+			Severity: problem.SeverityWarning, Type: problem.TypeExchange, State: "split",
 			Reason: fmt.Sprintf("new bindings go to the wrong broker; senders are led to %s, but clients declare them at %s", at.away, at.home),
 			Advice: "to move those clients too: routectl retire " + shellword.Join(at.home, at.away),
 		}.NamedAfter(names[at]))

@@ -16,6 +16,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // A broker may log a connection in by its certificate, whatever SASL says. At a hop with login: client,
@@ -224,18 +225,18 @@ func (r *Router) forgetOldWithholdings() {
 
 // withheldCertificates returns a warning for each hop that has lately been dialled without its
 // certificate. The caller holds Router.mu.
-func (r *Router) withheldCertificates() (all []admin.Problem) {
+func (r *Router) withheldCertificates() (all []problem.Problem) {
 	r.forgetOldWithholdings()
-	findings := map[string][]admin.Finding{}
+	findings := map[string][]problem.Finding{}
 	for key, w := range r.withheld {
-		findings[key.hop] = append(findings[key.hop], admin.Finding{
+		findings[key.hop] = append(findings[key.hop], problem.Finding{
 			Reason: "clients are passed to " + key.address + " without the router's certificate",
 			Error:  fmt.Sprint(w.reason),
 		})
 	}
 	for _, hop := range slices.Sorted(maps.Keys(findings)) {
-		slices.SortFunc(findings[hop], func(a, b admin.Finding) int { return strings.Compare(a.String(), b.String()) })
-		p := admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeHop, Name: hop, State: admin.CertificateWithheld}
+		slices.SortFunc(findings[hop], func(a, b problem.Finding) int { return strings.Compare(a.String(), b.String()) })
+		p := problem.Problem{Severity: problem.SeverityWarning, Type: problem.TypeHop, Name: hop, State: admin.CertificateWithheld}
 		all = append(all, p.With(slices.Compact(findings[hop])...))
 	}
 	return all

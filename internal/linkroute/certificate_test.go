@@ -19,7 +19,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
-	"github.com/fingerpost/fingerpost/internal/web/problem"
+	"github.com/fingerpost/fingerpost/internal/diagnosis"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -55,7 +55,7 @@ func certScene(t *testing.T, test func(w *certWorld), brokers ...*certBroker) {
 		home.SASL = []string{"PLAIN", "XOAUTH2", "MSSBCBS", "ANONYMOUS"}
 	}
 	scene(t, func(plain *world) {
-		go problem.Register(plain.core, plain.node).Watch(plain.Context())
+		go diagnosis.Register(plain.core, plain.node).Watch(plain.Context())
 		w := &certWorld{world: plain, ca: certs.New(plain)}
 		w.hop = &dataplane.Hop{ClientLogin: true, TLS: &tls.Config{RootCAs: w.ca.Pool, Certificates: []tls.Certificate{w.ca.Pair(w, "router")}}}
 		for _, b := range brokers {

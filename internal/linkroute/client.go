@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -18,7 +18,7 @@ import (
 // Host is the node's side of a client's connection. Its methods are called under the lock.
 type Host interface {
 	// Account returns the client's permissions, and whether it is a local ANONYMOUS client.
-	Account() (_ *admin.Account, isLocal bool)
+	Account() (_ *access.Account, isLocal bool)
 
 	// ID returns the number by which operators know the connection.
 	ID() uint64

@@ -9,7 +9,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// condLoop is the error condition for a routing loop. The forwarder uses the same condition for
+// condLoop is the error condition for a routing loop. The data plane uses the same condition for
 // messages.
 const condLoop = wire.Symbol("fingerpost:loop")
 

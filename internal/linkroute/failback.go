@@ -7,6 +7,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/failover"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -92,7 +93,7 @@ func (s *standbyScan) finish(r *Router) passedOverHops {
 
 // standbysInUse returns a warning for each standby that has clients although a preferred broker answers,
 // or although its hop no longer lists it.
-func (r *Router) standbysInUse() (all []admin.Problem) {
+func (r *Router) standbysInUse() (all []problem.Problem) {
 	hops := r.Addresses.Report()
 	unlisted := r.Addresses.Unlisted()
 	r.mu.Lock()
@@ -101,7 +102,7 @@ func (r *Router) standbysInUse() (all []admin.Problem) {
 	for _, name := range slices.Sorted(maps.Keys(hops)) {
 		add := func(reason, advice string) {
 			if reason != "" {
-				all = append(all, admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeHop, Name: name, State: admin.StandbyInUse, Reason: reason, Advice: advice})
+				all = append(all, problem.Problem{Severity: problem.SeverityWarning, Type: problem.TypeHop, Name: name, State: admin.StandbyInUse, Reason: reason, Advice: advice})
 			}
 		}
 		add(describeStandbyAddress(hops[name]),
@@ -125,7 +126,7 @@ func describeStandbyAddress(addresses []failover.Address) string {
 	if len(standbys) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("its standby %s is in use although %s answers, so messages may be stranded", admin.ListSome(standbys), addresses[first].Address)
+	return fmt.Sprintf("its standby %s is in use although %s answers, so messages may be stranded", problem.ListSome(standbys), addresses[first].Address)
 }
 
 // describeUnlisted returns "" unless a hop has connections at addresses that a reload has removed.
@@ -133,7 +134,7 @@ func describeUnlisted(hop string, addresses []string) string {
 	if len(addresses) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("clients stay at %s, which %s no longer lists, so messages may be stranded", admin.ListSome(addresses), hop)
+	return fmt.Sprintf("clients stay at %s, which %s no longer lists, so messages may be stranded", problem.ListSome(addresses), hop)
 }
 
 // describeStandbyHop returns "" unless a hop still has connections, and one of the preferred ones answers.
@@ -150,5 +151,5 @@ func describeStandbyHop(standby string, preferred []destination, hops map[string
 		return ""
 	}
 	return fmt.Sprintf("clients of %s stay at the standby %s although %s answers; messages may be stranded, or miss subscribers",
-		admin.ListSome(patterns), standby, admin.ListSome(answering))
+		problem.ListSome(patterns), standby, problem.ListSome(answering))
 }

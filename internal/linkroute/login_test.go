@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/admin/users"
+	"github.com/fingerpost/fingerpost/internal/access"
+	"github.com/fingerpost/fingerpost/internal/access/users"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/verifiers"
@@ -31,7 +31,7 @@ func directory(list ...users.User) *users.Directory {
 }
 
 func withUsers(_ *world, o *dataplane.Options, _ *dataplane.ListenOptions) {
-	o.Access.Users = directory(users.User{Name: "alice", Send: []string{"orders"}}, users.User{Name: "root", Role: admin.RoleAdmin})
+	o.Access.Users = directory(users.User{Name: "alice", Send: []string{"orders"}}, users.User{Name: "root", Role: access.RoleAdmin})
 }
 
 // logIn sends a login by PLAIN, and returns the mechanisms that were offered.

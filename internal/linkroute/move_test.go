@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
@@ -460,7 +461,7 @@ func TestTheReaderOfAStreamStaysUntilADrainClosesIt(t *testing.T) {
 		far := old.accept(0, func(a *wire.Attach) { a.Source.DistributionMode = "copy" })
 		passCredit(near.attached(), far, 10)
 
-		must(w.core.Do(admin.Caller{Role: admin.RoleAdmin}, admin.SetObject{Name: "drain/" + w.old.url, Text: "drained"}))
+		must(w.core.Do(admin.Caller{Role: access.RoleAdmin}, admin.SetObject{Name: "drain/" + w.old.url, Text: "drained"}))
 		w.stall(time.Minute)
 		w.new.isNotDialled()
 		carry(far, near, "goes on")

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
@@ -16,7 +17,7 @@ import (
 func (w surveyed) call(operation string, arguments map[string]any) (warnings []string) {
 	w.Helper()
 	synctest.Wait()
-	body := must(admin.Call(w.core, admin.Caller{Role: admin.RoleAdmin}, admin.Request{Operation: operation, Arguments: arguments}))
+	body := must(admin.Call(w.core, admin.Caller{Role: access.RoleAdmin}, admin.Request{Operation: operation, Arguments: arguments}))
 	list, _ := body.(map[string]any)["warnings"].([]any)
 	for _, text := range list {
 		warnings = append(warnings, w.shorten(fmt.Sprint(text)))
@@ -88,7 +89,7 @@ func TestAnEditWarnsOfAQueueOnlyIfMessagesWouldStayBehind(t *testing.T) {
 		w.wantWarnings(w.call("ADD", map[string]any{"pattern": "orders", "address": w.new.url, "mode": "link-senders"}))
 		w.wantWarnings(w.rehearse("orders", w.new.url, "link"))
 
-		report := must(admin.Survey(w.core, admin.Caller{Role: admin.RoleViewer}, survey.Query{Pattern: "orders"}))
+		report := must(admin.Survey(w.core, admin.Caller{Role: access.RoleViewer}, survey.Query{Pattern: "orders"}))
 		admin.SurveyOf(w.core).NoteBacklog(report.Addresses[0], w.old.url, 7, time.Now())
 		w.use("orders", survey.Traits{}, false, w.old, 3)
 		w.wantWarnings(w.rehearse("orders", w.new.url, "link"), "a backlog of 4")
@@ -115,7 +116,7 @@ func TestAnEditWarnsOfWhatTheNewBrokerLacks(t *testing.T) {
 			answered := make(chan []string)
 			go func() {
 				arguments := map[string]any{"pattern": "MAIN", "address": w.new.url, "mode": "link", "dryRun": true}
-				body := must(admin.Call(w.core, admin.Caller{Role: admin.RoleAdmin}, admin.Request{Operation: "REPLACE", Arguments: arguments}))
+				body := must(admin.Call(w.core, admin.Caller{Role: access.RoleAdmin}, admin.Request{Operation: "REPLACE", Arguments: arguments}))
 				answered <- []string{w.shorten(fmt.Sprint(body.(map[string]any)["warnings"]))}
 			}()
 			w.new.accept(&wire.Open{ContainerID: "broker", Properties: wire.Map{{Key: wire.Symbol("product"), Value: product}}}).closed()

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 const (
@@ -29,13 +29,13 @@ const (
 // Problems returns the addresses that are down or failing, the standbys in use, the unreachable brokers
 // that clients need, the withheld certificates, the stuck moves, the exchanges that are routed away from
 // their bindings, and the latest transaction that spanned two brokers.
-func (r *Router) Problems() (all []admin.Problem) {
+func (r *Router) Problems() (all []problem.Problem) {
 	all = append(r.degradedHops(), r.standbysInUse()...)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(r.hops)) {
 		if h := r.hops[name]; h.isMissed() {
-			p := admin.Problem{Severity: admin.SeverityError, Type: admin.TypeHop, Name: name, State: string(admin.HopUnreachable)}
+			p := problem.Problem{Severity: problem.SeverityError, Type: problem.TypeHop, Name: name, State: string(problem.HopUnreachable)}
 			all = append(all, p.With(h.describeOutage()))
 		}
 	}
@@ -54,18 +54,18 @@ func (h *hopState) isMissed() bool {
 
 // degradedHops returns a warning for each hop that works without an address that should be up,
 // and for each that has a failing address.
-func (r *Router) degradedHops() (all []admin.Problem) {
+func (r *Router) degradedHops() (all []problem.Problem) {
 	hops := r.Addresses.Report()
 	for _, name := range slices.Sorted(maps.Keys(hops)) {
-		var findings []admin.Finding
+		var findings []problem.Finding
 		for _, a := range hops[name] {
 			isMissed := a.IsExpected && a.State == failover.Down && len(hops[name]) > 1
 			if isMissed || a.State == failover.Failing {
-				findings = append(findings, admin.Finding{Reason: fmt.Sprintf("its address %s is %s", a.Address, a.State), Error: clip(a.Reason)})
+				findings = append(findings, problem.Finding{Reason: fmt.Sprintf("its address %s is %s", a.Address, a.State), Error: clip(a.Reason)})
 			}
 		}
 		if len(findings) > 0 {
-			p := admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeHop, Name: name, State: admin.StateDegraded}
+			p := problem.Problem{Severity: problem.SeverityWarning, Type: problem.TypeHop, Name: name, State: problem.StateDegraded}
 			all = append(all, p.With(findings...))
 		}
 	}
@@ -73,8 +73,8 @@ func (r *Router) degradedHops() (all []admin.Problem) {
 }
 
 // describeOutage says what an outage does to clients. The caller holds Router.mu.
-func (h *hopState) describeOutage() admin.Finding {
-	f := admin.Finding{Reason: "the broker cannot be reached, and clients wait for it"}
+func (h *hopState) describeOutage() problem.Finding {
+	f := problem.Finding{Reason: "the broker cannot be reached, and clients wait for it"}
 	if n := h.turnedAway.Load(); n > 0 {
 		f.Reason = fmt.Sprintf("the broker cannot be reached, and clients are turned away (%d so far)", n)
 	}
@@ -115,9 +115,9 @@ func (r *Router) isLeftSinceSplit(hop string) bool {
 	return h != nil && h.users == 0 && r.split.revision != r.Table.Revision()
 }
 
-func (s *splitTransactions) describe() admin.Problem {
-	return admin.Problem{
-		Severity: admin.SeverityError, Type: admin.TypeTransaction, State: "split",
+func (s *splitTransactions) describe() problem.Problem {
+	return problem.Problem{
+		Severity: problem.SeverityError, Type: problem.TypeTransaction, State: "split",
 		Reason: fmt.Sprintf("a transaction was rolled back; it spanned two brokers, %s (%d so far)",
 			strings.Join(s.brokers, " and "), s.count),
 	}.NamedAfter(s.addresses)
@@ -134,7 +134,7 @@ type moveWatch struct {
 // stuckMoves is the result of WatchMoves.
 type stuckMoves struct {
 	links    int
-	problems []admin.Problem
+	problems []problem.Problem
 }
 
 // obstacle is what keeps links from moving. Links with the same obstacle are reported as one
@@ -223,15 +223,15 @@ func (l *link) addStuck(held map[obstacle]*heldLinks, age time.Duration) {
 
 // describeStuck returns one problem for each obstacle. It omits links that only wait for other
 // links, unless there is nothing else to report.
-func describeStuck(held map[obstacle]*heldLinks) (all []admin.Problem) {
-	var followers []admin.Problem
+func describeStuck(held map[obstacle]*heldLinks) (all []problem.Problem) {
+	var followers []problem.Problem
 	for o, h := range held {
 		links := "a link has"
 		if len(h.addresses) > 1 {
 			links = fmt.Sprintf("%d links have", len(h.addresses))
 		}
-		p := admin.Problem{
-			Severity: admin.SeverityWarning, Type: admin.TypeMove, State: "stuck", Needs: o.hop,
+		p := problem.Problem{
+			Severity: problem.SeverityWarning, Type: problem.TypeMove, State: "stuck", Needs: o.hop,
 			Reason: fmt.Sprintf("%s been moving to %s for %v", links, cmp.Or(o.hop, "another broker"), h.longest.Round(time.Second)),
 			Error:  h.failure,
 		}.NamedAfter(h.addresses)
@@ -247,7 +247,7 @@ func describeStuck(held map[obstacle]*heldLinks) (all []admin.Problem) {
 	if len(all) == 0 {
 		all = followers
 	}
-	slices.SortFunc(all, func(a, b admin.Problem) int {
+	slices.SortFunc(all, func(a, b problem.Problem) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Needs, b.Needs))
 	})
 	return all

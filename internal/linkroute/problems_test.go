@@ -4,10 +4,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
-	"github.com/fingerpost/fingerpost/internal/web/problem"
+	"github.com/fingerpost/fingerpost/internal/diagnosis"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -17,7 +18,7 @@ func monitored(t *testing.T, test func(w *world)) {
 		w.core = admin.New(w.table, admin.Options{})
 	}
 	scene(t, func(w *world) {
-		go problem.Register(w.core, w.node).Watch(w.Context())
+		go diagnosis.Register(w.core, w.node).Watch(w.Context())
 		test(w)
 	}, withCore)
 }
@@ -27,7 +28,7 @@ func (w *world) hasProblems(want ...string) (reason string) {
 	w.Helper()
 	pass(0)
 	var got []string
-	for _, p := range must(admin.Problems(w.core, admin.Caller{Role: admin.RoleViewer})) {
+	for _, p := range must(admin.Problems(w.core, admin.Caller{Role: access.RoleViewer})) {
 		got, reason = append(got, p.Type+" "+p.Name+" "+p.State), p.Statement()+": "+p.Advice
 	}
 	w.wantEqual("the problems", got, want)

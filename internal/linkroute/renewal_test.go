@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
@@ -21,7 +21,7 @@ const tokenLife = 20 * time.Second
 // issuer gives out tokens that name their subject and expiry, and verifies them.
 type issuer struct {
 	subject func() string
-	rights  *admin.Grants
+	rights  *access.Grants
 }
 
 func (i *issuer) Token(context.Context, time.Time) (amqp.Token, error) {
@@ -32,18 +32,18 @@ func (i *issuer) Token(context.Context, time.Time) (amqp.Token, error) {
 
 func (*issuer) Discard(amqp.Token) {}
 
-func (i *issuer) Verify(_ context.Context, token string) (*admin.Account, error) {
+func (i *issuer) Verify(_ context.Context, token string) (*access.Account, error) {
 	parts, expiry := strings.Split(token, "."), int64(0)
 	fmt.Sscan(parts[2], &expiry)
 	if parts[1] == "forged" {
 		return nil, errors.New("the signature is wrong")
 	}
-	return &admin.Account{Name: parts[1], Send: i.rights, Receive: i.rights, Expires: time.Unix(0, expiry)}, nil
+	return &access.Account{Name: parts[1], Send: i.rights, Receive: i.rights, Expires: time.Unix(0, expiry)}, nil
 }
 
 // behindTokens leads the address news to a second router, which takes the tokens of a subject. It returns that router's address.
 func (w *world) behindTokens(subject func() string, mode routetable.Column) (*dataplane.Node, string) {
-	tokens := &issuer{subject, must(admin.NewGrants([]string{"**"}))}
+	tokens := &issuer{subject, must(access.NewGrants([]string{"**"}))}
 	next := must(dataplane.NewNode(routetable.New(), dataplane.Options{Name: "next", Network: &w.net}))
 	w.Cleanup(func() { next.Stop(w.Context()) })
 	next.SetAccess(dataplane.Access{Tokens: tokens})

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -37,7 +37,7 @@ type LinkState struct {
 func StateOf(el *engine.Link) LinkState {
 	l := el.Context.(*link)
 	x := LinkState{IsSender: l.isSender, Address: cmp.Or(l.address, l.created), InFlight: l.inFlight(), Messages: l.messages}
-	x.State = admin.LinkAttached
+	x.State = problem.LinkAttached
 	if far := l.waitedFor(); far != nil {
 		x.Hop = far.destination.broker.Name
 		x.Remote = cmp.Or(far.remote, far.address, l.created)
@@ -46,30 +46,30 @@ func StateOf(el *engine.Link) LinkState {
 	x.Standby = l.standby.describe()
 	switch heldBackFrom := l.heldBackFrom(); {
 	case l.down != nil:
-		x.State = admin.LinkAttaching
+		x.State = problem.LinkAttaching
 		x.Reason = clip(fmt.Sprint("waiting for the broker, which is down: ", l.down.detail))
 	case l.far == nil:
-		x.State = admin.LinkAttaching
+		x.State = problem.LinkAttaching
 	case l.hasDueStandby():
-		x.State = admin.LinkMoving
+		x.State = problem.LinkMoving
 		x.MovingTo = l.move.to
 		x.wait = l.standby.waitsFor()
 	case l.move.isWanted():
-		x.State = admin.LinkMoving
+		x.State = problem.LinkMoving
 		x.MovingTo = l.move.to
 		x.wait = l.waitsFor()
 	case heldBackFrom != nil:
-		x.State = admin.LinkMoving
+		x.State = problem.LinkMoving
 		x.MovingTo = heldBackFrom.broker.Name
 		x.wait = moveWait{reason: awaitsTransaction}
 	case l.anonymous.fallback.isRecent():
-		x.State = admin.LinkMoving
+		x.State = problem.LinkMoving
 		x.MovingTo = l.anonymous.fallback.wanted
 		x.wait = l.anonymous.fallback.waitsFor()
 	case l.isLeftBehind(l.client.view, &l.client.home):
 		x.Reason = "it belongs to this broker, and stays although the table leads elsewhere"
 	}
-	if x.State == admin.LinkMoving {
+	if x.State == problem.LinkMoving {
 		x.Reason = clip(x.wait.String())
 	}
 	return x

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp/brokername"
 	"github.com/fingerpost/fingerpost/internal/amqp/brokername/inframe"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -55,7 +55,7 @@ func (c *Client) needsEntry(d *destination) bool {
 }
 
 // listFor returns the client's list for a direction, and its name.
-func (c *Client) listFor(isSender bool) (_ *admin.Grants, name string) {
+func (c *Client) listFor(isSender bool) (_ *access.Grants, name string) {
 	account, _ := c.host.Account()
 	if isSender {
 		return account.Send, "send"
@@ -80,7 +80,7 @@ func (c *Client) checkEntry(s *subject) *wire.Error {
 // checkFurtherNames checks everything else that the broker would interpret as a name, both in the
 // attach and in the address that the broker receives.
 func (c *Client) checkFurtherNames(d *destination, s *subject) error {
-	limit := admin.LimitOf(c.listFor(s.isSender))
+	limit := access.LimitOf(c.listFor(s.isSender))
 	if !limit.IsSet() { // The list allows every name.
 		return nil
 	}

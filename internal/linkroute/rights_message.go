@@ -3,7 +3,7 @@ package linkroute
 import (
 	"cmp"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp/brokername"
 	"github.com/fingerpost/fingerpost/internal/amqp/brokername/inframe"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -34,7 +34,7 @@ func (far *farEnd) setChecks() {
 	far.checks = messageChecks{}
 	if far.isSender && c.needsEntry(&far.destination) {
 		_, isRouter := far.broker.conn.Engine.Remote().Properties.Get(nodeIDProperty)
-		far.checks = messageChecks{limit: admin.LimitOf(c.listFor(true)), ownAddress: isRouter}
+		far.checks = messageChecks{limit: access.LimitOf(c.listFor(true)), ownAddress: isRouter}
 	}
 }
 

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/admin/users"
+	"github.com/fingerpost/fingerpost/internal/access"
+	"github.com/fingerpost/fingerpost/internal/access/users"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -17,7 +17,7 @@ func withTeams(_ *world, o *dataplane.Options, _ *dataplane.ListenOptions) {
 		users.User{Name: "a", Send: own, Receive: own},
 		users.User{Name: "all", Send: all, Receive: all},
 		users.User{Name: "unlisted"},
-		users.User{Name: "scoped", Role: admin.RoleOperator, Edit: []string{"a.*"}},
+		users.User{Name: "scoped", Role: access.RoleOperator, Edit: []string{"a.*"}},
 	)
 }
 

@@ -3,8 +3,8 @@ package linkroute
 import (
 	"slices"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // The survey's tallies say what has happened at an address. To decide whether a move may go on, it
@@ -81,7 +81,7 @@ func (l *link) demand(u *usage) (d survey.Demand) {
 
 func (l *link) holdup() survey.Holdup {
 	h := l.standby.holdup()
-	if s := StateOf(l.engine); s.State == admin.LinkMoving {
+	if s := StateOf(l.engine); s.State == problem.LinkMoving {
 		h.Moving = s.Reason
 		h.IsMoveRefused = s.wait.isRefusal()
 	}

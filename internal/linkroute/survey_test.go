@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
@@ -39,7 +40,7 @@ func (w surveyed) wantShown(want ...string) {
 	w.Helper()
 	synctest.Wait()
 	var got []string
-	for _, a := range must(admin.Survey(w.core, admin.Caller{Role: admin.RoleViewer}, survey.Query{})).Addresses {
+	for _, a := range must(admin.Survey(w.core, admin.Caller{Role: access.RoleViewer}, survey.Query{})).Addresses {
 		line := fmt.Sprint(a.Address, " ", a.Kind, " ", a.Uses.Names())
 		for i, ends := range [][]survey.End{a.Senders, a.Receivers} {
 			for _, e := range ends {

@@ -5,7 +5,7 @@
 // This package is the only code that reads a group's `pick`, `balance`, `hash-key`, `weight` and
 // `order`. It does no I/O, and learns from its caller which hops are up and how busy they are.
 //
-// Read [Group.Choose] first. The forwarder keeps a [Group] in each cached plan and calls Choose for
+// Read [Group.Choose] first. The data plane keeps a [Group] in each cached plan and calls Choose for
 // every message, without allocating. Callers that have no plan use a [Resolver], which makes the
 // same choice at each name that a message is routed through.
 //

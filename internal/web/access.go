@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/base/trust"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
@@ -52,8 +52,8 @@ func checkHosts(node *dataplane.Node, mux apiMux) http.Handler {
 
 // protectedPage is a page that requires a role, unless isOpen allows the request.
 type protectedPage struct {
-	role         admin.Role
-	authenticate func(*http.Request) (*admin.Account, error)
+	role         access.Role
+	authenticate func(*http.Request) (*access.Account, error)
 	isOpen       func(*http.Request) bool
 	hasLoginForm func() bool
 	// name is the name of the matching page in the console, or empty if there is none.
@@ -62,7 +62,7 @@ type protectedPage struct {
 }
 
 // forRole protects a page. Without a node there is no policy, and the page stays open.
-func (o Options) forRole(role admin.Role, isOpen func(*http.Request) bool, name string, page http.Handler) http.Handler {
+func (o Options) forRole(role access.Role, isOpen func(*http.Request) bool, name string, page http.Handler) http.Handler {
 	if o.Node == nil {
 		return page
 	}
@@ -82,7 +82,7 @@ func (o Options) hasViewersLogin(r *http.Request) bool {
 		return true
 	}
 	account, err := o.Node.Authenticate(r)
-	return err == nil && account.Role >= admin.RoleViewer
+	return err == nil && account.Role >= access.RoleViewer
 }
 
 func (p *protectedPage) Authenticates(r *http.Request) bool {

@@ -21,9 +21,10 @@ import (
 	"github.com/fingerpost/fingerpost/internal/base/version"
 	"github.com/fingerpost/fingerpost/internal/cluster"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
+	"github.com/fingerpost/fingerpost/internal/diagnosis"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/internal/pick"
-	"github.com/fingerpost/fingerpost/internal/web/problem"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -43,7 +44,7 @@ type Metrics struct {
 	Cluster  func() Cluster
 
 	Certificates func() []Certificate
-	Problems     func() (map[problem.Kind]int, map[problem.Peer]time.Duration)
+	Problems     func() (map[diagnosis.Kind]int, map[diagnosis.Peer]time.Duration)
 
 	Routes admin.RouteObserver
 
@@ -202,10 +203,10 @@ func (m Metrics) Collect(ch chan<- prometheus.Metric) {
 const maxWarningSeries = 100
 
 // collectRoutes emits a series for the route of each problem.
-func collectRoutes(put func(d metric, v float64, labels ...string), d metric, problems []admin.Problem) {
+func collectRoutes(put func(d metric, v float64, labels ...string), d metric, problems []problem.Problem) {
 	seen := map[[2]string]bool{} // Routes that differ only in their login have one name.
 	for _, p := range problems {
-		if p.Type == admin.TypeReceiver { // It stands for all receivers of a name, so it has no address.
+		if p.Type == problem.TypeReceiver { // It stands for all receivers of a name, so it has no address.
 			p.Pattern = p.Name
 		}
 		labels := [2]string{strings.ToValidUTF8(p.Pattern, "?"), strings.ToValidUTF8(p.Address, "?")}
@@ -219,8 +220,8 @@ func collectRoutes(put func(d metric, v float64, labels ...string), d metric, pr
 func collectRouteWarnings(put func(d metric, v float64, labels ...string), routes admin.RouteObserver) {
 	collectRoutes(put, routeOutlier, routes.Outliers())
 	// A failing tap is only a warning. A reply address must not appear on a page that needs no login.
-	isLeftOut := func(p admin.Problem) bool {
-		return p.Severity != admin.SeverityError || strings.HasPrefix(p.Pattern, "$")
+	isLeftOut := func(p problem.Problem) bool {
+		return p.Severity != problem.SeverityError || strings.HasPrefix(p.Pattern, "$")
 	}
 	collectRoutes(put, routeFailing, append(slices.DeleteFunc(routes.FailingRoutes(), isLeftOut), routes.DegradedRoutes()...))
 	collectRoutes(put, routeDown, routes.DownRoutes())

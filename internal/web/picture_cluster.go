@@ -10,6 +10,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -206,7 +207,7 @@ func (p *picture) addHop(hop hopView) {
 	i := slices.IndexFunc(p.Hops, func(h hopView) bool { return h.Hop == hop.Hop })
 	if i < 0 {
 		p.Hops = append(p.Hops, hop)
-	} else if admin.HopState(hop.Health).IsError() || admin.HopState(p.Hops[i].Health) == admin.HopIdle {
+	} else if problem.HopState(hop.Health).IsError() || problem.HopState(p.Hops[i].Health) == problem.HopIdle {
 		p.Hops[i] = hop
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/internal/web/namepath"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -74,7 +75,7 @@ func (p *picture) findUnreadNames(n *dataplane.Node, names []string) {
 // omits reports whether a route is the router's own, or leads to a client that the picture has anyway.
 func (p *picture) omits(r *routetable.Route) bool {
 	if strings.HasPrefix(r.Origin, routetable.OriginMember) {
-		return p.hasAnswered(admin.HolderOf(r.Address)) || strings.HasPrefix(r.Pattern, "$")
+		return p.hasAnswered(problem.HolderOf(r.Address)) || strings.HasPrefix(r.Pattern, "$")
 	}
 	return namepath.IsOfClient(r) || strings.HasPrefix(r.Pattern, "$") || slices.Contains(p.memberHops, r.Address)
 }

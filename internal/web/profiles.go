@@ -5,7 +5,7 @@ import (
 	"net/http/pprof"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 )
 
 const profilesPath = "/debug/pprof/"
@@ -21,9 +21,9 @@ type profiles struct {
 func (o Options) profiles() *profiles {
 	isAnonymousAdmin := func(r *http.Request) bool {
 		account := o.Node.Anonymous(r)
-		return account != nil && account.Role >= admin.RoleAdmin && r.Header.Get("Authorization") == ""
+		return account != nil && account.Role >= access.RoleAdmin && r.Header.Get("Authorization") == ""
 	}
-	page := o.forRole(admin.RoleAdmin, isAnonymousAdmin, "", http.HandlerFunc(serveProfile))
+	page := o.forRole(access.RoleAdmin, isAnonymousAdmin, "", http.HandlerFunc(serveProfile))
 	p := &profiles{areOn: o.Profiles, forAdmins: page, otherwise: o.Rembus}
 	if p.otherwise == nil {
 		p.otherwise = http.NotFoundHandler()

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/base/trust"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
@@ -176,7 +176,7 @@ func handler(o Options) http.Handler {
 		fmt.Fprintln(w, "ready")
 	})
 	metricsAreOpen := func(*http.Request) bool { return o.MetricsLogin == nil || !o.MetricsLogin() }
-	mux.Handle("GET /metrics", o.forRole(admin.RoleViewer, metricsAreOpen, "", o.Metrics.handler()))
+	mux.Handle("GET /metrics", o.forRole(access.RoleViewer, metricsAreOpen, "", o.Metrics.handler()))
 	if o.Profiles != nil {
 		p := o.profiles()
 		mux.Handle(profilesPath, p)
@@ -203,7 +203,7 @@ func handler(o Options) http.Handler {
 	if o.Topology != nil {
 		allowsAnonymous := func(r *http.Request) bool { return o.Node.Anonymous(r) != nil }
 		o.Topology.register(func(pattern, name string, page http.HandlerFunc) {
-			mux.Handle(pattern, o.forRole(admin.RoleViewer, allowsAnonymous, name, page))
+			mux.Handle(pattern, o.forRole(access.RoleViewer, allowsAnonymous, name, page))
 		}, o.hasViewersLogin)
 		mux.HandleFunc(console.FilesPattern, console.ServeFile)
 		if o.API != nil && !o.Topology.Hidden {

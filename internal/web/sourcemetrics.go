@@ -4,8 +4,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // maxSourceSeries limits how many sources get their own series. The remaining sources share the
@@ -37,7 +37,7 @@ func (x *sourceSeries) collect(list func() []dataplane.SourceState, put func(d m
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	// An unused source may have the same name as another source.
-	sources := slices.DeleteFunc(list(), func(s dataplane.SourceState) bool { return admin.SourceState(s.State) == admin.SourceUnused })
+	sources := slices.DeleteFunc(list(), func(s dataplane.SourceState) bool { return problem.SourceState(s.State) == problem.SourceUnused })
 	own := map[string]bool{}
 	shared := map[string]sourceCounts{}
 	for _, s := range sources {

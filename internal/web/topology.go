@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/adapter/components"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh"
@@ -19,6 +20,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/base/recent"
 	"github.com/fingerpost/fingerpost/internal/cluster"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/internal/web/api"
 	"github.com/fingerpost/fingerpost/internal/web/console"
@@ -253,7 +255,7 @@ func (v *view) readNode(t *Topology, f focus) {
 		links = f.linksFirst(t.Table.Snapshot(), links)
 	}
 	for _, l := range links {
-		isInternal := l.Class == admin.LinkHop || l.Class == admin.LinkManagement || strings.HasPrefix(l.Address, "$")
+		isInternal := l.Class == problem.LinkHop || l.Class == problem.LinkManagement || strings.HasPrefix(l.Address, "$")
 		if isInternal || len(v.AMQP) == maxShownLinks {
 			continue
 		}
@@ -262,7 +264,7 @@ func (v *view) readNode(t *Topology, f focus) {
 			Credit: l.Credit, InFlight: l.InFlight, Messages: l.Messages,
 			State: l.State, Hop: l.Hop, Remote: l.Remote, MovingTo: l.MovingTo, Reason: l.Reason, origin: l.Origin, connection: l.Connection,
 		}
-		if l.Class == admin.LinkReceiver {
+		if l.Class == problem.LinkReceiver {
 			o := t.outbound(l.Backlog, l.Messages)
 			x.Outbound = &o
 		}
@@ -272,7 +274,7 @@ func (v *view) readNode(t *Topology, f focus) {
 		o := t.outbound(h.Backlog, h.Copies)
 		health := dataplane.HealthOf(&h)
 		// A failed hop is not reported, because no route needs it any more.
-		o.Failed = health.IsDown() && health != admin.HopFailed
+		o.Failed = health.IsDown() && health != problem.HopFailed
 		v.Hops = append(v.Hops, hopView{
 			Hop: h.Hop, State: h.State, Health: string(health), Reason: h.Reason, Blocked: h.Blocked, Failing: h.Failing,
 			Waiting: h.Waiting, Copies: h.Copies, Outbound: o, ownReason: dataplane.FindingOf(&h).Reason,
@@ -330,7 +332,7 @@ func (v *view) findShared() {
 		}
 	}
 	for _, l := range v.AMQP {
-		if l.Class == admin.LinkReceiver {
+		if l.Class == problem.LinkReceiver {
 			add(l.Address, cmp.Or(l.Container, l.Link))
 		}
 	}
@@ -409,7 +411,7 @@ func (t *Topology) register(handle func(pattern, name string, page http.HandlerF
 		handle("GET "+path, "health", func(w http.ResponseWriter, r *http.Request) {
 			// Listing the problems waits for the other members. That wait must not count toward
 			// Server-Timing.
-			var problems []admin.Problem
+			var problems []problem.Problem
 			if !wantsHTML(r.Header.Get("Accept")) {
 				problems = t.problems()
 			}
@@ -451,7 +453,7 @@ type healthView struct {
 	Status string `json:"status"` // the status of the request itself
 	Health string `json:"health"` // the worst of Statuses and Problems
 
-	Problems []admin.Problem `json:"problems"`
+	Problems []problem.Problem `json:"problems"`
 }
 
 type healthStatus struct {
@@ -475,19 +477,19 @@ type healthStatus struct {
 
 // problems returns the problems for a page that may be open to anybody. Some reasons may quote
 // files and the configuration, or name a user. They are hidden here, and only the API shows them.
-func (t *Topology) problems() []admin.Problem {
+func (t *Topology) problems() []problem.Problem {
 	if t.Core == nil {
 		return nil
 	}
-	all, _ := admin.Problems(t.Core, admin.Caller{Role: admin.RoleViewer}) // A viewer is not refused.
-	private := []string{admin.TypeCertificate, admin.TypeDisk, admin.TypeFile, admin.TypeSource, admin.TypeConfiguration, admin.TypeCredentials, admin.TypeHome}
+	all, _ := admin.Problems(t.Core, admin.Caller{Role: access.RoleViewer}) // A viewer is not refused.
+	private := []string{problem.TypeCertificate, problem.TypeDisk, problem.TypeFile, problem.TypeSource, problem.TypeConfiguration, problem.TypeCredentials, problem.TypeHome}
 	for i, p := range all {
 		all[i].Client = ""
 		all[i].Also = "" // It may have the reasons of other problems, and so may the advice and the details.
 		all[i].Advice = ""
 		all[i].Details = nil
-		namesClient := p.State == admin.StateBypassed
-		if namesClient || slices.Contains(private, p.Type) || (p.Type == admin.TypeMember && !cluster.State(p.State).IsAbsent()) {
+		namesClient := p.State == problem.StateBypassed
+		if namesClient || slices.Contains(private, p.Type) || (p.Type == problem.TypeMember && !cluster.State(p.State).IsAbsent()) {
 			all[i].Reason = "a viewer can read the reason at /api/v1/problems"
 			all[i].Error = ""
 			all[i].Summary = ""
@@ -496,8 +498,8 @@ func (t *Topology) problems() []admin.Problem {
 	return all
 }
 
-func (t *Topology) health(problems ...admin.Problem) *healthView {
-	v := &healthView{Status: "OK", Health: admin.HealthOf(problems), Problems: append([]admin.Problem{}, problems...)}
+func (t *Topology) health(problems ...problem.Problem) *healthView {
+	v := &healthView{Status: "OK", Health: problem.HealthOf(problems), Problems: append([]problem.Problem{}, problems...)}
 	v.Data.Statuses = []healthStatus{}
 	for _, c := range t.Events.Statuses() {
 		s := healthStatus{c.Name, "component", c.Health, "", "", c.Connected, nil, c.Raised, c.Exceptions, c.Vitals, c.Outbound, ""}
@@ -523,8 +525,8 @@ func (t *Topology) health(problems ...admin.Problem) *healthView {
 func (t *Topology) addDownHops(v *healthView) {
 	for _, h := range t.Node.Hops() {
 		o := t.outbound(h.Backlog, h.Copies)
-		state := admin.HopState(h.State)
-		isStalled := state == admin.HopConnected && !h.Failing && o.StalledSeconds != nil // This page has its own limit for a stall.
+		state := problem.HopState(h.State)
+		isStalled := state == problem.HopConnected && !h.Failing && o.StalledSeconds != nil // This page has its own limit for a stall.
 		health := dataplane.HealthOf(&h).Health(false, isStalled, false)
 		// A blocked hop is always listed, because it also holds up a drain.
 		if !health.IsError() && !h.Blocked {
@@ -533,7 +535,7 @@ func (t *Topology) addDownHops(v *healthView) {
 		o.Failed = health.IsDown()
 		v.Data.Statuses = append(v.Data.Statuses, healthStatus{
 			Name: h.Hop, Class: "hop", Status: "ERROR", State: string(health), Reason: h.Reason, ownReason: dataplane.FindingOf(&h).Reason,
-			Connected: state == admin.HopConnected || state == admin.HopRefused, Exceptions: []json.RawMessage{}, Outbound: o,
+			Connected: state == problem.HopConnected || state == problem.HopRefused, Exceptions: []json.RawMessage{}, Outbound: o,
 		})
 	}
 }
@@ -572,7 +574,7 @@ func (t *Topology) addOthers(v *healthView) {
 	}
 	n := 0
 	for _, l := range t.Node.Links() {
-		if _, ok := kindOf(l.Address); ok && l.Class == admin.LinkReceiver && n < maxShownLinks {
+		if _, ok := kindOf(l.Address); ok && l.Class == problem.LinkReceiver && n < maxShownLinks {
 			n++
 			add(l.Container+" "+linkName(&l), "receiver", t.outbound(l.Backlog, l.Messages))
 		}

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/leaks"
@@ -283,7 +284,7 @@ func TestEventsThatAreNone(t *testing.T) {
 
 // A component goes on when something of what it says is refused, and tells of it.
 func TestARefusalEndsNothing(t *testing.T) {
-	grants, err := admin.NewGrants([]string{"event:req/T"})
+	grants, err := access.NewGrants([]string{"event:req/T"})
 	if err != nil {
 		t.Fatal(err)
 	}

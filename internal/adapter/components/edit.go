@@ -9,6 +9,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/shellword"
@@ -40,7 +41,7 @@ func (b *Broker) Edit(who admin.Caller, x Edit) (Edited, error) {
 	if err != nil {
 		return Edited{}, admin.Refuse(admin.StatusBadRequest, "%v", err)
 	}
-	if err := who.May(role, "a change of objects with secrets or identities"); role == admin.RoleAdmin && err != nil {
+	if err := who.May(role, "a change of objects with secrets or identities"); role == access.RoleAdmin && err != nil {
 		return Edited{}, err
 	}
 	if err := who.May(role, "a change of objects"); err != nil {
@@ -100,15 +101,15 @@ type ProblemsError struct{ Problems []objects.Problem }
 func (e *ProblemsError) Error() string { return problemWords(e.Problems) }
 
 // puts splits x.Put into objects, and returns the role that is needed to put them.
-func (x *Edit) puts(file *objects.Objects) (texts map[string]string, role admin.Role, err error) {
+func (x *Edit) puts(file *objects.Objects) (texts map[string]string, role access.Role, err error) {
 	if len(x.Put) > maxPut {
 		return nil, 0, fmt.Errorf("%d bytes: at most %d in one change", len(x.Put), maxPut)
 	}
 	texts, privileged, err := file.ParsePut([]byte(x.Put))
 	if privileged {
-		return texts, admin.RoleAdmin, err
+		return texts, access.RoleAdmin, err
 	}
-	return texts, admin.RoleOperator, err
+	return texts, access.RoleOperator, err
 }
 
 // apply returns the stored objects after the edit, and the objects that the edit changes.

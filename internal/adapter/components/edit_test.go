@@ -10,13 +10,14 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-var ada = admin.Caller{User: "ada", Remote: "10.0.0.1:4711", Role: admin.RoleAdmin}
+var ada = admin.Caller{User: "ada", Remote: "10.0.0.1:4711", Role: access.RoleAdmin}
 
 // edit puts objects and deletes others.
 func (x *testBroker) edit(put string, deletes ...string) Edited {
@@ -109,11 +110,11 @@ func TestEdits(t *testing.T) {
 		put  string
 		want string
 	}{
-		{"a viewer", admin.Caller{User: "v", Role: admin.RoleViewer}, "releases: {}", "needs role operator"},
-		{"an operator", admin.Caller{User: "o", Role: admin.RoleOperator}, "environments: {e: {secrets: {s: {file: /etc/passwd}}}}", "needs role admin"},
-		{"an operator and where secrets go", admin.Caller{User: "o", Role: admin.RoleOperator}, "httpAdapters: {a: {url: 'http://b', headers: {X: '{{.Secrets.pw}}'}}}", "needs role admin"},
-		{"an operator and where a manifest's go", admin.Caller{User: "o", Role: admin.RoleOperator}, "manifests: {m: {httpAdapters: {a: {url: 'http://b/{{.Secrets.pw}}'}}}}", "needs role admin"},
-		{"an operator and identities", admin.Caller{User: "o", Role: admin.RoleOperator}, "components: [{name: n, hash: h}]", "needs role admin"},
+		{"a viewer", admin.Caller{User: "v", Role: access.RoleViewer}, "releases: {}", "needs role operator"},
+		{"an operator", admin.Caller{User: "o", Role: access.RoleOperator}, "environments: {e: {secrets: {s: {file: /etc/passwd}}}}", "needs role admin"},
+		{"an operator and where secrets go", admin.Caller{User: "o", Role: access.RoleOperator}, "httpAdapters: {a: {url: 'http://b', headers: {X: '{{.Secrets.pw}}'}}}", "needs role admin"},
+		{"an operator and where a manifest's go", admin.Caller{User: "o", Role: access.RoleOperator}, "manifests: {m: {httpAdapters: {a: {url: 'http://b/{{.Secrets.pw}}'}}}}", "needs role admin"},
+		{"an operator and identities", admin.Caller{User: "o", Role: access.RoleOperator}, "components: [{name: n, hash: h}]", "needs role admin"},
 	} {
 		if _, err := x.broker.Edit(c.who, Edit{Put: c.put}); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v", c.name, err)

@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
@@ -167,7 +167,7 @@ func (b *Broker) newInlet(window int) *inlet { return b.makeInlet(window, localS
 func (b *Broker) newInletOf(source any) *inlet { return b.makeInlet(b.options.Queue, source) }
 
 func (b *Broker) makeInlet(window int, source any) *inlet {
-	account := &admin.Account{Name: "components", Send: admin.GrantsOfSchemes("comp")}
+	account := &access.Account{Name: "components", Send: access.GrantsOfSchemes("comp")}
 	return &inlet{broker: b, inlet: b.node.NewInlet(dataplane.InletOptions{Account: account, Window: window, Source: source})}
 }
 

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
@@ -17,7 +18,7 @@ func TestAnOperatorSteersAComponentAndReplicasStandIn(t *testing.T) {
 	}
 	name := "comp:" + all[0].id.Address()
 	shares := []admin.Share{{Address: name + "/" + all[1].id.ID, Weight: 3}, {Address: name + "/" + all[2].id.ID, Weight: 1}}
-	if _, err := x.core.Do(admin.Caller{Role: admin.RoleAdmin}, admin.Split{Pattern: name, Shares: shares}); err != nil {
+	if _, err := x.core.Do(admin.Caller{Role: access.RoleAdmin}, admin.Split{Pattern: name, Shares: shares}); err != nil {
 		t.Fatal(err)
 	}
 	counts := map[string]int{}

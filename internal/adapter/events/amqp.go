@@ -7,7 +7,7 @@ import (
 	"sync"
 	"unicode/utf8"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/codec/jsonscan"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
@@ -23,7 +23,7 @@ const contentType = "application/json"
 // and the router passes back events that are routed to the node's hops. Call it before the node
 // listens. It fails if Options.TakersFile cannot be read.
 func (r *Router) Attach(n *dataplane.Node) error {
-	inside := &admin.Account{Name: "events", Send: admin.GrantsOfSchemes("event")}
+	inside := &access.Account{Name: "events", Send: access.GrantsOfSchemes("event")}
 	options := dataplane.InletOptions{Account: inside, Source: r, Inside: "event"}
 	own := options
 	own.Filter = ownSubscribers{}

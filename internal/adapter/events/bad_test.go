@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/race"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
@@ -98,8 +99,8 @@ func TestWhatIsSaidOutOfPlace(t *testing.T) {
 }
 
 func TestWhatAnAccountMayNot(t *testing.T) {
-	grants := func(patterns ...string) *admin.Grants {
-		g, err := admin.NewGrants(patterns)
+	grants := func(patterns ...string) *access.Grants {
+		g, err := access.NewGrants(patterns)
 		if err != nil {
 			t.Fatal(err)
 		}

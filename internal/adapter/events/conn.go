@@ -13,6 +13,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/codec/jsonscan"
@@ -354,7 +355,7 @@ func (c *conn) hello(m websocket.Message) (done bool) {
 	return false
 }
 
-func allowed(g *admin.Grants, address string) bool { return g == nil || g.Allow(address) }
+func allowed(g *access.Grants, address string) bool { return g == nil || g.Allow(address) }
 
 func (c *conn) parse(m websocket.Message) error {
 	if !m.Text {

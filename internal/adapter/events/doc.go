@@ -17,17 +17,17 @@
 // that order, with no gap and no duplicate. Replayed frames are encoded only when the socket can
 // accept them.
 //
-// The forwarder passes an AMQP message for an event: name to amqp.go without a lookup, and it is
+// The data plane passes an AMQP message for an event: name to amqp.go without a lookup, and it is
 // published like any other event. value.go converts a body that is not JSON. If routes lead to hops
-// other than components, Router.sendOn gives the event to the forwarder through an inlet. For an
-// AMQP receiver with from_time, the forwarder calls nameScheme.Replay, which answers the attach
+// other than components, Router.sendOn gives the event to the data plane through an inlet. For an
+// AMQP receiver with from_time, the data plane calls nameScheme.Replay, which answers the attach
 // under the sequencer's lock.
 //
 // durable.go delays the answer to an event until its amqp: hops have it. It also holds senders back
 // while an outbox is full, here or at a linked router. takers.go reports the routers that have such
 // hops to package handover, and handover.go sends those routers the events that wait for them.
 //
-// trace.go records the events that the forwarder does not see, for running traces.
+// trace.go records the events that the data plane does not see, for running traces.
 //
 // health.go checks the components. restart_points.go records the time from which a disconnected
 // component or receiver resumes, and restart.go runs the command that starts a component again.
@@ -45,5 +45,5 @@
 // members.go covers how the links between the members of a cluster differ.
 //
 // Router.mu, the sequencer's lock, is taken before the lock of a connection, whether a component's
-// or the forwarder's. No goroutine holds the locks of two connections.
+// or the data plane's. No goroutine holds the locks of two connections.
 package events

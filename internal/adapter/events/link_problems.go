@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/shownurl"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -20,7 +20,7 @@ type configuredLink struct {
 func (l *Link) shownURL() string { return routetable.MaskUserinfo(shownurl.Of(l.URL)) }
 
 // Problems returns the configured links that are down. A link is up whichever side has dialled it.
-func (r *Router) Problems() (all []admin.Problem) {
+func (r *Router) Problems() (all []problem.Problem) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, l := range r.configured {
@@ -28,8 +28,8 @@ func (r *Router) Problems() (all []admin.Problem) {
 		if l.failure == nil || isIgnored || r.conns[linkPrefix+keyOf(l.router)] != nil {
 			continue
 		}
-		all = append(all, admin.Problem{
-			Severity: admin.SeverityError, Type: admin.TypeEventLink, Name: l.shownURL(), State: "down",
+		all = append(all, problem.Problem{
+			Severity: problem.SeverityError, Type: problem.TypeEventLink, Name: l.shownURL(), State: "down",
 			Reason: fmt.Sprintf("no connection; when it returns, only the events of the last %v cross it", r.options.Window),
 			Error:  disconnectReason(l.failure),
 		})

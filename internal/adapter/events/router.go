@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/adapter/handover"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
@@ -67,11 +68,11 @@ type Options struct {
 // Account holds the permissions of a component or router. A nil list allows everything.
 type Account struct {
 	Name      string
-	Names     *admin.Grants // names of components that it may use
-	Subscribe *admin.Grants // addresses that it may subscribe to: event:req/TYPE, event:res/TYPE
-	Send      *admin.Grants // addresses that it may send to
-	Shareable *admin.Grants // types that it may declare shareable, as event:req/TYPE
-	Link      bool          // the account may link as a router
+	Names     *access.Grants // names of components that it may use
+	Subscribe *access.Grants // addresses that it may subscribe to: event:req/TYPE, event:res/TYPE
+	Send      *access.Grants // addresses that it may send to
+	Shareable *access.Grants // types that it may declare shareable, as event:req/TYPE
+	Link      bool           // the account may link as a router
 
 	local *trust.Peer // set if the peer was admitted for being local, without a token
 }

@@ -4,12 +4,13 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
 func TestEventsBetweenComponentsAreTraced(t *testing.T) {
 	n := startNode(t)
-	trace, err := n.core.Traces().Start(admin.Caller{Role: admin.RoleOperator}, "event:req/T")
+	trace, err := n.core.Traces().Start(admin.Caller{Role: access.RoleOperator}, "event:req/T")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,6 @@
 // Package mesh is the adapter for Rembus, a publish/subscribe and RPC protocol whose clients are
 // called components. It serves components and other routers over WebSocket, TCP and HTTP, and is
-// the forwarder's outlet for peer: addresses. Read conn.handle in handle.go first.
+// the data plane's outlet for peer: addresses. Read conn.handle in handle.go first.
 //
 // A conn is one connection. A session is the state of the peer behind it, and outlives the
 // connection if the peer has a name. Subscriptions and exposed methods are routes in the table

@@ -7,7 +7,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -36,7 +36,7 @@ func TestADurableMessageOfAnotherProtocolIsTakenOverAlongTheMesh(t *testing.T) {
 			near.awaitRoutes("topic:T", 2)
 			far.awaitRoutes("topic:T", 3)
 
-			in := near.node.NewInlet(dataplane.InletOptions{Account: &admin.Account{Send: admin.GrantsOfSchemes("topic")}})
+			in := near.node.NewInlet(dataplane.InletOptions{Account: &access.Account{Send: access.GrantsOfSchemes("topic")}})
 			payload, _ := amqp.NewMessage([]byte("reading")).MarshalBinary()
 			receipt, err := in.SendDurable("topic:T", payload, dataplane.RetryOutages)
 			if in.Flush(); receipt == nil {

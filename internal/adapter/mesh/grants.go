@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -51,7 +52,7 @@ func (c *conn) handleGrant(f *wire.Frame, cmd *command) (wire.Status, []byte) {
 	case "unauthorize":
 		changes = []admin.Command{admin.Delete{Pattern: pattern, Address: hop}}
 	}
-	caller := admin.Caller{User: c.login.Name, Remote: c.from, Via: "mesh", Role: admin.RoleOperator}
+	caller := admin.Caller{User: c.login.Name, Remote: c.from, Via: "mesh", Role: access.RoleOperator}
 	_, err := c.mesh.grants.Do(caller, admin.Apply{Commands: changes})
 	if err != nil {
 		c.mesh.opts.Log.Error("failed to change a private topic", "by", c.login.Name, "error", err)

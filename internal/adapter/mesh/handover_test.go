@@ -13,6 +13,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
@@ -129,7 +130,7 @@ func (x *farBroker) publish(topic, text string) wire.ID {
 // send gives the near router a durable message of another protocol.
 func (x *farBroker) send(text string) *dataplane.Receipt {
 	x.t.Helper()
-	in := x.near().node.NewInlet(dataplane.InletOptions{Account: &admin.Account{Send: admin.GrantsOfSchemes("topic")}})
+	in := x.near().node.NewInlet(dataplane.InletOptions{Account: &access.Account{Send: access.GrantsOfSchemes("topic")}})
 	payload, _ := amqp.NewMessage([]byte(text)).MarshalBinary()
 	receipt, err := in.SendDurable("topic:T", payload, dataplane.RetryAll)
 	if in.Flush(); receipt == nil {

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/adapter/handover"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/auth"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
@@ -31,9 +32,9 @@ type Mesh struct {
 	node      *dataplane.Node
 	core      *admin.Core
 	table     *routetable.Table
-	account   *admin.Account // limits the addresses that peers may send to
-	floodMark uint64         // added to each flooded command that this router handles
-	routerID  uint64         // identifies this process to native peers
+	account   *access.Account // limits the addresses that peers may send to
+	floodMark uint64          // added to each flooded command that this router handles
+	routerID  uint64          // identifies this process to native peers
 	started   time.Time
 	retained  *retain.Log // nil if retention is off
 	names     *nameRegistry
@@ -56,13 +57,13 @@ type Mesh struct {
 	translations translations
 	responder    responder
 	count        counters
-	access
+	accessRules
 	lifecycle
 	directory
 }
 
 // access says who may log in, give privileged commands and use private topics.
-type access struct {
+type accessRules struct {
 	keys             *auth.Keyring
 	isAuthenticated  atomic.Bool // replaces opts.Authenticated
 	admins           atomic.Pointer[map[string]bool]
@@ -110,12 +111,12 @@ func New(node *dataplane.Node, core *admin.Core, o Options) *Mesh {
 			dialledNames: map[string]bool{}, tokens: map[amqpToken]*dataplane.Neighbour{},
 		},
 	}
-	schemes, err := admin.NewGrants([]string{"topic:*", "rpc:*", "node:*"})
+	schemes, err := access.NewGrants([]string{"topic:*", "rpc:*", "node:*"})
 	if err != nil {
 		panic(err)
 	}
 	m.opts.memory = node.Budget().Account("mesh")
-	m.account = &admin.Account{Name: "mesh", Send: schemes}
+	m.account = &access.Account{Name: "mesh", Send: schemes}
 	m.grants = admin.New(m.opts.Grants, admin.Options{})
 	admin.SetAuditLog(m.grants, m.opts.Log.With("table", "private topics"))
 	admin.SetPrivateTopics(core, m.privateTopicNames)

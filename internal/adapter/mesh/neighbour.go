@@ -253,7 +253,7 @@ func (c *conn) acceptToken(key []byte) bool {
 	return true
 }
 
-// acceptAMQPTCP acknowledges a token, and passes the connection to the forwarder by calling take.
+// acceptAMQPTCP acknowledges a token, and passes the connection to the data plane by calling take.
 func (m *Mesh) acceptAMQPTCP(nc net.Conn, key amqpToken, take func(*dataplane.Neighbour, net.Conn)) {
 	nb := m.neighbourByToken(key)
 	if nb == nil {

@@ -27,7 +27,7 @@ import (
 //
 // An AMQP sender of an unsettled message waits for an outcome. If the publish is sent, the
 // subscriber's ack gives that outcome. If it is left in the log, it is accepted at once. If it is
-// skipped in the fourth row, it is released. A dropped one goes back to the forwarder with ErrBusy, and
+// skipped in the fourth row, it is released. A dropped one goes back to the data plane with ErrBusy, and
 // is released too unless its group has another route. A pattern's subscriber cannot acknowledge, so
 // its copies are accepted unless they are dropped.
 

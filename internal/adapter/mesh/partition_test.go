@@ -8,7 +8,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/tube"
@@ -25,7 +25,7 @@ func (a *apart) cut(link int) {
 func TestWhatARouteLeadsToATopicCrossesAPartitionOnce(t *testing.T) {
 	for name, send := range map[string]func(a *apart, text string){
 		"a message of another protocol": func(a *apart, text string) {
-			in := a.routers[0].node.NewInlet(dataplane.InletOptions{Account: &admin.Account{}})
+			in := a.routers[0].node.NewInlet(dataplane.InletOptions{Account: &access.Account{}})
 			payload, _ := amqp.NewMessage([]byte(text)).MarshalBinary()
 			in.SendDurable("other", payload, dataplane.RetryOutages)
 			in.Flush()

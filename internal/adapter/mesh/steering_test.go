@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -39,7 +40,7 @@ func TestASplitOfAMethodSharesAndHasStandIns(t *testing.T) {
 			exposer.admin("m", "expose")
 		}
 		split := admin.Split{Pattern: "rpc:m", Shares: []admin.Share{{Address: "peer:a", Weight: 50}, {Address: "peer:b", Weight: 50}}}
-		if _, err := r.mesh.core.Do(admin.Caller{Role: admin.RoleAdmin}, split); err != nil {
+		if _, err := r.mesh.core.Do(admin.Caller{Role: access.RoleAdmin}, split); err != nil {
 			t.Fatal(err)
 		}
 		for _, exposer := range []*client{b, a, b, a} {

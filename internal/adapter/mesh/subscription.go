@@ -8,7 +8,7 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// The forwarder delivers to outlets, and knows nothing of topics or methods. A route to a peer: hop
+// The data plane delivers to outlets, and knows nothing of topics or methods. A route to a peer: hop
 // names only the peer. So the outlet is the peer's session together with what the peer is to be sent:
 //
 //	route                       address      the session of alice is sent
@@ -19,7 +19,7 @@ import (
 //
 // offer.go delivers the publishes, and request_deliver.go the requests.
 
-// subscription is the forwarder outlet of one session for one topic, pattern, method or target.
+// subscription is the outlet of one session for one topic, pattern, method or target.
 type subscription struct {
 	session *session
 	subscriptionKey
@@ -105,7 +105,7 @@ func (s *session) subscription(k subscriptionKey) *subscription {
 }
 
 // current returns the subscription to use in place of sub. It differs from sub if sub belongs to a
-// placeholder session that a real session has replaced. The forwarder's cache may still hold such a
+// placeholder session that a real session has replaced. The data plane's cache may still hold such a
 // subscription.
 func (sub *subscription) current() *subscription {
 	// The route may have been planned before the peer turned out to be a broker.

@@ -19,6 +19,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -108,7 +109,7 @@ func New(core *admin.Core, o Options) *Broker {
 	b.now.Store(time.Now().UnixNano())
 	b.roles = newRoles(b)
 	b.silence = &serverWatch{broker: b}
-	b.silence.problems.Store(new([]admin.Problem))
+	b.silence.problems.Store(new([]problem.Problem))
 	var ctx context.Context
 	ctx, b.cancel = context.WithCancel(context.Background())
 	unwatch := b.table.OnPackedChange(b.roles.note)

@@ -25,7 +25,7 @@
 // them. When 16 MiB are in flight to one connection, each sender may have only one message in
 // flight to it.
 //
-// bridge.go is the forwarder's outlet for relay-conn: hops. It turns messages of other protocols
+// bridge.go is the data plane's outlet for relay-conn: hops. It turns messages of other protocols
 // into requests, and sends the responses to their reply-to.
 //
 // Each connection has one lock, Conn.mu. It is a leaf lock, and only non-blocking writes happen

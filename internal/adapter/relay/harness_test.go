@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/leaks"
@@ -42,7 +43,7 @@ type harness struct {
 
 func newHarness(t testing.TB, o Options) *harness {
 	t.Helper()
-	h := &harness{TB: t, table: routetable.New(), ops: admin.Caller{User: "op", Role: admin.RoleOperator}}
+	h := &harness{TB: t, table: routetable.New(), ops: admin.Caller{User: "op", Role: access.RoleOperator}}
 	h.core = admin.New(h.table, admin.Options{})
 	if o.Memory == nil {
 		o.Memory = memory.New(1 << 40).Account("relay")

@@ -15,7 +15,7 @@ import (
 //	  else, the table is as it was at the lookup                  A is told "active" if need be; the op is queued
 //	  else                                                        the lookup is stale, and is repeated
 //
-// A message from another protocol has no lookup here, since the forwarder has chosen its server. It
+// A message from another protocol has no lookup here, since the data plane has chosen its server. It
 // is never stale.
 //
 // One case needs no active server. If A gets a request's head, and the roles then change because a

@@ -9,10 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/net/silence"
 	"github.com/fingerpost/fingerpost/internal/net/socket"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -26,7 +26,7 @@ type serverWatch struct {
 
 	isStale    atomic.Bool   // a role has changed since servers was made
 	generation atomic.Uint64 // counts the changes of Conn.isAvoided
-	problems   atomic.Pointer[[]admin.Problem]
+	problems   atomic.Pointer[[]problem.Problem]
 }
 
 // watchedServer is a connection that has a role.
@@ -57,7 +57,7 @@ func (w *serverWatch) check(now time.Time) {
 		w.listServers()
 	}
 	generation := w.generation.Load()
-	var problems []admin.Problem
+	var problems []problem.Problem
 	for c, s := range w.servers {
 		if c.gone.Load() {
 			w.isStale.Store(true)
@@ -71,14 +71,14 @@ func (w *serverWatch) check(now time.Time) {
 		}
 		consequence := "other servers get its requests"
 		if unserved := w.failOver(c, s, now); len(unserved) > 0 {
-			consequence = "no other server answers for " + admin.ListSome(unserved)
+			consequence = "no other server answers for " + problem.ListSome(unserved)
 		}
-		problems = append(problems, admin.SilentProblem(admin.TypeRelayServer, c.origin, s.verdict.Since, consequence))
+		problems = append(problems, problem.OfSilentPeer(problem.TypeRelayServer, c.origin, s.verdict.Since, consequence))
 	}
 	if w.generation.Load() != generation {
 		w.announceRoles()
 	}
-	slices.SortFunc(problems, func(a, b admin.Problem) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(problems, func(a, b problem.Problem) int { return strings.Compare(a.Name, b.Name) })
 	w.problems.Store(&problems)
 }
 
@@ -181,4 +181,4 @@ func (w *serverWatch) announceRoles() {
 }
 
 // Problems returns the servers that are silent.
-func (b *Broker) Problems() []admin.Problem { return *b.silence.problems.Load() }
+func (b *Broker) Problems() []problem.Problem { return *b.silence.problems.Load() }

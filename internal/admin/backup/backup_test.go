@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -153,7 +154,7 @@ func statusOf(_ map[string]any, err error) int {
 	return admin.StatusOK
 }
 
-var boss = admin.Caller{Role: admin.RoleAdmin}
+var boss = admin.Caller{Role: access.RoleAdmin}
 
 func TestABackupHasNoEditThatFollowsItsBeginning(t *testing.T) {
 	t.Parallel()
@@ -202,7 +203,7 @@ func TestSessionsAreForAdminsAndFewAndEnd(t *testing.T) {
 			session = must(s.Operate(boss, OpBegin, nil))
 		}
 		for _, operation := range s.Operations() {
-			want(admin.StatusForbidden, admin.Caller{User: "o", Role: admin.RoleOperator}, operation, session)
+			want(admin.StatusForbidden, admin.Caller{User: "o", Role: access.RoleOperator}, operation, session)
 		}
 		want(admin.StatusUnavailable, boss, OpBegin, nil)
 		want(admin.StatusOK, boss, OpAbort, session)

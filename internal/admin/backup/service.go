@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
@@ -67,7 +68,7 @@ func (*Service) OnlyReads(admin.Arguments) bool { return true }
 // Operate runs an operation. It needs the role admin, because a backup has keys and the secrets of
 // components.
 func (s *Service) Operate(caller admin.Caller, operation string, arguments admin.Arguments) (map[string]any, error) {
-	if err := caller.May(admin.RoleAdmin, "backup"); err != nil {
+	if err := caller.May(access.RoleAdmin, "backup"); err != nil {
 		return nil, err
 	}
 	if operation == OpBegin {

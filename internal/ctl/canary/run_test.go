@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/ctl/canary/verdict"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
@@ -18,7 +19,7 @@ import (
 )
 
 var (
-	operator = admin.Caller{Role: admin.RoleOperator}
+	operator = admin.Caller{Role: access.RoleOperator}
 	errAway  = errors.New("the router is away")
 )
 
@@ -373,7 +374,7 @@ func TestAScopedOperatorStaysInItsScopeAndSeesNoLogin(t *testing.T) {
 		pattern, address string
 		isAllowed        bool
 	}{{"pay", "amqp://ours/new", true}, {"pay", "amqp://theirs/new", false}, {"other", "amqp://ours/new", false}} {
-		body, err := admin.Call(w.core, admin.Caller{Role: admin.RoleOperator, Scope: scope}, admin.Request{
+		body, err := admin.Call(w.core, admin.Caller{Role: access.RoleOperator, Scope: scope}, admin.Request{
 			Operation: "CANARY", Arguments: map[string]any{"pattern": c.pattern, "address": c.address, "plan": true},
 		})
 		if (err == nil) != c.isAllowed || strings.Contains(fmt.Sprint(body, err), "secret") {

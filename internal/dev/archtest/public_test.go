@@ -90,7 +90,9 @@ func (w *apiWalk) visit(typ types.Type, path string) {
 			w.t.Errorf("%s uses %s.%s, which another module cannot name: add an alias", path, name.Pkg().Name(), name.Name())
 		}
 		for m := range typ.Methods() {
-			w.visitExported(m, path)
+			if !isInternal(name.Pkg().Path()) { // The comment of an alias names the methods that are for users.
+				w.visitExported(m, path)
+			}
 		}
 		w.visit(typ.Underlying(), path)
 	case *types.Struct:
@@ -120,7 +122,8 @@ func (w *apiWalk) visit(typ types.Type, path string) {
 }
 
 func (w *apiWalk) visitExported(o types.Object, path string) {
-	if o.Exported() {
+	setByRejected := o.Name() == "State" && strings.HasSuffix(path, ".Outcome") && strings.HasPrefix(path, "forwarder.")
+	if o.Exported() && !setByRejected {
 		w.visit(o.Type(), path+"."+o.Name())
 	}
 }

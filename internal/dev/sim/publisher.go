@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -21,7 +21,7 @@ const feed = "topic:feed"
 // feedAdapter is a name whose adapter takes publishes over, and sends them on to feed.
 const feedAdapter = "event:req/feed"
 
-var publishOptions = dataplane.InletOptions{Account: &admin.Account{Send: admin.GrantsOfSchemes("topic", "event")}}
+var publishOptions = dataplane.InletOptions{Account: &access.Account{Send: access.GrantsOfSchemes("topic", "event")}}
 
 // secondAdapter handles feedAdapter, as the event router would.
 type secondAdapter struct{ inlet *dataplane.Inlet }

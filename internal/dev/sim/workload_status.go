@@ -3,9 +3,11 @@ package sim
 import (
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
-	"github.com/fingerpost/fingerpost/internal/web/problem"
+	"github.com/fingerpost/fingerpost/internal/diagnosis"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // An operator watches each router of a workload. Slow jobs, orderly stops and replacements are ordinary work,
@@ -19,7 +21,7 @@ const readProblemsEvery = 1700*time.Millisecond + 7*time.Microsecond
 func (l *workload) startRouter(n *node) *dataplane.Node {
 	core := admin.New(n.table, admin.Options{Name: n.options.Name, NodeID: n.options.ID})
 	router := dataplane.New(core, n.options)
-	problem.Register(core, router)
+	diagnosis.Register(core, router)
 	l.readProblems(n, core)
 	return router
 }
@@ -29,8 +31,8 @@ func (l *workload) readProblems(n *node, core *admin.Core) {
 		if l.hasFault || l.isOver {
 			return
 		}
-		for _, p := range must(admin.Problems(core, admin.Caller{Role: admin.RoleViewer})) {
-			if p.Severity == admin.SeverityError {
+		for _, p := range must(admin.Problems(core, admin.Caller{Role: access.RoleViewer})) {
+			if p.Severity == problem.SeverityError {
 				l.world.violate(asAtABroker, "status", nil, "%s reports an error: %s %s (%s): %s", n.name, p.Type, p.Name, p.State, p.Reason)
 				return
 			}

@@ -8,13 +8,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // Authenticate is Node.Authenticate for a request that may also prove its login by a session cookie.
-func (a *API) Authenticate(r *http.Request) (*admin.Account, error) {
+func (a *API) Authenticate(r *http.Request) (*access.Account, error) {
 	if user, password, ok := a.sessions.open(r); ok && r.Header.Get("Authorization") == "" {
 		if account := a.node.Reauthenticate(user, password); account != nil {
 			return account, nil
@@ -51,9 +52,9 @@ func (c *call) identify(e endpoint) error {
 		}
 		account = c.node.Anonymous(c.request)
 		if account == nil {
-			account = &admin.Account{}
+			account = &access.Account{}
 		}
-		if account.Role == admin.RoleNone && e.role > admin.RoleNone {
+		if account.Role == access.RoleNone && e.role > access.RoleNone {
 			return loginError(err)
 		}
 	}
@@ -61,7 +62,7 @@ func (c *call) identify(e endpoint) error {
 		return admin.Refuse(http.StatusUnauthorized, "the token is no longer valid")
 	}
 	c.account = account
-	c.caller = account.Caller(c.request.RemoteAddr)
+	c.caller = admin.CallerOf(account, c.request.RemoteAddr)
 	return nil
 }
 
@@ -80,7 +81,7 @@ func (c *call) checkPage(e endpoint) error {
 	if e.method != http.MethodGet {
 		origins = slices.DeleteFunc(slices.Clone(origins), func(o string) bool { return o == "*" })
 	}
-	if isSameOrigin(c.request) && (e.method == http.MethodGet || e.role == admin.RoleNone || c.caller.User != "") {
+	if isSameOrigin(c.request) && (e.method == http.MethodGet || e.role == access.RoleNone || c.caller.User != "") {
 		return nil
 	}
 	switch err := origins.CheckFetch(c.request); {
@@ -120,7 +121,7 @@ const (
 func (c *call) checkContentType(e endpoint) error {
 	header := c.request.Header.Get("Content-Type")
 	_, hasBearer := dataplane.BearerToken(c.request)
-	if e.method == http.MethodGet || ((e.method == http.MethodDelete || (hasBearer && e.role == admin.RoleNone)) && header == "" && c.request.ContentLength == 0) {
+	if e.method == http.MethodGet || ((e.method == http.MethodDelete || (hasBearer && e.role == access.RoleNone)) && header == "" && c.request.ContentLength == 0) {
 		return nil
 	}
 	kind, _, _ := mime.ParseMediaType(header)

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
@@ -18,10 +18,10 @@ func TestEveryEndpointChecksRoleOriginAndContentType(t *testing.T) {
 	r := newRouter(t, "*")
 	for _, e := range endpoints() {
 		target := e.method + " " + strings.ReplaceAll(e.path, "{name}", "1")
-		if e.role > admin.RoleNone {
+		if e.role > access.RoleNone {
 			r.want(401, target, "", proxied).header("WWW-Authenticate", Challenge(false))
 		}
-		if e.role > admin.RoleViewer {
+		if e.role > access.RoleViewer {
 			r.want(403, target, "", as((e.role - 1).String())).wantContains("needs role " + e.role.String())
 		}
 		if e.method == "GET" {
@@ -38,7 +38,7 @@ func TestEveryEndpointChecksRoleOriginAndContentType(t *testing.T) {
 
 func TestOnlyTheRoutersOwnPagesAndListedOnesAreServed(t *testing.T) {
 	r := newRouter(t, "https://ops.example")
-	r.node.SetAccess(dataplane.Access{Users: r.users("secret"), AnonymousRole: admin.RoleOperator, HTTP: &dataplane.HTTPAccess{Hosts: []string{"*"}, SASL: dataplane.Mechanisms()}})
+	r.node.SetAccess(dataplane.Access{Users: r.users("secret"), AnonymousRole: access.RoleOperator, HTTP: &dataplane.HTTPAccess{Hosts: []string{"*"}, SASL: dataplane.Mechanisms()}})
 	byName := []string{"Host: router.example", "Origin: http://router.example"}
 	r.want(403, "GET routes", "", "Origin: https://other.example")
 	r.want(200, "GET routes", "", byName...)

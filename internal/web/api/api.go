@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/trust"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
@@ -113,7 +114,7 @@ type call struct {
 	began    time.Time
 	expires  time.Time // when the caller's token expires; zero without a token
 
-	account *admin.Account // has no role if the client must log in
+	account *access.Account // has no role if the client must log in
 	caller  admin.Caller
 	// arguments holds the query's parameters and, after readArguments, the members of the body too.
 	arguments admin.Arguments
@@ -176,7 +177,7 @@ func (c *call) manage(operation string, arguments map[string]any) (map[string]an
 
 // revision returns the table's current revision, which a compare-and-set must name.
 func (c *call) revision() uint64 {
-	tables, _ := admin.Entities(c.core, admin.Caller{Role: admin.RoleViewer}, "table")
+	tables, _ := admin.Entities(c.core, admin.Caller{Role: access.RoleViewer}, "table")
 	revision, _ := tables[0]["revision"].(uint64)
 	return revision
 }

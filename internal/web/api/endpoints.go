@@ -3,7 +3,7 @@ package api
 import (
 	"net/http"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/access"
 )
 
 // endpoint is one method of one path.
@@ -11,7 +11,7 @@ type endpoint struct {
 	method, path string
 
 	// role is checked before the body is read. admin.Core checks its own operations again.
-	role admin.Role
+	role access.Role
 
 	parameters string // the names that the query may have, separated by spaces
 	run        func(*call) error
@@ -19,7 +19,7 @@ type endpoint struct {
 
 // isEdit reports whether a refusal of the endpoint belongs in the audit log.
 func (e endpoint) isEdit() bool {
-	return e.method != http.MethodGet && e.role >= admin.RoleOperator && e.path != "messages"
+	return e.method != http.MethodGet && e.role >= access.RoleOperator && e.path != "messages"
 }
 
 // endpoints returns the whole API. No path may overlap with the relay's, "relay/connect".
@@ -27,7 +27,7 @@ func endpoints() []endpoint {
 	const (
 		get, post, put, patch, remove = http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete
 
-		anybody, viewer, operator = admin.RoleNone, admin.RoleViewer, admin.RoleOperator
+		anybody, viewer, operator = access.RoleNone, access.RoleViewer, access.RoleOperator
 
 		paging = "search offset limit"
 	)
@@ -70,7 +70,7 @@ func endpoints() []endpoint {
 		{remove, "sources/{name}", operator, "", operate("source", "DELETE-SOURCE")},
 		{post, "sources/{name}/resume", operator, "", operate("source", "RESUME-SOURCE")},
 		{get, "connections", viewer, paging, list("connection")},
-		{remove, "connections/{name}", admin.RoleAdmin, "", (*call).closeConnection},
+		{remove, "connections/{name}", access.RoleAdmin, "", (*call).closeConnection},
 		{get, "links", viewer, paging, list("link")},
 		{get, "survey", viewer, "pattern backlog", (*call).showSurvey},
 		{get, "addresses", viewer, paging + " address hop step backlog", (*call).showAddresses},

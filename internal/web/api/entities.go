@@ -9,6 +9,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // waitForMembers calls ask, whose time does not count toward Server-Timing.
@@ -142,7 +143,7 @@ func (c *call) listEndedProblems() error {
 	if err != nil {
 		return err
 	}
-	var ended admin.EndedProblems
+	var ended problem.EndedProblems
 	c.waitForMembers(func() { ended, err = admin.GatherEndedProblems(c.core, c.caller, gathering, c.arguments) })
 	if err != nil {
 		return err

@@ -12,12 +12,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
+	"github.com/fingerpost/fingerpost/internal/access/users"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/admin/users"
 	"github.com/fingerpost/fingerpost/internal/base/trust"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/verifiers"
-	"github.com/fingerpost/fingerpost/internal/web/problem"
+	"github.com/fingerpost/fingerpost/internal/diagnosis"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -40,7 +41,7 @@ func newRouter(t *testing.T, origins ...string) *router {
 	})
 	r.node = dataplane.New(core, dataplane.Options{Access: dataplane.Access{Users: r.users("secret"), HTTP: &dataplane.HTTPAccess{SASL: dataplane.Mechanisms()}}})
 	r.check(r.node.SetSources(nil))
-	problem.Register(core, r.node)
+	diagnosis.Register(core, r.node)
 	r.api = New(core, r.node, origins)
 	mux := http.NewServeMux()
 	r.api.Register(mux)
@@ -65,7 +66,7 @@ func (r *router) check(err error) {
 
 func (r *router) users(password string) dataplane.Users {
 	path := filepath.Join(r.TempDir(), "users.yaml")
-	for _, role := range []admin.Role{admin.RoleViewer, admin.RoleOperator} {
+	for _, role := range []access.Role{access.RoleViewer, access.RoleOperator} {
 		made, err := verifiers.Of(role.String(), password)
 		r.check(err)
 		_, err = users.Put(path, users.Edit{Name: role.String(), Role: &role, Send: []string{"orders*"}, Verifiers: []string{made[0].String()}})

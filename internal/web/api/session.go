@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
@@ -122,7 +123,7 @@ func (c *call) showSession() error {
 	return c.replySession(c.account, hasSession)
 }
 
-func (c *call) replySession(account *admin.Account, hasSession bool) error {
+func (c *call) replySession(account *access.Account, hasSession bool) error {
 	session := map[string]any{
 		"user": account.Name, "role": account.Role.String(), "canLogIn": c.node.TakesPasswords(), "canLogOut": hasSession,
 		"takesTokens": c.node.TakesTokens(), "isLimited": account.IsScoped() || account.Send != nil,
@@ -158,7 +159,7 @@ func (c *call) logIn() error {
 		return loginError(err)
 	}
 	c.sessions.end(c.request)
-	http.SetCookie(c.response, newCookie(c.request, c.sessions.begin(account.Caller("").Identity(), login.Password)))
+	http.SetCookie(c.response, newCookie(c.request, c.sessions.begin(admin.CallerOf(account, "").Identity(), login.Password)))
 	return c.replySession(account, true)
 }
 

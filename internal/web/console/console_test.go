@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 func get(target, etag string) *httptest.ResponseRecorder {
@@ -54,11 +54,11 @@ func TestEverythingThatThePageLoadsIsEmbedded(t *testing.T) {
 func TestTheConsoleAndRoutectlHaveTheSameWordsForAHopThatIsDown(t *testing.T) {
 	script, _ := files.ReadFile("static/states.js")
 	listed := regexp.MustCompile(`DOWN_STATES = \[(.*)\]`).FindSubmatch(script)[1]
-	for _, state := range []admin.HopState{
-		admin.HopIdle, admin.HopConnected, admin.HopRefused, admin.HopAway, admin.HopFailed, admin.HopDraining, admin.HopDrained,
-		admin.HopUnreachable, admin.HopSilent, admin.HopBlocked, admin.HopFailing, admin.StateStandbyDown,
+	for _, state := range []problem.HopState{
+		problem.HopIdle, problem.HopConnected, problem.HopRefused, problem.HopAway, problem.HopFailed, problem.HopDraining, problem.HopDrained,
+		problem.HopUnreachable, problem.HopSilent, problem.HopBlocked, problem.HopFailing, problem.StateStandbyDown,
 	} {
-		word := admin.StateWord(admin.TypeHop, string(state))
+		word := problem.StateWord(problem.TypeHop, string(state))
 		if isDown := strings.Contains(string(listed), `"`+string(state)+`"`); isDown != (word == "down") {
 			t.Errorf("%s: routectl says %s, and the console's list is %s", state, word, listed)
 		}

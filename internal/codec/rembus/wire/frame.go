@@ -293,7 +293,7 @@ func AppendFrame(b []byte, f *Frame) []byte {
 
 var nullItem = []byte{cborNull}
 
-// MaxMessage is the largest message: what a forwarder inlet accepts, less space for the envelope.
+// MaxMessage is the largest message: what an inlet accepts, less space for the envelope.
 const MaxMessage = 16<<20 - 16<<10
 
 // AppendPublishHeader appends the part of a publish that precedes its topic and data.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -49,7 +50,7 @@ func (w *Watch) EditWarnings(edited []*routetable.Route, after *routetable.Snaps
 		if copied := names[routeKey{r.Pattern, r.Address}]; len(copied) > 0 {
 			all = append(all, routetable.Warning{Pattern: r.Pattern, Address: r.Address, What: fmt.Sprintf(
 				"competing consumers read %s, and will miss the messages that the route accepts while they restart: %s",
-				admin.ListSome(copied), advice)})
+				problem.ListSome(copied), advice)})
 		}
 	}
 	return all

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -60,7 +60,7 @@ func countCopies(routes []*routetable.Route) int {
 	return len(groups)
 }
 
-func nameOf(r *routetable.Route) string { return admin.RouteProblem(r.Pattern, r.Address).Name }
+func nameOf(r *routetable.Route) string { return problem.OfRoute(r.Pattern, r.Address).Name }
 
 // safeForms says how a name's workers and its copying routes can both have the messages. It offers the
 // alias only if no such route has a wildcard, which might match the alias's name too.

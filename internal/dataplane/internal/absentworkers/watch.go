@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -132,22 +132,22 @@ func (w *Watch) NoteAccepted(wasFor func(name string) bool) {
 
 // Problems returns a warning for each name whose consumers have missed messages, or would miss them
 // during a restart. They are sorted by name.
-func (w *Watch) Problems(table *routetable.Snapshot) (all []admin.Problem) {
+func (w *Watch) Problems(table *routetable.Snapshot) (all []problem.Problem) {
 	missed := w.countMissed()
 	for _, name := range slices.Sorted(maps.Keys(missed)) {
 		routes := copyingRoutes(table, name)
 		if len(routes) == 0 {
 			continue
 		}
-		p := admin.Problem{
-			Severity: admin.SeverityWarning, Type: admin.TypeAddress, Name: routetable.MaskUserinfo(name), State: admin.StateCopied,
+		p := problem.Problem{
+			Severity: problem.SeverityWarning, Type: problem.TypeAddress, Name: routetable.MaskUserinfo(name), State: problem.StateCopied,
 			Reason: fmt.Sprintf("while its competing consumers restart, the route %s takes their jobs", nameOf(routes[0])),
 			Advice: safeForms(name, routes),
 		}
 		if missed[name] > 0 {
-			p.State = admin.StateSkipped
+			p.State = problem.StateSkipped
 			p.Reason = fmt.Sprintf("its last competing consumer left; no worker got %s, which the route %s took",
-				admin.CountAccepted(missed[name]), nameOf(routes[0]))
+				problem.CountAccepted(missed[name]), nameOf(routes[0]))
 			p.Advice = "if the name has not moved, " + p.Advice
 		}
 		all = append(all, p)

@@ -1,3 +1,3 @@
 // Package detour remembers the clients whose messages go to their "to" address, and not to the target of
-// their link. Read [Watch.Note] first. The forwarder decides what a detour is. Its one lock is a leaf.
+// their link. Read [Watch.Note] first. The data plane decides what a detour is. Its one lock is a leaf.
 package detour

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -52,19 +52,19 @@ func (w *Watch) forgetOld() {
 }
 
 // Problems returns a warning for each target that a recent message has passed by.
-func (w *Watch) Problems() (all []admin.Problem) {
+func (w *Watch) Problems() (all []problem.Problem) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.forgetOld()
 	for target, d := range w.byTarget {
 		target = routetable.MaskUserinfo(target)
-		all = append(all, admin.Problem{
-			Severity: admin.SeverityWarning, Type: admin.TypeAddress, Name: target, State: admin.StateBypassed,
+		all = append(all, problem.Problem{
+			Severity: problem.SeverityWarning, Type: problem.TypeAddress, Name: target, State: problem.StateBypassed,
 			Reason: fmt.Sprintf("a sender links to %q, which has no route, so its messages go to their own address, %q", target, routetable.MaskUserinfo(d.to)),
 			Client: d.client,
 			Advice: "give the link's target a receiver or a route; if this is intended, use a link without a target, or give the listener routeBy: to",
 		})
 	}
-	slices.SortFunc(all, func(a, b admin.Problem) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(all, func(a, b problem.Problem) int { return cmp.Compare(a.Name, b.Name) })
 	return all
 }

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -33,7 +33,7 @@ type Watch struct {
 	outages map[uint64]span
 
 	mu       sync.Mutex
-	problems []admin.Problem
+	problems []problem.Problem
 }
 
 // span is the time in which a route that is still down has missed messages.
@@ -52,7 +52,7 @@ func (w *Watch) Follow(now time.Time, table *routetable.Snapshot, roles *pick.Ro
 	}
 	j := judge{table: table, roles: roles, patterns: map[string]*siblings{}}
 	outages := map[uint64]span{}
-	var problems []admin.Problem
+	var problems []problem.Problem
 	for id, present := range counts {
 		before, wasActive := w.counts[id]
 		if !wasActive && present.Lately > 1 { // Messages that have waited for a route are counted together, as they fail.
@@ -92,7 +92,7 @@ func (w *Watch) Follow(now time.Time, table *routetable.Snapshot, roles *pick.Ro
 			problems = append(problems, v.problem(r, missed))
 		}
 	}
-	slices.SortFunc(problems, func(a, b admin.Problem) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(problems, func(a, b problem.Problem) int { return cmp.Compare(a.Name, b.Name) })
 	w.counts = counts
 	w.outages = outages
 
@@ -102,19 +102,19 @@ func (w *Watch) Follow(now time.Time, table *routetable.Snapshot, roles *pick.Ro
 }
 
 // Problems returns a problem for each such route, sorted by name. The caller must not change them.
-func (w *Watch) Problems() []admin.Problem {
+func (w *Watch) Problems() []problem.Problem {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.problems
 }
 
-func (v verdict) problem(r *routetable.Route, missed span) admin.Problem {
-	p := admin.RouteProblem(r.Pattern, r.Address)
-	p.Severity = admin.SeverityWarning
+func (v verdict) problem(r *routetable.Route, missed span) problem.Problem {
+	p := problem.OfRoute(r.Pattern, r.Address)
+	p.Severity = problem.SeverityWarning
 	if v.reason == pick.DownDrained { // The drain itself is only a warning, and no other problem shows the cost.
-		p.Severity = admin.SeverityError
+		p.Severity = problem.SeverityError
 	}
-	p.State = admin.StateDown
+	p.State = problem.StateDown
 	p.Since = missed.first
 	messages := "messages"
 	if missed.messages > 1 {

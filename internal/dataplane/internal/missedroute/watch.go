@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -93,7 +93,7 @@ func (w *Watch) NoteAwaited(route uint64, name *routetable.Hop, isCurrent func(*
 func (w *Watch) Follow(table *routetable.Snapshot, log *slog.Logger) {
 	for id, x := range w.advance(time.Now()) {
 		if r := table.Row(id); r != nil {
-			log.Warn("messages skipped a route without a receiver", "route", admin.RouteProblem(r.Pattern, r.Address).Name,
+			log.Warn("messages skipped a route without a receiver", "route", problem.OfRoute(r.Pattern, r.Address).Name,
 				"name", shown(x.name), "missed", x.count-x.logged, "advice", x.reason.advice())
 		}
 	}
@@ -118,7 +118,7 @@ func (w *Watch) advance(now time.Time) map[uint64]skips {
 }
 
 // Problems returns the warnings, sorted by name. A route that is now optional or deleted has none.
-func (w *Watch) Problems(table *routetable.Snapshot) (all []admin.Problem) {
+func (w *Watch) Problems(table *routetable.Snapshot) (all []problem.Problem) {
 	w.mu.Lock()
 	skipped := maps.Clone(w.skipped)
 	awaited := maps.Clone(w.awaited)
@@ -126,27 +126,27 @@ func (w *Watch) Problems(table *routetable.Snapshot) (all []admin.Problem) {
 
 	add := func(id uint64, name *routetable.Hop, state, reason, advice string) {
 		if r := table.Row(id); r != nil && !r.Optional {
-			p := admin.RouteProblem(r.Pattern, r.Address)
-			p.Severity = admin.SeverityWarning
+			p := problem.OfRoute(r.Pattern, r.Address)
+			p.Severity = problem.SeverityWarning
 			p.State = state
 			p.Reason = reason
 			p.Advice = advice
-			p.IsUnnoticed = state == admin.StateSkipped
+			p.IsUnnoticed = state == problem.StateSkipped
 			p.Awaits.Name = shown(name)
 			all = append(all, p)
 		}
 	}
 	for id, x := range skipped {
-		add(id, x.name, admin.StateSkipped, fmt.Sprintf("it has missed %s, because %q had no receiver",
-			admin.CountAccepted(x.count), shown(x.name)), x.reason.advice())
+		add(id, x.name, problem.StateSkipped, fmt.Sprintf("it has missed %s, because %q had no receiver",
+			problem.CountAccepted(x.count), shown(x.name)), x.reason.advice())
 	}
 	for id, x := range awaited {
 		if x.isCurrent(table) {
-			add(id, x.name, admin.StateDown, fmt.Sprintf("%q has no receiver, so the messages of its fan-out wait or fail", shown(x.name)),
+			add(id, x.name, problem.StateDown, fmt.Sprintf("%q has no receiver, so the messages of its fan-out wait or fail", shown(x.name)),
 				"bring the receiver back, delete the route, or set --optional if it may miss messages")
 		}
 	}
-	slices.SortStableFunc(all, func(a, b admin.Problem) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortStableFunc(all, func(a, b problem.Problem) int { return cmp.Compare(a.Name, b.Name) })
 	return all
 }
 

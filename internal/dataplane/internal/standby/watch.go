@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -115,13 +115,13 @@ func (w *Watch) Failure(hop string) error {
 }
 
 // Problems returns a warning for each standby that cannot be reached, sorted by hop.
-func (w *Watch) Problems() (all []admin.Problem) {
+func (w *Watch) Problems() (all []problem.Problem) {
 	next := *w.next.Load()
 	for _, hop := range slices.Sorted(maps.Keys(next)) {
 		if err := w.Failure(hop); err != nil {
 			r := next[hop]
-			all = append(all, admin.Problem{
-				Severity: admin.SeverityWarning, Type: admin.TypeHop, Name: hop, State: admin.StateStandbyDown,
+			all = append(all, problem.Problem{
+				Severity: problem.SeverityWarning, Type: problem.TypeHop, Name: hop, State: problem.StateStandbyDown,
 				Pattern: r.Pattern, Address: routetable.MaskUserinfo(r.Address),
 				Reason: fmt.Sprintf("it is the next standby of %s, and cannot be reached", r.Pattern),
 				Error:  err.Error(),
