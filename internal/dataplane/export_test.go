@@ -12,6 +12,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/pull"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -267,11 +268,11 @@ func (n *Node) HasQuarantine() bool {
 
 // CheckStoredSource returns an error if a valid stored source changes when it is stored again.
 func CheckStoredSource(name, text string) error {
-	s, err := parseSourceObject(name, text)
+	s, err := pull.ParseObject(name, text)
 	if err != nil {
 		return nil
 	}
-	if again, err := parseSourceObject(name, s.objectText()); err != nil || !again.equals(&s) {
+	if again, err := pull.ParseObject(name, s.ObjectText()); err != nil || !again.Equals(&s) {
 		return fmt.Errorf("%+v became %+v: %v", s, again, err)
 	}
 	return nil

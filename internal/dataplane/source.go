@@ -105,7 +105,7 @@ func newSource(n *Node, config Source) *source {
 	if scheme, reserved := address.ReservedScheme(config.To); reserved && !address.IsPubSub(scheme) {
 		account.Send = access.GrantsOfSchemes(scheme) // An operator has chosen the name.
 	}
-	hop, _ := config.hop()
+	hop, _ := config.Hop()
 	s.peer = &peer{node: n, endpoint: *hop, owner: s, account: account, count: &n.stats.otherHops}
 	return s
 }

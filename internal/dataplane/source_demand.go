@@ -10,7 +10,7 @@ import (
 //
 //	hop                         demand
 //	an attached receiver        its credit, plus the copies that it has
-//	a broker, router, adapter   the pace (source_pace.go), or twice what a later router reports as taken
+//	a broker, router, adapter   the pace (pull.Pace), or twice what a later router reports as taken
 //	consumers at a member       the same, but at most their announced window and the pace's headroom
 //	null                        unlimited
 //
@@ -106,9 +106,9 @@ func (w *pullWindow) demandOfHop(t *planTarget) demand {
 	case t.isNull:
 		return demand{unlimited, unlimited}
 	case q == nil || q.peer != nil:
-		width := max(w.pace.width, 2*w.taken)
+		width := max(w.pace.Width(), 2*w.taken)
 		if t.member != nil && t.member.first.window.Load() > 0 {
-			width = min(width, int(t.member.first.window.Load())+w.pace.headroom)
+			width = min(width, int(t.member.first.window.Load())+w.pace.Headroom())
 		}
 		if !t.present() {
 			return demand{total: width}

@@ -69,7 +69,7 @@ func (s *source) checkWindow(at int64) {
 		s.node.clock.scheduleWithdrawal()
 	}
 	w.forgetDestinations(at)
-	w.pace.forgetHeadroom(at)
+	w.pace.ForgetHeadroom(at)
 	if w.fullSince != 0 && at-w.fullSince >= int64(lookAroundAfter) && s.onlyPlan() == nil {
 		w.noteLookAround(at, s.hasRouteBeside(w.destinations))
 	}

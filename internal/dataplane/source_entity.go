@@ -11,6 +11,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/shellword"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/pull"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -157,9 +158,9 @@ func (x *sourceSet) addCommand(s Source) (admin.SetObject, error) {
 	if x.isConfigured(s.Name) {
 		return admin.SetObject{}, admin.Refuse(admin.StatusConflict, "the configuration file has a source %s: choose another name", s.Name)
 	}
-	object := sourceObjectPrefix + s.Name
-	text := s.objectText()
-	return admin.SetObject{Name: object, Text: text, Words: s.command(), Check: func(table *routetable.Snapshot) error {
+	object := pull.ObjectPrefix + s.Name
+	text := s.ObjectText()
+	return admin.SetObject{Name: object, Text: text, Words: s.Command(), Check: func(table *routetable.Snapshot) error {
 		switch stored := table.Objects()[object]; {
 		case stored != "" && stored != text:
 			return admin.Refuse(admin.StatusConflict,
@@ -173,7 +174,7 @@ func (x *sourceSet) addCommand(s Source) (admin.SetObject, error) {
 
 func countStoredSources(table *routetable.Snapshot) (n int) {
 	for name := range table.Objects() {
-		if strings.HasPrefix(name, sourceObjectPrefix) {
+		if strings.HasPrefix(name, pull.ObjectPrefix) {
 			n++
 		}
 	}
@@ -183,7 +184,7 @@ func countStoredSources(table *routetable.Snapshot) (n int) {
 func (x *sourceSet) deleteCommand(name string) admin.SetObject {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	object := sourceObjectPrefix + name
+	object := pull.ObjectPrefix + name
 	configured := x.isConfigured(name)
 	return admin.SetObject{Name: object, Words: "source delete " + shellword.QuoteDouble(name), Check: func(table *routetable.Snapshot) error {
 		switch {

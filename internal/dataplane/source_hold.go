@@ -5,6 +5,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/attempts"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/keyorder"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/pull"
 	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -34,7 +35,7 @@ type sourceFailures struct {
 	// in flight again.
 	missingAtHops map[uint64]lack
 
-	pushBack pushBack
+	pushBack pull.PushBack
 	attempts attempts.Ledger
 	keys     keyorder.Queues
 }

@@ -75,7 +75,7 @@ func (s *source) holdForRetry(d *delivery, o Outcome) {
 		s.pauseFor(d, d.describeRejection(o))
 	case why == cause.BackPressure:
 		h.why = heldForCapacity
-		s.pushBack.begin(now())
+		s.pushBack.Begin(now())
 	case letsOthersPass:
 		h.why = heldForRetry // holdForOthers says for how long.
 	case history.failures > 1 && why != cause.Withdrawn:
@@ -87,38 +87,19 @@ func (s *source) holdForRetry(d *delivery, o Outcome) {
 	s.hold(h)
 }
 
-// pushBack is the wait after back-pressure. It is the same for all messages, so they keep their order.
-type pushBack struct {
-	until int64
-	delay time.Duration // doubles until a message is accepted
-}
-
-// begin starts a wait, unless one is running.
-func (x *pushBack) begin(at int64) {
-	if x.isOver(at) {
-		x.delay = min(max(2*x.delay, firstBackOff/2), lastBackOff)
-		x.until = at + int64(x.delay)
-	}
-}
-
-func (x *pushBack) isOver(at int64) bool { return at >= x.until }
-
-// relax makes the next wait short again.
-func (x *pushBack) relax() { x.delay = 0 }
-
 // mayRetry reports whether a message that met back-pressure may be retried now, given the number of
 // messages in flight.
 func (s *source) mayRetry(at int64, inFlight int) bool {
-	return s.pushBack.isOver(at) && inFlight < s.window.pace.width+lookahead
+	return s.pushBack.IsOver(at) && inFlight < s.window.pace.Width()+lookahead
 }
 
 // noteAccepted widens the source's window after the message d was accepted, and lets the next held
 // message be retried. The caller holds the lock.
 func (s *source) noteAccepted(d *delivery) {
 	s.window.noteFlowing()
-	s.pushBack.relax()
+	s.pushBack.Relax()
 	if p, x := d.plan, &d.extras().pull.attempt; p != nil && (p.hops.dialled || p.hops.member || p.hops.foreign) {
-		s.window.pace.noteAccepted(d.conn.clock(), time.Duration(d.conn.clock()-x.beganAt), x.inFlight)
+		s.window.pace.NoteAccepted(d.conn.clock(), time.Duration(d.conn.clock()-x.beganAt), x.inFlight)
 	}
 	if len(s.held()) > 0 && s.held()[0].why == heldForCapacity {
 		s.node.clock.scheduleRecheck()

@@ -1,5 +1,7 @@
 package dataplane
 
+import "github.com/fingerpost/fingerpost/internal/dataplane/internal/pull"
+
 // A pulled message that waits in the router is outside the broker's control. Its lock may expire,
 // no message of higher priority can overtake it, no other consumer can have it, and the end of the
 // link costs it a redelivery. A source therefore pulls only what its receivers can accept:
@@ -18,7 +20,7 @@ package dataplane
 const (
 	// lookahead is how many messages wait for a receiver's next credit. They hide the round trip to
 	// the broker, and serve a receiver that only polls.
-	lookahead = 4
+	lookahead = pull.Lookahead
 
 	// maxHeld bounds the messages that are held while a source continues with other messages.
 	maxHeld = 100
@@ -27,7 +29,7 @@ const (
 // pullWindow is what a source knows of the demand for its messages. Only its methods change it,
 // under the source's lock. It begins anew with each link.
 type pullWindow struct {
-	pace         pace
+	pace         pull.Pace
 	recent       recentDemand
 	destinations []destination // where recent messages went, the latest last
 
@@ -93,7 +95,7 @@ func (w *pullWindow) noteLookAround(at int64, othersWait bool) {
 	w.othersWait = othersWait
 }
 
-func (w *pullWindow) resetPace() { w.pace = pace{} }
+func (w *pullWindow) resetPace() { w.pace = pull.Pace{} }
 
 // close records that the source asks for nothing.
 func (w *pullWindow) close() {

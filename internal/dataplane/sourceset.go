@@ -12,9 +12,13 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/interest"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/pull"
 	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
+
+// Source holds the settings of a source.
+type Source = pull.Source
 
 // sourceSet keeps the running sources in step with the configuration and the table's objects. It
 // follows the table and not the commands, because a rollback or a restart changes sources too.
@@ -99,7 +103,7 @@ func (x *sourceSet) sync() {
 	x.active = map[string]*source{}
 	for _, w := range wanted {
 		s := previous[w.Name]
-		if s != nil && s.config.equals(&w.Source) {
+		if s != nil && s.config.Equals(&w.Source) {
 			delete(previous, w.Name)
 		} else {
 			s = x.start(w.Source)
@@ -148,11 +152,11 @@ func (x *sourceSet) wanted() (all []SourceState) {
 		add(SourceState{Source: s, Origin: originConfig})
 	}
 	for object, text := range x.node.table.Snapshot().Objects() {
-		name, ok := strings.CutPrefix(object, sourceObjectPrefix)
+		name, ok := strings.CutPrefix(object, pull.ObjectPrefix)
 		if !ok {
 			continue
 		}
-		s, err := parseSourceObject(name, text)
+		s, err := pull.ParseObject(name, text)
 		w := SourceState{Source: s, Origin: routetable.OriginOperator}
 		switch {
 		case err != nil:

@@ -1,4 +1,4 @@
-package dataplane
+package pull
 
 import (
 	"encoding/json"
@@ -30,31 +30,31 @@ type Source struct {
 	Carry          bool     `json:"carry,omitempty"`
 }
 
-// maxPrefetch is the largest Options.LinkCredit.
+// maxPrefetch is the largest credit of a link.
 const maxPrefetch = 1 << 24
 
 // These bound the texts of a source, in bytes. All but To travel in one attach frame.
 const (
-	maxSourceAddress      = 1 << 10
-	maxSourceCapabilities = 255
+	maxAddress      = 1 << 10
+	maxCapabilities = 255
 )
 
 var (
-	sourceNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
+	namePattern       = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
 	capabilityPattern = regexp.MustCompile(`^[!-+\--~]+$`) // printable ASCII, without blank and comma
 )
 
 // Check validates the source. It returns the first error, and the key of the invalid field, such as
 // "url". The error never shows a password.
 func (s *Source) Check() (key string, err error) {
-	if !sourceNamePattern.MatchString(s.Name) {
+	if !namePattern.MatchString(s.Name) {
 		return "name", fmt.Errorf("%.80q: write up to 64 letters, digits, dots, hyphens and underscores, with a letter or digit first",
-			masked(s.Name))
+			routetable.MaskUserinfo(s.Name))
 	}
-	if _, err := s.hop(); err != nil {
+	if _, err := s.Hop(); err != nil {
 		return "url", err
 	}
-	if err := checkSourceTo(s.To); err != nil {
+	if err := checkTo(s.To); err != nil {
 		return "to", err
 	}
 	if _, err := predicate.CompileSelector(s.Selector); err != nil {
@@ -65,8 +65,8 @@ func (s *Source) Check() (key string, err error) {
 			return "capabilities", fmt.Errorf("%.80q: write a name without spaces, such as queue", name)
 		}
 	}
-	if len(strings.Join(s.Capabilities, ",")) > maxSourceCapabilities {
-		return "capabilities", fmt.Errorf("the list is longer than %d bytes", maxSourceCapabilities)
+	if len(strings.Join(s.Capabilities, ",")) > maxCapabilities {
+		return "capabilities", fmt.Errorf("the list is longer than %d bytes", maxCapabilities)
 	}
 	if s.Prefetch < 0 || s.Prefetch > maxPrefetch {
 		return "prefetch", fmt.Errorf("%d: write a number of messages up to %d, or 0 for no bound", s.Prefetch, maxPrefetch)
@@ -80,8 +80,8 @@ func (s *Source) Check() (key string, err error) {
 	return "", nil
 }
 
-// hop parses the source's URL.
-func (s *Source) hop() (*routetable.Hop, error) {
+// Hop parses the source's URL.
+func (s *Source) Hop() (*routetable.Hop, error) {
 	const form = "write amqp://HOST:PORT/QUEUE, or for RabbitMQ amqp://HOST:PORT//queues/QUEUE"
 	if scheme, _, ok := strings.Cut(strings.ToLower(s.URL), "://"); !ok || (scheme != "amqp" && scheme != "amqps") {
 		return nil, fmt.Errorf("%.200q is not an amqp or amqps URL: %s", routetable.MaskUserinfo(s.URL), form)
@@ -94,20 +94,20 @@ func (s *Source) hop() (*routetable.Hop, error) {
 		return nil, errors.New("the URL has a user or a password: they belong in hops: of the configuration")
 	case hop.Name == "":
 		return nil, fmt.Errorf("%s names no queue: %s", hop.Text, form)
-	case !isOneLine(hop.Name) || len(hop.Name) > maxSourceAddress:
-		return nil, fmt.Errorf("the queue's name must be one line of UTF-8, of at most %d bytes", maxSourceAddress)
+	case !isOneLine(hop.Name) || len(hop.Name) > maxAddress:
+		return nil, fmt.Errorf("the queue's name must be one line of UTF-8, of at most %d bytes", maxAddress)
 	}
 	return hop, nil
 }
 
-func checkSourceTo(to string) error {
+func checkTo(to string) error {
 	switch {
-	case !isOneLine(to) || len(to) > maxSourceAddress:
-		return fmt.Errorf("a name must be one line of UTF-8, of at most %d bytes", maxSourceAddress)
+	case !isOneLine(to) || len(to) > maxAddress:
+		return fmt.Errorf("a name must be one line of UTF-8, of at most %d bytes", maxAddress)
 	case strings.HasPrefix(to, "$"):
 		return fmt.Errorf("%q: names that begin with $ are reserved", to)
 	case strings.Contains(to, "://"):
-		return fmt.Errorf("%q is a URL: give a name, and add a route from that name to the URL", masked(to))
+		return fmt.Errorf("%q is a URL: give a name, and add a route from that name to the URL", routetable.MaskUserinfo(to))
 	}
 	return nil
 }
@@ -116,22 +116,23 @@ func isOneLine(text string) bool {
 	return utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
 }
 
-func (s *Source) equals(o *Source) bool {
-	return s.Name == o.Name && s.objectText() == o.objectText()
+// Equals reports whether two sources have the same name and settings.
+func (s *Source) Equals(o *Source) bool {
+	return s.Name == o.Name && s.ObjectText() == o.ObjectText()
 }
 
-// sourceObjectPrefix begins the names of the table's objects that hold sources, as JSON.
-const sourceObjectPrefix = guard.SourcePrefix
+// ObjectPrefix begins the names of the table's objects that hold sources, as JSON.
+const ObjectPrefix = guard.SourcePrefix
 
-// objectText returns the source as the table stores it.
-func (s *Source) objectText() string {
+// ObjectText returns the source as the table stores it.
+func (s *Source) ObjectText() string {
 	text, _ := json.Marshal(s) // Strings always encode.
 	return string(text)
 }
 
-// parseSourceObject parses a stored source. An unknown JSON field is an error, since it might
+// ParseObject parses a stored source. An unknown JSON field is an error, since it might
 // restrict what the source pulls.
-func parseSourceObject(name, text string) (Source, error) {
+func ParseObject(name, text string) (Source, error) {
 	s := Source{Name: name}
 	decoder := json.NewDecoder(strings.NewReader(text))
 	decoder.DisallowUnknownFields()
@@ -144,8 +145,8 @@ func parseSourceObject(name, text string) (Source, error) {
 	return s, nil
 }
 
-// command returns the routectl command that adds the source, for the history.
-func (s *Source) command() string {
+// Command returns the routectl command that adds the source, for the history.
+func (s *Source) Command() string {
 	words := []string{"source", "add", s.Name, shellword.QuoteDouble(s.URL)}
 	for _, flag := range [][2]string{{"--to", s.To}, {"--member", s.Member}, {"--selector", s.Selector}, {"--capabilities", strings.Join(s.Capabilities, ",")}} {
 		if flag[1] != "" {
