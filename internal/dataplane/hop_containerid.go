@@ -3,7 +3,6 @@ package dataplane
 import (
 	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -23,58 +22,6 @@ import (
 // nameProperty is the property of the open frame that holds a router's name, if its container id differs.
 const nameProperty = "fingerpost-name"
 
-// containerIDs is the set of ids that hops and sources hold.
-type containerIDs struct {
-	mu    sync.Mutex // a leaf
-	inUse map[string]numberedID
-	// taken holds, for each base, a number up to which all ids are in use. A search starts after
-	// it.
-	taken map[string]int
-}
-
-// numberedID is a container id. The number 1 is not written.
-type numberedID struct {
-	base   string
-	number int
-}
-
-func (n numberedID) String() string {
-	if n.number == 1 {
-		return n.base
-	}
-	return fmt.Sprintf("%s/%d", n.base, n.number)
-}
-
-// acquire returns base if that is free, and else base with the lowest free number.
-func (x *containerIDs) acquire(base string) string {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.inUse == nil {
-		x.inUse = map[string]numberedID{}
-		x.taken = map[string]int{}
-	}
-	for {
-		x.taken[base]++
-		n := numberedID{base, x.taken[base]}
-		if id := n.String(); x.inUse[id].number == 0 {
-			x.inUse[id] = n
-			return id
-		}
-	}
-}
-
-func (x *containerIDs) release(id string) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	n := x.inUse[id]
-	delete(x.inUse, id)
-	if n.number <= 1 {
-		delete(x.taken, n.base)
-	} else if x.taken[n.base] >= n.number {
-		x.taken[n.base] = n.number - 1
-	}
-}
-
 // ownContainerID returns the container id of a hop's connections. A hop keeps its id until it is
 // removed. Some brokers close the older of two connections with the same id, so a reconnect then
 // closes only this hop's dead connection.
@@ -82,7 +29,7 @@ func (p *peer) ownContainerID() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.containerID == "" {
-		p.containerID = p.node.hops.containerIDs.acquire(p.node.name)
+		p.containerID = p.node.hops.containerIDs.Acquire(p.node.name)
 	}
 	return p.containerID
 }

@@ -200,7 +200,7 @@ func (p *peer) removeIfUnused() {
 		return
 	}
 	p.removed = true
-	p.node.hops.containerIDs.release(p.containerID)
+	p.node.hops.containerIDs.Release(p.containerID)
 	p.containerID = ""
 	p.node.mu.Lock()
 	delete(p.node.hops.peers, p.key)

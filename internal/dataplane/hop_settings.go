@@ -3,56 +3,27 @@ package dataplane
 import (
 	"cmp"
 	"crypto/tls"
-	"crypto/x509"
-	"errors"
 	"fmt"
 	"maps"
-	"net"
-	"net/url"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/failover"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/hopconfig"
 	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Hops says how the peers that routes name are dialled. forwarder.Hops documents its fields.
-type Hops struct {
-	By               map[string]*Hop
-	TableCredentials bool
-	MemberCAs        *x509.CertPool
-}
+// These types say how the peers that routes name are dialled.
+type (
+	Hops = hopconfig.Hops
+	Hop  = hopconfig.Hop
+)
 
-// Hop says how one peer is dialled. forwarder.Hop documents its fields.
-type Hop struct {
-	User, Password     string
-	HasPassword        bool
-	TLS                *tls.Config
-	SASL               []string
-	Tokens             amqp.TokenSource
-	AllowInsecurePlain bool
-	Dial               *routetable.Hop
-	Failover           []*routetable.Hop
-	Spread             bool
-	Proxy              *url.URL
-	ProxyProtocol      bool
-	VirtualHost        string
-	ForceVirtualHost   bool
-	IdleTimeout        time.Duration
-	WholeOnly          bool
-	ClientLogin        bool
-	Send, Receive      []string
-}
-
-// HopKey returns the key of an amqp: or amqps: hop in [Hops.By]: its scheme, host and port.
-func HopKey(h *routetable.Hop) string { return h.Scheme + "://" + addressOf(h) }
-
-func addressOf(h *routetable.Hop) string { return net.JoinHostPort(h.Host, strconv.Itoa(int(h.Port))) }
+// HopKey returns the key of an amqp: or amqps: hop in Hops.By.
+func HopKey(h *routetable.Hop) string { return hopconfig.Key(h) }
 
 // SetHops changes how hops are dialled from now on. Open connections stay open, and a warning is
 // logged if the new settings lead elsewhere.
@@ -100,50 +71,15 @@ func (h *hopSettings) completeTLS(o *amqp.DialOptions, hop *routetable.Hop) {
 	}
 }
 
-// errTableCredentials fails the dial of a hop whose route has credentials that may not be used.
-var errTableCredentials = errors.New("the route's address has a user or a password: they belong in hops: of the configuration (or set tableCredentials: true)")
-
-// LoginWarning returns why the login in a hop's URL cannot be used. It returns "" if the URL has
-// none, if it is used, or if the hop's entry in By has a login to replace it.
-func (h Hops) LoginWarning(hop *routetable.Hop) string {
-	if !hop.HasUser && !hop.HasPass {
-		return ""
-	}
-	switch listed := h.By[HopKey(hop)]; {
-	case h.refusesLogin(hop):
-		return HopKey(hop) + " will not be dialled: " + errTableCredentials.Error()
-	case listed != nil && !listed.hasLogin() && !listed.ClientLogin:
-		return "the login in the address is ignored, since " + HopKey(hop) + " is in hops: of the configuration: give the user there"
-	}
-	return ""
-}
-
-// refusesLogin reports whether a hop is never dialled, because of the login in its URL.
-func (h Hops) refusesLogin(hop *routetable.Hop) bool {
-	return (hop.HasUser || hop.HasPass) && h.By[HopKey(hop)] == nil && !h.TableCredentials
-}
-
-// hasLogin reports whether the router logs in at the hop with a user, a token or a certificate.
-func (h *Hop) hasLogin() bool {
-	hasCertificate := h.TLS != nil && (len(h.TLS.Certificates) > 0 || h.TLS.GetClientCertificate != nil)
-	return h.User != "" || h.Tokens != nil || hasCertificate
-}
-
 // dialOptions returns the options for an endpoint's own address, then for each failover address.
 func (hs *hopSet) dialOptions(e *routetable.Hop) ([]amqp.DialOptions, error) {
 	hops := hs.settings.Load()
-	h := hops.By[HopKey(e)]
-	switch {
-	case h != nil:
-	case !e.HasUser && !e.HasPass:
-		h = &Hop{}
-	case hops.TableCredentials:
-		h = &Hop{User: e.User, Password: e.Password, HasPassword: e.HasUser && e.HasPass}
-	default:
-		return nil, errTableCredentials
+	h, err := hops.ForDial(e)
+	if err != nil {
+		return nil, err
 	}
 	var addresses []amqp.DialOptions
-	destination := cmp.Or(hops.By[HopKey(e)], &Hop{}).destination(e) // A login in the table is part of the peer's key.
+	destination := hops.Of(e).Destination(e) // A login in the table is part of the peer's key.
 	settings := failover.Settings{
 		TLS: h.TLS, VirtualHost: h.VirtualHost, IdleTimeout: h.IdleTimeout,
 		Common: amqp.DialOptions{
@@ -183,41 +119,11 @@ func (hs *hopSet) memberDialOptions(e *routetable.Hop) (amqp.DialOptions, error)
 // settings returns the entry of Hops.By for the peer, or the defaults.
 func (p *peer) settings() *Hop { return p.node.hops.settingsOf(&p.endpoint) }
 
-func (hs *hopSet) settingsOf(endpoint *routetable.Hop) *Hop {
-	if h := hs.settings.Load().By[HopKey(endpoint)]; h != nil {
-		return h
-	}
-	return &Hop{}
-}
+func (hs *hopSet) settingsOf(endpoint *routetable.Hop) *Hop { return hs.settings.Load().Of(endpoint) }
 
 // SetHops leaves open connections alone, because the node cannot tell whether new settings lead to
 // the same broker. If the broker differs, the same hop name now leads to two brokers. The node
 // therefore reports which connections still have the old settings.
-
-// destination returns the hop's dial URL, proxy, virtual host and login, for comparison.
-func (h *Hop) destination(endpoint *routetable.Hop) amqp.Destination {
-	at := cmp.Or(h.Dial, endpoint)
-	path := ""
-	proxy := ""
-	if at != endpoint {
-		path = at.Name
-	}
-	if h.Proxy != nil {
-		proxy = h.Proxy.Scheme + "://" + h.Proxy.Host
-	}
-	place := fmt.Sprintf("%q %t %t", []string{HopKey(at), path, proxy, h.VirtualHost}, h.ClientLogin, h.ForceVirtualHost)
-	return amqp.Destination{Place: place, User: h.User}
-}
-
-// hasDestination reports whether a connection would be dialled for the same destination again. A passed
-// client that logs in as itself does not depend on the hop's user.
-func (h *Hop) hasDestination(endpoint *routetable.Hop, destination amqp.Destination, isPassed bool) bool {
-	present := h.destination(endpoint)
-	if isPassed && h.ClientLogin {
-		return destination.Place == present.Place
-	}
-	return destination == present
-}
 
 // staleConnections returns the ids of the connections that were dialled with outdated settings,
 // keyed by hop. For passed links it returns the id of the client's connection. The caller holds no
@@ -227,7 +133,7 @@ func (hs *hopSet) staleConnections() map[string][]uint64 {
 	for _, c := range hs.node.listedConnections() {
 		check := func(endpoint *routetable.Hop, destination amqp.Destination, isPassed bool) {
 			// A mesh neighbour has no Place.
-			if destination.Place != "" && !hs.settingsOf(endpoint).hasDestination(endpoint, destination, isPassed) {
+			if destination.Place != "" && !hs.settingsOf(endpoint).HasDestination(endpoint, destination, isPassed) {
 				name := endpointText(endpoint)
 				stale[name] = append(stale[name], c.id)
 			}

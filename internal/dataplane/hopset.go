@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/failover"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/hopconfig"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -31,7 +32,7 @@ type hopSet struct {
 	addresses    *failover.Tracker
 	routed       routedHops
 	shards       shardTable
-	containerIDs containerIDs
+	containerIDs hopconfig.ContainerIDs
 
 	// Node.mu guards these.
 	peers  map[string]*peer // keyed by peerKey

@@ -204,7 +204,7 @@ func (n *Node) registerEntities() {
 			return n.passing.links.ClientsAt(hop, closing, n.passing.others.Server)
 		},
 		PreviewLinks: n.passing.previewLinks, PreviewDrains: previewDrains,
-		RefusesLogin: func(hop *routetable.Hop) bool { return n.hops.settings.Load().refusesLogin(hop) },
+		RefusesLogin: func(hop *routetable.Hop) bool { return n.hops.settings.Load().RefusesLogin(hop) },
 		CheckTable:   n.passing.checkOtherProtocols, WarnOfLinkHop: n.passing.warnOfLinkHop,
 	})
 	admin.SetLoginCheck(n.core, func(hop *routetable.Hop) string { return n.hops.settings.Load().LoginWarning(hop) })

@@ -62,7 +62,7 @@ func (pa *passing) Broker(hop *routetable.Hop) linkroute.Broker {
 	h := pa.node.hops.settingsOf(hop)
 	return linkroute.Broker{
 		Hop: hop, Key: peerKey(hop), Name: endpointText(hop), ClientLogin: h.ClientLogin,
-		HasUser: h.hasLogin(), IsListed: pa.node.hops.settings.Load().By[HopKey(hop)] != nil,
+		HasUser: h.HasLogin(), IsListed: pa.node.hops.settings.Load().By[HopKey(hop)] != nil,
 		VirtualHost: h.VirtualHost, ForcesVirtualHost: h.ForceVirtualHost, Spreads: func() bool { return pa.node.hops.settingsOf(hop).Spread },
 		Dial: func() ([]amqp.DialOptions, error) { return pa.node.hops.dialOptions(hop) },
 	}

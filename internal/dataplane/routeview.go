@@ -94,7 +94,7 @@ func (v *routeView) downReason(m *routetable.Match) string {
 		name = m.Hop.Name
 	}
 	switch p := v.peerAt(m.Hop); {
-	case v.observer.node.hops.settings.Load().refusesLogin(m.Hop):
+	case v.observer.node.hops.settings.Load().RefusesLogin(m.Hop):
 		return pick.DownUnusable
 	case p.isUnreachable:
 		return pick.DownUnreachable

@@ -131,9 +131,9 @@ func (s *source) run() {
 		s.firstCredit = firstCreditOfLink{}
 		accepted := s.report.Accepted
 		s.peer.mu.Unlock()
-		id := s.node.hops.containerIDs.acquire(s.node.name + "/source/" + s.config.Name)
+		id := s.node.hops.containerIDs.Acquire(s.node.name + "/source/" + s.config.Name)
 		_, err := s.peer.connect(ctx, id)
-		s.node.hops.containerIDs.release(id)
+		s.node.hops.containerIDs.Release(id)
 		hangUp()
 		if s.ctx.Err() != nil {
 			return false
