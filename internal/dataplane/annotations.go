@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/memberwire"
 )
 
 // A copy's head is what precedes the bare message: the header and the two sections of annotations.
@@ -176,7 +177,7 @@ func (m *Message) appendDeliveryAnnotations(dst []byte, o onward, toward string,
 	n := 0
 	for entries.Next() {
 		switch key := view(entries.Key()); {
-		case key == routeByKey, key == needKey, key == receiversKey, key == towardKey && (toReceiver || toward != ""):
+		case key == routeByKey, key == needKey, key == memberwire.Key, key == towardKey && (toReceiver || toward != ""):
 		default:
 			dst = append(dst, entries.Entry()...)
 			n++

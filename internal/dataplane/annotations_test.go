@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/memberwire"
 )
 
 func TestPassesAreRecordedAndRemovedWithoutAllocation(t *testing.T) {
@@ -47,7 +48,7 @@ func TestAMalformedViaListIsBegunAgain(t *testing.T) {
 }
 
 func FuzzReceiversAnnotation(f *testing.F) {
-	f.Add(appendWith(nil, nil, wire.CodeDeliveryAnnotations, receiversKey, receiversEntry{id: 7, retry: -1}.append([]byte{0xa0, 5, 0})), uint32(0))
+	f.Add(appendWith(nil, nil, wire.CodeDeliveryAnnotations, memberwire.Key, memberwire.Entry{ID: 7, Retry: -1}.Append([]byte{0xa0, 5, 0})), uint32(0))
 	f.Fuzz(func(t *testing.T, payload []byte, format uint32) {
 		m := &Message{Payload: payload, Format: format}
 		if format != 0 {
@@ -60,12 +61,12 @@ func FuzzReceiversAnnotation(f *testing.F) {
 		if len(receivers) == 0 {
 			return
 		}
-		entries, _ := parseReceivers(receivers[1:])
+		entries, _ := memberwire.ParseEntries(receivers[1:])
 		var encoded []byte
 		for _, e := range entries {
-			encoded = e.append(encoded)
+			encoded = e.Append(encoded)
 		}
-		if again, ok := parseReceivers(encoded); !ok || !slices.Equal(again, entries) {
+		if again, ok := memberwire.ParseEntries(encoded); !ok || !slices.Equal(again, entries) {
 			t.Errorf("got %v, want %v", again, entries)
 		}
 	})

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/memberwire"
 	"github.com/fingerpost/fingerpost/internal/pick"
 )
 
@@ -248,5 +249,5 @@ func (c *Copy) mayHandBack(why cause.Cause) bool {
 		return false
 	}
 	receivers, _ := d.receivers()
-	return why != cause.ConsumerSlow || receivers[0]&flagNextID != 0 // An older member would take it for a rejection.
+	return why != cause.ConsumerSlow || receivers[0]&memberwire.FlagNextID != 0 // An older member would take it for a rejection.
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/memberwire"
 	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -37,7 +38,7 @@ type fromMember struct {
 func (l *inboundLink) routeFromMember(d *delivery, b *batch) bool {
 	c := l.conn
 	receivers, _ := d.receivers()
-	flags, nextID, entries := splitReceivers(receivers)
+	flags, nextID, entries := memberwire.Split(receivers)
 	if (l.held.watched && l.wouldOvertake(b)) || c.mustCatchUp(d, nextID) {
 		l.hold(heldMessage{delivery: d, why: heldForMembers})
 		return false
@@ -48,8 +49,8 @@ func (l *inboundLink) routeFromMember(d *delivery, b *batch) bool {
 	}
 	switch {
 	case p == nil:
-		d.reject(cause.Refused, wire.CondDecodeError, "the annotation "+receiversKey+" is malformed")
-	case !p.isFound(), p.lacksLeg && flags&flagNeedsAll != 0:
+		d.reject(cause.Refused, wire.CondDecodeError, "the annotation "+memberwire.Key+" is malformed")
+	case !p.isFound(), p.lacksLeg && flags&memberwire.FlagNeedsAll != 0:
 		d.fail(cause.NoReceiver, nil)
 	case !c.node.cluster.awaitsDetach(p):
 		return c.dispatch(l, d, p, b)
@@ -78,7 +79,7 @@ func (l *inboundLink) screenFromMember(d *delivery) bool {
 	d.annotated = true
 	d.onlyAnnotated = isAlone && !d.scan.MessageAnnotations.Present()
 	if len(receivers) == 0 {
-		d.reject(cause.Refused, wire.CondDecodeError, "a message from a member lacks the annotation "+receiversKey)
+		d.reject(cause.Refused, wire.CondDecodeError, "a message from a member lacks the annotation "+memberwire.Key)
 		return false
 	}
 	d.readHeader()
@@ -100,7 +101,7 @@ func (l *inboundLink) screenFromMember(d *delivery) bool {
 	return true
 }
 
-// isReassemblingJob reports whether the link's unfinished message is a large one with flagRecalls.
+// isReassemblingJob reports whether the link's unfinished message is a large one with memberwire.FlagRecalls.
 func (l *inboundLink) isReassemblingJob() bool {
 	if l.kind != memberLink || len(l.reassembly.parts) <= streamThreshold {
 		return false
@@ -110,24 +111,24 @@ func (l *inboundLink) isReassemblingJob() bool {
 		return false
 	}
 	receivers, _ := m.receivers()
-	return len(receivers) > 0 && receivers[0]&flagRecalls != 0
+	return len(receivers) > 0 && receivers[0]&memberwire.FlagRecalls != 0
 }
 
 // applySenderFlags takes over what the member knows of the message and its sender.
 func (l *inboundLink) applySenderFlags(d *delivery, flags byte) {
-	if flags&flagPulled != 0 {
+	if flags&memberwire.FlagPulled != 0 {
 		d.ensureExtras().need.set(needReceiver)
 	}
-	if flags&flagRecalls != 0 {
+	if flags&memberwire.FlagRecalls != 0 {
 		d.ensureExtras().pull.allowRecall()
 	}
-	if flags&flagAlone != 0 {
+	if flags&memberwire.FlagAlone != 0 {
 		d.ensureExtras().pull.setGoesAlone(true)
 	}
-	if flags&flagMeshID != 0 {
+	if flags&memberwire.FlagMeshID != 0 {
 		d.readMeshID()
 	}
-	several := flags&flagSeveralHops != 0
+	several := flags&memberwire.FlagSeveralHops != 0
 	if l.plans.selective.Load() != several {
 		l.plans.selective.Store(several)
 	}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/memberwire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -36,7 +37,7 @@ func (c *conn) planFromMember(l *inboundLink, encoded []byte) *plan {
 	if p := x.plans[string(encoded)]; p != nil && p.isCurrent() {
 		return p.plan
 	}
-	entries, ok := parseReceivers(encoded)
+	entries, ok := memberwire.ParseEntries(encoded)
 	if !ok {
 		return nil
 	}
@@ -54,13 +55,13 @@ func (c *conn) planFromMember(l *inboundLink, encoded []byte) *plan {
 
 // makeMemberPlan makes one group from the receivers of each interest. The plan is unmatched if
 // none of the required receivers is left.
-func (ps *planSet) makeMemberPlan(l *inboundLink, entries []receiversEntry) *memberPlan {
+func (ps *planSet) makeMemberPlan(l *inboundLink, entries []memberwire.Entry) *memberPlan {
 	ps.node.stats.count.plans.Add(1)
 	p := &memberPlan{plan: &plan{isMembers: true}}
 	b := planner{node: ps.node, plan: p.plan, from: l, all: map[Outlet]*planTarget{}}
 	isServed := map[uint64]bool{} // by leg
 	for _, e := range entries {
-		in, version, receivers := ps.node.cluster.local.find(e.id)
+		in, version, receivers := ps.node.cluster.local.find(e.ID)
 		if in == nil {
 			continue
 		}
@@ -74,20 +75,20 @@ func (ps *planSet) makeMemberPlan(l *inboundLink, entries []receiversEntry) *mem
 				g.Matches = append(g.Matches, routetable.Match{Route: x.route, Hop: hop})
 			}
 		}
-		outer := planTarget{optional: e.optional, timeout: e.timeout, hasNodesTimeout: e.hasNodesTimeout, retry: e.retry}
+		outer := planTarget{optional: e.Optional, timeout: e.Timeout, hasNodesTimeout: e.HasNodesTimeout, retry: e.Retry}
 		roots, found := b.groups([]routetable.Group{g}, &p.lookup, outer, 1)
 		p.roots = append(p.roots, roots...)
-		isServed[e.leg] = isServed[e.leg] || found.kind == reachesHop
-		p.hasCompetitors = p.hasCompetitors || e.hasCompetitors
-		p.mayGetCompetitors = p.mayGetCompetitors || e.mayGetCompetitors
+		isServed[e.Leg] = isServed[e.Leg] || found.kind == reachesHop
+		p.hasCompetitors = p.hasCompetitors || e.HasCompetitors
+		p.mayGetCompetitors = p.mayGetCompetitors || e.MayGetCompetitors
 	}
-	p.lacksLeg = slices.ContainsFunc(entries, func(e receiversEntry) bool { return e.leg != 0 && !isServed[e.leg] })
+	p.lacksLeg = slices.ContainsFunc(entries, func(e memberwire.Entry) bool { return e.Leg != 0 && !isServed[e.Leg] })
 	for i := range p.groups {
 		if g := &p.groups[i]; g.rule.ByLoad() {
 			g.sharing = newSharing(g.targets)
 		}
 	}
-	if b.count.required > 0 || (b.count.optional > 0 && !slices.ContainsFunc(entries, func(e receiversEntry) bool { return !e.optional })) {
+	if b.count.required > 0 || (b.count.optional > 0 && !slices.ContainsFunc(entries, func(e memberwire.Entry) bool { return !e.Optional })) {
 		p.markRouted()
 	}
 	p.prepareCopies()

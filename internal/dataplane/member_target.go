@@ -10,6 +10,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/health"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/memberwire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/patience"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -30,7 +31,7 @@ import (
 // memberTarget is the part of a planTarget that leads to a member.
 type memberTarget struct {
 	first   *remoteInterest // the only interest, if a group picks the target
-	entries map[*remoteInterest]receiversEntry
+	entries map[*remoteInterest]memberwire.Entry
 	encoded []byte // the entries, encoded
 
 	names     map[*remoteInterest]nameCounts // the routes to names that need each interest
@@ -48,17 +49,17 @@ func (b *planner) memberTarget(t *planTarget, in *remoteInterest, r *routetable.
 		return false
 	}
 	t.ensureTimeout(b.node.options.DeliveryTimeout)
-	e := receiversEntry{id: in.id, optional: t.optional, timeout: t.timeout, hasNodesTimeout: t.hasNodesTimeout, retry: t.retry}
+	e := memberwire.Entry{ID: in.id, Optional: t.optional, Timeout: t.timeout, HasNodesTimeout: t.hasNodesTimeout, Retry: t.retry}
 	if t.inPickOneGroup { // A released copy comes back at once, for the group's next route.
 		t.setOutlet(in)
-		e.retry = 0
+		e.Retry = 0
 	} else { // The member retries, since other receivers may have accepted the same copy.
 		t.setOutlet(in.conn)
 		t.retry = 0
 	}
 	t.queue = q
 	t.isShard = true
-	t.member = &memberTarget{first: in, entries: map[*remoteInterest]receiversEntry{in: e}}
+	t.member = &memberTarget{first: in, entries: map[*remoteInterest]memberwire.Entry{in: e}}
 	t.member.names = map[*remoteInterest]nameCounts{}
 	t.member.lacksRoutes = !b.seesWholeTable()
 	if !b.isBehindTopic || b.hasFallbackFor(r.Pattern) { // A topic may lose its last subscriber.
@@ -84,11 +85,11 @@ func (t *planTarget) join(other *planTarget) {
 	in := other.member.first
 	e := other.member.entries[in]
 	if old, ok := t.member.entries[in]; ok {
-		e.optional = e.optional && old.optional
-		e.timeout = old.timeout
-		e.hasNodesTimeout = old.hasNodesTimeout
-		if old.retry < 0 || (e.retry >= 0 && old.retry > e.retry) { // The higher limit wins, and a negative one is none.
-			e.retry = old.retry
+		e.Optional = e.Optional && old.Optional
+		e.Timeout = old.Timeout
+		e.HasNodesTimeout = old.HasNodesTimeout
+		if old.Retry < 0 || (e.Retry >= 0 && old.Retry > e.Retry) { // The higher limit wins, and a negative one is none.
+			e.Retry = old.Retry
 		}
 	}
 	t.member.entries[in] = e
@@ -132,7 +133,7 @@ func (b *planner) numberLegs(t *memberTarget) {
 	for _, in := range slices.SortedFunc(maps.Keys(t.entries), byID) {
 		e := t.entries[in]
 		names := t.names[in]
-		if e.optional || (len(names) == 0 && !b.hasAliasInFanOut) {
+		if e.Optional || (len(names) == 0 && !b.hasAliasInFanOut) {
 			continue
 		}
 		at := slices.IndexFunc(legs, func(leg nameCounts) bool { return slices.Equal(leg, names) })
@@ -140,7 +141,7 @@ func (b *planner) numberLegs(t *memberTarget) {
 			at = len(legs)
 			legs = append(legs, names)
 		}
-		e.leg = uint64(at + 1)
+		e.Leg = uint64(at + 1)
 		t.entries[in] = e
 	}
 	t.servesLeg = len(legs) > 0
@@ -155,7 +156,7 @@ func (b *planner) shareCopy(t *planTarget) {
 		return
 	}
 	if e, ok := shared.member.entries[in]; ok {
-		e.optional = e.optional && t.optional
+		e.Optional = e.Optional && t.optional
 		shared.member.entries[in] = e
 		shared.member.names[in] = shared.member.names[in].with(t.member.names[in]...)
 		shared.member.lacksRoutes = shared.member.lacksRoutes || t.member.lacksRoutes
@@ -165,19 +166,19 @@ func (b *planner) shareCopy(t *planTarget) {
 
 func (t *memberTarget) setCompetitors(hasCompetitors bool) {
 	e := t.entries[t.first]
-	e.hasCompetitors = hasCompetitors
-	e.mayGetCompetitors = true
+	e.HasCompetitors = hasCompetitors
+	e.MayGetCompetitors = true
 	t.entries[t.first] = e
 }
 
 func (t *memberTarget) hasInterestsOf(other *memberTarget) bool {
-	return maps.EqualFunc(t.entries, other.entries, func(a, b receiversEntry) bool { return a.optional == b.optional })
+	return maps.EqualFunc(t.entries, other.entries, func(a, b memberwire.Entry) bool { return a.Optional == b.Optional })
 }
 
 // requiresAll reports whether t requires each interest that other does, unless its receivers have left.
 func (t *memberTarget) requiresAll(other *memberTarget) bool {
 	for in, e := range other.entries {
-		if mine, ok := t.entries[in]; !e.optional && !in.gone.Load() && (!ok || mine.optional) {
+		if mine, ok := t.entries[in]; !e.Optional && !in.gone.Load() && (!ok || mine.Optional) {
 			return false
 		}
 	}
@@ -186,9 +187,9 @@ func (t *memberTarget) requiresAll(other *memberTarget) bool {
 
 // encode fills t.encoded, in the order of the ids.
 func (t *memberTarget) encode() {
-	byID := func(a, b receiversEntry) int { return cmp.Compare(a.id, b.id) }
+	byID := func(a, b memberwire.Entry) int { return cmp.Compare(a.ID, b.ID) }
 	for _, e := range slices.SortedFunc(maps.Values(t.entries), byID) {
-		t.encoded = e.append(t.encoded)
+		t.encoded = e.Append(t.encoded)
 	}
 }
 
@@ -196,7 +197,7 @@ func (t *memberTarget) encode() {
 func (t *memberTarget) hasLostReceiver() bool {
 	if t != nil {
 		for in, e := range t.entries {
-			if !e.optional && in.gone.Load() {
+			if !e.Optional && in.gone.Load() {
 				return true
 			}
 		}

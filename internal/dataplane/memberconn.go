@@ -54,7 +54,7 @@ type memberConn struct {
 	*member
 	peer *peer
 
-	readsNextID atomic.Bool // the member understands flagNextID
+	readsNextID atomic.Bool // the member understands memberwire.FlagNextID
 
 	// The peer's lock guards these. The member's goroutine may read them once a dial has returned.
 	hasOpened bool

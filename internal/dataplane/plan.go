@@ -80,7 +80,7 @@ type plan struct {
 	address           string // the name that was looked up and found: see addressOf
 	hasFallback       bool   // a fallback route takes part
 	hasHashGroup      bool   // see planTarget.inHashGroup
-	mayGetCompetitors bool   // isMembers is set: see receiversEntry
+	mayGetCompetitors bool   // isMembers is set: see memberwire.Entry
 	lacksLeg          bool   // isMembers is set, and all receivers of one leg have left
 	temporary         bool   // the plan hit a limit of peers or of names, so it is not cached
 

@@ -50,7 +50,7 @@ func (t *planTarget) isDrainedAtMember() bool {
 		return false
 	}
 	for in, e := range t.member.entries {
-		if e.optional == t.optional && in.isDrained() {
+		if e.Optional == t.optional && in.isDrained() {
 			return true
 		}
 	}
@@ -61,7 +61,7 @@ func (t *planTarget) isDrainedAtMember() bool {
 func (t *planTarget) findDrainedName() string {
 	if t.member != nil {
 		for in, e := range t.member.entries {
-			if !e.optional && in.isDrained() {
+			if !e.Optional && in.isDrained() {
 				return in.drain.String()
 			}
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/memberwire"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -195,7 +196,7 @@ func (d *delivery) presentPlan() *plan {
 	l := d.link
 	if l.kind == memberLink {
 		receivers, _ := d.receivers()
-		_, _, entries := splitReceivers(receivers)
+		_, _, entries := memberwire.Split(receivers)
 		return d.conn.planFromMember(l, entries)
 	}
 	if p := l.findPlan(d, nil); d.conn.mayUse(l, d, p) && !d.isUnreadableFor(p) {

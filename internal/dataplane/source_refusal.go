@@ -88,7 +88,7 @@ func (c *Copy) isOutage() bool {
 func (t *planTarget) releaseLimit() int {
 	retry := t.retry
 	if t.member != nil {
-		retry = t.member.entries[t.member.first].retry
+		retry = t.member.entries[t.member.first].Retry
 	}
 	if retry < 0 || t.inPickOneGroup {
 		return maxReleases

@@ -211,7 +211,7 @@ func (t *planTarget) servedHops() (hops []string) {
 		return []string{t.hop.Text}
 	}
 	for in, e := range t.member.entries {
-		if t.optional || !e.optional {
+		if t.optional || !e.Optional {
 			hops = append(hops, "link:"+in.name)
 		}
 	}

@@ -55,6 +55,7 @@ var packagesByLayer = [][]string{
 	},
 	6: {
 		"internal/dataplane/internal/detour", "internal/dataplane/internal/downroute", "internal/dataplane/internal/standby",
+		"internal/dataplane/internal/hopconfig", "internal/dataplane/internal/pull",
 		"internal/dataplane/internal/missedroute", "internal/dataplane/internal/absentworkers",
 		"internal/admin/backup", "internal/access/tokenlogin", "internal/access/users", "internal/amqp/oauthclient",
 		"internal/cluster", "internal/ctl/load", "internal/linkroute", "internal/move", "internal/move/backlog", "messenger",
@@ -73,6 +74,7 @@ var packagesByLayer = [][]string{
 		"internal/net/balancer", "internal/net/silence", "routetable",
 	},
 	1: {
+		"internal/dataplane/internal/memberwire",
 		"internal/dataplane/internal/attempts", "internal/dataplane/internal/health", "internal/dataplane/internal/keyorder", "internal/dataplane/internal/patience",
 		"internal/amqp/brokername", "internal/amqp/loopmark",
 		"internal/amqp/routeby", "internal/route", "internal/base/dedup",
