@@ -18,10 +18,7 @@ func (o *routeObserver) DegradedRoutes() (all []problem.Problem) {
 			all = append(all, p.AsDegraded(v.Own.Total(), v.Own.FaultShare(), o.node.RouteTraffic(v.Route.ID).LastError))
 		}
 	}
-	active := &o.node.stats.routes.active
-	active.mu.Lock()
-	defer active.mu.Unlock()
-	for _, pool := range active.pools.Degraded() {
+	for _, pool := range o.node.stats.routes.active.degradedPools() {
 		p := problem.Problem{Type: problem.TypeReceiver, Name: pool.Name}
 		all = append(all, p.AsDegraded(pool.Total(), pool.FaultShare(), pool.LastError))
 	}

@@ -124,24 +124,29 @@ func (st *statistics) advanceHops(at int64) {
 		p.mu.Unlock()
 	}
 	for _, h := range all {
-		t, failures := h.traffic()
+		_, failures := h.traffic()
 		reason := cmp.Or(failures.String(), unanswered[h])
-		t.Failing = reason != ""
-		h.mu.Lock()
-		latest, _ := h.read(at)
-		h.window.advance(latest)
-		if total := h.settleTotal(); total != h.settled[1] {
-			h.settled = [2]settleTotal{h.settled[1], total}
-		}
-		changed := h.wasFailing != t.Failing
-		h.wasFailing = t.Failing
-		h.mu.Unlock()
-		if changed && t.Failing {
+		hasChanged := h.advance(at, reason != "")
+		if hasChanged && reason != "" {
 			st.node.log.Warn("hop is failing", "hop", h.name, "reason", reason)
-		} else if changed {
+		} else if hasChanged {
 			st.node.log.Info("hop is no longer failing", "hop", h.name)
 		}
 	}
+}
+
+// advance takes a reading, and reports whether the hop has started or stopped failing since the last one.
+func (h *hopCount) advance(at int64, isFailing bool) (hasChanged bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	latest, _ := h.read(at)
+	h.window.advance(latest)
+	if total := h.settleTotal(); total != h.settled[1] {
+		h.settled = [2]settleTotal{h.settled[1], total}
+	}
+	hasChanged = h.wasFailing != isFailing
+	h.wasFailing = isFailing
+	return hasChanged
 }
 
 // The time from sending a copy to its outcome is measured for a connection's first samplesInFull

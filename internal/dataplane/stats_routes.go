@@ -98,10 +98,12 @@ type RowCounter struct {
 
 // CounterOf returns the counter of a route. It takes a lock that all routes share, but no
 // connection's lock.
-func (n *Node) CounterOf(route *routetable.Route) RowCounter {
-	n.stats.routes.mu.Lock()
-	defer n.stats.routes.mu.Unlock()
-	return RowCounter{n.stats.routes.one(route), &n.stats.routes}
+func (n *Node) CounterOf(route *routetable.Route) RowCounter { return n.stats.routes.counterOf(route) }
+
+func (c *routeCounts) counterOf(route *routetable.Route) RowCounter {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return RowCounter{c.one(route), c}
 }
 
 // Cursor returns the cursor of the group that begins with the route. An adapter that picks routes
@@ -175,19 +177,19 @@ func (c *routeCounts) update(updated routetable.RouteList) {
 }
 
 // RowCounters returns the counters of a route.
-func (n *Node) RowCounters(r *routetable.Route) admin.RowCounters {
-	n.stats.routes.flushMatches()
-	n.stats.routes.mu.Lock()
-	c := n.stats.routes.byID[r.ID]
-	n.stats.routes.mu.Unlock()
-	if c == nil {
+func (n *Node) RowCounters(r *routetable.Route) admin.RowCounters { return n.stats.routes.totals(r.ID) }
+
+func (c *routeCounts) totals(id uint64) admin.RowCounters {
+	c.flushMatches()
+	r, _ := c.counts(id)
+	if r == nil {
 		return admin.RowCounters{}
 	}
 	x := admin.RowCounters{
-		Matched: c.matched.Load(), Copied: c.copied.Load(), Delivered: c.delivered.Load(),
-		Released: c.released.Load(), Dropped: c.dropped.Load(),
+		Matched: r.matched.Load(), Copied: r.copied.Load(), Delivered: r.delivered.Load(),
+		Released: r.released.Load(), Dropped: r.dropped.Load(),
 	}
-	if at := c.lastUsed.Load(); at != 0 {
+	if at := r.lastUsed.Load(); at != 0 {
 		x.LastUsed = wallTime(at)
 	}
 	return x
@@ -455,6 +457,13 @@ func (x *activeRoutes) advance(at int64, table *routetable.Snapshot) {
 	}
 }
 
+// degradedPools returns the names whose receivers fail a share of their copies.
+func (x *activeRoutes) degradedPools() []failshare.Pool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.pools.Degraded()
+}
+
 func (r *routeCount) read(at int64) (reading, failures) {
 	f := r.failures.read()
 	delivered := r.delivered.Load()
@@ -580,8 +589,9 @@ func (n *Node) isStopping(r *routetable.Route) bool {
 // RouteTraffic returns the outcomes and the rates of the route with the given
 // [routetable.Route.ID]. The result is zero for a route that has not been used. A route to a name has
 // no outcomes, but has the last error of the copies that it caused.
-func (n *Node) RouteTraffic(id uint64) admin.Traffic {
-	c := &n.stats.routes
+func (n *Node) RouteTraffic(id uint64) admin.Traffic { return n.stats.routes.traffic(id) }
+
+func (c *routeCounts) traffic(id uint64) admin.Traffic {
 	r, caused := c.counts(id)
 	if r == nil {
 		return admin.Traffic{}

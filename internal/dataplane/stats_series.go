@@ -12,8 +12,11 @@ import (
 // address whose receivers failed it.
 
 // CausedSeries implements admin.RouteObserver.
-func (o *routeObserver) CausedSeries() (all []admin.CausedSeries) {
-	c := &o.node.stats.routes
+func (o *routeObserver) CausedSeries() []admin.CausedSeries {
+	return o.node.stats.routes.causedSeries()
+}
+
+func (c *routeCounts) causedSeries() (all []admin.CausedSeries) {
 	c.mu.Lock()
 	series := maps.Clone(c.series)
 	c.mu.Unlock()
