@@ -14,15 +14,15 @@ import (
 // A message route uses the hop's own login, so the sender's send list must be enforced for every
 // name that a broker reads from the message. Package brokername knows these names.
 
-// isOutsider reports whether the other end is a client, or a hop that has a send list. Neither may
+// isRestricted reports whether the other end is a client, or a hop that has a send list. Neither may
 // borrow the rights that the router has at its hops.
-func (c *conn) isOutsider() bool {
+func (c *conn) isRestricted() bool {
 	return c.client.accepted || (c.dialled != nil && c.dialled.account == nil && access.SendLimitOf(c.account).IsSet())
 }
 
 // sendLimit returns the limit on the names that brokers may read from the connection's messages.
 func (c *conn) sendLimit() brokername.Limit {
-	if !c.isOutsider() || c.member != nil { // A member has checked its own clients.
+	if !c.isRestricted() || c.member != nil { // A member has checked its own clients.
 		return brokername.Limit{}
 	}
 	return access.SendLimitOf(c.account)

@@ -20,7 +20,7 @@ import (
 // route by. Of the link targets that a client can choose by a capture, only the management endpoint and
 // the reserved schemes need such a permission. The planner lists those in plan.chosen.
 //
-// These checks apply to an outsider, which is a client or a hop that has a send list.
+// These checks apply to a restricted peer, which is a client or a hop that has a send list.
 //
 // Most of the answer is the same for all messages of a plan that serves one address, so such a plan
 // remembers the latest account that was allowed. A plan that serves many addresses remembers none.
@@ -31,7 +31,7 @@ func (c *conn) mayUse(l *inboundLink, d *delivery, p *plan) bool {
 	// The first two answers are never cached in the plan.
 	case l.kind == neighbourLink && !c.mayPass(l, p.askedFor(l, d)):
 		return false
-	case p.hops.onward && c.isOutsider() && !c.mayCarry(d, p):
+	case p.hops.onward && c.isRestricted() && !c.mayCarry(d, p):
 		return false
 	case sendAlike(p.allowed.Load(), c.account):
 		return true
@@ -50,7 +50,7 @@ func (c *conn) grantsAllow(l *inboundLink, d *delivery, p *plan) bool {
 	switch {
 	case !c.account.Send.Allow(address):
 		return false
-	case !c.isOutsider():
+	case !c.isRestricted():
 		return true
 	case p.hops.onward && !c.mayUseOnward(p, &d.Message):
 		return false

@@ -22,7 +22,7 @@ import (
 //
 // For example, the member b has two subscribers of "orders" with different selectors that both
 // match, and a competing consumer whose turn it is. b gets two copies: one that names both
-// subscribers' interests, and one that names the consumer's. member_annotation.go has the format.
+// subscribers' interests, and one that names the consumer's. memberwire has the format.
 //
 // Copies travel on the peer's shards (hop_shards.go), where each sender target has its own shard.
 // That keeps a sender's messages in order, whichever interests they are for. A large message or a
