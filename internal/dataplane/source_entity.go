@@ -96,7 +96,7 @@ func (e sourceEntity) Operate(caller admin.Caller, operation string, a admin.Arg
 	if err != nil {
 		return nil, err
 	}
-	e.set.sync()
+	e.set.syncOnly(map[string]bool{s.Name: true})
 	return map[string]any{"revision": e.set.node.table.Revision(), "objects": admin.ObjectMaps(change.Objects), "note": change.Note}, nil
 }
 

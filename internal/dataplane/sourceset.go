@@ -25,7 +25,8 @@ type Source = pull.Source
 type sourceSet struct {
 	node *Node
 
-	stale   atomic.Bool   // the table's objects or the cluster have changed since the last sync
+	stale   atomic.Bool   // the cluster has changed since the last sync
+	edited  sync.Map      // its keys name the sources whose objects have changed, and are not yet followed
 	changes atomic.Uint32 // incremented for each source that is started; begins at a random value
 	// running lists every source that has a goroutine, even if retired. It is written under mu.
 	running atomic.Pointer[[]*source]
@@ -44,6 +45,8 @@ type sourceSet struct {
 
 func (x *sourceSet) init(n *Node) {
 	x.node = n
+	x.active = map[string]*source{}
+	x.placements = map[string]*placement{}
 	x.changes.Store(rand.Uint32())
 	x.claims.Store(&interest.Claims{})
 	admin.AnswerMembers(n.core, subjectResume, x.resumeHere)
@@ -75,10 +78,12 @@ func (n *Node) SetSources(sources []Source) error {
 	return nil
 }
 
-// noteChange is called for each change of the table, and takes no lock.
+// noteChange is called for each change of the table.
 func (x *sourceSet) noteChange(c *routetable.Change) {
-	if len(c.Objects) > 0 {
-		x.stale.Store(true)
+	for _, object := range c.Objects {
+		if name, ok := strings.CutPrefix(object.Name, pull.ObjectPrefix); ok {
+			x.edited.Store(name, true)
+		}
 	}
 }
 
@@ -95,12 +100,51 @@ func (x *sourceSet) sync() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.stale.Store(false)
+	names := map[string]bool{}
+	for name := range x.placements {
+		names[name] = true
+	}
+	for name := range x.active {
+		names[name] = true
+	}
+	for _, s := range x.configured {
+		names[s.Name] = true
+	}
+	x.unused = nil
+	for object := range x.node.table.Snapshot().Objects() {
+		if name, ok := strings.CutPrefix(object, pull.ObjectPrefix); ok {
+			names[name] = true
+		}
+	}
+	x.syncNames(names)
+}
+
+// syncEdited is sync for only the sources whose objects have changed, so that adding one does not read
+// all others again.
+func (x *sourceSet) syncEdited() {
+	names := map[string]bool{}
+	for name := range x.edited.Range {
+		x.edited.Delete(name)
+		names[name.(string)] = true
+	}
+	if len(names) > 0 {
+		x.syncOnly(names)
+	}
+}
+
+func (x *sourceSet) syncOnly(names map[string]bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.syncNames(names)
+}
+
+// syncNames is sync for the sources of some names. The caller holds x.mu.
+func (x *sourceSet) syncNames(names map[string]bool) {
 	if !x.started {
 		return
 	}
-	wanted := x.wanted()
-	previous := x.active
-	x.active = map[string]*source{}
+	wanted := x.wanted(names)
+	previous := takeNamed(x.active, names)
 	for _, w := range wanted {
 		s := previous[w.Name]
 		if s != nil && s.config.Equals(&w.Source) {
@@ -117,9 +161,21 @@ func (x *sourceSet) sync() {
 	x.announceClaims()
 }
 
+// takeNamed removes the entries of some names from a map, and returns them.
+func takeNamed[V any](byName map[string]V, names map[string]bool) map[string]V {
+	taken := map[string]V{}
+	for name := range names {
+		if v, ok := byName[name]; ok {
+			taken[name] = v
+			delete(byName, name)
+		}
+	}
+	return taken
+}
+
 // announceClaims tells the other members of the placements. The caller holds x.mu.
 func (x *sourceSet) announceClaims() {
-	claims := interest.Claims{}
+	claims := make(interest.Claims, len(x.placements))
 	for name, p := range x.placements {
 		if p.claim != interest.NoClaim {
 			claims[name] = p.claim
@@ -130,12 +186,12 @@ func (x *sourceSet) announceClaims() {
 	x.node.cluster.local.with(func(s *interestSet) { s.SetClaims(claims) })
 }
 
-// wanted returns the sources that should run, and fills unused and placements. The caller holds x.mu.
-func (x *sourceSet) wanted() (all []SourceState) {
-	x.unused = nil
+// wanted returns the sources of some names that should run, and updates unused and placements for those
+// names. The caller holds x.mu.
+func (x *sourceSet) wanted(names map[string]bool) (all []SourceState) {
+	x.unused = slices.DeleteFunc(x.unused, func(s SourceState) bool { return names[s.Name] })
 	x.view = x.node.cluster.viewClaims()
-	earlier := x.placements
-	x.placements = map[string]*placement{}
+	earlier := takeNamed(x.placements, names)
 	add := func(w SourceState) {
 		w.State = string(problem.SourceElsewhere)
 		runs := x.runsHere(w.Source) && !x.node.cluster.isRemoved.Load()
@@ -149,10 +205,13 @@ func (x *sourceSet) wanted() (all []SourceState) {
 		}
 	}
 	for _, s := range x.configured {
-		add(SourceState{Source: s, Origin: originConfig})
+		if names[s.Name] {
+			add(SourceState{Source: s, Origin: originConfig})
+		}
 	}
-	for object, text := range x.node.table.Snapshot().Objects() {
-		name, ok := strings.CutPrefix(object, pull.ObjectPrefix)
+	objects := x.node.table.Snapshot().Objects()
+	for name := range names {
+		text, ok := objects[pull.ObjectPrefix+name]
 		if !ok {
 			continue
 		}
@@ -235,6 +294,7 @@ func (x *sourceSet) recheck(at int64) int {
 	if x.stale.Load() {
 		x.sync()
 	}
+	x.syncEdited()
 	all := x.all()
 	for _, s := range all {
 		release := s.lock()

@@ -77,3 +77,29 @@ func FuzzStoredSource(f *testing.F) {
 		}
 	})
 }
+
+func TestAnEditOfOneSourceDoesNotReadTheOthersAgain(t *testing.T) {
+	const others = 500
+	r, core := startWithCore(t)
+	operator := admin.Caller{Role: access.RoleOperator}
+	for i := range others { // They run at no member, so nothing else allocates for them.
+		object := admin.SetObject{Name: fmt.Sprint("source/other", i), Text: `{"url": "amqp://127.0.0.1:1/q", "member": "absent"}`}
+		if _, err := core.Do(operator, object); err != nil {
+			t.Fatal(err)
+		}
+	}
+	sources := core.Provider("source").(admin.Operator)
+	deleted := 0
+	allocations := testing.AllocsPerRun(20, func() {
+		if _, err := sources.Operate(operator, "DELETE-SOURCE", admin.Arguments{"name": fmt.Sprint("other", deleted)}); err != nil {
+			t.Fatal(err)
+		}
+		deleted++
+	})
+	if allocations > others {
+		t.Errorf("deleting one of %d sources allocates %v times", others, allocations)
+	}
+	if got := len(r.node.Sources()); got != others-deleted {
+		t.Errorf("%d sources are left, want %d", got, others-deleted)
+	}
+}
