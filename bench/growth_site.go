@@ -159,8 +159,8 @@ func (x *site) ctl(format string, args ...any) { x.ctlUntil("", format, args...)
 // ctlUntil is like ctl for a command that does not end. It stops at a line that contains last.
 func (x *site) ctlUntil(last, format string, args ...any) {
 	l := launch{Dir: x.settings.dir, Last: last, Args: strings.Fields(fmt.Sprintf(format, args...))}
-	if slices.Contains([]string{"diff", "lint", "status", "retire"}, l.Args[0]) {
-		l.Status = 1 // They have found a difference, a mistake, a problem or an obstacle.
+	if slices.Contains([]string{"explain", "diff", "lint", "status", "retire"}, l.Args[0]) {
+		l.Status = 1 // They have found no match, a difference, a mistake, a problem or an obstacle.
 	}
 	if len(x.routers) > 0 {
 		l.URL = "amqp://" + x.routers[0].address
