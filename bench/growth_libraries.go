@@ -19,10 +19,10 @@ var libraryCalls = []operation{
 		text := x.table(n)
 		x.repeat(x.asClient(func() { check(must(routetable.Load(strings.NewReader(text))).Store(io.Discard)) }))
 	}},
-	{"routetable: n of `Lookup`", 5000, func(x *site, n int) {
+	{"routetable: n of `Lookup`", 15_000, func(x *site, n int) {
 		t := must(routetable.Load(strings.NewReader(x.table(n))))
 		addresses := mix.Mix{Rows: n}.Addresses(n, x.settings.seed, mix.All)
-		x.repeat(x.asClient(func() {
+		x.measure(x.asClient(func() { // A repeat would find only the smaller size in the table's cache.
 			for _, address := range addresses {
 				t.Lookup(address)
 			}

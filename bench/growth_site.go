@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"math"
 	"math/rand/v2"
 	"net/http"
 	"os"
@@ -86,28 +87,33 @@ func (x *site) routerCPU() (sum float64) {
 	return sum
 }
 
-// awaitQuiet waits until the routers have done what follows their last answer.
-func (x *site) awaitQuiet() {
-	const interval = 50 * time.Millisecond
-	for range 2 * time.Second / interval {
+// awaitQuiet waits until the routers have done what follows their last answer. Routers with thousands of
+// peers are never quiet, so it returns the least share of a core that they have used.
+func (x *site) awaitQuiet() (standing float64) {
+	const interval, most, quiet = 100 * time.Millisecond, 20, 0.05
+	standing = math.Inf(1)
+	for i := 0; i < most && standing > quiet; i++ {
 		before := x.routerCPU()
-		time.Sleep(interval)
-		if x.routerCPU()-before < float64(interval/20) {
-			return
-		}
+		took := timed(func() { time.Sleep(interval) })
+		standing = min(standing, (x.routerCPU()-before)/took)
 	}
+	return standing
 }
 
-// measure records the cost of work, including what the routers do just after it.
+// measure records the cost of work, including what the routers do just after it. It leaves out what they
+// use in any case, since that would grow with both the size and the time. The troubles measure that.
 func (x *site) measure(work func()) {
-	x.awaitQuiet()
-	x.measureDuring(func() {
-		work()
-		x.awaitQuiet()
+	standing := x.awaitQuiet()
+	took := timed(func() {
+		x.measureDuring(func() {
+			work()
+			x.awaitQuiet()
+		})
 	})
+	x.cost[0] = max(x.cost[0]-standing*took, 0)
 }
 
-// measureDuring is like measure for routers that are never quiet.
+// measureDuring records all that the routers use while work runs.
 func (x *site) measureDuring(work func()) {
 	for _, r := range x.routers {
 		resetPeak(r.cmd.Process.Pid)
