@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fxamacker/cbor/v2"
-
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
@@ -18,35 +16,11 @@ const topicAddresses = "addresses"
 // addressesTimeout is the wait for a member's survey of addresses, which can be large and slow to build.
 const addressesTimeout = 10 * time.Second
 
-// piece is a part of a member's survey.Report. The report is encoded with gob, which includes the
-// fields that JSON leaves out.
-type piece struct {
-	NodeID string `cbor:"1,keyasint"`
-	Data   []byte `cbor:"2,keyasint,omitempty"`
-	IsLast bool   `cbor:"3,keyasint,omitempty"`
-}
-
 // addressQuestion asks the other members for their surveys.
 type addressQuestion struct {
-	Asker   string `cbor:"1,keyasint"` // the asker's Member.instance
-	Pattern []byte `cbor:"2,keyasint,omitempty"`
-	After   []byte `cbor:"3,keyasint,omitempty"`
-	Forgets bool   `cbor:"4,keyasint,omitempty"`
-}
-
-// answerAddresses serves members of 0.10.0, which ask on a topic of their own. The first piece is empty,
-// and makes them wait for the rest.
-func (m *Member) answerAddresses(data []byte, reply func([]byte)) {
-	var q addressQuestion
-	if cbor.Unmarshal(data, &q) != nil || q.Asker == m.instance {
-		return
-	}
-	id := m.self.NodeID
-	reply(marshal(piece{NodeID: id}))
-	for data := range slices.Chunk(admin.EncodeGob(m.localSurvey(q)), pieceBytes) {
-		reply(marshal(piece{NodeID: id, Data: data}))
-	}
-	reply(marshal(piece{NodeID: id, IsLast: true}))
+	Pattern []byte
+	After   []byte
+	Forgets bool
 }
 
 // localSurvey returns this member's part of a survey. If the question is refused, the part names no member.
@@ -76,7 +50,7 @@ func (m *Member) Surveys(q survey.Query, own *survey.Report) []*survey.Report {
 	for _, p := range others {
 		part := &survey.Report{}
 		err := gob.NewDecoder(bytes.NewReader(answers[p.NodeID])).Decode(part)
-		if err != nil || len(part.Members) != 1 || part.HasForgotten != q.Forgets {
+		if err != nil || len(part.Members) != 1 {
 			revision, _ := m.lastKnownRevision(p)
 			part = &survey.Report{Members: []survey.Member{{Revision: revision}}}
 		}

@@ -1,8 +1,6 @@
 package cluster
 
 import (
-	"github.com/fxamacker/cbor/v2"
-
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
@@ -12,23 +10,8 @@ const topicClients = "clients"
 // clientsQuestion asks the other members to list the clients of a hop, and optionally to close
 // some.
 type clientsQuestion struct {
-	Asker   string         `cbor:"1,keyasint"` // the asker's Member.instance
-	Hop     string         `cbor:"2,keyasint"`
-	Closing survey.Closing `cbor:"3,keyasint,omitempty"`
-}
-
-type clientsAnswer struct {
-	NodeID  string         `cbor:"1,keyasint"`
-	Clients survey.Clients `cbor:"2,keyasint"`
-}
-
-// answerClients serves members of 0.10.0, which ask on a topic of their own.
-func (m *Member) answerClients(data []byte) []byte {
-	var q clientsQuestion
-	if cbor.Unmarshal(data, &q) != nil || q.Asker == m.instance {
-		return nil
-	}
-	return marshal(clientsAnswer{m.self.NodeID, m.localClients(q)})
+	Hop     string
+	Closing survey.Closing
 }
 
 func (m *Member) localClients(q clientsQuestion) survey.Clients {

@@ -168,8 +168,6 @@ func (m *Member) Start(conn *nats.Conn, advertise string, setMembers func(key ed
 	keep(m.log.Listen(topicReport, m.answerReport))
 	keep(m.log.ListenInPieces(topicReport, m.answerQuestions(true)))
 	keep(m.log.ListenInPieces(topicReport, m.answerQuestions(false)))
-	keep(m.log.ListenInPieces(topicAddresses, m.answerAddresses))
-	keep(m.log.Listen(topicClients, m.answerClients))
 	keep(m.log.Listen(topicClaim, m.noteClaim))
 	keep(m.log.Listen(topicRevision, m.hearRevision))
 	keep(m.log.Listen(topicDispute, m.hearDispute))

@@ -1,15 +1,10 @@
 package cluster
 
 import (
-	"bytes"
-	"context"
-	"encoding/gob"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/fxamacker/cbor/v2"
 
 	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -58,40 +53,5 @@ func TestASlowSurveyIsAwaitedAndDelaysNoOtherQuestion(t *testing.T) {
 	check(t, err)
 	if silent := report.Silent(); len(silent) > 0 {
 		t.Errorf("the survey calls %v silent, want none", silent)
-	}
-}
-
-func TestTheTopicsOfRelease0_10AreAnswered(t *testing.T) {
-	t.Parallel()
-	m := startMembers(t, newNATS(t), "a")[0].Member
-	ask := func(topic string, question any, isLast func(answer []byte) bool) {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		m.log.Ask(ctx, topic, marshal(question), func(data []byte) {
-			if isLast(data) {
-				cancel()
-			}
-		})
-	}
-
-	var clients clientsAnswer
-	ask(topicClients, clientsQuestion{Asker: "older", Hop: "amqp://h:1"}, func(data []byte) bool {
-		return cbor.Unmarshal(data, &clients) == nil
-	})
-	if clients.NodeID != m.self.NodeID {
-		t.Errorf("the clients are those of node %q, want %q", clients.NodeID, m.self.NodeID)
-	}
-
-	var encoded bytes.Buffer
-	ask(topicAddresses, addressQuestion{Asker: "older"}, func(data []byte) bool {
-		var x piece
-		check(t, cbor.Unmarshal(data, &x))
-		encoded.Write(x.Data)
-		return x.IsLast
-	})
-	var report survey.Report
-	check(t, gob.NewDecoder(&encoded).Decode(&report))
-	if len(report.Members) != 1 {
-		t.Errorf("the survey names the members %v, want one", report.Members)
 	}
 }

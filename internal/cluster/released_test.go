@@ -10,15 +10,10 @@ import (
 
 func TestReleasedMembersAreUnderstood(t *testing.T) {
 	asCBOR := recorded.Format{Name: "cbor", Marshal: cbor.Marshal, Unmarshal: cbor.Unmarshal}
-	recorded.Check[addressQuestion](t, topicAddresses+"-question", asCBOR)
-	recorded.Check[piece](t, topicAddresses+"-piece", asCBOR)
-	recorded.Check[clientsQuestion](t, topicClients+"-question", asCBOR)
-	recorded.Check[clientsAnswer](t, topicClients+"-answer", asCBOR)
 	recorded.Check[Report](t, topicReport+"-answer", asCBOR)
 	recorded.Check[revisionNotice](t, topicRevision+"-notice", asCBOR)
 	recorded.Check[claim](t, topicClaim+"-notice", asCBOR)
 
-	// The pieces on the topic of addresses carry the same answer as this subject.
 	recorded.CheckSubject(t, topicAddresses, new(Member).localSurvey)
 	recorded.CheckSubject(t, topicClients, new(Member).localClients)
 

@@ -101,7 +101,8 @@ func explainStopping(reports []Report) {
 	}
 }
 
-// SettingFanOut is a key of Routing.Settings. A router that does not report it is lenient.
+// SettingFanOut is a key of Routing.Settings. A router that does not report it is lenient, as one
+// of 0.11.0 is by default.
 const SettingFanOut = "fanOut"
 
 // comparedSettings returns the settings that the router has reported, and those that it implies.

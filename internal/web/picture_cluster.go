@@ -39,12 +39,10 @@ type picture struct {
 	memberHops []string // the addresses of the mesh's routes to the members that have answered
 }
 
-// pictureQuestion asks a member for its part. An older member reads it as an admin.Gathering, which gob
-// allows only if the two share a field.
+// pictureQuestion asks a member for its part.
 type pictureQuestion struct {
-	IsLocal bool
-	MaxAge  time.Duration
-	Focus   focus
+	MaxAge time.Duration
+	Focus  focus
 }
 
 type pictureMember struct {

@@ -27,7 +27,7 @@ type Report struct {
 	Steerings    []Steering     `json:"-"` // Merge sorts the latest first
 
 	Forgotten    []string `json:"-"` // the addresses that Query.Forgets has selected
-	HasForgotten bool     `json:"-"` // a member of an older version answers without forgetting
+	HasForgotten bool     `json:"-"` // a member of 0.11.0 discards the answer unless this equals Query.Forgets
 }
 
 // Relayed describes the connections of other protocols to one hop. Their addresses are not known.
