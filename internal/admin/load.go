@@ -29,7 +29,6 @@ type load struct {
 	source  string      // the name of the file, if the client gave it
 	text    net.Buffers // stored in blocks, so that growing copies nothing
 	size    int         // the length of text, in bytes
-	chunked bool        // a chunk has arrived, even if it was empty
 	ifRev   *uint64
 	touched time.Time
 	remote  string // the connection that used it last
@@ -40,7 +39,6 @@ type load struct {
 func (x *load) append(text []byte) {
 	const leastBlock = 64 << 10
 	x.size += len(text)
-	x.chunked = true
 	if n := len(x.text); n > 0 {
 		last := x.text[n-1]
 		fits := min(len(text), cap(last)-len(last))

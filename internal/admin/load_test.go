@@ -120,7 +120,7 @@ func TestAnEmptyLoadIsRefused(t *testing.T) {
 		{"a key without its list", "", []string{"routes:\n"}, 1},
 		{"only a match line", "t.routes", []string{"match: all\n"}, 1},
 		{"an empty list", "", []string{"routes: []\n"}, 0},
-		{"an empty list from the routectl of release 0.1.0", "t.yaml", nil, 0},
+		{"a file's name and no chunk", "t.yaml", nil, 1},
 	} {
 		c := New(routetable.New(), Options{})
 		c.Do(operator, Add{Route: routetable.NewRoute("a", "null")})

@@ -278,8 +278,7 @@ func (c *Core) handleLoadCommit(caller Caller, a args) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	// The routectl of release 0.1.0 sends a table without routes as a source and no chunk.
-	if f.Empty() && x.mode != "merge" && (x.chunked || x.source == "") {
+	if f.Empty() && x.mode != "merge" {
 		return answer{}, NoRouteInFile()
 	}
 	if f.Listing() { // A listing has no match mode, so the table keeps its own.
