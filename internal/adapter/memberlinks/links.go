@@ -32,8 +32,7 @@ type Options struct {
 	Self      string // this member's name
 	Protocols []Protocol
 
-	// SetNodes is called with the ids of the other members, except members whose release lacks
-	// these links.
+	// SetNodes is called with the ids of the other members.
 	SetNodes func(ids []string)
 }
 
@@ -43,8 +42,7 @@ type Links struct {
 
 	telling sync.Mutex // orders the calls of Options.SetNodes
 
-	mu      sync.Mutex // guards the fields below
-	nodeIDs []string   // node ids of the other members
+	mu sync.Mutex // guards connections and their failures
 	// connections holds the latest connection to each member, keyed by name. A connection may have
 	// ended.
 	connections map[string]*connection
@@ -55,9 +53,6 @@ type connection struct {
 	ctx      context.Context
 	failures map[string]error // why the latest stream ended, keyed by protocol
 }
-
-// isOlder reports whether the member runs a release that does not support these links.
-func (c *connection) isOlder() bool { return len(c.Protocols) == 0 }
 
 func (c *connection) needs(p Protocol) bool {
 	return p.IsWanted || slices.Contains(c.Protocols, p.Name)
@@ -75,27 +70,16 @@ func New(o Options) *Links { return &Links{options: o, connections: map[string]*
 
 // SetMembers sets the list of members, which may include this router.
 func (x *Links) SetMembers(members []dataplane.Member) {
-	x.change(func() {
-		x.nodeIDs = nil
-		for _, m := range members {
-			if m.Name != x.options.Self {
-				x.nodeIDs = append(x.nodeIDs, m.NodeID)
-			}
+	var ids []string
+	for _, m := range members {
+		if m.Name != x.options.Self {
+			ids = append(ids, m.NodeID)
 		}
-		maps.DeleteFunc(x.connections, func(_ string, c *connection) bool { return !slices.Contains(x.nodeIDs, c.NodeID) })
-	})
-}
-
-// change runs f under the lock, and then calls Options.SetNodes.
-func (x *Links) change(f func()) {
+	}
 	x.telling.Lock()
 	defer x.telling.Unlock()
 	x.mu.Lock()
-	f()
-	ids := slices.Clone(x.nodeIDs)
-	for _, c := range x.connections {
-		ids = slices.DeleteFunc(ids, func(id string) bool { return id == c.NodeID && c.isOlder() })
-	}
+	maps.DeleteFunc(x.connections, func(_ string, c *connection) bool { return !slices.Contains(ids, c.NodeID) })
 	x.mu.Unlock()
 	x.options.SetNodes(ids)
 }
@@ -113,13 +97,12 @@ func (x *Links) Protocols() (names []string) {
 // Connected maintains the links to a member until ctx ends. The member with the lower name dials.
 func (x *Links) Connected(ctx context.Context, to dataplane.MemberConnection) {
 	c := &connection{MemberConnection: to, ctx: ctx, failures: map[string]error{}}
-	x.change(func() {
-		// If ctx has ended, the map may already hold a later connection.
-		if ctx.Err() == nil {
-			x.connections[to.Name] = c
-		}
-	})
-	if c.isOlder() || to.Name < x.options.Self {
+	x.mu.Lock()
+	if ctx.Err() == nil { // Otherwise the map may already hold a later connection.
+		x.connections[to.Name] = c
+	}
+	x.mu.Unlock()
+	if to.Name < x.options.Self {
 		return
 	}
 	var running sync.WaitGroup
@@ -183,7 +166,7 @@ func await(ctx context.Context, limit time.Duration, holds func() bool) bool {
 // AwaitStart returns when a starting node has joined its cluster and has its links, or has waited
 // long enough for them.
 func (x *Links) AwaitStart(ctx context.Context, node *dataplane.Node) {
-	isPending := func(s State) bool { return s.Problem != nil && s.Problem != errOlder }
+	isPending := func(s State) bool { return s.Problem != nil }
 	isUnknown := func(m dataplane.MemberState) bool {
 		x.mu.Lock()
 		defer x.mu.Unlock()
@@ -200,10 +183,7 @@ type State struct {
 	Problem          error // nil if the link is up
 }
 
-var (
-	errOlder     = errors.New("that member runs an older release")
-	errNotOpened = errors.New("it is not open yet")
-)
+var errNotOpened = errors.New("it is not open yet")
 
 // States returns the links that this member should have with the members that it is connected to.
 func (x *Links) States() (all []State) {
@@ -221,11 +201,8 @@ func (x *Links) States() (all []State) {
 }
 
 func (x *Links) problem(c *connection, p Protocol) error {
-	switch {
-	case p.IsLinked(c.NodeID):
+	if p.IsLinked(c.NodeID) {
 		return nil
-	case c.isOlder():
-		return errOlder
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -92,7 +92,7 @@ func (m *Mesh) passHandover(h handoverFrame, tenant string) {
 	f := sent.forNextHop()
 	switch {
 	case s == nil || f == nil:
-	case !m.mayCross(s.name, tenant, string(h.Topic)) || m.native.isOlderRelease(s):
+	case !m.mayCross(s.name, tenant, string(h.Topic)):
 		m.passAnswer(h.answer())
 	case s.hasHandoverCapacity():
 		s.mu.Lock()
@@ -129,13 +129,4 @@ func (np *nativePeers) nextSession(router uint64) *session {
 		return np.mesh.findSession(p.name)
 	}
 	return nil
-}
-
-// isOlderRelease reports whether the session's native peer is too old to support handovers.
-func (np *nativePeers) isOlderRelease(s *session) bool {
-	np.mu.Lock()
-	defer np.mu.Unlock()
-	id := s.nativeID.Load()
-	_, isReached := np.nextHops[id]
-	return isReached && np.database.TakerName(id) == ""
 }

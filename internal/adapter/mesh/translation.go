@@ -57,8 +57,7 @@ func (m *Mesh) claimTopic(e *envelope, topic string) bool {
 	if first, ok := x.originals.Get(id); ok {
 		return first == original
 	}
-	// Releases up to 0.6.0 mix in only the new name.
-	if isRetained || !m.markSeen(id) || !m.markSeen(mixName(original, topic)) {
+	if isRetained || !m.markSeen(id) {
 		return false
 	}
 	x.originals.Put(id, original)

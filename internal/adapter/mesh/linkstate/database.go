@@ -35,14 +35,10 @@ const (
 	Topic Kind = iota
 	Method
 	Link
-	Node  // names a router across restarts; only routers that retain publishes advertise it
-	Floor // voids all of the router's entries that have a lower sequence number
-
-	// Release 0.1.1 drops the kinds from here on.
-	Taker   // names a router that understands handovers
-	Durable // a Topic that the router may lead to a broker
-
-	// Release 0.2.0 drops the kinds from here on.
+	Node     // names a router across restarts; only routers that retain publishes advertise it
+	Floor    // voids all of the router's entries that have a lower sequence number
+	Taker    // names a router that understands handovers
+	Durable  // a Topic that the router may lead to a broker
 	Retained // a Method that no connected component has exposed since it last connected
 
 	// Only the members of a cluster send each other the kinds from here on.
