@@ -28,16 +28,6 @@ func (n *Node) SendQueues() int {
 	return len(n.hops.queues)
 }
 
-// ForgetSizes makes the other members' present interests look like those of release 0.8.0.
-func (n *Node) ForgetSizes() {
-	n.cluster.mu.Lock()
-	defer n.cluster.mu.Unlock()
-	for _, in := range n.cluster.remote {
-		in.consumers.Store(0)
-		in.window.Store(0)
-	}
-}
-
 // Traces returns the node's traces.
 func (n *Node) Traces() *admin.Traces { return n.traces }
 

@@ -51,8 +51,7 @@ type member struct {
 
 	claims interest.Claims // see member_sources.go; nil until the member announces them, and once it is forgotten
 
-	nextID        uint64 // the node knows the member's interests below this id: see member_catchup.go
-	cannotCatchUp bool   // the member runs release 0.9.0 or an earlier one
+	nextID uint64 // the node knows the member's interests below this id: see member_catchup.go
 
 	// ourEnrolment is what the member's answers to the latest logins imply about this router: listed,
 	// unlisted or removed. See member_listing.go.
@@ -203,7 +202,6 @@ func (m *member) membership() *membership {
 		delete(x.met, m.name)
 		delete(x.members, m.name)
 		delete(x.absent, m.name)
-		x.reviewReleases()
 		return nil
 	}
 	return all

@@ -12,7 +12,7 @@ func (q *sendQueue) appendForMember(dst []byte, cp *Copy, at int64) []byte {
 	const vbin8, vbin32 = 0xa0, 0xb0
 	m := &cp.delivery.Message
 	entries := cp.plannedTarget().member.encoded
-	flags := cp.delivery.senderFlags(at)
+	flags := cp.delivery.senderFlags(at) | memberwire.FlagNextID
 	if cp.needsAllLegs() {
 		flags |= memberwire.FlagNeedsAll
 	}
@@ -23,10 +23,7 @@ func (q *sendQueue) appendForMember(dst []byte, cp *Copy, at int64) []byte {
 		flags |= memberwire.FlagAlone
 	}
 	nextID := make([]byte, 0, binary.MaxVarintLen64)
-	if q.peer.member.readsNextID.Load() {
-		flags |= memberwire.FlagNextID
-		nextID = binary.AppendUvarint(nextID, q.node.cluster.local.nextID.Load())
-	}
+	nextID = binary.AppendUvarint(nextID, q.node.cluster.local.nextID.Load())
 	dst, start := wire.BeginSection(dst, wire.CodeDeliveryAnnotations)
 	dst = wire.AppendKey(dst, memberwire.Key)
 	if size := 1 + len(nextID) + len(entries); size < 256 {

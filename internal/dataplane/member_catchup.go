@@ -49,16 +49,4 @@ func (m *member) noteCaughtUp(nextID uint64) {
 		m.node.clock.scheduleRecheck()
 	}
 	m.nextID = nextID
-	m.cannotCatchUp = nextID == 0
-	x.reviewReleases()
-}
-
-// reviewReleases sets someCannotCatchUp. A member that is down counts as it was last seen. The caller
-// holds x.mu.
-func (x *cluster) reviewReleases() {
-	some := false
-	for _, m := range x.members {
-		some = some || m.cannotCatchUp
-	}
-	x.someCannotCatchUp.Store(some)
 }

@@ -35,8 +35,6 @@ type cluster struct {
 
 	isRemoved atomic.Bool // the enrolment at the latest heartbeat or list; if set, sources stop
 
-	someCannotCatchUp atomic.Bool // see member.cannotCatchUp
-
 	storeWanted chan struct{} // wakes keepStored
 	storeMu     sync.Mutex    // orders the calls of storeMissed; taken before mu
 

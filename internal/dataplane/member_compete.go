@@ -3,8 +3,6 @@ package dataplane
 import (
 	"math"
 
-	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
-	"github.com/fingerpost/fingerpost/internal/dataplane/internal/memberwire"
 	"github.com/fingerpost/fingerpost/internal/pick"
 )
 
@@ -19,8 +17,7 @@ import (
 // all copies of its own consumers but only a part of the others', and send nearly everything away.
 //
 // Equally busy consumers take turns, since one that accepts a job on receipt always looks idle. With
-// Options.PreferLocal, one at this router comes first, and only the others take turns. That also holds beside
-// a member at which a reply could overtake its receiver (member_catchup.go).
+// Options.PreferLocal, one at this router comes first, and only the others take turns.
 
 const (
 	// noCreditCopies is added to the copies of a consumer without credit. It is small, because a
@@ -38,11 +35,7 @@ type sharing struct {
 	places []int       // the index of each of them among the group's targets
 	sample []*receiver // up to pick.MaxSmall of the consumers here, if there are remote ones
 
-	// hasOlderMember is set if a member does not announce its consumers' size. Such a member keeps
-	// its own messages, so nothing is known of its load. Then each member counts as one consumer, and
-	// any consumer here that has credit comes first.
-	hasOlderMember bool
-	hasOtherHops   bool // a target is neither a consumer nor at a member
+	hasOtherHops bool // a target is neither a consumer nor at a member
 }
 
 func newSharing(targets []planTarget) *sharing {
@@ -52,7 +45,6 @@ func newSharing(targets []planTarget) *sharing {
 		case t.member != nil:
 			s.remote = append(s.remote, t.member.first)
 			s.places = append(s.places, i)
-			s.hasOlderMember = s.hasOlderMember || t.member.first.consumers.Load() == 0
 		case t.consumer == nil:
 			s.hasOtherHops = true
 		case len(s.sample) < pick.MaxSmall:
@@ -80,7 +72,7 @@ type scale struct {
 }
 
 func (s *sharing) scaleFor(d *delivery) scale {
-	x := scale{sharing: s, noCredit: noCreditCopies, prefersLocal: s.hasOlderMember || d.wantsNoOutcome()}
+	x := scale{sharing: s, noCredit: noCreditCopies, prefersLocal: d.wantsNoOutcome()}
 	x.isEven = !x.prefersLocal && d.conn.node.cluster.sharesEvenly()
 	if len(s.sample) == 0 || x.prefersLocal {
 		return x
@@ -133,9 +125,7 @@ func (x *scale) rankOf(in *remoteInterest) int {
 }
 
 // sharesEvenly reports whether equally busy consumers take turns, at whichever member.
-func (x *cluster) sharesEvenly() bool {
-	return !x.node.options.PreferLocal && !x.someCannotCatchUp.Load()
-}
+func (x *cluster) sharesEvenly() bool { return !x.node.options.PreferLocal }
 
 // ownerOf is pick.Input.Owner. In one round each target has a turn, and then each interest has one for
 // each of its further consumers.
@@ -144,7 +134,7 @@ func (s *sharing) ownerOf(turn uint32, lo, hi int) int {
 		if s.places[i] < lo || s.places[i] >= hi {
 			return 0
 		}
-		return max(int(s.remote[i].consumers.Load())-1, 0)
+		return int(s.remote[i].consumers.Load()) - 1
 	}
 	round := hi - lo
 	for i := range s.remote {
@@ -163,9 +153,6 @@ func (s *sharing) ownerOf(turn uint32, lo, hi int) int {
 // estimate returns the copies of the least busy of an interest's consumers, and whether it has credit.
 // Credit is announced only at each tick, so a burst also has to fit into the consumers' windows.
 func (x *scale) estimate(in *remoteInterest) (copies int, hasCredit bool) {
-	if x.hasOlderMember {
-		return in.Busy(), in.hasCredit.Load()
-	}
 	consumers := int(in.consumers.Load())
 	all := in.Busy() + x.fromMembers*consumers
 	return all/consumers + x.allowance, in.hasCredit.Load() && all < int(in.window.Load())
@@ -174,7 +161,7 @@ func (x *scale) estimate(in *remoteInterest) (copies int, hasCredit bool) {
 // roughLoad is the load by which explain compares an interest with the copies of a consumer here.
 func (in *remoteInterest) roughLoad() int {
 	consumers := int(in.consumers.Load())
-	if consumers == 0 || !in.hasCredit.Load() {
+	if !in.hasCredit.Load() {
 		return lastResortCopies + in.Busy()
 	}
 	if in.conn.node.cluster.sharesEvenly() {
@@ -217,7 +204,7 @@ func (t *planTarget) isPaused() bool {
 // takesTurns reports whether equally busy interests get one turn for each of their consumers.
 // Otherwise the group's rotation gives one to each target.
 func (s *sharing) takesTurns() bool {
-	return len(s.remote) > 1 && !s.hasOlderMember && !s.hasOtherHops
+	return len(s.remote) > 1 && !s.hasOtherHops
 }
 
 // takeTurn notes that an interest was chosen. When each of its consumers has had a turn, it goes
@@ -243,11 +230,7 @@ func (t *planTarget) isIdle() bool {
 
 // mayHandBack reports whether the copy came from a member that may have other consumers for it, and that
 // awaits its outcome.
-func (c *Copy) mayHandBack(why cause.Cause) bool {
-	d := c.delivery
-	if !(c.plan().hasCompetitors || c.plan().mayGetCompetitors) || d.wantsNoOutcome() {
-		return false
-	}
-	receivers, _ := d.receivers()
-	return why != cause.ConsumerSlow || receivers[0]&memberwire.FlagNextID != 0 // An older member would take it for a rejection.
+func (c *Copy) mayHandBack() bool {
+	mayHaveOthers := c.plan().hasCompetitors || c.plan().mayGetCompetitors
+	return mayHaveOthers && !c.delivery.wantsNoOutcome()
 }

@@ -19,7 +19,6 @@ type shift struct {
 	workers []shiftWorker
 	senders []shiftSender
 	target  string // the senders' target, if it is not "jobs"
-	isOlder bool   // the members appear to each other as release 0.8.0 does
 	options dataplane.Options
 }
 
@@ -96,9 +95,6 @@ func (s shift) play(t *testing.T, routers int) (result shiftResult) {
 			workers = append(workers, w.attach(c[w.member%routers]))
 		}
 		pass(time.Millisecond) // The jobs come before any tick has announced credit.
-		for i := 0; s.isOlder && i < routers; i++ {
-			c[i].node.ForgetSizes()
-		}
 		for _, x := range s.senders {
 			senders = append(senders, c[x.member%routers].send(cmp.Or(s.target, "jobs")))
 		}
@@ -193,15 +189,6 @@ func TestABacklogDoesNotMoveToABusierWorkerWithALargePrefetch(t *testing.T) {
 			t.Errorf("with the workers at %v: %+v", at, got)
 		}
 	}
-}
-
-// An older member keeps its own sender's jobs, so its worker has enough to do.
-func TestBesideAnOlderMemberLocalCreditComesFirst(t *testing.T) {
-	s := shift{senders: []shiftSender{{0, 100, 0}}, isOlder: true}
-	s.workers = slices.Concat(workersAt(0, 1, 1000, time.Millisecond), workersAt(1, 1, 1000, time.Millisecond))
-	s.play(t, 2).mustShare(t, 0, 100, 0)
-	s.workers[0].credit = 0
-	s.play(t, 2).mustShare(t, 0, 0, 100)
 }
 
 func TestPreSettledJobsStayWithALocalWorkerThatHasCredit(t *testing.T) {

@@ -235,7 +235,7 @@ func (x *memberConn) reportGap() gapReport {
 	}
 	x.node.cluster.mu.Lock()
 	a := x.node.cluster.absent[x.name]
-	if a == nil || !a.isGap() || x.process == "" { // Release 0.1.1 names no process, and has no $gap.
+	if a == nil || !a.isGap() {
 		x.node.cluster.endAbsence(x.name)
 		x.node.cluster.mu.Unlock()
 		return nil
@@ -285,9 +285,8 @@ func (c *conn) handleGapAttach(l *engine.Link) *engine.LinkError {
 }
 
 // noteMeeting records that a member asks for this node's receivers. If the member has asked before,
-// it may have caused a gap since. The node assumes a gap in the two cases where the member cannot
-// report it: the member runs release 0.1.1, or a router with another state directory has taken its
-// name. The caller holds the lock.
+// it may have caused a gap since. If a router with another state directory has taken its name, that
+// router cannot report the gap, so the node assumes one. The caller holds the lock.
 func (c *conn) noteMeeting() {
 	x := &c.node.cluster
 	name := c.member.name
@@ -295,7 +294,7 @@ func (c *conn) noteMeeting() {
 	defer x.mu.Unlock()
 	before := x.met[name]
 	key := string(c.client.members.Others[name])
-	if before.count > 0 && (processOf(c) == "" || before.nodeID != c.peerID || before.key != key) {
+	if before.count > 0 && (before.nodeID != c.peerID || before.key != key) {
 		c.node.cluster.tellGap(name, now())
 	}
 	x.met[name] = meetings{before.count + 1, c.peerID, key}

@@ -16,7 +16,6 @@ import (
 // AMQP port that begins with the member login, and then carries the adapter's own protocol.
 
 // protocolsProperty is the property of a member's open frame that lists MemberStreams.Protocols.
-// Releases up to 0.2.0 have none, and take no streams.
 const protocolsProperty = "fingerpost-protocols"
 
 // maxMemberStreams is how many streams one member may have open to another.
@@ -40,8 +39,7 @@ type MemberStreams interface {
 type MemberConnection struct {
 	// Name and NodeID identify the member.
 	Name, NodeID string
-	// Protocols lists the protocols that the member wants streams for. It is empty if the member's
-	// release has no streams.
+	// Protocols lists the protocols that the member wants streams for.
 	Protocols []string
 
 	// Dial opens a stream to the member.

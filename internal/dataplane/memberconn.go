@@ -36,7 +36,7 @@ import (
 // they go.
 
 // processProperty is the property of a member's open frame that changes at each start of its
-// process, so that a restart can be detected. Release 0.1.1 does not send it.
+// process, so that a restart can be detected.
 const processProperty = "fingerpost-process"
 
 func processOf(c *conn) string {
@@ -53,8 +53,6 @@ var errRestarted = errors.New("it has restarted")
 type memberConn struct {
 	*member
 	peer *peer
-
-	readsNextID atomic.Bool // the member understands memberwire.FlagNextID
 
 	// The peer's lock guards these. The member's goroutine may read them once a dial has returned.
 	hasOpened bool
@@ -85,7 +83,7 @@ type remoteInterest struct {
 
 	acceptedAt atomic.Int64 // when one of its consumers last accepted such a copy, roughly
 
-	// These are its interest.Size, but at least 1. They are 0 if the member announces none.
+	// These are its interest.Size, but at least 1. Unless its receivers compete, they are 1 and 0.
 	consumers atomic.Int32
 	window    atomic.Int32
 
@@ -168,9 +166,6 @@ func (x *memberConn) follow(all *membership) (wasUp bool, err error) {
 			if isComplete {
 				a.Removed = slices.AppendSeq(a.Removed, maps.Keys(unconfirmed))
 			}
-			if a.NextID != 0 {
-				x.readsNextID.Store(true)
-			}
 			x.apply(a)
 			if !a.More {
 				x.noteCaughtUp(a.NextID)
@@ -215,7 +210,7 @@ func (x *memberConn) isQuiet() bool { return x.peer.isQuiet() }
 func (x *memberConn) attach(c *conn) {
 	n := x.node
 	p := x.peer
-	x.isOver = x.hasOpened && (x.process == "" || x.process != processOf(c))
+	x.isOver = x.hasOpened && x.process != processOf(c)
 	if x.isOver {
 		p.down.Store(true)
 		c.transport.CloseLocked(nil)
@@ -284,6 +279,7 @@ func (x *memberConn) apply(a *interest.Announcement) {
 			drain:    pick.ReceiversOf(y.Pattern, y.Optional),
 			name:     url.QueryEscape(x.name) + "/" + strconv.FormatUint(n.nextID.Add(1), 10),
 		}
+		in.consumers.Store(1) // Only competing receivers are announced with a size.
 		x.interests[y.ID] = in
 		n.cluster.remote[in.name] = in
 		commands = append(commands, admin.Subscribe{

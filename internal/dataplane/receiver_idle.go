@@ -51,7 +51,7 @@ func (r *reassignment) takes(c *Copy, at int64) bool {
 		return false
 	case r.why == cause.ConsumerSlow && !c.hasWaitedLong(at):
 		return false
-	case c.lacksRoute(r.newConsumer), r.elsewhere && c.plan().hasCompetitors && c.mayHandBack(r.why):
+	case c.lacksRoute(r.newConsumer), r.elsewhere && c.plan().hasCompetitors && c.mayHandBack():
 		return true
 	}
 	g := &c.plan().groups[c.group]
@@ -65,7 +65,7 @@ func (c *Copy) hasWaitedLong(at int64) bool {
 // copiesPerConsumer returns the load of a receiver, or this router's share of that at another member.
 func (t *planTarget) copiesPerConsumer() int {
 	if t.member != nil {
-		return t.member.first.Busy() / max(int(t.member.first.consumers.Load()), 1)
+		return t.member.first.Busy() / int(t.member.first.consumers.Load())
 	}
 	return t.busy()
 }

@@ -88,7 +88,7 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 func (d *delivery) reassign(c *Copy) retryStep {
 	d.renewPlan(c)
 	competitor := c.findCompetitor(c.cause, c.plannedTarget().copiesPerConsumer())
-	if competitor == c.target && c.mayHandBack(c.cause) {
+	if competitor == c.target && c.mayHandBack() {
 		return retryEnded // No competitor here is idle, so the member that sent the copy looks for one.
 	}
 	d.moveToCompetitor(c, competitor)

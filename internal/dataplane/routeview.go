@@ -36,11 +36,11 @@ type peerView struct {
 
 func (v *routeView) Roles() *pick.Roles { return v.roles }
 
-// consumers is pick.Roles.Consumers. An older member does not say how many it has.
+// consumers is pick.Roles.Consumers.
 func (v *routeView) consumers(r *routetable.Route) int {
 	if name, isRemote := strings.CutPrefix(r.Origin, routetable.OriginMember); isRemote {
 		if in := v.observer.node.cluster.remoteInterest(name); in != nil {
-			return max(int(in.consumers.Load()), 1)
+			return int(in.consumers.Load())
 		}
 	}
 	return 1

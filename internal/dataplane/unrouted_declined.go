@@ -6,6 +6,9 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
+// declinedSuffix ends the rejection text for a message that matches no predicate.
+const declinedSuffix = ": its routes have a selector or a when that does not hold"
+
 // A message is declined if its address has routes, but no route's predicate matches it. It does not
 // wait for a route, since that would hold up later messages that do have a route.
 //
@@ -62,5 +65,5 @@ func (d *delivery) declinedOutcome(p *plan) (cause.Cause, *wire.State) {
 	case d.link == nil:
 		return cause.Unroutable, cause.Rejection(wire.CondNotFound, reasonDeclined)
 	}
-	return cause.Unroutable, cause.Rejection(wire.CondNotFound, d.link.noRouteText(d, &plan{})+cause.DeclinedSuffix)
+	return cause.Unroutable, cause.Rejection(wire.CondNotFound, d.link.noRouteText(d, &plan{})+declinedSuffix)
 }

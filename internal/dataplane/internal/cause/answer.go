@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/deadletter"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -75,27 +74,10 @@ func readFromRouter(e wire.Error, from Peer) (Cause, *wire.State) {
 	if i := slices.IndexFunc(rules[:], func(r Rule) bool { return r.Member == e.Condition }); i >= 0 && e.Condition != "" && from == Member {
 		return Cause(i), nil
 	}
-	switch { // Releases 0.1.0 and 0.1.1 send no cause.
-	case e.Condition == CondLoop:
-		return LoopAhead, s
-	case e.Condition == CondExpired:
-		return ExpiredAhead, s
-	case e.Condition == wire.CondNotFound && saysNoRoute(e.Description):
-		return NoRouteAhead, s
-	case deadletter.IsBackPressure(&e, false):
+	if deadletter.IsBackPressure(&e, false) { // An adapter names no cause.
 		return BackPressure, s
 	}
 	return Rejected, s
-}
-
-// DeclinedSuffix ends the rejection text for a message that matches no predicate.
-const DeclinedSuffix = ": its routes have a selector or a when that does not hold"
-
-// saysNoRoute recognises the texts for an address without a route or a receiver. The earlier releases
-// recognise them too, so they must not change.
-func saysNoRoute(text string) bool {
-	return !strings.HasSuffix(text, DeclinedSuffix) &&
-		(strings.HasPrefix(text, "no route matches the address ") || strings.HasPrefix(text, "no route that counts ") || strings.HasPrefix(text, `the address "`))
 }
 
 // takeCause removes causeKey from a copy of the map, and returns the cause that it names.

@@ -21,19 +21,18 @@ type Announcement struct {
 	More     bool     `json:"more,omitempty"` // further changes did not fit
 
 	// NextID says that each group with a smaller id has now been announced, or has ended. It is 0 while
-	// More is set, and from releases up to 0.9.0.
+	// More is set.
 	NextID uint64 `json:"nextId,omitempty"`
 
 	// Sizes has the size of each group that is in Added, Credit or NoCredit, if its receivers compete.
-	// Releases up to 0.8.0 neither send nor read it.
 	Sizes map[uint64]Size `json:"sizes,omitempty"`
 
 	// Temporaries holds the changes made by Set.SetTemporaries. It maps each temporary address to
-	// its hop, or to "" if the address was removed. Releases up to 0.2.0 ignore it.
+	// its hop, or to "" if the address was removed.
 	Temporaries map[string]string `json:"temporaries,omitempty"`
 
 	// Claims replaces the member's claims, unless it is nil. A feed's first announcement has them.
-	// Releases up to 0.11.0 neither send nor read them.
+	// A member of 0.11.0 neither sends nor reads them.
 	Claims Claims `json:"claims,omitzero"`
 }
 
