@@ -259,15 +259,6 @@ func (x *copyTraffic) judgeEnds(allowed allowance) (gaps, missed int) {
 	return gaps, missed
 }
 
-// beginPromise has the promise cover only what is sent from now on.
-func (x *copyTraffic) beginPromise() {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for _, a := range x.attachments {
-		clear(a.known)
-	}
-}
-
 func TestWhichMessagesAReceiverIsOwed(t *testing.T) {
 	t.Parallel()
 	here, there, unknown := &site{}, &site{}, &site{}

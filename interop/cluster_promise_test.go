@@ -230,30 +230,6 @@ func (r *faultRun) replaceInIsolation(s *site) {
 	r.await(s.name+" is ready", func() (bool, any) { status := s.probe("/readyz"); return status == http.StatusOK, status })
 }
 
-// The manual's procedure for an upgrade, from release 0.1.1. Messages and edits pass between mixed
-// versions, and the promise holds once all members are upgraded.
-func TestClusterIsUpgradedFromTheReleaseUnderLoad(t *testing.T) {
-	needsACore(t)
-	released := siteOptions{program: buildReleasedRouter(t, "0.1.1")}
-	runFaults(t, released, func(r *faultRun) {
-		for _, s := range r.sites {
-			r.note("an upgrade", s)
-			s.stop()
-			r.awaitProgress(r.without(s), true)
-			s.siteOptions = siteOptions{forgetAfter: forgetSoon}
-			s.start()
-			r.awaitProgress(r.sites, true)
-			r.awaitCopies(r.sites)
-			r.awaitHealth()
-			r.copies.judgeEnds(allowance{ended: s, gaps: r.sites})
-		}
-		r.copies.beginPromise()
-		r.awaitCopies(r.sites)
-		r.suffer(restart, r.anySite())
-		r.sufferGap(silences[0])
-	})
-}
-
 // A release can share a cluster with the one before it. Each member is upgraded in turn, and then taken back
 // on the same state directory. That must cost no more than a restart does.
 func TestClusterIsUpgradedFromTheLastReleaseAndBackUnderLoad(t *testing.T) {

@@ -34,9 +34,7 @@ type linkedMember struct {
 	config, amqp, rembus, web string
 }
 
-// startLinkedCluster starts members of a program. With byHand, each lists the others in mesh.peers and
-// events.links, as release 0.2.0 needs.
-func startLinkedCluster(t *testing.T, program string, byHand bool) *linkedCluster {
+func startLinkedCluster(t *testing.T) *linkedCluster {
 	x := &linkedCluster{t: t, rembus: ports.Reserve(t), web: ports.Reserve(t)}
 	nats, token := []string{ports.Reserve(t), ports.Reserve(t), ports.Reserve(t)}, scratchFile(t, "token", "s3cret")
 	for i := range x.members {
@@ -44,26 +42,18 @@ func startLinkedCluster(t *testing.T, program string, byHand bool) *linkedCluste
 	}
 	var rembusServers, webServers string
 	for i, m := range x.members {
-		var peers, links []string
-		for _, other := range x.members[:i] {
-			if byHand {
-				peers = append(peers, fmt.Sprintf("{url: 'ws://%s'}", other.rembus))
-				links = append(links, fmt.Sprintf("{url: 'ws://%s/router/link'}", other.web))
-			}
-		}
 		m.config = scratchFile(t, "router.yaml", fmt.Sprintf(`
 name: m%d
 state: state
 listeners: [{url: 'amqp://%s'}, {url: 'rembus+ws://%s'}]
 http: {listen: '%s'}
-mesh: {peers: [%s]}
-events: {window: 2m, links: [%s]}
+events: {window: 2m}
 cluster: {name: east}
 nats: {cluster: %q, routes: ['nats://%s'], tokenFile: %q}
-`, i, m.amqp, m.rembus, m.web, strings.Join(peers, ", "), strings.Join(links, ", "), nats[i], strings.Join(nats, "', 'nats://"), token))
+`, i, m.amqp, m.rembus, m.web, nats[i], strings.Join(nats, "', 'nats://"), token))
 		rembusServers += fmt.Sprintf("    server m%d %s port %s\n", i, m.rembus, portOf(m.web))
 		webServers += fmt.Sprintf("    server m%d %s\n", i, m.web)
-		x.start(i, program)
+		x.start(i)
 	}
 	x.awaitHealth()
 	haproxy, err := exec.LookPath("haproxy")
@@ -100,9 +90,9 @@ func isReadyAt(address string) bool {
 	return page.StatusCode == http.StatusOK
 }
 
-func (x *linkedCluster) start(i int, program string) {
+func (x *linkedCluster) start(i int) {
 	m := x.members[i]
-	m.router = &router{process: start(x.t, fmt.Sprint("member ", i), program, "--config", m.config), addr: m.amqp}
+	m.router = &router{process: start(x.t, fmt.Sprint("member ", i), routerProgram, "--config", m.config), addr: m.amqp}
 	m.line()
 }
 
@@ -168,7 +158,6 @@ type applications struct {
 	publishes, events *tallied
 	calls             atomic.Int64 // that were answered
 	callsByName       atomic.Int64
-	hasOlderMember    bool         // such a member passes no call to a named component
 	probes            atomic.Int64 // that have reached both subscribers
 	cluster           *linkedCluster
 	shop              edriScene
@@ -273,12 +262,12 @@ func (a *applications) awaitProgress() {
 	}
 	calls, byName := a.calls.Load(), a.callsByName.Load()
 	eventually(a.t, "calls are answered", func() bool { return a.calls.Load() >= calls+5 })
-	eventually(a.t, "calls by name are answered", func() bool { return a.hasOlderMember || a.callsByName.Load() >= byName+5 })
+	eventually(a.t, "calls by name are answered", func() bool { return a.callsByName.Load() >= byName+5 })
 }
 
 func TestRembusAndEDRIThroughHAProxyAndThreeMembers(t *testing.T) {
 	needsACore(t)
-	x := startLinkedCluster(t, routerProgram, false)
+	x := startLinkedCluster(t)
 	eventually(t, "no link is missing", func() bool { return !strings.Contains(x.status(0), "link to") })
 	a := x.startApplications()
 	if repeats := a.during("a quiet time", func() { x.checkBrokerCopies() }); repeats > 0 {
@@ -288,7 +277,7 @@ func TestRembusAndEDRIThroughHAProxyAndThreeMembers(t *testing.T) {
 		a.during(fmt.Sprint("the restart of member ", i), func() {
 			m.stop()
 			a.awaitProgress()
-			x.start(i, routerProgram)
+			x.start(i)
 			x.awaitHealth()
 		})
 	}
@@ -302,7 +291,7 @@ func TestRembusAndEDRIThroughHAProxyAndThreeMembers(t *testing.T) {
 				m.kill()
 			}()
 			a.awaitProgress()
-			x.start(i, routerProgram)
+			x.start(i)
 			x.awaitHealth()
 		})
 	}
@@ -319,7 +308,7 @@ func TestRembusRepeatsNoOldPublishInARollingRestart(t *testing.T) {
 		burst        = 50
 		age          = 10 * time.Second
 	)
-	x := startLinkedCluster(t, routerProgram, false)
+	x := startLinkedCluster(t)
 	eventually(t, "no link is missing", func() bool { return !strings.Contains(x.status(0), "link to") })
 	a := x.startApplications()
 	a.awaitSubscribers()
@@ -332,7 +321,7 @@ func TestRembusRepeatsNoOldPublishInARollingRestart(t *testing.T) {
 		time.Sleep(age)
 		for i, m := range x.members {
 			m.stop()
-			x.start(i, routerProgram)
+			x.start(i)
 			x.awaitHealth()
 		}
 	})
@@ -379,49 +368,6 @@ func (x *linkedCluster) checkBrokerCopies() {
 		}
 		x.members[0].ctl(t, "delete", address, broker.url()+"/"+queue)
 	}
-}
-
-func TestAClusterOfRelease020IsUpgradedMemberByMember(t *testing.T) {
-	needsACore(t)
-	released := buildReleasedRouter(t, "0.2.0")
-	t.Run("without links", func(t *testing.T) {
-		x := startLinkedCluster(t, released, false)
-		for i, m := range x.members {
-			m.stop()
-			x.start(i, routerProgram)
-			x.awaitHealth()
-			if i == 0 {
-				wantParts(t, x.status(2), "m0: warning", "its mesh link to m1 is missing", "its events link to m2 is missing", "older release")
-			}
-		}
-		eventually(t, "no link is missing", func() bool { return !strings.Contains(x.status(0), "link to") })
-		if repeats := x.startApplications().during("after the upgrade", func() {}); repeats > 0 {
-			t.Errorf("%d messages came twice", repeats)
-		}
-	})
-	t.Run("with links by hand", func(t *testing.T) {
-		x := startLinkedCluster(t, released, true)
-		a := x.startApplications()
-		a.hasOlderMember = true
-		a.during("before the upgrade", func() {})
-		for i, m := range x.members {
-			// A member of that release does not replay to a subscriber that comes from another. So
-			// nothing is sent while the clients move.
-			m.stop()
-			x.start(i, routerProgram)
-			x.awaitHealth()
-			a.awaitSubscribers()
-			a.during(fmt.Sprint("after the upgrade of member ", i), func() {})
-		}
-		a.hasOlderMember = false
-		for i, m := range x.members {
-			a.during(fmt.Sprint("the restart of member ", i), func() {
-				m.stop()
-				x.start(i, routerProgram)
-				x.awaitHealth()
-			})
-		}
-	})
 }
 
 // awaitSubscribers waits until the subscribers have reconnected.

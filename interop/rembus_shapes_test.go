@@ -108,7 +108,7 @@ func TestARembusMeshMayHaveARouterOfTheLastRelease(t *testing.T) {
 	t.Parallel()
 	_, first := startMeshRouter(t, "a", "")
 	config := writeConfig(t, filepath.Join(t.TempDir(), "old.yaml"), meshPeers(first))
-	old := start(t, "router old", buildReleasedRouter(t, "0.6.0"), "--name", "old", "--listen", "rembus+ws://127.0.0.1:0", "--config", config)
+	old := start(t, "router old", buildReleasedRouter(t, lastRelease), "--name", "old", "--listen", "rembus+ws://127.0.0.1:0", "--config", config)
 	second := strings.TrimPrefix(old.line(), "ready rembus+")
 	_, third := startMeshRouter(t, "c", meshPeers(second))
 	startShapeCheck(t, "publishes", first, second, third).wantLine("ok")
