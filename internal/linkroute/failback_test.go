@@ -24,50 +24,55 @@ func (b *broker) answerChecks() net.Listener {
 	return port
 }
 
+// addGroup adds link routes to the old and the new broker.
+func (w *world) addGroup(pattern string, pick routetable.Pick) {
+	w.add(pattern, w.old.url, asLink, routetable.WithPick(pick))
+	w.add(pattern, w.new.url, asLink, routetable.WithPick(pick))
+}
+
+// connectAtNewHome connects a client whose home turns out to be the new broker.
+func (w *world) connectAtNewHome() io.Closer {
+	client := w.dial(w.home)
+	w.new.accept()
+	return client.begin().nc
+}
+
+// wantStandbysInUse gives the router time to check its brokers, and then compares its count.
+func (w *world) wantStandbysInUse(when string, want int) {
+	w.Helper()
+	w.stall(15 * time.Second)
+	w.wantEqual("the standbys in use "+when, admin.PassedLinksOf(w.core).Counts().StandbysInUse, want)
+}
+
 func TestAStandbyInUseIsReportedWhileTheFirstAnswers(t *testing.T) {
-	group := func(w *world, pattern string, pick routetable.Pick) {
-		w.add(pattern, w.old.url, asLink, routetable.WithPick(pick))
-		w.add(pattern, w.new.url, asLink, routetable.WithPick(pick))
-	}
-	atHome := func(w *world) io.Closer {
-		client := w.dial(w.home)
-		w.new.accept()
-		return client.begin().nc
-	}
+	oldHop := func(w *world) string { return w.old.url }
+	newHop := func(w *world) string { return w.new.url }
 	for name, c := range map[string]struct {
 		connect func(w *world) io.Closer
-		guide   string // empty if there is no warning
+		hop     func(w *world) string // the hop that has the problem
+		guide   string                // the section of the manual that the problem names
 	}{
-		"a failover address": {guide: "#a-pair", connect: func(w *world) io.Closer {
+		"a failover address": {hop: oldHop, guide: "#a-pair", connect: func(w *world) io.Closer {
 			w.joinBrokers(dataplane.Hop{})
 			w.add("MAIN", w.old.url, asLink)
-			return atHome(w)
+			return w.connectAtNewHome()
 		}},
-		"a spread hop": {connect: func(w *world) io.Closer {
-			w.joinBrokers(dataplane.Hop{Spread: true})
-			w.add("MAIN", w.old.url, asLink)
-			return atHome(w)
+		"homes": {hop: newHop, guide: "#a-group", connect: func(w *world) io.Closer {
+			w.addGroup("MAIN", routetable.PickFirst)
+			return w.connectAtNewHome()
 		}},
-		"homes": {guide: "#a-group", connect: func(w *world) io.Closer {
-			group(w, "MAIN", routetable.PickFirst)
-			return atHome(w)
-		}},
-		"equal homes": {connect: func(w *world) io.Closer {
-			group(w, "MAIN", routetable.PickAny)
-			return atHome(w)
-		}},
-		"link routes": {guide: "#a-group", connect: func(w *world) io.Closer {
+		"link routes": {hop: newHop, guide: "#a-group", connect: func(w *world) io.Closer {
 			w.add("MAIN", w.new.url, asLink)
-			group(w, "q", routetable.PickFirst)
+			w.addGroup("q", routetable.PickFirst)
 			client := w.dial(w.plain).begin()
 			link := client.attach(0, receiver("r", "q"))
 			w.new.accept().accept(0)
 			link.attached()
 			return client.nc
 		}},
-		"a relayed client": {guide: "#a-group", connect: func(w *world) io.Closer {
+		"a relayed client": {hop: newHop, guide: "#a-group", connect: func(w *world) io.Closer {
 			w.node.SetHops(dataplane.Hops{By: map[string]*dataplane.Hop{w.old.url: {ClientLogin: true}, w.new.url: {ClientLogin: true}}})
-			group(w, "MAIN", routetable.PickFirst)
+			w.addGroup("MAIN", routetable.PickFirst)
 			port := must(w.node.ListenWith(dataplane.ListenOptions{Address: "127.0.0.1:0", Home: "MAIN", OtherProtocols: true}))
 			nc := must(w.net.Dial(w.Context(), port.String()))
 			io.WriteString(nc, "CONNECT\naccept-version:1.2\n\n\x00")
@@ -81,33 +86,44 @@ func TestAStandbyInUseIsReportedWhileTheFirstAnswers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			monitored(t, func(w *world) {
-				wantWarnings := func(when string, want int) {
-					w.Helper()
-					w.stall(15 * time.Second)
-					w.wantEqual("the standbys in use "+when, admin.PassedLinksOf(w.core).Counts().StandbysInUse, want)
-				}
 				w.old.port.Close()
 				client := c.connect(w)
-				wantWarnings("during the outage", 0)
+				w.wantStandbysInUse("during the outage", 0)
 				port := w.old.answerChecks()
-				if c.guide == "" {
-					wantWarnings("among equals", 0)
-					return
-				}
-				wantWarnings("after the return", 1)
-				hop := map[string]string{"#a-pair": w.old.url, "#a-group": w.new.url}[c.guide]
-				reason := w.hasProblems("hop " + hop + " standby")
+				w.wantStandbysInUse("after the return", 1)
+				reason := w.hasProblems("hop " + c.hop(w) + " standby")
 				for _, part := range []string{w.old.port.Addr().String(), w.new.port.Addr().String(), "stranded", c.guide} {
 					w.wantContains("the reason", reason, part)
 				}
 				port.Close()
-				wantWarnings("in the next outage", 0)
+				w.wantStandbysInUse("in the next outage", 0)
 				w.old.answerChecks()
-				wantWarnings("after the next return", 1)
+				w.wantStandbysInUse("after the next return", 1)
 				client.Close()
 				w.peers = nil
-				wantWarnings("without clients", 0)
+				w.wantStandbysInUse("without clients", 0)
 				w.hasProblems()
+			})
+		})
+	}
+}
+
+func TestABrokerAmongEqualsIsNoStandby(t *testing.T) {
+	for name, addRoutes := range map[string]func(w *world){
+		"a spread hop": func(w *world) {
+			w.joinBrokers(dataplane.Hop{Spread: true})
+			w.add("MAIN", w.old.url, asLink)
+		},
+		"equal homes": func(w *world) { w.addGroup("MAIN", routetable.PickAny) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			monitored(t, func(w *world) {
+				w.old.port.Close()
+				addRoutes(w)
+				w.connectAtNewHome()
+				w.wantStandbysInUse("during the outage", 0)
+				w.old.answerChecks()
+				w.wantStandbysInUse("after the return", 0)
 			})
 		})
 	}
