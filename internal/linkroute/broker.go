@@ -52,10 +52,9 @@ type broker struct {
 	login       brokerLogin
 	refusals    openRefusals
 
-	failure        *wire.Error // why the connection ended, worded for the client
-	dialError      error       // why the connection never opened
-	isUnreachable  bool        // the failure was not a refusal by the broker
-	hasRefusedOpen bool        // the broker accepted the login, then refused the connection
+	failure     *wire.Error // why the connection ended, worded for the client
+	dialError   error       // why the connection never opened
+	failureKind failureKind
 }
 
 // maxBrokers bounds the connections of one client.

@@ -22,6 +22,36 @@ import (
 //
 // The router itself closes a connection that is no home and has been unused for a second.
 
+// failureKind says how a connection to a broker has failed.
+type failureKind uint8
+
+const (
+	// otherFailure is the zero value, and so also the kind of a connection that has not failed.
+	// The broker has refused the login, or has closed a connection that it had accepted.
+	otherFailure failureKind = iota
+
+	unreachable      // the dial has failed, or the connection is lost
+	refusedOpen      // the broker has accepted the login, and then refused the connection
+	hungUpAfterLogin // it has closed the socket at that point, which may mean either of the two
+)
+
+func (k failureKind) isUnreachable() bool { return k == unreachable || k == hungUpAfterLogin }
+
+func (k failureKind) isRefusedOpen() bool { return k == refusedOpen || k == hungUpAfterLogin }
+
+// atOpen refines the kind for a connection that has ended with err before it served the client.
+func (k failureKind) atOpen(err error) failureKind {
+	_, isClose := errors.AsType[*engine.ConnectionError](err)
+	hasHungUp := errors.Is(err, amqp.ErrHungUpAfterLogin)
+	switch {
+	case k == unreachable && hasHungUp:
+		return hungUpAfterLogin
+	case k == otherFailure && (isClose || hasHungUp):
+		return refusedOpen
+	}
+	return k
+}
+
 // refusalOf returns the error for the client if err means that a broker refused the connection.
 // Otherwise it returns nil.
 func refusalOf(err error) *wire.Error {
@@ -41,7 +71,7 @@ func (b *broker) failDial(err error) {
 	b.failure = refusalOf(err)
 	if b.failure == nil {
 		b.failure = newError(wire.CondDetachForced, "the broker cannot be reached")
-		b.isUnreachable = true
+		b.failureKind = unreachable
 	}
 	b.handleRefusal(err)
 	b.dialled.Set()
@@ -52,8 +82,8 @@ func (b *broker) failDial(err error) {
 // broker refused the connection. The hop does not count as down, because it may accept other clients.
 func (b *broker) handleRefusal(err error) {
 	e, isClose := errors.AsType[*engine.ConnectionError](err)
-	b.hasRefusedOpen = (!b.isUnreachable && isClose) || errors.Is(err, amqp.ErrHungUpAfterLogin)
-	if (!isClose && !b.hasRefusedOpen) || b.hop == nil || b.hasPredecessor() {
+	b.failureKind = b.failureKind.atOpen(err)
+	if (!isClose && !b.failureKind.isRefusedOpen()) || b.hop == nil || b.hasPredecessor() {
 		return
 	}
 	reason := fmt.Sprint("it has refused a client: ", err)
@@ -62,9 +92,9 @@ func (b *broker) handleRefusal(err error) {
 		port, _ := e.Info.Get("port")
 		reason = fmt.Sprintf("it redirects clients to %v:%v, and the router follows no redirect: route to that broker", host, port)
 	}
-	isRefusal := b.hasRefusedOpen || e.Remote // A node that is stopping closes with amqp:connection:forced.
+	isRefusal := b.failureKind.isRefusedOpen() || e.Remote // A node that is stopping closes with amqp:connection:forced.
 	isRetried := isRefusal && b.dialNextAddress(clip(reason))
-	if b.hasRefusedOpen && !isRetried {
+	if b.failureKind.isRefusedOpen() && !isRetried {
 		b.client.router.setRefusal(b.hop, clip(reason))
 	}
 }
@@ -74,7 +104,7 @@ func (b *broker) handleRefusal(err error) {
 // with the same id could both connect.
 func (b *broker) mayBeSkipped() bool {
 	field, _ := b.failure.Info.Get("invalid-field")
-	return b.isUnreachable || (b.hasRefusedOpen && fmt.Sprint(field) != "container-id")
+	return b.failureKind.isUnreachable() || (b.failureKind.isRefusedOpen() && fmt.Sprint(field) != "container-id")
 }
 
 // Closed handles the end of the broker connection. If the client depends on that connection, the
@@ -92,11 +122,13 @@ func (b *broker) Closed(err error) {
 	}
 	err = b.withoutToken(err)
 	b.failure = b.lossOf(err)
-	b.isUnreachable = b.failure.Condition == wire.CondConnectionForced
+	if b.failure.Condition == wire.CondConnectionForced {
+		b.failureKind = unreachable
+	}
 	if !b.hasAnswered && time.Since(b.openedAt) < failover.MinDialTimeout {
 		b.handleRefusal(err)
 	}
-	if b.hop != nil && !b.isClosing && !b.hasRefusedOpen {
+	if b.hop != nil && !b.isClosing && !b.failureKind.isRefusedOpen() {
 		b.client.router.Addresses.NoteLoss(b.Name, b.renewal.address)
 	}
 	hasLostLogin := errors.Is(err, engine.ErrLoginExpired) && !b.servesOnlyStandbys()

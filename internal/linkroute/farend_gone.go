@@ -49,7 +49,7 @@ func (far *farEnd) handleBrokerGone(cause error) {
 	switch {
 	case far.isDisowned() || far.isAttached || far.isDetaching:
 		// Only a far end that still waits for its answer tries again.
-		far.isDown = b.isUnreachable
+		far.isDown = b.failureKind.isUnreachable()
 		far.finish(b.failure)
 	case b.hasPredecessor() && far.role().isMove() && far.link.move.isRenewal:
 		// The connection with the fresh token has failed, so the link stays on the old one.
@@ -64,11 +64,11 @@ func (far *farEnd) handleBrokerGone(cause error) {
 		far.isDown = false
 		far.finish(b.failure)
 	case far.tried < len(far.candidates):
-		far.isDown = far.isDown || b.isUnreachable
+		far.isDown = far.isDown || b.failureKind.isUnreachable()
 		far.leaveBroker()
 		far.connect()
 	default:
-		far.isDown = far.isDown || b.isUnreachable
+		far.isDown = far.isDown || b.failureKind.isUnreachable()
 		far.finish(b.failure)
 	}
 }

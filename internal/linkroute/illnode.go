@@ -131,7 +131,7 @@ func (b *broker) dialNextAddress(reason string) bool {
 		return false
 	}
 	if !isAwaited {
-		if b.hasRefusedOpen && !b.isClosing { // The client has had this node's open, and must reconnect.
+		if b.failureKind.isRefusedOpen() && !b.isClosing { // The client has had this node's open, and must reconnect.
 			c.router.noteRefusalAt(b.hop, b.renewal.address, reason)
 		}
 		return false

@@ -206,7 +206,7 @@ const homeDownProperty = "fingerpost-home-down"
 // between.
 func (b *broker) isDown() bool {
 	if b.conn == nil {
-		return b.isUnreachable
+		return b.failureKind.isUnreachable()
 	}
 	_, isBehindRouter := b.conn.Engine.Remote().Properties.Get(homeDownProperty)
 	return isBehindRouter
