@@ -20,46 +20,77 @@ type verdict struct {
 	noCarrier string
 }
 
+// queuePresence says whether the old broker has a lasting queue at an address, or why it has none.
+type queuePresence uint8
+
+const (
+	lastingQueue queuePresence = iota
+	transientQueue
+	subscriptionQueue
+	missingQueue
+	ambiguousQueue
+)
+
+// reason returns why such an address is left out. A lasting queue has no reason.
+func (p queuePresence) reason() string {
+	return [...]string{
+		transientQueue:    transientReason,
+		subscriptionQueue: "it is a subscription of a topic",
+		missingQueue:      "the old broker does not have it",
+		ambiguousQueue:    "it does not name one queue",
+	}[p]
+}
+
+// namedBy says who has named a queue. A plan explains each omission of a queue that the operator has
+// named.
+type namedBy uint8
+
+const (
+	byRouter namedBy = iota
+	byOperator
+)
+
 // findQueues collects the old broker's queues from the carriers, the run's first plan, the survey,
 // the broker's list and the operator's list, in that order. The first of these that mentions a
 // queue decides the name by which its messages are routed.
 func (x *Retirement) findQueues() {
 	isFound := map[string]bool{}
-	add := func(name, node string, isNamed bool) {
+	add := func(name, node string, by namedBy) {
 		a := x.newAddress(name, node, survey.Queue)
 		if isFound[a.brokerNode.queue] {
 			return
 		}
 		isFound[a.brokerNode.queue] = true
 		a.From.Address = a.brokerNode.queue
-		if reason := x.whyNoQueue(a); reason == "" {
+		switch presence := x.queuePresenceAt(a); {
+		case presence == lastingQueue:
 			x.Queues = append(x.Queues, a)
-		} else if isNamed || reason == transientReason {
-			x.LeftOut = append(x.LeftOut, Omission{name, reason})
+		case presence == transientQueue, by == byOperator:
+			x.LeftOut = append(x.LeftOut, Omission{name, presence.reason()})
 		}
 	}
 	for _, s := range x.Sources {
 		if at := s.Place(); s.IsCarrier && at.Hop == x.Old {
-			add(s.To, at.Address, false)
+			add(s.To, at.Address, byRouter)
 		}
 	}
 	for _, node := range slices.Sorted(maps.Keys(x.verdicts)) {
-		add(x.verdicts[node].name, node, false)
+		add(x.verdicts[node].name, node, byRouter)
 	}
 	for _, seen := range x.seen.Addresses {
 		if name, node := x.surveyedQueue(seen); node != "" {
-			add(name, node, false)
+			add(name, node, byRouter)
 		}
 	}
 	for _, q := range x.Listings[x.Old].Queues {
 		if address := qualify(q.Address, q.Name); isLastingQueue(q) || q.IsOutgoing {
-			add(x.nameOfListed(q), address, false)
+			add(x.nameOfListed(q), address, byRouter)
 		}
 	}
 	if x.asked.List != nil {
 		for _, q := range x.asked.List.Queues {
 			address := x.addressOfNamed(q.Name)
-			add(address, address, true)
+			add(address, address, byOperator)
 		}
 	}
 	slices.SortFunc(x.Queues, func(a, b *Address) int { return cmp.Compare(a.Name, b.Name) })
@@ -91,24 +122,23 @@ func (x *Retirement) nameOfListed(q survey.ListedQueue) string {
 	return qualify(q.Address, q.Name)
 }
 
-// whyNoQueue returns why the old broker has no lasting queue at an address, or "".
-func (x *Retirement) whyNoQueue(a *Address) string {
+func (x *Retirement) queuePresenceAt(a *Address) queuePresence {
 	listed := x.listingAt(x.Old)
 	q := listed.queueOf(a.brokerNode)
 	_, isOfRabbitMQ := survey.RabbitMQQueue(a.brokerNode.queue)
 	switch {
 	case q.IsTransient && !q.IsOutgoing:
-		return transientReason
+		return transientQueue
 	case q.IsSubscription && x.carriers()[a.From].Name == "":
-		return "it is a subscription of a topic"
+		return subscriptionQueue
 	case q.Name != "":
-		return ""
+		return lastingQueue
 	case listed.IsComplete, listed.isMissing[a.brokerNode.queue]:
-		return "the old broker does not have it"
+		return missingQueue
 	case !a.brokerNode.isPlain(), x.Features[x.Old].Product == survey.RabbitMQ && !isOfRabbitMQ:
-		return "it does not name one queue"
+		return ambiguousQueue
 	}
-	return ""
+	return lastingQueue
 }
 
 // routeOf returns where a link route sends the senders of a name. isRouted is false if there is no
