@@ -29,7 +29,7 @@ func repair(d disk, dir string, v Values) (*Report, error) {
 	}
 	report, err := survey(d, dir, v)
 	if err == nil {
-		err = m.values(report)
+		err = m.putAsideBadValues(report)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("repair %s: %w", dir, err)
@@ -49,28 +49,36 @@ type mender struct {
 func (m *mender) mend() error {
 	for {
 		r, err := read(m.disk, m.dir, ignoreSnapshot, ignoreEntry)
-		var damage *DamageError
-		switch {
-		case err == nil:
-			for _, passed := range r.passed {
-				if _, err := m.putAside(passed.File); err != nil {
-					return err
-				}
-				m.say("%s is moved aside, and the older state is used: %s", passed.File, passed.Problem)
-			}
-			return nil
-		case !errors.As(err, &damage):
+		if err == nil {
+			return m.putAsideSkippedSnapshots(r)
+		}
+		damage, isDamage := errors.AsType[*DamageError](err)
+		if !isDamage {
 			return err
-		case damage.kind == kindSnapshot, damage.missing && damage.number == 1 && r.snapshot == 0:
+		}
+		hasNoGoodSnapshot := damage.kind == kindSnapshot
+		hasNoBeginning := damage.missing && damage.number == 1 && r.snapshot == 0
+		if hasNoGoodSnapshot || hasNoBeginning {
 			return cannotMend{damage}
 		}
 		if err := m.checkVersionsBehind(damage.number); err != nil {
 			return err
 		}
-		if err := m.journal(damage, r); err != nil {
+		if err := m.mendJournal(damage, r); err != nil {
 			return err
 		}
 	}
+}
+
+// putAsideSkippedSnapshots moves aside the damaged snapshots that r has skipped for an older state.
+func (m *mender) putAsideSkippedSnapshots(r *reading) error {
+	for _, passed := range r.passed {
+		if _, err := m.putAside(passed.File); err != nil {
+			return err
+		}
+		m.recordStep("%s is moved aside, and the older state is used: %s", passed.File, passed.Problem)
+	}
+	return nil
 }
 
 // checkVersionsBehind returns a *VersionError if a journal after a number is in another format.
@@ -93,16 +101,16 @@ func (m *mender) checkVersionsBehind(number uint64) error {
 	return nil
 }
 
-// values moves aside the values that have a problem in the report, and removes them from the
-// report.
-func (m *mender) values(r *Report) error {
+// putAsideBadValues moves aside the values that have a problem in the report, and removes them
+// from the report.
+func (m *mender) putAsideBadValues(r *Report) error {
 	for _, f := range r.Files {
 		if f.Kind == kindValue && f.Problem != "" {
 			kept, err := m.putAside(f.Name)
 			if err != nil {
 				return err
 			}
-			m.say("%s is moved to %s: %s", f.Name, kept, f.Problem)
+			m.recordStep("%s is moved to %s: %s", f.Name, kept, f.Problem)
 		}
 	}
 	r.Files = slices.DeleteFunc(r.Files, func(f FileReport) bool { return f.Kind == kindValue && f.Problem != "" })
@@ -110,16 +118,16 @@ func (m *mender) values(r *Report) error {
 	return nil
 }
 
-// journal repairs one journal file. The first journal after a snapshot has that snapshot's
+// mendJournal repairs one journal file. The first journal after a snapshot has that snapshot's
 // generation and version, which r has read.
-func (m *mender) journal(damage *DamageError, r *reading) error {
-	first := damage.number == max(r.snapshot, 1)
+func (m *mender) mendJournal(damage *DamageError, r *reading) error {
+	isFirst := damage.number == max(r.snapshot, 1)
 	head := header(kindJournal, r.version, damage.number, r.last)
 	b, err := load(m.disk, join(m.dir, damage.File))
 	if err != nil && !damage.missing {
 		return err
 	}
-	if damage.header && first {
+	if damage.header && isFirst {
 		wasEmpty, err := m.startsAfter(damage.number+1, r.last)
 		if err != nil {
 			return err
@@ -128,35 +136,35 @@ func (m *mender) journal(damage *DamageError, r *reading) error {
 			return m.newHeader(damage, b, head)
 		}
 	}
-	whole := damage.Offset < headerSize // the whole file must go
+	isAllDamaged := damage.Offset < headerSize // the whole file must go
 	cut := b[min(int64(len(b)), damage.Offset):]
-	if !whole && len(cut) > 0 {
+	if !isAllDamaged && len(cut) > 0 {
 		kept, err := m.keep(damage.File, cut)
 		if err != nil {
 			return err
 		}
-		m.say("%s is truncated at offset %d, %d bytes are kept in %s: %s", damage.File, damage.Offset, len(cut), kept, damage.Problem)
+		m.recordStep("%s is truncated at offset %d, %d bytes are kept in %s: %s", damage.File, damage.Offset, len(cut), kept, damage.Problem)
 	}
 	if err := m.putAsideBehind(damage.number); err != nil {
 		return err
 	}
 	switch {
-	case !whole && len(cut) == 0:
-		m.say("%s is now the last journal: %s", damage.File, damage.Problem)
+	case !isAllDamaged && len(cut) == 0:
+		m.recordStep("%s is now the last journal: %s", damage.File, damage.Problem)
 		return nil
-	case !whole:
+	case !isAllDamaged:
 		return m.truncate(damage)
 	case !damage.missing:
 		kept, err := m.putAside(damage.File)
 		if err != nil {
 			return err
 		}
-		m.say("%s is moved to %s: %s", damage.File, kept, damage.Problem)
+		m.recordStep("%s is moved to %s: %s", damage.File, kept, damage.Problem)
 	}
-	if !first {
+	if !isFirst {
 		return nil
 	}
-	m.say("%s is recreated, without entries", damage.File)
+	m.recordStep("%s is recreated, without entries", damage.File)
 	_, err = place(m.disk, m.dir, damage.File, write(bytes.NewReader(head)))
 	return err
 }
@@ -182,7 +190,7 @@ func (m *mender) newHeader(damage *DamageError, b, head []byte) error {
 	if _, err := place(m.disk, m.dir, damage.File, write(bytes.NewReader(b))); err != nil {
 		return err
 	}
-	m.say("%s has a new header, the old one is kept in %s: %s", damage.File, kept, damage.Problem)
+	m.recordStep("%s has a new header, the old one is kept in %s: %s", damage.File, kept, damage.Problem)
 	return nil
 }
 
@@ -215,7 +223,7 @@ func (m *mender) putAsideBehind(number uint64) error {
 		if err != nil {
 			return err
 		}
-		m.say("%s is moved to %s, because it follows a gap: %d entries, generations %d to %d",
+		m.recordStep("%s is moved to %s, because it follows a gap: %d entries, generations %d to %d",
 			name, kept, report.Entries, report.First, report.Last)
 	}
 	return nil
@@ -269,6 +277,7 @@ func (m *mender) free(name string) (string, error) {
 	}
 }
 
-func (m *mender) say(format string, args ...any) {
+// recordStep adds a sentence to Report.Done.
+func (m *mender) recordStep(format string, args ...any) {
 	m.done = append(m.done, fmt.Sprintf(format, args...))
 }
