@@ -6,7 +6,15 @@ import (
 	"github.com/gobwas/glob"
 )
 
-// These methods build a second pattern in the dialect of p, from literal text and the groups of p.
+// A route that leads back into the table must not match its own results again, or it would rewrite
+// an address forever. To recognise those results, routetable derives a second pattern from the
+// route's address (route_form.go there). It is in the dialect of the route's own pattern p.
+//
+// For the route orders.* --> route:orders.v2.$1, the steps are:
+//
+//	p.Escape("orders.v2.")         orders.v2.
+//	p.GroupText(1)                 *
+//	p.CompileAlike("orders.v2.*")  matches the result orders.v2.eu, but not orders.eu
 
 var wildEscaper = strings.NewReplacer(`*`, `\*`, `%`, `\%`, `\`, `\\`)
 
