@@ -74,9 +74,9 @@ func (cl *nodeClock) tick(at int64) {
 	cl.active = slices.DeleteFunc(cl.active, (*sendQueue).deactivate)
 	peers := slices.Collect(maps.Values(n.hops.peers))
 	n.mu.Unlock()
-	survey := newIdleSurvey()
+	idle := newIdleConsumers()
 	for _, q := range n.busyQueues() {
-		q.check(at, survey)
+		q.check(at, idle)
 	}
 	n.checkStreams(at)
 	n.throttleAll(at)

@@ -18,7 +18,7 @@ import (
 
 // reassignment says which of a queue's waiting copies move to competitors at one tick.
 type reassignment struct {
-	survey      *idleSurvey
+	idle        *idleConsumers
 	why         cause.Cause
 	left        int    // how many more may move
 	elsewhere   bool   // a competitor at another member may have credit
@@ -26,13 +26,13 @@ type reassignment struct {
 }
 
 // planReassignment lets up to half of the waiting copies move. The caller holds the lock.
-func (q *sendQueue) planReassignment(at int64, survey *idleSurvey) reassignment {
+func (q *sendQueue) planReassignment(at int64, idle *idleConsumers) reassignment {
 	isStuck := q.is(health.Stuck)
 	if !q.isClientReceiver() || !(isStuck || q.waiting.front().hasWaitedLong(at)) {
 		return reassignment{}
 	}
-	pool := survey.poolOf(q)
-	r := reassignment{survey: survey, why: cause.ConsumerStuck, left: (q.waiting.count + 1) / 2, elsewhere: pool.elsewhere}
+	pool := idle.poolOf(q)
+	r := reassignment{idle: idle, why: cause.ConsumerStuck, left: (q.waiting.count + 1) / 2, elsewhere: pool.elsewhere}
 	r.newConsumer = q.findNewConsumer(q.waiting.front(), pool)
 	if isStuck {
 		return r
@@ -55,7 +55,7 @@ func (r *reassignment) takes(c *Copy, at int64) bool {
 		return true
 	}
 	g := &c.plan().groups[c.group]
-	return g.rule.ByLoad() && r.survey.hasIdleTarget(g) && c.findCompetitor(r.why, c.queue.Busy()-1) != c.target
+	return g.rule.ByLoad() && r.idle.hasIdleTarget(g) && c.findCompetitor(r.why, c.queue.Busy()-1) != c.target
 }
 
 func (c *Copy) hasWaitedLong(at int64) bool {

@@ -16,7 +16,7 @@ import (
 // attached since. But a worker is often started, or restarted, while a backlog exists. So a copy also moves
 // if the table has an idle new consumer, and then changes to the present plan:
 //
-//	under the queue's lock    findNewConsumer reads the pool's consumers that have credit (receiver_survey.go)
+//	under the queue's lock    findNewConsumer reads the pool's consumers that have credit (receiver_idleconsumers.go)
 //	under the sender's lock   renewPlan finds the copy's target in the new plan
 //
 // A worker that stops releases its prefetched copies, and leaves its waiting ones. Those look for a new

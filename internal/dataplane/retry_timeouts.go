@@ -27,9 +27,9 @@ import (
 
 // check applies the timeouts and limits of a send queue at a tick of the clock. It walks the sent
 // copies once, and the waiting ones at most once. The caller holds no lock.
-func (q *sendQueue) check(at int64, survey *idleSurvey) {
+func (q *sendQueue) check(at int64, idle *idleConsumers) {
 	q.mu.Lock()
-	found := q.inspect(at, survey)
+	found := q.inspect(at, idle)
 	q.unlock()
 
 	// The rest needs the locks of the copies' senders, or of other hops.
@@ -71,7 +71,7 @@ type tickFindings struct {
 }
 
 // inspect is the part of check that runs under the queue's lock.
-func (q *sendQueue) inspect(at int64, survey *idleSurvey) (found tickFindings) {
+func (q *sendQueue) inspect(at int64, idle *idleConsumers) (found tickFindings) {
 	// First come the copies that are neither waiting nor owed an answer.
 	q.passSettled()
 	q.delayed, found.over = q.expire(q.delayed, at, 0, nil)
@@ -84,7 +84,7 @@ func (q *sendQueue) inspect(at int64, survey *idleSurvey) (found tickFindings) {
 	q.observeProgress(at)
 	found.toDemote = q.updateHealth(at)
 
-	found.over = q.sweepWaiting(at, survey, found.over)
+	found.over = q.sweepWaiting(at, idle, found.over)
 	q.announceBacklog(at)
 	found.unanswered = q.sweepSent(at)
 	q.checkIsolation(at)
@@ -104,7 +104,7 @@ func (q *sendQueue) inspect(at int64, survey *idleSurvey) (found tickFindings) {
 }
 
 // sweepWaiting applies health.Judge to each waiting copy, and appends the copies that end to over.
-func (q *sendQueue) sweepWaiting(at int64, survey *idleSurvey, over []*Copy) []*Copy {
+func (q *sendQueue) sweepWaiting(at int64, idle *idleConsumers, over []*Copy) []*Copy {
 	if q.waiting.count == 0 {
 		return over
 	}
@@ -113,7 +113,7 @@ func (q *sendQueue) sweepWaiting(at int64, survey *idleSurvey, over []*Copy) []*
 	left := q.hardLimit()
 	stuck := state.Is(health.Stuck)
 	overLimit := q.isLagging() && (q.waiting.count > left.Copies || q.bytes > left.Bytes)
-	moves := q.planReassignment(at, survey)
+	moves := q.planReassignment(at, idle)
 	mayEndEarly := stuck || overLimit || drained || moves.left > 0
 	if at < q.earliest && !mayEndEarly {
 		return over

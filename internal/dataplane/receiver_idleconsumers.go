@@ -7,10 +7,10 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// idleSurvey remembers, for one tick, which consumers are idle. In a pool with a backlog every queue
+// idleConsumers remembers, for one tick, which consumers are idle. In a pool with a backlog every queue
 // looks for a competitor, and few find one. If each of them read the whole pool, a tick would cost the square
 // of its size. A consumer that becomes idle during the tick is found at the next.
-type idleSurvey struct {
+type idleConsumers struct {
 	pools  map[string]poolCredit        // by the consumers' pattern
 	groups map[*planGroup][]*planTarget // the idle targets
 }
@@ -21,12 +21,12 @@ type poolCredit struct {
 	elsewhere  bool                // another member may have a consumer with credit
 }
 
-func newIdleSurvey() *idleSurvey {
-	return &idleSurvey{pools: map[string]poolCredit{}, groups: map[*planGroup][]*planTarget{}}
+func newIdleConsumers() *idleConsumers {
+	return &idleConsumers{pools: map[string]poolCredit{}, groups: map[*planGroup][]*planTarget{}}
 }
 
 // poolOf describes the pool of a queue's consumer. The caller holds the queue's lock.
-func (s *idleSurvey) poolOf(q *sendQueue) poolCredit {
+func (s *idleConsumers) poolOf(q *sendQueue) poolCredit {
 	if !q.competes || q.link == nil {
 		return poolCredit{}
 	}
@@ -55,7 +55,7 @@ func (t *planTarget) isIdleWithCredit() bool {
 }
 
 // hasIdleTarget reports whether a search of a group could find a competitor.
-func (s *idleSurvey) hasIdleTarget(g *planGroup) bool {
+func (s *idleConsumers) hasIdleTarget(g *planGroup) bool {
 	idle, isKnown := s.groups[g]
 	if !isKnown {
 		for i := range g.targets {
