@@ -71,7 +71,7 @@ func TestNamingAnonymousKeepsTheWaysOpen(t *testing.T) {
 
 func TestAClientCAClosesHTTPUnlessAListenerIsOpen(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newTableDir(t)
 	ca := certs.New(t)
 	cert, key := ca.Issue(t, "router")
 	d.keep("cert.pem", cert)
@@ -84,9 +84,9 @@ func TestAClientCAClosesHTTPUnlessAListenerIsOpen(t *testing.T) {
 
 func TestUsersCloseAListenerWhoseHomeChecksTheLogins(t *testing.T) {
 	t.Parallel()
-	broker := "amqp://" + newDesk(t).open(openToAll).at["amqp"]
+	broker := "amqp://" + newTableDir(t).open(openToAll).at["amqp"]
 	config := "listeners: [{url: 'amqp://127.0.0.1:0', home: MAIN}]\nhops: [{url: '" + broker + "', login: client}]\n"
-	s := newDesk(t).open(config)
+	s := newTableDir(t).open(config)
 	s.addHome(broker)
 	stranger, err := s.dial("amqp", "")
 	if err != nil {

@@ -37,19 +37,19 @@ const (
 
 // site is a running router with the users alice (admin) and nora (no role).
 type site struct {
-	*desk
+	*tableDir
 	app *App
 	at  map[string]string // host:port by scheme
 }
 
 func newSite(t *testing.T, config string) *site {
 	t.Parallel()
-	return newDesk(t).open(config)
+	return newTableDir(t).open(config)
 }
 
-func (d *desk) open(config string) *site {
+func (d *tableDir) open(config string) *site {
 	d.Helper()
-	s := &site{desk: d, at: map[string]string{}}
+	s := &site{tableDir: d, at: map[string]string{}}
 	file := d.keep("users.yaml", usersFile(d, map[string]string{"alice": "secret", "nora": "secret"}))
 	if _, err := users.Put(file, users.Edit{Name: "nora", Role: new(access.RoleNone)}); err != nil {
 		d.Fatal(err)
@@ -270,7 +270,7 @@ func TestHTTPAndAMQPShareTheCountOfFailedLogins(t *testing.T) {
 
 func TestACertificateOpensThePages(t *testing.T) {
 	t.Parallel()
-	d, ca := newDesk(t), newAuthority(t)
+	d, ca := newTableDir(t), newAuthority(t)
 	cert, key := ca.issue("router")
 	d.keep("tls.crt", cert)
 	d.keep("tls.key", key)
@@ -374,7 +374,7 @@ func TestAnUnknownHostIsRefused(t *testing.T) {
 
 func TestCredentialsExemptFromTheHostCheck(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newTableDir(t)
 	d.write("tokens.yaml", "[{token: event-secret, name: e}]")
 	d.write("keys.json", `{"keys": {"a": {"token": "relay-secret", "domain": "d", "relay": true, "P": ["*"], "S": []}}}`)
 	d.write("sensor", "mesh-secret\n")

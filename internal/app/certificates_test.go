@@ -12,7 +12,7 @@ import (
 
 func TestMetricsGiveTheExpiryOfTheCertificatesInUse(t *testing.T) {
 	t.Parallel()
-	d, ca := newDesk(t), certs.New(t)
+	d, ca := newTableDir(t), certs.New(t)
 	cert, key := ca.Issue(t, "router")
 	file := d.keep("cert.pem", slices.Concat(cert, ca.PEM))
 	d.keep("key.pem", key)

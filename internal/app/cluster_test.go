@@ -37,16 +37,16 @@ func TestAMemberThatCannotReachTheLogIsReadyOnlyWithATable(t *testing.T) {
 	const member = single + "cluster: {name: east, forgetAfter: 0s}\n"
 	for _, c := range []struct {
 		name      string
-		before    func(*desk)
+		before    func(*tableDir)
 		wantReady int
 	}{
-		{"it has never had a table", func(*desk) {}, 503},
-		{"it has stored the cluster's empty table", func(d *desk) {
+		{"it has never had a table", func(*tableDir) {}, 503},
+		{"it has stored the cluster's empty table", func(d *tableDir) {
 			s := d.open(member)
 			s.eventually("a new cluster is ready", s.app.isReady)
 			s.app.Stop()
 		}, 200},
-		{"it has brought a table of its own", func(d *desk) {
+		{"it has brought a table of its own", func(d *tableDir) {
 			s := d.open(single)
 			if _, err := s.app.core.Do(admin.Caller{Role: access.RoleOperator}, add("orders", "null")); err != nil {
 				d.Fatal(err)
@@ -56,7 +56,7 @@ func TestAMemberThatCannotReachTheLogIsReadyOnlyWithATable(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			d := newDesk(t)
+			d := newTableDir(t)
 			c.before(d)
 			s := d.open(member + "nats: nats://" + ports.Reserve(t))
 			s.eventually("it has stopped waiting", func() bool { return s.app.node.Joined() && s.app.hasLinks.Load() })
@@ -69,7 +69,7 @@ func TestTheCAOfNATSVerifiesMembersAndNoOtherHop(t *testing.T) {
 	t.Parallel()
 	ofNATS, ofListeners := certs.New(t), certs.New(t)
 	open := func(name, nats string) *site {
-		d := newDesk(t)
+		d := newTableDir(t)
 		d.keep("ca.pem", ofNATS.PEM)
 		for file, ca := range map[string]*certs.Authority{"nats": ofNATS, "listener": ofListeners} {
 			cert, key := ca.Issue(t, name)
@@ -124,8 +124,8 @@ func TestGatheredProblemsAreMaskedForTheCaller(t *testing.T) {
 	t.Parallel()
 	server := ports.Reserve(t)
 	const member = "state: state\ncluster: {name: east}\n" + oneListener
-	a := newDesk(t).open(member + "name: a\nnats: {listen: '" + server + "'}\n")
-	b := newDesk(t).open(member + "name: b\nnats: {url: 'nats://" + server + "'}\n")
+	a := newTableDir(t).open(member + "name: a\nnats: {listen: '" + server + "'}\n")
+	b := newTableDir(t).open(member + "name: b\nnats: {url: 'nats://" + server + "'}\n")
 	b.write("router.yaml", "name: b\nlimits: {memory: hunter2}\n")
 	b.app.Reload()
 	reasonsFor := func(role access.Role) string {

@@ -34,7 +34,7 @@ func (i issuer) token(namespace, audience string) string {
 }
 
 // writeBroker writes the files of a router with a broker, which has these settings too, and gives the path of the configuration.
-func (d *desk) writeBroker(settings string) string {
+func (d *tableDir) writeBroker(settings string) string {
 	d.write("components.yaml", strings.ReplaceAll(componentsFile, "'", "`"))
 	d.write("router.yaml", "nats: off\nlisteners: [{url: 'amqp://127.0.0.1:0'}]\ncomponents: {file: components.yaml, grpc: '127.0.0.1:0', "+settings+"}\n")
 	return d.path("router.yaml")
@@ -54,7 +54,7 @@ func admits(t *testing.T, a *App, token string) bool {
 
 func TestAReloadTakesOtherKeysOfComponents(t *testing.T) {
 	const old, next issuer = 1, 2
-	d := newDesk(t)
+	d := newTableDir(t)
 	d.write("keys.json", old.jwks())
 	a, _ := d.start(d.writeBroker("jwks: {file: keys.json, namespace: lab}"))
 	for _, file := range []string{next.jwks(), "broken"} {
@@ -76,7 +76,7 @@ func TestNamespaceAndAudienceOfSignedTokens(t *testing.T) {
 		narrow         = "jwks: {file: keys.json, namespace: lab, audience: router}"
 		both           = "jwks: keys.json, tokenReview: {url: 'https://127.0.0.1:1', namespace: lab}"
 	)
-	d := newDesk(t)
+	d := newTableDir(t)
 	d.write("keys.json", cluster.jwks())
 	a, _ := d.start(d.writeBroker(narrow))
 	for _, c := range []struct {
@@ -118,7 +118,7 @@ func TestTokenReviewIsAskedForTheAudience(t *testing.T) {
 		"jwks: {file: keys.json, namespace: lab, audience: fp}, tokenReview: {url: %q}",
 		"jwks: keys.json, tokenReview: {url: %q, namespace: lab, audience: fp}",
 	} {
-		d := newDesk(t)
+		d := newTableDir(t)
 		d.write("keys.json", known.jwks())
 		a, _ := d.start(d.writeBroker(fmt.Sprintf(settings, api.URL)))
 		if !admits(t, a, rotated.token("lab", `"fp"`)) || admits(t, a, known.token("lab", `"api"`)) {

@@ -20,7 +20,7 @@ deployments: {main: {app: hello, components: {web: {hash: aaaa, routes: [{id: 0,
 
 // A router with a broker of components: its listeners, its file read again, a bad one refused.
 func TestComponents(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	good := strings.ReplaceAll(componentsFile, "'", "`")
 	d.write("components.yaml", good)
 	config := Config{
@@ -93,7 +93,7 @@ func wantCounters(t *testing.T, client *http.Client, a *App, lines ...string) {
 
 // Requests come in by HTTP/2 and by HTTP/1.1 where there is a certificate.
 func TestRequestsOverTLS(t *testing.T) {
-	d, ca := newDesk(t), newAuthority(t)
+	d, ca := newTableDir(t), newAuthority(t)
 	cert, key := ca.issue("router")
 	files := "{cert: " + d.keep("cert.pem", cert) + ", key: " + d.keep("key.pem", key) + "}"
 	d.write("components.yaml", strings.ReplaceAll(componentsFile, "'", "`"))

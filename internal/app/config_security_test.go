@@ -87,14 +87,14 @@ func (a *authority) issue(name string) (cert, key []byte) {
 }
 
 // keep writes a file as an editor does, by a new one in its place.
-func (d *desk) keep(name string, text []byte) string {
+func (d *tableDir) keep(name string, text []byte) string {
 	d.Helper()
 	d.replace(name, string(text))
 	return d.path(name)
 }
 
 // start starts a router with the configuration of a file.
-func (d *desk) start(file string) (a *App, address string) {
+func (d *tableDir) start(file string) (a *App, address string) {
 	d.Helper()
 	var ready bytes.Buffer
 	a, err := Start(func() (Config, error) { return ReadConfig(file) }, slog.New(slog.NewTextHandler(d.log, nil)), &ready)
@@ -146,7 +146,7 @@ func usersFile(t testing.TB, passwords map[string]string) []byte {
 
 // Certificates and users change while the router runs; bad ones change nothing and are told of.
 func TestSecretsAreReadAgain(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	ca := newAuthority(t)
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(ca.pem)
@@ -196,7 +196,7 @@ users: users.yaml
 }
 
 func TestReloadChangesWhatItCanAndNamesTheRest(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	d.keep("users.yaml", usersFile(t, map[string]string{"alice": "one"}))
 	d.keep("more.yaml", usersFile(t, map[string]string{"bob": "two"}))
 	d.write("a.yaml", "routes: [{pattern: A, address: amqp://one}]")
@@ -342,7 +342,7 @@ func amqpOverHTTPS(address string, pool *x509.CertPool) error {
 
 // The HTTP listener with a certificate: everything on it is over TLS, AMQP too, and a new certificate is taken without a restart.
 func TestHTTPOverTLS(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	ca := newAuthority(t)
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(ca.pem)
@@ -396,7 +396,7 @@ func TestHTTPOverTLS(t *testing.T) {
 
 // Listeners of one host with port 0 have each its own certificate, also after a reload.
 func TestListenersOfOneURLHaveTheirOwnCertificates(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	ca := newAuthority(t)
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(ca.pem)

@@ -11,12 +11,12 @@ import (
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
 )
 
-func (d *desk) readConfig(text string) (Config, error) {
+func (d *tableDir) readConfig(text string) (Config, error) {
 	return ReadConfig(d.write("router.yaml", text))
 }
 
 func TestValuesAreReadAsPeopleWriteThem(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	for name, value := range map[string]string{
 		"HOME": d.path("home"), "USERPROFILE": d.path("home"), "DIR": d.path("data"), "PORT": "5000", "ODD": "a: #${PORT}", "PIN": "1234",
 	} {
@@ -60,7 +60,7 @@ func TestValuesAreReadAsPeopleWriteThem(t *testing.T) {
 }
 
 func TestMistakesInValuesAreNamed(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	t.Setenv("EMPTY", "")
 	const oauth = "tokenURL: https://i/token, clientID: c, clientSecret: {env: PATH}"
 	for text, want := range map[string]string{
@@ -119,7 +119,7 @@ func TestARefusedURLIsShownWithoutItsQuery(t *testing.T) {
 }
 
 func TestEverySecretComesFromAVariableOrAFile(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	cert, key := certs.New(t).Issue(t, "router")
 	d.keep("cert.pem", cert)
 	d.write("objects.yaml", "platform: main")
@@ -152,7 +152,7 @@ func TestEverySecretComesFromAVariableOrAFile(t *testing.T) {
 }
 
 func TestAPathThatOnlyAShellWouldExpandIsWarnedOf(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	t.Setenv("SD", "state")
 	for text, want := range map[string]bool{
 		"state: $SD": true, "state: ~root/x": true, "tables: [a/$SD/b]": true,

@@ -30,7 +30,7 @@ tables: [bad.yaml, unexpected.yaml, nowhere.yaml]`, []string{
 		}},
 		{"tables that do not go together", "tables: [unexpected.yaml, a/unexpected.yaml]", []string{"line 2: a: ", "line 2: b: ", "tables[1]: "}},
 	} {
-		d := newDesk(t)
+		d := newTableDir(t)
 		d.keep("bad.yaml", []byte("routes: [{pattern: a, addres: b}]\n"))
 		d.keep("unexpected.yaml", []byte("routes: [{pattern: a, address: b}]\nexpect: [{address: a, hops: [c]}, {address: b, hops: [c]}]\n"))
 		config, err := ReadConfig(d.keep("router.yaml", []byte(c.text)))

@@ -10,7 +10,7 @@ import (
 
 func TestAFileThatFailsItsExpectTestsIsLoadedWithAWarning(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newTableDir(t)
 	warning := func() any { return fileEntity{d.files}.List()[0]["warning"] }
 	const want = "t.routes: line 2: expect test failed: a: got null, want amqp://b"
 	d.write("t.routes", "a --> null\nexpect: a --> amqp://b\n")
@@ -24,7 +24,7 @@ func TestAFileThatFailsItsExpectTestsIsLoadedWithAWarning(t *testing.T) {
 		t.Errorf("the log is %s", got)
 	}
 	d.replace("t.routes", "a --> amqp://b\nexpect: a --> amqp://b\n")
-	if d.files.look(func(*tableFile) bool { return true }); warning() != "" {
+	if d.files.poll(func(*tableFile) bool { return true }); warning() != "" {
 		t.Errorf("the mended file has the warning %q", warning())
 	}
 }

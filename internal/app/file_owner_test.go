@@ -10,8 +10,8 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// restart replaces what the desk knows of its files by what a start finds in the table.
-func (d *desk) restart(names ...string) error {
+// restart replaces what the tableDir knows of its files by what a start finds in the table.
+func (d *tableDir) restart(names ...string) error {
 	d.table.SetWatchedFiles(nil)
 	d.files = newTableFiles(admin.New(d.table, admin.Options{}), slog.New(slog.DiscardHandler))
 	var paths []string
@@ -21,7 +21,7 @@ func (d *desk) restart(names ...string) error {
 	return d.files.start(paths)
 }
 
-func (d *desk) mustRestart(names ...string) {
+func (d *tableDir) mustRestart(names ...string) {
 	d.Helper()
 	if err := d.restart(names...); err != nil {
 		d.Fatal(err)
@@ -29,12 +29,12 @@ func (d *desk) mustRestart(names ...string) {
 }
 
 // change writes a.routes, and lets the router see it.
-func (d *desk) change(text string) {
+func (d *tableDir) change(text string) {
 	d.write("a.routes", text)
-	d.files.look(func(*tableFile) bool { return true })
+	d.files.poll(func(*tableFile) bool { return true })
 }
 
-func (d *desk) do(cmd admin.Command) routetable.Change {
+func (d *tableDir) do(cmd admin.Command) routetable.Change {
 	d.Helper()
 	change, err := d.files.core.Do(admin.Caller{Role: access.RoleOperator}, cmd)
 	if err != nil {
@@ -43,7 +43,7 @@ func (d *desk) do(cmd admin.Command) routetable.Change {
 	return change
 }
 
-func (d *desk) drift() string { return d.files.describeDrift(&d.files.list()[0]).String() }
+func (d *tableDir) drift() string { return d.files.describeDrift(&d.files.list()[0]).String() }
 
 func add(pattern, address string) admin.Command {
 	return admin.Add{Route: routetable.NewRoute(pattern, address)}
@@ -75,7 +75,7 @@ func TestAnEditOfAFilesRouteLastsUntilTheFileChanges(t *testing.T) {
 	} {
 		for _, restarts := range []bool{false, true} {
 			t.Run(c.name, func(t *testing.T) {
-				d := newDesk(t)
+				d := newTableDir(t)
 				d.do(add("pay", "b"))
 				d.do(admin.Clear{})
 				d.write("a.routes", "pay --> a\nx --> one\n")
@@ -105,7 +105,7 @@ func TestAnEditThatRestoresAFilesRouteIsNotWarnedOf(t *testing.T) {
 		"replace":  admin.Replace{Route: routetable.NewRoute("pay", "a")},
 		"load":     loadOf(t, "pay --> a\n"),
 	} {
-		d := newDesk(t)
+		d := newTableDir(t)
 		d.write("a.routes", "pay --> a\n")
 		d.mustRestart("a.routes")
 		d.do(admin.Replace{Route: routetable.NewRoute("pay", "b")})
@@ -117,7 +117,7 @@ func TestAnEditThatRestoresAFilesRouteIsNotWarnedOf(t *testing.T) {
 
 func TestARouteBesideAFilesStaysTheOperators(t *testing.T) {
 	for _, edit := range []admin.Command{add("pay", "b"), admin.ReplaceAll{Pattern: "pay", Addresses: []string{"a", "b"}}} {
-		d := newDesk(t)
+		d := newTableDir(t)
 		d.write("a.routes", "pay --> a\n")
 		d.mustRestart("a.routes")
 		if warnings := d.do(edit).Warnings; len(warnings) > 0 || d.drift() != "" {
@@ -131,28 +131,28 @@ func TestARouteBesideAFilesStaysTheOperators(t *testing.T) {
 }
 
 func TestARouteThatAFileNamesIsTheFiles(t *testing.T) {
-	for name, steps := range map[string]func(d *desk){
-		"it is copied into the file": func(d *desk) {
+	for name, steps := range map[string]func(d *tableDir){
+		"it is copied into the file": func(d *tableDir) {
 			d.do(add("ship", "amqp://A"))
 			d.change("ship --> a ; note=copied\n")
 		},
-		"it is deleted and added again": func(d *desk) {
+		"it is deleted and added again": func(d *tableDir) {
 			d.change("ship --> a\n")
 			d.do(admin.Delete{Pattern: "ship", Address: "a"})
 			d.do(add("ship", "a"))
 		},
-		"the table is cleared and loaded": func(d *desk) {
+		"the table is cleared and loaded": func(d *tableDir) {
 			d.change("ship --> a\n")
 			d.do(admin.Clear{})
 			d.mustRestart("a.routes")
 			d.do(loadOf(d.T, "ship --> a\n"))
 		},
-		"a rollback returns to when it was the operator's": func(d *desk) {
+		"a rollback returns to when it was the operator's": func(d *tableDir) {
 			revision := d.do(add("ship", "a")).Revision
 			d.change("ship --> a\n")
 			d.do(admin.Rollback{To: revision})
 		},
-		"an earlier release has left it to the operator": func(d *desk) {
+		"an earlier release has left it to the operator": func(d *tableDir) {
 			d.change("ship --> a\n")
 			d.table.SetWatchedFiles(nil)
 			d.do(admin.Clear{})
@@ -161,7 +161,7 @@ func TestARouteThatAFileNamesIsTheFiles(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d := newDesk(t)
+			d := newTableDir(t)
 			d.write("a.routes", "routes: []\n")
 			d.mustRestart("a.routes")
 			steps(d)
@@ -177,7 +177,7 @@ func TestARouteThatAFileNamesIsTheFiles(t *testing.T) {
 }
 
 func TestDriftShowsNoPassword(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	d.write("a.routes", "pay --> amqp://me:secret@a\n")
 	d.mustRestart("a.routes")
 	d.do(admin.Clear{})
@@ -187,7 +187,7 @@ func TestDriftShowsNoPassword(t *testing.T) {
 }
 
 func TestARouterStartsWithTheEarlierRoutesOfARefusedFile(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	d.write("a.routes", "match: first\nA --> one\n")
 	d.write("b.routes", "X --> one\n")
 	d.mustRestart("a.routes", "b.routes")
@@ -200,7 +200,7 @@ func TestARouterStartsWithTheEarlierRoutesOfARefusedFile(t *testing.T) {
 	}
 
 	d.do(admin.DeletePattern{Pattern: "B"})
-	d.files.look(func(*tableFile) bool { return false })
+	d.files.poll(func(*tableFile) bool { return false })
 	if err := d.files.list()[0].err; err != nil || d.rows() != "A>route:B X>two" {
 		t.Errorf("after the edit: %s, %v", d.rows(), err)
 	}
@@ -216,19 +216,19 @@ func TestARouterStartsWithTheEarlierRoutesOfARefusedFile(t *testing.T) {
 }
 
 func TestTheMatchModeFollowsTheFilesAcrossARestart(t *testing.T) {
-	for name, steps := range map[string]func(d *desk){
-		"the line is removed after the restart": func(d *desk) {
+	for name, steps := range map[string]func(d *tableDir){
+		"the line is removed after the restart": func(d *tableDir) {
 			d.mustRestart("a.routes")
 			d.change("A --> one\n")
 		},
-		"the line is removed while the router is down": func(d *desk) {
+		"the line is removed while the router is down": func(d *tableDir) {
 			d.write("a.routes", "A --> one\n")
 			d.mustRestart("a.routes")
 		},
-		"the file is no longer named": func(d *desk) { d.mustRestart() },
+		"the file is no longer named": func(d *tableDir) { d.mustRestart() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			d := newDesk(t)
+			d := newTableDir(t)
 			d.write("a.routes", "match: first\nA --> one\n")
 			d.mustRestart("a.routes")
 			d.mustRestart("a.routes")

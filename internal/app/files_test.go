@@ -22,8 +22,8 @@ import (
 
 func TestMain(m *testing.M) { leaks.Main(m) }
 
-// desk is a directory of table files, and what watches them.
-type desk struct {
+// tableDir is a directory of table files, and their watcher.
+type tableDir struct {
 	*testing.T
 	dir   string
 	table *routetable.Table
@@ -31,17 +31,17 @@ type desk struct {
 	log   *journal.Journal
 }
 
-func newDesk(t *testing.T) *desk {
-	d := &desk{T: t, dir: t.TempDir(), table: routetable.New(), log: &journal.Journal{}}
+func newTableDir(t *testing.T) *tableDir {
+	d := &tableDir{T: t, dir: t.TempDir(), table: routetable.New(), log: &journal.Journal{}}
 	d.files = newTableFiles(admin.New(d.table, admin.Options{}), slog.New(slog.NewTextHandler(d.log, nil)))
-	// Without looks of its own, so that a sign that is not seen fails the test.
+	// It never polls by itself, so a missed notification fails the test.
 	d.files.timing = timing{quiet: 20 * time.Millisecond, most: 200 * time.Millisecond, poll: time.Hour}
 	return d
 }
 
-func (d *desk) path(name string) string { return filepath.Join(d.dir, name) }
+func (d *tableDir) path(name string) string { return filepath.Join(d.dir, name) }
 
-func (d *desk) write(name, text string) string {
+func (d *tableDir) write(name, text string) string {
 	d.Helper()
 	if err := os.WriteFile(d.path(name), []byte(text), 0o600); err != nil {
 		d.Fatal(err)
@@ -50,14 +50,14 @@ func (d *desk) write(name, text string) string {
 }
 
 // replace renames a new file over one.
-func (d *desk) replace(name, text string) {
+func (d *tableDir) replace(name, text string) {
 	d.Helper()
 	if err := os.Rename(d.write(name+".new", text), d.path(name)); err != nil {
 		d.Fatal(err)
 	}
 }
 
-func (d *desk) use(names ...string) error {
+func (d *tableDir) use(names ...string) error {
 	paths := make([]string, len(names))
 	for i, n := range names {
 		paths[i] = d.path(n)
@@ -66,14 +66,14 @@ func (d *desk) use(names ...string) error {
 }
 
 // watch begins to watch, and waits until it does.
-func (d *desk) watch() {
+func (d *tableDir) watch() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { d.files.watch(ctx) })
 	d.Cleanup(func() { cancel(); running.Wait() })
 }
 
-func (d *desk) rows() string {
+func (d *tableDir) rows() string {
 	var rows []string
 	for r := range d.table.Snapshot().Routes() {
 		rows = append(rows, r.Pattern+">"+r.Address)
@@ -82,20 +82,20 @@ func (d *desk) rows() string {
 }
 
 // eventually waits for a state; what it waits for happens on other goroutines and in the file system.
-func (d *desk) eventually(what string, holds func() bool) {
+func (d *tableDir) eventually(what string, holds func() bool) {
 	d.Helper()
 	if !poll.Until(poll.Patience, 2*time.Millisecond, holds) {
 		d.Fatalf("never: %s\nrows: %s\nfiles: %+v\n%s", what, d.rows(), d.files.list(), d.log)
 	}
 }
 
-func (d *desk) wantRows(want string) {
+func (d *tableDir) wantRows(want string) {
 	d.Helper()
 	d.eventually("rows "+want, func() bool { return d.rows() == want })
 }
 
 // wantError waits for what is wrong with the only file.
-func (d *desk) wantError(want string) {
+func (d *tableDir) wantError(want string) {
 	d.Helper()
 	d.eventually("error "+want, func() bool {
 		err := d.files.list()[0].err
@@ -106,25 +106,25 @@ func (d *desk) wantError(want string) {
 func TestAFileThatChangesIsLoaded(t *testing.T) {
 	for _, c := range []struct {
 		name   string
-		change func(d *desk, text string)
+		change func(d *tableDir, text string)
 	}{
-		{"written in place", func(d *desk, text string) { d.write("a.routes", text) }},
-		{"a new file is renamed over it", func(d *desk, text string) { d.replace("a.routes", text) }},
-		{"removed and made again", func(d *desk, text string) {
+		{"written in place", func(d *tableDir, text string) { d.write("a.routes", text) }},
+		{"a new file is renamed over it", func(d *tableDir, text string) { d.replace("a.routes", text) }},
+		{"removed and made again", func(d *tableDir, text string) {
 			os.Remove(d.path("a.routes"))
 			d.write("a.routes", text)
 		}},
-		{"moved away and made again", func(d *desk, text string) {
+		{"moved away and made again", func(d *tableDir, text string) {
 			os.Rename(d.path("a.routes"), d.path("a.routes~"))
 			d.write("a.routes", text)
 		}},
-		{"a symbolic link to another file", func(d *desk, text string) {
+		{"a symbolic link to another file", func(d *tableDir, text string) {
 			os.Symlink(d.write("elsewhere", text), d.path("link"))
 			os.Rename(d.path("link"), d.path("a.routes"))
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			d := newDesk(t)
+			d := newTableDir(t)
 			d.write("a.routes", "A --> amqp://one\nB --> amqp://two\n")
 			if err := d.use("a.routes"); err != nil {
 				t.Fatal(err)
@@ -157,7 +157,7 @@ func TestAFileThatChangesIsLoaded(t *testing.T) {
 
 // A volume of a config map: the file is a link into ..data, which is a link to the present version's directory and is swapped whole.
 func TestAConfigMapIsSwapped(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	publish := func(version, text string) {
 		if err := os.Mkdir(d.path(version), 0o700); err != nil {
 			t.Fatal(err)
@@ -188,7 +188,7 @@ func TestAConfigMapIsSwapped(t *testing.T) {
 }
 
 func TestABadFileLeavesTheRoutesOfBefore(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	d.write("a.yaml", "routes: [{pattern: A, address: amqp://one}]")
 	if err := d.use("a.yaml"); err != nil {
 		t.Fatal(err)
@@ -202,7 +202,7 @@ func TestABadFileLeavesTheRoutesOfBefore(t *testing.T) {
 	}
 	// The same content again is not told again.
 	d.replace("a.yaml", bad)
-	d.files.look(func(*tableFile) bool { return true })
+	d.files.poll(func(*tableFile) bool { return true })
 	d.replace("a.yaml", "routes: [")
 	d.wantError("line 1")
 	d.replace("a.yaml", "")
@@ -222,7 +222,7 @@ func TestABadFileLeavesTheRoutesOfBefore(t *testing.T) {
 }
 
 func TestAFileThatIsGoneLeavesItsRoutes(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	const text = "A --> amqp://one\n"
 	d.write("a.routes", text)
 	if err := d.use("a.routes"); err != nil {
@@ -250,7 +250,7 @@ func TestAFileThatIsGoneLeavesItsRoutes(t *testing.T) {
 }
 
 func TestTheDirectoryIsMadeAnew(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	d.files.timing.poll = 20 * time.Millisecond
 	d.dir = d.path("tables")
 	os.Mkdir(d.dir, 0o700)
@@ -269,7 +269,7 @@ func TestTheDirectoryIsMadeAnew(t *testing.T) {
 }
 
 func TestManyFastWritesAreFewLoads(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	d.write("a.routes", "A --> amqp://start\n")
 	if err := d.use("a.routes"); err != nil {
 		t.Fatal(err)
@@ -289,29 +289,29 @@ func TestManyFastWritesAreFewLoads(t *testing.T) {
 	}
 }
 
-func TestWithoutSignsFilesAreLookedAt(t *testing.T) {
-	d := newDesk(t)
+func TestWithoutNotificationsFilesArePolled(t *testing.T) {
+	d := newTableDir(t)
 	d.write("a.routes", "A --> amqp://one\n")
 	if err := d.use("a.routes"); err != nil {
 		t.Fatal(err)
 	}
 	none := func(*tableFile) bool { return false }
 	d.write("a.routes", "A --> amqp://two\n") // the same size, perhaps the same time
-	if d.files.look(none); d.rows() != "A>amqp://two" {
+	if d.files.poll(none); d.rows() != "A>amqp://two" {
 		t.Errorf("got %s, want %q", d.rows(), "A>amqp://two")
 	}
 	old := time.Now().Add(-time.Hour)
 	if err := os.Chtimes(d.path("a.routes"), old, old); err != nil {
 		t.Fatal(err)
 	}
-	d.files.look(none)
+	d.files.poll(none)
 	if f := d.files.list()[0]; f.looksChanged() {
 		t.Error("a file that is as it was looks changed")
 	}
 }
 
 func TestConfigurationIsLoadedWholeOrNotAtAll(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	d.write("a.routes", "A --> amqp://one\n")
 	d.write("b.routes", "B --> amqp://two\n")
 	if err := d.use("a.routes", "b.routes"); err != nil {
@@ -345,22 +345,22 @@ func TestConfigurationIsLoadedWholeOrNotAtAll(t *testing.T) {
 
 func TestARouteMovesBetweenFiles(t *testing.T) {
 	for _, order := range [][]string{{"a.routes", "b.routes"}, {"b.routes", "a.routes"}} {
-		d := newDesk(t)
+		d := newTableDir(t)
 		d.write("a.routes", "A --> amqp://one\nX --> amqp://x\n")
 		d.write("b.routes", "B --> amqp://two\n")
 		if err := d.use(order...); err != nil {
 			t.Fatal(err)
 		}
 		d.write("b.routes", "B --> amqp://two\nX --> amqp://x\n")
-		d.files.look(func(f *tableFile) bool { return f.name == "b.routes" })
+		d.files.poll(func(f *tableFile) bool { return f.name == "b.routes" })
 		d.write("a.routes", "A --> amqp://one\n")
-		d.files.look(func(f *tableFile) bool { return f.name == "a.routes" })
+		d.files.poll(func(f *tableFile) bool { return f.name == "a.routes" })
 		if n := len(d.table.Lookup("X")); n != 1 {
 			t.Errorf("%v, one after the other: X has %d groups: %s", order, n, d.rows())
 		}
 		d.write("a.routes", "A --> amqp://one\nX --> amqp://x\n")
 		d.write("b.routes", "B --> amqp://two\n")
-		d.files.look(func(*tableFile) bool { return true })
+		d.files.poll(func(*tableFile) bool { return true })
 		if n := len(d.table.Lookup("X")); n != 1 {
 			t.Errorf("%v, together: X has %d groups: %s", order, n, d.rows())
 		}
@@ -368,7 +368,7 @@ func TestARouteMovesBetweenFiles(t *testing.T) {
 }
 
 func TestAConflictIsTriedAgainWhenTheTableChanges(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	d.write("a.routes", "A --> amqp://one\n")
 	d.write("b.routes", "B --> route:A\n")
 	if err := d.use("a.routes", "b.routes"); err != nil {
@@ -376,22 +376,22 @@ func TestAConflictIsTriedAgainWhenTheTableChanges(t *testing.T) {
 	}
 	d.write("a.routes", "A --> route:B\n")
 	all := func(*tableFile) bool { return true }
-	if d.files.look(all); d.files.list()[0].err == nil || d.rows() != "A>amqp://one B>route:A" {
+	if d.files.poll(all); d.files.list()[0].err == nil || d.rows() != "A>amqp://one B>route:A" {
 		t.Fatalf("a cycle was loaded: %s", d.rows())
 	}
 	if err, want := d.files.list()[0].err.Error(), d.path("a.routes")+": line 1, column 1: address: the names form a loop"; !strings.HasPrefix(err, want) {
 		t.Errorf("got %s, want %s", err, want)
 	}
 	d.write("b.routes", "B --> amqp://two\n")
-	d.files.look(func(f *tableFile) bool { return f.name == "b.routes" })
-	d.files.look(func(*tableFile) bool { return false })
+	d.files.poll(func(f *tableFile) bool { return f.name == "b.routes" })
+	d.files.poll(func(*tableFile) bool { return false })
 	if d.files.list()[0].err != nil || d.rows() != "A>route:B B>amqp://two" {
 		t.Errorf("got %s, %v", d.rows(), d.files.list()[0].err)
 	}
 }
 
 func TestTheMatchModeIsThatOfTheFiles(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	all := func(*tableFile) bool { return true }
 	want := func(step string, want routetable.MatchMode) {
 		t.Helper()
@@ -407,18 +407,18 @@ func TestTheMatchModeIsThatOfTheFiles(t *testing.T) {
 	want("one file says first", routetable.MatchFirst)
 	d.table.SetMatch(routetable.MatchAll)
 	d.write("b.routes", "B --> amqp://three\n")
-	d.files.look(all)
+	d.files.poll(all)
 	want("an edit stays when another file changes", routetable.MatchAll)
 	d.write("a.routes", "match: first\nA --> amqp://two\n")
-	d.files.look(all)
+	d.files.poll(all)
 	want("the file that says it changes", routetable.MatchFirst)
 	d.write("a.routes", "A --> amqp://two\n")
-	d.files.look(all)
+	d.files.poll(all)
 	want("no file says one", routetable.MatchAll)
 }
 
 func TestARestartDoesNotUndoEdits(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	marked := func() bool { _, ok := d.table.Snapshot().Mark("file:a.routes"); return ok }
 	d.write("a.routes", "A --> amqp://one\nB --> amqp://two\n")
 	if err := d.use("a.routes"); err != nil {
@@ -463,14 +463,14 @@ func TestARestartDoesNotUndoEdits(t *testing.T) {
 }
 
 func TestLargeFilesAreRefusedBySize(t *testing.T) {
-	sparse := func(d *desk, name, head string, size int64) string {
+	sparse := func(d *tableDir, name, head string, size int64) string {
 		d.write(name, head)
 		if err := os.Truncate(d.path(name), size); err != nil {
 			t.Fatal(err)
 		}
 		return d.path(name)
 	}
-	d := newDesk(t)
+	d := newTableDir(t)
 	for _, c := range []struct{ path, want string }{
 		{sparse(d, "huge.routes", "A --> amqp://one\n", 1<<30), "a table file is at most 512 MiB"},
 		{sparse(d, "big.yaml", "routes:\n", 17<<20), "a YAML table is at most 16 MiB (use the arrow form)"},
@@ -487,7 +487,7 @@ func TestLargeFilesAreRefusedBySize(t *testing.T) {
 }
 
 func TestFileEntities(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	d.write("a.routes", "A --> amqp://one\n")
 	if err := d.use("a.routes"); err != nil {
 		t.Fatal(err)
@@ -512,7 +512,7 @@ func TestFileEntities(t *testing.T) {
 		}
 	}
 	os.Remove(d.path("a.routes"))
-	d.files.look(func(*tableFile) bool { return true })
+	d.files.poll(func(*tableFile) bool { return true })
 	if x := e.List()[0]; x["error"] != d.path("a.routes")+": the file no longer exists" {
 		t.Errorf("got %v", x)
 	}
@@ -526,7 +526,7 @@ func TestFileEntities(t *testing.T) {
 }
 
 func TestNamesThatLeadBackBetweenTwoFilesAreToldOfOne(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	d.write("a.routes", "x --> h\nA --> route:B\n")
 	d.write("b.routes", "y --> h\nz --> h\nB --> route:A\n")
 	d.write("c.routes", "C --> h\n")
@@ -538,7 +538,7 @@ func TestNamesThatLeadBackBetweenTwoFilesAreToldOfOne(t *testing.T) {
 }
 
 func TestWhatCannotBeKeptIsNamed(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	state := d.path("state")
 	table, err := routetable.Open(state, nil)
 	if err != nil {
@@ -568,7 +568,7 @@ func TestWhatCannotBeKeptIsNamed(t *testing.T) {
 }
 
 func TestRoutesThatAFileDoesNotGetAreLogged(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	d.write("first.routes", "A --> amqp://a\n")
 	d.write("a.routes", "A --> amqp://a ; note=theirs\nB --> amqp://b\n")
 	if err := d.use("first.routes", "a.routes"); err != nil {
@@ -580,7 +580,7 @@ func TestRoutesThatAFileDoesNotGetAreLogged(t *testing.T) {
 }
 
 func TestAFollowedFileIsReadAsItWasSaved(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	d.write("a.routes", "")
 	if err := d.use("a.routes"); err != nil || !strings.Contains(d.log.String(), "the table file is empty") {
 		t.Fatalf("got %v and the log\n%s", err, d.log)

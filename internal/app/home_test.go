@@ -15,7 +15,7 @@ import (
 func TestThePagesShowALinkThatGoesHome(t *testing.T) {
 	const listeners = "listeners: [{url: 'amqp://127.0.0.1:0', home: MAIN}]\n"
 	s := newSite(t, listeners+withHTTP)
-	broker := "amqp://" + newDesk(t).open("listeners: [{url: 'amqp://127.0.0.1:0'}]").at["amqp"]
+	broker := "amqp://" + newTableDir(t).open("listeners: [{url: 'amqp://127.0.0.1:0'}]").at["amqp"]
 	if _, err := s.app.table.Add("MAIN", broker, routetable.WithMode(routetable.ModeLink)); err != nil {
 		t.Fatal(err)
 	}

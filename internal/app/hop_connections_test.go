@@ -33,7 +33,7 @@ type watchedBroker struct {
 }
 
 func newWatchedBroker(t *testing.T, ca *certs.Authority) *watchedBroker {
-	inner := newDesk(t).open("users: users.yaml\nlisteners: [{url: 'amqp://127.0.0.1:0', sasl: [PLAIN, ANONYMOUS]}]").at["amqp"]
+	inner := newTableDir(t).open("users: users.yaml\nlisteners: [{url: 'amqp://127.0.0.1:0', sasl: [PLAIN, ANONYMOUS]}]").at["amqp"]
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -88,7 +88,7 @@ func (b *watchedBroker) next(s *site) arrival {
 
 // frontOf starts a router behind a load balancer, whose home is a hop with the given keys.
 func frontOf(t *testing.T, ca *certs.Authority, keys string) (s *site, config string) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	cert, key := ca.Issue(t, "router")
 	d.keep("cert.pem", cert)
 	d.keep("key.pem", key)

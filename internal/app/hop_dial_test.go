@@ -42,7 +42,7 @@ func startProxy(t *testing.T) (address string, tunnels *atomic.Int32) {
 
 func TestHopsAreDialledAtAnotherURLAndThroughAProxy(t *testing.T) {
 	t.Parallel()
-	there, here, ca := newDesk(t), newDesk(t), certs.New(t)
+	there, here, ca := newTableDir(t), newTableDir(t), certs.New(t)
 	cert, key := ca.Issue(t, "router")
 	there.keep("cert.pem", cert)
 	there.keep("key.pem", key)
@@ -112,7 +112,7 @@ http: {listen: '127.0.0.1:0', tls: {cert: cert.pem, key: key.pem}}`)
 
 func TestAReloadNamesTheConnectionsThatKeepOldHopSettings(t *testing.T) {
 	t.Parallel()
-	there, here := newDesk(t), newDesk(t)
+	there, here := newTableDir(t), newTableDir(t)
 	there.write("t.routes", "* --> null\n")
 	far := there.open("tables: t.routes\nlisteners: [{url: 'amqp://127.0.0.1:0'}]")
 	here.write("t.routes", "sent --> amqp://b.invalid/q\npassed --> amqp://b.invalid/q ; mode=link\n")

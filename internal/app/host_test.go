@@ -17,7 +17,7 @@ import (
 )
 
 func TestCertificatesAreJudgedByTheirDates(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	cert, key := certs.New(t).Issue(t, "router")
 	d.keep("cert.pem", cert)
 	d.keep("key.pem", key)
@@ -36,7 +36,7 @@ hops: [{url: 'amqps://127.0.0.1:2', cert: cert.pem, key: key.pem}]`)
 }
 
 func TestAKeyThatNeedsConvertingIsRefusedByName(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	cert, _ := certs.New(t).Issue(t, "router")
 	for content, want := range map[string]string{
 		"-----BEGIN ENCRYPTED PRIVATE KEY-----\n":                   "openssl pkey -in ",

@@ -22,7 +22,7 @@ const (
 )
 
 // keepAuthority writes the files that optionalCert and requiredCert name.
-func (d *desk) keepAuthority() *certs.Authority {
+func (d *tableDir) keepAuthority() *certs.Authority {
 	ca := certs.New(d)
 	cert, key := ca.Issue(d, "router")
 	d.keep("cert.pem", cert)
@@ -47,7 +47,7 @@ func passesTLS(address string, config *tls.Config, first string) bool {
 
 func TestRequireCertHoldsForEveryProtocolAfterAReload(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newTableDir(t)
 	ca := d.keepAuthority()
 	broker := echoBroker(t, "!")
 	config := func(files string) string {
@@ -94,9 +94,9 @@ http: {listen: '127.0.0.1:0', %[1]s}
 
 func TestRequireCertAsksForThePasswordToo(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newTableDir(t)
 	ca := d.keepAuthority()
-	broker := "amqp://" + newDesk(t).open("users: users.yaml\nlisteners: [{url: 'amqp://127.0.0.1:0', sasl: [PLAIN]}]").at["amqp"]
+	broker := "amqp://" + newTableDir(t).open("users: users.yaml\nlisteners: [{url: 'amqp://127.0.0.1:0', sasl: [PLAIN]}]").at["amqp"]
 	s := d.open("listeners: [{url: 'amqps://127.0.0.1:0', home: MAIN, sasl: [PLAIN], " + requiredCert + "}]\n" + clientHops(broker))
 	s.addHome(broker)
 	device := []tls.Certificate{ca.Pair(t, "device")}
@@ -119,7 +119,7 @@ func TestRequireCertAsksForThePasswordToo(t *testing.T) {
 
 func TestRequireCertNeedsAClientCA(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newTableDir(t)
 	d.keepAuthority()
 	const files = "tls: {cert: cert.pem, key: key.pem, requireCert: true}"
 	for config, want := range map[string]string{
@@ -159,7 +159,7 @@ func TestCheckAndStatusWarnOfAnIdleClientCAAndOfNoLogin(t *testing.T) {
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			t.Parallel()
-			d := newDesk(t)
+			d := newTableDir(t)
 			d.keepAuthority()
 			d.write("homes.routes", "PASSING --> amqp://127.0.0.1:1 ; mode=link\nOWN --> amqp://127.0.0.1:2 ; mode=link\n")
 			s := d.open(x.config + "tables: [homes.routes]\n" + clientHops("amqp://127.0.0.1:1"))

@@ -65,7 +65,7 @@ func awaitStreams(t *testing.T, a *App) {
 
 func TestTheCertificateOfNATSIsReadAgain(t *testing.T) {
 	t.Parallel()
-	d, ca := newDesk(t), certs.New(t)
+	d, ca := newTableDir(t), certs.New(t)
 	issue := func(name string) {
 		cert, key := ca.Issue(t, name)
 		d.keep("nats.pem", append(cert, key...))

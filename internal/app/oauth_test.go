@@ -25,7 +25,7 @@ func newTokenSite(t *testing.T, config string) *tokenSite {
 	t.Parallel()
 	i := testissuer.New(t)
 	config += fmt.Sprintf("oauth: {issuer: %q, audience: router}\n", i.URL)
-	return &tokenSite{newDesk(t).open(config), i, config}
+	return &tokenSite{newTableDir(t).open(config), i, config}
 }
 
 // token returns a token of alice, who is also an admin of the users file.
@@ -202,7 +202,7 @@ func TestOnlyAReloadThatChangesOAuthEndsTokenLogins(t *testing.T) {
 }
 
 func TestATokenIsNotPassedToABroker(t *testing.T) {
-	broker := newDesk(t).open("listeners: [{url: 'amqp://127.0.0.1:0'}]\n")
+	broker := newTableDir(t).open("listeners: [{url: 'amqp://127.0.0.1:0'}]\n")
 	at := "amqp://" + broker.at["amqp"]
 	routes := broker.write("routes.yaml", fmt.Sprintf("routes: [{pattern: q, address: %q, mode: link}]", at))
 	config := fmt.Sprintf("users: users.yaml\ntables: [%q]\n", routes) + plainOnly

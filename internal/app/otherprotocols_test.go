@@ -129,7 +129,7 @@ func TestOtherProtocolsReachTheHomeByteForByte(t *testing.T) {
 }
 
 func TestAMQPIsStillServedBesideOtherProtocols(t *testing.T) {
-	broker := "amqp://" + newDesk(t).open("listeners: [{url: 'amqp://127.0.0.1:0'}]").at["amqp"]
+	broker := "amqp://" + newTableDir(t).open("listeners: [{url: 'amqp://127.0.0.1:0'}]").at["amqp"]
 	s := newSite(t, relayingToAll+clientHops(broker))
 	s.addHome(broker)
 	if err := s.receive("orders", "amqp", ""); err != nil {
@@ -248,7 +248,7 @@ func TestOtherProtocolsShareAGroupOfHomes(t *testing.T) {
 
 func TestOtherProtocolsNeedTLSFromAfarAndNeverGetTheRoutersCertificate(t *testing.T) {
 	t.Parallel()
-	d, ca := newDesk(t), certs.New(t)
+	d, ca := newTableDir(t), certs.New(t)
 	cert, key := ca.Issue(t, "router")
 	d.keep("cert.pem", cert)
 	d.keep("key.pem", key)
@@ -288,7 +288,7 @@ hops: [{url: '%s', login: client, ca: ca.pem, cert: cert.pem, key: key.pem}]`, k
 func TestALoopOfHomesEndsOtherProtocols(t *testing.T) {
 	a, b := "amqp://"+ports.Reserve(t), "amqp://"+ports.Reserve(t)
 	open := func(at, home string) *site {
-		s := newDesk(t).open("listeners: [{url: '" + at + "', home: MAIN, otherProtocols: home}]\n" + clientHops(home))
+		s := newTableDir(t).open("listeners: [{url: '" + at + "', home: MAIN, otherProtocols: home}]\n" + clientHops(home))
 		s.addHome(home)
 		return s
 	}
@@ -305,7 +305,7 @@ func TestALoopOfHomesEndsOtherProtocols(t *testing.T) {
 }
 
 func TestMistakesWithOtherProtocolsAreExplained(t *testing.T) {
-	d, hops := newDesk(t), clientHops("amqp://127.0.0.1:1")
+	d, hops := newTableDir(t), clientHops("amqp://127.0.0.1:1")
 	d.write("home.routes", "MAIN --> amqp://127.0.0.1:2 ; mode=link\n")
 	for _, c := range []struct{ listener, rest, want string }{
 		{"'amqp://127.0.0.1:0', home: MAIN, otherProtocols: MAIN", hops, `listeners[0].otherProtocols: "MAIN": write home`},

@@ -15,7 +15,7 @@ import (
 // A secret that is no file any more, such as a pipe, is refused like other bad content; it holds up nothing: not the other secrets, not a
 // reload, not the end.
 func TestASecretThatIsAPipeHoldsUpNothing(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	ca := newAuthority(t)
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(ca.pem)
@@ -44,7 +44,7 @@ hops:
 			if refused == nil || !strings.Contains(refused.Error(), name+": not a regular file") || !strings.Contains(refused.Error(), "router.yaml: line ") {
 				t.Errorf("reload: got %v", refused)
 			}
-			d.eventually("it is looked at", func() bool { return strings.Contains(d.log.String(), name+": not a regular file") })
+			d.eventually("it is polled", func() bool { return strings.Contains(d.log.String(), name+": not a regular file") })
 			bob := strings.Repeat("x", i+1)
 			d.keep("users.yaml", usersFile(t, map[string]string{"bob": bob}))
 			d.eventually("another secret is taken", func() bool { _, err := login(url, "bob", bob, pool); return err == nil })

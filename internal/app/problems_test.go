@@ -92,7 +92,7 @@ func TestOnlyAnAdminSeesWhatAProblemQuotes(t *testing.T) {
 
 func TestAFileThatIsNotInForceIsAProblem(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newTableDir(t)
 	cert, key := certs.New(t).Issue(t, "router")
 	d.keep("cert.pem", cert)
 	d.keep("key.pem", key)
@@ -174,7 +174,7 @@ func TestEveryRuleWatchesACounterOfTheRouter(t *testing.T) {
 
 func TestACostlyWhenOfATableFileOrTheStateIsTakenWithAWarning(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newTableDir(t)
 	d.write("t.routes", "a --> null ; when=\"Property(`k`, `{"+strings.Repeat("a{1000}", 11)+"}`)\"\n")
 	const config, warning = oneListener + "state: state\ntables: [t.routes]\n", "when is too costly"
 	for start := range 2 {

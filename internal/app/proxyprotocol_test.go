@@ -58,7 +58,7 @@ func (s *site) openAMQP(nc net.Conn) error {
 
 func TestAProxiedClientHasItsOwnAddressAndIsNeverLocal(t *testing.T) {
 	t.Parallel()
-	d, ca := newDesk(t), certs.New(t)
+	d, ca := newTableDir(t), certs.New(t)
 	cert, key := ca.Issue(t, "router")
 	d.keep("cert.pem", cert)
 	d.keep("key.pem", key)
@@ -146,7 +146,7 @@ func TestBadBalancersAreRefused(t *testing.T) {
 
 func TestAHeaderFromAnUnlistedPeerIsNamedInTheLog(t *testing.T) {
 	t.Parallel()
-	s := newDesk(t).open("listeners: [{url: 'amqp://127.0.0.1:0'}]")
+	s := newTableDir(t).open("listeners: [{url: 'amqp://127.0.0.1:0'}]")
 	if s.openAMQP(s.via("amqp", "192.0.2.7")) == nil {
 		t.Error("the header was taken")
 	}

@@ -92,7 +92,7 @@ func TestTheExamplesOfTheReferencePagePassTheCheck(t *testing.T) {
 	t.Parallel()
 	for section, example := range sectionExamples {
 		t.Run(section, func(t *testing.T) {
-			d := newDesk(t)
+			d := newTableDir(t)
 			d.keepAuthority()
 			d.keep("password", []byte("secret"))
 			d.keep("keys.json", []byte(`{"keys": {"app": {"token": "secret", "domain": "acme", "relay": true}}}`))

@@ -23,7 +23,7 @@ func TestAReplacedFileThatIsMountedAloneIsAProblem(t *testing.T) {
 		}
 		return
 	}
-	d := newDesk(t)
+	d := newTableDir(t)
 	d.keep("outside.yaml", usersFile(d, map[string]string{"alice": "secret"}))
 	d.write("outside.routes", "a --> null\n")
 	for inside, outside := range map[string]string{"inside.yaml": "outside.yaml", "inside.routes": "outside.routes"} {

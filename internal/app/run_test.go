@@ -19,7 +19,7 @@ import (
 
 // A whole router: it is started, its table file changes, its configuration is read again, and it ends.
 func TestARouterFollowsItsFiles(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	d.write("a.yaml", "routes: [{pattern: A, address: amqp://one}]")
 	d.write("b.yaml", "routes: [{pattern: B, address: amqp://two}]")
 	cert, key := certs.New(t).Issue(t, "router")
@@ -120,7 +120,7 @@ func TestABadTableAtStartIsABadConfiguration(t *testing.T) {
 
 // Content that was loaded is not loaded again after a restart, so that edits last; where the state was taken back to before that, it is.
 func TestARestartLoadsWhatTheStateDoesNotHold(t *testing.T) {
-	d := newDesk(t)
+	d := newTableDir(t)
 	d.write("a.yaml", "routes: [{pattern: A, address: amqp://one}, {pattern: B, address: amqp://two}]")
 	config := Config{Listeners: []Listener{{URL: "amqp://127.0.0.1:0"}}, State: d.path("state"), Tables: []string{d.path("a.yaml")}}
 	run := func(do func(a *App)) {

@@ -188,7 +188,7 @@ func TestAuditLinesAreNeverDropped(t *testing.T) {
 	var out journal.Journal
 	handler := NewLogHandler(&out)
 	handler.Use(Log{Level: "error"})
-	core := admin.New(newDesk(t).table, admin.Options{})
+	core := admin.New(newTableDir(t).table, admin.Options{})
 	admin.SetAuditLog(core, slog.New(Fold(handler)))
 	for i := range 20 {
 		admin.AuditFailedLogin(core, fmt.Sprint(i%2), "127.0.0.1:1", "wrong password")

@@ -26,7 +26,7 @@ func TestABlankUsersFileKeepsTheUsers(t *testing.T) {
 	}
 	wantLogin(true)
 
-	s.keep("users.yaml", usersFile(s.desk, map[string]string{"alice": "secret"}))
+	s.keep("users.yaml", usersFile(s.tableDir, map[string]string{"alice": "secret"}))
 	if err := errors.Join(s.app.Reload(), users.Remove(s.path("users.yaml"), "alice")); err != nil {
 		t.Fatal(err)
 	}

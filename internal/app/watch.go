@@ -70,7 +70,7 @@ func (t *tableFiles) watch(ctx context.Context) {
 		case <-due.C:
 			// Watch the directories first, so that any later change sends a notification.
 			w.follow()
-			unsettled := t.look(func(f *tableFile) bool {
+			unsettled := t.poll(func(f *tableFile) bool {
 				return slices.ContainsFunc(chain(f.path), func(p string) bool { return changed[filepath.Base(p)] })
 			})
 			clear(changed)
