@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// oddity is what a test of an odd peer has: a router on which HAL9000 is discarded and COLOSSUS leads to a listening peer.
-type oddity struct {
+// oddPeerFixture is a router that discards messages for HAL9000, and sends those for COLOSSUS to hop.
+type oddPeerFixture struct {
 	*router
 	hop *rawServer
 }
@@ -20,9 +20,9 @@ type oddity struct {
 // oddPeers keep to the protocol in ways that few do. Each case has a connection of its own.
 var oddPeers = []struct {
 	name string
-	do   func(t *testing.T, o *oddity)
+	do   func(t *testing.T, o *oddPeerFixture)
 }{
-	{"all that opens a link is said at once", pipelined},
+	{"all that opens a link is sent at once", pipelined},
 	{"an open that says everything, and hears who the router is", talkativeOpen},
 	{"frames with extended headers, and empty ones", extendedHeaders},
 	{"channels and handles in any order", anyChannel},
@@ -51,27 +51,26 @@ var oddPeers = []struct {
 
 func TestOddPeers(t *testing.T) {
 	hop := listenRaw(t, nil)
-	o := &oddity{startRouter(t, "patient", rows("HAL9000", "null", "COLOSSUS", hop.url(""))), hop}
+	o := &oddPeerFixture{startRouter(t, "patient", rows("HAL9000", "null", "COLOSSUS", hop.url(""))), hop}
 	for _, p := range oddPeers {
 		t.Run(p.name, func(t *testing.T) { p.do(t, o) })
 	}
 }
 
-// said is a small message.
-func said(to, id string, size int) []byte {
+func sizedMessage(to, id string, size int) []byte {
 	return messageOf(batchOf{to: to, id: id, sizes: []int{size}}, 0)
 }
 
-// works holds a link to what every link can: a message is accepted.
-func works(t *testing.T, s *rawSender) {
+// wantUsable checks that a message on the link is accepted.
+func wantUsable(t *testing.T, s *rawSender) {
 	t.Helper()
-	if o := s.deliver(t, said("HAL9000", "works", 10)); o.state != "accepted" {
+	if o := s.deliver(t, sizedMessage("HAL9000", "usable", 10)); o.state != "accepted" {
 		t.Errorf("a message is told %v, want accepted", o)
 	}
 }
 
 // session dials and begins a session on channel 0.
-func (o *oddity) session(t *testing.T) *rawConn {
+func (o *oddPeerFixture) session(t *testing.T) *rawConn {
 	t.Helper()
 	c := dialRaw(t, o.addr)
 	if err := c.session(0); err != nil {
@@ -92,12 +91,19 @@ func (c *rawConn) must(t *testing.T, code uint64) *frame {
 // receiving attaches a receiver with that source on handle 0 and gives the answer.
 func receiving(t *testing.T, c *rawConn, name string, src []byte) *frame {
 	t.Helper()
-	c.write(0, composite(attach, str(name), uint32v(0), boolean(true), null, null, src, composite(target)))
+	c.write(0, compose(attach, byName{
+		"name": str(name), "handle": uint32v(0), "role": boolean(true), "source": src,
+		"target": composite(target),
+	}))
 	return c.must(t, attach)
 }
 
 func credit(c *rawConn, n uint32) {
-	c.write(0, composite(flow, uint32v(0), uint32v(1<<31-1), uint32v(0), uint32v(1<<31-1), uint32v(0), uint32v(0), uint32v(n)))
+	c.write(0, compose(flow, byName{
+		"next-incoming-id": uint32v(0), "incoming-window": uint32v(1<<31 - 1),
+		"next-outgoing-id": uint32v(0), "outgoing-window": uint32v(1<<31 - 1), "handle": uint32v(0),
+		"delivery-count": uint32v(0), "link-credit": uint32v(n),
+	}))
 }
 
 // sourceOf is the source in an attach.
@@ -107,13 +113,22 @@ func sourceOf(f *frame) *frame {
 	return &frame{fields: fields}
 }
 
-func pipelined(t *testing.T, o *oddity) {
+func pipelined(t *testing.T, o *oddPeerFixture) {
 	link := join(
-		bytesOf(0, 0, composite(open, str("hasty"))),
-		bytesOf(0, 0, composite(begin, null, uint32v(0), uint32v(100), uint32v(100))),
-		bytesOf(0, 0, composite(attach, str("hasty"), uint32v(0), boolean(false), null, null, composite(source), composite(target, str("HAL9000")), null, null, uint32v(0))))
+		bytesOf(0, 0, compose(open, byName{"container-id": str("hasty")})),
+		bytesOf(0, 0, compose(begin, byName{
+			"next-outgoing-id": uint32v(0), "incoming-window": uint32v(100),
+			"outgoing-window": uint32v(100),
+		})),
+		bytesOf(0, 0, compose(attach, byName{
+			"name": str("hasty"), "handle": uint32v(0), "role": boolean(false), "source": composite(source),
+			"target":                 compose(target, byName{"address": str("HAL9000")}),
+			"initial-delivery-count": uint32v(0),
+		})))
 	for name, first := range map[string][]byte{
-		"with SASL":    join(saslHeader, bytesOf(1, 0, composite(saslInit, sym("ANONYMOUS"), binaryv(nil), str("localhost"))), amqpHeader),
+		"with SASL": join(saslHeader, bytesOf(1, 0, compose(saslInit, byName{
+			"mechanism": sym("ANONYMOUS"), "initial-response": binaryv(nil), "hostname": str("localhost"),
+		})), amqpHeader),
 		"without SASL": amqpHeader,
 	} {
 		c := dialBare(t, o.addr)
@@ -126,19 +141,25 @@ func pipelined(t *testing.T, o *oddity) {
 				}
 			}
 		}
-		works(t, &rawSender{rawConn: c, window: 100, outcomes: map[uint32]outcome{}})
+		wantUsable(t, &rawSender{rawConn: c, window: 100, outcomes: map[uint32]outcome{}})
 	}
 }
 
-func talkativeOpen(t *testing.T, o *oddity) {
+func talkativeOpen(t *testing.T, o *oddPeerFixture) {
 	c := dialBare(t, o.addr)
 	c.bytes(amqpHeader)
 	if _, err := c.header(); err != nil {
 		t.Fatal(err)
 	}
 	const idle = 400 * time.Millisecond
-	c.write(0, composite(open, str("talkative"), str("a.host.of.another.name"), uint32v(1<<32-1), []byte{0x60, 0, 0}, uint32v(uint32(idle.Milliseconds())),
-		sym("en-US"), sym("de-DE"), sym("ANONYMOUS-RELAY"), sym("SOLE-CONNECTION-PER-CONTAINER"), mapv(sym("product"), str("odd"), sym("x"), list(null, mapv(str("deep"), ulong(1))))))
+	c.write(0, compose(open, byName{
+		"container-id": str("talkative"), "hostname": str("a.host.of.another.name"),
+		"max-frame-size": uint32v(1<<32 - 1), "channel-max": []byte{0x60, 0, 0},
+		"idle-time-out": uint32v(uint32(idle.Milliseconds())), "outgoing-locales": sym("en-US"),
+		"incoming-locales": sym("de-DE"), "offered-capabilities": sym("ANONYMOUS-RELAY"),
+		"desired-capabilities": sym("SOLE-CONNECTION-PER-CONTAINER"),
+		"properties":           mapv(sym("product"), str("odd"), sym("x"), list(null, mapv(str("deep"), ulong(1)))),
+	}))
 	f := c.must(t, open)
 	properties, _ := f.at(9).(pairs)
 	for _, want := range []any{symbol("product"), symbol("version")} {
@@ -159,10 +180,10 @@ func talkativeOpen(t *testing.T, o *oddity) {
 	if err := c.session(0); err != nil {
 		t.Fatal(err)
 	}
-	works(t, attachRaw(t, c, 0, 0, []byte("HAL9000")))
+	wantUsable(t, attachRaw(t, c, 0, 0, []byte("HAL9000")))
 }
 
-func extendedHeaders(t *testing.T, o *oddity) {
+func extendedHeaders(t *testing.T, o *oddPeerFixture) {
 	extended := func(b []byte) []byte {
 		b = slices.Insert(slices.Clone(b), 8, []byte{1, 2, 3, 4, 5, 6, 7, 8}...)
 		b[4] = 4
@@ -172,15 +193,19 @@ func extendedHeaders(t *testing.T, o *oddity) {
 	empty := []byte{0, 0, 0, 8, 2, 0, 0, 0}
 	c := o.session(t)
 	c.bytes(join(empty, empty, extended(empty)))
-	c.bytes(extended(bytesOf(0, 0, composite(attach, str("x"), uint32v(0), boolean(false), null, null, composite(source), composite(target, str("HAL9000")), null, null, uint32v(0)))))
+	c.bytes(extended(bytesOf(0, 0, compose(attach, byName{
+		"name": str("x"), "handle": uint32v(0), "role": boolean(false), "source": composite(source),
+		"target":                 compose(target, byName{"address": str("HAL9000")}),
+		"initial-delivery-count": uint32v(0),
+	}))))
 	c.must(t, attach)
-	c.bytes(extended(oneTransfer(0, said("HAL9000", "m", 10))))
+	c.bytes(extended(oneTransfer(0, sizedMessage("HAL9000", "m", 10))))
 	if f := c.must(t, disposition); readOutcome(f.at(4), true).state != "accepted" {
 		t.Errorf("got %v", f)
 	}
 }
 
-func anyChannel(t *testing.T, o *oddity) {
+func anyChannel(t *testing.T, o *oddPeerFixture) {
 	c := dialRaw(t, o.addr)
 	for _, channel := range []uint16{700, 3, 0, 1023} {
 		if err := c.session(channel); err != nil {
@@ -190,13 +215,13 @@ func anyChannel(t *testing.T, o *oddity) {
 		for _, handle := range []uint32{9, 0, 65535, 300} {
 			s := attachRaw(t, c, channel, handle, []byte("HAL9000"))
 			s.next, s.sent = sent, sent
-			works(t, s)
+			wantUsable(t, s)
 			sent = s.sent
 		}
 	}
 }
 
-func usedAgain(t *testing.T, o *oddity) {
+func usedAgain(t *testing.T, o *oddPeerFixture) {
 	c := dialRaw(t, o.addr)
 	for range 3 {
 		if err := c.session(5); err != nil {
@@ -206,9 +231,9 @@ func usedAgain(t *testing.T, o *oddity) {
 		for range 3 {
 			s := attachRaw(t, c, 5, 2, []byte("HAL9000"))
 			s.next, s.sent = sent, sent
-			works(t, s)
+			wantUsable(t, s)
 			sent = s.sent
-			c.write(5, composite(detach, uint32v(2), boolean(true)))
+			c.write(5, compose(detach, byName{"handle": uint32v(2), "closed": boolean(true)}))
 			c.must(t, detach)
 		}
 		c.write(5, composite(end))
@@ -216,50 +241,72 @@ func usedAgain(t *testing.T, o *oddity) {
 	}
 }
 
-func wrapping(t *testing.T, o *oddity) {
+func wrapping(t *testing.T, o *oddPeerFixture) {
 	c := dialRaw(t, o.addr)
 	const almost = 1<<32 - 3
-	c.write(0, composite(begin, null, uint32v(almost), uint32v(1<<32-1), uint32v(1<<32-1)))
+	c.write(0, compose(begin, byName{
+		"next-outgoing-id": uint32v(almost), "incoming-window": uint32v(1<<32 - 1),
+		"outgoing-window": uint32v(1<<32 - 1),
+	}))
 	c.must(t, begin)
-	c.write(0, composite(attach, str("wrap"), uint32v(0), boolean(false), null, null, composite(source), composite(target, str("COLOSSUS")), null, null, uint32v(almost)))
+	c.write(0, compose(attach, byName{
+		"name": str("wrap"), "handle": uint32v(0), "role": boolean(false), "source": composite(source),
+		"target":                 compose(target, byName{"address": str("COLOSSUS")}),
+		"initial-delivery-count": uint32v(almost),
+	}))
 	c.must(t, attach)
 	s := &rawSender{rawConn: c, next: almost, sent: almost, count: almost, window: 100, outcomes: map[uint32]outcome{}}
 	for i := range 8 {
-		if got := s.deliver(t, said("COLOSSUS", fmt.Sprint("wrap", i), 100)); got.state != "accepted" {
+		if got := s.deliver(t, sizedMessage("COLOSSUS", fmt.Sprint("wrap", i), 100)); got.state != "accepted" {
 			t.Errorf("delivery %d: %v", i, got)
 		}
 	}
 }
 
-func windows(t *testing.T, o *oddity) {
+func windows(t *testing.T, o *oddPeerFixture) {
 	c := dialRaw(t, o.addr)
-	c.write(0, composite(begin, null, uint32v(0), uint32v(0), uint32v(1<<32-1))) // takes no transfer for now
+	c.write(0, compose(begin, byName{
+		"next-outgoing-id": uint32v(0), "incoming-window": uint32v(0),
+		"outgoing-window": uint32v(1<<32 - 1),
+	})) // takes no transfer for now
 	c.must(t, begin)
-	receiving(t, c, "r", composite(source, str("windows")))
-	c.write(0, composite(flow, uint32v(0), uint32v(0), uint32v(0), uint32v(1<<32-1), uint32v(0), uint32v(0), uint32v(1<<32-1)))
+	receiving(t, c, "r", compose(source, byName{"address": str("windows")}))
+	c.write(0, compose(flow, byName{
+		"next-incoming-id": uint32v(0), "incoming-window": uint32v(0), "next-outgoing-id": uint32v(0),
+		"outgoing-window": uint32v(1<<32 - 1), "handle": uint32v(0), "delivery-count": uint32v(0),
+		"link-credit": uint32v(1<<32 - 1),
+	}))
 	s := newRawSender(t, o.addr, []byte("windows"))
-	id, err := s.send(said("windows", "m", 10), false)
+	id, err := s.send(sizedMessage("windows", "m", 10), false)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if f, err := c.read(200 * time.Millisecond); err == nil && f.code == transfer {
 		t.Errorf("a transfer into a window of 0: %v", f)
 	}
-	c.write(0, composite(flow, uint32v(0), uint32v(1<<32-1), uint32v(0), uint32v(0))) // all that can be
+	c.write(0, compose(flow, byName{
+		"next-incoming-id": uint32v(0), "incoming-window": uint32v(1<<32 - 1),
+		"next-outgoing-id": uint32v(0), "outgoing-window": uint32v(0),
+	})) // all that can be
 	c.must(t, transfer)
-	c.write(0, composite(disposition, boolean(true), uint32v(0), null, boolean(true), composite(accepted)))
+	c.write(0, compose(disposition, byName{
+		"role": boolean(true), "first": uint32v(0), "settled": boolean(true),
+		"state": composite(accepted),
+	}))
 	if got, err := s.outcome(id); err != nil || got.state != "accepted" {
 		t.Errorf("got %v, %v", got, err)
 	}
 }
 
-func echoes(t *testing.T, o *oddity) {
+func echoes(t *testing.T, o *oddPeerFixture) {
 	c := o.session(t)
 	s := attachRaw(t, c, 0, 0, []byte("HAL9000"))
-	works(t, s)
-	window := [][]byte{uint32v(0), uint32v(100), uint32v(1), uint32v(100)}
+	wantUsable(t, s)
 	for range 100 {
-		c.write(0, composite(flow, append(slices.Clone(window), null, null, null, null, null, boolean(true))...))
+		c.write(0, compose(flow, byName{
+			"next-incoming-id": uint32v(0), "incoming-window": uint32v(100), "next-outgoing-id": uint32v(1),
+			"outgoing-window": uint32v(100), "echo": boolean(true),
+		}))
 	}
 	f := c.must(t, flow)
 	for f.at(4) != nil { // credit for the link
@@ -268,7 +315,11 @@ func echoes(t *testing.T, o *oddity) {
 	if f.number(0) != 1 {
 		t.Errorf("the echo of the session: %v", f)
 	}
-	c.write(0, composite(flow, append(slices.Clone(window), uint32v(0), uint32v(1), uint32v(0), null, null, boolean(true))...))
+	c.write(0, compose(flow, byName{
+		"next-incoming-id": uint32v(0), "incoming-window": uint32v(100), "next-outgoing-id": uint32v(1),
+		"outgoing-window": uint32v(100), "handle": uint32v(0), "delivery-count": uint32v(1),
+		"link-credit": uint32v(0), "echo": boolean(true),
+	}))
 	for f = c.must(t, flow); f.at(4) == nil; {
 		f = c.must(t, flow)
 	}
@@ -278,10 +329,10 @@ func echoes(t *testing.T, o *oddity) {
 }
 
 // greetWith opens without SASL, with that largest frame.
-func (o *oddity) greetWith(t *testing.T, maxFrame uint32) *rawConn {
+func (o *oddPeerFixture) greetWith(t *testing.T, maxFrame uint32) *rawConn {
 	t.Helper()
 	c := dialBare(t, o.addr)
-	c.bytes(join(amqpHeader, bytesOf(0, 0, composite(open, str("small"), null, uint32v(maxFrame)))))
+	c.bytes(join(amqpHeader, bytesOf(0, 0, compose(open, byName{"container-id": str("small"), "max-frame-size": uint32v(maxFrame)}))))
 	if _, err := c.header(); err != nil {
 		t.Fatal(err)
 	}
@@ -292,11 +343,11 @@ func (o *oddity) greetWith(t *testing.T, maxFrame uint32) *rawConn {
 	return c
 }
 
-func smallFrames(t *testing.T, o *oddity) {
+func smallFrames(t *testing.T, o *oddPeerFixture) {
 	c := o.greetWith(t, 512)
-	receiving(t, c, "r", composite(source, str("small")))
+	receiving(t, c, "r", compose(source, byName{"address": str("small")}))
 	credit(c, 10)
-	message := said("small", "m", 10_000)
+	message := sizedMessage("small", "m", 10_000)
 	s := newRawSender(t, o.addr, []byte("small"))
 	id, err := s.send(message, false)
 	if err != nil {
@@ -311,16 +362,22 @@ func smallFrames(t *testing.T, o *oddity) {
 		got, more = append(got, f.payload...), f.flag(5)
 	}
 	sameMessage(t, "the receiver", message, got, 0)
-	c.write(0, composite(disposition, boolean(true), uint32v(0), null, boolean(true), composite(accepted)))
+	c.write(0, compose(disposition, byName{
+		"role": boolean(true), "first": uint32v(0), "settled": boolean(true),
+		"state": composite(accepted),
+	}))
 	if out, err := s.outcome(id); err != nil || out.state != "accepted" {
 		t.Errorf("got %v, %v", out, err)
 	}
 }
 
 // The answer to an attach repeats its name. Where that does not fit into a frame of the peer's, the session ends for it.
-func longNameInSmallFrames(t *testing.T, o *oddity) {
+func longNameInSmallFrames(t *testing.T, o *oddPeerFixture) {
 	c := o.greetWith(t, 512)
-	c.write(0, composite(attach, str(strings.Repeat("n", 600)), uint32v(0), boolean(true), null, null, composite(source, str("x")), composite(target)))
+	c.write(0, compose(attach, byName{
+		"name": str(strings.Repeat("n", 600)), "handle": uint32v(0), "role": boolean(true),
+		"source": compose(source, byName{"address": str("x")}), "target": composite(target),
+	}))
 	f, err := c.read(patience)
 	if err != nil || f.code != end {
 		t.Fatalf("got %v, %v, want the end of the session", f, err)
@@ -332,37 +389,48 @@ func longNameInSmallFrames(t *testing.T, o *oddity) {
 	if err := c.session(0); err != nil {
 		t.Fatal(err)
 	}
-	works(t, attachRaw(t, c, 0, 0, []byte("HAL9000")))
+	wantUsable(t, attachRaw(t, c, 0, 0, []byte("HAL9000")))
 }
 
-func linkNames(t *testing.T, o *oddity) {
+func linkNames(t *testing.T, o *oddPeerFixture) {
 	c := o.session(t)
 	for i, name := range []string{strings.Repeat("long ", 6_000), "", "snow ☃, a slash / and a zero \x00", "amqp://looks.like:1/an address"} {
-		c.write(0, composite(attach, str(name), uint32v(uint32(i)), boolean(false), null, null, composite(source), composite(target, str("HAL9000")), null, null, uint32v(0)))
+		c.write(0, compose(attach, byName{
+			"name": str(name), "handle": uint32v(uint32(i)), "role": boolean(false),
+			"source": composite(source), "target": compose(target, byName{"address": str("HAL9000")}),
+			"initial-delivery-count": uint32v(0),
+		}))
 		if f := c.must(t, attach); f.text(0) != name || f.at(6) == nil {
 			t.Errorf("name %.40q is answered by %.40q, %v", name, f.text(0), f.at(6))
 		}
 	}
 }
 
-func sameNameElsewhere(t *testing.T, o *oddity) {
+func sameNameElsewhere(t *testing.T, o *oddPeerFixture) {
 	var links []*rawSender
 	for range 3 { // the container has the same name, too
 		links = append(links, attachRaw(t, o.session(t), 0, 0, []byte("HAL9000")))
 	}
 	for _, s := range links {
-		works(t, s)
+		wantUsable(t, s)
 	}
 }
 
-func stolenName(t *testing.T, o *oddity) {
+func stolenName(t *testing.T, o *oddPeerFixture) {
 	c := o.session(t)
 	name := func(handle uint32) []byte {
-		return composite(attach, str("mine"), uint32v(handle), boolean(false), null, null, composite(source), composite(target, str("HAL9000")), null, null, uint32v(0))
+		return compose(attach, byName{
+			"name": str("mine"), "handle": uint32v(handle), "role": boolean(false),
+			"source": composite(source), "target": compose(target, byName{"address": str("HAL9000")}),
+			"initial-delivery-count": uint32v(0),
+		})
 	}
 	c.write(0, name(0))
 	c.must(t, attach)
-	c.write(0, composite(attach, str("mine"), uint32v(7), boolean(true), null, null, composite(source, str("x")), composite(target))) // the other direction is another link
+	c.write(0, compose(attach, byName{
+		"name": str("mine"), "handle": uint32v(7), "role": boolean(true),
+		"source": compose(source, byName{"address": str("x")}), "target": composite(target),
+	})) // the other direction is another link
 	if f := c.must(t, attach); f.at(5) == nil {
 		t.Errorf("the same name in the other direction: %v", f)
 	}
@@ -371,25 +439,28 @@ func stolenName(t *testing.T, o *oddity) {
 		t.Errorf("the older link is told %v", f)
 	}
 	f := c.must(t, attach)
-	c.write(0, composite(detach, uint32v(0), boolean(true)))
-	works(t, &rawSender{rawConn: c, handle: 1, theirs: f.number(1), window: 100, outcomes: map[uint32]outcome{}})
+	c.write(0, compose(detach, byName{"handle": uint32v(0), "closed": boolean(true)}))
+	wantUsable(t, &rawSender{rawConn: c, handle: 1, theirs: f.number(1), window: 100, outcomes: map[uint32]outcome{}})
 }
 
 // The router answers such a detach in kind. It keeps nothing of the link, so the same name attaches
 // as a new link.
-func notClosed(t *testing.T, o *oddity) {
+func notClosed(t *testing.T, o *oddPeerFixture) {
 	c := o.session(t)
 	for i := range 3 {
-		answer := receiving(t, c, "kept", composite(source, str("kept"), uint32v(2), sym("never"), null, null, null, sym("move")))
+		answer := receiving(t, c, "kept", compose(source, byName{
+			"address": str("kept"), "durable": uint32v(2), "expiry-policy": sym("never"),
+			"distribution-mode": sym("move"),
+		}))
 		if answer.at(7) != nil {
 			t.Errorf("an unsettled map: %v", answer)
 		}
 		credit(c, 10)
-		if _, err := newRawSender(t, o.addr, []byte("kept")).send(said("kept", "m", 10), true); err != nil {
+		if _, err := newRawSender(t, o.addr, []byte("kept")).send(sizedMessage("kept", "m", 10), true); err != nil {
 			t.Fatal(err)
 		}
 		c.must(t, transfer)
-		c.write(0, composite(detach, uint32v(0), boolean(false)))
+		c.write(0, compose(detach, byName{"handle": uint32v(0), "closed": boolean(false)}))
 		if f := c.must(t, detach); f.flag(1) || f.at(2) != nil {
 			t.Errorf("round %d: a detach that does not close is answered by %v", i, f)
 		}
@@ -398,24 +469,35 @@ func notClosed(t *testing.T, o *oddity) {
 }
 
 // What a peer believes to be unsettled is not known here: such deliveries are ignored (AMQP 1.0 part 2, 2.7.5), and those that are new are not.
-func resumed(t *testing.T, o *oddity) {
+func resumed(t *testing.T, o *oddPeerFixture) {
 	c := o.session(t)
-	unsettled := mapv(binaryv([]byte("old")), composite(received, uint32v(0), ulong(0)))
-	c.write(0, composite(attach, str("again"), uint32v(0), boolean(false), null, null, composite(source), composite(target, str("COLOSSUS")), unsettled, boolean(true), uint32v(0)))
+	unsettled := mapv(binaryv([]byte("old")), compose(received, byName{"section-number": uint32v(0), "section-offset": ulong(0)}))
+	c.write(0, compose(attach, byName{
+		"name": str("again"), "handle": uint32v(0), "role": boolean(false), "source": composite(source),
+		"target": compose(target, byName{"address": str("COLOSSUS")}), "unsettled": unsettled,
+		"incomplete-unsettled": boolean(true), "initial-delivery-count": uint32v(0),
+	}))
 	if f := c.must(t, attach); f.at(7) != nil || f.at(6) == nil {
 		t.Errorf("the answer: %v", f)
 	}
 	c.must(t, flow)
 	had := len(o.hop.all())
 	resume := func(id uint32, settled, more, aborted bool, payload []byte) {
-		c.write(0, composite(transfer, uint32v(0), uint32v(id), binaryv([]byte("old")), uint32v(0), boolean(settled), boolean(more), null, null, boolean(true), boolean(aborted)), payload)
+		c.write(0, compose(transfer, byName{
+			"handle": uint32v(0), "delivery-id": uint32v(id), "delivery-tag": binaryv([]byte("old")),
+			"message-format": uint32v(0), "settled": boolean(settled), "more": boolean(more),
+			"resume": boolean(true), "aborted": boolean(aborted),
+		}), payload)
 	}
-	resume(0, false, false, false, said("COLOSSUS", "old", 10))
+	resume(0, false, false, false, sizedMessage("COLOSSUS", "old", 10))
 	resume(1, true, false, false, nil)
-	resume(2, false, true, false, said("COLOSSUS", "old", 10)[:9])
-	resume(2, false, false, false, said("COLOSSUS", "old", 10)[9:])
+	resume(2, false, true, false, sizedMessage("COLOSSUS", "old", 10)[:9])
+	resume(2, false, false, false, sizedMessage("COLOSSUS", "old", 10)[9:])
 	resume(3, false, false, true, nil)
-	c.bytes(bytesOf(0, 0, composite(transfer, uint32v(0), uint32v(4), binaryv([]byte("new")), uint32v(0)), said("COLOSSUS", "new", 10)))
+	c.bytes(bytesOf(0, 0, compose(transfer, byName{
+		"handle": uint32v(0), "delivery-id": uint32v(4), "delivery-tag": binaryv([]byte("new")),
+		"message-format": uint32v(0),
+	}), sizedMessage("COLOSSUS", "new", 10)))
 	if f := c.must(t, disposition); f.number(1) != 4 || readOutcome(f.at(4), true).state != "accepted" {
 		t.Errorf("got %v, want delivery 4 accepted", f)
 	}
@@ -428,20 +510,20 @@ func resumed(t *testing.T, o *oddity) {
 
 // The answer shows only the filters that are applied (AMQP 1.0 part 3, 3.5.3). None of these keeps back the
 // message of another connection.
-func filters(t *testing.T, o *oddity) {
+func filters(t *testing.T, o *oddPeerFixture) {
 	for name, filter := range map[string][]byte{
 		"selector": mapv(sym("jms-selector"), []byte{0x00, 0xa3, 28, 'a', 'p', 'a', 'c', 'h', 'e', '.', 'o', 'r', 'g', ':', 's', 'e', 'l', 'e', 'c', 't', 'o', 'r', '-', 'f', 'i', 'l', 't', 'e', 'r', ':', 's', 0xa1, 10, 'c', 'o', 'l', 'o', 'r', '=', '\'', 'x', 'y', '\''}),
 		"no-local": mapv(sym("no-local"), described(0x0000468C00000003, list())),
 		"unknown":  mapv(sym("a"), described(0xdeadbeef, mapv()), sym("b"), null),
 	} {
 		c := o.session(t)
-		answer := sourceOf(receiving(t, c, name, composite(source, str("f/"+name), null, null, null, null, null, null, filter)))
+		answer := sourceOf(receiving(t, c, name, compose(source, byName{"address": str("f/" + name), "filter": filter})))
 		if (answer.at(7) != nil) != (name == "no-local") || answer.text(0) != "f/"+name {
 			t.Errorf("%s: the answer's source is %v", name, answer.fields)
 		}
 		credit(c, 10)
 		s := newRawSender(t, o.addr, []byte("f/"+name))
-		if _, err := s.send(said("f/"+name, "m", 10), true); err != nil {
+		if _, err := s.send(sizedMessage("f/"+name, "m", 10), true); err != nil {
 			t.Fatal(err)
 		}
 		c.must(t, transfer)
@@ -449,12 +531,16 @@ func filters(t *testing.T, o *oddity) {
 }
 
 // A source is answered by what there is: no durability, gone with its link, none of the capabilities that nobody knows.
-func sourceThatWantsMore(t *testing.T, o *oddity) {
+func sourceThatWantsMore(t *testing.T, o *oddPeerFixture) {
 	c := o.session(t)
 	outcomes := []byte{0xf0, 0, 0, 0, 21 + 5, 0, 0, 0, 1, 0xb3, 0, 0, 0, 18}
 	outcomes = append(outcomes, "amqp:accepted:list"...)
 	binary.BigEndian.PutUint32(outcomes[1:], uint32(len(outcomes)-5))
-	asked := composite(source, str("wishes"), uint32v(2), sym("never"), uint32v(3600), null, null, sym("move"), null, composite(released), outcomes, sym("shared"))
+	asked := compose(source, byName{
+		"address": str("wishes"), "durable": uint32v(2), "expiry-policy": sym("never"),
+		"timeout": uint32v(3600), "distribution-mode": sym("move"),
+		"default-outcome": composite(released), "outcomes": outcomes, "capabilities": sym("shared"),
+	})
 	answer := sourceOf(receiving(t, c, "wishes", asked))
 	if answer.text(0) != "wishes" {
 		t.Errorf("the answer's source has the address %q, want wishes", answer.text(0))
@@ -467,33 +553,46 @@ func sourceThatWantsMore(t *testing.T, o *oddity) {
 	}
 	credit(c, 1)
 	s := newRawSender(t, o.addr, []byte("wishes"))
-	if _, err := s.send(said("wishes", "m", 10), true); err != nil {
+	if _, err := s.send(sizedMessage("wishes", "m", 10), true); err != nil {
 		t.Fatal(err)
 	}
 	c.must(t, transfer)
 }
 
 // A sender may list the outcomes that it knows; it is told the truth all the same.
-func restrictedOutcomes(t *testing.T, o *oddity) {
+func restrictedOutcomes(t *testing.T, o *oddPeerFixture) {
 	c := o.session(t)
-	src := composite(source, str("here"), uint32v(1), sym("never"), uint32v(5), null, null, null, null, composite(released), sym("amqp:released:list"))
-	c.write(0, composite(attach, str("restricted"), uint32v(0), boolean(false), ubyte(0), ubyte(1), src, composite(target, str("HAL9000"), uint32v(2), sym("never"), uint32v(9)), null, null, uint32v(0), ulong(5),
-		sym("x"), sym("y"), mapv(sym("z"), ulong(1))))
+	src := compose(source, byName{
+		"address": str("here"), "durable": uint32v(1), "expiry-policy": sym("never"),
+		"timeout": uint32v(5), "default-outcome": composite(released),
+		"outcomes": sym("amqp:released:list"),
+	})
+	c.write(0, compose(attach, byName{
+		"name": str("restricted"), "handle": uint32v(0), "role": boolean(false),
+		"snd-settle-mode": ubyte(0), "rcv-settle-mode": ubyte(1), "source": src,
+		"target": compose(target, byName{
+			"address": str("HAL9000"), "durable": uint32v(2), "expiry-policy": sym("never"),
+			"timeout": uint32v(9),
+		}),
+		"initial-delivery-count": uint32v(0), "max-message-size": ulong(5),
+		"offered-capabilities": sym("x"), "desired-capabilities": sym("y"),
+		"properties": mapv(sym("z"), ulong(1)),
+	}))
 	f := c.must(t, attach)
 	d, _ := f.at(6).(tagged)
 	fields, _ := d.value.([]any)
 	if tgt := (&frame{fields: fields}); tgt.text(0) != "HAL9000" || tgt.number(1) != 0 || tgt.number(3) != 0 {
 		t.Errorf("the answer's target is %v", tgt.fields)
 	}
-	works(t, &rawSender{rawConn: c, theirs: f.number(1), window: 100, outcomes: map[uint32]outcome{}})
+	wantUsable(t, &rawSender{rawConn: c, theirs: f.number(1), window: 100, outcomes: map[uint32]outcome{}})
 }
 
-func lifetimes(t *testing.T, o *oddity) {
+func lifetimes(t *testing.T, o *oddPeerFixture) {
 	seen := map[string]bool{}
 	for policy := uint64(0x2b); policy <= 0x2e; policy++ {
 		c := o.session(t)
 		properties := mapv(sym("lifetime-policy"), composite(policy), sym("supported-dist-modes"), sym("copy"))
-		answer := sourceOf(receiving(t, c, "dynamic", composite(source, null, null, null, null, boolean(true), properties)))
+		answer := sourceOf(receiving(t, c, "dynamic", compose(source, byName{"dynamic": boolean(true), "dynamic-node-properties": properties})))
 		address := answer.text(0)
 		if address == "" || seen[address] || !answer.flag(4) {
 			t.Errorf("policy %#x: the answer's source has the address %q and dynamic %v, want a new address and true", policy, address, answer.flag(4))
@@ -504,26 +603,29 @@ func lifetimes(t *testing.T, o *oddity) {
 		seen[address] = true
 		credit(c, 1)
 		s := newRawSender(t, o.addr, nil)
-		id, err := s.send(said(address, "m", 10), false)
+		id, err := s.send(sizedMessage(address, "m", 10), false)
 		if err != nil {
 			t.Fatal(err)
 		}
 		c.must(t, transfer)
-		c.write(0, composite(disposition, boolean(true), uint32v(0), null, boolean(true), composite(accepted)))
+		c.write(0, compose(disposition, byName{
+			"role": boolean(true), "first": uint32v(0), "settled": boolean(true),
+			"state": composite(accepted),
+		}))
 		if got, err := s.outcome(id); err != nil || got.state != "accepted" {
 			t.Errorf("policy %#x: %v, %v", policy, got, err)
 		}
-		c.write(0, composite(detach, uint32v(0), boolean(true)))
+		c.write(0, compose(detach, byName{"handle": uint32v(0), "closed": boolean(true)}))
 		c.must(t, detach)
-		if got := s.deliver(t, said(address, "m", 10)); got.String() != "rejected amqp:not-found" {
+		if got := s.deliver(t, sizedMessage(address, "m", 10)); got.String() != "rejected amqp:not-found" {
 			t.Errorf("policy %#x: the address outlives its link: %v", policy, got)
 		}
 	}
 }
 
-func everyCut(t *testing.T, o *oddity) {
+func everyCut(t *testing.T, o *oddPeerFixture) {
 	s := newRawSender(t, o.addr, []byte("COLOSSUS"))
-	message := said("COLOSSUS", "cut", 60)
+	message := sizedMessage("COLOSSUS", "cut", 60)
 	had := len(o.hop.all())
 	for size := range len(message) {
 		s.rawConn.maxFrame = uint32(size + 1 + 64)
@@ -536,15 +638,21 @@ func everyCut(t *testing.T, o *oddity) {
 	}
 }
 
-func talkativeTransfers(t *testing.T, o *oddity) {
+func talkativeTransfers(t *testing.T, o *oddPeerFixture) {
 	s := newRawSender(t, o.addr, []byte("COLOSSUS"))
-	message := said("COLOSSUS", "talk", 60)
+	message := sizedMessage("COLOSSUS", "talk", 60)
 	had := len(o.hop.all())
 	if err := s.pumpUntil("credit", func() bool { return s.credit > 0 }); err != nil {
 		t.Fatal(err)
 	}
 	full := func(id uint32, tag string, settled, more bool, payload []byte) {
-		s.rawConn.write(0, composite(transfer, uint32v(0), uint32v(id), binaryv([]byte(tag)), uint32v(7), boolean(settled), boolean(more), ubyte(0), composite(received, uint32v(0), ulong(3)), boolean(false), boolean(false), boolean(true)), payload)
+		s.rawConn.write(0, compose(transfer, byName{
+			"handle": uint32v(0), "delivery-id": uint32v(id), "delivery-tag": binaryv([]byte(tag)),
+			"message-format": uint32v(7), "settled": boolean(settled), "more": boolean(more),
+			"rcv-settle-mode": ubyte(0),
+			"state":           compose(received, byName{"section-number": uint32v(0), "section-offset": ulong(3)}),
+			"resume":          boolean(false), "aborted": boolean(false), "batchable": boolean(true),
+		}), payload)
 	}
 	whole := strings.Repeat("t", 32)
 	full(0, whole, false, false, message)
@@ -565,23 +673,31 @@ func talkativeTransfers(t *testing.T, o *oddity) {
 	for n, d := range o.hop.wait(t, had+3)[had:] {
 		sameMessage(t, fmt.Sprint("message ", n), message, d.payload, 0) // of message-format 7: nothing is put before it
 	}
-	works(t, s)
+	wantUsable(t, s)
 }
 
 // Aborted deliveries go nowhere and use no credit up for good.
-func abortedDeliveries(t *testing.T, o *oddity) {
+func abortedDeliveries(t *testing.T, o *oddPeerFixture) {
 	s := newRawSender(t, o.addr, []byte("COLOSSUS"))
 	had := len(o.hop.all())
-	part := said("COLOSSUS", "aborted", 60)[:30]
+	part := sizedMessage("COLOSSUS", "aborted", 60)[:30]
 	for i := range 3000 {
 		if err := s.pumpUntil("credit and a window", func() bool { return s.credit > 0 && s.window > 2 }); err != nil {
 			t.Fatalf("after %d aborted deliveries: %v", i, err)
 		}
 		settled := boolean(i%2 == 1)
-		first := composite(transfer, uint32v(0), uint32v(s.next), binaryv([]byte("a")), uint32v(0), settled, boolean(true))
-		last := composite(transfer, uint32v(0), null, null, null, settled, boolean(i%3 == 0), null, null, null, boolean(true))
+		first := compose(transfer, byName{
+			"handle": uint32v(0), "delivery-id": uint32v(s.next), "delivery-tag": binaryv([]byte("a")),
+			"message-format": uint32v(0), "settled": settled, "more": boolean(true),
+		})
+		last := compose(transfer, byName{
+			"handle": uint32v(0), "settled": settled, "more": boolean(i%3 == 0), "aborted": boolean(true),
+		})
 		if i%5 == 0 { // in its first frame
-			first = composite(transfer, uint32v(0), uint32v(s.next), binaryv([]byte("a")), uint32v(0), settled, null, null, null, null, boolean(true))
+			first = compose(transfer, byName{
+				"handle": uint32v(0), "delivery-id": uint32v(s.next), "delivery-tag": binaryv([]byte("a")),
+				"message-format": uint32v(0), "settled": settled, "aborted": boolean(true),
+			})
 			last = nil
 		}
 		s.rawConn.write(0, first, part)
@@ -592,7 +708,7 @@ func abortedDeliveries(t *testing.T, o *oddity) {
 		}
 		s.next, s.count, s.credit = s.next+1, s.count+1, s.credit-1
 	}
-	if got := s.deliver(t, said("COLOSSUS", "whole", 60)); got.state != "accepted" {
+	if got := s.deliver(t, sizedMessage("COLOSSUS", "whole", 60)); got.state != "accepted" {
 		t.Errorf("got %v, want state accepted", got)
 	}
 	if all := o.hop.wait(t, had+1)[had:]; len(all) != 1 || gotRaw(t, all[0].payload).id != "whole-0" {
@@ -600,16 +716,19 @@ func abortedDeliveries(t *testing.T, o *oddity) {
 	}
 }
 
-func interleaved(t *testing.T, o *oddity) {
+func interleaved(t *testing.T, o *oddPeerFixture) {
 	c := o.session(t)
 	a, b := attachRaw(t, c, 0, 0, []byte("COLOSSUS")), attachRaw(t, c, 0, 1, []byte("COLOSSUS"))
 	if err := b.pumpUntil("credit", func() bool { return b.credit > 0 }); err != nil {
 		t.Fatal(err)
 	}
 	had := len(o.hop.all())
-	one, two := said("COLOSSUS", "one", 50), said("COLOSSUS", "two", 50)
+	one, two := sizedMessage("COLOSSUS", "one", 50), sizedMessage("COLOSSUS", "two", 50)
 	half := func(handle, id uint32, more bool, payload []byte) {
-		c.write(0, composite(transfer, uint32v(handle), uint32v(id), binaryv([]byte{byte(id)}), uint32v(0), null, boolean(more)), payload)
+		c.write(0, compose(transfer, byName{
+			"handle": uint32v(handle), "delivery-id": uint32v(id),
+			"delivery-tag": binaryv([]byte{byte(id)}), "message-format": uint32v(0), "more": boolean(more),
+		}), payload)
 	}
 	half(0, 0, true, one[:40])
 	half(1, 1, true, two[:10])
@@ -628,23 +747,31 @@ func interleaved(t *testing.T, o *oddity) {
 }
 
 // A receiver that settles without a word has taken the message.
-func settledWithoutAWord(t *testing.T, o *oddity) {
+func settledWithoutAWord(t *testing.T, o *oddPeerFixture) {
 	c := o.session(t)
-	receiving(t, c, "mute", composite(source, str("mute")))
+	receiving(t, c, "mute", compose(source, byName{"address": str("mute")}))
 	credit(c, 10)
 	s := newRawSender(t, o.addr, []byte("mute"))
 	var ids []uint32
 	for range 3 {
-		id, err := s.send(said("mute", "m", 10), false)
+		id, err := s.send(sizedMessage("mute", "m", 10), false)
 		if err != nil {
 			t.Fatal(err)
 		}
 		ids = append(ids, id)
 		c.must(t, transfer)
 	}
-	c.write(0, composite(disposition, boolean(true), uint32v(0), uint32v(2), boolean(false), composite(received, uint32v(0), ulong(5)))) // no outcome
-	c.write(0, composite(disposition, boolean(true), uint32v(1), null, boolean(false), composite(accepted)))                             // unsettled yet
-	c.write(0, composite(disposition, boolean(true), uint32v(0), uint32v(2), boolean(true)))                                             // nothing but settled
+	c.write(0, compose(disposition, byName{
+		"role": boolean(true), "first": uint32v(0), "last": uint32v(2), "settled": boolean(false),
+		"state": compose(received, byName{"section-number": uint32v(0), "section-offset": ulong(5)}),
+	})) // no outcome
+	c.write(0, compose(disposition, byName{
+		"role": boolean(true), "first": uint32v(1), "settled": boolean(false),
+		"state": composite(accepted),
+	})) // unsettled yet
+	c.write(0, compose(disposition, byName{
+		"role": boolean(true), "first": uint32v(0), "last": uint32v(2), "settled": boolean(true),
+	})) // nothing but settled
 	for _, id := range ids {
 		got, err := s.outcome(id)
 		for err == nil && got.state == "received" {
@@ -658,18 +785,20 @@ func settledWithoutAWord(t *testing.T, o *oddity) {
 }
 
 // A state that is no outcome, such as one of a transaction that there is not, is refused in the receiver's place.
-func noOutcome(t *testing.T, o *oddity) {
+func noOutcome(t *testing.T, o *oddPeerFixture) {
 	c := o.session(t)
-	receiving(t, c, "odd", composite(source, str("odd")))
+	receiving(t, c, "odd", compose(source, byName{"address": str("odd")}))
 	credit(c, 10)
 	s := newRawSender(t, o.addr, []byte("odd"))
 	for n, state := range [][]byte{composite(0x34, binaryv([]byte("txn")), composite(accepted)), composite(0x33, binaryv([]byte("txn"))), described(0xbad, mapv())} {
-		id, err := s.send(said("odd", "m", 10), false)
+		id, err := s.send(sizedMessage("odd", "m", 10), false)
 		if err != nil {
 			t.Fatal(err)
 		}
 		c.must(t, transfer)
-		c.write(0, composite(disposition, boolean(true), uint32v(uint32(n)), null, boolean(true), state))
+		c.write(0, compose(disposition, byName{
+			"role": boolean(true), "first": uint32v(uint32(n)), "settled": boolean(true), "state": state,
+		}))
 		if got, err := s.outcome(id); err != nil || got.String() != "rejected amqp:not-implemented" {
 			t.Errorf("state %d: got %v, %v", n, got, err)
 		}
@@ -693,7 +822,7 @@ func TestAHopWithFewHandles(t *testing.T) {
 		for i := range names {
 			name := fmt.Sprint("NAME-", i)
 			s := newRawSender(t, r.addr, []byte(name))
-			if _, err := s.send(said(name, "m", 10), false); err != nil {
+			if _, err := s.send(sizedMessage(name, "m", 10), false); err != nil {
 				t.Fatal(err)
 			}
 			senders = append(senders, s)
@@ -719,14 +848,14 @@ func TestAHopThatEndsItsSession(t *testing.T) {
 		return hop.attached[target]
 	}
 	good, fine, bad := newRawSender(t, r.addr, []byte("GOOD")), newRawSender(t, r.addr, []byte("FINE")), newRawSender(t, r.addr, []byte("BAD"))
-	good.deliver(t, said("GOOD", "m", 10))
-	fine.deliver(t, said("FINE", "m", 10))
-	if _, err := bad.send(said("BAD", "m", 10), false); err != nil {
+	good.deliver(t, sizedMessage("GOOD", "m", 10))
+	fine.deliver(t, sizedMessage("FINE", "m", 10))
+	if _, err := bad.send(sizedMessage("BAD", "m", 10), false); err != nil {
 		t.Fatal(err)
 	}
 	others := func() {
 		for _, s := range []*rawSender{good, fine} {
-			if o := s.deliver(t, said("GOOD", "m", 10)); o.state != "accepted" {
+			if o := s.deliver(t, sizedMessage("GOOD", "m", 10)); o.state != "accepted" {
 				t.Errorf("a message to another target: %v", o)
 			}
 		}
