@@ -246,12 +246,9 @@ func patternCell(pattern string) string {
 // drawWideRows prints the wide form, with the counters if the routes have them.
 func drawWideRows(p *printer, rows []row) {
 	counted := slices.ContainsFunc(rows, func(x row) bool { return x.count != nil })
-	hasTraffic := slices.ContainsFunc(rows, row.hasTraffic)
 	line := func(head []string, count []string, tail ...string) {
-		if hasTraffic {
+		if counted {
 			head = append(head, count...)
-		} else if counted {
-			head = append(head, count[:len(count)-4]...)
 		}
 		p.columns(append(head, tail...)...)
 	}

@@ -34,9 +34,9 @@ func TestListShowsWhatTheRouterCounted(t *testing.T) {
 			"COLOSSUS  amqp://h  all   operator  copy  an arm\n" +
 			"GUARDIAN  amqp://h  all   operator  copy  an arm\n"},
 		{"wide", "" +
-			"PATTERN   ADDRESS   PICK  ORDER  ORIGIN    MATCHED  COPIED  DELIVERED  RELEASED  DROPPED  LAST-USED             ROLE  COLUMNS  NOTE\n" +
-			"COLOSSUS  amqp://h  all   0      operator  12345    12340   12000      40        3        2026-11-30 12:00:00Z  copy           an arm\n" +
-			"GUARDIAN  amqp://h  all   0      operator  0        0       0          0         0        never                 copy           an arm\n"},
+			"PATTERN   ADDRESS   PICK  ORDER  ORIGIN    MATCHED  COPIED  DELIVERED  RELEASED  DROPPED  LAST-USED             RATE  FAILED  FAILED%  TIME  ROLE  COLUMNS  NOTE\n" +
+			"COLOSSUS  amqp://h  all   0      operator  12345    12340   12000      40        3        2026-11-30 12:00:00Z                               copy           an arm\n" +
+			"GUARDIAN  amqp://h  all   0      operator  0        0       0          0         0        never                                              copy           an arm\n"},
 		{"yaml", `- pattern: COLOSSUS
   address: amqp://h
   pick: all

@@ -373,7 +373,6 @@ func (t *remote) rows(ctx context.Context, f filter) ([]row, error) {
 		kind:       "org.amqp.management",
 		properties: map[string]any{"entityType": "route", "count": int32(pageRows)},
 	}
-	// These filters are applied again below, because list also reads routers of any earlier release.
 	for name, value := range map[string]string{"pattern": f.Pattern, "origin": f.Origin, "space": f.Space, "prefix": f.prefix, "search": f.search} {
 		if value != "" || (name == "pattern" && f.OfPattern) {
 			q.properties[name] = text(value)
@@ -405,7 +404,7 @@ func (t *remote) rows(ctx context.Context, f filter) ([]row, error) {
 		}
 		offset += len(page)
 		for _, x := range page {
-			if f.takes(x.Route) && (own == "" || x.Pattern != own) {
+			if own == "" || x.Pattern != own {
 				rows = append(rows, x)
 			}
 		}
