@@ -263,7 +263,7 @@ func (o *outbox) closeStore() {
 	}
 	o.mu.Unlock()
 	if stored > 0 {
-		o.node.log.Warn("publishes and events remain in the outbox: the next start sends them, unless it is of release 0.1.1 or earlier",
+		o.node.log.Warn("publishes and events remain in the outbox: the next start sends them",
 			"dir", s.dir, "messages", stored)
 	}
 	if s != nil && s.journal != nil {
