@@ -445,7 +445,9 @@ func (x *tableEdit) apply(t *routetable.Table) (routetable.Change, error) {
 	if err != nil {
 		return routetable.Change{}, err
 	}
-	return t.Plan(routetable.Author{}, func(s *routetable.Snapshot) ([]routetable.Op, error) { return admin.Plan(command, s) })
+	r := &routetable.Request{Plan: func(s *routetable.Snapshot) ([]routetable.Op, error) { return admin.Plan(command, s) }}
+	t.PlanAll([]*routetable.Request{r})
+	return r.Change, r.Err
 }
 
 // compare holds the rows of the router to those of model, in their order.

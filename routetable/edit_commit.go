@@ -20,12 +20,14 @@ import (
 type Request struct {
 	// Author says who makes the edit, for the history.
 	Author Author
-	// Plan computes the ops from the current table, as in [Table.Plan]. It may be nil.
+	// Plan computes the ops from the current table. It may be nil. No other edit comes between Plan
+	// and its ops. Plan must not edit the table. It may be called more than once, and on another
+	// writer's goroutine. If it returns no ops, nothing changes.
 	Plan func(*Snapshot) ([]Op, error)
 	// Ops is used if Plan is nil, as in [Table.Apply]. The caller still owns the slice.
 	Ops []Op
 
-	// Change and Err are the results, as Table.Plan returns them.
+	// Change and Err are the results, as [Table.Apply] returns them.
 	Change Change
 	Err    error
 
@@ -90,8 +92,8 @@ func (b *batch) reset() {
 }
 
 // PlanAll applies the requests in order and returns when all have their results. Each is a change of
-// its own, as with [Table.Plan], and one that fails does not stop the others. It costs less than
-// successive calls of Plan, because persisted edits share an fsync.
+// its own, as with [Table.Apply], and one that fails does not stop the others. It costs less than
+// successive calls of Apply, because persisted edits share an fsync.
 //
 // It serves the router itself.
 func (t *Table) PlanAll(list []*Request) {
@@ -121,12 +123,11 @@ func (t *Table) newCaller() *caller {
 }
 
 // submit is like PlanAll for one request, but does not allocate the Request.
-func (t *Table) submit(a *Author, ops []Op, plan func(*Snapshot) ([]Op, error)) (Change, error) {
+func (t *Table) submit(a *Author, ops []Op) (Change, error) {
 	c := t.newCaller()
 	c.unanswered = 1
 	c.one.Author = *a
 	c.one.Ops = ops
-	c.one.Plan = plan
 	c.one.caller = c
 	c.list[0] = &c.one
 	t.enqueue(c, c.list[:])

@@ -66,11 +66,11 @@ func TestAPanicIsItsCallersOwn(t *testing.T) {
 		var wg sync.WaitGroup
 		var got any
 		inLine(table, &wg, func() {
-			table.Plan(Author{}, func(*Snapshot) ([]Op, error) { return nil, errors.New("the first is done by itself") })
+			table.applyPlan(Author{}, func(*Snapshot) ([]Op, error) { return nil, errors.New("the first is done by itself") })
 		})
 		inLine(table, &wg, func() {
 			defer func() { got = recover() }()
-			table.Plan(Author{}, func(*Snapshot) ([]Op, error) { panic("alice") })
+			table.applyPlan(Author{}, func(*Snapshot) ([]Op, error) { panic("alice") })
 		})
 		inLine(table, &wg, func() { must(t)(table.Add("B", "h2")) })
 		table.editMu.Unlock()
@@ -163,4 +163,11 @@ func TestLiveRoutesAreShownTogether(t *testing.T) {
 			checkTable(t, table.Snapshot())
 		})
 	}
+}
+
+// applyPlan is applyAs with ops that plan computes from the current table.
+func (t *Table) applyPlan(a Author, plan func(*Snapshot) ([]Op, error)) (Change, error) {
+	x := &Request{Author: a, Plan: plan}
+	t.PlanAll([]*Request{x})
+	return x.Change, x.Err
 }

@@ -13,9 +13,9 @@ func TestObjects(t *testing.T) {
 	put := func(name, text string) Op { return Op{Verb: VerbObject, Object: name, Text: text} }
 	told := 0
 	table.OnChange(func(c Change) { told += len(c.Objects) })
-	c, err := table.ApplyAs(Author{User: "ada", Command: "put one"}, put("one", "1"), put("two", "2"), Op{Verb: VerbAdd, Route: NewRoute("A", "h1")})
+	c, err := table.applyAs(Author{User: "ada", Command: "put one"}, put("one", "1"), put("two", "2"), Op{Verb: VerbAdd, Route: NewRoute("A", "h1")})
 	if err != nil {
-		t.Fatalf("ApplyAs: %v", err)
+		t.Fatalf("applyAs: %v", err)
 	}
 	if c.Revision != 1 || len(c.Added) != 1 {
 		t.Fatalf("the change has revision %d and adds %d routes, want 1 and 1", c.Revision, len(c.Added))

@@ -57,7 +57,8 @@ type Rehearsal struct {
 	Change Change
 }
 
-// Rehearse returns what [Table.Plan] would do, and changes nothing. It can rehearse a rollback.
+// Rehearse returns what a [Request] with this plan would do, and changes nothing. It can rehearse a
+// rollback.
 //
 // It serves the router itself.
 func (t *Table) Rehearse(plan func(*Snapshot) ([]Op, error)) (r Rehearsal, err error) {

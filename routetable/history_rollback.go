@@ -13,7 +13,7 @@ import (
 // change, which can itself be undone. Routes that come back get new ids, and learned routes are not
 // touched. If the history does not reach the revision, the error is a *RefusedError.
 func (t *Table) Rollback(a Author, revision uint64) (Change, error) {
-	return t.ApplyAs(a, Op{Verb: VerbRollback, To: revision})
+	return t.applyAs(a, Op{Verb: VerbRollback, To: revision})
 }
 
 // goal holds a route's current record (now) and the record to restore (then). Either may be nil.

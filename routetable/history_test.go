@@ -87,10 +87,10 @@ func TestHistoryListsWhoDidWhat(t *testing.T) {
 		return Op{Verb: VerbAdd, Route: r}
 	}
 	ok := must(t)
-	ok(table.ApplyAs(Author{User: "alice", From: "127.0.0.1:1", Command: "add A", At: at}, add("A", ""), add("L", "link:1")))
-	ok(table.ApplyAs(Author{User: "bob"}, add("M", "link:1"))) // learned: no revision
-	ok(table.ApplyAs(Author{User: "bob"}, add("A", "")))       // already there
-	ok(table.ApplyAs(Author{User: "bob"}, add("B", ""), Op{Verb: VerbDelete, Route: NewRoute("A", "h")}))
+	ok(table.applyAs(Author{User: "alice", From: "127.0.0.1:1", Command: "add A", At: at}, add("A", ""), add("L", "link:1")))
+	ok(table.applyAs(Author{User: "bob"}, add("M", "link:1"))) // learned: no revision
+	ok(table.applyAs(Author{User: "bob"}, add("A", "")))       // already there
+	ok(table.applyAs(Author{User: "bob"}, add("B", ""), Op{Verb: VerbDelete, Route: NewRoute("A", "h")}))
 	ok(table.SetMatch(MatchFirst))
 	show := func(list []Revision) string {
 		var lines []string
@@ -134,7 +134,7 @@ func TestHistoryBounds(t *testing.T) {
 		table := New()
 		at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 		for i := range 40 {
-			table.ApplyAs(Author{At: at.AddDate(0, 0, i)}, Op{Verb: VerbAdd, Route: NewRoute(fmt.Sprint("a", i), "h")})
+			table.applyAs(Author{At: at.AddDate(0, 0, i)}, Op{Verb: VerbAdd, Route: NewRoute(fmt.Sprint("a", i), "h")})
 		}
 		if list := table.History(0, 0); len(list) != 31 || list[30].Revision != 10 {
 			t.Errorf("got %d revisions", len(list))
@@ -148,7 +148,7 @@ func TestHistoryRestored(t *testing.T) {
 	table := New()
 	var entries [][]byte
 	for i := range 4 {
-		table.ApplyAs(Author{User: "alice"}, Op{Verb: VerbAdd, Route: NewRoute(fmt.Sprint("a", i), "h")})
+		table.applyAs(Author{User: "alice"}, Op{Verb: VerbAdd, Route: NewRoute(fmt.Sprint("a", i), "h")})
 	}
 	for b := range table.historyBytes {
 		entries = append(entries, b)
@@ -214,7 +214,7 @@ func FuzzHistoryEntry(f *testing.F) {
 	for i := range 33 {
 		table.InsertAfter("A", "L", fmt.Sprint("h", i), WithOrigin("link:1"))
 	}
-	table.ApplyAs(Author{User: "alice", From: "here", Command: "clear"}, Op{Verb: VerbClear})
+	table.applyAs(Author{User: "alice", From: "here", Command: "clear"}, Op{Verb: VerbClear})
 	table.Apply(Op{Verb: VerbObject, Object: "release/a/b", Text: "c: d"})
 	if h := table.History(0, 1); h[0].Objects != 1 {
 		f.Fatalf("got %+v", h[0])

@@ -10,7 +10,7 @@ import (
 // makes the edit on a copy, and returns a *ScopeError if anything outside the scope differs
 // afterwards. It also returns the errors of the edit itself.
 //
-// The result is valid only for s, so call Confine from the plan function of [Table.Plan]. Like
+// The result is valid only for s, so call Confine from the Plan function of a [Request]. Like
 // [Table.Rehearse], Confine takes time in proportion to the size of the table.
 func (sc *Scope) Confine(t *Table, s *Snapshot, ops []Op) ([]Op, error) {
 	if sc == nil {

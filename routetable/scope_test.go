@@ -19,7 +19,7 @@ func mustScope(t testing.TB, names, addresses []string) *Scope {
 }
 
 func editWithin(table *Table, sc *Scope, ops ...Op) (Change, error) {
-	return table.Plan(Author{}, func(s *Snapshot) ([]Op, error) { return sc.Confine(table, s, ops) })
+	return table.applyPlan(Author{}, func(s *Snapshot) ([]Op, error) { return sc.Confine(table, s, ops) })
 }
 
 func isScopeError(err error) bool {

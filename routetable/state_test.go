@@ -53,7 +53,7 @@ func TestTableOutlivesItsProcess(t *testing.T) {
 				m.edit(t)
 			}
 			mark := rapid.SampledFrom([]string{"", "one", "two"}).Draw(t, "mark")
-			if _, err := m.table.ApplyAs(Author{Marks: map[string]string{"file": mark}}); err != nil {
+			if _, err := m.table.applyAs(Author{Marks: map[string]string{"file": mark}}); err != nil {
 				t.Fatal(err)
 			}
 			m.note(t)
@@ -412,7 +412,7 @@ func TestEditsOfOneBatch(t *testing.T) {
 				ops := draw()
 				c, err := plain.Apply(ops...)
 				inLine(table, &waiting, func() {
-					got, gotErr := table.Plan(Author{}, func(s *Snapshot) ([]Op, error) { checkTable(t, s); return ops, nil })
+					got, gotErr := table.applyPlan(Author{}, func(s *Snapshot) ([]Op, error) { checkTable(t, s); return ops, nil })
 					if fmt.Sprint(gotErr) != fmt.Sprint(err) {
 						t.Errorf("an edit in a batch returns %v, want %v, as alone", gotErr, err)
 					}

@@ -140,23 +140,10 @@ func (t *Table) LookupInto(dst []Group, addr string, property func(string) (stri
 //
 // With a state directory, Apply returns when the change is on disk, or a *StateError if it cannot be
 // written.
-func (t *Table) Apply(ops ...Op) (Change, error) { return t.submit(&Author{}, ops, nil) }
+func (t *Table) Apply(ops ...Op) (Change, error) { return t.submit(&Author{}, ops) }
 
-// ApplyAs is Apply with an author for the history.
-//
-// It serves the router itself.
-func (t *Table) ApplyAs(a Author, ops ...Op) (Change, error) {
-	return t.submit(&a, ops, nil)
-}
-
-// Plan is ApplyAs with ops that plan computes from the current table. No other edit comes between
-// plan and its ops. plan must not edit the table. It may be called more than once, and on another
-// writer's goroutine. If it returns no ops, nothing changes.
-//
-// It serves the router itself.
-func (t *Table) Plan(a Author, plan func(*Snapshot) ([]Op, error)) (Change, error) {
-	return t.submit(&a, nil, plan)
-}
+// applyAs is Apply with an author for the history.
+func (t *Table) applyAs(a Author, ops ...Op) (Change, error) { return t.submit(&a, ops) }
 
 // resume resets the table to a snapshot that was read from disk, or that preceded an aborted batch.
 func (t *Table) resume(s *Snapshot) {

@@ -14,11 +14,11 @@ import (
 // occupyTable begins an edit that lasts until finish is called, as a large load does.
 func (r *router) occupyTable() (finish func()) {
 	began, over := make(chan struct{}), make(chan struct{})
-	go r.table.Plan(routetable.Author{}, func(*routetable.Snapshot) ([]routetable.Op, error) {
+	go r.table.PlanAll([]*routetable.Request{{Plan: func(*routetable.Snapshot) ([]routetable.Op, error) {
 		close(began)
 		<-over
 		return nil, nil
-	})
+	}}})
 	<-began
 	return func() { close(over) }
 }

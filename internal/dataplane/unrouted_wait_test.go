@@ -130,11 +130,11 @@ func TestAReceiverWhoseRouteIsBeingWithdrawnCausesNoRejection(t *testing.T) {
 	to, s := r.recv("A"), r.send("")
 	held, proceed := make(chan struct{}), make(chan struct{})
 	defer close(proceed)
-	go r.table.Plan(routetable.Author{}, func(*routetable.Snapshot) ([]routetable.Op, error) { // The withdrawal has to wait for this.
+	go r.table.PlanAll([]*routetable.Request{{Plan: func(*routetable.Snapshot) ([]routetable.Op, error) { // The withdrawal has to wait for this.
 		close(held)
 		<-proceed
 		return nil, nil
-	})
+	}}})
 	<-held
 	to.conn.Do(func() { to.link.Detach(nil) })
 	r.until("the receiver has left", func() bool { return r.node.ReceiverLinks() == 0 })

@@ -19,8 +19,10 @@ func TestAMoveWaitsWhenNoRoutectlHasSteeredItFor30Seconds(t *testing.T) {
 			r := routetable.NewRoute(name, "amqp://new/"+name)
 			r.Mode = routetable.ModeLink
 			r.Note = note
-			if _, err := core.Table().ApplyAs(routetable.Author{Command: command}, routetable.Op{Verb: verb, Route: r}); err != nil {
-				t.Fatal(err)
+			x := &routetable.Request{Author: routetable.Author{Command: command}, Ops: []routetable.Op{{Verb: verb, Route: r}}}
+			core.Table().PlanAll([]*routetable.Request{x})
+			if x.Err != nil {
+				t.Fatal(x.Err)
 			}
 		}
 		w := moveWatch{core: core}
