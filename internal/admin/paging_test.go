@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -38,7 +39,7 @@ func TestThePagesOfAListingReadALargePatternOnce(t *testing.T) {
 		if isContinued {
 			properties["snapshot"] = hops.table.Generation()
 		}
-		a, err := c.handleQuery(Caller{Role: RoleViewer}, request{properties: properties, body: []any{"role"}})
+		a, err := c.handleQuery(Caller{Role: access.RoleViewer}, request{properties: properties, body: []any{"role"}})
 		if err != nil {
 			t.Fatal(err)
 		}
