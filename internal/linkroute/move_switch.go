@@ -74,7 +74,7 @@ func (l *link) switchOver() {
 	l.owedFlow.clear()
 	l.move.setCoordinator(nil)
 	if !l.isSender {
-		l.beginRetiring(old, !wasDurable)
+		l.beginRetiring(old, !wasDurable && !l.isDurable()) // Only the client ends a subscription.
 		return
 	}
 	old.abandon()

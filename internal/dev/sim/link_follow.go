@@ -380,7 +380,7 @@ func (w *linkWorld) checkPlace(l *appLink) {
 // was lost does not count, and a subscription moves by its standby.
 func (w *linkWorld) checkStayed(l *appLink) {
 	for _, end := range l.ends {
-		if !end.link.IsUsable() && !end.isBroken() && !l.hasHadStandby() {
+		if !end.link.IsUsable() && !end.isBroken() && !l.hasHadStandby() && !end.isRenewed() {
 			w.fail(linksFollow, "stay", nil, "%s has left %v", l.name, end)
 		}
 	}

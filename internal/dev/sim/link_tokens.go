@@ -78,6 +78,16 @@ func (l *storeLink) canFollow() bool {
 	return !l.conn.rules.areKept && (l.of.link.IsSender() || readsQueue)
 }
 
+// isRenewed reports whether the far end had to follow a new token, and its link now works at the same
+// queue of the same broker. Such a link has not left its broker.
+func (l *storeLink) isRenewed() bool {
+	next := l.of.worksAt
+	if next == nil || next == l || !l.canFollow() || l.conn.dueAt > l.goneAt {
+		return false
+	}
+	return next.conn.place() == l.conn.place() && next.queue == l.queue
+}
+
 // checkLogin checks the connection of a new far end. A new session gets a fresh token, and a link
 // that cannot follow is not attached again.
 func (w *linkWorld) checkLogin(end *storeLink) {
