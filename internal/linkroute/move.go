@@ -79,6 +79,9 @@ func (l *link) wantMove() {
 	if l.next != nil && l.next.isVacating() && !u.isPinned { // That connection's token expires too.
 		l.dropNext()
 	}
+	if l.next != nil && l.next.partsFromUnit() {
+		l.dropNext()
+	}
 }
 
 // attachNext gives a moving link a next far end at one of the destinations in ch, unless it has one

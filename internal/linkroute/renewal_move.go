@@ -95,6 +95,16 @@ func (far *farEnd) keptBroker() *broker {
 	return u.nextBroker(far.key)
 }
 
+// partsFromUnit reports whether a next far end is on a successor that its unit will not move to.
+// That happens if the unit is pinned after the far end has chosen its connection.
+func (far *farEnd) partsFromUnit() bool {
+	if !far.link.session.unit.isPinned || far.broker == nil || far.isStandby() {
+		return false
+	}
+	kept := far.keptBroker()
+	return kept != nil && kept != far.broker && kept.isVacating()
+}
+
 // uses reports whether the unit has an open transaction or a working link on the connection b.
 func (u *moveUnit) uses(b *broker) bool {
 	for _, s := range u.sessions {
