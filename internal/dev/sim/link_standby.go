@@ -159,11 +159,10 @@ func (w *linkWorld) checkStandbys(l *appLink) {
 		return
 	}
 	isThere := slices.ContainsFunc(ends, func(end *storeLink) bool { return end.isLedBy(wanted) })
-	isNameTaken := l.isDurable && slices.ContainsFunc(wanted.places, func(p linkPlace) bool {
-		return ends[0].conn.place() == linkPlace{broker: p.broker}
-	})
-	if len(wanted.places) > 0 && !isThere && !isNameTaken && !l.session.isHeldBack() && !l.missesTransactionsAt(wanted.places...) {
-		w.fail(linksFollow, "no standby", nil, "%s is at %v, and has no standby at %v", l.name, ends, wanted.places)
+	isNameTaken := func(p linkPlace) bool { return l.isDurable && ends[0].conn.place() == linkPlace{broker: p.broker} }
+	possible := slices.DeleteFunc(slices.Clone(wanted.places), isNameTaken)
+	if len(possible) > 0 && !isThere && !l.session.isHeldBack() && !l.missesTransactionsAt(possible...) {
+		w.fail(linksFollow, "no standby", nil, "%s is at %v, and has no standby at %v", l.name, ends, possible)
 	}
 	isOverdue := slices.ContainsFunc(l.liveEnds(), func(end *storeLink) bool { return end.beganAsStandby && !end.hasWorked })
 	if isOverdue && len(l.leadsNow(l.address).places) == 1 && !l.session.isHeldBack() {
