@@ -12,6 +12,7 @@ type workloadGenerator struct {
 	*generator
 	pace     pace
 	isSteady bool   // no job fails, and no receiver comes or goes
+	isSolo   bool   // the workload is steady, and has one worker and short jobs
 	isKeyed  bool   // the workload has a hash group, and each of its names has one worker without threads
 	isDeadly bool   // at least one job kills its workers
 	running  []Step // the steps that started the workers and the audit's receiver, unless those have gone for good
@@ -34,19 +35,26 @@ var (
 // maxWorkers does not count a worker that is being replaced.
 const maxWorkers = 5
 
+// soloEvery is the distance between the seeds of workloads that have one worker and no fault.
+const soloEvery = 5
+
 // GenerateWorkload returns the workload of a seed. These seeds are counted apart from those of [Generate].
-// A third of the workloads are steady, and most of those owe an order.
+// A solo workload owes the order of its whole queue. A third of the rest are steady too,
+// and most of those owe an order.
 // A quarter of the others are keyed, and owe the order of each key whatever happens.
 func GenerateWorkload(seed uint64) Scenario {
 	g := &workloadGenerator{generator: &generator{Rand: rand.New(rand.NewPCG(seed, 2)), features: map[string]bool{}}}
 	g.share = oneOf(g.generator, 0.3, 0.5, 0.7)
-	g.isSteady = g.IntN(3) == 0
+	g.isSolo = seed%soloEvery == 0
+	g.isSteady = g.isSolo || g.IntN(3) == 0
 	g.isKeyed = !g.isSteady && g.IntN(4) == 0
 	g.isDeadly = !g.isSteady && g.IntN(3) == 0
-	isLong := g.IntN(4) == 0
+	isLong := !g.isSolo && g.IntN(4) == 0
 	g.pace = oneOf(g.generator, quickPace, quickPace, slowPace)
 	if isLong {
 		g.pace = longPace
+	} else if g.isSolo {
+		g.pace = quickPace
 	} else if g.isSteady {
 		g.pace = oneOf(g.generator, quickPace, slowPace, slowPace)
 	}
@@ -57,7 +65,7 @@ func GenerateWorkload(seed uint64) Scenario {
 		g.add("wait", g.pick("1s", "40s", "320s"))
 	}
 	count := len(pools)
-	if !g.isKeyed && (!g.isSteady || g.IntN(3) == 0) {
+	if !g.isKeyed && !g.isSolo && (!g.isSteady || g.IntN(3) == 0) {
 		count = max(count, 1+g.IntN(maxWorkers))
 	}
 	for i := range count {
@@ -117,6 +125,8 @@ func (g *workloadGenerator) setUpWorkload() (pools []string, audit string) {
 	group := g.pick("", "", "", "", "pools=2", "pools=2 weight=9", "pools=2 hash=group-id", "pools=3 hash=colour")
 	if g.isKeyed {
 		group = g.pick("pools=2 hash=group-id", "pools=3 hash=colour")
+	} else if g.isSolo {
+		group = ""
 	}
 	s := g.add("workload", cluster, group, g.pick("", "", "", "audit=name", "audit=name", "audit=queue"))
 	return poolNames[:s.number("pools", 1)], s.text("audit")

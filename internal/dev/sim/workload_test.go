@@ -17,6 +17,7 @@ var logsAll = flag.Bool("log", false, "print all events of each workload, unshru
 // quickWorkloads are the seeds that run if no flag asks for others. They are cheap, and differ in kind.
 var quickWorkloads = []uint64{
 	11, // a hash group in a cluster
+	15, // one worker and no fault
 	18, // a pause that outlasts every timeout
 	26, // a slow worker in a cluster
 	31, // a deadly job, among workers that answer late or have threads
