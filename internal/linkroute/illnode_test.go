@@ -63,7 +63,7 @@ func TestAClientThatOneNodeRefusesGetsTheNext(t *testing.T) {
 					link.attached()
 				}
 				pass(time.Second)
-				w.wantContains("the reason", w.hasProblems("hop "+w.old.url+" degraded"), w.old.port.Addr().String()+" is failing: it has refused")
+				w.wantContains("the reason", w.hasProblems("hop "+w.old.url+" degraded"), w.old.port.Addr().String()+" is failing; last error: it has refused")
 
 				client := w.dial(w.home)
 				w.old.accept()
@@ -138,7 +138,7 @@ func TestAnAddressThatGivesNoOutcomeIsNamed(t *testing.T) {
 				w.peers = nil
 			}
 			w.stall(21 * time.Second)
-			w.wantContains("the reason", w.hasProblems("hop "+w.old.url+" degraded"), w.old.port.Addr().String()+" is failing: passed senders")
+			w.wantContains("the reason", w.hasProblems("hop "+w.old.url+" degraded"), w.old.port.Addr().String()+" is failing; last error: passed senders")
 			if !senderLeaves {
 				old.settle(id, (&wire.State{Kind: wire.Accepted}).Append(nil))
 			}
