@@ -31,13 +31,13 @@ Use "routectl COMMAND --help" for more information about a command.
 func groupCommands(root *cobra.Command) {
 	const other = "other"
 	groups := []struct{ id, title, commands string }{
-		{"routes", "Routes:", "add clear delete explain list load replace store"},
+		{"routes", "Routes:", "add clear delete explain list load replace source store"},
 		{"move", "Move to another broker:", "move retire survey"},
 		{"observe", "Observe a router:", "connections hops links peers status top trace unrouted watch"},
 		{"messages", "Send and receive:", "recv send"},
 		{"edit", "More ways to change routes:", "apply canary delete-pattern insert replace-all set split"},
 		{"files", "History and checks:", "diff history lint rollback test undo"},
-		{"operate", "Operate a router:", "backup cluster drain log-level restore source state undrain user"},
+		{"operate", "Operate a router:", "backup cluster drain log-level restore state undrain user"},
 		{"systems", "Other systems:", "component relay rule"},
 		{other, "Other commands:", ""},
 	}

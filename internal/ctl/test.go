@@ -87,7 +87,11 @@ func drawTested(p *printer, v tested) {
 		p.line("nothing to test: the file has no expect list")
 		return
 	}
-	p.line(fmt.Sprintf("%d of %s hold", v.Expectations-len(v.Failures), plural(v.Expectations, "expectation")))
+	verb := "hold"
+	if v.Expectations == 1 {
+		verb = "holds"
+	}
+	p.line(fmt.Sprintf("%d of %s %s", v.Expectations-len(v.Failures), plural(v.Expectations, "expectation"), verb))
 }
 
 func hopList(hops []string) string {
