@@ -55,6 +55,7 @@ nav:
   - "Guides: traffic":
       - guides/recipes.md
       - guides/work-queues.md
+      - guides/orders.md
       - guides/rolling-out.md
       - guides/queues.md
       - guides/jms.md

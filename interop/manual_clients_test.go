@@ -73,7 +73,7 @@ func TestTheGoLinesOfTheReadme(t *testing.T) {
 func TestManualClients(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ language, fence, file string }{
-		{"Go", "go", "main.go"}, {"Python", "python", "hello.py"},
+		{"Go", "go", "main.go"}, {"go-amqp", "go", "main.go"}, {"Python", "python", "hello.py"},
 		{"JavaScript", "js", "hello.mjs"}, {"Java", "java", "Hello.java"},
 	} {
 		t.Run(c.language, func(t *testing.T) {
@@ -81,19 +81,22 @@ func TestManualClients(t *testing.T) {
 			if lines := strings.Count(source, "\n"); lines > 10 {
 				t.Errorf("the client has %d lines", lines)
 			}
-			if c.language == "Go" {
+			if c.fence == "go" {
 				source = strings.Replace(readmeProgram, "LINES", source, 1)
+			}
+			if c.language == "go-amqp" {
+				source = strings.Replace(source, "github.com/fingerpost/fingerpost/messenger", "github.com/Azure/go-amqp", 1)
 			}
 			r := startRouter(t, "r", "")
 			receiver := start(t, "receiver", routectlProgram, "--url", r.url(), "recv", "hello")
 			file := scratchFile(t, c.file, strings.ReplaceAll(source, "5672", portOf(r.addr)))
 			var program *process
 			switch c.language {
-			case "Go":
+			case "Go", "go-amqp":
 				built := filepath.Join(t.TempDir(), "hello")
 				outputIn(t, ".", "go", "build", "-o", built, file)
 				program = start(t, c.file, built)
-				program.wantLine("accepted <nil>")
+				program.wantLine(map[string]string{"Go": "accepted <nil>", "go-amqp": "<nil>"}[c.language])
 			case "Python":
 				program = start(t, c.file, pythonProgram, file)
 			case "JavaScript":

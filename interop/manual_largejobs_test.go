@@ -31,7 +31,7 @@ func TestManualLargeJobsWaitForAProtonWorker(t *testing.T) {
 	r := startRouter(t, "patient", rows("WORK", "route:workers"), "--config", writeConfig(t, filepath.Join(t.TempDir(), "router.yaml"), config))
 	r.ctl(t, "source", "add", "jobs", b.url(queue), "--to", "WORK")
 
-	worker := prepareGuideWorker(t, "Proton", portOf(r.addr))()
+	worker := prepareGuideWorker(t, "Python", portOf(r.addr))()
 	var done []string
 	for len(done) < len(jobs) {
 		if job, ok := strings.CutPrefix(worker.line(), "done "); ok {

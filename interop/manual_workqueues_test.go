@@ -24,7 +24,7 @@ func TestManualWorkersLoseNoJob(t *testing.T) {
 	t.Parallel()
 	const badJob, longJob = "oops", "3000"
 	b := startArtemis(t)
-	for _, client := range []string{"Spring", "rhea", "Proton", "Go"} {
+	for _, client := range []string{"Spring", "rhea", "Python", "Go", "go-amqp"} {
 		t.Run(client, func(t *testing.T) {
 			r := startWorkQueue(t, b)
 			jobs := []string{"1", badJob, "2", longJob, "3", "4"}
@@ -116,9 +116,9 @@ func prepareGuideWorker(t *testing.T, client, port string) func() *process {
 		file := save("js", "worker.mjs")
 		symlink(t, filepath.Join(clients, "node_modules"), filepath.Join(filepath.Dir(file), "node_modules"))
 		command = []string{nodeProgram, file}
-	case "Proton":
+	case "Python":
 		command = []string{pythonProgram, save("python", "worker.py")}
-	case "Go":
+	case "Go", "go-amqp":
 		program := filepath.Join(t.TempDir(), "worker")
 		outputIn(t, ".", "go", "build", "-o", program, save("go", "main.go"))
 		command = []string{program}

@@ -1,12 +1,3 @@
-// Compare plays seeded workloads with two versions of the product, and fails where the newer one is
-// clearly worse. "make compare" runs it at the root of the repository, and CONTRIBUTING.md says how
-// to read its findings.
-//
-//	side.go       builds the player against one version, and runs it
-//	judge.go      what is clearly worse
-//	intended.go   the differences that are meant
-//	workload/     a seed becomes a workload
-//	player/       plays one workload, and counts
 package main
 
 import (
