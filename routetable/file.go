@@ -99,6 +99,8 @@ type FileError struct {
 	Line, Column int
 	// Msg says what is wrong.
 	Msg string
+
+	isOfCurlyQuotes bool
 }
 
 func (e *FileError) Error() string {

@@ -210,7 +210,7 @@ func (l *arrowLine) found() string {
 // curly quotes around several words.
 func (l *arrowLine) explain(err error) error {
 	code, _, _ := strings.Cut(l.text, " #")
-	if i := strings.IndexAny(code, curlyDouble); i >= 0 && i < l.at && !strings.ContainsAny(code, "\"`") && !strings.Contains(err.Error(), "curly") {
+	if i := strings.IndexAny(code, curlyDouble); i >= 0 && i < l.at && !strings.ContainsAny(code, "\"`") && !isOfCurlyQuotes(err) {
 		c, _ := utf8.DecodeRuneInString(code[i:])
 		err = l.placeOf(i).errorf("a field: %v", curlyError(c))
 	}

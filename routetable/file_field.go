@@ -64,8 +64,16 @@ func CheckField(text string) error {
 	return nil
 }
 
-func curlyError(c rune) error {
-	return fmt.Errorf(`found curly quotes (%c) around it: write straight quotes (") or none`, c)
+// curlyError reports a field that is enclosed in this curly quote.
+type curlyError rune
+
+func (c curlyError) Error() string {
+	return fmt.Sprintf(`found curly quotes (%c) around it: write straight quotes (") or none`, rune(c))
+}
+
+func isOfCurlyQuotes(err error) bool {
+	file, ok := errors.AsType[*FileError](err)
+	return ok && file.isOfCurlyQuotes
 }
 
 // isInvisible reports whether c, following the character before, leaves no mark on a screen.
@@ -198,7 +206,8 @@ func (f *File) settleField(name, text, read string, err error, at place) (string
 		return text, nil
 	}
 	if err != nil {
-		return "", at.errorf("the %s: %v", name, err)
+		_, isCurly := err.(curlyError)
+		return "", &FileError{Line: at.line, Column: at.column, Msg: fmt.Sprintf("the %s: %v", name, err), isOfCurlyQuotes: isCurly}
 	}
 	return read, nil
 }

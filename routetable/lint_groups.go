@@ -90,8 +90,10 @@ func (s *Snapshot) warnLonePick(dst []Warning, routes []*Route) []Warning {
 		if r.Pick == PickFirst {
 			hint = "for a standby, give both pick first"
 		}
-		dst = append(dst, warning(r, "it is the only route with pick "+r.Pick.String()+", so both it and "+
-			short(arrowField(MaskUserinfo(routes[i].Address)))+" get every message: "+hint))
+		w := warning(r, "it is the only route with pick "+r.Pick.String()+", so both it and "+
+			short(arrowField(MaskUserinfo(routes[i].Address)))+" get every message: "+hint)
+		w.isLonePick = true
+		dst = append(dst, w)
 	}
 	return dst
 }

@@ -231,7 +231,13 @@ type Warning struct {
 	What string `json:"what"`
 
 	isUnroutedName bool
+	isLonePick     bool
 }
+
+// IsLonePick reports whether no other route has the route's pick, so that it gets every message.
+//
+// It serves the router itself.
+func (w Warning) IsLonePick() bool { return w.isLonePick }
 
 // IsUnroutedName reports whether the route leads to a name that no route matches. That is no mistake
 // if receivers will attach at the name.

@@ -171,9 +171,7 @@ func (n pickCounts) group() (name string, rule routetable.Pick) {
 // warnOfFanOut warns if the messages of a failover or a split get more copies than before.
 func warnOfFanOut(e patternEdit) []routetable.Warning {
 	chooses := func(r *routetable.Route) bool { return r.Pick != routetable.PickAll }
-	isTold := func(w routetable.Warning) bool {
-		return w.Pattern == e.routes[0].Pattern && strings.Contains(w.What, "get every message")
-	}
+	isTold := func(w routetable.Warning) bool { return w.Pattern == e.routes[0].Pattern && w.IsLonePick() }
 	if !slices.ContainsFunc(e.old, chooses) || slices.ContainsFunc(e.given, isTold) {
 		return nil
 	}

@@ -82,14 +82,14 @@ func (c *Core) summaryOf(before, after *routetable.Snapshot, pattern string) str
 	var parts []string
 	hasVerb := false
 	for _, x := range changes {
-		text := x.describe()
+		text, isRole := x.describe()
 		if x.old == nil && c.isUnusable(x.new) {
 			text = "added, but its address is unusable"
 		}
-		if hasVerb {
-			text = strings.TrimPrefix(text, "is now ")
+		if isRole && !hasVerb {
+			text = "is now " + text
+			hasVerb = true
 		}
-		hasVerb = hasVerb || strings.HasPrefix(text, "is now ")
 		if text != "" {
 			parts = append(parts, labelOf(x)+" "+text)
 		}
@@ -129,25 +129,26 @@ func pairRoutes(before, after *routetable.Snapshot, pattern string) (changes []r
 	return changes, isReordered
 }
 
-// describe returns what has become of the route, or "" if nothing has.
-func (c routeChange) describe() string {
+// describe returns what has become of the route, or "" if nothing has. If isRole is set, the text
+// is only the route's new role, and needs a verb.
+func (c routeChange) describe() (text string, isRole bool) {
 	switch role := c.newRole; {
 	case c.new == nil:
-		return "removed"
+		return "removed", false
 	case c.isSole && role.Kind == pick.RoleCopy && (c.old == nil || c.oldRole.Kind != pick.RoleCopy):
-		return "gets all messages"
+		return "gets all messages", false
 	case c.old == nil && role.Kind == pick.RoleShare:
-		return "added with " + role.String()
+		return "added with " + role.String(), false
 	case c.old == nil:
-		return "added as " + rolePhrase(role)
+		return "added as " + rolePhrase(role), false
 	case role.String() == c.oldRole.String():
-		return describeColumns(c.old, c.new)
+		return describeColumns(c.old, c.new), false
 	case role.Kind == pick.RoleShare && c.oldRole.Kind != pick.RoleOptional && c.oldRole.Kind != pick.RoleFallback:
-		return pick.PercentText(c.oldRole.Share) + " → " + role.String()
+		return pick.PercentText(c.oldRole.Share) + " → " + role.String(), false
 	case role.Kind == pick.RoleShare:
-		return c.oldRole.String() + " → " + role.String()
+		return c.oldRole.String() + " → " + role.String(), false
 	default:
-		return "is now " + rolePhrase(role)
+		return rolePhrase(role), true
 	}
 }
 
