@@ -287,7 +287,7 @@ func (c Apply) ops(s *routetable.Snapshot) (ops []routetable.Op, err error) {
 		if err != nil && len(c.Commands) == 1 {
 			return nil, err
 		} else if err != nil {
-			return nil, refuse(StatusBadRequest, "op %d: %v", i+1, err)
+			return nil, refuseOp(StatusBadRequest, i, "%v", err)
 		}
 		ops = append(ops, more...)
 	}

@@ -1,9 +1,11 @@
 package admin
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // The status codes of AMQP Management answers (AMQP Management 1.0 working draft, 3.1). They are
@@ -41,6 +43,32 @@ func Refuse(status int, format string, args ...any) error { return refuse(status
 
 func refuse(status int, format string, args ...any) *Error {
 	return &Error{Status: status, Text: fmt.Sprintf(format, args...)}
+}
+
+// opError is the refusal of one command of a batch.
+type opError struct {
+	index int // counted from 0
+	err   error
+}
+
+func (e *opError) Error() string { return fmt.Sprintf("op %d: %v", e.index+1, e.err) }
+
+// refuseOp refuses a batch because of the command with this index.
+func refuseOp(status, index int, format string, args ...any) *Error {
+	cause := &opError{index, fmt.Errorf(format, args...)}
+	return &Error{Status: status, Text: cause.Error(), Err: cause}
+}
+
+// RefusedOp returns the number of the command for which a batch was refused, counted from 1, and the
+// reason without that number. The number is 0 if the error concerns no single command.
+func RefusedOp(err error) (number int, reason string) {
+	if e, ok := errors.AsType[*opError](err); ok {
+		return e.index + 1, e.err.Error()
+	}
+	if e, ok := errors.AsType[*routetable.OpError](err); ok {
+		return e.Op + 1, e.Err.Error()
+	}
+	return 0, ""
 }
 
 // conditionOf returns the AMQP error condition for the status of a failed request.

@@ -95,6 +95,11 @@ func replyWith(q request, a answer, err error) Reply {
 func answerError(err error, a answer) answer {
 	a.body = nil
 	a.status, a.text = statusOf(err)
+	if number, reason := RefusedOp(err); number > 0 && a.status != StatusInternal {
+		properties := map[string]any{"op": uint64(number), "opError": validText(reason)}
+		maps.Copy(properties, a.properties)
+		a.properties = properties
+	}
 	return a
 }
 
@@ -123,6 +128,12 @@ func statusOf(err error) (int, string) {
 		return StatusInternal, err.Error() // The operator needs the disk's error.
 	}
 	return StatusInternal, "internal error"
+}
+
+// IsBadRequest reports whether a router would answer an error with StatusBadRequest.
+func IsBadRequest(err error) bool {
+	status, _ := statusOf(err)
+	return status == StatusBadRequest
 }
 
 // dispatch runs one request for Core.handle.

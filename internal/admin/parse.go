@@ -324,25 +324,25 @@ func (a args) batch() (Command, error) {
 	for i, v := range list {
 		m, ok := v.(map[string]any)
 		if !ok {
-			return nil, refuse(StatusBadRequest, "op %d: must be a map, got %s", i+1, kindOf(v))
+			return nil, refuseOp(StatusBadRequest, i, "must be a map, got %s", kindOf(v))
 		}
 		word, err := args(m).text("operation")
 		if err == nil && word == "" {
 			word, err = args(m).text("verb")
 		}
 		if err != nil {
-			return nil, refuse(StatusBadRequest, "op %d: %v", i+1, err)
+			return nil, refuseOp(StatusBadRequest, i, "%v", err)
 		}
 		switch word = strings.ToUpper(word); word {
 		case "":
-			return nil, refuse(StatusBadRequest, "op %d: operation: missing", i+1)
+			return nil, refuseOp(StatusBadRequest, i, "operation: missing")
 		case "APPLY":
-			return nil, refuse(StatusBadRequest, "op %d: APPLY inside of APPLY", i+1)
+			return nil, refuseOp(StatusBadRequest, i, "APPLY inside of APPLY")
 		}
 		cmd, err := parseCommand(word, m)
 		if err != nil {
 			status, _ := statusOf(err)
-			return nil, refuse(status, "op %d: %s: %v", i+1, word, err)
+			return nil, refuseOp(status, i, "%s: %v", word, err)
 		}
 		c.Commands = append(c.Commands, cmd)
 	}

@@ -118,7 +118,7 @@ func planInTurn(commands []Command, s *routetable.Snapshot) ([]routetable.Op, er
 			return err
 		}
 		status, text := statusOf(err)
-		return refuse(status, "op %d: %s", i+1, text)
+		return refuseOp(status, i, "%s", text)
 	}
 	rowsOf := s.RowsOf
 	draft := sync.OnceValue(s.Draft)

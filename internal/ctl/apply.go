@@ -7,14 +7,13 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/textfile"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -64,7 +63,7 @@ func applyCommand(r *run) *cobra.Command {
 			r.progress.set("applying " + plural(len(edits), "edit"))
 			x, err := ed.apply(c.Context(), edits, o)
 			if err != nil {
-				return atScriptLine(err, inputName(argv[0]), lines)
+				return atScriptLine(err, inputName(argv[0]), lines, o.ifRevision)
 			}
 			x.Warnings = append(x.Warnings, warnings...)
 			return r.printResult(x)
@@ -114,32 +113,30 @@ func checkRegular(name string) error {
 	return nil
 }
 
-// opNumber matches the prefix by which the error of a batch names the refused op.
-var opNumber = regexp.MustCompile(`^op (\d+)(?:, [a-z-]+)?: `)
-
-// otherRevision matches the error of --if-revision, which concerns no line of the file.
-var otherRevision = regexp.MustCompile(`^the table is at revision \d+, not \d+`)
-
-// atScriptLine replaces the op's number in an error with the line of the file. The error of a
-// single edit may have no number.
-func atScriptLine(err error, name string, lines []int) error {
+// atScriptLine names the line of the file whose edit was refused. The error of a single edit may have
+// no number. A router of release 0.11.0 gives the number only in its text, which then stays as it is.
+func atScriptLine(err error, name string, lines []int, ifRevision *uint64) error {
 	f, ok := errors.AsType[*fault](err)
 	if !ok {
 		return err
 	}
-	n := 1
-	m := opNumber.FindStringSubmatch(f.text)
-	if m != nil {
-		n, _ = strconv.Atoi(m[1])
+	number, reason := admin.RefusedOp(err)
+	if refusal, ok := errors.AsType[*statusError](err); ok {
+		revision, isKnown := whole(refusal.properties["revision"])
+		if isKnown && ifRevision != nil && uint64(revision) != *ifRevision { // That concerns no line.
+			return err
+		}
+		number = int(wholeOr(refusal.properties["op"], 0))
+		reason = stringOf(refusal.properties, "opError")
 	}
-	if n > len(lines) || (m == nil && (len(lines) != 1 || otherRevision.MatchString(f.text))) {
+	if number == 0 && len(lines) == 1 {
+		number = 1
+		reason = f.text
+	}
+	if number < 1 || number > len(lines) {
 		return err
 	}
-	text := f.text
-	if m != nil {
-		text = text[len(m[0]):]
-	}
-	return &fault{status: f.status, text: fmt.Sprintf("%s: line %d: %s", name, lines[n-1], text), err: err}
+	return &fault{status: f.status, text: fmt.Sprintf("%s: line %d: %s", name, lines[number-1], oneLine(reason)), err: err}
 }
 
 // parseScript turns an apply file into edits, each with its line. An error names file and line.

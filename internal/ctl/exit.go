@@ -32,6 +32,9 @@ func failure(format string, args ...any) error {
 	return &fault{status: exitNo, text: fmt.Sprintf(format, args...)}
 }
 
+// refusedChange returns the failure of a change that a table has refused.
+func refusedChange(err error) error { return &fault{status: exitNo, text: err.Error(), err: err} }
+
 func usage(format string, args ...any) error {
 	return &fault{status: exitUsage, text: fmt.Sprintf(format, args...)}
 }

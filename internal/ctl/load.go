@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"regexp"
 
 	"github.com/spf13/cobra"
 
@@ -96,16 +95,15 @@ func keepMatchMode(ctx context.Context, ed editor, f *routetable.File) (err erro
 	return err
 }
 
-// ofFile adds the file's name to an error that has only a line number. Such an error is found only
-// when the file is applied to the table.
+// ofFile adds the file's name to a refusal of its content. Such an error is found only when the file
+// is applied to the table.
 func ofFile(verb string, err error, name string) error {
-	if f, ok := errors.AsType[*fault](err); ok && atLine.MatchString(f.text) {
+	isOfContent := hasStatus(err, admin.StatusBadRequest) || admin.IsBadRequest(err)
+	if f, ok := errors.AsType[*fault](err); ok && isOfContent {
 		return &fault{status: f.status, text: verb + ": " + name + ": " + f.text, err: err}
 	}
 	return err
 }
-
-var atLine = regexp.MustCompile(`^line \d+, column \d+: |^the file is refused`)
 
 func inputName(arg string) string {
 	if arg == "-" {

@@ -275,15 +275,16 @@ func readReply(msg *amqp.Message) (reply, error) {
 	r := reply{status: int(status), properties: msg.ApplicationProperties, body: received(msg.Value)}
 	if status >= 300 {
 		text, _ := msg.ApplicationProperties["statusDescription"].(string)
-		return r, &statusError{status: int(status), text: text}
+		return r, &statusError{status: int(status), text: text, properties: r.properties}
 	}
 	return r, nil
 }
 
 // statusError is a management answer that is a refusal.
 type statusError struct {
-	status int
-	text   string
+	status     int
+	text       string
+	properties map[string]any
 }
 
 func (e *statusError) Error() string {
