@@ -599,5 +599,8 @@ func TestAFollowedFileIsReadAsItWasSaved(t *testing.T) {
 	d.wantRows("orders>127.0.0.1:7001 audit>null")
 	d.replace("a.routes", "match: all\n“a” --> h\n")
 	d.wantRows("“a”>h")
+	d.replace("a.routes", "match: all\n")
+	d.wantError("the file is empty")
+	d.wantRows("“a”>h")
 	d.eventually("a warning", func() bool { return strings.Contains(d.log.String(), "kept as it was stored") })
 }
