@@ -28,7 +28,7 @@ func harmOf(p problem.Problem) harm {
 		return harmsSome
 	case p.State == string(problem.HopDraining), p.State == string(problem.HopDrained):
 		return harmsSome
-	case p.State == problem.StateFailing:
+	case p.State == problem.StateFailing, p.State == string(problem.SourcePaused): // A rejection has paused it.
 		return harmsMost
 	}
 	return harmsAll

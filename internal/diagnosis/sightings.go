@@ -30,6 +30,9 @@ func (s *sightings) note(now time.Time, causes []*cause) {
 	maps.DeleteFunc(s.byKey, func(_ sightingKey, x sighting) bool { return now.Sub(x.last) > returnsWithin })
 	for _, c := range causes {
 		since := c.since
+		if began := c.began(now); began.After(since) { // Its effects have done more harm since then.
+			since = began
+		}
 		key := sightingKey{c.Key, c.harm()}
 		if x, wasSeen := s.byKey[key]; wasSeen {
 			since = earlier(since, x.since)
