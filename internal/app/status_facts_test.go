@@ -150,6 +150,12 @@ func TestMessagesThatFailBecauseOfADrainAreAnError(t *testing.T) {
 			t.Errorf("%q does not warn of pay alone:\n%s", words, out)
 		}
 	}
+	s.ctl("source", "add", "jobs", "amqp://"+s.at["amqp"]+"/jobs", "--to", "pay")
+	s.ctl("undrain", hop)
+	if out := s.ctl("drain", hop); !strings.Contains(out, "the drain leaves pay without a route") || !strings.Contains(out, "a source's jobs wait") {
+		t.Errorf("senders can use the name of a source too, but the drain says:\n%s", out)
+	}
+	s.ctl("source", "delete", "jobs")
 	s.keepSending("safe")
 	if p := s.awaitProblem(problem.TypeHop, "drained"); problem.HealthOf(s.problems()) != "WARNING" {
 		t.Errorf("got %+v, want only a warning while no message fails", p)

@@ -65,18 +65,22 @@ func (hs *hopSet) warnOfNames(s *routetable.Snapshot, hop pick.Drained) (warning
 	}
 	_, isName := hop.Name()
 	var stranded []string
+	exception := ""
 	for _, r := range affected {
 		name, _ := pattern.LiteralOf(r.Pattern)
 		switch rest := others[groupOfRoute(r)]; {
 		case rest != nil && isName:
 			warnings = append(warnings, fmt.Sprintf("the messages of %s do not wait: the share of %s goes to %s", r.Pattern, hop, problem.ListSome(rest)))
-		case rest == nil && !r.Optional && r.Mode == routetable.ModeMessage && (name == "" || !isPulledTo[name]):
+		case rest == nil && !r.Optional && r.Mode == routetable.ModeMessage:
 			stranded = append(stranded, r.Pattern)
+			if name != "" && isPulledTo[name] {
+				exception = "; a source's jobs wait without a limit"
+			}
 		}
 	}
 	if stranded != nil {
-		warnings = append(warnings, fmt.Sprintf("the drain leaves %s without a route that can take its place: those messages wait, and fail after %v",
-			problem.ListSome(stranded), hs.node.options.DeliveryTimeout))
+		warnings = append(warnings, fmt.Sprintf("the drain leaves %s without a route that can take its place: those messages wait, and fail after %v%s",
+			problem.ListSome(stranded), hs.node.options.DeliveryTimeout, exception))
 	}
 	return warnings
 }
