@@ -66,7 +66,7 @@ func TestATargetThatIsMissingOrForbiddenIsAnOutageOfItsLinkOnly(t *testing.T) {
 			bad := s.put(text("bad", "x"), false)
 			r.until("the hop is refused", func() bool { return r.hopAt(b).State == "refused" })
 			s.wantAccepted(s.put(text("good", "x"), false))
-			if h := r.hopAt(b); h.State != "connected" || h.Condition != string(condition) || !strings.HasPrefix(h.Reason, "link to bad: ") {
+			if h := r.hopAt(b); h.State != "connected" || h.Condition != string(condition) || !strings.HasPrefix(h.Reason, "link to bad refused or closed: ") {
 				t.Errorf("beside a link that works: %+v", h)
 			}
 			if got := s.outcome(bad); got != "released" || !slices.Equal(b.bodies(), []string{"x"}) {

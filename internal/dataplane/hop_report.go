@@ -173,7 +173,7 @@ func (p *peer) describeQueues(x *HopState, at int64) {
 		x.Condition = ""
 	case refused != nil:
 		why := refused.attachment.refusal
-		x.setReason(problem.Finding{Reason: refused.describe(), Error: why.Reason})
+		x.setReason(problem.Finding{Reason: refused.describe() + " refused or closed", Error: why.Reason})
 		x.Condition = string(why.Condition)
 	}
 }
