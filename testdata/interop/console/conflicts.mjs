@@ -82,6 +82,24 @@ await withConsole(url, async (page) => {
   await apply();
   assert.ok(await has("lost"));
 
+  // The history also shows what became of a drain, and of a source.
+  const submitWithoutAnswer = async (path, verb) => {
+    const isWrite = ({ pathname, search }) => pathname === `/api/v1/${path}` && search === "";
+    await page.route(isWrite, (route) => route.fetch().then(() => route.abort("connectionreset")), { times: 1 });
+    await dialog.getByRole("button", { name: verb, exact: true }).click();
+    await sees("Your change was applied.");
+    await button("Dismiss").click();
+  };
+  await visit(page, "Hops");
+  await button("Drain a hop").click();
+  await field("Hop").fill("amqp://127.0.0.1:1");
+  await submitWithoutAnswer("hops/drain", "Drain");
+  await visit(page, "Sources");
+  await button("Add source").click();
+  await field("Name").fill("jobs ");
+  await field("URL").fill("amqp://127.0.0.1:1/jobs");
+  await submitWithoutAnswer("sources", "Add");
+
   // A frozen router is offline. An edit that waits for it stays in view until the history has it.
   await previewRoute(page, "frozen");
   await turn("freeze");

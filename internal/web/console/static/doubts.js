@@ -1,6 +1,6 @@
 // Edits whose answer is missing. An edit is conditional on the revision of its preview, so the next revision shows what became of it.
 import { useEffect, useState } from "preact/hooks";
-import { bus, url, usePoll } from "./api.js";
+import { bus, NoAnswer, url, usePoll } from "./api.js";
 import { columnsOf } from "./format.js";
 import { html } from "./ui.js";
 
@@ -33,29 +33,55 @@ export function useFate(preview) {
 
 export const MAY_BE_APPLIED = "Your change may have been applied: the router's answer is missing, and the history does not show it so far.";
 
-/** Keeps an edit in view after its dialog has closed. @param {Change} preview */
-export const leaveInDoubt = (preview) => bus.dispatchEvent(new CustomEvent("doubt", { detail: preview }));
+/** @typedef {{ revision: number, object: ObjectChange }} ObjectEdit the change of a drain or a source, and the revision before it */
 
-/** @param {{ preview: Change, onDismiss: () => void }} props */
-function Doubt({ preview, onDismiss }) {
-  const isApplied = useFate(preview);
+/** Keeps an edit in view after its dialog has closed. @param {Change | ObjectEdit} edit */
+export const leaveInDoubt = (edit) => bus.dispatchEvent(new CustomEvent("doubt", { detail: edit }));
+
+/** Waits for the answer to an edit, and leaves the edit in doubt if there is none. @param {ObjectEdit} edit @param {Promise<unknown>} answer */
+export async function awaitObjectEdit(edit, answer) {
+  try {
+    await answer;
+  } catch (error) {
+    if (!(error instanceof NoAnswer && edit.object)) throw error;
+    leaveInDoubt(edit);
+  }
+}
+
+/** @param {string} text @param {boolean | undefined} isApplied @param {() => void} onDismiss */
+const fateView = (text, isApplied, onDismiss) => html`
+  <p class="notice ${isApplied ? "ok" : "warning"}" role="status">
+    ${text} <button type="button" class="small" onClick=${onDismiss}>Dismiss</button>
+  </p>`;
+
+/** @param {{ edit: Change, onDismiss: () => void }} props */
+function Doubt({ edit, onDismiss }) {
+  const isApplied = useFate(edit);
   const fate = isApplied
-    ? `Your change was applied, as revision ${preview.revision + 1}.`
+    ? `Your change was applied, as revision ${edit.revision + 1}.`
     : "Your change was not applied: another came first.";
-  return html`
-    <p class="notice ${isApplied ? "ok" : "warning"}" role="status">
-      ${isApplied === undefined ? MAY_BE_APPLIED : fate} <button type="button" class="small" onClick=${onDismiss}>Dismiss</button>
-    </p>`;
+  return fateView(isApplied === undefined ? MAY_BE_APPLIED : fate, isApplied, onDismiss);
+}
+
+/** The edit of an object is not conditional, so any later revision may have it. @param {{ edit: ObjectEdit, onDismiss: () => void }} props */
+function ObjectDoubt({ edit: { revision, object }, onDismiss }) {
+  const [isApplied, setApplied] = useState(false);
+  /** @type {import("./api.js").Polled<Diff>} */
+  const { data: diff } = usePoll(isApplied ? null : url("diff", { from: revision, limit: 1 }));
+  useEffect(() => {
+    if (diff?.objects?.some(({ name, change }) => name === object.name && change === object.change)) setApplied(true);
+  }, [diff]);
+  return fateView(isApplied ? "Your change was applied." : MAY_BE_APPLIED, isApplied, onDismiss);
 }
 
 /** Shows the edits that were left in doubt. */
 export function Doubts() {
-  const [previews, setPreviews] = useState(/** @type {Change[]} */ ([]));
+  const [edits, setEdits] = useState(/** @type {(Change | ObjectEdit)[]} */ ([]));
   useEffect(() => {
-    const add = (/** @type {Event} */ event) => setPreviews((old) => [...old, /** @type {CustomEvent} */ (event).detail]);
+    const add = (/** @type {Event} */ event) => setEdits((old) => [...old, /** @type {CustomEvent} */ (event).detail]);
     bus.addEventListener("doubt", add);
     return () => bus.removeEventListener("doubt", add);
   }, []);
-  const dismiss = (/** @type {Change} */ preview) => () => setPreviews(previews.filter((other) => other !== preview));
-  return previews.map((preview) => html`<${Doubt} key=${preview} preview=${preview} onDismiss=${dismiss(preview)} />`);
+  const dismiss = (/** @type {Change | ObjectEdit} */ edit) => () => setEdits(edits.filter((other) => other !== edit));
+  return edits.map((edit) => html`<${"object" in edit ? ObjectDoubt : Doubt} key=${edit} edit=${edit} onDismiss=${dismiss(edit)} />`);
 }

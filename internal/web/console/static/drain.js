@@ -1,6 +1,7 @@
 // The questions that begin and end the drain of a hop, or of a name's receivers.
 import { useEffect, useState } from "preact/hooks";
 import { messageOf, request, url } from "./api.js";
+import { awaitObjectEdit } from "./doubts.js";
 import { visible } from "./format.js";
 import { useSettled } from "./hooks.js";
 import { announce, code, Field, html, typed } from "./ui.js";
@@ -11,8 +12,11 @@ const ABOUT_NAME =
 
 /** @param {"drain" | "undrain"} verb @param {string} hop */
 async function operate(verb, hop) {
-  const { data } = await request("POST", url(`hops/${verb}`), { body: { hop } });
-  announce([`${data.hop} is ${verb === "drain" ? "being drained" : "no longer drained"}.`, ...data.warnings].join(" "));
+  const { data: preview } = await request("POST", url(`hops/${verb}`, { dryRun: true }), { body: { hop } });
+  const answer = request("POST", url(`hops/${verb}`), { body: { hop } }).then(({ data }) =>
+    announce([`${data.hop} is ${verb === "drain" ? "being drained" : "no longer drained"}.`, ...data.warnings].join(" ")),
+  );
+  await awaitObjectEdit({ revision: preview.revision, object: preview.objects?.[0] }, answer);
 }
 
 /** Shows the warnings of a drain's dry run, or why it would be refused. @param {{ hop: string }} props */

@@ -1,6 +1,6 @@
 // The card that says which routes a message would take and why, and that sends a test message.
 import { useState } from "preact/hooks";
-import { trimmed } from "./format.js";
+import { trimmed, visible } from "./format.js";
 import { peerOf } from "./hopnames.js";
 import { NAME, useExplanation } from "./lookup.js";
 import { problemTone, stateWord } from "./states.js";
@@ -39,7 +39,7 @@ function hopView({ pattern, address, hop = "", optional }, directory, role) {
   return html`
     <div class="step hop lit ${problem ? problemTone(problem) : ""}">
       <div>${soft(optional ? `${kind}, optional` : kind)}${destinationLink(hop, directory.labelOf(route))}${role}${problemChip(problem) ?? state}</div>
-      ${dialled?.reason && html`<p class="soft">${dialled.reason}</p>`}
+      ${dialled?.reason && html`<p class="soft">${visible(dialled.reason)}</p>`}
     </div>`;
 }
 

@@ -20,7 +20,7 @@ function placeOf(problem) {
 /** A name whose routes lead to no receiver is unrouted too, but needs no further route. @param {Problem} problem */
 export const lacksRoute = ({ type, hasRoute }) => type === "unrouted" && !hasRoute;
 
-/** Returns one problem for each cause, as LinesOf in internal/admin does. @param {Problem[]} problems */
+/** Returns one problem for each cause, as LinesOf in internal/problem does. @param {Problem[]} problems */
 function foldCauses(problems) {
   /** @type {Map<string | Problem, Problem>} */
   const byCause = new Map();

@@ -1,4 +1,4 @@
-// The one word and the one colour of each state. StateWord in internal/admin gives routectl the same words.
+// The one word and the one colour of each state. StateWord in internal/problem gives routectl the same words.
 
 /** JSON tells these states of a hop apart. To an operator, they all mean that it is down. */
 const DOWN_STATES = ["away", "failed", "refused", "unreachable", "standby-down"];

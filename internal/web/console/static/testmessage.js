@@ -1,7 +1,7 @@
 // The form that sends a test message.
 import { useState } from "preact/hooks";
 import { LONG_MS, request, url } from "./api.js";
-import { millis } from "./format.js";
+import { millis, visible } from "./format.js";
 import { useAction } from "./hooks.js";
 import { chip, Field, failure, html, soft, submitted } from "./ui.js";
 
@@ -24,6 +24,6 @@ export function TestMessage({ address, properties }) {
     ${failure(error)}
     <div role="status">
       ${busy && html`<p class="result soft">Waiting for the outcome…</p>`}
-      ${result && html`<p class="result">${chip(result.outcome)} ${soft(`after ${millis(result.ms)}`)} ${result.condition} ${result.description}</p>`}
+      ${result && html`<p class="result">${chip(result.outcome)} ${soft(`after ${millis(result.ms)}`)} ${visible([result.condition, result.description].join(" "))}</p>`}
     </div>`;
 }

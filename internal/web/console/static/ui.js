@@ -71,8 +71,8 @@ export function tags(route, omitted = []) {
 export const figure = (label, value, detail) =>
   html`<div class="card"><dt>${label}</dt><dd><b>${value}</b><span class="soft">${detail}</span></dd></div>`;
 
-/** @param {Markup} text */
-export const soft = (text) => text && html`<span class="soft">${text}</span>`;
+/** A plain text may be a peer's, so its control characters are spelled out. @param {Markup} text */
+export const soft = (text) => text && html`<span class="soft">${typeof text === "string" ? visible(text) : text}</span>`;
 
 /** @param {string | undefined} text */
 export const failure = (text) => (text ? html`<p class="notice error" role="alert">${text}</p>` : null);

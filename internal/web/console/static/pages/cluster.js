@@ -1,5 +1,5 @@
 import { url, usePoll } from "../api.js";
-import { count } from "../format.js";
+import { count, visible } from "../format.js";
 import { PAGE_SIZE, useListing } from "../hooks.js";
 import { stateWord } from "../states.js";
 import { Card, chip, code, failure, Heading, html, Listing, soft, table } from "../ui.js";
@@ -21,7 +21,7 @@ const Troubles = ({ members }) =>
   html`
     <${Card} title="Reasons and warnings">
       <ul class="problems">
-        ${members.map((m) => html`<li key=${m.name}><b>${m.name}</b><p class="soft">${[m.reason, m.warning].filter(Boolean).join("; ")}</p></li>`)}
+        ${members.map((m) => html`<li key=${m.name}><b>${m.name}</b><p class="soft">${visible([m.reason, m.warning].filter(Boolean).join("; "))}</p></li>`)}
       </ul>
     <//>`;
 

@@ -15,7 +15,7 @@ function hopView(hop, directory) {
   return html`
     <div class="address">${label && html`<b>${visible(label)}</b> `}${hopLink(hop.name)}</div>
     ${problem?.pattern && html`<div class="note">The route ${code(problem.name)} is ${problemWord(problem)}.</div>`}
-    ${hop.reason ? html`<div class="note">${hop.reason}</div>` : lastError(hop)}${addressesView(hop)}`;
+    ${hop.reason ? html`<div class="note">${visible(hop.reason)}</div>` : lastError(hop)}${addressesView(hop)}`;
 }
 
 /** The connection between two members is not one of a hop's own. @param {Hop} hop */

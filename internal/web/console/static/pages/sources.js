@@ -1,8 +1,15 @@
 import { request, url } from "../api.js";
+import { awaitObjectEdit } from "../doubts.js";
 import { count, rate } from "../format.js";
 import { useListing, useRates } from "../hooks.js";
 import { mayAffectAll } from "../rights.js";
 import { actions, chip, code, Field, Heading, html, Listing, rowButton, soft, table, useQuestion } from "../ui.js";
+
+/** @param {string} name @param {"added" | "removed"} change @param {() => Promise<unknown>} send */
+async function editSource(name, change, send) {
+  const { data: status } = await request("GET", url("status"));
+  await awaitObjectEdit({ revision: status.revision, object: { name: `source/${name}`, change } }, send());
+}
 
 /** @param {PageProps} props */
 export function Sources(props) {
@@ -21,7 +28,7 @@ export function Sources(props) {
           <${Field} label="To" name="to" hint="The name that its messages are routed by" />
           <${Field} label="Selector" name="selector" />
         </div>`,
-      action: (body) => request("POST", url("sources"), { body }),
+      action: (body) => editSource(body.name.trim(), "added", () => request("POST", url("sources"), { body })),
     });
   const buttons = (/** @type {Source} */ { name, state, origin }) => {
     const path = `sources/${encodeURIComponent(name)}`;
@@ -32,7 +39,9 @@ export function Sources(props) {
       state === "paused" &&
         button("Resume", "The held message is tried again.", () => request("POST", url(`${path}/resume`), { body: {} })),
       origin === "operator" &&
-        button("Delete", "The router stops pulling. What it has not settled stays in the queue.", () => request("DELETE", url(path))),
+        button("Delete", "The router stops pulling. What it has not settled stays in the queue.", () =>
+          editSource(name, "removed", () => request("DELETE", url(path))),
+        ),
     ];
   };
   return html`
