@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/admin/backup"
 	"github.com/fingerpost/fingerpost/internal/base/owner"
 )
@@ -99,7 +99,7 @@ func (d *download) call(ctx context.Context, operation string) (reply, error) {
 
 func (d *download) begin() error {
 	a, err := d.call(d.ctx, backup.OpBegin)
-	if err != nil && strings.Contains(err.Error(), "no such operation") {
+	if hasStatus(err, admin.StatusNotImplemented) {
 		return failure("backup: this router's release does not support backups: stop it and copy its state directory")
 	}
 	d.session = stringOf(a.body, "session")

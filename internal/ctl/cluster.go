@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
 func clusterCommand(r *run) *cobra.Command {
@@ -37,7 +39,7 @@ func clusterStatusCommand(r *run) *cobra.Command {
 			defer m.close()
 			members, err := queryEntities(c.Context(), m, "member")
 			if err != nil {
-				return explainNoCluster(err)
+				return explainNoCluster(err, admin.StatusNotFound)
 			}
 			return r.print(members, func(p *printer) {
 				v.draw(p, members)
@@ -72,9 +74,10 @@ func reportedCell(value any) string {
 	return strings.Join(names, ",")
 }
 
-// explainNoCluster rewords the answer of a router that has no entity type member.
-func explainNoCluster(err error) error {
-	if text := err.Error(); strings.Contains(text, `no entity type "member"`) || strings.Contains(text, "no such operation") {
+// explainNoCluster rewords the answer of a router that has no entity type member. status is what such a
+// router answers to the request.
+func explainNoCluster(err error, status int) error {
+	if hasStatus(err, status) {
 		return failure("the router is in no cluster: its configuration has no cluster.name")
 	}
 	return err
@@ -124,7 +127,7 @@ func (r *run) operateCluster(ctx context.Context, operation string, arguments ma
 	defer m.close()
 	a, err := (&remote{caller: m}).do(ctx, call{operation: operation, kind: "member", body: arguments})
 	if err != nil {
-		return explainNoCluster(err)
+		return explainNoCluster(err, admin.StatusNotImplemented)
 	}
 	body, _ := plain(a.body).(map[string]any)
 	result := entity(body)

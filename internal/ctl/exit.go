@@ -32,8 +32,8 @@ func failure(format string, args ...any) error {
 	return &fault{status: exitNo, text: fmt.Sprintf(format, args...)}
 }
 
-// refusedChange returns the failure of a change that a table has refused.
-func refusedChange(err error) error { return &fault{status: exitNo, text: err.Error(), err: err} }
+// failureOf is failure for an error whose fields the callers still need.
+func failureOf(err error) error { return &fault{status: exitNo, text: err.Error(), err: err} }
 
 func usage(format string, args ...any) error {
 	return &fault{status: exitUsage, text: fmt.Sprintf(format, args...)}

@@ -94,18 +94,18 @@ func errNoRevisions() error { return usage("--if-revision: a file has no revisio
 // do runs a command on the table, and writes the file if the table has changed.
 func (t *local) do(cmd admin.Command, dryRun bool) (result, error) {
 	if err := admin.CheckWhens(cmd, t.table.Snapshot()); err != nil {
-		return result{}, refusedChange(err)
+		return result{}, failureOf(err)
 	}
 	ops, err := admin.Plan(cmd, t.table.Snapshot())
 	if err != nil {
-		return result{}, refusedChange(err)
+		return result{}, failureOf(err)
 	}
 	if len(ops) == 0 {
 		return result{Note: "nothing to do"}, nil
 	}
 	ch, err := t.table.Apply(ops...)
 	if err != nil {
-		return result{}, refusedChange(err)
+		return result{}, failureOf(err)
 	}
 	x := resultOf(ch)
 	x.Warnings = append(x.Warnings, admin.EditWarnings(cmd, ch, t.table.Snapshot())...)
@@ -166,7 +166,7 @@ func (t *local) load(_ context.Context, f *routetable.File, o loadOptions) (resu
 	}
 	failures, err := admin.TestLoad(cmd, t.table.Snapshot(), o.strict)
 	if err != nil {
-		return result{}, refusedChange(err)
+		return result{}, failureOf(err)
 	}
 	if !o.dryRun && !o.merge {
 		t.file = t.loaded(f)

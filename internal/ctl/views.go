@@ -209,7 +209,7 @@ func queryEntities(ctx context.Context, m caller, kind string) ([]entity, error)
 			properties: map[string]any{"entityType": kind, "offset": uint64(len(all)), "count": uint64(pageRows)},
 		})
 		if status, ok := errors.AsType[*statusError](err); ok {
-			return nil, failure("%v", status)
+			return nil, failureOf(status)
 		}
 		if err != nil {
 			return nil, err
