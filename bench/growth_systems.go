@@ -49,14 +49,17 @@ var otherSystems = []operation{
 	{"Rembus: n components expose a method each, and are called", 300, func(x *site, n int) {
 		mesh := x.startMesh()
 		x.measure(func() {
-			for i := range n {
+			exposers := numbered(n, func(i int) *client {
 				c := x.joinMesh(mesh, "")
 				rembusCall(c, rembusAdmin, shop(i), map[string]any{"cmd": "expose"})
-				go c.respond(func(m []byte) { c.queue(rembus(rembusResponse, m[3:idEnd], 0, []int{1})) })
-			}
+				return c
+			})
 			caller := x.joinMesh(mesh, "")
 			for _, i := range x.random.Perm(n) {
-				rembusCall(caller, rembusRequest, shop(i), nil, []int{1})
+				caller.send(rembus(rembusRequest, fmt.Appendf(nil, "%08d", i), shop(i), nil, []int{1}), 1)
+				request := awaitRembus(exposers[i], rembusRequest)
+				exposers[i].send(rembus(rembusResponse, request[3:idEnd], 0, []int{1}), 1)
+				awaitRembus(caller, rembusResponse)
 			}
 		})
 	}},
@@ -194,9 +197,12 @@ func beReactive(c *client, lookBack time.Duration) {
 	rembusCall(c, rembusAdmin, "__config__", map[string]any{"cmd": "reactive", "status": true, "msg_from": float64(lookBack)})
 }
 
-// awaitRembus skips messages until one has the type.
-func awaitRembus(c *client, kind byte) {
-	for must(c.next())[1] != kind {
+// awaitRembus skips messages until one has the type, and returns that one.
+func awaitRembus(c *client, kind byte) []byte {
+	for {
+		if m := must(c.next()); len(m) > 1 && m[1] == kind {
+			return m
+		}
 	}
 }
 

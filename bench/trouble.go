@@ -54,11 +54,10 @@ func during(members int, begin func(x *troubleSite, n int)) func(*site, int) {
 	}
 }
 
-// start starts the routers, with a table and further configuration for the first.
-func (x *troubleSite) start(table, config string) {
-	var args []string
+// start starts the routers, with a table and further configuration and arguments for the first.
+func (x *troubleSite) start(table, config string, args ...string) {
 	if table != "" {
-		args = []string{"--table", x.write("table.routes", table)}
+		args = append(args, "--table", x.write("table.routes", table))
 	}
 	x.startMembers(x.members, config, args...)
 }
@@ -115,7 +114,7 @@ func fanOutTable(n int) string {
 // beginFanOut gives only the first name a receiver. Another name gets one and loses it before each message.
 func beginFanOut(x *troubleSite, n int) {
 	ctx := context.Background()
-	x.start(fanOutTable(n), "")
+	x.start(fanOutTable(n), "", "--fan-out", "lenient") // Otherwise no message would pass.
 	s := x.session()
 	r := must(s.NewReceiver(ctx, shop(0), nil))
 	sender := must(s.NewSender(ctx, "all", nil))
