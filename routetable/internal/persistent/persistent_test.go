@@ -175,7 +175,7 @@ func TestSingleChangesToALongListRarelyCopyIt(t *testing.T) {
 		if !slices.Equal(m.Get(hash), want) || m.Count(hash) != len(want) || !slices.Equal(old.Get(hash), had) {
 			t.Fatalf("after edit %d, the new version or the old one has the wrong slots", o)
 		}
-		if &m.Get(hash)[0] != &m.Get(hash)[0] {
+		if first, again := m.Get(hash), m.Get(hash); &first[0] != &again[0] {
 			t.Fatal("each Get copies the slots")
 		}
 	}
