@@ -94,7 +94,7 @@ func (t *moveRouter) sources(ctx context.Context) (all []move.Source, err error)
 			IsCarrier: e["carry"] == true, IsStored: e.text("origin") == routetable.OriginOperator,
 			RunsAt:    strings.FieldsFunc(e.text("runsAt"), func(r rune) bool { return r == ',' }),
 			IsRunning: problem.SourceState(e.text("state")) == problem.SourceRunning,
-			State:     e.text("state"), Trouble: cmp.Or(e.text("waitingFor"), e.text("lastError")),
+			State:     e.text("state"), Trouble: cell(cmp.Or(e.text("waitingFor"), e.text("lastError"))),
 			Received: uint64(e.number("received")), Unsettled: uint64(e.number("inFlight") + e.number("held")),
 		})
 	}

@@ -11,7 +11,7 @@ import (
 
 // Refusal is why a link, a session or a connection to a hop ended. The zero value is an orderly end.
 type Refusal struct {
-	Reason    string      // the whole error on one line, for an operator
+	Reason    string      // the whole error, with its line breaks
 	Condition wire.Symbol // taken from the hop's error frame; empty if it sent none
 	Text      string      // the description in that frame
 	ByFrame   bool        // the hop sent a detach, end or close with an error
@@ -24,7 +24,7 @@ func RefusalOf(err error) (r Refusal) {
 	if err == nil {
 		return r
 	}
-	r.Reason = fmt.Sprintf("%.300s", strings.Join(strings.Fields(err.Error()), " ")) // RabbitMQ sends stack traces
+	r.Reason = fmt.Sprintf("%.1000s", err.Error()) // RabbitMQ sends stack traces.
 	if e, ok := errors.AsType[*engine.LinkError](err); ok && e.Remote {
 		r.Condition = e.Condition
 		r.Text = e.Text

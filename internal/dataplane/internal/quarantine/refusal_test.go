@@ -34,9 +34,9 @@ func TestWhatABrokersErrorSaysOfAMessage(t *testing.T) {
 	}
 }
 
-func TestAStackTraceBecomesOneShortLine(t *testing.T) {
-	r := RefusalOf(&engine.LinkError{Condition: "amqp:internal-error", Text: strings.Repeat("at\n\tline ", 100), Remote: true})
-	if len(r.Reason) != 300 || strings.ContainsAny(r.Reason, "\n\t") {
+func TestAStackTraceKeepsItsLinesUpToALimit(t *testing.T) {
+	r := RefusalOf(&engine.LinkError{Condition: "amqp:internal-error", Text: strings.Repeat("at\n\tline ", 1000), Remote: true})
+	if len(r.Reason) != 1000 || !strings.Contains(r.Reason, "at\n\tline at") {
 		t.Errorf("got %q", r.Reason)
 	}
 }
