@@ -41,7 +41,7 @@ func ShownProblem(c Caller, p problem.Problem) problem.Problem {
 	return ProblemOf(e)
 }
 
-// handleProblems answers with report, which is the JSON of a ProblemReport. With the argument local, it
+// handleProblems answers with report, which is the JSON of a problem.Report. With the argument local, it
 // asks no other member.
 func (c *Core) handleProblems(caller Caller, a args) (answer, error) {
 	if c.problems == nil {

@@ -17,7 +17,7 @@ import (
 )
 
 // One router and a cluster of three get the same workers and senders, and must tell the same story.
-// The package forwarder compares the workers' shares and the outcomes, with a simulated clock.
+// The package dataplane compares the workers' shares and the outcomes, with a simulated clock.
 
 // story is what status and list say, without the figures that depend on time.
 func (s *router) story() string {

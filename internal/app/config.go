@@ -267,7 +267,7 @@ func (l *Limits) spool() int64 {
 	return max(int64(*l.Spool), 1)
 }
 
-// routeWaitOption converts a key routeWait for forwarder, where 0 is the default and a negative
+// routeWaitOption converts a key routeWait for the node, where 0 is the default and a negative
 // value turns waiting off.
 func routeWaitOption(configured *Duration) time.Duration {
 	if configured == nil {

@@ -32,7 +32,7 @@ func (h Hop) busy() int {
 }
 
 // Resolver finds the hops of one message, for callers that keep no plan. It chooses as the
-// forwarder does, but allocates where a group picks one of its routes. Use it once.
+// data plane does, but allocates where a group picks one of its routes. Use it once.
 type Resolver struct {
 	Table    *routetable.Snapshot
 	Property func(name string) (string, bool)

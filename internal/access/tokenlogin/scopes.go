@@ -118,7 +118,7 @@ func (r *rights) add(scope string) error {
 }
 
 // grantCache lets tokens with the same list share its grants. That saves a table for each login, and lets the
-// forwarder check an address once for all of them.
+// data plane check an address once for all of them.
 type grantCache struct {
 	mu     sync.Mutex
 	byList map[string]*access.Grants

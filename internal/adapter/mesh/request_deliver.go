@@ -7,8 +7,8 @@ import (
 )
 
 // A request for a method goes to one of its exposers. Suppose that alice and bob expose add, and the
-// forwarder picks alice. If she cannot take the request, her subscription returns ErrGone, and the
-// forwarder tries bob. The copy is accepted once the request is sent. The response returns by the
+// node picks alice. If she cannot take the request, her subscription returns ErrGone, and the
+// node tries bob. The copy is accepted once the request is sent. The response returns by the
 // session's pending requests (request.go), and not through the data plane.
 
 // deliverRequests sends requests in order, and stops at the first that the peer cannot take.
