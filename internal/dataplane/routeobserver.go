@@ -135,12 +135,17 @@ func (c *routeCounts) activeTotals() map[uint64]downroute.Counts {
 			continue
 		}
 		sum := downroute.Counts{Matched: r.matched.Load()}
-		sum.Lately = uint64(uint32(sum.Matched) - r.forRates[0].matched)
+		sum.MatchedLately = uint64(uint32(sum.Matched) - r.forRates[0].matched)
 		for _, part := range [...]*routeCount{r.routeCount, r.caused.Load()} {
-			if part != nil {
-				f := part.failures.read()
-				sum.Accepted += part.delivered.Load()
-				sum.Failed += f.total()
+			if part == nil {
+				continue
+			}
+			f := part.failures.read()
+			accepted := part.delivered.Load()
+			sum.Accepted += accepted
+			sum.Failed += f.total()
+			if part.place > 0 {
+				sum.AcceptedLately += uint64(uint32(accepted) - c.active.all[part.place-1].forRates[0].accepted)
 			}
 		}
 		totals[r.id] = sum

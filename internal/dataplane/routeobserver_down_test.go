@@ -128,3 +128,23 @@ func TestADownRouteGetsNoWarningWhileItsMessagesWait(t *testing.T) {
 		}
 	})
 }
+
+func TestARouteWhoseReceiverLeavesAfterABurstGetsNoWarning(t *testing.T) {
+	runSimulated(t, "all were accepted", func(t *testing.T) {
+		r := start(t, dataplane.Options{}, "n --> route:svc")
+		receiver := r.accepting("svc")
+		s := r.send("n")
+		for range 20 {
+			s.put(body("", 1), false)
+		}
+		pass(100 * time.Millisecond)
+		if got := receiver.arrived(); got != 20 {
+			t.Fatalf("%d messages have arrived, want 20", got)
+		}
+		receiver.close()
+		pass(15 * time.Second)
+		if all := r.observer().DownRoutes(); len(all) != 0 {
+			t.Errorf("got %+v, want no warning", all)
+		}
+	})
+}

@@ -23,7 +23,8 @@ const (
 type Counts struct {
 	Matched, Accepted, Failed uint64
 
-	Lately uint64 // the part of Matched that came in the last few seconds
+	// These are the parts of Matched and Accepted from the last few seconds.
+	MatchedLately, AcceptedLately uint64
 }
 
 // Watch follows the routes that miss messages. The zero value is ready for use.
@@ -55,12 +56,14 @@ func (w *Watch) Follow(now time.Time, table *routetable.Snapshot, roles *pick.Ro
 	var problems []problem.Problem
 	for id, present := range counts {
 		before, wasActive := w.counts[id]
-		if !wasActive && present.Lately > 1 { // Messages that have waited for a route are counted together, as they fail.
+		if !wasActive && present.MatchedLately > 1 { // Messages that have waited for a route are counted together, as they fail.
 			before = present
-			before.Matched -= present.Lately
+			before.Matched -= present.MatchedLately
+			before.Accepted -= present.AcceptedLately
 			wasActive = true
 		}
-		before.Lately = present.Lately
+		before.MatchedLately = present.MatchedLately
+		before.AcceptedLately = present.AcceptedLately
 		missed, wasDown := w.outages[id]
 		if !wasDown && (present == before || present.Accepted > before.Accepted) {
 			continue // It is idle or delivers. Finding its role would cost far more.
