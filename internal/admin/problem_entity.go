@@ -54,7 +54,7 @@ func entityOfProblem(p problem.Problem) Entity {
 // ProblemOf returns the problem that an entity of ProblemList describes.
 func ProblemOf(e Entity) problem.Problem {
 	text := func(name string) string { s, _ := e[name].(string); return s }
-	since, _ := time.Parse(time.RFC3339, text("since")) // An older router gives none.
+	since, _ := time.Parse(time.RFC3339, text("since")) // A problem may have none.
 	omitted, _ := e["omitted"].(uint64)
 	p := problem.Problem{
 		Severity: text("severity"), Type: text("subject"), Name: text("name"), State: text("state"), Reason: text("reason"),

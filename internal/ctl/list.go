@@ -51,7 +51,7 @@ type rowCount struct {
 	Dropped   uint64 `json:"dropped"`            // rejected, not taken, or not sent in time
 	LastUsed  string `json:"lastUsed,omitempty"` // RFC 3339, UTC; empty if never used
 
-	*admin.Traffic // nil for a router of an earlier release
+	*admin.Traffic // nil if the router has sent none
 }
 
 // MarshalJSON writes the route's columns, followed by its counters and its standing if it has any.
@@ -225,7 +225,7 @@ func (x row) isMissingMessages() bool {
 }
 
 func (x row) failedShareCell() string {
-	if !x.hasTraffic() || x.standing.Role == "" { // A router of an earlier release does not know it.
+	if !x.hasTraffic() || x.standing.Role == "" {
 		return ""
 	}
 	f := x.figures()

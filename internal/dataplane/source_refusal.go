@@ -104,7 +104,7 @@ func (d *delivery) noteRelease(c *Copy) {
 	switch {
 	case d.link.source() == nil:
 		d.extra.pull.noteReleaseForMember(t.hop.Text)
-	case links == nil: // The receiver is here, or at a member of an earlier release.
+	case links == nil: // The outcome names no link, as when the receiver is at this member.
 		d.countRelease(c, t.hop.Text)
 	default:
 		for _, link := range links {

@@ -46,7 +46,7 @@ func LinesOf(all []ClusterProblem) (lines []ClusterProblem) {
 	for _, p := range all {
 		i, isListed := at[p.Cause]
 		switch {
-		case !isListed || p.Cause == "": // An older router names no causes.
+		case !isListed || p.Cause == "": // Problems without a cause share no line.
 			at[p.Cause] = len(lines)
 			lines = append(lines, p)
 		case p.Summary != "" || p.Also != "":

@@ -15,8 +15,7 @@ import (
 // only to routers after an outage. Like any publish, it also gets a handover (see handover.go).
 
 // forRouters is appended to the publisher's name in such a record. No component name contains a
-// control character. An older release reads the suffix as an unknown tenant, and delivers the
-// record to no subscriber.
+// control character. The suffix is part of the stored format.
 const forRouters = ".\x01"
 
 // crossing is the node's dataplane.Retainer.
