@@ -15,6 +15,7 @@ func TestABundleIsReadWholeOrRefusedWithItsLine(t *testing.T) {
 		"each part has a mark":           {bundle: "\ufeff" + part + "\ufeff" + part},
 		"both parts are in UTF-16":       {bundle: wide + wide},
 		"lines end in CR":                {bundle: strings.ReplaceAll(part+part, "\n", "\r")},
+		"a mark follows a CR":            {bundle: strings.ReplaceAll(part+"\ufeff"+part, "\n", "\r")},
 		"there are comments":             {bundle: "B\xfcro\n" + part + "# -----BEGIN CERTIFICATE-----\n" + part},
 		"the second part is in UTF-16":   {part + wide, "line 4"},
 		"the first part is in UTF-16":    {wide + part, "line 4"},

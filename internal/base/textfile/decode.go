@@ -33,10 +33,11 @@ func removeInnerMarks(text string) string {
 	return b.String()
 }
 
-// ReplaceLoneCRs makes every line break LF or CR LF.
+// ReplaceLoneCRs makes every line break LF or CR LF. It also removes a byte order mark behind a
+// lone CR, which Decode does not take for the start of a line.
 func ReplaceLoneCRs(text string) string {
 	if n := strings.Count(text, "\r"); n == 0 || n == strings.Count(text, "\r\n") {
 		return text
 	}
-	return strings.NewReplacer("\r\n", "\r\n", "\r", "\n").Replace(text)
+	return removeInnerMarks(strings.NewReplacer("\r\n", "\r\n", "\r", "\n").Replace(text))
 }
