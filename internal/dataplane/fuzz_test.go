@@ -203,7 +203,7 @@ func (m *inMemory) leave(hands ...*manualClient) {
 
 // conversations are what clients may say: recorded ones, and made ones.
 func conversations(t testing.TB) (all [][]byte) {
-	files, err := filepath.Glob(filepath.Join("..", "testdata", "conversations", "*.bytes"))
+	files, err := filepath.Glob(filepath.Join("..", "..", "testdata", "conversations", "*.bytes"))
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no conversations: %v", err)
 	}
