@@ -127,7 +127,7 @@ func TestARefusedLinkShowsWithItsConditionAndText(t *testing.T) {
 	s := r.send("")
 	x := s.put(text("q", "x"), false)
 	r.until("the hop is refused", func() bool { h := r.node.Hops(); return len(h) == 1 && h[0].State == "refused" })
-	if h := r.node.Hops()[0]; h.Condition != "amqp:not-implemented" || !strings.HasSuffix(h.Reason, "amqp:not-implemented: a target needs an address") {
+	if h := r.node.Hops()[0]; h.Condition != "amqp:not-implemented" || !strings.HasSuffix(h.Reason, "amqp:not-implemented: a target\nneeds an address") {
 		t.Errorf("got %+v", h)
 	}
 	b.do(func() { b.script.refuses = nil })
