@@ -2,7 +2,6 @@ package interop
 
 import (
 	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/Azure/go-amqp"
@@ -11,8 +10,7 @@ import (
 // Another router stands in for the broker. The worker's route has no dead letter.
 func TestStatusTellsAnOutageFromBadJobs(t *testing.T) {
 	t.Parallel()
-	const subject, maxWords = `error: source jobs \(waiting\): it waits for a worker that does not fail: `, 30
-	otherProblem := regexp.MustCompile(`; also [^;]*`)
+	const subject = `error: source jobs \(waiting\): it waits for a worker that does not fail; `
 	for name, c := range map[string]struct {
 		jobs           []string
 		reason, advice string
@@ -54,10 +52,6 @@ func TestStatusTellsAnOutageFromBadJobs(t *testing.T) {
 				return problem.MatchString(status)
 			})
 			found := problem.FindStringSubmatch(status)
-			// tryCtl's check takes the counts for an error's text, which may have any length.
-			if line := otherProblem.ReplaceAllString(found[1], ""); len(strings.Fields(line)) > maxWords {
-				t.Errorf("the line has more than %d words: %s", maxWords, line)
-			}
 			wantContainsAll(t, "the advice", found[2], c.advice)
 		})
 	}

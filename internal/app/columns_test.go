@@ -90,7 +90,7 @@ func TestEveryColumnReachesEveryPlace(t *testing.T) {
 // views makes a route the whole table, and returns what each place shows of it.
 func (s *storeSite) views(route string) map[string]string {
 	s.Helper()
-	s.routectl(0, "load", s.write("empty.routes", "match: all\n"))
+	s.routectl(0, "load", s.write("empty.yaml", "routes: []\n"))
 	file := s.write("sample.routes", route+"\n")
 	s.routectl(0, "load", file)
 	_, explained := s.run("explain", "p", "-o", "json")
