@@ -40,10 +40,11 @@ func (s *session) replayFilter(r *replay) retain.Filter {
 
 // textsOf returns what the topics of a topic: pattern have in common: their name, or some levels.
 func textsOf(pattern string) []string {
-	if name, ok := routepattern.LiteralOf(pattern); ok {
-		return []string{strings.TrimPrefix(name, "topic:")}
+	topic := strings.TrimPrefix(pattern, "topic:")
+	if routepattern.IsPlain(pattern) {
+		return []string{topic}
 	}
-	levels := strings.Split(strings.TrimPrefix(pattern, "topic:"), "/")
+	levels := strings.Split(topic, "/")
 	return slices.DeleteFunc(levels, func(level string) bool { return level == "" || strings.Contains(level, "*") })
 }
 

@@ -7,22 +7,24 @@ import (
 )
 
 func TestAReplayFindsItsTopicsAmongOthers(t *testing.T) {
-	topics := []string{"a/b", "a/c/d", "x/b", "ab/c", "e"}
+	topics := []string{"a/b", "a/c/d", "x/b", "ab/c", "e", `\\host\share`, `dir\file/50`}
 	for name, c := range map[string]struct {
 		subscriptions []string
 		route         [2]string // an operator's
 		want          []string
 		readsAll      bool
 	}{
-		"names":                 {subscriptions: []string{"e", "a/b"}, want: []string{"a/b", "e"}},
-		"a level":               {subscriptions: []string{"*/b"}, want: []string{"a/b", "x/b"}},
-		"many levels":           {subscriptions: []string{"a/**"}, want: []string{"a/b", "a/c/d"}},
-		"a part of a level":     {subscriptions: []string{"a*/c"}, want: []string{"ab/c"}},
-		"no fixed level":        {subscriptions: []string{"*/*/*"}, want: []string{"a/c/d"}, readsAll: true},
-		"a route to another":    {subscriptions: []string{"e"}, route: [2]string{"topic:x/b", "peer:bob"}, want: []string{"e"}},
-		"an operator's route":   {subscriptions: []string{"e"}, route: [2]string{"topic:x/b", "peer:al$$ice"}, want: []string{"e"}, readsAll: true},
-		"an operator's glob":    {subscriptions: []string{"e"}, route: [2]string{"glob:topic:?/b", "peer:al$$ice"}, want: []string{"e"}, readsAll: true},
-		"a route with captures": {subscriptions: []string{"e"}, route: [2]string{"topic:to/*", "peer:$1"}, want: []string{"e"}, readsAll: true},
+		"names":                  {subscriptions: []string{"e", "a/b"}, want: []string{"a/b", "e"}},
+		"two backslashes":        {subscriptions: []string{`\\host\share`, "e"}, want: []string{"e", `\\host\share`}},
+		"a backslash and a star": {subscriptions: []string{`dir\*/50`}, want: []string{`dir\file/50`}},
+		"a level":                {subscriptions: []string{"*/b"}, want: []string{"a/b", "x/b"}},
+		"many levels":            {subscriptions: []string{"a/**"}, want: []string{"a/b", "a/c/d"}},
+		"a part of a level":      {subscriptions: []string{"a*/c"}, want: []string{"ab/c"}},
+		"no fixed level":         {subscriptions: []string{"*/*/*"}, want: []string{"a/c/d"}, readsAll: true},
+		"a route to another":     {subscriptions: []string{"e"}, route: [2]string{"topic:x/b", "peer:bob"}, want: []string{"e"}},
+		"an operator's route":    {subscriptions: []string{"e"}, route: [2]string{"topic:x/b", "peer:al$$ice"}, want: []string{"e"}, readsAll: true},
+		"an operator's glob":     {subscriptions: []string{"e"}, route: [2]string{"glob:topic:?/b", "peer:al$$ice"}, want: []string{"e"}, readsAll: true},
+		"a route with captures":  {subscriptions: []string{"e"}, route: [2]string{"topic:to/*", "peer:$1"}, want: []string{"e"}, readsAll: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := startRouter(t, retentionOptions(t.TempDir()))
@@ -32,6 +34,9 @@ func TestAReplayFindsItsTopicsAmongOthers(t *testing.T) {
 					bob.send(publishOf("other", n))
 				}
 				bob.send(publishOf(topic, i))
+			}
+			for n := range 100 {
+				bob.send(publishOf("other", n))
 			}
 			bob.barrier()
 			alice := r.dial("alice", "ws")
