@@ -88,11 +88,14 @@ func (l *simpleLine) item() *yaml.Node {
 		}
 		n.Content = append(n.Content, key, value)
 	}
-	if l.take("} ") {
-		l.skipSpaces()
-		n.LineComment = l.text[l.at:]
+	if l.text[l.at:] == "}" {
+		return n
 	}
-	if l.text[l.at:] != "}" && !isSimpleComment(n.LineComment) {
+	if !l.take("} ") {
+		return nil
+	}
+	l.skipSpaces()
+	if n.LineComment = l.text[l.at:]; !isSimpleComment(n.LineComment) {
 		return nil
 	}
 	return n

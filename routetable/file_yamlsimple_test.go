@@ -53,6 +53,23 @@ func TestASimpleListGivesTheNodesOfTheYAMLParser(t *testing.T) {
 	}
 }
 
+func TestLinesOfRandomWordsAreReadAsTheYAMLParserReadsThem(t *testing.T) {
+	words := strings.Fields(`a a a a 1 -1 +1 010 0o7 0x1F 1_000 1e3 1. .5 .inf .NaN null Null ~ true False yes off 2020-01-01
+		. ... --- - @a a@ << = "" "1" "null" "a'b" "a\"b" 'a' &x *x !!str a:b a#b é`)
+	ends := []string{"}", "}", "}", "} # a", "}# a", "} }", "}  }", "}}", "} ", "},", "}: a", ", }", ""}
+	random := rand.New(rand.NewPCG(3, 4))
+	word := func() string { return words[random.IntN(len(words))] }
+	simple := 0
+	for range 20_000 {
+		if checkSimpleList(t, "- {"+word()+": "+word()+", a: "+word()+ends[random.IntN(len(ends))]+"\n") {
+			simple++
+		}
+	}
+	if simple < 1000 {
+		t.Errorf("only %d lines were simple", simple)
+	}
+}
+
 func FuzzSimpleList(f *testing.F) {
 	f.Add(simpleList)
 	f.Fuzz(func(t *testing.T, text string) {
