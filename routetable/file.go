@@ -51,7 +51,7 @@ type File struct {
 	snapshot *Snapshot   // set by PackedFile: the table whose memory holds records
 	// packer is set while the file is read. Routes then holds only the last two routes.
 	packer *packer
-	route  fileRoute // the route of the arrow form that is being read
+	route  fileRoute // the route that is being read
 	masked bool      // see Mask
 
 	live     []Route // routes of live connections, written as comments

@@ -57,10 +57,7 @@ func (f *File) editedParts(yaml bool) (parts []string, ok bool) {
 	}
 	whole := *f
 	whole.old = old
-	whole.Routes = make([]Route, f.Len())
-	for i := range whole.Routes {
-		f.at(i, &whole.Routes[i])
-	}
+	whole.Routes = f.unpacked()
 	text, _, ok := whole.edited(yaml)
 	return []string{text}, ok
 }
@@ -78,9 +75,10 @@ func (f *File) editedExcerpt(yaml bool) (parts []string, ok bool) {
 	x.showChanges(f.records)
 	small := *f
 	var err error
-	if small.old, err = parseFile("", x.cutText(), false); err != nil || !x.shows(small.old.Routes) {
+	if small.old, err = parseExcerpt(x.cutText(), f.old.yaml); err != nil || !x.shows(small.old.Routes) {
 		return nil, false
 	}
+	small.Routes = make([]Route, 0, len(small.old.Routes))
 	for i, rec := range f.records {
 		if at := x.indexes[rec.slot()]; at == 0 || x.shown[at-1] {
 			small.Routes = append(small.Routes, Route{})
@@ -92,6 +90,19 @@ func (f *File) editedExcerpt(yaml bool) (parts []string, ok bool) {
 		return nil, false
 	}
 	return x.restore(text, edited.Routes)
+}
+
+// parseExcerpt parses a part of a file that has been checked as a whole.
+func parseExcerpt(text string, yaml bool) (f *File, err error) {
+	f = newFile(text, false)
+	f.yaml = yaml
+	if yaml {
+		err = f.parseYAML(text, true)
+	} else {
+		err = f.parseArrow(text)
+	}
+	f.compiled = nil // An edit needs only the text, and these take half of the memory.
+	return f, err
 }
 
 // shows reports whether routes are exactly the routes that the excerpt should contain.
@@ -230,8 +241,12 @@ func (x *excerpt) cutText() string {
 	}
 }
 
-// markerLine returns the line that replaces a run in the excerpt.
-func (x *excerpt) markerLine(run hiddenRun) string { return x.marker + tabletext.LineBreak(run.text) }
+// markerLine returns the line that replaces a run in the excerpt. It is indented like the run, so that
+// a simple YAML list stays simple.
+func (x *excerpt) markerLine(run hiddenRun) string {
+	indent := run.text[:len(run.text)-len(strings.TrimLeft(run.text, " "))]
+	return indent + x.marker + tabletext.LineBreak(run.text)
+}
 
 // restore puts the runs back into the edited excerpt, given its text and its routes. It reports false if
 // routes with the same value of the column order would be listed in another sequence than in the table.

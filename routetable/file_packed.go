@@ -72,6 +72,15 @@ func (f *File) All() iter.Seq[*Route] {
 	}
 }
 
+// unpacked returns a copy of the routes, whether the file is packed or not.
+func (f *File) unpacked() []Route {
+	routes := make([]Route, f.Len())
+	for i := range routes {
+		f.at(i, &routes[i])
+	}
+	return routes
+}
+
 // at copies route i to r.
 func (f *File) at(i int, r *Route) {
 	if f.records == nil {

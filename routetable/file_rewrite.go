@@ -28,10 +28,11 @@ func (f *File) edited(yaml bool) (text string, back *File, ok bool) {
 		return "", nil, false
 	}
 	doc := tabletext.Document{Text: old.text, IsYAML: yaml, Tree: old.doc, Match: old.Match.String()}
+	doc.Rows = make([]tabletext.Row, len(old.Routes))
 	for i := range old.Routes {
-		doc.Rows = append(doc.Rows, textRow(&old.Routes[i]))
+		doc.Rows[i] = textRow(&old.Routes[i])
 	}
-	var rows []tabletext.Row
+	rows := make([]tabletext.Row, 0, len(f.Routes))
 	for _, r := range tableOrder(f.Routes) {
 		rows = append(rows, textRow(r))
 	}
@@ -39,10 +40,10 @@ func (f *File) edited(yaml bool) (text string, back *File, ok bool) {
 	if !ok {
 		return "", nil, false
 	}
-	back, err := ParseFile("", []byte(text))
+	back, err := parseEdited(text)
 	if err == nil && !f.sameMarks(back) {
 		text = f.correctMarks(text, back)
-		if back, err = ParseFile("", []byte(text)); err == nil && !f.sameMarks(back) {
+		if back, err = parseEdited(text); err == nil && !f.sameMarks(back) {
 			return "", nil, false
 		}
 	}
@@ -55,6 +56,16 @@ func (f *File) edited(yaml bool) (text string, back *File, ok bool) {
 		return "", nil, false
 	}
 	return text, back, true
+}
+
+// parseEdited is ParseFile for a text that is only compared. It takes the cheaper way of a packed file.
+func parseEdited(text string) (*File, error) {
+	f, err := parseFile("", text, true)
+	if err == nil {
+		f.Routes = f.unpacked()
+		f.records = nil
+	}
+	return f, err
 }
 
 // sameMarks reports whether every route of other has the "# from" comment that f would give it.

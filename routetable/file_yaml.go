@@ -108,9 +108,19 @@ func (f *File) yamlRoot(root *yaml.Node, pieces yamlPieces) error {
 			f.list = true
 			f.hasRoutes = v.Kind == yaml.SequenceNode
 			f.comments.routes = head
-			if err := pieces.eachRoute(f.yamlRoute); err != nil {
+			var earlier []*yaml.Node // An edit of the text needs the whole tree, unless the file is packed.
+			err := pieces.eachRoute(func(n *yaml.Node) error {
+				if f.packer != nil {
+					return f.yamlRoute(n)
+				}
+				earlier = append(earlier, n)
+				return nil
+			})
+			if err != nil {
 				return err
 			}
+			v.Content = append(earlier, v.Content...)
+			f.Routes = slices.Grow(f.Routes, len(earlier))
 			return eachItem(v, "routes", MaxYAMLRows, tooManyRoutes, f.yamlRoute)
 		case "expect":
 			f.list = true
@@ -124,7 +134,8 @@ func (f *File) yamlRoot(root *yaml.Node, pieces yamlPieces) error {
 }
 
 func (f *File) yamlRoute(n *yaml.Node) error {
-	r := &fileRoute{op: Op{Route: NewRoute("", "")}}
+	f.route = fileRoute{op: Op{Route: NewRoute("", "")}}
+	r := &f.route
 	before := commentLines(n.HeadComment)
 	after := ""
 	origin, listed := listedOrigin(n)

@@ -11,7 +11,7 @@ const arrow = "-->"
 func (d *Document) arrowSheet(syntax Syntax) (*sheet, bool) {
 	s := newSheet(d.Text)
 	y := sourceOf(s.pieces[0].text)
-	s.pieces = nil
+	s.pieces = make([]piece, 0, len(y.lines))
 	routes := 0
 	at := 0 // the first line that is in no piece yet
 	matchFrom := -1

@@ -52,14 +52,14 @@ func (p *piece) changed(r *Row, n *notation) (piece, bool) {
 	if p.route.Address != r.Address {
 		set["address"] = true
 	}
-	for _, c := range n.columns {
+	for _, c := range slices.Concat(p.route.Cells, r.Cells) { // All other columns have their default.
 		text := n.textOf(r, c.Name)
 		if text == n.textOf(p.route, c.Name) {
 			continue
 		}
 		f := p.field(c.Name)
 		switch {
-		case text != c.Default || (f != nil && p.commented(f)):
+		case text != n.column(c.Name).Default || (f != nil && p.commented(f)):
 			set[c.Name] = true
 		case f == nil:
 			return q, false

@@ -122,7 +122,13 @@ func (n *notation) column(name string) Column {
 
 // textOf returns the text of a route's field, or the column's default if the route does not set it.
 func (n *notation) textOf(r *Row, name string) string {
-	for _, c := range r.fields() {
+	switch name {
+	case "pattern":
+		return r.Pattern
+	case "address":
+		return r.Address
+	}
+	for _, c := range r.Cells {
 		if c.Name == name {
 			return c.Text
 		}

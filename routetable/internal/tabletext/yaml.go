@@ -91,6 +91,7 @@ func (s *sheet) splitRoutes(y *yamlSource, t yamlTree, rows []Row) (ok bool) {
 	if len(t.routes.Content) != len(rows) {
 		return false
 	}
+	s.pieces = make([]piece, 0, len(rows)+2)
 	routes := make([]placedRoute, len(rows))
 	for i, n := range t.routes.Content {
 		routes[i], ok = y.route(n)
