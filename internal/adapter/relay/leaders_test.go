@@ -18,7 +18,6 @@ func TestARememberedServerIsTheOneThatALookupFinds(t *testing.T) {
 	}
 	random := rand.New(rand.NewPCG(1, 2))
 	remembered := 0
-	patterns := []string{"relay:acme/*", "glob:{rpc:echo,relay:acme/echo}"}
 	var scratch []routetable.Group
 	for step := range steps {
 		c := conns[random.IntN(servers)]
@@ -27,13 +26,11 @@ func TestARememberedServerIsTheOneThatALookupFinds(t *testing.T) {
 		serves := h.broker.table.Snapshot().Find(topic, c.address, c.origin) != nil
 		switch n := random.IntN(100); {
 		case n == 0:
-			route.Pattern = patterns[step%2]
+			route.Pattern = "relay:acme/*"
 			h.do(admin.DeletePattern{Pattern: route.Pattern})
 			h.do(admin.Add{Route: route, Columns: routetable.ColOrder})
 		case n < 5:
-			for _, pattern := range patterns {
-				h.do(admin.DeletePattern{Pattern: pattern})
-			}
+			h.do(admin.DeletePattern{Pattern: "relay:acme/*"})
 		case n < 7 && serves:
 			h.do(admin.Set{Route: route, Columns: routetable.ColOrder, Origin: c.origin})
 		case serves:

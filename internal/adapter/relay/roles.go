@@ -112,9 +112,7 @@ func (r *roles) poke() {
 
 // fitsRelay reports whether a pattern can match a relay: address.
 func fitsRelay(pattern string) bool {
-	if glob, ok := strings.CutPrefix(pattern, "glob:"); ok {
-		return strings.Contains(glob, "relay") // The scheme may be one of several alternatives.
-	}
+	pattern = strings.TrimPrefix(pattern, "glob:")
 	return len(pattern) > 6 && strings.EqualFold(pattern[:6], "relay:")
 }
 
