@@ -454,14 +454,14 @@ func (p *Pattern) Capture(dst []int, addr string) []int {
 	return dst
 }
 
-// LiteralOf reverses Quote for the Messenger dialect. It returns the one name that a pattern
-// without wildcards matches, and reports false for any other pattern.
+// LiteralOf reverses Quote. It returns the one name that a pattern without wildcards matches, and
+// reports false for any other pattern, and for every glob.
 func LiteralOf(pattern string) (name string, ok bool) {
-	if strings.HasPrefix(pattern, GlobPrefix) {
-		return "", false
-	}
-	if !strings.ContainsAny(pattern, `*%\`) {
+	if IsPlain(pattern) {
 		return pattern, true
+	}
+	if strings.HasPrefix(pattern, GlobPrefix) || strings.HasPrefix(pattern, TopicPrefix) {
+		return "", false
 	}
 	var b strings.Builder
 	for i := 0; i < len(pattern); i++ {

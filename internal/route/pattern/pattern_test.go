@@ -388,6 +388,21 @@ func TestQuotePattern(t *testing.T) {
 	})
 }
 
+func TestLiteralOfAgreesWithTheCompiler(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		text := rapid.SampledFrom([]string{"", "topic:"}).Draw(t, "dialect") +
+			rapid.StringOfN(rapid.SampledFrom([]rune(`ab/*%\`)), 1, 6, -1).Draw(t, "pattern")
+		p, err := Compile(text)
+		if err != nil {
+			t.Skip(err)
+		}
+		name, ok := LiteralOf(text)
+		if ok != p.IsLiteral() || (ok && name != p.Literals[0]) {
+			t.Fatalf("LiteralOf(%q) is %q, %v; the pattern has the literals %q", text, name, ok, p.Literals)
+		}
+	})
+}
+
 // TestMatchingDoesNotBlowUp gives each matcher what hurts backtracking ones.
 func TestMatchingDoesNotBlowUp(t *testing.T) {
 	long := strings.Repeat("a", address.MaxBytes-1)
