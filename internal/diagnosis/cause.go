@@ -46,8 +46,9 @@ func causesOf(now time.Time, table *routetable.Snapshot, problems []problem.Clus
 		}
 	}
 	for _, c := range roots {
+		worst := c.harm()
 		slices.SortStableFunc(c.problems, func(a, b problem.ClusterProblem) int {
-			return cmp.Or(compareMildLast(a.Problem, b.Problem), cmp.Compare(speakingOrder(a.Problem), speakingOrder(b.Problem)))
+			return cmp.Or(compareMildLast(worst, a.Problem, b.Problem), cmp.Compare(speakingOrder(a.Problem), speakingOrder(b.Problem)))
 		})
 		c.dropOutranked()
 		c.describe(table)

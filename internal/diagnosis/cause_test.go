@@ -111,6 +111,24 @@ func TestOneCauseIsOneLine(t *testing.T) {
 	}
 }
 
+func TestTheOrderOfProblemsDoesNotChooseTheHeadline(t *testing.T) {
+	outlier := routeWarning("a", "route:svc", "outlier")
+	failing := asError(routeWarning("svc", "link:1", "failing"))
+	down := routeWarning("b", "route:svc", "down")
+	for _, problems := range [][]problem.Problem{
+		{outlier, failing, down}, {outlier, down, failing}, {failing, outlier, down},
+		{failing, down, outlier}, {down, outlier, failing}, {down, failing, outlier},
+	} {
+		causes := causesIn(t, problems...)
+		if len(causes) != 1 {
+			t.Fatalf("got %d causes, want one", len(causes))
+		}
+		if got := causes[0].problems[0].State; got != "failing" {
+			t.Errorf("for %s, %s and %s the headline is %s, want failing", problems[0].State, problems[1].State, problems[2].State, got)
+		}
+	}
+}
+
 func TestRepeatsHideNoOtherCause(t *testing.T) {
 	var problems []problem.Problem
 	for i := range 30 {

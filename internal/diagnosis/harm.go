@@ -1,7 +1,6 @@
 package diagnosis
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/problem"
@@ -16,9 +15,9 @@ import (
 type harm int
 
 const (
-	harmsAll  harm = iota // the destination takes nothing
-	harmsMost             // it takes messages, and fails most of them
-	harmsSome             // it fails or delays some
+	harmsAll  harm = iota // The destination takes nothing.
+	harmsMost             // It takes messages, and fails most of them.
+	harmsSome             // It fails or delays some.
 )
 
 // harmOf returns what a problem shows of its cause. The totals and a drain show little.
@@ -39,12 +38,16 @@ func isMild(p problem.Problem) bool {
 	return p.State == problem.StateDegraded || p.State == problem.StateOutlier
 }
 
-// compareMildLast orders an outage before a share of failed copies, which may be older.
-func compareMildLast(a, b problem.Problem) int {
-	if (isMild(a) && harmOf(b) == harmsAll) || (isMild(b) && harmOf(a) == harmsAll) {
-		return cmp.Compare(harmOf(a), harmOf(b))
+// compareMildLast orders two problems of a cause that does the harm worst. During an outage, a share of
+// failed copies comes last, since it may be older.
+func compareMildLast(worst harm, a, b problem.Problem) int {
+	switch {
+	case worst != harmsAll || isMild(a) == isMild(b):
+		return 0
+	case isMild(a):
+		return 1
 	}
-	return 0
+	return -1
 }
 
 func (c *cause) harm() harm {

@@ -260,8 +260,9 @@ func judgeUnrouted(table *routetable.Snapshot, e admin.Entity) problem.Problem {
 	if last, _ := time.Parse(time.RFC3339, attribute(e, "last")); time.Since(last) > unroutedFor {
 		return problem.Problem{}
 	}
+	isRouted := hasRoute(table, attribute(e, "address"))
 	reason := admin.UnroutedReason(attribute(e, "reason"))
-	if attribute(e, "reason") == problem.UnroutedNotWired && hasRoute(table, attribute(e, "address")) {
+	if attribute(e, "reason") == problem.UnroutedNotWired && isRouted {
 		reason = "its routes lead to no receiver"
 	} else if attribute(e, "reason") == problem.UnroutedHandlerGone {
 		reason = "its last receiver or route is gone"
@@ -271,6 +272,6 @@ func judgeUnrouted(table *routetable.Snapshot, e admin.Entity) problem.Problem {
 		State:    "unrouted",
 		Reason:   fmt.Sprintf("%s (%d so far)", reason, e["count"]),
 
-		NameParts: problem.NameParts{HasRoute: hasRoute(table, attribute(e, "address"))},
+		NameParts: problem.NameParts{HasRoute: isRouted},
 	}
 }

@@ -69,7 +69,8 @@ func (e *episode) isLogged() bool { return e.loggedAs != "" }
 // share or count always falls to its threshold before the end, so the highest one is kept.
 func (e *episode) describe(line problem.ClusterProblem, order int) {
 	old := e.Line
-	if cmp.Or(compareMildLast(line.Problem, old.Problem), cmp.Compare(order, e.Order), cmp.Compare(old.Names, line.Names), cmp.Compare(old.Extent, line.Extent)) <= 0 {
+	worst := min(harmOf(line.Problem), harmOf(old.Problem))
+	if cmp.Or(compareMildLast(worst, line.Problem, old.Problem), cmp.Compare(order, e.Order), cmp.Compare(old.Names, line.Names), cmp.Compare(old.Extent, line.Extent)) <= 0 {
 		e.Order = order
 		e.Line = line
 		e.Line.Since = old.Since
