@@ -326,6 +326,9 @@ func listOf(names []string) []any {
 	return list
 }
 
+// deleteRouteHint is for a caller who takes the standard's DELETE for the table's verb delete.
+const deleteRouteHint = "use DELETE-ROUTE to delete a route by its pattern and address"
+
 // handleEntity does CREATE, READ, UPDATE and DELETE.
 func (c *Core) handleEntity(caller Caller, q request) (answer, error) {
 	role := access.RoleAdmin
@@ -341,7 +344,13 @@ func (c *Core) handleEntity(caller Caller, q request) (answer, error) {
 	if q.operation == "CREATE" && q.kind == "" {
 		return answer{}, refuse(StatusBadRequest, "CREATE: type: missing")
 	}
+	if q.operation == "DELETE" && q.kind == tableType {
+		return answer{}, refuse(StatusNotImplemented, "DELETE: no such operation of type table: %s", deleteRouteHint)
+	}
 	if q.operation != "CREATE" && q.name == "" && q.identity == "" {
+		if q.operation == "DELETE" && (q.kind == routeType || q.kind == "") {
+			return answer{}, refuse(StatusBadRequest, "DELETE: give name or identity, or %s", deleteRouteHint)
+		}
 		return answer{}, refuse(StatusBadRequest, "%s: give name or identity", q.operation)
 	}
 	attributes := args{}
