@@ -79,7 +79,7 @@ func (hs *hopSet) warnOfNames(s *routetable.Snapshot, hop pick.Drained) (warning
 		}
 	}
 	if stranded != nil {
-		warnings = append(warnings, fmt.Sprintf("the drain leaves %s without a route that can take its place: those messages wait, and fail after %v%s",
+		warnings = append(warnings, fmt.Sprintf("the drain leaves %s without a route that can take its place: those messages wait, and fail after their route's timeout, by default %v%s",
 			problem.ListSome(stranded), hs.node.options.DeliveryTimeout, exception))
 	}
 	return warnings
