@@ -32,15 +32,6 @@ type difference struct {
 // differences lists all that are intended. Keep each as narrow as its line. None can cover lost.
 var differences = []difference{
 	{
-		// A worker that was idle before now has jobs when its outage or its restart comes. Only the jobs
-		// that the workers themselves fail are left out of the comparison.
-		line:     "A worker that has just started takes part of a backlog, so more jobs end `modified` if it fails them or stops again.",
-		measures: []string{failed},
-		applies: func(w workload.Workload, tree, release workload.Counts) bool {
-			return hasLateWorkers(w) && !isClearlyWorse(tree.Undelivered()-tree.FailedByWorker, release.Undelivered()-release.FailedByWorker)
-		},
-	},
-	{
 		// The release had failed that backlog before the stop, and so more jobs in all.
 		line:     "A backlog lasts longer, so a stop is more likely to meet one, and to lose the pre-settled messages in it.",
 		measures: []string{dropped, stranded},
@@ -48,11 +39,6 @@ var differences = []difference{
 			return w.Path == workload.Router && w.Has(workload.Stop) && tree.Undelivered() < release.Undelivered() && tree.Stranded <= release.Stranded
 		},
 	},
-}
-
-// hasLateWorkers reports whether a router's competing consumers may attach while jobs wait.
-func hasLateWorkers(w workload.Workload) bool {
-	return w.Path == workload.Router && w.Workers.Count > 1 && (w.Workers.Restarts > 0 || w.Has(workload.Stop))
 }
 
 func (d difference) covers(measure string, w workload.Workload, tree, release workload.Counts) bool {

@@ -56,24 +56,17 @@ func TestJudge(t *testing.T) {
 func TestIntendedDifferencesAreNarrow(t *testing.T) {
 	type counts = workload.Counts
 	unsettled := []workload.Sender{{Jobs: 40}, {Jobs: 40}}
-	pool := func(workers, restarts int) workload.Workload {
-		return workload.Workload{Path: workload.Router, Senders: unsettled, Workers: workload.Workers{Count: workers, Restarts: restarts}}
-	}
-	stopped := pool(1, 0)
+	running := workload.Workload{Path: workload.Router, Senders: unsettled, Workers: workload.Workers{Count: 1}}
+	stopped := running
 	stopped.Events = []workload.Event{{Kind: workload.Stop}}
-	byWorkers := func(n int) counts { return counts{Failed: n, FailedByWorker: n} }
 	for name, tc := range map[string]struct {
 		workload      workload.Workload
 		tree, release counts
 		worse         []string
 	}{
-		"restarted workers fail more jobs":    {pool(2, 3), byWorkers(18), byWorkers(9), nil},
-		"the router fails no more jobs":       {pool(2, 3), counts{Failed: 18, FailedByWorker: 14}, byWorkers(9), []string{failed}},
-		"no more jobs are dropped":            {pool(2, 3), counts{Dropped: 4}, byWorkers(9), []string{dropped, stranded}},
-		"workers that stay fail no more jobs": {pool(2, 0), byWorkers(18), byWorkers(9), []string{failed}},
-		"a stop meets a longer backlog":       {stopped, counts{Dropped: 9, Failed: 20}, counts{Failed: 40}, nil},
-		"but not if fewer jobs are done":      {stopped, counts{Dropped: 9, Failed: 35}, counts{Failed: 40}, []string{dropped, stranded}},
-		"a sole worker fails no more jobs":    {pool(1, 3), byWorkers(18), byWorkers(9), []string{failed}},
+		"a stop meets a longer backlog":     {stopped, counts{Dropped: 9, Failed: 20}, counts{Failed: 40}, nil},
+		"without a stop nothing is excused": {running, counts{Dropped: 9, Failed: 20}, counts{Failed: 40}, []string{dropped, stranded}},
+		"but not if fewer jobs are done":    {stopped, counts{Dropped: 9, Failed: 35}, counts{Failed: 40}, []string{dropped, stranded}},
 	} {
 		v, err := judge(tc.workload, differences, results{tc.tree}.play(), results{tc.release}.play())
 		if err != nil || !slices.Equal(v.worse, tc.worse) {

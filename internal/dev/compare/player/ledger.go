@@ -21,10 +21,8 @@ type ledger struct {
 type job struct {
 	sender       int
 	isPresettled bool
-	isReleased   bool // the sender was told released
 	isTaken      bool // the sender was told accepted, or has sent the job pre-settled
 	isSeen       bool
-	isGivenUp    bool // a worker has failed the job, or has hung up with it
 	isOvertaken  bool
 	completions  int
 	audits       int
@@ -60,8 +58,6 @@ func (l *ledger) update(n int, change func(*job)) {
 func (l *ledger) noteTaken(n int)     { l.update(n, func(j *job) { j.isTaken = true }) }
 func (l *ledger) noteCompleted(n int) { l.update(n, func(j *job) { j.completions++ }) }
 func (l *ledger) noteAttempt(n int)   { l.update(n, func(j *job) { j.attempts++ }) }
-func (l *ledger) noteReleased(n int)  { l.update(n, func(j *job) { j.isReleased = true }) }
-func (l *ledger) noteGivenUp(n int)   { l.update(n, func(j *job) { j.isGivenUp = true }) }
 func (l *ledger) noteAudited(n int)   { l.update(n, func(j *job) { j.audits++ }) }
 
 func (l *ledger) noteQueued(n, change int) { l.update(n, func(j *job) { j.queued += change }) }
@@ -100,11 +96,6 @@ func (l *ledger) counts() (c workload.Counts) {
 			c.Lost++
 		case j.completions == 0:
 			c.Stranded++
-		}
-		if j.isReleased {
-			c.Released++
-		} else if j.isGivenUp && !j.isTaken && j.completions == 0 {
-			c.FailedByWorker++
 		}
 		// A copy that is still in a queue will be worked on when somebody reads that queue.
 		if (j.completions > 0 && j.completions+j.queued > 1) || j.audits > 1 {

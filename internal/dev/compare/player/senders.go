@@ -6,7 +6,6 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/amqp/deadletter"
 	"github.com/fingerpost/fingerpost/internal/dev/compare/workload"
 )
 
@@ -97,16 +96,8 @@ func (s *sender) send(ctx context.Context, link *amqp.Sender, n int) error {
 		return err
 	}
 	go func() {
-		state, _ := receipt.Wait(ctx) // After an error there is no state, and the job has failed.
-		switch state := state.(type) {
-		case *amqp.StateAccepted:
+		if isAccepted(receipt.Wait(ctx)) {
 			s.ledger.noteTaken(n)
-		case *amqp.StateReleased:
-			s.ledger.noteReleased(n)
-		case *amqp.StateRejected:
-			if state.Error != nil && state.Error.Condition == amqp.ErrCond(deadletter.CondReleased) {
-				s.ledger.noteReleased(n)
-			}
 		}
 	}()
 	return nil

@@ -74,7 +74,6 @@ func (w *world) check(n int) error {
 	case w.ledger.isBad(n):
 		return errInvalid
 	case isOutage && n%described.FailEvery == 0:
-		w.ledger.noteGivenUp(n)
 		return errOutage
 	}
 	return nil
@@ -99,18 +98,7 @@ func (w *world) receive(ctx context.Context, session *amqp.Session) error {
 			err = w.handlePlain(context.WithoutCancel(ctx), m, jobs, results)
 		}
 	}
-	if ctx.Err() != nil {
-		// Reading the prefetch can grant credit, so this waits until the connection is closed.
-		time.AfterFunc(reconnectPause, func() { w.notePrefetched(jobs) })
-	}
 	return errors.Join(err, ctx.Err())
-}
-
-// notePrefetched records the jobs with which a worker has hung up.
-func (w *world) notePrefetched(jobs *amqp.Receiver) {
-	for m := jobs.Prefetched(); m != nil; m = jobs.Prefetched() {
-		w.ledger.noteGivenUp(numberOf(m))
-	}
 }
 
 func (w *world) handlePlain(ctx context.Context, m *amqp.Message, jobs *amqp.Receiver, results *amqp.Sender) error {

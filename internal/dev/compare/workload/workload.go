@@ -135,9 +135,6 @@ type Counts struct {
 	Doubled   int // completed or audited more than once, or completed and still in a queue
 	Reordered int // overtaken by a later job of the same session, also while it is still in a queue
 	Attempts  int // attempts that brokers have counted as failed
-
-	Released       int // failed, and the sender was told released
-	FailedByWorker int // failed but not released, because a worker's handler failed or the worker hung up with the job
 }
 
 // Gone returns the number of jobs that are lost or dropped.
