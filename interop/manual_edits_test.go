@@ -14,7 +14,8 @@ from proton.utils import BlockingConnection, SyncRequestResponse
 def add(pattern, address):
     return Message(properties={"operation": "ADD", "type": "table", "name": "main"}, body={"pattern": pattern, "address": address})
 
-connection = BlockingConnection("amqp://127.0.0.1:5672")
+connection = BlockingConnection("amqp://127.0.0.1:5672", user="alice",
+    password=open("alice-password").read().strip(), allow_insecure_mechs=True)
 control = SyncRequestResponse(connection, "CONTROL")
 print("status", int(control.call(add("answered", "null")).properties["statusCode"]))
 for message in add("unanswered", "null"), add("wrong", "amqp://localhost:99999"):
@@ -34,7 +35,7 @@ func TestManualChangeRoutesByMessages(t *testing.T) {
 		scripts(t, page, own)[1] + "wait $worker\necho \"left: $(routectl save - | grep -c reports)\"\n" +
 		"! " + python(strings.ReplaceAll(worker, `"reports"`, `"invoices"`)) +
 		"router --listen amqp://127.0.0.1:5673 &\nsleep 1\n" + block(t, page, passing, "sh") + python(passingEdits) +
-		"routectl --url amqp://127.0.0.1:5673 save -\nkill $(jobs -p)\n")
+		"unset ROUTECTL_USER ROUTECTL_PASSWORD_FILE\nroutectl --url amqp://127.0.0.1:5673 save -\nkill $(jobs -p)\n")
 	for _, want := range []string{
 		"hello", "left: 0\n", "SendException",
 		"status 200\nACCEPTED None\nREJECTED Condition('amqp:invalid-field'", "the port is over 65535",
