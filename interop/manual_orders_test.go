@@ -18,7 +18,7 @@ func TestManualOrdersToSeveralServices(t *testing.T) {
 	writeTexts(t, s.dir, map[string]string{"broker-password": brokers.Password})
 	script := strings.NewReplacer(
 		"user: fingerpost", "user: "+brokers.User,
-		"python3 -", pythonProgram+" -",
+		"python3 retry.py", pythonProgram+" retry.py",
 		"kill $old\n", "kill $old\nwait $old || true\n",
 		"routectl source add again", "routectl send FAILED-SHIP 'order 4'\nroutectl source add again",
 		"routectl source delete again", "routectl recv workers-shipping --timeout 20s | grep -x 'order 4'\nroutectl source delete again",
