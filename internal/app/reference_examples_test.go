@@ -30,7 +30,6 @@ limits:
   maxMessage: 16MiB
 `,
 	"oauth": `
-listeners: [{url: "amqp://127.0.0.1:5672", sasl: [PLAIN]}]
 oauth:
   issuer: https://login.example/realms/main
   audience: fingerpost
@@ -66,12 +65,10 @@ components:
   genesis: 127.0.0.1:8081
 `,
 	"cluster": `
-state: state
 cluster: {name: east, advertise: "amqp://127.0.0.1:5672"}
 nats: nats://n1.example:4222
 `,
 	"nats": `
-state: state
 cluster: {name: east, advertise: "amqp://127.0.0.1:5672"}
 nats: {url: "nats://n1.example:4222", user: fingerpost, passwordFile: password}
 `,
@@ -87,7 +84,7 @@ func exampleBlock(t *testing.T, section string) string {
 	return "```yaml" + example + "```\n\n"
 }
 
-// The examples pass ReadConfig and Check, which are the two steps of router --check.
+// The examples pass the steps of router --check: ReadConfig, the program's defaults, and Check.
 func TestTheExamplesOfTheReferencePagePassTheCheck(t *testing.T) {
 	t.Parallel()
 	for section, example := range sectionExamples {
@@ -101,6 +98,10 @@ func TestTheExamplesOfTheReferencePagePassTheCheck(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			if len(c.Listeners) == 0 {
+				c.ListenByDefault()
+			}
+			c.KeepStateByDefault(t.TempDir())
 			if err := Check(c); err != nil {
 				t.Error(err)
 			}

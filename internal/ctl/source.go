@@ -56,7 +56,7 @@ func sourceAddCommand(r *run) *cobra.Command {
 	c.Flags().StringVar(&to, "to", "", "route the messages by this `NAME` (default: by each message's to)")
 	c.Flags().StringVar(&selector, "selector", "", "ask the broker only for messages that match this JMS `SELECTOR`")
 	c.Flags().StringVar(&member, "member", "", "in a cluster, run it only at the router with this `NAME` (default: at one member, and another takes over)")
-	c.Flags().StringSliceVar(&capabilities, "capabilities", nil, "capabilities of the link's source: `NAMES` with commas, such as queue")
+	c.Flags().StringSliceVar(&capabilities, "capabilities", nil, "capabilities of the link's source: `NAMES` with commas, such as topic")
 	c.Flags().IntVar(&prefetch, "prefetch", 0, "have at most `N` messages unsettled (default: as many as the receivers can take)")
 	c.Flags().BoolVar(&detachWhenIdle, "detach-when-idle", false,
 		"detach from the queue while --to has no receiver; this deletes an auto-delete queue")
