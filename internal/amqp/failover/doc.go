@@ -5,4 +5,11 @@
 // so that senders and consumers stay together. The dials of a spread hop take them in turn.
 //
 // Read first: (*Tracker).Attempts in tracker.go. The tracker's lock is a leaf.
+//
+// Clients of other protocols also go to the address that is in use, but their connections alone do
+// not put an address in use.
+//
+// An address is also down if it hangs up within a second, as a proxy does whose broker has stopped.
+// When a failed address answers again, the status stops reporting it within 15 s. That also holds for
+// a hop with one address, as long as a route names it.
 package failover

@@ -11,7 +11,7 @@ const reassignAfter = time.Second
 
 // mayTakeOver reports whether a receiver competes with one that was attached when the message was routed,
 // and the copy was released or has had time to move. The receiver may then get that copy, although it
-// attached later (docs/reference/delivery.md, "A job that changes consumers").
+// attached later (internal/dataplane/README.md, "A job that changes consumers").
 func (f *flight) mayTakeOver(later *route) bool {
 	if !competes(later) {
 		return false

@@ -13,4 +13,8 @@
 //
 // The package is pure. A job is its position in the queue, a pool is any text, and a time is a duration
 // since any fixed moment. A source's window bounds the ledger, so each method may read all of it.
+//
+// In an outage a source takes about 110 jobs, or its workers' prefetch if that is more, and one more
+// every 5 s. It makes about 20 attempts a second. A long run of bad jobs passes at that pace, and
+// then needs about 35 s more.
 package attempts
