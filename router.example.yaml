@@ -4,7 +4,7 @@
 # this file.
 
 name: east-1                      # the router's name in logs and status pages
-state: ./state                    # persists the route table and its history; or off
+state: ""                         # persists the table and its history; default: fingerpost-state/PORT; or off
 tables: [tables/default.yaml]     # table files; loaded again when they change
 users: ""                         # the users file that "routectl user add" writes
 anonymousRole: none               # management role of anonymous clients that are not local
@@ -202,7 +202,7 @@ components:
   jwks: {file: "", namespace: "", audience: ""}   # logins by JWT
   tokenReview: {url: "", ca: "", token: null, tokenFile: "", namespace: "", audience: ""}   # by Kubernetes
 
-# Routers with one table and one address space. A member needs state.
+# Routers with one table and one address space.
 cluster:
   name: ""                        # the same at every member; empty is no cluster
   advertise: ""                   # amqp://HOST:PORT where the other members reach this router

@@ -97,12 +97,12 @@ func TestExampleConfigurationIsValidAndShowsEveryKey(t *testing.T) {
 	if err := Check(c); err != nil {
 		t.Fatal(err)
 	}
-	if c.State != filepath.Join("..", "..", "state") {
-		t.Errorf("state: got %q, want a path beside the file", c.State)
-	}
-	secured := Config{HTTP: HTTP{TLS: TLS{Cert: "cert.pem"}}}
+	secured := Config{State: "state", HTTP: HTTP{TLS: TLS{Cert: "cert.pem"}}}
 	if secured.resolve("a"); secured.HTTP.TLS.Cert != filepath.Join("a", "cert.pem") {
 		t.Errorf("http.tls.cert: got %q, want a path beside the file", secured.HTTP.TLS.Cert)
+	}
+	if secured.State != filepath.Join("a", "state") {
+		t.Errorf("state: got %q, want a path beside the file", secured.State)
 	}
 	defaults := runningDefaults(t)
 	for _, k := range configKeys(reflect.TypeFor[Config](), configKey{}) {
