@@ -138,14 +138,14 @@ func (v *view) describeIdleMirror(w addressUse, route *routetable.Route) string 
 }
 
 // routeToQueue says how to lead the messages of a name to a queue. The route's link does not have the
-// senders' capability, and without one Artemis would create a topic, which discards the messages.
+// senders' capability, so the route must name a topic as one.
 func routeToQueue(name string, queue pick.Place, kind survey.Kind) string {
 	target := queue.Address
 	if _, isLiteral := pattern.LiteralOf(name); !isLiteral && target == name {
 		target = "$0"
 	}
 	words := []string{"add", clip(name), survey.PlaceOf(queue).Hop + "/" + clip(target)}
-	if kind == survey.Queue || kind == survey.Topic {
+	if kind == survey.Topic {
 		words = append(words, "--capabilities", string(kind))
 	}
 	return "add a message route to the queue: " + guard.Command(words...)

@@ -180,7 +180,7 @@ func TestAnEditWarnsIfARouteForACopyTakesTheQueueOrGetsNothing(t *testing.T) {
 		edit("SET", "orders", "orders", map[string]any{"fallback": false})
 		edit("ADD", "orders", "archive", nil)
 		edit("ADD", "unused", "audit", nil)
-		edit("ADD", "later", "audit", optional, "routectl add later old/later --capabilities queue")
+		edit("ADD", "later", "audit", optional, "routectl add later old/later")
 		edit("ADD", "linked", "linked", map[string]any{"mode": "link"}, "matches no address")
 		edit("ADD", "linked", "audit", optional, "let the broker make it")
 	})
