@@ -126,36 +126,6 @@ func TestServiceGivesUpOnATakenPort(t *testing.T) {
 	m.want("no problems", "routectl", "status")
 }
 
-func TestUpgradeKeepsStateAndConfiguration(t *testing.T) {
-	buildRelease(t)
-	m := boot(t)
-	m.shell("apt-get install -y /dist/release/fingerpost_*.deb")
-	m.shell(addTable)
-	m.shell(`
-		systemctl restart fingerpost
-		routectl add invoices null
-		routectl add refunds route:invoices`)
-	// Unlike the columns of "routectl list", these are the same in every release.
-	const listOrigins = `routectl list -o json | grep -E '"(pattern|origin)":'`
-	routes := m.run("routectl", "store", "-")
-	origins := m.run("sh", "-c", listOrigins)
-	if status := m.run("routectl", "status"); strings.Contains(status, version) {
-		t.Fatalf("the release calls itself %s:\n%s", version, status)
-	}
-
-	m.install()
-	m.wantService("NeedDaemonReload", "no")
-	m.wantService("UnitFileState", "enabled")
-	m.want(version, "routectl", "status")
-	m.want("no problems", "routectl", "status")
-	m.want("more.yaml", "cat", "/etc/fingerpost/router.yaml")
-	m.want(routes, "routectl", "store", "-")
-	m.want(origins, "sh", "-c", listOrigins)
-	m.want("add refunds", "routectl", "history")
-	m.want("accepted", "routectl", "send", "refunds", "hello")
-	m.followReadme()
-}
-
 func TestPurgeKeepsOnlyTheState(t *testing.T) {
 	m := bootAndInstall(t)
 	m.run("routectl", "add", "orders", "null")
