@@ -16,6 +16,7 @@ COMPARE     ?= 5m
 SOAK        ?= 10m
 SOAKRUN     ?= ^TestSoak
 FUZZTIME    ?= 60s
+FUZZED      ?= .
 RELEASE     ?= 6c91db41
 PARALLEL    ?= 5
 GOVULNCHECK ?= golang.org/x/vuln/cmd/govulncheck@v1.10.0
@@ -132,11 +133,12 @@ compare: ## whether this tree, or commit TREE, is worse than commit RELEASE: new
 
 # go test fuzzes one target of one package at a time, and saves a failing input in the package's testdata/fuzz.
 # Go 1.26 sometimes reports the end of -fuzztime as a failure, "context deadline exceeded". That target runs once more.
-fuzz: ## every fuzz target in turn, FUZZTIME=60s each; the failures are listed at the end
+fuzz: ## the fuzz targets in turn, FUZZTIME=60s each: of all packages, or of FUZZED=regexp; the failures are listed at the end
 	@mkdir -p bin; passed=0; failed=(); \
 	run() { go test -vet=off -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 100x "$$package" | tee bin/fuzz-target.log; }; \
 	for found in $$($(GREP_TESTS) -o '^func Fuzz[[:alnum:]_]*' . | sed 's/:func /:/' | sort); do \
 		package=$${found%/*}; target=$${found##*:}; \
+		[[ $$package =~ $(FUZZED) ]] || continue; \
 		echo "fuzz $$package $$target"; \
 		if run || { grep -qx ' *context deadline exceeded' bin/fuzz-target.log && run; }; \
 			then passed=$$((passed + 1)); else failed+=("$$package $$target"); fi; \

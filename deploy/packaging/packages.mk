@@ -76,7 +76,7 @@ sbom: ## a software bill of materials for each archive in dist/, as SPDX
 	$(write_checksums)
 
 # A result holds only for the same values of these variables, so that a shortened run does not stand for a whole one.
-release_settings = RELEASE SIM COMPARE FUZZTIME KUBERUN SEED SCENARIO TREE COMPAREFLAGS
+release_settings = RELEASE SIM COMPARE FUZZTIME FUZZED KUBERUN SEED SCENARIO TREE COMPAREFLAGS
 
 release-check: export SETTINGS = $(foreach name,$(release_settings),$(name)=$($(name)))
 release-check: ## all checks of a release in turn, or PARTS='lint test'; skips those that have passed, and ends with a table
