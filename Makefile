@@ -189,7 +189,7 @@ lint-python: edri-tools ## ruff on the Python clients of brokers and on examples
 	"$(EDRI_VENV)/bin/mypy" --cache-dir "$(EDRI_VENV)/mypy-cache" --config-file clients/python/pyproject.toml --ignore-missing-imports examples/*/*.py
 
 lint-console: console-tools ## the console's linter and type checker, and whether its libraries are those of the lock file
-	cd $(CONSOLE) && node_modules/.bin/biome ci --error-on-warnings static $(CURDIR)/testdata/interop/{console,rabbitmqjs,reconnecting,rhea}/*.mjs $(CURDIR)/testdata/relay/named.mjs $(CURDIR)/examples/*/*.mjs
+	cd $(CONSOLE) && node_modules/.bin/biome ci --error-on-warnings static $(CURDIR)/testdata/interop/{console,rabbitmqjs,reconnecting,rhea,site}/*.mjs $(CURDIR)/testdata/relay/named.mjs $(CURDIR)/examples/*/*.mjs
 	$(CONSOLE)/node_modules/.bin/tsc -p $(CONSOLE)
 	@cd $(CONSOLE) && for lib in $(CONSOLE_LIBS); do \
 		cmp "node_modules/$${lib%=*}" "static/lib/$${lib#*=}" || { echo "run make console-libs" >&2; exit 1; }; \

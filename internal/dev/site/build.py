@@ -15,6 +15,7 @@ from pathlib import Path
 DOCS = Path("docs")
 CONFIG = Path("mkdocs.yml")
 SITE = Path("site")
+HERE = Path(__file__).parent
 UPWARD_LINK = re.compile(r"\[(?P<text>[^\]]*)\]\((?P<file>\.\./[^)#]*)(?P<anchor>#[^)]*)?\)")
 CODE_SPAN = re.compile(r"`[^`\n]+`")
 
@@ -47,6 +48,16 @@ def with_plain_pipes(text: str) -> str:
     )
 
 
+def replace_search() -> None:
+    """Puts search.js, with its libraries and their licences, in the place of Zensical's worker."""
+    (worker,) = SITE.glob("assets/javascripts/workers/search.*.js")
+    modules = HERE / "node_modules"
+    bundle = ["--bundle", "--minify", "--log-level=warning", f"--outfile={worker}"]
+    subprocess.run([modules / ".bin/esbuild", HERE / "search.js", *bundle], check=True)
+    shutil.copy(modules / "minisearch/LICENSE.txt", worker.with_name("minisearch.LICENSE"))
+    shutil.copy(modules / "stemmer/license", worker.with_name("stemmer.LICENSE"))
+
+
 def main(source_url: str = "") -> None:
     if source_url and not re.fullmatch(r"https?://[^\s()]+", source_url):
         sys.exit(f"SOURCE_URL is {source_url!r}: write it like https://HOST/OWNER/REPOSITORY/blob/TAG")
@@ -61,6 +72,7 @@ def main(source_url: str = "") -> None:
             sys.exit(1)
         shutil.rmtree(SITE, ignore_errors=True)
         shutil.copytree(stage / SITE, SITE)
+    replace_search()
 
 
 if __name__ == "__main__":
