@@ -60,7 +60,8 @@ await withConsole(url, async (page) => {
   }
   const health = JSON.parse(await read("/health"));
   assert.equal(health.health, "ERROR");
-  assert.equal(health.data.statuses.filter((s) => s.state === "failing" && s.reason.includes(REJECTION.description)).length, 3);
+  assert.equal(health.data.statuses.filter((s) => s.state === "failing" && s.reason.includes("copies fail")).length, 3);
+  assert.doesNotMatch(JSON.stringify(health), /currency/, "a request without a login gets no peer's error");
 
   await turn("problems shown");
 
