@@ -31,6 +31,16 @@ func TestASourceRefusesAStream(t *testing.T) {
 			t.Error("the message was routed")
 		}
 	})
+	runSimulated(t, "also after an edit, if it has had no message", func(t *testing.T) {
+		b, r := startQueueBroker(t), start(t, patient)
+		b.change(func() { b.product, b.offered = "RabbitMQ", stream })
+		r.accepting("NAME")
+		r.pull(dataplane.Source{URL: b.url, To: "NAME"})
+		r.awaitSource("paused", `"q" is a stream`)
+		r.addRoute("UNRELATED", "null")
+		pass(time.Minute)
+		r.awaitSource("paused", `"q" is a stream`)
+	})
 	runSimulated(t, "unless it may miss messages", func(t *testing.T) {
 		b, r, _ := begin(t, stream, "topic")
 		r.awaitAccepted(b, 1)

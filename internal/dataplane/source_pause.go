@@ -145,8 +145,7 @@ func (s *source) checkPause(at int64) {
 	case p == nil:
 	case p.state == pausedForTrial:
 		if p.pruneTrial(s)+s.abandoned == 0 {
-			s.pause = nil
-			s.node.log.Info("source resumed", "source", s.config.Name)
+			s.endTrial()
 		}
 	case p.state == pausedUntilResumed, at < p.notBefore:
 	case table.Revision() != p.revision: // An operator has edited the table.
@@ -160,6 +159,16 @@ func (s *source) checkPause(at int64) {
 	case slices.ContainsFunc(p.plans, func(x *plan) bool { return !x.hasSameRoutes(s.node, table) }): // A receiver has come or gone.
 		s.retryRefused(false)
 	}
+}
+
+// endTrial ends the pause, unless its cause is the link itself.
+func (s *source) endTrial() {
+	if s.link != nil && s.refusesStream() {
+		s.pauseForLog()
+		return
+	}
+	s.pause = nil
+	s.node.log.Info("source resumed", "source", s.config.Name)
 }
 
 // awaitsRoute reports whether a message is held for a route.
