@@ -74,7 +74,7 @@ func TestASecuredServiceIsUpgradedAndGoesBack(t *testing.T) {
 		m.want("no problems", "routectl", "status")
 		m.want(routes, "routectl", "store", "-")
 		m.want("accepted", "routectl", "send", "orders", "hello")
-		anonymous.wantFailure("login", "routectl", "send", "orders", "hello")
+		anonymous.wantFailure("--password-file", "routectl", "send", "orders", "hello")
 	}
 
 	routes := m.run("routectl", "store", "-")
