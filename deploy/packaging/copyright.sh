@@ -16,7 +16,7 @@ cat LICENSE
 	echo "Go $(go env GOROOT)"
 	echo "$modules" | LC_ALL=C sort -u
 } | while read -r module dir; do
-	for file in "$dir"/LICEN[CS]E* "$dir"/COPYING* "$dir"/NOTICE*; do
+	for file in "$dir"/[Ll][Ii][Cc][Ee][Nn][CcSs][Ee]* "$dir"/COPYING* "$dir"/NOTICE*; do
 		if [ -f "$file" ]; then
 			print_licence "$module" "$file"
 		fi
