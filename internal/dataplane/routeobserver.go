@@ -144,6 +144,7 @@ func (c *routeCounts) activeTotals() map[uint64]downroute.Counts {
 			accepted := part.delivered.Load()
 			sum.Accepted += accepted
 			sum.Failed += f.total()
+			sum.TimedOut += f.timedOut
 			if part.place > 0 {
 				sum.AcceptedLately += uint64(uint32(accepted) - c.active.all[part.place-1].forRates[0].accepted)
 			}

@@ -24,6 +24,8 @@ type failures struct {
 
 	withdrawn uint64 // the released copies that their source took back, as it does after an edit
 
+	timedOut uint64 // the copies that waited until their timeout or their ttl ended
+
 	faults uint64 // see failshare.Counts.Faults
 
 	why   cause.Cause
@@ -43,6 +45,9 @@ func (f *failures) note(why cause.Cause, state *wire.State, isRefused bool, n ui
 		}
 	default:
 		f.modified += n
+	}
+	if why == cause.Late || why == cause.Expired {
+		f.timedOut += n
 	}
 	if why.IsReassignment() {
 		f.reassigned += n
@@ -110,6 +115,7 @@ func (l *failureLog) add(f *failures) {
 	x.refused += f.refused
 	x.reassigned += f.reassigned
 	x.withdrawn += f.withdrawn
+	x.timedOut += f.timedOut
 	x.faults += f.faults
 	if f.state != nil {
 		x.why = f.why

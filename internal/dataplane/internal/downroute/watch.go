@@ -23,6 +23,10 @@ const (
 type Counts struct {
 	Matched, Accepted, Failed uint64
 
+	// TimedOut is the part of Failed whose time ran out. A drain fails no other copy: if a paused worker
+	// stops, its jobs only return to their source.
+	TimedOut uint64
+
 	// These are the parts of Matched and Accepted from the last few seconds.
 	MatchedLately, AcceptedLately uint64
 }
@@ -41,6 +45,7 @@ type Watch struct {
 type span struct {
 	first, last time.Time
 	messages    int64 // at least so many messages came for the route in that time
+	isDrained   bool
 }
 
 // Follow takes the totals of the routes that have recently had messages, and keeps the map. Call it
@@ -73,7 +78,16 @@ func (w *Watch) Follow(now time.Time, table *routetable.Snapshot, roles *pick.Ro
 		if !isDown {
 			continue
 		}
-		if present.Failed > before.Failed || (v.isPassedBy && present.Matched > before.Matched) {
+		isDrained := v.reason == pick.DownDrained
+		if missed.isDrained != isDrained { // What it missed before was no cost of the drain, or the reverse.
+			missed = span{isDrained: isDrained}
+			wasDown = false
+		}
+		failed := int64(present.Failed - before.Failed)
+		if isDrained {
+			failed = int64(present.TimedOut - before.TimedOut)
+		}
+		if failed > 0 || (v.isPassedBy && present.Matched > before.Matched) {
 			missed.last = now
 		}
 		if now.Sub(missed.last) > shownFor {
@@ -82,16 +96,16 @@ func (w *Watch) Follow(now time.Time, table *routetable.Snapshot, roles *pick.Ro
 		if !wasDown {
 			missed.first = now
 		}
-		if v.reason == pick.DownDrained { // The others still wait, and may see the drain end.
-			missed.messages += int64(present.Failed - before.Failed)
+		if isDrained { // The others still wait, and may see the drain end.
+			missed.messages += failed
 		} else if wasActive { // Otherwise the total may include messages from before the outage.
 			missed.messages += int64(present.Matched - before.Matched)
 			if v.isPassedBy { // The backlog of a worker that keeps crashing matches again at each restart.
-				missed.messages -= int64(present.Failed - before.Failed)
+				missed.messages -= failed
 			}
 		}
 		outages[id] = missed
-		if now.Sub(missed.first) >= restartTime || v.reason == pick.DownDrained {
+		if now.Sub(missed.first) >= restartTime || isDrained {
 			problems = append(problems, v.problem(r, missed))
 		}
 	}
