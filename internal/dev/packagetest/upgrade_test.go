@@ -41,9 +41,10 @@ func TestUpgradeKeepsStateAndConfiguration(t *testing.T) {
 // secure configures the service as the guide to authentication and TLS does.
 const secure = `
 	umask 077
-	openssl rand -hex 24 >/root/password
+	password=$PWD/password
+	openssl rand -hex 24 >$password
 	cd /var/lib/fingerpost
-	routectl user add alice --role admin --users users.yaml </root/password
+	routectl user add alice --role admin --users users.yaml <$password
 	openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 30 -subj /CN=localhost \
 		-addext subjectAltName=IP:127.0.0.1 -keyout key.pem -out cert.pem
 	chown fingerpost: users.yaml key.pem cert.pem
