@@ -161,7 +161,7 @@ func (s *source) checkPause(at int64) {
 	}
 }
 
-// endTrial ends the pause, unless its cause is the link itself.
+// endTrial ends the pause. A source that is attached to a stream pauses again instead.
 func (s *source) endTrial() {
 	if s.link != nil && s.refusesStream() {
 		s.pauseForLog()

@@ -38,8 +38,8 @@ func isMild(p problem.Problem) bool {
 	return p.State == problem.StateDegraded || p.State == problem.StateOutlier
 }
 
-// compareMildLast orders two problems of a cause that does the harm worst. During an outage, a share of
-// failed copies comes last, since it may be older.
+// compareMildLast orders two problems of one cause; worst is the greatest harm that the cause does.
+// During an outage, a share of failed copies comes last, since it may be older.
 func compareMildLast(worst harm, a, b problem.Problem) int {
 	switch {
 	case worst != harmsAll || isMild(a) == isMild(b):

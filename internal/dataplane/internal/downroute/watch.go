@@ -79,7 +79,7 @@ func (w *Watch) Follow(now time.Time, table *routetable.Snapshot, roles *pick.Ro
 			continue
 		}
 		isDrained := v.reason == pick.DownDrained
-		if missed.isDrained != isDrained { // What it missed before was no cost of the drain, or the reverse.
+		if missed.isDrained != isDrained { // A drain has begun or ended, so the count starts again.
 			missed = span{isDrained: isDrained}
 			wasDown = false
 		}
