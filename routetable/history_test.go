@@ -246,13 +246,22 @@ func FuzzHistoryEntry(f *testing.F) {
 // historyModel drives a table at random and knows what it was.
 type historyModel struct {
 	table *Table
-	texts map[uint64]string // configuredText by revision
+	texts map[uint64]string // modelText by revision
 	snaps map[uint64]*Snapshot
+}
+
+// modelText is all that a revision consists of. A table file lacks the routes' origins.
+func modelText(s *Snapshot) string {
+	text := configuredText(s)
+	for _, r := range configuredRoutes(s) {
+		text += "of " + r.Origin + "\n"
+	}
+	return text
 }
 
 func (m *historyModel) note(t *rapid.T) {
 	s := m.table.Snapshot()
-	text := configuredText(s)
+	text := modelText(s)
 	if old, known := m.texts[s.Revision()]; known && old != text {
 		t.Fatalf("revision %d was\n%s\nand is\n%s", s.Revision(), old, text)
 	}
@@ -344,7 +353,7 @@ func (m *historyModel) rollback(t *rapid.T) {
 		t.Fatalf("rollback to %d: %v", to, err)
 	}
 	s := m.table.Snapshot()
-	if got, want := configuredText(s), m.texts[to]; got != want {
+	if got, want := modelText(s), m.texts[to]; got != want {
 		t.Fatalf("rollback from %d to %d gave\n%s\nwant\n%s", before.Revision(), to, got, want)
 	}
 	if got, want := learnedTexts(s), learnedTexts(before); !slices.Equal(got, want) {
