@@ -137,7 +137,7 @@ func (d *delivery) copyToGroup(gi int32, b *batch, at int64) {
 // pickTarget returns the target that a group picks for a new message. The batch may be nil.
 func (d *delivery) pickTarget(g *planGroup, b *batch) int32 {
 	if history := d.extras().pull.history; history != nil {
-		if served := history.servedName(d.plan, g); served >= 0 {
+		if served := history.servedTarget(d.plan, g); served >= 0 {
 			return int32(served)
 		}
 	}

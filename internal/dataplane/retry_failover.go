@@ -184,10 +184,14 @@ func (d *delivery) renewTimeout(c *Copy) {
 func (d *delivery) tryName(c *Copy, name *planTarget, more *[]*Copy) retryStep {
 	d.conn.countFollowed(name)
 	d.extras().fanOut.notePicked(name)
+	hops := d.leaves(c.plan(), nil, name.inner)
+	if history := d.extras().pull.history; history != nil { // The message is routed again.
+		hops = history.withoutServed(c.plan(), name, hops)
+	}
 	hasMoved := false
 	var existing *Copy // the latest copy that was found at a needed hop, for c to be merged with
 	var existingAt targetRef
-	for _, to := range d.leaves(c.plan(), nil, name.inner) {
+	for _, to := range hops {
 		t := to.in(c.plan())
 		isNeeded := t.optional == name.optional // False for an optional route behind a required name.
 		switch other := d.copyTo(t.outlet); {

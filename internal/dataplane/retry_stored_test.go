@@ -2,6 +2,7 @@ package dataplane_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -86,6 +87,51 @@ func TestAShovelsMessagesFollowAnEditInOrder(t *testing.T) {
 			successor.wantNumbers(t, 0, 10)
 			tap.wantEachOnce(10)
 			audit.wantEachOnce(audited)
+		})
+	}
+}
+
+func TestARetryGivesNoSecondCopyToWhatHasAccepted(t *testing.T) {
+	for name, routes := range map[string][]string{
+		"a failover to a name": {
+			"in --> route:unwilling ; pick=first", "in --> route:both ; pick=first",
+			"both --> route:a", "both --> route:audit",
+		},
+		"a failover to a name with a split": {
+			"in --> route:unwilling ; pick=first", "in --> route:both ; pick=first",
+			"both --> route:split", "both --> route:audit",
+			"split --> FAR/a ; pick=any ; balance=round-robin", "split --> FAR/b ; pick=any ; balance=round-robin",
+		},
+		"a split of names that lead to routers": {
+			"in --> route:split", "in --> route:audit",
+			"split --> route:x ; pick=any ; balance=round-robin", "split --> route:y ; pick=any ; balance=round-robin",
+			"x --> FAR/a", "y --> FAR/b",
+		},
+		"a split of a hop and a name": {
+			"in --> route:split", "in --> route:audit",
+			"split --> FAR/a ; pick=any ; balance=round-robin", "split --> route:b ; pick=any ; balance=round-robin",
+		},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			far := start(t, dataplane.Options{})
+			r := startWithTable(t, dataplane.Options{}, strings.Split(strings.ReplaceAll(strings.Join(routes, "\n"), "FAR", far.url), "\n")...)
+			workers := []*manualClient{r.accepting("a"), r.accepting("b"), far.accepting("a"), far.accepting("b")}
+			r.answering("unwilling", isReleased)
+			audit := r.answering("audit", isReleased)
+			s := r.shovel("in")
+			sent := s.putNumbers(1, false)
+			pass(time.Minute)
+			s.wantOutcomes(sent, "")
+			audit.answerWith(isAccepted)
+			pass(time.Minute)
+			s.wantOutcomes(sent, "accepted:1")
+			copies := 0
+			for _, w := range workers {
+				copies += w.arrived()
+			}
+			if copies != 1 {
+				t.Errorf("the workers got %d copies, want 1", copies)
+			}
 		})
 	}
 }

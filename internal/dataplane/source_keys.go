@@ -38,7 +38,7 @@ func (d *delivery) pickByKey(p *plan) (picks []targetRef, choices []keyorder.Cho
 	history := d.extra.pull.history
 	for gi := range p.groups {
 		g := &p.groups[gi]
-		if !g.rule.ByKey() || (history != nil && (history.hasServedGroup(g) || history.servedName(p, g) >= 0)) {
+		if !g.rule.ByKey() || (history != nil && (history.hasServedGroup(g) || history.servedTarget(p, g) >= 0)) {
 			continue
 		}
 		ti, isPicked := pickOfGroup(d.extra.fanOut.picks, int32(gi))

@@ -26,8 +26,7 @@ type pullHistory struct {
 	failures int
 	owed     bool     // a required copy has failed
 	served   []string // the hops and groups that have accepted it, and get no second copy
-	// taken is set if a hop in served has the message for certain. A router's acceptance is not
-	// certain, since a router also accepts messages that no selector matches.
+	// taken is set if a hop in served has the message for certain: see isAcceptanceCertain.
 	taken    bool
 	doubts   int      // attempts after which a hop that is not in served may have it: see routeStoredAgain
 	complete bool     // every hop of its current plan is in served
@@ -244,13 +243,31 @@ func (h *pullHistory) hasServedGroup(g *planGroup) bool {
 	return len(h.served) > 0 && !g.rule.All() && slices.Contains(h.served, g.servedAs())
 }
 
-// servedName returns the index of a name in a group whose receivers have accepted the message, or -1. A
-// retry picks that name again. Otherwise each route of a split would in turn do the same job.
-func (h *pullHistory) servedName(p *plan, g *planGroup) int {
+// servedTarget returns the index of a group's target whose receivers have accepted the message, or -1. A
+// retry picks that target again. Otherwise each route of a split would in turn do the same job.
+func (h *pullHistory) servedTarget(p *plan, g *planGroup) int {
 	if !h.taken {
 		return -1
 	}
-	return slices.IndexFunc(g.targets, func(t planTarget) bool { return t.outlet == nil && h.hasServed(p, &t) })
+	return slices.IndexFunc(g.targets, func(t planTarget) bool { return h.hasServed(p, &t) })
+}
+
+// hasServedHopOf reports whether a group picks one route, and a hop or pool of it has accepted the message.
+func (h *pullHistory) hasServedHopOf(p *plan, g *planGroup) bool {
+	isServedHop := func(t planTarget) bool { return t.outlet != nil && h.hasServed(p, &t) }
+	return h.hasServedGroup(g) || (!g.rule.All() && slices.ContainsFunc(g.targets, isServedHop))
+}
+
+// withoutServed returns the hops of a name that need a copy after a failover to it. As in dropServedCopies,
+// the served hops get the message again if no needed one would remain.
+func (h *pullHistory) withoutServed(p *plan, name *planTarget, hops []targetRef) []targetRef {
+	unserved := slices.DeleteFunc(slices.Clone(hops), func(to targetRef) bool {
+		return h.hasServed(p, to.in(p)) || h.hasServedHopOf(p, &p.groups[to.group])
+	})
+	if slices.ContainsFunc(unserved, func(to targetRef) bool { return to.in(p).optional == name.optional }) {
+		return unserved
+	}
+	return hops
 }
 
 // hasServed reports whether a hop has accepted the message, or all the hops that a name requires.
@@ -275,8 +292,9 @@ func (c *Copy) isAcceptanceCertain() bool {
 	case c.isDeadLettered() || !c.leadsToRouter():
 		return true
 	}
-	// A router also accepts what no selector matches, unless it was told that the message is owed.
-	return c.delivery.extras().need == needDelivery
+	// A router also accepts what no selector matches, unless it was told that the message is owed. A
+	// sender with a store asks for no more than that.
+	return c.delivery.extras().need != needReceiver
 }
 
 // noteSettled forgets a message that leaves its queue. The caller holds the lock.
@@ -298,17 +316,14 @@ func (c *Copy) leadsToRouter() bool { return c.isDialled() && c.queue.peer.isRou
 func (d *delivery) dropServedCopies() {
 	history := d.extra.pull.history
 	before := len(d.copies)
-	isServed := func(t planTarget) bool { return t.outlet != nil && history.hasServed(d.plan, &t) }
-	hasServedHop := func(g *planGroup) bool {
-		return history.hasServedGroup(g) || (!g.rule.All() && slices.ContainsFunc(g.targets, isServed))
-	}
+	hasServedHop := func(g *planGroup) bool { return history.hasServedHopOf(d.plan, g) }
 	isNeedless := func(c *Copy) bool {
 		for at := range c.enclosingGroups() {
 			if history.hasServedGroup(&d.plan.groups[at.group]) && c.othersAll(hasServedHop) {
 				return true
 			}
 		}
-		return isServed(*c.plannedTarget()) || (hasServedHop(&d.plan.groups[c.group]) && c.othersAll(hasServedHop))
+		return history.hasServed(d.plan, c.plannedTarget()) || (hasServedHop(&d.plan.groups[c.group]) && c.othersAll(hasServedHop))
 	}
 	mayDrop := history.taken
 	for i := range d.copies {
