@@ -180,6 +180,10 @@ func TestAnEditWarnsIfARouteForACopyTakesTheQueueOrGetsNothing(t *testing.T) {
 		edit("SET", "orders", "orders", map[string]any{"fallback": false})
 		edit("ADD", "orders", "archive", nil)
 		edit("ADD", "unused", "audit", nil)
+		advice := w.call("ADD", map[string]any{"pattern": "later", "address": w.old.url + "/audit", "optional": true, "dryRun": true})
+		if len(advice) != 1 || !strings.HasSuffix(advice[0], "routectl add later old/later") {
+			w.Errorf("the warnings are %q, want one whose route to the queue has no options", advice)
+		}
 		edit("ADD", "later", "audit", optional, "routectl add later old/later")
 		edit("ADD", "linked", "linked", map[string]any{"mode": "link"}, "matches no address")
 		edit("ADD", "linked", "audit", optional, "let the broker make it")
