@@ -27,6 +27,27 @@ type verdict struct {
 	isPassedBy bool
 }
 
+func (v verdict) isDrained() bool { return v.reason == pick.DownDrained }
+
+// countMissed reports whether the route has missed messages between two readings of its counts, and how
+// many that adds at least. wasActive is false if there was no earlier reading.
+func (v verdict) countMissed(before, present Counts, wasActive bool) (hasMissed bool, messages int64) {
+	if v.isDrained() { // The other messages still wait, and may see the drain end.
+		timedOut := int64(present.TimedOut - before.TimedOut)
+		return timedOut > 0, timedOut
+	}
+	failed := int64(present.Failed - before.Failed)
+	matched := int64(present.Matched - before.Matched)
+	hasMissed = failed > 0 || (v.isPassedBy && matched > 0)
+	switch {
+	case !wasActive: // The total may include messages from before the outage.
+		return hasMissed, 0
+	case v.isPassedBy: // The backlog of a worker that keeps crashing matches again at each restart.
+		return hasMissed, matched - failed
+	}
+	return hasMissed, matched
+}
+
 // judge gives the verdicts for one table. It reads each pattern's routes once.
 type judge struct {
 	table    *routetable.Snapshot
@@ -57,9 +78,9 @@ func (j *judge) verdictOn(r *routetable.Route) (v verdict, isDown bool) {
 	isServed := len(others.isUp) > 0
 	v.isPassedBy = isPickedAround || (v.reason == pick.DownNoReceiver && (isServed || !others.hasWaitable))
 	switch {
-	case others.isBehindUp[r.ID], others.hasOwnReceivers && isAlias(r), v.reason == pick.DownDrained && isPickedAround:
+	case others.isBehindUp[r.ID], others.hasOwnReceivers && isAlias(r), v.isDrained() && isPickedAround:
 		return v, false
-	case v.reason == pick.DownDrained:
+	case v.isDrained():
 		v.consequence = "failed"
 		v.advice = "give the name another route, or end the drain with routectl undrain"
 	case isPickedAround && r.Pick == routetable.PickFirst:

@@ -78,16 +78,12 @@ func (w *Watch) Follow(now time.Time, table *routetable.Snapshot, roles *pick.Ro
 		if !isDown {
 			continue
 		}
-		isDrained := v.reason == pick.DownDrained
-		if missed.isDrained != isDrained { // A drain has begun or ended, so the count starts again.
-			missed = span{isDrained: isDrained}
+		if missed.isDrained != v.isDrained() { // A drain has begun or ended, so the count starts again.
+			missed = span{isDrained: v.isDrained()}
 			wasDown = false
 		}
-		failed := int64(present.Failed - before.Failed)
-		if isDrained {
-			failed = int64(present.TimedOut - before.TimedOut)
-		}
-		if failed > 0 || (v.isPassedBy && present.Matched > before.Matched) {
+		hasMissed, messages := v.countMissed(before, present, wasActive)
+		if hasMissed {
 			missed.last = now
 		}
 		if now.Sub(missed.last) > shownFor {
@@ -96,16 +92,9 @@ func (w *Watch) Follow(now time.Time, table *routetable.Snapshot, roles *pick.Ro
 		if !wasDown {
 			missed.first = now
 		}
-		if isDrained { // The others still wait, and may see the drain end.
-			missed.messages += failed
-		} else if wasActive { // Otherwise the total may include messages from before the outage.
-			missed.messages += int64(present.Matched - before.Matched)
-			if v.isPassedBy { // The backlog of a worker that keeps crashing matches again at each restart.
-				missed.messages -= failed
-			}
-		}
+		missed.messages += messages
 		outages[id] = missed
-		if now.Sub(missed.first) >= restartTime || isDrained {
+		if now.Sub(missed.first) >= restartTime || v.isDrained() {
 			problems = append(problems, v.problem(r, missed))
 		}
 	}
@@ -128,7 +117,7 @@ func (w *Watch) Problems() []problem.Problem {
 func (v verdict) problem(r *routetable.Route, missed span) problem.Problem {
 	p := problem.OfRoute(r.Pattern, r.Address)
 	p.Severity = problem.SeverityWarning
-	if v.reason == pick.DownDrained { // The drain itself is only a warning, and no other problem shows the cost.
+	if v.isDrained() { // The drain itself is only a warning, and no other problem shows the cost.
 		p.Severity = problem.SeverityError
 	}
 	p.State = problem.StateDown
