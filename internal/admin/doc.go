@@ -37,33 +37,20 @@
 //
 // # The figures of a cluster
 //
-// One route stands for all of a name's workers at another member, and shows their combined rate and
-// share. A member that sends nothing to a hop cannot tell whether it is down, so it shows the role
-// that a sending member reports.
+// A member gives figures only for the routes that have had messages in the last 10 s, or failures in
+// the last hour. If a route has failed at only some members and its traffic then stops, its failed
+// share is soon that of those members alone.
 //
-// If a route has failed at only some members and its traffic then stops, its failed share is soon
-// that of those members alone.
-//
-// Callers of the API share one gathering every 2 s. It has only the routes that have had messages in
-// the last 10 s, or failures in the last hour.
-//
-// With --local or local=true no other member is asked, and the states of the members are up to 5 s
-// old.
-//
-// # Scoped loads
-//
-// If a loaded file also lists other teams' routes, their order decides where a scoped operator's own
-// stand among them.
+// If a [Gathering] is local, the problems use states of the members that are up to 5 s old.
 //
 // # Summaries of the history
 //
-// History shows the command instead of a summary if an edit changes more than 10 patterns or 100
-// routes, precedes a large load, or concerns a pattern with more than 100 routes. With more than
-// 40,000 routes, older summaries may appear only when you ask again.
+// A change in the history has no summary if it concerns more than 100 routes, if one of its patterns
+// has more than 100, or if the history can no longer restore the tables before and after it. With
+// more than 40,000 routes, the older summaries may come only with a later request.
 //
 // # Records of a trace
 //
-// A dead letter is shown on the line of the copy that failed, and also as a message of its own. An
-// event from an AMQP sender or a Rembus publish has two records: its arrival, and its copies. A copy
-// for an EDRI component is accepted once it is queued.
+// A dead letter is shown with the copy that failed, and also as a message of its own. An event that
+// comes from an AMQP sender or from a Rembus publish has two records: its arrival, and its copies.
 package admin

@@ -11,41 +11,15 @@
 //
 // # What a line says
 //
-// A line of the status has at most 30 words, apart from names and an error's own text. Further facts
-// stand below it after a dash, and then what to do. Only that advice is indented without a dash.
+// routectl fits a problem's line into 30 words, apart from an error's own text, and prints the facts
+// that do not fit below it. It never cuts the first clause, so a reason has to be short.
 //
 // Only the names that have had messages count as affected. The totals, such as messages outcomes, get
 // no line while a named cause explains them, nor for a minute after it.
 //
-// If a destination that has failed some messages begins to fail most, or takes none, that problem
-// ends and another begins. So it is in the other direction.
+// If a member stops, and a name had workers only there, the member and the name each get a line.
 //
-// A worker that releases its prefetch and stops is no problem. A member reports on its own workers,
-// so their failures do not count against the hop to that member.
-//
-// If two hops are down, and either could explain a warning, status does not guess: it gives that
-// warning a line of its own. If a member stops, and a name had workers only there, the member and the
-// name each get a line.
-//
-// A problem's recorded end can be later than the repair.
-//
-// A route that is both skipped and down is called down. The log has a line at the first skipped
-// message, and then at most one a minute.
-//
-// A name is suggested for an address that has never had a route, if it differs from that only by case
-// or by one letter. Names that differ in a digit are not suggested.
-//
-// If the members describe a problem differently, it has one member's reason and counts, and says
-// whose.
-//
-// # When a problem begins and ends
-//
-// A problem that returns within a minute is the same one, so its end is logged a minute late.
-//
-// The status names the sender of a message that waits for a route once that has waited 10 s, or the
-// delivery timeout if that is shorter. If the address looks mistyped, it does so after 5 s.
-//
-// The warning of an address without a route lasts for a minute, or until the address has a route.
+// Some problems are judged by the last minute, so a recorded end can be later than the repair.
 //
 // # Adding a problem
 //

@@ -51,45 +51,6 @@
 //	survey.go          reports the use of addresses to the survey; survey_forget.go repeats what it has forgotten
 //	survey_message.go   counts and samples messages; survey_census.go counts what is in flight
 //
-// # Warnings about a route that copies a queue
-//
-// A required message route gets a warning if no message route leads to the queue itself, since the
-// queue would get nothing more. It also gets one if the senders log in at the broker and the
-// listener's send list lacks the queue, since they may not use the route. An optional route gets a
-// warning if the senders' links are still passed, since it would get no copy. That warning also comes
-// for an address that is not in the survey.
-//
-// # Links for an anonymous sender
-//
-// If an anonymous sender uses orders.1 to orders.500, the first eight get a link each, and the others
-// share one anonymous link. That needs a broker that offers ANONYMOUS-RELAY, and a route that leads
-// to one hop, keeps the address and names no kind. The router's links take at most half of the
-// session's handles, and at most 256, and give way to the client's own links.
-//
-// # Temporary queues
-//
-// The broker chooses the name of a temporary queue, but that name must not divert another broker's
-// messages. If it chooses orders, and orders already has a route without wildcards or an entry in the
-// survey, links to orders go where they went before.
-//
-// # The test of a broker's logins
-//
-// Only a refusal in SASL, with the code auth, proves that an address checks passwords. After any
-// other failure, such as a hang-up, the router withholds the certificate, and asks again for a client
-// that comes 5 s later.
-//
-// The router asks when the first client comes for an address. It asks again after a reload, after a
-// change of the hop's files, after it has lost the broker, and when its answer is 20 minutes old.
-// Clients wait for these answers. While clients keep coming, it also asks every ten minutes, and they
-// do not wait for that. If such a background check gets no answer within 6 s, as when the broker's
-// LDAP server hangs, the router keeps and renews its earlier answer.
-//
-// # A client's new token
-//
-// RabbitMQ answers before it checks a token, and closes the connection if the check fails. So the
-// router waits for a second after the home's answer, or less if the old token is about to expire.
-// Then it uses the new token.
-//
 // # Moves
 //
 // A stream's reader without an offset filter still moves if it has had no message yet. The consumer
@@ -100,9 +61,10 @@
 //
 // # A broker that refuses after its open
 //
-// Some brokers answer an open normally, and refuse the client a moment later. Once that has happened
-// at an address, the router waits 50 ms after each open there, so that it can take a refused client
-// to the next one. At a group of homes with a standby broker, it always waits these 50 ms.
+// Some brokers answer an open normally, and refuse the client a moment later. So the router waits
+// 50 ms after a home's open if the client could still go elsewhere. That is so if the group of homes
+// has a further broker to try. It is also so if the address has refused its latest client within the
+// last minute, and the hop has another address that is not down.
 //
 // # Clients at a standby broker
 //
@@ -116,12 +78,6 @@
 //
 // In the router's totals, a passed message counts as incoming on its way to a broker, and as outgoing
 // on its way to a receiver.
-//
-// # A node that answers but does not serve
-//
-// An address that has refused a client's open is failing until it takes a client, or has refused none
-// for a minute. One that gives senders no outcome is failing until an outcome comes, or until the
-// delivery timeout has passed once more with no sender waiting there.
 //
 // # Locks
 //

@@ -44,30 +44,14 @@
 // The plan estimates how long a queue takes to empty from the consumers' mean pace since their first
 // message, so consumers that were often idle will be faster.
 //
-// # The routes that a retirement keeps
+// # Retirements
 //
-// A retirement deletes the route of a moved address if the homes make it needless. It keeps a route
-// that renames the address, or leads to another broker than a home does. It keeps one without which a
-// wildcard would lead the address elsewhere, and in a cluster one that is in a table file.
+// An empty and unused queue is no obstacle to a retirement, even if carrying would alter its messages
+// or hand them back. Such a queue is left from the first plan on, so a message that reaches it later
+// gets no carrier. A mirror from the old broker to the new one is no obstacle.
 //
-// It also keeps the route if a client of a listener without a home has used the address, and no
-// wildcard covers it. So it does if a source, a route: name, a dead letter or another system leads to
-// the address. A source without a to counts only for the name of its own queue. Lastly, the route
-// stays if the address has come to Artemis from another product, and some client does not say whether
-// it is a queue or a topic.
-//
-// # Empty queues and lists of queues
-//
-// An empty and unused queue is no obstacle to a retirement, even if the new broker is a mirror or a
-// node of the same cluster, or if carrying would alter the queue. If messages reach a queue of the
-// latter kind later, it becomes a left queue. A mirror from the old broker to the new one is no
-// obstacle.
-//
-// A retirement refuses a list for another virtual host than the hop's, and an empty one that is not
-// rabbitmqctl's. Except at RabbitMQ, it also refuses lines that look like a table, JSON or a comment.
-//
-// RabbitMQ does not count the messages that a consumer holds, so a retirement also looks for
-// consumers.
+// The last step deletes the routes that the homes make needless, and keeps those to which a source
+// leads (retire_tidy.go). A source without a to counts only for the name of its own queue.
 //
 // # Files
 //

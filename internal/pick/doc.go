@@ -18,32 +18,9 @@
 //
 // A new route column that affects the choice is read in [New] and used in Choose and [Shares].
 //
-// # Roles that differ from the traffic
-//
-// In a list, a route with a selector has its role for the messages which the selector takes. An
-// explanation gives the roles for one message, and none to a route that this message would not use,
-// unless it is a fallback.
-//
-// A list shows 0% for a route of a plain name that another route outranks, as a link route does. For a
-// pattern with wildcards, only an explanation can tell.
-//
-// A hop that has not been dialled or checked counts as up. So does, in a list, an address whose host
-// or name comes from a capture.
-//
-// With --file only the table is known, so no hop is down unless the file has drained it.
-//
-// # Large groups
-//
-// With more than 32 competing consumers at one router, least-busy does not compare them all. It takes
-// the next idle consumer with credit, or else the least busy of the next 32 that have ever given
-// credit, or else of all. So a backlog is shared evenly, whatever each consumer's prefetch. An
-// explanation does not look at credit, and may name another consumer. Hops that are not competing
-// consumers are always compared one by one, and so are the consumers of other members.
-//
-// If a consumer joins a large group, it may get none of the messages that the router has already read
-// from the network. It takes part from the next read on.
-//
-// # Rotations
+// A list of roles shows 0% for a route of a plain name that another route outranks, as a link route
+// does. For a pattern with wildcards, only an explanation can tell. An explanation gives no role to a
+// route that its message would not use, unless that is a fallback or a link-standby route.
 //
 // A message that passes one rotating group under two names takes two turns.
 package pick

@@ -56,23 +56,8 @@
 // member, that member replays from 5 s before this time. For a subscription without a look-back
 // (Rembus's Now), the replay omits publishes that are older than the subscription.
 //
-// # Flooding
-//
-// In a ring, the copies of a command that take different paths have different lists of routers and
-// peers. So the router remembers commands by their id and first mark.
-//
-// # Routes of absent components
-//
-// A route to a disconnected subscriber counts its publishes as delivered, since they are left to a
-// replay.
-//
 // If an operator clears the routes of a linked Fingerpost router, they return at once. Those of
 // another broker return when it reconnects.
-//
-// The router disconnects components on purpose: when an operator closes a connection, and when a link
-// with failovers returns to its first URL, so that the components can return to their own first
-// router. If such a named subscriber sends setup here again within a minute, it is replayed what it
-// has missed, also without a state directory.
 //
 // # Locks
 //

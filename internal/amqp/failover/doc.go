@@ -6,10 +6,5 @@
 //
 // Read first: (*Tracker).Attempts in tracker.go. The tracker's lock is a leaf.
 //
-// Clients of other protocols also go to the address that is in use, but their connections alone do
-// not put an address in use.
-//
-// An address is also down if it hangs up within a second, as a proxy does whose broker has stopped.
-// When a failed address answers again, the status stops reporting it within 15 s. That also holds for
-// a hop with one address, as long as a route names it.
+// A failed address is checked even if it is its hop's only one, as long as a route names that hop.
 package failover

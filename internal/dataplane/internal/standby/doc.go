@@ -5,8 +5,5 @@
 //
 // Read [Watch.Follow] first. The package has no lock.
 //
-// A hop is checked once, however many groups name it, and not while the router is connected to it.
-//
-// A drained hop is passed over, and the route after it is checked. A group that has had no message
-// since the router started is not checked, so loading a table dials nothing.
+// A group is not in use until it has had a message, so loading a table dials nothing.
 package standby
