@@ -128,7 +128,9 @@ func (l *Ledger) CancelWait(job uint64) {
 
 func (l *Ledger) beginWait(e *entry, now time.Duration) {
 	e.readyAt = now + shortWait
-	if e.failures >= Limit {
+	// While another job is in doubt, a further crash would cost a worker, and would not count.
+	isFutile := e.lastCrash && e.isPassed && !l.works(e.pool)
+	if e.failures >= Limit || isFutile {
 		e.readyAt = max(e.readyAt, e.failedAt+longWait)
 	}
 	if !e.isInDoubt() {

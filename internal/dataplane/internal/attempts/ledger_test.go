@@ -28,6 +28,7 @@ func play(t *testing.T, steps string) *Ledger {
 		for range times {
 			map[string]func(){
 				"fail":   func() { l.Fail(job, pool, false, now) },
+				"die":    func() { l.Fail(job, pool, true, now) },
 				"done":   func() { l.NoteDone(job, pool) },
 				"crash":  func() { l.NoteCrash(job, pool) },
 				"forget": func() { l.Forget(job) },
@@ -90,6 +91,10 @@ func TestHowLongAJobWaits(t *testing.T) {
 	}
 	for steps, want := range map[string]time.Duration{
 		"fail 1 x2": 0, "fail 1 x3": now + time.Second, "fail 1 x10": now + 5*time.Second,
+		"die 1 x3, done 2":          now + time.Second,
+		"die 1 x3, done 2, fail 3":  now + 5*time.Second,
+		"fail 1 x3, done 2, fail 3": now + time.Second,
+		"die 1 x3, fail 3":          now + time.Second,
 	} {
 		l := play(t, steps)
 		if got := l.Wait(1, now); got != want || l.Wait(1, max(want, now)) != 0 {
