@@ -31,7 +31,8 @@ type rollout struct {
 
 	sent        int // read it after stopSending
 	stopSending func()
-	done        sync.Map // the ids of the jobs that a worker has accepted
+	beats       chan struct{} // offers a value for each job that is sent, and is closed after the last
+	done        sync.Map      // the ids of the jobs that a worker has accepted
 }
 
 func newRollout(t *testing.T, cluster *addressSpace, b *rabbit, name string, hasDeadLetter bool) *rollout {
@@ -46,13 +47,19 @@ func newRollout(t *testing.T, cluster *addressSpace, b *rabbit, name string, has
 	c.ctl(t, "source", "add", name, x.jobs.url(), "--to", name, "--member", "a")
 	x.routes = x.storedRoutes()
 	sender := attachSender(t, b.session(t, x.jobs.vhost), x.jobs.address())
+	x.beats = make(chan struct{})
 	x.stopSending = inBackground(t, func(ctx context.Context) {
+		defer close(x.beats)
 		for ; ctx.Err() == nil; pause(ctx, 10*time.Millisecond) {
 			if err := sender.Send(context.Background(), messageWithID(fmt.Sprint(x.sent)), nil); err != nil {
 				t.Error(err)
 				return
 			}
 			x.sent++
+			select {
+			case x.beats <- struct{}{}:
+			default:
+			}
 		}
 	})
 	return x
@@ -198,6 +205,17 @@ func taking(d time.Duration) func() string {
 	}
 }
 
+// doingOneIn accepts a job whenever n more have been sent. A fixed time would be short enough if a busy
+// machine slows the sender down.
+func (x *rollout) doingOneIn(n int) func() string {
+	return func() string {
+		for range n {
+			<-x.beats
+		}
+		return "accept"
+	}
+}
+
 // awaitLine reads a canary's output up to a line that contains text.
 func (x *rollout) awaitLine(p *process, text string) {
 	x.t.Helper()
@@ -271,7 +289,7 @@ func TestCanariesAtThreeMembers(t *testing.T) {
 	for _, steps := range []string{"5,50", "50"} {
 		play("a worker that cannot keep up does not pass the steps "+steps, true, func(x *rollout) {
 			x.work("-old", 0, always("accept"))
-			x.work("-new", 1, taking(100*time.Millisecond))
+			x.work("-new", 1, x.doingOneIn(8))
 			p := x.start("--steps", steps, "--hold", "6s", "--copies", "10")
 			x.awaitLine(p, "does not keep up")
 			p.cmd.Process.Signal(syscall.SIGTERM)
