@@ -136,12 +136,7 @@ func (d *delivery) copyToGroup(gi int32, b *batch, at int64) {
 
 // pickTarget returns the target that a group picks for a new message. The batch may be nil.
 func (d *delivery) pickTarget(g *planGroup, b *batch) int32 {
-	if history := d.extras().pull.history; history != nil {
-		if served := history.servedTarget(d.plan, g); served >= 0 {
-			return int32(served)
-		}
-	}
-	ti := d.choose(d.plan, g, b, pick.Tried{})
+	ti := d.chooseFirst(d.plan, g, b)
 	// A group picks a name with only taps when all its targets are down. The message then waits for
 	// the first target that has a required hop.
 	if t := &g.targets[ti]; t.outlet == nil && t.onlyTaps {
@@ -150,6 +145,16 @@ func (d *delivery) pickTarget(g *planGroup, b *batch) int32 {
 		}
 	}
 	return int32(ti)
+}
+
+// chooseFirst is choose for an attempt that has tried no target of the group yet.
+func (d *delivery) chooseFirst(p *plan, g *planGroup, b *batch) int {
+	if history := d.extras().pull.history; history != nil {
+		if served := history.servedTarget(p, g); served >= 0 {
+			return served
+		}
+	}
+	return d.choose(p, g, b, pick.Tried{})
 }
 
 // copyToTarget makes a copy for a hop, or the copies for a name. A hop that already has a copy gets

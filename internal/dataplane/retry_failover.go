@@ -242,7 +242,7 @@ func (d *delivery) leaves(p *plan, all []targetRef, groups []int32) []targetRef 
 		from := 0
 		to := len(g.targets)
 		if !g.rule.All() {
-			from = d.choose(p, g, nil, pick.Tried{})
+			from = d.chooseFirst(p, g, nil)
 			to = from + 1
 		}
 		for ti := from; ti < to; ti++ {

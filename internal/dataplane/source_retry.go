@@ -24,8 +24,9 @@ import (
 // pullHistory records the earlier attempts to deliver a pulled message, or one whose sender has a store.
 type pullHistory struct {
 	failures int
-	owed     bool     // a required copy has failed
-	served   []string // the hops and groups that have accepted it, and get no second copy
+	owed     bool        // a required copy has failed
+	served   []string    // the hops and groups that have accepted it, and get no second copy
+	picks    []groupPick // what groups have picked on the way to those hops
 	// taken is set if a hop in served has the message for certain: see isAcceptanceCertain.
 	taken    bool
 	doubts   int      // attempts after which a hop that is not in served may have it: see routeStoredAgain
@@ -37,6 +38,9 @@ type pullHistory struct {
 	releasedBy map[string]bool // the links that have released it
 	releases   int             // its releases by receivers of copies that had released it before
 }
+
+// groupPick is a route that its group has picked. Unlike a targetRef, it holds in a later plan too.
+type groupPick struct{ pattern, hop string }
 
 func (d *delivery) ensureHistory() *pullHistory { return d.ensureExtras().pull.ensureHistory() }
 
@@ -192,9 +196,19 @@ func (h *pullHistory) noteCopies(d *delivery) {
 		case c.outcome.Kind == wire.Accepted:
 			h.served = append(h.served, c.plannedTarget().servedHops()...)
 			h.served = append(h.served, c.servedGroups()...)
+			h.notePicks(c)
 			h.taken = h.taken || c.isAcceptanceCertain()
 		case c.counts():
 			h.owed = true
+		}
+	}
+}
+
+// notePicks records the picks that have led only to an accepted copy.
+func (h *pullHistory) notePicks(c *Copy) {
+	for at := range c.enclosingGroups() {
+		if g := &c.plan().groups[at.group]; c.counts() && !g.rule.All() {
+			h.picks = append(h.picks, groupPick{g.pattern, at.in(c.plan()).hop.Text})
 		}
 	}
 }
@@ -244,26 +258,19 @@ func (h *pullHistory) hasServedGroup(g *planGroup) bool {
 }
 
 // servedTarget returns the index of a group's target whose receivers have accepted the message, or -1. A
-// retry picks that target again. Otherwise each route of a split would in turn do the same job.
+// retry picks that target again. Otherwise each route of a split would in turn do the same job. A hop
+// counts only if this group has picked it, since a standby may have its copy by another route.
 func (h *pullHistory) servedTarget(p *plan, g *planGroup) int {
-	if !h.taken {
-		return -1
-	}
-	return slices.IndexFunc(g.targets, func(t planTarget) bool { return h.hasServed(p, &t) })
-}
-
-// hasServedHopOf reports whether a group picks one route, and a hop or pool of it has accepted the message.
-func (h *pullHistory) hasServedHopOf(p *plan, g *planGroup) bool {
-	isServedHop := func(t planTarget) bool { return t.outlet != nil && h.hasServed(p, &t) }
-	return h.hasServedGroup(g) || (!g.rule.All() && slices.ContainsFunc(g.targets, isServedHop))
+	return slices.IndexFunc(g.targets, func(t planTarget) bool {
+		mayCount := (h.taken && t.outlet == nil) || slices.Contains(h.picks, groupPick{g.pattern, t.hop.Text})
+		return mayCount && h.hasServed(p, &t)
+	})
 }
 
 // withoutServed returns the hops of a name that need a copy after a failover to it. As in dropServedCopies,
 // the served hops get the message again if no needed one would remain.
 func (h *pullHistory) withoutServed(p *plan, name *planTarget, hops []targetRef) []targetRef {
-	unserved := slices.DeleteFunc(slices.Clone(hops), func(to targetRef) bool {
-		return h.hasServed(p, to.in(p)) || h.hasServedHopOf(p, &p.groups[to.group])
-	})
+	unserved := slices.DeleteFunc(slices.Clone(hops), func(to targetRef) bool { return h.hasServed(p, to.in(p)) })
 	if slices.ContainsFunc(unserved, func(to targetRef) bool { return to.in(p).optional == name.optional }) {
 		return unserved
 	}
@@ -316,14 +323,17 @@ func (c *Copy) leadsToRouter() bool { return c.isDialled() && c.queue.peer.isRou
 func (d *delivery) dropServedCopies() {
 	history := d.extra.pull.history
 	before := len(d.copies)
-	hasServedHop := func(g *planGroup) bool { return history.hasServedHopOf(d.plan, g) }
+	isServed := func(t planTarget) bool { return t.outlet != nil && history.hasServed(d.plan, &t) }
+	hasServedHop := func(g *planGroup) bool {
+		return history.hasServedGroup(g) || (!g.rule.All() && slices.ContainsFunc(g.targets, isServed))
+	}
 	isNeedless := func(c *Copy) bool {
 		for at := range c.enclosingGroups() {
 			if history.hasServedGroup(&d.plan.groups[at.group]) && c.othersAll(hasServedHop) {
 				return true
 			}
 		}
-		return history.hasServed(d.plan, c.plannedTarget()) || (hasServedHop(&d.plan.groups[c.group]) && c.othersAll(hasServedHop))
+		return isServed(*c.plannedTarget()) || (hasServedHop(&d.plan.groups[c.group]) && c.othersAll(hasServedHop))
 	}
 	mayDrop := history.taken
 	for i := range d.copies {
