@@ -96,7 +96,8 @@ func (s *source) admit(d *delivery) bool {
 
 // holdUndeliverable puts a message that has no receiver in the held list, and reports whether it did.
 func (s *source) holdUndeliverable(d *delivery, p *plan) bool {
-	if s.config.Carry && s.missingForCarrier(p) != "" {
+	// A stranded carrier withdraws every copy, even if a selector leads this message to a broker.
+	if s.config.Carry && (s.strandedAt.Load() != 0 || s.missingForCarrier(p) != "") {
 		s.holdForReceiver(d)
 		return true
 	}
