@@ -45,6 +45,7 @@ func (w *world) startSenders() {
 	first := 0
 	for _, described := range w.Senders {
 		s := &sender{Sender: described, ledger: w.ledger, address: w.addressOf(described), first: first}
+		s.startAt = time.Now().Add(s.Start)
 		time.AfterFunc(s.Start, func() { w.withSessions(context.Background(), hosts, s.sendRest) })
 		first += s.Jobs
 	}
@@ -56,6 +57,7 @@ type sender struct {
 	address string
 	first   int // the number of its first job
 	sent    int
+	startAt time.Time
 }
 
 // sendRest sends the remaining jobs, without waiting for their outcomes.
@@ -64,6 +66,11 @@ func (s *sender) sendRest(session *amqp.Session) error {
 	options := &amqp.SenderOptions{SettlementMode: amqp.SenderSettleModeUnsettled.Ptr()}
 	if s.Presettled {
 		options.SettlementMode = amqp.SenderSettleModeSettled.Ptr()
+	}
+	// A pre-settled job waits for no route. After a restart its fate would depend on who dials first,
+	// and so on how long the stop has taken. The workers therefore get their turn.
+	if hasRedialled := time.Since(s.startAt) >= reconnectPause; hasRedialled && s.Presettled {
+		time.Sleep(reconnectPause)
 	}
 	var links []*amqp.Sender
 	for range s.Links {
