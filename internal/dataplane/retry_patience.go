@@ -135,7 +135,7 @@ func (q *sendQueue) findDisplaced(refs []copyRef) {
 	isGone := map[way]bool{} // Most copies share one.
 	found := map[copyRef]bool{}
 	eachLive(refs, func(d *delivery, c *Copy) {
-		if c.ended || !d.followsTable() || d.extras().letter.isLetter {
+		if c.ended || !d.followsTable() {
 			return
 		}
 		w := way{d.presentPlan(), c.plannedTarget()}

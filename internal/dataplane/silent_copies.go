@@ -135,7 +135,7 @@ func (d *delivery) followsTable() bool {
 	if d.link == nil || d.link.kind == memberLink {
 		return false
 	}
-	hasOwnPlan := d.extras().durable.plan != nil || d.plan.hidden != nil
+	hasOwnPlan := d.extras().durable.plan != nil || d.plan.hidden != nil || d.extras().letter.isLetter
 	return !hasOwnPlan && !d.isCarried()
 }
 
