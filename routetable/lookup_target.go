@@ -35,3 +35,17 @@ func (s *Snapshot) hasPredicateFor(addr string) bool {
 	}
 	return slices.ContainsFunc(s.routesFor(addr), func(r *Route) bool { return r.selective() != 0 && !r.Fallback })
 }
+
+// MayDecline reports whether a route of the kind [SelectiveOther] fits name, and is not spent. A route
+// that is spent declines nothing, although [Matched.Selective] counts it.
+//
+// It serves the router itself.
+func (s *Snapshot) MayDecline(name string) bool {
+	renamings := s.renamingsOf(name)
+	for r := range s.fitting(name) {
+		if r.compiled.when != nil && r.selective() == SelectiveOther && !s.isSpent(r, renamings) {
+			return true
+		}
+	}
+	return false
+}

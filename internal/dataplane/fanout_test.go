@@ -46,19 +46,22 @@ func (r *router) attachAll(names string) (arrived func() int) {
 }
 
 func TestAMessageWaitsOnlyForARequiredRouteThatIsMissing(t *testing.T) {
+	noProperties := func(string) (string, bool) { return "", false }
 	for name, c := range map[string]struct{ routes, to, attached, awaited string }{
-		"a missing route":         {jobsAndAudit, "", "audit", "jobs"},
-		"one with only a tap":     {jobsAndAudit, "", "audit jobs~", "jobs"},
-		"beside null":             {jobsAndAudit + "audit --> null ; fallback", "", "", "jobs"},
-		"beside an empty topic":   {"WORK --> route:jobs\nWORK --> topic:news", "", "", "jobs"},
-		"beside one who declines": {jobsAndAudit, "", "audit?", "jobs"},
-		"through further names":   {"in --> route:WORK\n" + jobsAndAudit + "jobs --> route:v2", "in", "audit", "v2"},
-		"through wildcards":       {"in.* --> route:jobs.$1\nin* --> route:audit", "in.eu", "audit", "jobs.eu"},
-		"inside their pattern":    {"in.* --> route:in.jobs\nin.* --> route:in.audit", "in.eu", "in.audit", "in.jobs"},
-		"a whole split":           {"WORK --> route:a ; pick=any\nWORK --> route:b ; pick=any\nWORK --> route:audit", "", "audit", "a"},
-		"behind a failover":       {"in --> route:WORK ; pick=first\nin --> route:b ; pick=first\n" + jobsAndAudit, "in", "audit b", "jobs"},
-		"an unread alias":         {"WORK --> route:queue://WORK\nWORK --> route:audit", "", "audit", "queue://WORK"},
-		"beside an alias":         {"WORK --> route:queue://WORK\nWORK --> route:audit", "", "WORK", "audit"},
+		"a missing route":               {jobsAndAudit, "", "audit", "jobs"},
+		"one with only a tap":           {jobsAndAudit, "", "audit jobs~", "jobs"},
+		"beside null":                   {jobsAndAudit + "audit --> null ; fallback", "", "", "jobs"},
+		"beside an empty topic":         {"WORK --> route:jobs\nWORK --> topic:news", "", "", "jobs"},
+		"beside one who declines":       {jobsAndAudit, "", "audit?", "jobs"},
+		"through further names":         {"in --> route:WORK\n" + jobsAndAudit + "jobs --> route:v2", "in", "audit", "v2"},
+		"through wildcards":             {"in.* --> route:jobs.$1\nin* --> route:audit", "in.eu", "audit", "jobs.eu"},
+		"inside their pattern":          {"in.* --> route:in.jobs\nin.* --> route:in.audit", "in.eu", "in.audit", "in.jobs"},
+		"a selector inside its pattern": {"in.* --> route:in.jobs ; selector=\"colour IS NULL\"\nin.eu --> route:audit", "in.eu", "audit", "in.jobs"},
+		"a rename with a selector":      {"in.* --> route:in.v2.$1 ; selector=\"colour IS NULL\"\nin.eu --> route:audit", "in.eu", "audit", "in.v2.eu"},
+		"a whole split":                 {"WORK --> route:a ; pick=any\nWORK --> route:b ; pick=any\nWORK --> route:audit", "", "audit", "a"},
+		"behind a failover":             {"in --> route:WORK ; pick=first\nin --> route:b ; pick=first\n" + jobsAndAudit, "in", "audit b", "jobs"},
+		"an unread alias":               {"WORK --> route:queue://WORK\nWORK --> route:audit", "", "audit", "queue://WORK"},
+		"beside an alias":               {"WORK --> route:queue://WORK\nWORK --> route:audit", "", "WORK", "audit"},
 
 		"an optional route":            {"WORK --> route:jobs ; optional\nWORK --> route:audit", "", "audit", ""},
 		"behind an optional route":     {"in --> route:WORK ; optional\nin --> route:b\n" + jobsAndAudit, "in", "audit b", ""},
@@ -68,6 +71,7 @@ func TestAMessageWaitsOnlyForARequiredRouteThatIsMissing(t *testing.T) {
 		"behind a standby":             {"in --> route:b ; pick=first\nin --> route:WORK ; pick=first\n" + jobsAndAudit, "in", "audit b", ""},
 		"a subscriber that declines":   {jobsAndAudit, "", "audit jobs?", ""},
 		"a route that declines":        {jobsAndAudit + `jobs --> route:red ; selector="colour = 'red'"`, "", "audit", ""},
+		"another that declines there":  {"in.* --> route:in.jobs ; selector=\"colour IS NULL\"\nin.eu --> route:audit\nin.jobs --> route:red ; selector=\"colour = 'red'\"", "in.eu", "audit", ""},
 		"a rename":                     {"old.* --> route:new.$1", "old.eu", "old.eu", ""},
 		"a rename behind a route":      {jobsAndAudit + "jobs --> route:v2", "", "audit jobs", ""},
 		"an alias with own receivers":  {"WORK --> route:queue://WORK\nWORK --> route:audit", "", "audit WORK", ""},
@@ -79,7 +83,7 @@ func TestAMessageWaitsOnlyForARequiredRouteThatIsMissing(t *testing.T) {
 		runSimulated(t, name+", from a sender", func(t *testing.T) {
 			r := startFanOut(t, true, c.routes)
 			arrived := r.attachAll(c.attached)
-			x := r.table.Snapshot().Explain(to, "", nil)
+			x := r.table.Snapshot().Explain(to, "", noProperties)
 			r.node.Choose(x)
 			if isHeld := strings.Contains(fmt.Sprint(x.Matches), `until "`+c.awaited); isHeld != (c.awaited != "") || (isHeld && x.Next != nil) {
 				t.Errorf("explained as %+v", x)
@@ -104,7 +108,7 @@ func TestAMessageWaitsOnlyForARequiredRouteThatIsMissing(t *testing.T) {
 			if c.awaited != "" {
 				pass(40 * time.Second)
 				r.awaitSource("waiting", `"`+c.awaited+`"`)
-				x := r.table.Snapshot().Explain(to, "", nil)
+				x := r.table.Snapshot().Explain(to, "", noProperties)
 				r.node.Choose(x)
 				if !strings.Contains(fmt.Sprint(x.Matches), `a source's messages wait until "`+c.awaited) {
 					t.Errorf("explained as %+v", x)

@@ -99,9 +99,14 @@ func (b *planner) descend(t *planTarget, r *routetable.Route) []routetable.Group
 		return groups
 	}
 	b.plan.selective = b.plan.selective || b.under.selective != 0
-	if !slices.ContainsFunc(groups, pick.HasRequired) {
-		b.plan.declined |= b.under.selective
+	if slices.ContainsFunc(groups, pick.HasRequired) {
+		return groups
 	}
+	// A route that has led back into its own pattern must not seem to decline the message there.
+	if b.under.selective&routetable.SelectiveOther != 0 && !b.table.MayDecline(name) {
+		b.under.selective &^= routetable.SelectiveOther
+	}
+	b.plan.declined |= b.under.selective
 	return groups
 }
 
