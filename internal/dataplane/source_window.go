@@ -208,7 +208,7 @@ func (s *source) creditBound(unsettled int) int {
 		bound = 1
 	}
 	if s.config.Prefetch > 0 {
-		bound = min(bound, s.config.Prefetch-unsettled-s.abandoned+failing.Passing)
+		bound = min(bound, s.config.Prefetch-unsettled-s.abandoned+s.attempts.CountPassing())
 	}
 	return bound
 }

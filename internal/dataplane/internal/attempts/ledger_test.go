@@ -84,6 +84,12 @@ func TestAJobPassesFromItsThirdFailureAndGoesAloneFromItsSecondCrash(t *testing.
 	}
 }
 
+func TestAJobThatFailsAtTwoPoolsLetsOneOtherPass(t *testing.T) {
+	if got := play(t, "fail 1 x3, fail 1 x3 at b, fail 2 x2").CountPassing(); got != 1 {
+		t.Errorf("got %d, want 1", got)
+	}
+}
+
 func TestHowLongAJobWaits(t *testing.T) {
 	outage := "fail 1 x3"
 	for job := range 199 {

@@ -5,7 +5,6 @@ import "time"
 // Summary counts a ledger's failing jobs. A job that fails at two pools counts twice.
 type Summary struct {
 	InDoubt int // their pools have done no later job
-	Passing int // they let the others pass
 	Bad     int // they let the others pass, and are not in doubt
 }
 
@@ -15,14 +14,22 @@ func (l *Ledger) Summary() (s Summary) {
 		if e.isInDoubt() {
 			s.InDoubt++
 		}
-		if e.letsOthersPass() {
-			s.Passing++
-		}
 		if e.letsOthersPass() && e.isPassed {
 			s.Bad++
 		}
 	}
 	return s
+}
+
+// CountPassing returns how many jobs let the others pass, at however many pools each one fails.
+func (l *Ledger) CountPassing() int {
+	jobs := map[uint64]bool{}
+	for _, e := range l.entries {
+		if e.letsOthersPass() {
+			jobs[e.job] = true
+		}
+	}
+	return len(jobs)
 }
 
 // ProbeEvery returns how often a full source takes one more job. Only a later job can end the doubt.
