@@ -39,6 +39,14 @@ var differences = []difference{
 			return w.Path == workload.Router && w.Has(workload.Stop) && tree.Undelivered() < release.Undelivered() && tree.Stranded <= release.Stranded
 		},
 	},
+	{
+		// Each further late job is one that the release had failed.
+		line:     "A job that used to time out may now arrive after later ones.",
+		measures: []string{reordered},
+		applies: func(w workload.Workload, tree, release workload.Counts) bool {
+			return w.Path == workload.Router && tree.Reordered-release.Reordered <= release.Failed-tree.Failed
+		},
+	},
 }
 
 func (d difference) covers(measure string, w workload.Workload, tree, release workload.Counts) bool {
