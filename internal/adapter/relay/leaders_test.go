@@ -10,7 +10,7 @@ import (
 )
 
 func TestARememberedServerIsTheOneThatALookupFinds(t *testing.T) {
-	const topic, servers, steps = "relay:acme/echo", 3 * manyServers, 1000
+	const topic, servers, steps = "relay:acme/echo", 3 * manyServers, 3000
 	h := newHarness(t, Options{})
 	var conns []*Conn
 	for range servers {
@@ -24,14 +24,14 @@ func TestARememberedServerIsTheOneThatALookupFinds(t *testing.T) {
 		route := routetable.NewRoute(topic, c.address)
 		route.Order = random.IntN(3) - 1
 		serves := h.broker.table.Snapshot().Find(topic, c.address, c.origin) != nil
-		switch n := random.IntN(100); {
+		switch n := random.IntN(300); {
 		case n == 0:
 			route.Pattern = "relay:acme/*"
 			h.do(admin.DeletePattern{Pattern: route.Pattern})
 			h.do(admin.Add{Route: route, Columns: routetable.ColOrder})
-		case n < 5:
+		case n < 13:
 			h.do(admin.DeletePattern{Pattern: "relay:acme/*"})
-		case n < 7 && serves:
+		case n < 15 && serves:
 			h.do(admin.Set{Route: route, Columns: routetable.ColOrder, Origin: c.origin})
 		case serves:
 			h.do(admin.Withdraw{Origin: c.origin})
