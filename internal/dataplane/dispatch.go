@@ -136,7 +136,7 @@ func (d *delivery) copyToGroup(gi int32, b *batch, at int64) {
 
 // pickTarget returns the target that a group picks for a new message. The batch may be nil.
 func (d *delivery) pickTarget(g *planGroup, b *batch) int32 {
-	ti := d.chooseFirst(d.plan, g, b)
+	ti := d.chooseFirst(d.plan, g, b, d.served())
 	// A group picks a name with only taps when all its targets are down. The message then waits for
 	// the first target that has a required hop.
 	if t := &g.targets[ti]; t.outlet == nil && t.onlyTaps {
@@ -147,12 +147,11 @@ func (d *delivery) pickTarget(g *planGroup, b *batch) int32 {
 	return int32(ti)
 }
 
-// chooseFirst is choose for an attempt that has tried no target of the group yet.
-func (d *delivery) chooseFirst(p *plan, g *planGroup, b *batch) int {
-	if history := d.extras().pull.history; history != nil {
-		if served := history.servedTarget(p, g); served >= 0 {
-			return served
-		}
+// chooseFirst is choose for an attempt that has tried no target of the group yet. It repeats a pick in
+// earlier, which may be nil.
+func (d *delivery) chooseFirst(p *plan, g *planGroup, b *batch, earlier *served) int {
+	if picked := earlier.pickedTarget(g); picked >= 0 {
+		return picked
 	}
 	return d.choose(p, g, b, pick.Tried{})
 }

@@ -155,9 +155,11 @@ type fixedCopy struct {
 type planGroup struct {
 	targets []planTarget
 	rule    pick.Group
-	outer   targetRef // the target whose name led to this group
+	id      groupID   // zero unless the group picks one route
+	outer   targetRef // if isInner is set, the target whose name led to this group
 	sharing *sharing  // nil unless least-busy chooses for a cluster: see member_compete.go
-	isOnly  bool      // the outer name leads only to this group, which takes one target
+	isInner bool
+	isOnly  bool // the outer name leads only to this group, which takes one target
 
 	hidesMissing bool // a route is missing behind one of the targets: see planner_fanout.go
 

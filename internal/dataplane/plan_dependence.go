@@ -37,11 +37,22 @@ type dependence struct {
 // askedName is a name that the planner has looked up.
 type askedName struct {
 	text string
+	// via is the same for all messages of the plan, and tells the name from the plan's other names. It is
+	// empty for the first one.
+	via string
 	// varies is set if a message with another address, but the same answers so far, would look up a
 	// different name here.
 	varies    bool
 	question  int // if it varies, the index of its question; the first is 0
 	selective routetable.Selective
+}
+
+// leaveSpentOut corrects a name for which the table has found no required route. A route that would only
+// lead the name to itself again is spent, and must not seem to decline the message.
+func (a *askedName) leaveSpentOut(table *routetable.Snapshot) {
+	if a.selective&routetable.SelectiveOther != 0 && !table.MayDecline(a.text) {
+		a.selective &^= routetable.SelectiveOther
+	}
 }
 
 // first records the names that routetable.Snapshot.Route tried, up to the name that matched, and
@@ -69,6 +80,9 @@ func (d *dependence) first(l *inboundLink, to string, hasTo bool, groups []route
 	}
 
 	isFinal := found && !slices.ContainsFunc(groups, func(g routetable.Group) bool { return g.Fallback })
+	if !found {
+		own.leaveSpentOut(d.inquiry.snapshot)
+	}
 	last := own
 	var scratch [2]string
 	for _, name := range appendLaterNames(scratch[:0], l, to, hasTo) {
@@ -76,6 +90,9 @@ func (d *dependence) first(l *inboundLink, to string, hasTo bool, groups []route
 			break
 		}
 		last = d.fixed(name)
+		if !found {
+			last.leaveSpentOut(d.inquiry.snapshot)
+		}
 		own.selective |= last.selective
 	}
 	p.selective = own.selective != 0
@@ -103,6 +120,15 @@ func appendLaterNames(names []string, l *inboundLink, to string, hasTo bool) []s
 // inner records the lookup of the name that a route leads to. under is the name that the route
 // matched.
 func (d *dependence) inner(r *routetable.Route, name string, under askedName) askedName {
+	a := d.askInner(r, name, under)
+	a.via = name
+	if r.HasCaptures() {
+		a.via = under.via + " " + r.Pattern + " " + r.Address
+	}
+	return a
+}
+
+func (d *dependence) askInner(r *routetable.Route, name string, under askedName) askedName {
 	if !under.varies || !r.HasCaptures() || !d.plan.anyName {
 		return d.fixed(name)
 	}

@@ -31,6 +31,7 @@ type lookupContext struct {
 func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarget, depth int) ([]int32, reach) {
 	from := lookupContext{outer: outer, used: used, depth: depth}
 	name := b.under.text
+	via := b.under.via
 	var places []int32
 	for i := range groups {
 		// The group takes its place first, since its names append further groups.
@@ -41,10 +42,15 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 		} else {
 			b.fillGroup(place, g, groups, &from)
 		}
-		b.plan.groups[place].pattern = groups[i].Pattern
-		b.plan.groups[place].name = name
-		if len(b.plan.groups[place].targets) > 0 {
-			places = append(places, place)
+		g := &b.plan.groups[place]
+		g.pattern = groups[i].Pattern
+		g.name = name
+		if len(g.targets) == 0 {
+			continue
+		}
+		places = append(places, place)
+		if !g.rule.All() {
+			g.id = groupID{via: via, pattern: g.pattern, competes: g.rule.Competing(), optional: b.plan.isOptionalGroup(place)}
 		}
 	}
 	return places, b.sumUp(&from.legs)
@@ -194,15 +200,14 @@ func (b *planner) fillWithStandIns(place int32, g *routetable.Group, from *looku
 	}
 }
 
-// nest records in a group which target leads to it, if that target's name leads to no other group.
-// A copy that fails over climbs these references: see Copy.enclosingGroups.
+// nest records in the groups of a name which target leads to them.
 func (b *planner) nest(t *planTarget, at targetRef) {
-	if len(t.inner) != 1 {
-		return
+	for _, gi := range t.inner {
+		g := &b.plan.groups[gi]
+		g.outer = at
+		g.isInner = true
+		g.isOnly = len(t.inner) == 1 && (!g.rule.All() || len(g.targets) == 1)
 	}
-	g := &b.plan.groups[t.inner[0]]
-	g.outer = at
-	g.isOnly = !g.rule.All() || len(g.targets) == 1
 }
 
 // merge folds a target into an earlier target for the same hop, and reports whether there was one.

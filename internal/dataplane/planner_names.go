@@ -102,10 +102,7 @@ func (b *planner) descend(t *planTarget, r *routetable.Route) []routetable.Group
 	if slices.ContainsFunc(groups, pick.HasRequired) {
 		return groups
 	}
-	// A route that has led back into its own pattern must not seem to decline the message there.
-	if b.under.selective&routetable.SelectiveOther != 0 && !b.table.MayDecline(name) {
-		b.under.selective &^= routetable.SelectiveOther
-	}
+	b.under.leaveSpentOut(b.table)
 	b.plan.declined |= b.under.selective
 	return groups
 }

@@ -2,7 +2,9 @@ package dataplane
 
 import (
 	"iter"
+	"slices"
 
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/pick"
 )
 
@@ -115,7 +117,7 @@ func (d *delivery) tryOtherRoutes(c *Copy, more *[]*Copy) (step retryStep, picke
 func (c *Copy) enclosingGroups() iter.Seq2[targetRef, pick.Tried] {
 	return func(yield func(targetRef, pick.Tried) bool) {
 		groups := c.plan().groups
-		at := targetRef{c.group, c.target}
+		at := c.place()
 		tried := c.extras().tried
 		for yield(at, c.withBarred(at.group, tried.With(at.target))) && groups[at.group].isOnly {
 			at = groups[at.group].outer
@@ -144,8 +146,18 @@ func (d *delivery) tryNextRoute(c *Copy, from targetRef, tried pick.Tried, more 
 	if other := d.copyTo(t.outlet); other != nil && other != c {
 		return d.mergeCopy(c, other, targetRef{gi, int32(ti)})
 	}
+	if earlier := d.served(); earlier != nil && earlier.taken && earlier.hasHop(t) {
+		return d.endAtServed(c, targetRef{gi, int32(ti)})
+	}
 	d.move(c, targetRef{gi, int32(ti)}, tried)
 	return retryResend
+}
+
+// endAtServed ends a copy that fails over to a hop which has accepted an earlier attempt.
+func (d *delivery) endAtServed(c *Copy, to targetRef) retryStep {
+	d.move(c, to, pick.Tried{})
+	c.end(cause.Accepted, nil)
+	return retryMerged
 }
 
 // move gives a returned copy a new target. tried lists the targets of the new group that it must not
@@ -184,9 +196,15 @@ func (d *delivery) renewTimeout(c *Copy) {
 func (d *delivery) tryName(c *Copy, name *planTarget, more *[]*Copy) retryStep {
 	d.conn.countFollowed(name)
 	d.extras().fanOut.notePicked(name)
-	hops := d.leaves(c.plan(), nil, name.inner)
-	if history := d.extras().pull.history; history != nil { // The message is routed again.
-		hops = history.withoutServed(c.plan(), name, hops)
+	hops := d.leaves(c.plan(), nil, name.inner, d.served())
+	if earlier := d.served(); earlier != nil {
+		isNeeded := func(to targetRef) bool { return to.in(c.plan()).optional == name.optional }
+		unserved := slices.DeleteFunc(slices.Clone(hops), func(to targetRef) bool { return earlier.covers(c.plan(), to) })
+		if slices.ContainsFunc(unserved, isNeeded) {
+			hops = unserved
+		} else if i := slices.IndexFunc(hops, isNeeded); i >= 0 && earlier.taken {
+			return d.endAtServed(c, hops[i])
+		}
 	}
 	hasMoved := false
 	var existing *Copy // the latest copy that was found at a needed hop, for c to be merged with
@@ -235,20 +253,20 @@ func (d *delivery) addCopyBeside(c *Copy, to targetRef) *Copy {
 	return added
 }
 
-// leaves appends the hops that the groups of a name pick.
-func (d *delivery) leaves(p *plan, all []targetRef, groups []int32) []targetRef {
+// leaves appends the hops that the groups of a name pick. They repeat the picks in earlier, which may be nil.
+func (d *delivery) leaves(p *plan, all []targetRef, groups []int32, earlier *served) []targetRef {
 	for _, gi := range groups {
 		g := &p.groups[gi]
 		from := 0
 		to := len(g.targets)
 		if !g.rule.All() {
-			from = d.chooseFirst(p, g, nil)
+			from = d.chooseFirst(p, g, nil, earlier)
 			to = from + 1
 		}
 		for ti := from; ti < to; ti++ {
 			if t := &g.targets[ti]; t.outlet == nil {
 				d.extras().fanOut.notePicked(t)
-				all = d.leaves(p, all, t.inner)
+				all = d.leaves(p, all, t.inner, earlier)
 			} else {
 				all = append(all, targetRef{gi, int32(ti)})
 			}

@@ -103,5 +103,5 @@ func (d *delivery) markResent() {
 // mayBeDelivered reports whether a hop may have the message from before it was routed again.
 func (d *delivery) mayBeDelivered() bool {
 	h := d.extras().pull.history
-	return h != nil && d.link.hasStore && (h.doubts > 0 || len(h.served) > 0)
+	return h != nil && d.link.hasStore && (h.doubts > 0 || len(h.hops) > 0)
 }

@@ -21,13 +21,18 @@ import (
 // workerGroup identifies the receivers that could have got a copy: its pool, all pools of its split or hash
 // group, or else its hop. While one name's worker is down, the other names get all jobs.
 func (c *Copy) workerGroup() string {
-	if groups := c.servedGroups(); len(groups) > 0 {
-		return groups[len(groups)-1]
+	pool := c.plannedTarget().consumersPattern()
+	if pool == "" {
+		return c.Hop().Text
 	}
-	if pool := c.plannedTarget().consumersPattern(); pool != "" {
-		return "pool " + pool
+	group := "pool " + pool
+	for at := range c.enclosingGroups() {
+		// A plan that serves many addresses has the names of its first message.
+		if g := &c.plan().groups[at.group]; !g.rule.All() && !c.plan().anyName {
+			group = fmt.Sprintf("group %q %q %t", g.name, g.pattern, g.rule.Competing())
+		}
 	}
-	return c.Hop().Text
+	return group
 }
 
 // ownSource returns the source of this router that awaits the copy's outcome, or nil.

@@ -35,10 +35,9 @@ func (s *source) holdForKey(d *delivery, p *plan) bool {
 // pickByKey returns what the plan's hash groups of names pick, unless they have served the message.
 func (d *delivery) pickByKey(p *plan) (picks []targetRef, choices []keyorder.Choice) {
 	d.plan = p // pickTarget reads it.
-	history := d.extra.pull.history
 	for gi := range p.groups {
 		g := &p.groups[gi]
-		if !g.rule.ByKey() || (history != nil && (history.hasServedGroup(g) || history.servedTarget(p, g) >= 0)) {
+		if !g.rule.ByKey() || d.served().isDone(g) || d.served().pickedTarget(g) >= 0 {
 			continue
 		}
 		ti, isPicked := pickOfGroup(d.extra.fanOut.picks, int32(gi))

@@ -1,9 +1,7 @@
 package dataplane
 
 import (
-	"fmt"
 	"hash/maphash"
-	"slices"
 	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -11,7 +9,7 @@ import (
 )
 
 // A retry of a pulled message differs from its first attempt in two ways. First, hops that have
-// accepted the message get no second copy; dropServedCopies has the exception for routers. Second,
+// accepted the message get no second copy; retry_served.go has the details. Second,
 // once a required copy has failed, the message is marked as "owed".
 // An owed message is accepted only when a receiver really gets it, and not merely because no
 // remaining receiver's selector matches it. Some receiver must get a queue's job in any case (need.go).
@@ -24,13 +22,10 @@ import (
 // pullHistory records the earlier attempts to deliver a pulled message, or one whose sender has a store.
 type pullHistory struct {
 	failures int
-	owed     bool        // a required copy has failed
-	served   []string    // the hops and groups that have accepted it, and get no second copy
-	picks    []groupPick // what groups have picked on the way to those hops
-	// taken is set if a hop in served has the message for certain: see isAcceptanceCertain.
-	taken    bool
-	doubts   int      // attempts after which a hop that is not in served may have it: see routeStoredAgain
-	complete bool     // every hop of its current plan is in served
+	owed     bool     // a required copy has failed
+	served            // what has accepted it, and gets no second copy
+	doubts   int      // attempts after which a hop that is not served may have it: see routeStoredAgain
+	complete bool     // every hop of its current plan is served
 	barred   []Outlet // the hops that answered undeliverable-here; only ever appended to
 
 	hasLetter bool // a required copy has had a dead letter: see mayRepeatLetter
@@ -38,9 +33,6 @@ type pullHistory struct {
 	releasedBy map[string]bool // the links that have released it
 	releases   int             // its releases by receivers of copies that had released it before
 }
-
-// groupPick is a route that its group has picked. Unlike a targetRef, it holds in a later plan too.
-type groupPick struct{ pattern, hop string }
 
 func (d *delivery) ensureHistory() *pullHistory { return d.ensureExtras().pull.ensureHistory() }
 
@@ -188,122 +180,6 @@ func (s *source) noteFailure(d *delivery) *pullHistory {
 	return history
 }
 
-// noteCopies adds the outcomes of an attempt's copies.
-func (h *pullHistory) noteCopies(d *delivery) {
-	for i := range d.copies {
-		switch c := &d.copies[i]; {
-		case !c.ended:
-		case c.outcome.Kind == wire.Accepted:
-			h.served = append(h.served, c.plannedTarget().servedHops()...)
-			h.served = append(h.served, c.servedGroups()...)
-			h.notePicks(c)
-			h.taken = h.taken || c.isAcceptanceCertain()
-		case c.counts():
-			h.owed = true
-		}
-	}
-}
-
-// notePicks records the picks that have led only to an accepted copy.
-func (h *pullHistory) notePicks(c *Copy) {
-	for at := range c.enclosingGroups() {
-		if g := &c.plan().groups[at.group]; c.counts() && !g.rule.All() {
-			h.picks = append(h.picks, groupPick{g.pattern, at.in(c.plan()).hop.Text})
-		}
-	}
-}
-
-// servedHops returns the hops that a copy for the target serves. Several receivers at one member share a
-// copy, and a retry's copy may be for others than the last one. A competing consumer stands for its pool,
-// which outlasts the consumer's link.
-func (t *planTarget) servedHops() (hops []string) {
-	if pool := t.consumersPattern(); pool != "" && !t.optional {
-		return []string{"pool " + pool}
-	}
-	if t.member == nil {
-		return []string{t.hop.Text}
-	}
-	for in, e := range t.member.entries {
-		if t.optional || !e.Optional {
-			hops = append(hops, "link:"+in.name)
-		}
-	}
-	return hops
-}
-
-// servedGroups returns the groups that have picked a pool for the copy. If that pool is away at a retry, the
-// other side of a split must not do the job again.
-func (c *Copy) servedGroups() (names []string) {
-	// A plan that serves many addresses has the names of its first message.
-	if !c.counts() || c.plannedTarget().consumersPattern() == "" || c.plan().anyName {
-		return nil
-	}
-	for at := range c.enclosingGroups() {
-		if g := &c.plan().groups[at.group]; !g.rule.All() {
-			names = append(names, g.servedAs())
-		}
-	}
-	return names
-}
-
-// servedAs returns the entry in pullHistory.served for a group that picks one route. A wildcard's group
-// picks anew for each name that leads to it.
-func (g *planGroup) servedAs() string {
-	return fmt.Sprintf("group %q %q %t", g.name, g.pattern, g.rule.Competing())
-}
-
-// hasServedGroup reports whether a group that picks one route has led to a pool that accepted the message.
-func (h *pullHistory) hasServedGroup(g *planGroup) bool {
-	return len(h.served) > 0 && !g.rule.All() && slices.Contains(h.served, g.servedAs())
-}
-
-// servedTarget returns the index of a group's target whose receivers have accepted the message, or -1. A
-// retry picks that target again. Otherwise each route of a split would in turn do the same job. A hop
-// counts only if this group has picked it, since a standby may have its copy by another route.
-func (h *pullHistory) servedTarget(p *plan, g *planGroup) int {
-	return slices.IndexFunc(g.targets, func(t planTarget) bool {
-		mayCount := (h.taken && t.outlet == nil) || slices.Contains(h.picks, groupPick{g.pattern, t.hop.Text})
-		return mayCount && h.hasServed(p, &t)
-	})
-}
-
-// withoutServed returns the hops of a name that need a copy after a failover to it. As in dropServedCopies,
-// the served hops get the message again if no needed one would remain.
-func (h *pullHistory) withoutServed(p *plan, name *planTarget, hops []targetRef) []targetRef {
-	unserved := slices.DeleteFunc(slices.Clone(hops), func(to targetRef) bool { return h.hasServed(p, to.in(p)) })
-	if slices.ContainsFunc(unserved, func(to targetRef) bool { return to.in(p).optional == name.optional }) {
-		return unserved
-	}
-	return hops
-}
-
-// hasServed reports whether a hop has accepted the message, or all the hops that a name requires.
-func (h *pullHistory) hasServed(p *plan, t *planTarget) bool {
-	if t.outlet != nil {
-		return !slices.ContainsFunc(t.servedHops(), func(hop string) bool { return !slices.Contains(h.served, hop) })
-	}
-	if t.optional || t.onlyTaps || p.mayHold(t.missing(), t.inner) {
-		return false
-	}
-	// Null does not count, since another route may have led there.
-	hasMessage := func(inner *planTarget) bool { return !inner.isNull && h.hasServed(p, inner) }
-	return p.missingTarget(t.inner, hasMessage) == nil
-}
-
-// isAcceptanceCertain reports whether the acceptance of a copy shows that a required receiver has
-// the message.
-func (c *Copy) isAcceptanceCertain() bool {
-	switch {
-	case !c.counts():
-		return false
-	case c.isDeadLettered() || !c.leadsToRouter():
-		return true
-	}
-	// A router also accepts what no selector matches, unless it was told that the message is owed. A
-	// sender with a store asks for no more than that.
-	return c.delivery.extras().need != needReceiver
-}
-
 // noteSettled forgets a message that leaves its queue. The caller holds the lock.
 func (s *source) noteSettled(d *delivery) {
 	delete(s.missingAtHops, d.seq)
@@ -315,36 +191,3 @@ func (s *source) noteSettled(d *delivery) {
 
 // leadsToRouter reports whether the copy's hop looks the message up in a table of its own.
 func (c *Copy) leadsToRouter() bool { return c.isDialled() && c.queue.peer.isRouter.Load() }
-
-// dropServedCopies removes the new copies for hops that accepted an earlier attempt. In a group
-// that picks one hop, an acceptance by any of its hops counts. If no hop has the message for
-// certain and no required copy would remain, the served hops get it again. The caller holds the
-// lock.
-func (d *delivery) dropServedCopies() {
-	history := d.extra.pull.history
-	before := len(d.copies)
-	isServed := func(t planTarget) bool { return t.outlet != nil && history.hasServed(d.plan, &t) }
-	hasServedHop := func(g *planGroup) bool {
-		return history.hasServedGroup(g) || (!g.rule.All() && slices.ContainsFunc(g.targets, isServed))
-	}
-	isNeedless := func(c *Copy) bool {
-		for at := range c.enclosingGroups() {
-			if history.hasServedGroup(&d.plan.groups[at.group]) && c.othersAll(hasServedHop) {
-				return true
-			}
-		}
-		return isServed(*c.plannedTarget()) || (hasServedHop(&d.plan.groups[c.group]) && c.othersAll(hasServedHop))
-	}
-	mayDrop := history.taken
-	for i := range d.copies {
-		mayDrop = mayDrop || (d.copies[i].counts() && !isNeedless(&d.copies[i]))
-	}
-	for i := before - 1; i >= 0; i-- {
-		if c := &d.copies[i]; (mayDrop || !c.counts()) && isNeedless(c) {
-			c.end(cause.Accepted, nil)
-			d.conn.countEnded(c)
-			d.copies = slices.Delete(d.copies, i, i+1)
-		}
-	}
-	history.complete = before > 0 && len(d.copies) == 0
-}

@@ -1,0 +1,218 @@
+package dataplane
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
+)
+
+// A message that is routed again must not reach a receiver twice, nor the other side of a split. So it
+// remembers the hops that have accepted it, and repeats the picks behind which a copy was accepted:
+//
+//	WORK --> route:v1 ; pick=any      the group picks v1
+//	WORK --> route:v2 ; pick=any
+//	v1   --> route:a                  a accepts its copy
+//	v1   --> route:audit              the audit fails its copy
+//
+// The retry picks v1 again, and makes a copy for the audit alone. Had both accepted, the group would be
+// done, and would get no copy even if v1 were gone by then.
+
+// served is the part of a message's way that needs no further copy. It names hops and groups by their
+// texts, so it holds in later plans too.
+type served struct {
+	hops  []string
+	picks []groupPick
+	taken bool // one of the hops has the message for certain: see isAcceptanceCertain
+}
+
+// groupID identifies a group that picks one route, among the groups of all plans of a message.
+type groupID struct {
+	via      string // the route that leads to the group's name; empty for the first lookup
+	pattern  string
+	competes bool
+	optional bool
+}
+
+// groupPick is the route that a group has picked.
+type groupPick struct {
+	group  groupID
+	hop    string
+	isDone bool // no required copy behind the route has failed
+}
+
+// picksOnWay yields each group that picks one route on the way to a target, and that route. The innermost
+// comes first.
+func (p *plan) picksOnWay(at targetRef) iter.Seq2[*planGroup, *planTarget] {
+	return func(yield func(*planGroup, *planTarget) bool) {
+		for g, t := range p.wayTo(at) {
+			if !g.rule.All() && !yield(g, t) {
+				return
+			}
+		}
+	}
+}
+
+// wayTo yields a target, and then each name that has led to it.
+func (p *plan) wayTo(at targetRef) iter.Seq2[*planGroup, *planTarget] {
+	return func(yield func(*planGroup, *planTarget) bool) {
+		for g := &p.groups[at.group]; yield(g, at.in(p)) && g.isInner; g = &p.groups[at.group] {
+			at = g.outer
+		}
+	}
+}
+
+func (c *Copy) place() targetRef { return targetRef{c.group, c.target} }
+
+// noteCopies adds the outcomes of an attempt's copies.
+func (h *pullHistory) noteCopies(d *delivery) {
+	for i := range d.copies {
+		if c := &d.copies[i]; c.ended && c.outcome.Kind == wire.Accepted {
+			h.noteServed(c)
+			h.taken = h.taken || c.isAcceptanceCertain()
+		}
+	}
+	for i := range d.copies {
+		if c := &d.copies[i]; c.ended && c.outcome.Kind != wire.Accepted && c.counts() {
+			h.owed = true
+			h.reopenPicks(c)
+		}
+	}
+}
+
+// noteServed records a copy's hop and its picks. An optional copy serves only optional groups.
+func (x *served) noteServed(c *Copy) {
+	x.hops = append(x.hops, c.plannedTarget().servedHops()...)
+	for g, t := range c.plan().picksOnWay(c.place()) {
+		if c.counts() || g.id.optional {
+			x.setPick(groupPick{group: g.id, hop: t.hop.Text, isDone: true})
+		}
+	}
+}
+
+// reopenPicks records that the groups on a copy's way are not done.
+func (x *served) reopenPicks(c *Copy) {
+	for g := range c.plan().picksOnWay(c.place()) {
+		if pick := x.pickOf(g.id); pick != nil {
+			pick.isDone = false
+		}
+	}
+}
+
+func (x *served) setPick(pick groupPick) {
+	if old := x.pickOf(pick.group); old != nil {
+		*old = pick
+	} else {
+		x.picks = append(x.picks, pick)
+	}
+}
+
+// pickOf returns what a group has picked, or nil. x may be nil.
+func (x *served) pickOf(id groupID) *groupPick {
+	for i := 0; x != nil && i < len(x.picks); i++ {
+		if x.picks[i].group == id {
+			return &x.picks[i]
+		}
+	}
+	return nil
+}
+
+// pickedTarget returns the index of the target that a group has to pick again, or -1. x may be nil.
+func (x *served) pickedTarget(g *planGroup) int {
+	pick := x.pickOf(g.id)
+	if pick == nil {
+		return -1
+	}
+	return slices.IndexFunc(g.targets, func(t planTarget) bool { return t.hop.Text == pick.hop })
+}
+
+// isDone reports whether a group has picked a route, behind which every required copy was accepted. x may
+// be nil.
+func (x *served) isDone(g *planGroup) bool {
+	pick := x.pickOf(g.id)
+	return pick != nil && pick.isDone
+}
+
+// hasHop reports whether the hop of a target has accepted the message.
+func (x *served) hasHop(t *planTarget) bool {
+	return !slices.ContainsFunc(t.servedHops(), func(hop string) bool { return !slices.Contains(x.hops, hop) })
+}
+
+// isBehindDone reports whether a group on the way to a target is done.
+func (x *served) isBehindDone(p *plan, at targetRef) bool {
+	for g := range p.picksOnWay(at) {
+		if x.isDone(g) {
+			return true
+		}
+	}
+	return false
+}
+
+// covers reports whether a target needs no copy.
+func (x *served) covers(p *plan, at targetRef) bool {
+	return x.hasHop(at.in(p)) || x.isBehindDone(p, at)
+}
+
+// served returns what the message's earlier attempts have served, or nil if there were none.
+func (d *delivery) served() *served {
+	if h := d.extras().pull.history; h != nil {
+		return &h.served
+	}
+	return nil
+}
+
+// servedHops returns the hops that a copy for the target serves. Several receivers at one member share a
+// copy, and a retry's copy may be for others than the last one. A competing consumer stands for its pool,
+// which outlasts the consumer's link.
+func (t *planTarget) servedHops() (hops []string) {
+	if pool := t.consumersPattern(); pool != "" && !t.optional {
+		return []string{"pool " + pool}
+	}
+	if t.member == nil {
+		return []string{t.hop.Text}
+	}
+	for in, e := range t.member.entries {
+		if t.optional || !e.Optional {
+			hops = append(hops, "link:"+in.name)
+		}
+	}
+	return hops
+}
+
+// isAcceptanceCertain reports whether the acceptance of a copy shows that a required receiver has
+// the message.
+func (c *Copy) isAcceptanceCertain() bool {
+	switch {
+	case !c.counts():
+		return false
+	case c.isDeadLettered() || !c.leadsToRouter():
+		return true
+	}
+	// A router also accepts what no selector matches, unless it was told that the message is owed. A
+	// sender with a store asks for no more than that.
+	return c.delivery.extras().need != needReceiver
+}
+
+// dropServedCopies removes the new copies that an earlier attempt has made needless. If no hop has the
+// message for certain and no required copy would remain, the served hops get it again. The caller holds
+// the lock.
+func (d *delivery) dropServedCopies() {
+	history := d.extra.pull.history
+	before := len(d.copies)
+	isNeedless := func(c *Copy) bool {
+		return history.hasHop(c.plannedTarget()) || (history.isBehindDone(d.plan, c.place()) && c.othersAll(history.isDone))
+	}
+	mayDrop := history.taken
+	for i := range d.copies {
+		mayDrop = mayDrop || (d.copies[i].counts() && !isNeedless(&d.copies[i]))
+	}
+	for i := before - 1; i >= 0; i-- {
+		if c := &d.copies[i]; (mayDrop || !c.counts()) && isNeedless(c) {
+			c.end(cause.Accepted, nil)
+			d.conn.countEnded(c)
+			d.copies = slices.Delete(d.copies, i, i+1)
+		}
+	}
+	history.complete = before > 0 && len(d.copies) == 0
+}
