@@ -22,10 +22,11 @@ var releaseCommits = map[string]string{
 	"0.9.0":  "6093405f",
 	"0.10.0": "607ad260",
 	"0.11.0": "6c91db41",
+	"0.12.0": "024dc104",
 }
 
 // lastRelease is the release with which this version may share a cluster.
-const lastRelease = "0.11.0"
+const lastRelease = "0.12.0"
 
 // This test needs the built program. The other tests of the releases are in internal/dev/archtest/compat.
 func TestReleasedFlagsOfTheRouterAreStillThere(t *testing.T) {

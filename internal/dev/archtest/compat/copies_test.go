@@ -15,17 +15,21 @@ import (
 
 // copiedReleases each stored one series of edits in three ways: in a single router, in its backup,
 // and in a cluster.
-var copiedReleases = []release{v0_1_1, v0_2_0, v0_3_0, v0_4_0, v0_5_0, v0_6_0, v0_7_0, v0_8_0, v0_9_0, v0_10_0, v0_11_0}
+var copiedReleases = []release{v0_1_1, v0_2_0, v0_3_0, v0_4_0, v0_5_0, v0_6_0, v0_7_0, v0_8_0, v0_9_0, v0_10_0, v0_11_0, v0_12_0}
 
 // content returns what a router has of those edits, in the form of the files in expected/.
 func (r *router) content() map[string]any {
 	r.t.Helper()
 	hops, _ := r.query("hops").([]any)
+	isDrained := func(name string) bool {
+		return slices.ContainsFunc(hops, func(hop any) bool { return field(hop, "name") == name && field(hop, "state") == "drained" })
+	}
 	return map[string]any{
 		"list":    r.query("list", "--origin", "operator"),
 		"history": r.query("history"),
 		"sources": r.query("source", "list"),
-		"drained": slices.ContainsFunc(hops, func(hop any) bool { return field(hop, "state") == "drained" }),
+		"drained": isDrained("amqp://127.0.0.1:1"),
+		"paused":  isDrained("route:crew"), // since 0.12.0
 	}
 }
 

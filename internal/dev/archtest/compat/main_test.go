@@ -32,10 +32,11 @@ const (
 	v0_9_0  release = "0.9.0"
 	v0_10_0 release = "0.10.0"
 	v0_11_0 release = "0.11.0"
+	v0_12_0 release = "0.12.0"
 )
 
 // lastRelease is the release whose commands, keys, HTTP routes and metrics are recorded.
-const lastRelease = v0_11_0
+const lastRelease = v0_12_0
 
 // stored returns the path of something that the release stored.
 func (r release) stored(name string) string {
