@@ -102,6 +102,51 @@ func TestASenderWithAStoreOutlastsTheTimeout(t *testing.T) {
 	}
 }
 
+// The shovel of RabbitMQ 3 has another product name than that of RabbitMQ 4. If the router rejected
+// its messages, it would drop them, or send them again without a pause.
+func TestAShovelOfRabbitMQ3OutlastsItsOnlyWorker(t *testing.T) {
+	t.Parallel()
+	shovels := []struct {
+		queue, protocol string
+		arguments       map[string]any
+	}{
+		{"by-amqp10", "amqp10", map[string]any{"x-queue-type": "classic"}},
+		{"quorum", "amqp091", map[string]any{"x-queue-type": "quorum", "x-delivery-limit": 3}},
+		{"classic", "amqp091", map[string]any{"x-queue-type": "classic"}},
+	}
+	b := startRabbit(t, func(r *brokers.Rabbit) {
+		r.IsVersion3 = true
+		r.Queues = map[string]map[string]any{}
+		for _, shovel := range shovels {
+			r.Queues[shovel.queue] = shovel.arguments
+		}
+	})
+	for _, shovel := range shovels {
+		t.Run(shovel.queue, func(t *testing.T) { // These run in turn, since rabbitmqctl has only one port.
+			q := &rabbitQueue{rabbit: b, vhost: "/", name: shovel.queue}
+			sender := attachSender(t, b.session(t, q.vhost), q.address())
+			s := &storeSite{plainSite: startSiteWithTimeout(t, q.name, storeTimeout), name: q.name, address: "jobs"}
+			s.enqueue = func(m *amqp.Message) { wantOutcome(t, sender, m, "accepted") }
+			leave := s.attach(s.address, acceptIt)
+			b.shovel(t, shovel.protocol, q, s.router, s.address)
+			s.put(s.address)
+			s.wantDelivered(s.pending)
+			eventually(t, "the worker has answered", func() bool { return s.inboundLink(s.address).InFlight == 0 })
+			leave()
+
+			s.put(s.address)
+			pause(t.Context(), 4*storeTimeout) // The worker's absence outlasts the wait for a route.
+			s.attach(s.address, acceptIt)
+			s.wantDelivered(s.pending)
+			eventually(t, "the queue is empty", func() bool { return b.countMessages(t, []string{q.name}) == 0 })
+			if got := s.inboundLink(s.address).Messages; got != len(s.pending) {
+				t.Errorf("the shovel has made %d transfers for %d messages", got, len(s.pending))
+			}
+			s.wantNoRepeats()
+		})
+	}
+}
+
 // connectShovels returns a function that gives each site a queue, and a shovel that reads it by a protocol.
 func connectShovels(protocol string) func(*testing.T, []*storeSite) func() int {
 	return func(t *testing.T, sites []*storeSite) func() int {

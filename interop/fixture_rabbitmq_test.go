@@ -33,7 +33,7 @@ const (
 	rabbitPassword = brokers.Password
 )
 
-// rabbit is a RabbitMQ 4 broker on loopback. brokers.Rabbit lists its users.
+// rabbit is a RabbitMQ broker on loopback. brokers.Rabbit lists its users.
 type rabbit struct {
 	*process // the Erlang VM
 
@@ -246,7 +246,12 @@ func (b *rabbit) newName(vhost string) *rabbitQueue {
 	return &rabbitQueue{rabbit: b, vhost: vhost, name: fmt.Sprint("q", b.queues.Add(1))}
 }
 
-func (q *rabbitQueue) address() string { return "/queues/" + q.name }
+func (q *rabbitQueue) address() string {
+	if q.rabbit.setup.IsVersion3 {
+		return "/amq/queue/" + q.name
+	}
+	return "/queues/" + q.name
+}
 
 // via returns the queue's address for a route that dials host: the broker, or a cable to it.
 func (q *rabbitQueue) via(host string) string { return "amqp://" + host + "/" + q.address() }

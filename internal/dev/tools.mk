@@ -2,6 +2,7 @@
 
 PYTHON      ?= /usr/bin/python3
 RABBITMQ    ?= $(CURDIR)/.tools/rabbitmq
+RABBITMQ3   ?= $(CURDIR)/.tools/rabbitmq3
 ARTEMIS     ?= $(CURDIR)/.tools/artemis
 JMS         ?= $(CURDIR)/.tools/jms
 BROKER_JARS ?= $(CURDIR)/.tools/brokers
@@ -9,7 +10,7 @@ OIDC_JARS   ?= $(CURDIR)/.tools/artemis-oidc
 VERTX       ?= $(CURDIR)/.tools/vertx
 RABBIT_JARS ?= $(CURDIR)/.tools/rabbitmq-java
 
-export PYTHON RABBITMQ ARTEMIS JMS BROKER_JARS OIDC_JARS VERTX RABBIT_JARS
+export PYTHON RABBITMQ RABBITMQ3 ARTEMIS JMS BROKER_JARS OIDC_JARS VERTX RABBIT_JARS
 
 # Installs the Debian packages that the shell array "need" names, and starts none of their services.
 APT_INSTALL = if [ $${\#need[@]} -gt 0 ]; then \
@@ -34,7 +35,7 @@ NPM_INSTALL = if ! cmp -s package-lock.json node_modules/.installed; then \
 
 MAVEN = MAVEN_OPTS="-XX:TieredStopAtLevel=1 $${MAVEN_OPTS:-}" mvn -q -B
 
-.PHONY: console-tools parts broker rabbitmq artemis jms vertx rabbitmq-java embedded-brokers java
+.PHONY: console-tools parts broker rabbitmq rabbitmq3 artemis jms vertx rabbitmq-java embedded-brokers java
 
 console-tools:
 	@need=(); \
@@ -62,7 +63,7 @@ parts:
 
 # What "make interop" needs beside that: RabbitMQ, Artemis, JMS clients, NATS, HAProxy and a browser. They are installed and not started; the tests
 # start their own. NATS, HAProxy and the browser come from Debian, as do the tools for network namespaces.
-broker: rabbitmq artemis jms vertx rabbitmq-java embedded-brokers
+broker: rabbitmq rabbitmq3 artemis jms vertx rabbitmq-java embedded-brokers
 	@need=(); \
 	command -v nats-server >/dev/null || need+=(nats-server); \
 	PATH=$$PATH:/usr/sbin command -v haproxy >/dev/null || need+=(haproxy); \
@@ -78,6 +79,12 @@ RABBITMQ_PACKAGE = 'rabbitmq-server>=4.2,<5'
 rabbitmq:
 	@$(call conda_install,RABBITMQ,$(RABBITMQ_PACKAGE))
 	@test -x "$(RABBITMQ)/lib/rabbitmq/sbin/rabbitmq-server" || { echo "$(RABBITMQ) has no rabbitmq-server: set RABBITMQ to a conda environment that has it, or to a directory that does not exist yet" >&2; exit 1; }
+
+# RabbitMQ 3 is installed in the same way, for its shovel.
+RABBITMQ3_PACKAGE = 'rabbitmq-server=3.13.7'
+rabbitmq3:
+	@$(call conda_install,RABBITMQ3,$(RABBITMQ3_PACKAGE))
+	@test -x "$(RABBITMQ3)/lib/rabbitmq/sbin/rabbitmq-server" || { echo "$(RABBITMQ3) has no rabbitmq-server: set RABBITMQ3 to a conda environment that has it, or to a directory that does not exist yet" >&2; exit 1; }
 
 # ActiveMQ Artemis comes from Maven Central into $(ARTEMIS), unless that directory exists.
 artemis: java

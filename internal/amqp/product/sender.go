@@ -24,13 +24,17 @@ func isFingerpost(open *wire.Open) bool {
 	return name == "fingerpost" || name == "fingerpost messenger" || strings.HasPrefix(open.ContainerID, "routectl-")
 }
 
+// shovelName begins the product name of the Erlang client on which RabbitMQ's shovel is built.
+// RabbitMQ 3 adds "from the RabbitMQ Project". The name "RabbitMQ" is that of the Java client.
+const shovelName = "AMQP 1.0 client"
+
 // HasStore reports whether a sender forwards messages from a store of its own, or for other senders.
 // It lists no outcomes, but keeps a released message, and would discard a rejected one.
 func HasStore(open *wire.Open) bool {
-	switch nameOf(open) {
-	case "AMQP 1.0 client": // RabbitMQ's shovel. The name "RabbitMQ" is also that of its Java client.
+	switch name := nameOf(open); {
+	case strings.HasPrefix(name, shovelName):
 		return true
-	case "qpid-dispatch-router", "skupper-router":
+	case name == "qpid-dispatch-router", name == "skupper-router":
 		return true
 	}
 	return Of(open) == Artemis || strings.HasPrefix(open.ContainerID, "rsyslogd")

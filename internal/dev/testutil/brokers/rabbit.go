@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 )
 
-// Rabbit is a RabbitMQ 4 broker with the shovel plugin and no queues. Its users are:
+// Rabbit is a RabbitMQ broker with the shovel plugin. Its users are:
 //
 //	carrot   all permissions in the virtual hosts / and t1
 //	evicted  all permissions in /; a test may close this user's connections
@@ -33,6 +34,12 @@ type Rabbit struct {
 	NewAddressesOnly bool // refuse the address forms of RabbitMQ 3, as 4.3 does by default
 	ProxyProtocol    bool // demand a PROXY header
 
+	IsVersion3 bool // run RabbitMQ 3 from $RABBITMQ3, with its plugin for AMQP 1.0
+
+	// Queues has the arguments of the durable queues that / has from the start, by name.
+	// RabbitMQ 3 has no management node at which a test could declare them.
+	Queues map[string]map[string]any
+
 	Settings string // further lines of rabbitmq.conf
 
 	install string // the conda environment; set by Prepare
@@ -40,18 +47,23 @@ type Rabbit struct {
 
 // Prepare finds the broker in $RABBITMQ and writes its files. Then run Mapper, and then Server.
 func (r *Rabbit) Prepare() (err error) {
-	if r.install, err = Installed("RABBITMQ", "rabbitmq"); err != nil {
+	variable, plugins := "RABBITMQ", "rabbitmq_shovel"
+	if r.IsVersion3 {
+		variable = "RABBITMQ3"
+		plugins += ", rabbitmq_amqp1_0"
+	}
+	if r.install, err = Installed(variable, strings.ToLower(variable)); err != nil {
 		return err
 	}
 	if _, err := os.Stat(r.program("rabbitmq-server")); err != nil {
-		return fmt.Errorf("%w: make broker installs it, or set RABBITMQ to a conda environment that has it", err)
+		return fmt.Errorf("%w: make broker installs it, or set %s to a conda environment that has it", err, variable)
 	}
-	definitions, err := rabbitDefinitions()
+	definitions, err := r.definitions()
 	if err != nil {
 		return err
 	}
 	files := map[string]string{
-		"plugins":          "[rabbitmq_shovel].",
+		"plugins":          "[" + plugins + "].",
 		"definitions.json": string(definitions),
 		"rabbitmq.conf": "listeners.tcp.1 = " + r.Addr + "\n" +
 			"distribution.listener.interface = 127.0.0.1\n" +
@@ -75,7 +87,7 @@ func (r *Rabbit) Prepare() (err error) {
 		files["rabbitmq.conf"] += "proxy_protocol = true\n"
 	}
 	if r.TokenKey != "" {
-		files["plugins"] = "[rabbitmq_shovel, rabbitmq_auth_backend_oauth2]."
+		files["plugins"] = "[" + plugins + ", rabbitmq_auth_backend_oauth2]."
 		files["token-key.pem"] = r.TokenKey
 		files["rabbitmq.conf"] += "auth_backends.1 = internal\nauth_backends.2 = rabbit_auth_backend_oauth2\n" +
 			"auth_oauth2.resource_server_id = rabbitmq\n" +
@@ -133,13 +145,18 @@ func (r *Rabbit) program(name string) string {
 	return filepath.Join(r.install, "lib", "rabbitmq", "sbin", name)
 }
 
-func rabbitDefinitions() ([]byte, error) {
+func (r *Rabbit) definitions() ([]byte, error) {
 	type object = map[string]any
 	user := func(name string) object { return object{"name": name, "password": Password, "tags": ""} }
 	permit := func(user, vhost, write string) object {
 		return object{"user": user, "vhost": vhost, "configure": write, "write": write, "read": ".*"}
 	}
+	queues := []object{}
+	for name, arguments := range r.Queues {
+		queues = append(queues, object{"name": name, "vhost": "/", "durable": true, "auto_delete": false, "arguments": arguments})
+	}
 	return json.Marshal(object{
+		"queues": queues,
 		"vhosts": []object{{"name": "/"}, {"name": "t1"}},
 		"users":  []object{user(User), user("evicted"), user("reader"), user("tenant")},
 		"permissions": []object{
