@@ -39,7 +39,7 @@ func (l *link) endForMessage(p *part) *farEnd {
 	}
 	var former *farEnd
 	if t.served != far || refusal != nil {
-		former = l.fallBack(t, far, refusal)
+		former = l.fallBack(p.delivery, t, far, refusal)
 	}
 	// The message routes that served the address may have been removed by the same edit.
 	isStranded := former != nil && former.isSelf() && !c.view.hidesRoutes(cmp.Or(former.address, t.address))
@@ -74,8 +74,8 @@ func (l *link) targetOf(p *part) *target {
 	if !ok {
 		return nil
 	}
-	if len(address) == 0 && l.isAborted(p) { // The message was aborted before its address arrived.
-		p.delivery.discard(nil)
+	if len(address) == 0 && p.delivery.isAborted { // Its address will never arrive.
+		p.delivery.discardAborted()
 		return nil
 	}
 	c.followSoon()

@@ -18,6 +18,7 @@ import (
 //
 // An address that the link has not used before has no former broker, so it cannot fall back. The
 // exception is an adopted link, whose addresses the message routes served before a link route did.
+// A message of a transaction never falls back to those.
 
 // fallback describes the latest message that went to its former broker.
 type fallback struct {
@@ -39,9 +40,9 @@ func (f *fallback) noteMessage(t *target, wanted *farEnd) {
 	}
 }
 
-// fallBack returns the far end at the address's former broker if the next message should still go
+// fallBack returns the far end at the address's former broker if the message d should still go
 // there, and otherwise nil. wanted is where the table leads the message.
-func (l *link) fallBack(t *target, wanted *farEnd, refusal *wire.Error) *farEnd {
+func (l *link) fallBack(d *delivery, t *target, wanted *farEnd, refusal *wire.Error) *farEnd {
 	c := l.client
 	former := t.served
 	isUnavailable := refusal != nil || !wanted.isAttached
@@ -51,7 +52,7 @@ func (l *link) fallBack(t *target, wanted *farEnd, refusal *wire.Error) *farEnd 
 	switch {
 	case former == nil:
 		return nil
-	case former.isSelf() && l.session.unit.transactions > 0:
+	case former.isSelf() && d.txn != nil:
 		return nil // A message route would force a rollback.
 	case former.place == wanted.place && t.refusal == nil:
 		return nil // The address has not moved.

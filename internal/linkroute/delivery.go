@@ -32,6 +32,7 @@ type delivery struct {
 
 	isWaiting   bool // no part has been sent or discarded yet
 	isDiscarded bool
+	isAborted   bool // the frame that aborts it has arrived, though it may still be queued
 	isComplete  bool // the last frame has been passed on
 	isSettled   bool // the sender settled the delivery after its first frame
 	isInDoubt   bool // the sender's link has ended while the delivery was unsettled
@@ -109,7 +110,13 @@ func (d *delivery) setEnd(far *farEnd) {
 // discard prevents a delivery from being sent. If state is not nil, it is reported to the sender.
 // The report waits for the last frame, because go-amqp ignores the outcome of a delivery that it is
 // still sending.
-func (d *delivery) discard(state []byte) {
+//
+// Every message that the router does not pass on ends here. So this is where its transaction fails,
+// with the reason why, unless the sender has withdrawn the message itself.
+func (d *delivery) discard(why string, state []byte) {
+	if d.txn != nil && d.link.isSender && !d.isAborted {
+		d.txn.markRollbackOnly(why)
+	}
 	d.stopWaiting()
 	d.isDiscarded = true
 	switch {
@@ -128,11 +135,13 @@ func (d *delivery) reject(e *wire.Error) {
 		d.link.client.warnOfDrop(describe(e))
 	}
 	if d.txn != nil {
-		d.txn.markRollbackOnly("one of its messages was refused: " + describe(e))
 		state = d.inTransaction(state)
 	}
-	d.discard(state)
+	d.discard("one of its messages was refused: "+describe(e), state)
 }
+
+// discardAborted discards a message that its sender has aborted.
+func (d *delivery) discardAborted() { d.discard("", nil) }
 
 func (c *Client) warnOfDrop(reason string) {
 	c.router.Log.Warn("pre-settled message dropped: it cannot be passed to a broker",
@@ -145,13 +154,9 @@ func (d *delivery) lose() {
 	d.complete(true)
 }
 
-// discardWithLink discards a delivery whose link is ending. The delivery's transaction can then no
-// longer be committed.
+// discardWithLink discards a delivery whose link is ending.
 func (d *delivery) discardWithLink() {
-	if d.txn != nil && d.link.isSender {
-		d.txn.markRollbackOnly("a link has ended before a message of the transaction was passed on")
-	}
-	d.discard(nil)
+	d.discard("a link has ended before a message of the transaction was passed on", nil)
 }
 
 // complete records that the last frame has been passed on or, if isCut is set, that the remaining
@@ -247,7 +252,7 @@ func (d *delivery) handleReceiverState(state []byte, settled bool) {
 	}
 	switch {
 	case d.incoming == nil && isTransactional && !d.link.isSender:
-		d.link.client.findTransaction(id).markRollbackOnly("it has acknowledged a message whose link at the broker has ended")
+		d.link.client.findTransaction(id).markRollbackOnly(byLateAcknowledgement)
 	case d.incoming == nil:
 	case !d.link.isSender && (isTransactional || d.held != nil):
 		d.acknowledgeInTransaction(id, state, settled)

@@ -52,10 +52,13 @@ type farEnd struct {
 	// isDown is set if the broker connection was lost, or if a candidate was unreachable and no
 	// other has answered.
 	isDown      bool
-	isDetaching bool        // the router has sent its detach
-	failure     *wire.Error // why the far end has ended
-	failedAt    time.Time
-	detail      error // details of the failure, shown only to operators
+	isDetaching bool // the router has sent its detach
+	// isEndedByBroker is set if the broker has ended the link or its session unasked. The broker may
+	// then have ignored the last frames.
+	isEndedByBroker bool
+	failure         *wire.Error // why the far end has ended
+	failedAt        time.Time
+	detail          error // details of the failure, shown only to operators
 
 	checks messageChecks
 

@@ -23,6 +23,7 @@ import (
 
 // HandleDetach handles the broker's detach, or its answer to the router's detach.
 func (far *farEnd) HandleDetach(d *wire.Detach) {
+	far.isEndedByBroker = !far.isDetaching
 	if !far.isDisowned() && far.role() == currentEnd { // The client answers this detach.
 		far.link.handleBrokerDetach(&wire.Detach{Closed: d.Closed, Error: withoutHost(d.Error)})
 		return
@@ -38,6 +39,8 @@ func (far *farEnd) HandleDetach(d *wire.Detach) {
 // handleBrokerGone follows.
 func (far *farEnd) Dropped(err error) {
 	if far.broker != nil && far.broker.conn.Engine.IsOpen() {
+		isAsked := far.isDetaching || far.isDisowned()
+		far.isEndedByBroker = far.isEndedByBroker || !isAsked
 		far.finish(cmp.Or(far.session.endError, errorOf(err), newError(wire.CondDetachForced, "the broker has ended the link")))
 	}
 }

@@ -45,8 +45,9 @@ func (l *link) awaitsBroker() bool {
 // awaitBroker lets the message that p begins wait, and releases it after the delivery timeout. If the
 // router has closed the client, an unsettled message ends at once: the client will send it again.
 func (l *link) awaitBroker(p *part) {
+	const why = "its new broker has not attached the link"
 	if p.delivery.isInDoubt && l.client.farewell.isDue() {
-		p.delivery.discard(nil)
+		p.delivery.discard(why, nil)
 		return
 	}
 	deadline := cmp.Or(p.queuedAt, time.Now()).Add(l.client.router.DeliveryTimeout)
@@ -54,7 +55,6 @@ func (l *link) awaitBroker(p *part) {
 	if !isPast(deadline) {
 		return
 	}
-	const why = "its new broker has not attached the link"
 	if p.delivery.incoming == nil {
 		l.client.warnOfDrop(why)
 	}
@@ -62,7 +62,7 @@ func (l *link) awaitBroker(p *part) {
 	if l.client.host.RejectsFailures(l.asked.Source) {
 		failure = deadletter.AsRejection(wire.Released, why)
 	}
-	p.delivery.discard(failure.Append(nil))
+	p.delivery.discard(why, failure.Append(nil))
 }
 
 // NoteChange records which routes became link routes in a table change. It may be called under any

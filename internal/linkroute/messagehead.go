@@ -62,13 +62,3 @@ func (l *link) joinHead() (head []byte, isWhole bool) {
 	}
 	return head, isWhole
 }
-
-// isAborted reports whether the sender has aborted the delivery that p begins.
-func (l *link) isAborted(p *part) bool {
-	for _, x := range l.queue.parts[l.queue.head:] {
-		if x.isLast() {
-			return x.transfer.Aborted
-		}
-	}
-	return p.transfer.Aborted
-}

@@ -82,13 +82,11 @@ func (l *link) awaitConnection(p *part, far *farEnd) {
 		return
 	}
 	c.giveUpOn(far)
+	const why = "the broker cannot be reached"
 	if p.delivery.incoming == nil {
-		c.warnOfDrop("the broker cannot be reached")
+		c.warnOfDrop(why)
 	}
-	if p.delivery.txn != nil {
-		p.delivery.txn.markRollbackOnly("the broker cannot be reached")
-	}
-	p.delivery.discard(nil)
+	p.delivery.discard(why, nil)
 }
 
 // giveUpOn closes the client's connection, because a far end's broker has stayed down.

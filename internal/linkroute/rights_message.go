@@ -59,8 +59,8 @@ func (l *link) admit(p *part, far *farEnd) bool {
 	refusal := l.checkMessage(far, head, to)
 	switch {
 	case refusal == nil:
-	case l.isAborted(p):
-		p.delivery.discard(nil)
+	case p.delivery.isAborted:
+		p.delivery.discardAborted()
 	default:
 		p.delivery.reject(refusal)
 	}

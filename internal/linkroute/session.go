@@ -141,14 +141,24 @@ func (c *Client) advanceSessions() {
 	}
 }
 
-// advanceEnd ends the session at the brokers once the client's messages have been passed on. Its
+// holdsStates reports whether dispositions of the session wait for a broker to declare their transaction.
+func (s *session) holdsStates() bool {
+	for l := range s.links.All {
+		if l.heldStates > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// advanceEnd ends the session at the brokers once the client's frames have been passed on. Its
 // links are not detached one by one, because that would end durable subscriptions. It reports
 // whether the session has finished.
 func (s *session) advanceEnd() bool {
 	c := s.client
 	c.limitWait(&s.giveUpAt)
 	isLate := isOverdue(s.giveUpAt)
-	if s.backlog.bytes > 0 && !isLate {
+	if (s.backlog.bytes > 0 || s.holdsStates()) && !isLate {
 		if len(c.transactions) > 0 {
 			return false
 		}

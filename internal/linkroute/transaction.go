@@ -21,7 +21,13 @@ import (
 //	gets the broker's outcome   finish
 //
 // If the transaction touches a second broker or a message route, it becomes rollback-only: the
-// first broker gets a rollback, and the client's commit is rejected.
+// first broker gets a rollback, and the client's commit is rejected. The same holds if some of its
+// work may not have reached the broker, since the broker would commit the rest:
+//
+//	the work                                                   is noticed by
+//	a message that the router does not pass on                 delivery.discard
+//	an acknowledgement that the router can no longer pass on   acknowledgeInTransaction, passWaiting
+//	any frame on a link that the broker has ended              advance
 
 // transaction is a local transaction of the client (AMQP 1.0 part 4). The router assigns its own
 // id, and declares the transaction at a broker when a link first uses it. Frames that name the
@@ -36,6 +42,7 @@ type transaction struct {
 	failure  *wire.Error        // not nil if it can only be rolled back
 
 	sessions   []*session  // sessions whose links have used the transaction
+	ends       []*farEnd   // far ends that have used the transaction
 	unsent     int         // number of its messages that have not been passed on yet
 	waiting    []*delivery // deliveries whose dispositions wait for brokerID
 	unreported []*delivery // deliveries whose dispositions the broker will never see
@@ -72,7 +79,10 @@ func (c *Client) MarkRollbackOnly(state []byte) {
 	c.findTransaction(id).markRollbackOnly(byMessageRoute)
 }
 
-const byMessageRoute = "it has used a message route, which has no transactions"
+const (
+	byMessageRoute        = "it has used a message route, which has no transactions"
+	byLateAcknowledgement = "it has acknowledged a message that can no longer be acknowledged at the broker"
+)
 
 // markRollbackOnly makes the transaction end in a rollback.
 func (t *transaction) markRollbackOnly(why string) {
@@ -89,6 +99,9 @@ func (t *transaction) touch(far *farEnd) bool {
 		return false
 	}
 	t.noteUsage(far)
+	if !slices.Contains(t.ends, far) {
+		t.ends = append(t.ends, far)
+	}
 	if l := far.link; l != nil {
 		l.isTransacted = true
 		if !slices.Contains(t.sessions, l.session) {
@@ -189,6 +202,9 @@ func (t *transaction) passWaiting() {
 	t.waiting = nil
 	for _, d := range waiting {
 		d.link.heldStates--
+		if !d.canBeAcknowledged() {
+			t.markRollbackOnly(byLateAcknowledgement)
+		}
 		if t.failure != nil {
 			t.unreported = append(t.unreported, d)
 			continue
@@ -208,6 +224,9 @@ func (t *transaction) advance() {
 		return
 	}
 	t.passWaiting()
+	if slices.ContainsFunc(t.ends, func(far *farEnd) bool { return far.isEndedByBroker }) {
+		t.markRollbackOnly("the broker has ended a link that it has used")
+	}
 	if t.brokerID == nil || t.at.failure != nil {
 		t.finish([]byte(wire.EncodedAccepted))
 		return
@@ -267,22 +286,31 @@ func (d *delivery) enlist(state []byte) {
 // the failure when it commits, because the outcome inside a transactional state applies only if the
 // commit succeeds.
 func (d *delivery) discardInTransaction() {
+	why := d.txn.failure.Description
 	if d.txn.owner == nil {
-		d.discard((&wire.State{Kind: wire.Rejected, Error: d.txn.failure}).Append(nil))
+		d.discard(why, (&wire.State{Kind: wire.Rejected, Error: d.txn.failure}).Append(nil))
 	} else {
-		d.discard(d.inTransaction([]byte(wire.EncodedAccepted)))
+		d.discard(why, d.inTransaction([]byte(wire.EncodedAccepted)))
 	}
 }
 
 // acknowledgeInTransaction forwards a receiver's disposition that names a transaction, or that
 // follows such a disposition.
 func (d *delivery) acknowledgeInTransaction(id, state []byte, settled bool) {
+	t := d.link.client.findTransaction(id)
 	if d.held != nil {
 		d.held.isSettled = d.held.isSettled || settled
+		if t == d.txn {
+			d.held.state = bytes.Clone(state)
+		} else {
+			t.markRollbackOnly("it has acknowledged a message that belongs to another transaction")
+		}
 		return
 	}
-	t := d.link.client.findTransaction(id)
 	d.txn = t
+	if !d.canBeAcknowledged() {
+		t.markRollbackOnly(byLateAcknowledgement)
+	}
 	if t.touch(d.far) && len(t.waiting) == 0 {
 		d.tellSender(d.stateWithID(state, t.brokerID), settled)
 		return
@@ -298,6 +326,10 @@ func (d *delivery) acknowledgeInTransaction(id, state []byte, settled bool) {
 		d.link.heldStates++
 	}
 }
+
+// canBeAcknowledged reports whether the broker still awaits the outcome of a receiver's delivery.
+// A broker requeues the unsettled messages of a link when it reads the detach.
+func (d *delivery) canBeAcknowledged() bool { return d.incoming != nil && !d.far.isDetaching }
 
 // giveBack handles a delivery whose disposition never reached the broker, because its transaction
 // has failed. It does what a rollback at the broker would have done. A delivery that the client has

@@ -75,6 +75,7 @@ func (l *link) take(arriving **delivery, in *engine.InDelivery, t *wire.Transfer
 	p.delivery = *arriving
 	p.transfer = *t
 	p.payload = payload
+	p.delivery.isAborted = t.Aborted
 	if in.Settled {
 		p.delivery.incoming = nil
 	}
