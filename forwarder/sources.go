@@ -47,7 +47,7 @@ type SourceState struct {
 	// or "elsewhere".
 	State        string
 	Origin       string        // "config", or "operator" for a source that is stored in the table
-	RunsAt       []string      // the members of a cluster that run a source of the table without a Member
+	RunsAt       []string      // the one member of a cluster that runs a source of the table without a Member
 	WaitingFor   string        // what is missing, if State is "waiting" or "detached"
 	Warning      string        // a risk of losing messages although the source runs; usually empty
 	LastError    string        // the latest error, which remains after the source has recovered

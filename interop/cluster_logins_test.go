@@ -35,7 +35,7 @@ func TestMembersJoinWhereClientsMustLogIn(t *testing.T) {
 		acceptNext(t, receiver)
 		wantAllOutcomes(t, "between members", inWords(outcomes()), "accepted")
 	}
-	for _, r := range x.routers[1:] {
+	for _, r := range x.routers {
 		for _, o := range []*amqp.ConnOptions{nil, {SASLType: amqp.SASLTypeAnonymous()}} {
 			if conn, err := amqp.Dial(within(t), r.url(), o); err == nil {
 				conn.Close()

@@ -95,13 +95,15 @@ func runSourceCluster(t *testing.T, broker, password, queue string, put func(...
 	}
 	x.workInOrder(1, true)
 
-	t.Log("a member of the last release runs the source too, and then alone")
+	t.Log("a member of the last release leaves the source at b, and then takes it over")
 	x.startProgram(a, released)
 	x.awaitConnections()
-	x.awaitRunner("a,b", b, c)
+	x.awaitRunner("b", a, b, c)
 	x.queueJobs(200)
-	x.workInAnyOrder(func() { x.routers[b].kill() })
-	x.awaitRunner("a,c", c)
+	x.workInOrder(100, false)
+	x.routers[b].kill()
+	x.workInOrder(100, true)
+	x.awaitRunner("a", a, c)
 }
 
 // restartWith restarts a member with one text of its configuration replaced.
@@ -118,10 +120,10 @@ func (x *sourceCluster) restartWith(i int, old, replacement string) {
 	x.awaitConnections()
 }
 
-func (x *sourceCluster) awaitRunner(names string, members ...int) {
+func (x *sourceCluster) awaitRunner(name string, members ...int) {
 	x.t.Helper()
 	for _, i := range members {
-		eventually(x.t, fmt.Sprintf("member %d says that the source runs at %s", i, names), func() bool { return x.routers[i].source(x.t).RunsAt == names })
+		eventually(x.t, fmt.Sprintf("member %d says that the source runs at %s", i, name), func() bool { return x.routers[i].source(x.t).RunsAt == name })
 	}
 }
 
@@ -145,19 +147,6 @@ func (x *sourceCluster) workInOrder(n int, mayRepeat bool) {
 			x.next++
 		case id > x.next || !mayRepeat:
 			x.t.Fatalf("got job %d, want %d", id, x.next)
-		}
-	}
-}
-
-// workInAnyOrder does all remaining jobs, and calls halfway after half of them.
-func (x *sourceCluster) workInAnyOrder(halfway func()) {
-	done := map[int]bool{}
-	for n := x.sent - x.next; len(done) < n; {
-		if id := x.nextJob(); id >= x.next && !done[id] {
-			done[id] = true
-			if len(done) == n/2 {
-				halfway()
-			}
 		}
 	}
 }

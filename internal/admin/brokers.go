@@ -16,7 +16,7 @@ import (
 
 // handleCaller tells the caller what it may do, and which member of a cluster it has reached.
 func (c *Core) handleCaller(caller Caller, _ args) (answer, error) {
-	body := map[string]any{"role": caller.Role.String(), "scoped": caller.Scope != nil, "member": "", "describesQueues": true}
+	body := map[string]any{"role": caller.Role.String(), "scoped": caller.Scope != nil, "member": ""}
 	if c.log != nil {
 		body["member"] = c.options.Name
 	} else if !c.table.HasState() {

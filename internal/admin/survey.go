@@ -38,7 +38,6 @@ func LocalSurvey(c *Core, q survey.Query) (*survey.Report, error) {
 	revision := c.table.Revision()
 	part := c.survey.Report(c.node().Census(), q.After, matches)
 	part.Forgotten = forgotten
-	part.HasForgotten = q.Forgets
 	part.Steerings = c.survey.Steerings(c.options.Now())
 	part.Members = []survey.Member{{Name: c.options.Name, Answered: true, Revision: revision}}
 	return part, nil

@@ -214,9 +214,8 @@ func (c *Core) handleLoadBegin(caller Caller, a args) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	// testsExpect tells the routectl of 0.11.0 that LOAD-COMMIT runs the file's expect tests.
 	return answer{status: StatusOK, body: map[string]any{
-		"session": id, "mode": mode, "maxChunk": uint64(maxChunkBytes), "maxFile": uint64(MaxLoadBytes), "testsExpect": true,
+		"session": id, "mode": mode, "maxChunk": uint64(maxChunkBytes), "maxFile": uint64(MaxLoadBytes),
 	}}, nil
 }
 

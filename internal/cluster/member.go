@@ -99,8 +99,7 @@ type Status struct {
 
 	// LogSurvives and ChunksSurvive say how many more NATS servers can fail before the log, or the
 	// chunk store, loses its majority. They are 0 if it has no majority now. They are valid only if
-	// HasSurvival is set, which is not the case in the report of a silent member or of an older
-	// release.
+	// HasSurvival is set, which is not the case in the report of a silent member.
 	LogSurvives, ChunksSurvive int
 	HasSurvival                bool
 

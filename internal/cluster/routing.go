@@ -58,8 +58,7 @@ func (x *Routing) sawShutdown(member string) bool {
 	return x != nil && slices.ContainsFunc(x.Connections, func(c Connection) bool { return c.Member == member && c.IsShutDown })
 }
 
-// reportRouting adds the router's Routing to its report. The router words the warnings itself, so
-// that a member of an older release shows them too.
+// reportRouting adds the router's Routing to its report, with the warnings that follow from it.
 func (m *Member) reportRouting(r *Report) {
 	if m.options.Routing == nil {
 		return
@@ -101,8 +100,7 @@ func explainStopping(reports []Report) {
 	}
 }
 
-// SettingFanOut is a key of Routing.Settings. A router that does not report it is lenient, as one
-// of 0.11.0 is by default.
+// SettingFanOut is a key of Routing.Settings. A router that does not report it is lenient.
 const SettingFanOut = "fanOut"
 
 // comparedSettings returns the settings that the router has reported, and those that it implies.

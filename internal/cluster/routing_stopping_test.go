@@ -12,17 +12,12 @@ func TestAStoppingMemberExplainsItsMissingLinks(t *testing.T) {
 	a, b := Report{Peer: Peer{Name: "a"}}, Report{Peer: Peer{Name: "b"}, Routing: &Routing{IsStopping: true}}
 	a.setWarnings([]Warning{missing("b"), missing("c")})
 	b.setWarnings([]Warning{missing("a")})
-	older := Report{Status: Status{State: StateOK, Warning: "its key differs: give all the same; its link to b is missing"}}
-	older.completeParts()
-	reports := []Report{a, b, older}
+	reports := []Report{a, b}
 	explainStopping(reports)
 	if !slices.Equal(reports[0].Warnings, []Warning{missing("c")}) || reports[0].Warning != "no link: to b; or c" {
 		t.Errorf("got %+v, want only the link to c", reports[0])
 	}
 	if reports[1].State != StateStopping || reports[1].Warning != "" {
 		t.Errorf("got %+v, want the state stopping and no warning", reports[1])
-	}
-	if got := reports[2].findings(); !slices.Equal(got, []problem.Finding{{Reason: older.Warning}}) {
-		t.Errorf("got %+v, want an older member's text whole", got)
 	}
 }

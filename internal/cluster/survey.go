@@ -67,9 +67,9 @@ type Report struct {
 	// the newest route format that it reads; see format.go
 	FormatVersion uint32 `cbor:"13,keyasint,omitempty"`
 
-	Routing *Routing `cbor:"14,keyasint,omitempty"` // nil from a silent member, or an older release
+	Routing *Routing `cbor:"14,keyasint,omitempty"` // nil from a silent member
 
-	// These hold the parts of Status.Reason and Status.Warning. Release 0.11.0 sends only those texts.
+	// These hold the parts of Status.Reason and Status.Warning.
 	Cause    problem.Finding `cbor:"15,keyasint"`
 	Warnings []Warning       `cbor:"16,keyasint,omitempty"`
 }
@@ -88,14 +88,6 @@ func (r *Report) setWarnings(all []Warning) {
 // warn puts a warning before the others.
 func (r *Report) warn(f problem.Finding) {
 	r.setWarnings(slices.Insert(r.Warnings, 0, Warning{Finding: f}))
-}
-
-// completeParts lets a text that has come without its parts stand for them, whole.
-func (r *Report) completeParts() {
-	r.Cause = cmp.Or(r.Cause, problem.Finding{Reason: r.Reason})
-	if r.Warnings == nil && r.Warning != "" {
-		r.warn(problem.Finding{Reason: r.Warning})
-	}
 }
 
 // findings says why the member takes no edits, or else what its warnings are.
@@ -144,10 +136,9 @@ func (m *Member) report(q question) Report {
 		Roster:        m.roster,
 		Reseeding:     m.reseeding,
 		FormatVersion: routetable.LatestFormatVersion(),
-		Cause:         findingOf(m.cause),
+		Cause:         cmp.Or(findingOf(m.cause), problem.Finding{Reason: m.status.Reason}), // No error explains the first state.
 		Warnings:      m.ownWarnings(),
 	}
-	r.completeParts()
 	r.Disputes = r.State == StateDiverged && r.Applied > 0 && !m.disputed
 	m.mu.Unlock()
 	m.reportRouting(&r)
@@ -212,7 +203,6 @@ func (m *Member) survey(q question, strangers bool) []Report {
 	m.log.Ask(ctx, topicReport, marshal(q), func(data []byte) {
 		var r Report
 		if cbor.Unmarshal(data, &r) == nil && r.Instance != m.instance {
-			r.completeParts()
 			reports = append(reports, r)
 			m.noteRevision(r.NodeID, r.Revision)
 			silent = slices.DeleteFunc(silent, func(p Peer) bool { return p.NodeID == r.NodeID })

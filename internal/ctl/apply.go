@@ -114,7 +114,7 @@ func checkRegular(name string) error {
 }
 
 // atScriptLine names the line of the file whose edit was refused. The error of a single edit may have
-// no number. A router of release 0.11.0 gives the number only in its text, which then stays as it is.
+// no number.
 func atScriptLine(err error, name string, lines []int, ifRevision *uint64) error {
 	f, ok := errors.AsType[*fault](err)
 	if !ok {

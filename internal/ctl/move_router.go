@@ -92,7 +92,7 @@ func (t *moveRouter) sources(ctx context.Context) (all []move.Source, err error)
 		all = append(all, move.Source{
 			Name: e.text("name"), URL: e.text("url"), To: e.text("to"), Member: e.text("member"), Capabilities: e.text("capabilities"),
 			IsCarrier: e["carry"] == true, IsStored: e.text("origin") == routetable.OriginOperator,
-			RunsAt:    strings.FieldsFunc(e.text("runsAt"), func(r rune) bool { return r == ',' }),
+			RunsAt:    e.text("runsAt"),
 			IsRunning: problem.SourceState(e.text("state")) == problem.SourceRunning,
 			State:     e.text("state"), Trouble: cell(cmp.Or(e.text("waitingFor"), e.text("lastError"))),
 			Received: uint64(e.number("received")), Unsettled: uint64(e.number("inFlight") + e.number("held")),

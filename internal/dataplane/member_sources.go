@@ -33,7 +33,6 @@ type claimView struct {
 	isInCluster bool
 	hasJoined   bool
 	others      map[string]interest.Claims // by member
-	older       []string                   // the members that announce no claims, and run every source
 }
 
 // viewClaims returns the claims that count now. The caller may hold sourceSet.mu.
@@ -47,8 +46,6 @@ func (x *cluster) viewClaims() *claimView {
 	for name, m := range x.members {
 		if m.claims != nil {
 			v.others[name] = m.claims
-		} else if m.connected {
-			v.older = append(v.older, name)
 		}
 	}
 	return v

@@ -319,7 +319,7 @@ func (n *Node) Sources() []SourceState {
 	all = append(all, x.unused...)
 	for i, s := range all {
 		if p := x.placements[s.Name]; p != nil && x.view.isInCluster {
-			all[i].RunsAt = slices.Sorted(slices.Values(append([]string{p.runner}, x.view.older...)))
+			all[i].RunsAt = []string{p.runner}
 		}
 	}
 	slices.SortStableFunc(all, func(a, b SourceState) int { return strings.Compare(a.Name, b.Name) })

@@ -10,8 +10,7 @@ import (
 // but the outage has not lasted for an hour. So an episode holds one kind of harm. One fault also passes
 // through the milder kinds as it begins, and as its last failures age, and these steps are no new episodes.
 
-// harm says how many of a cause's messages fail. The worst is lowest. Members exchange it, and one of
-// release 0.11.0 always gives zero.
+// harm says how many of a cause's messages fail. The worst is lowest. Members exchange it.
 type harm int
 
 const (

@@ -50,7 +50,7 @@ type Facts struct {
 type Source struct {
 	Name, URL, To, Member, Capabilities string
 
-	RunsAt []string // the members that run it, if they have chosen among themselves
+	RunsAt string // the member that runs it, if the members have chosen among themselves
 
 	IsCarrier bool
 	IsStored  bool // an operator has added it, and may delete it

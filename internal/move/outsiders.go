@@ -59,9 +59,7 @@ func (p *Plan) countSourcesAt(hop string, s brokerNode) (n int) {
 		at := source.Place()
 		switch {
 		case at.Hop != hop || p.resolveNode(at).names[0] != s.names[0]:
-		case len(source.RunsAt) > 0:
-			n += len(source.RunsAt)
-		case source.Member == "":
+		case source.Member == "" && source.RunsAt == "":
 			n += len(p.seen.Members)
 		default:
 			n++

@@ -89,13 +89,8 @@ func TestWhatAPlanDoes(t *testing.T) {
 		{"a source that runs at one member is one consumer", survey.Artemis, "q", func(w *world) {
 			w.use("q", queue)
 			w.list("q q 3")
-			w.Sources = []Source{{URL: "amqp://old/q", RunsAt: []string{"a"}}}
+			w.Sources = []Source{{URL: "amqp://old/q", RunsAt: "a"}}
 		}, "q queue carried; obstacle outsiders"},
-		{"a member of 0.11.0 runs it too", survey.Artemis, "q", func(w *world) {
-			w.use("q", queue)
-			w.list("q q 3")
-			w.Sources = []Source{{URL: "amqp://old/q", RunsAt: []string{"a", "b"}}}
-		}, "q queue carried"},
 		{"RabbitMQ counts only the active consumer", survey.RabbitMQ, "*", func(w *world) {
 			w.use("/queues/q", queue).Receivers[0].Links = 2
 			w.list("/queues/q /queues/q 1")

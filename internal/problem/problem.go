@@ -120,8 +120,7 @@ const (
 	StateStandbyDown = "standby-down"
 )
 
-// ReasonShutDown is why a member that has announced its shutdown is not connected. Members of release 0.11.0
-// know a shutdown only by this text.
+// ReasonShutDown is why a member that has announced its shutdown is not connected.
 const ReasonShutDown = "it was shut down"
 
 // OfRoute returns a problem with the fields that name a route.

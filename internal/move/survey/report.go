@@ -26,8 +26,7 @@ type Report struct {
 	Unsubscribed []Subscription `json:"-"` // ended subscriptions of any address; Merge applies them
 	Steerings    []Steering     `json:"-"` // Merge sorts the latest first
 
-	Forgotten    []string `json:"-"` // the addresses that Query.Forgets has selected
-	HasForgotten bool     `json:"-"` // a member of 0.11.0 discards the answer unless this equals Query.Forgets
+	Forgotten []string `json:"-"` // the addresses that Query.Forgets has selected
 }
 
 // Relayed describes the connections of other protocols to one hop. Their addresses are not known.

@@ -32,7 +32,6 @@ type Announcement struct {
 	Temporaries map[string]string `json:"temporaries,omitempty"`
 
 	// Claims replaces the member's claims, unless it is nil. A feed's first announcement has them.
-	// A member of 0.11.0 neither sends nor reads them.
 	Claims Claims `json:"claims,omitzero"`
 }
 

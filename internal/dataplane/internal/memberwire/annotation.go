@@ -31,7 +31,7 @@ const FlagNextID = 16
 // source_wait.go. That sender also reads which worker has crashed or released it.
 const FlagRecalls = 32
 
-// FlagAlone is the sender flag of a job that goes out alone: see receiver_crash.go. Release 0.11.0 ignores it.
+// FlagAlone is the sender flag of a job that goes out alone: see receiver_crash.go.
 const FlagAlone = 64
 
 // Split returns the parts of an annotation's value, which must not be empty.

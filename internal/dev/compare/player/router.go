@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"reflect"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -109,12 +108,6 @@ func (r *router) start() {
 
 func (w *world) startNode(table *routetable.Table, listener forwarder.ListenOptions) *forwarder.Node {
 	options := forwarder.Options{DeliveryTimeout: w.Timeout, Network: &w.network, Log: w.log}
-	if strict := reflect.ValueOf(&options).Elem().FieldByName("StrictFanOut"); strict.IsValid() {
-		// A side with that option needs three settings for what are now the defaults.
-		strict.SetBool(true)
-		listener.RejectFailures = true
-		listener.RouteBy = "target"
-	}
 	node, err := forwarder.NewNode(table, options)
 	must(err)
 	_, err = node.ListenWith(listener)
