@@ -1,0 +1,88 @@
+package dataplane_test
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// senderDifference is a way in which some kinds of sender must differ from an application whose link
+// has a target. docs/reference/delivery.md has the same table. A fault does not belong here.
+type senderDifference struct {
+	who, how, why string
+	senders       []*senderKind
+
+	// replace reports whether the row applies to a case. If so, it has changed the fate that the table
+	// gives without trouble, and takes the place of trouble.expect.
+	replace func(crossedCase, *fate) bool
+}
+
+var senderDifferences = []senderDifference{
+	{
+		who:     "an anonymous link",
+		how:     "A message without a receiver fails at once, and does not [wait for a route](#no-route).",
+		why:     "It would hold up the link's other addresses.",
+		senders: []*senderKind{anonymousSender},
+		replace: func(c crossedCase, f *fate) bool {
+			if c.trouble != restart || c.table.standby != "" || c.table.isCopied {
+				return false
+			}
+			for _, job := range missedJobs {
+				if slices.Contains(c.table.jobs["a"], job) {
+					f.told[job] = "rejected"
+					for pool := range f.done {
+						f.drop(pool, job)
+					}
+				}
+			}
+			return true
+		},
+	},
+	{
+		who:     "the [outbox](publishes.md#to-a-broker)",
+		how:     "It keeps only the copies for dialled hops. An attached receiver gets its copy pre-settled, and misses what is sent while it is away.",
+		why:     "A publish does not wait for its subscribers.",
+		senders: []*senderKind{outboxSender},
+		replace: func(c crossedCase, f *fate) bool {
+			if !c.sender.isPreSettledAt(c.place) {
+				return false
+			}
+			if c.trouble == restart && c.table.standby == "" {
+				for _, job := range missedJobs {
+					f.drop("a", job)
+				}
+				return true
+			}
+			return c.trouble == workerFails || c.trouble == auditFails
+		},
+	},
+	{
+		who:     "a [source](sources.md), the outbox",
+		how:     "The router sends a failed job again, to the hops that have not accepted it. Other senders are told `modified`.",
+		why:     "A broker discards a job that fails too often, and a publisher does not send again.",
+		senders: []*senderKind{sourceSender, outboxSender},
+		replace: func(c crossedCase, f *fate) bool {
+			f.isUnordered = c.trouble == workerFails || c.trouble == auditFails
+			return f.isUnordered
+		},
+	},
+}
+
+func TestTheManualHasTheDifferencesBetweenSenders(t *testing.T) {
+	table := "| sender | what differs | why |\n|---|---|---|\n"
+	for _, d := range senderDifferences {
+		table += fmt.Sprintf("| %s | %s | %s |\n", d.who, d.how, d.why)
+	}
+	page, err := os.ReadFile("../../docs/reference/delivery.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(string(page)+"\n", "\n"+table+"\n") {
+		t.Errorf("docs/reference/delivery.md must have this table, with no further row:\n%s", table)
+	}
+	if len(senderDifferences) >= 10 {
+		t.Errorf("the table has %d rows: remove a difference from the product instead", len(senderDifferences))
+	}
+}

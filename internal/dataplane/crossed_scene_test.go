@@ -1,0 +1,287 @@
+package dataplane_test
+
+import (
+	"context"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane"
+)
+
+// place says where the receivers are attached, as seen from the sender's router.
+type place string
+
+const (
+	sameRouter    place = "same"
+	anotherMember place = "member"
+	secondRouter  place = "second"
+)
+
+var places = []place{sameRouter, anotherMember, secondRouter}
+
+// sceneTimeout is the routers' delivery timeout. It is short, because each tick costs CPU.
+const sceneTimeout = 3 * time.Second
+
+// scene is the routers, the sender and the workers of one crossed case.
+type scene struct {
+	t         *testing.T
+	place     place
+	near, far *router // the sender's router and the workers'; they may be the same
+	network   *switchboard
+	kind      *senderKind
+	sender    *jobSender // nil until the first job
+
+	names map[string]string // the address to which a pool attaches, if that is not the pool's name
+	ways  map[string]string // the address in a pool's routes, if that is not the usual one
+
+	brokers     map[string]*broker // the pools that are brokers
+	isUntouched atomic.Bool        // a worker is to cause trouble, and has not got a job yet
+
+	mu   sync.Mutex // guards done
+	done map[string][]int
+}
+
+func newScene(t *testing.T, p place, kind *senderKind) *scene {
+	s := &scene{
+		t: t, place: p, kind: kind, network: &switchboard{Network: networkOf(t)},
+		names: map[string]string{}, ways: map[string]string{}, brokers: map[string]*broker{}, done: map[string][]int{},
+	}
+	o := dataplane.Options{DeliveryTimeout: sceneTimeout, Network: s.network}
+	far := o
+	o.LinkCredit = kind.linkCredit
+	s.near = start(t, o)
+	s.far = s.near
+	if p != sameRouter {
+		s.far = start(t, far)
+	}
+	if p == anotherMember {
+		cluster{s.near, s.far}.introduce()
+	}
+	return s
+}
+
+// setUp loads a table, and starts a worker that accepts for each pool but the troubled one.
+func (s *scene) setUp(table *crossedTable, troubled string) {
+	if table.isDirect {
+		s.names["a"] = jobAddress
+	}
+	s.load(table.routes...)
+	for _, pool := range slices.Sorted(maps.Keys(table.jobs)) {
+		if pool != troubled {
+			s.startWorker(pool, acceptsAll)
+		}
+	}
+}
+
+func (s *scene) nameOf(pool string) string {
+	if name, ok := s.names[pool]; ok {
+		return name
+	}
+	return pool
+}
+
+// wayTo returns the address of a route that leads to a pool.
+func (s *scene) wayTo(pool string) string {
+	if way, ok := s.ways[pool]; ok {
+		return way
+	}
+	if s.place == secondRouter {
+		return s.far.url + "/" + s.nameOf(pool)
+	}
+	return "route:" + s.nameOf(pool)
+}
+
+// load replaces the table of the sender's router, or of its cluster, in one edit.
+func (s *scene) load(routes ...string) {
+	ways := strings.NewReplacer("@audit", s.wayTo("audit"), "@a", s.wayTo("a"), "@b", s.wayTo("b"))
+	lines := []string{staleAddress + " --> null"}
+	for _, route := range routes {
+		// Workers that attach to a name need no route from it.
+		if line := ways.Replace(route); line != jobAddress+" --> route:"+jobAddress {
+			lines = append(lines, line)
+		}
+	}
+	if s.place == anotherMember {
+		s.far.load(lines...)
+	}
+	s.near.load(lines...)
+}
+
+// send sends some jobs to jobAddress, once the routers know what has happened so far.
+func (s *scene) send(jobs ...int) {
+	for _, job := range jobs {
+		s.sendTo(jobAddress, job)
+	}
+}
+
+// sendTo does not wait for credit. Jobs must be sent in the order of their numbers.
+func (s *scene) sendTo(address string, job int) {
+	pass(0)
+	if s.sender == nil {
+		s.sender = s.kind.attach(s, address)
+	}
+	s.sender.put(address, job)
+	s.sender.count++
+}
+
+func acceptsAll(int) *wire.State { return isAccepted }
+
+// startWorker attaches a receiver with ample credit. The audit receives copies, and the others compete.
+func (s *scene) startWorker(pool string, answer func(job int) *wire.State) *manualClient {
+	return s.attachWorker(pool, 1000, func(_ *manualClient, a *arrival) {
+		if a.incoming == nil {
+			s.finish(pool, a, isAccepted)
+		} else {
+			s.finish(pool, a, answer(jobOf(a.message.Data[0])))
+		}
+	})
+}
+
+// startTroubledWorker is startWorker, but the case fails unless the worker has refused a job.
+func (s *scene) startTroubledWorker(pool string, answer func(job int) *wire.State) {
+	s.isUntouched.Store(!s.kind.isPreSettledAt(s.place))
+	s.startWorker(pool, func(job int) *wire.State {
+		state := answer(job)
+		if state != isAccepted {
+			s.isUntouched.Store(false)
+		}
+		return state
+	})
+}
+
+func (s *scene) startSlowWorker(pool string) {
+	var held []*arrival
+	s.attachWorker(pool, slowPrefetch, func(h *manualClient, a *arrival) {
+		held = append(held, a)
+		if len(held) > 1 {
+			return
+		}
+		time.AfterFunc(slowBatch, func() {
+			h.conn.Do(func() {
+				if h.link.Gone() {
+					return
+				}
+				for _, a := range held {
+					s.finish(pool, a, isAccepted)
+				}
+				held = nil
+				h.link.Grant(slowPrefetch)
+			})
+		})
+	})
+}
+
+func (s *scene) attachWorker(pool string, credit uint32, handle func(*manualClient, *arrival)) *manualClient {
+	var options []attachOption
+	if pool != "audit" {
+		options = append(options, asQueue)
+	}
+	h := s.far.recv(s.nameOf(pool), options...)
+	h.conn.Do(func() {
+		h.auto = func(a *arrival) { handle(h, a) }
+		h.link.Grant(credit)
+	})
+	if s.place == anotherMember {
+		cluster{s.near, s.far}.awaitAgreement()
+	}
+	return h
+}
+
+// finish answers a job. The caller holds the lock of the worker's connection.
+func (s *scene) finish(pool string, a *arrival, state *wire.State) {
+	if state == isAccepted {
+		s.mu.Lock()
+		s.done[pool] = append(s.done[pool], jobOf(a.message.Data[0]))
+		s.mu.Unlock()
+	}
+	if a.incoming != nil {
+		a.incoming.Settle(state)
+	}
+}
+
+// jobOf returns the number in a job's body, or -1.
+func jobOf[Body string | []byte](body Body) int {
+	n, err := strconv.Atoi(string(body))
+	if err != nil {
+		return -1
+	}
+	return n
+}
+
+// closedPort refuses connections until the switchboard leads it somewhere.
+const closedPort = "127.0.0.1:2"
+
+// startBehindClosedPort puts a pool behind a dialled hop that is down until comeUp is called. The hop
+// is the second router if there is one, and otherwise a broker.
+func (s *scene) startBehindClosedPort(pool string) (comeUp func()) {
+	s.ways[pool] = "amqp://" + closedPort + "/" + pool
+	if s.place == secondRouter {
+		s.startWorker(pool, acceptsAll)
+		return func() { s.network.behindClosedPort.Store(&s.far.hop) }
+	}
+	s.brokers[pool] = startBroker(s.t, brokerScript{})
+	address := strings.TrimPrefix(s.brokers[pool].url, "amqp://")
+	return func() { s.network.behindClosedPort.Store(&address) }
+}
+
+// switchboard is a network in which closedPort can come to stand for an open one.
+type switchboard struct {
+	dataplane.Network
+	behindClosedPort atomic.Pointer[string]
+}
+
+func (n *switchboard) Dial(ctx context.Context, address string) (net.Conn, error) {
+	if open := n.behindClosedPort.Load(); open != nil && address == closedPort {
+		address = *open
+	}
+	return n.Network.Dial(ctx, address)
+}
+
+// fate returns what has become of the jobs so far.
+func (s *scene) fate() fate {
+	f := fate{done: map[string][]int{}, told: s.sender.told()}
+	for len(f.told) < s.sender.count {
+		f.told = append(f.told, nothing)
+	}
+	for pool, b := range s.brokers {
+		for _, body := range b.bodies() {
+			f.done[pool] = append(f.done[pool], jobOf(body))
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for pool, jobs := range s.done {
+		f.done[pool] = slices.Clone(jobs)
+	}
+	return f
+}
+
+// wantFate checks that the jobs meet a fate within some time, and that nothing follows it.
+func (s *scene) wantFate(want fate, within time.Duration) {
+	s.t.Helper()
+	check := func(when string) {
+		s.t.Helper()
+		got := s.fate()
+		if lines := want.differences(got); len(lines) > 0 {
+			s.t.Fatalf("%s:\n%s\nall jobs done: %v", when, strings.Join(lines, "\n"), got)
+		}
+	}
+	pass(0)
+	for end := time.Now().Add(within); len(want.differences(s.fate())) > 0 && time.Now().Before(end); {
+		pass(tick)
+	}
+	check("after " + within.String())
+	pass(atOnce)
+	check("the fate was right, but then")
+	if s.isUntouched.Load() {
+		s.t.Error("the trouble has hit no job")
+	}
+}

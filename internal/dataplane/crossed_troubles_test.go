@@ -1,0 +1,168 @@
+package dataplane_test
+
+import (
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// trouble is something that goes wrong while six jobs are sent.
+type trouble struct {
+	name   string
+	pool   string                      // whom it hits
+	play   func(*scene, *crossedTable) // starts the workers, and sends the jobs
+	expect func(*crossedTable, *fate)  // changes the table's fate to that of an application's jobs
+	within time.Duration               // how long the jobs may take after play
+}
+
+var troubles = []*trouble{
+	noTrouble, restart, slowWorker,
+	handBack("released", isReleased),
+	handBack("modified", &wire.State{Kind: wire.Modified}),
+	handBack("undeliverable-here", &wire.State{Kind: wire.Modified, UndeliverableHere: true}),
+	workerFails, auditFails, hopDown, edit,
+}
+
+const (
+	// atOnce allows for a tick of the clock at each of two routers.
+	atOnce = 2 * tick
+	// soon allows for a retry or a new dial.
+	soon = 2 * time.Second
+	// absence is how long a worker or a hop stays away. It is shorter than sceneTimeout.
+	absence = time.Second
+)
+
+func changesNothing(*crossedTable, *fate) {}
+
+var noTrouble = &trouble{
+	name: "none", pool: "a", within: atOnce, expect: changesNothing,
+	play: func(s *scene, table *crossedTable) {
+		s.setUp(table, "")
+		s.send(sixJobs...)
+	},
+}
+
+// missedJobs are sent while the worker restarts.
+var missedJobs = []int{2, 3}
+
+var restart = &trouble{
+	name: "restart", pool: "a", within: soon,
+	play: func(s *scene, table *crossedTable) {
+		s.setUp(table, "a")
+		worker := s.startWorker("a", acceptsAll)
+		s.send(0, 1)
+		pass(tick)
+		worker.close()
+		s.send(missedJobs...)
+		pass(absence)
+		s.startWorker("a", acceptsAll)
+		s.send(4, 5)
+	},
+	expect: func(table *crossedTable, f *fate) {
+		if table.standby != "" {
+			f.move("a", table.standby, missedJobs...)
+		}
+	},
+}
+
+// The slow worker answers only after its whole prefetch, and that takes longer than the timeout.
+const (
+	slowPrefetch = 2
+	slowBatch    = sceneTimeout + 2*tick
+)
+
+var slowWorker = &trouble{
+	name: "slow", pool: "a", within: 3*slowBatch + soon,
+	play: func(s *scene, table *crossedTable) {
+		s.setUp(table, "a")
+		s.startSlowWorker("a")
+		s.send(sixJobs...)
+	},
+	expect: func(table *crossedTable, f *fate) {
+		f.isUnordered = table.isSplit // A job may move to the idle side.
+	},
+}
+
+// handBack has one of two workers answer each job with a state that is no failure.
+func handBack(name string, state *wire.State) *trouble {
+	return &trouble{
+		name: name, pool: "a", within: soon,
+		play: func(s *scene, table *crossedTable) {
+			s.setUp(table, "a")
+			s.startTroubledWorker("a", func(int) *wire.State { return state })
+			s.startWorker("a", acceptsAll)
+			s.send(sixJobs...)
+		},
+		expect: func(_ *crossedTable, f *fate) { f.isUnordered = true },
+	}
+}
+
+// failedJob is the one that fails once. Every table gives it to the pool a.
+const failedJob = 2
+
+var (
+	workerFails = failsOnce("fails-once", "a")
+	auditFails  = failsOnce("audit-fails-once", "audit")
+)
+
+func failsOnce(name, pool string) *trouble {
+	return &trouble{
+		name: name, pool: pool, within: soon,
+		play: func(s *scene, table *crossedTable) {
+			s.setUp(table, pool)
+			hasFailed := false
+			s.startTroubledWorker(pool, func(job int) *wire.State {
+				if job != failedJob || hasFailed {
+					return isAccepted
+				}
+				hasFailed = true
+				return isModified
+			})
+			s.send(sixJobs...)
+		},
+		expect: func(_ *crossedTable, f *fate) {
+			f.drop(pool, failedJob)
+			f.told[failedJob] = "modified"
+		},
+	}
+}
+
+var hopDown = &trouble{
+	name: "hop-down", pool: "a", within: soon,
+	play: func(s *scene, table *crossedTable) {
+		comeUp := s.startBehindClosedPort("a")
+		s.setUp(table, "a")
+		s.send(sixJobs...)
+		pass(absence)
+		comeUp()
+	},
+	expect: func(table *crossedTable, f *fate) {
+		if table.standby != "" {
+			f.move("a", table.standby, sixJobs...)
+		}
+	},
+}
+
+// edit mends routes that have led to dead hops. A standby pool is dead too, so that the jobs wait.
+var edit = &trouble{
+	name: "edit", pool: "a", within: atOnce,
+	play: func(s *scene, table *crossedTable) {
+		indirect := *table
+		indirect.isDirect = false
+		s.ways["a"] = deadHop + "-a"
+		if table.standby == "b" {
+			s.ways["b"] = deadHop + "-b"
+		}
+		s.setUp(&indirect, "")
+		s.send(sixJobs[:4]...)
+		pass(absence)
+		clear(s.ways)
+		s.load(table.routes...)
+		s.send(sixJobs[4:]...)
+	},
+	expect: func(table *crossedTable, f *fate) {
+		if table.standby == "audit" {
+			f.move("a", "audit", sixJobs[:4]...)
+		}
+	},
+}
