@@ -42,20 +42,28 @@ var senderDifferences = []senderDifference{
 	},
 	{
 		who:     "the [outbox](publishes.md#to-a-broker)",
-		how:     "It keeps only the copies for dialled hops. An attached receiver gets its copy pre-settled, and misses what is sent while it is away.",
+		how:     "It keeps only the copies for dialled hops. An attached receiver gets its copy pre-settled, so it misses what is sent while it is away, and what waits for it longer than the timeout.",
 		why:     "A publish does not wait for its subscribers.",
 		senders: []*senderKind{outboxSender},
 		replace: func(c crossedCase, f *fate) bool {
 			if !c.sender.isPreSettledAt(c.place) {
 				return false
 			}
-			if c.trouble == restart && c.table.standby == "" {
-				for _, job := range missedJobs {
-					f.drop("a", job)
-				}
-				return true
+			var missed []int
+			switch {
+			case c.trouble == restart && c.table.standby == "":
+				missed = missedJobs
+			case c.trouble == slowWorker:
+				missed = c.table.jobs["a"][slowPrefetch:]
+			case c.trouble == editFromHungWorker:
+				missed = waitingJobs
+			case c.trouble != workerFails && c.trouble != auditFails:
+				return false
 			}
-			return c.trouble == workerFails || c.trouble == auditFails
+			for _, job := range missed {
+				f.drop("a", job)
+			}
+			return true
 		},
 	},
 	{
@@ -64,8 +72,24 @@ var senderDifferences = []senderDifference{
 		why:     "A broker discards a job that fails too often, and a publisher does not send again.",
 		senders: []*senderKind{sourceSender, outboxSender},
 		replace: func(c crossedCase, f *fate) bool {
-			f.isUnordered = c.trouble == workerFails || c.trouble == auditFails
-			return f.isUnordered
+			if c.trouble != workerFails && c.trouble != auditFails {
+				return false
+			}
+			f.orderKey = noOrder
+			return true
+		},
+	},
+	{
+		who:     "a source",
+		how:     "While a job waits for a receiver, later jobs that take other routes pass it.",
+		why:     "One missing pool would stop the whole queue.",
+		senders: []*senderKind{sourceSender},
+		replace: func(c crossedCase, f *fate) bool {
+			if c.trouble != restart || !c.table.isSplit || c.table.standby != "" {
+				return false
+			}
+			f.orderKey = noOrder
+			return true
 		},
 	},
 }

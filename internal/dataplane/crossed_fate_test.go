@@ -14,7 +14,39 @@ type fate struct {
 
 	// These say what an expected fate leaves open.
 	isSplit     bool // the pools a and b may share their jobs in any way
-	isUnordered bool // jobs are retried or change workers, so no order is promised
+	isToldInSum bool // only the number of each outcome is known
+
+	// orderKey gives the same text for the jobs that must keep their order at a pool. If it is nil,
+	// all must.
+	orderKey func(job int) string
+}
+
+// noOrder is the orderKey of jobs that are retried, or change workers.
+func noOrder(job int) string { return fmt.Sprint(job) }
+
+// keepsOrder reports whether a pool may do some jobs in this order.
+func (f fate) keepsOrder(jobs []int) bool {
+	latest := map[string]int{}
+	for _, job := range jobs {
+		key := ""
+		if f.orderKey != nil {
+			key = f.orderKey(job)
+		}
+		if job < latest[key] {
+			return false
+		}
+		latest[key] = job
+	}
+	return true
+}
+
+// allAccepted is the fate of n jobs that some pools do.
+func allAccepted(n int, done map[string][]int) fate {
+	f := fate{done: map[string][]int{}, told: slices.Repeat([]string{"accepted"}, n)}
+	for pool, jobs := range done {
+		f.done[pool] = slices.Clone(jobs)
+	}
+	return f
 }
 
 // move gives those of the jobs that one pool has to another. That gets no second copy.
@@ -45,8 +77,8 @@ func (f fate) differences(got fate) (lines []string) {
 		if !f.isSplit || (pool != "a" && pool != "b") {
 			differs(pool+" did", sorted(got.done[pool]), f.done[pool])
 		}
-		if !f.isUnordered {
-			differs(pool+" had the order", got.done[pool], sorted(got.done[pool]))
+		if !f.keepsOrder(got.done[pool]) {
+			lines = append(lines, fmt.Sprint(pool, " did its jobs out of order: ", got.done[pool]))
 		}
 	}
 	if f.isSplit {
@@ -55,7 +87,11 @@ func (f fate) differences(got fate) (lines []string) {
 			lines = append(lines, "b got no share")
 		}
 	}
-	differs("the sender was told", got.told, f.told)
+	if f.isToldInSum {
+		differs("the sender was told, in any order,", slices.Sorted(slices.Values(got.told)), slices.Sorted(slices.Values(f.told)))
+	} else {
+		differs("the sender was told", got.told, f.told)
+	}
 	return lines
 }
 

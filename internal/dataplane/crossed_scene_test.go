@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
@@ -27,9 +28,6 @@ const (
 
 var places = []place{sameRouter, anotherMember, secondRouter}
 
-// sceneTimeout is the routers' delivery timeout. It is short, because each tick costs CPU.
-const sceneTimeout = 3 * time.Second
-
 // scene is the routers, the sender and the workers of one crossed case.
 type scene struct {
 	t         *testing.T
@@ -37,7 +35,9 @@ type scene struct {
 	near, far *router // the sender's router and the workers'; they may be the same
 	network   *switchboard
 	kind      *senderKind
-	sender    *jobSender // nil until the first job
+	timeout   time.Duration         // the delivery timeout; 0 is the default
+	senders   map[string]*jobSender // by the address for which each was attached
+	sent      []*jobSender          // the sender of each job
 
 	names map[string]string // the address to which a pool attaches, if that is not the pool's name
 	ways  map[string]string // the address in a pool's routes, if that is not the usual one
@@ -49,18 +49,18 @@ type scene struct {
 	done map[string][]int
 }
 
-func newScene(t *testing.T, p place, kind *senderKind) *scene {
+// newScene starts the routers. o is for the sender's router; the other shares only its timeout.
+func newScene(t *testing.T, p place, kind *senderKind, o dataplane.Options) *scene {
 	s := &scene{
 		t: t, place: p, kind: kind, network: &switchboard{Network: networkOf(t)},
+		timeout: o.DeliveryTimeout, senders: map[string]*jobSender{},
 		names: map[string]string{}, ways: map[string]string{}, brokers: map[string]*broker{}, done: map[string][]int{},
 	}
-	o := dataplane.Options{DeliveryTimeout: sceneTimeout, Network: s.network}
-	far := o
-	o.LinkCredit = kind.linkCredit
+	o.Network = s.network
 	s.near = start(t, o)
 	s.far = s.near
 	if p != sameRouter {
-		s.far = start(t, far)
+		s.far = start(t, dataplane.Options{DeliveryTimeout: s.timeout})
 	}
 	if p == anotherMember {
 		cluster{s.near, s.far}.introduce()
@@ -115,21 +115,26 @@ func (s *scene) load(routes ...string) {
 	s.near.load(lines...)
 }
 
-// send sends some jobs to jobAddress, once the routers know what has happened so far.
+// send sends some jobs to jobAddress.
 func (s *scene) send(jobs ...int) {
 	for _, job := range jobs {
 		s.sendTo(jobAddress, job)
 	}
 }
 
-// sendTo does not wait for credit. Jobs must be sent in the order of their numbers.
+// sendTo sends a job once the routers know what has happened so far, and does not wait for credit.
+// Jobs must be sent in the order of their numbers.
 func (s *scene) sendTo(address string, job int) {
 	pass(0)
-	if s.sender == nil {
-		s.sender = s.kind.attach(s, address)
+	target := ""
+	if s.kind.hasTarget {
+		target = address
 	}
-	s.sender.put(address, job)
-	s.sender.count++
+	if s.senders[target] == nil {
+		s.senders[target] = s.kind.attach(s, target)
+	}
+	s.sent = append(s.sent, s.senders[target])
+	s.senders[target].put(address, job)
 }
 
 func acceptsAll(int) *wire.State { return isAccepted }
@@ -222,14 +227,31 @@ const closedPort = "127.0.0.1:2"
 // startBehindClosedPort puts a pool behind a dialled hop that is down until comeUp is called. The hop
 // is the second router if there is one, and otherwise a broker.
 func (s *scene) startBehindClosedPort(pool string) (comeUp func()) {
-	s.ways[pool] = "amqp://" + closedPort + "/" + pool
+	address := s.far.hop
 	if s.place == secondRouter {
 		s.startWorker(pool, acceptsAll)
-		return func() { s.network.behindClosedPort.Store(&s.far.hop) }
+	} else {
+		address = strings.TrimPrefix(s.startBroker(pool, brokerScript{}).url, "amqp://")
 	}
-	s.brokers[pool] = startBroker(s.t, brokerScript{})
-	address := strings.TrimPrefix(s.brokers[pool].url, "amqp://")
+	s.ways[pool] = "amqp://" + closedPort + "/" + pool
 	return func() { s.network.behindClosedPort.Store(&address) }
+}
+
+// startFullBroker makes a pool a broker that grants no credit until makeRoom is called.
+func (s *scene) startFullBroker(pool string) (makeRoom func()) {
+	b := s.startBroker(pool, brokerScript{starves: pool})
+	return func() {
+		b.do(func() { b.script.starves = "" })
+		b.steer(func(l *engine.Link) { l.Grant(1000) })
+	}
+}
+
+// startBroker makes a pool a broker's queue.
+func (s *scene) startBroker(pool string, script brokerScript) *broker {
+	b := startBroker(s.t, script)
+	s.brokers[pool] = b
+	s.ways[pool] = b.url + "/" + pool
+	return b
 }
 
 // switchboard is a network in which closedPort can come to stand for an open one.
@@ -247,9 +269,16 @@ func (n *switchboard) Dial(ctx context.Context, address string) (net.Conn, error
 
 // fate returns what has become of the jobs so far.
 func (s *scene) fate() fate {
-	f := fate{done: map[string][]int{}, told: s.sender.told()}
-	for len(f.told) < s.sender.count {
-		f.told = append(f.told, nothing)
+	f := fate{done: map[string][]int{}, told: slices.Repeat([]string{nothing}, len(s.sent))}
+	for _, sender := range s.senders {
+		told := sender.told()
+		for job := range s.sent {
+			if s.sent[job] == sender && len(told) > 0 {
+				f.told[job] = told[0]
+				told = told[1:]
+			}
+		}
+		f.told = append(f.told, told...)
 	}
 	for pool, b := range s.brokers {
 		for _, body := range b.bodies() {
@@ -267,6 +296,7 @@ func (s *scene) fate() fate {
 // wantFate checks that the jobs meet a fate within some time, and that nothing follows it.
 func (s *scene) wantFate(want fate, within time.Duration) {
 	s.t.Helper()
+	want.isToldInSum = s.kind == sourceSender
 	check := func(when string) {
 		s.t.Helper()
 		got := s.fate()
@@ -279,7 +309,7 @@ func (s *scene) wantFate(want fate, within time.Duration) {
 		pass(tick)
 	}
 	check("after " + within.String())
-	pass(atOnce)
+	pass(2 * tick)
 	check("the fate was right, but then")
 	if s.isUntouched.Load() {
 		s.t.Error("the trouble has hit no job")

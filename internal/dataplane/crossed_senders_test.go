@@ -17,16 +17,15 @@ import (
 
 // senderKind is one way in which a message enters a router.
 type senderKind struct {
-	name       string
-	attach     func(s *scene, address string) *jobSender
-	linkCredit int // of its router; 0 is the default
+	name      string
+	hasTarget bool // it needs a link for each address
+	attach    func(s *scene, target string) *jobSender
 }
 
 // jobSender sends numbered jobs.
 type jobSender struct {
-	put   func(address string, job int) // does not wait
-	told  func() []string               // the outcomes of the jobs that have left the sender
-	count int                           // of the jobs that were put
+	put  func(address string, job int) // does not wait
+	told func() []string               // the outcomes of the jobs that have left the sender
 }
 
 // nothing stands for the outcome of a job that has none yet.
@@ -40,30 +39,28 @@ var senderKinds = []*senderKind{
 }
 
 var (
-	targetedSender = &senderKind{name: "target", attach: func(s *scene, address string) *jobSender {
-		return s.sendBy(s.near.send(address), func(string) string { return "" })
+	targetedSender = &senderKind{name: "target", hasTarget: true, attach: func(s *scene, target string) *jobSender {
+		return s.sendBy(s.near.send(target), func(string) string { return "" })
 	}}
-	staleToSender = &senderKind{name: "target-and-to", attach: func(s *scene, address string) *jobSender {
-		return s.sendBy(s.near.send(address), func(string) string { return staleAddress })
+	staleToSender = &senderKind{name: "target-and-to", hasTarget: true, attach: func(s *scene, target string) *jobSender {
+		return s.sendBy(s.near.send(target), func(string) string { return staleAddress })
 	}}
 	anonymousSender = &senderKind{name: "anonymous", attach: func(s *scene, _ string) *jobSender {
 		return s.sendBy(s.near.send(""), func(address string) string { return address })
 	}}
-	storeSender = &senderKind{name: "store", attach: func(s *scene, address string) *jobSender {
-		return s.sendBy(s.near.shovel(address), func(string) string { return "" })
+	storeSender = &senderKind{name: "store", hasTarget: true, attach: func(s *scene, target string) *jobSender {
+		return s.sendBy(s.near.shovel(target), func(string) string { return "" })
 	}}
-	sourceSender = &senderKind{name: "source", attach: attachSource}
-	outboxSender = &senderKind{name: "outbox", attach: attachOutbox}
-
-	// The small credit makes some jobs wait in the Messenger itself.
-	messengerSender = &senderKind{name: "messenger", attach: attachMessenger, linkCredit: 4}
+	sourceSender    = &senderKind{name: "source", attach: attachSource}
+	outboxSender    = &senderKind{name: "outbox", attach: attachOutbox}
+	messengerSender = &senderKind{name: "messenger", attach: attachMessenger}
 )
 
 // isPreSettledAt reports whether the receivers that are attached at a place cannot answer the sender's jobs.
 func (k *senderKind) isPreSettledAt(p place) bool { return k.name == "outbox" && p != secondRouter }
 
 // keyOfJob returns a job's group-id.
-func keyOfJob(job int) string { return fmt.Sprint("key-", job%4) }
+func keyOfJob(job int) string { return fmt.Sprint("key-", job%8) }
 
 func jobMessage(to string, job int) *wire.Message {
 	m := withNumber("", job)
@@ -164,7 +161,7 @@ func attachOutbox(s *scene, _ string) *jobSender {
 }
 
 func attachMessenger(s *scene, _ string) *jobSender {
-	m, err := messenger.New(messenger.Options{DeliveryTimeout: sceneTimeout})
+	m, err := messenger.New(messenger.Options{DeliveryTimeout: s.timeout})
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -78,13 +78,13 @@ var crossedTables = []*crossedTable{
 		jobs:   map[string][]int{"a": sixJobs, "b": nil, "audit": sixJobs},
 	},
 	{
-		name:    "failover-to-audit-as-hop",
+		name:    "failover-to-audit",
 		routes:  []string{"orders.eu --> route:main", "orders.eu --> @audit", "main --> @a" + inOrder, "main --> @audit" + inOrder},
 		jobs:    map[string][]int{"a": sixJobs, "audit": sixJobs},
 		standby: "audit",
 	},
 	{
-		name: "failover-to-audit-as-name",
+		name: "failover-to-audit-by-name",
 		routes: []string{
 			"orders.eu --> route:main", "orders.eu --> route:archive", "archive --> @audit",
 			"main --> @a" + inOrder, "main --> route:archive" + inOrder,

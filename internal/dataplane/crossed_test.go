@@ -1,9 +1,13 @@
 package dataplane_test
 
 import (
+	"flag"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/dataplane"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/race"
 )
 
 // The crossed test holds one promise: a message has one fate, whoever sends it and wherever its
@@ -27,13 +31,13 @@ func (c crossedCase) String() string {
 }
 
 func TestOneFate(t *testing.T) {
-	for _, sender := range senderKinds {
-		for _, place := range places {
-			for _, table := range crossedTables {
-				for _, trouble := range troubles {
+	for i, sender := range senderKinds {
+		for j, place := range places {
+			for k, table := range crossedTables {
+				for l, trouble := range troubles {
 					c := crossedCase{sender, place, table, trouble}
 					if c.exists() && !c.waitsInsideSecondRouter() {
-						runSimulated(t, c.String(), c.run)
+						runCrossed(t, c.String(), i+3*j+k+l, c.run)
 					}
 				}
 			}
@@ -41,33 +45,45 @@ func TestOneFate(t *testing.T) {
 	}
 }
 
+// runCrossed runs one case on a simulated clock. The race detector makes a case five times as dear, so
+// with it only the cases whose position is a multiple of crossedStep run, unless -run names subtests.
+func runCrossed(t *testing.T, name string, position int, test func(*testing.T)) {
+	isNamed := strings.Contains(flag.Lookup("test.run").Value.String(), "/")
+	if race.Enabled && !isNamed && position%crossedStep != 0 {
+		return
+	}
+	t.Run(name, func(t *testing.T) {
+		if !race.Enabled { // See simulated.
+			t.Parallel()
+		}
+		simulated(t, test)
+	})
+}
+
 // exists reports whether the table has the receiver that the trouble hits.
 func (c crossedCase) exists() bool { return c.table.jobs[c.trouble.pool] != nil }
 
-// waitsInsideSecondRouter reports whether the case needs the first router to know that the second
-// one has no receiver. The second router holds such a message, and does not hand it back. So the
-// first can neither take another route, nor refuse the message, nor keep it from the other routes.
+// waitsInsideSecondRouter reports whether the case needs a message back that already waits at the second
+// router. That router does not hand it back, so the first can neither re-route it nor refuse it.
 func (c crossedCase) waitsInsideSecondRouter() bool {
-	return c.place == secondRouter && c.trouble == restart && (c.table.standby != "" || c.sender == anonymousSender)
+	leavesAtRestart := c.table.standby != "" || c.sender == anonymousSender
+	return c.place == secondRouter && (c.trouble == editFromHungWorker || (c.trouble == restart && leavesAtRestart))
 }
 
 func (c crossedCase) run(t *testing.T) {
-	s := newScene(t, c.place, c.sender)
-	want := c.want()
+	o := dataplane.Options{DeliveryTimeout: crossedTimeout}
+	if c.sender == messengerSender && c.trouble == slowWorker {
+		o.LinkCredit = 4 // Some jobs then wait in the Messenger itself.
+	}
+	s := newScene(t, c.place, c.sender, o)
 	c.trouble.play(s, c.table)
-	s.wantFate(want, c.trouble.within)
+	s.wantFate(c.want(), c.trouble.within)
 }
 
 // want returns what must become of the jobs.
 func (c crossedCase) want() fate {
-	f := fate{
-		done:    map[string][]int{},
-		told:    slices.Repeat([]string{"accepted"}, len(sixJobs)),
-		isSplit: c.table.isSplit,
-	}
-	for pool, jobs := range c.table.jobs {
-		f.done[pool] = slices.Clone(jobs)
-	}
+	f := allAccepted(len(sixJobs), c.table.jobs)
+	f.isSplit = c.table.isSplit
 	for _, d := range senderDifferences {
 		if slices.Contains(d.senders, c.sender) && d.replace(c, &f) {
 			return f

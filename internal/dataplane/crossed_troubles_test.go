@@ -20,16 +20,19 @@ var troubles = []*trouble{
 	handBack("released", isReleased),
 	handBack("modified", &wire.State{Kind: wire.Modified}),
 	handBack("undeliverable-here", &wire.State{Kind: wire.Modified, UndeliverableHere: true}),
-	workerFails, auditFails, hopDown, edit,
+	workerFails, auditFails, hopDown, editFromDeadHop, editFromHungWorker,
 }
 
 const (
-	// atOnce allows for a tick of the clock at each of two routers.
-	atOnce = 2 * tick
+	// crossedTimeout is the delivery timeout. It is short, because each tick costs CPU.
+	crossedTimeout = 3 * time.Second
+	// atOnce allows for two ticks of the clock at each of two routers.
+	atOnce = 4 * tick
 	// soon allows for a retry or a new dial.
 	soon = 2 * time.Second
-	// absence is how long a worker or a hop stays away. It is shorter than sceneTimeout.
-	absence = time.Second
+	// absence is how long a worker or a hop stays away. The longest pause that may follow before the
+	// next dial still ends within crossedTimeout.
+	absence = 2 * tick
 )
 
 func changesNothing(*crossedTable, *fate) {}
@@ -68,7 +71,7 @@ var restart = &trouble{
 // The slow worker answers only after its whole prefetch, and that takes longer than the timeout.
 const (
 	slowPrefetch = 2
-	slowBatch    = sceneTimeout + 2*tick
+	slowBatch    = crossedTimeout + 2*tick
 )
 
 var slowWorker = &trouble{
@@ -79,7 +82,9 @@ var slowWorker = &trouble{
 		s.send(sixJobs...)
 	},
 	expect: func(table *crossedTable, f *fate) {
-		f.isUnordered = table.isSplit // A job may move to the idle side.
+		if table.isSplit {
+			f.orderKey = noOrder // A job may move to the idle side.
+		}
 	},
 }
 
@@ -93,7 +98,7 @@ func handBack(name string, state *wire.State) *trouble {
 			s.startWorker("a", acceptsAll)
 			s.send(sixJobs...)
 		},
-		expect: func(_ *crossedTable, f *fate) { f.isUnordered = true },
+		expect: func(_ *crossedTable, f *fate) { f.orderKey = noOrder },
 	}
 }
 
@@ -143,26 +148,47 @@ var hopDown = &trouble{
 	},
 }
 
-// edit mends routes that have led to dead hops. A standby pool is dead too, so that the jobs wait.
-var edit = &trouble{
-	name: "edit", pool: "a", within: atOnce,
+// waitingJobs are sent before an edit.
+var waitingJobs = []int{0, 1, 2, 3}
+
+var editFromDeadHop = &trouble{
+	name: "edit-from-dead-hop", pool: "a", within: atOnce,
 	play: func(s *scene, table *crossedTable) {
-		indirect := *table
-		indirect.isDirect = false
 		s.ways["a"] = deadHop + "-a"
-		if table.standby == "b" {
+		if table.standby == "b" { // Otherwise no job would wait.
 			s.ways["b"] = deadHop + "-b"
 		}
-		s.setUp(&indirect, "")
-		s.send(sixJobs[:4]...)
-		pass(absence)
-		clear(s.ways)
-		s.load(table.routes...)
-		s.send(sixJobs[4:]...)
+		s.mendWays(table)
 	},
 	expect: func(table *crossedTable, f *fate) {
 		if table.standby == "audit" {
-			f.move("a", "audit", sixJobs[:4]...)
+			f.move("a", "audit", waitingJobs...)
 		}
 	},
+}
+
+var editFromHungWorker = &trouble{
+	name: "edit-from-hung-worker", pool: "a", within: atOnce,
+	play: func(s *scene, table *crossedTable) {
+		s.attachWorker("hung", 0, nil)
+		s.ways["a"] = s.wayTo("hung")
+		s.mendWays(table)
+	},
+	expect: func(table *crossedTable, f *fate) {
+		if table.isSplit {
+			f.orderKey = noOrder // A job may move to the other side, which has done later ones.
+		}
+	},
+}
+
+// mendWays sends jobs before and after an edit that leads each pool's routes the usual way.
+func (s *scene) mendWays(table *crossedTable) {
+	indirect := *table
+	indirect.isDirect = false
+	s.setUp(&indirect, "")
+	s.send(waitingJobs...)
+	pass(absence)
+	clear(s.ways)
+	s.load(table.routes...)
+	s.send(4, 5)
 }
