@@ -45,7 +45,8 @@
 //
 // So do the workloads, which play workers behind a source:
 //
-//	workload.go, generate_workload.go    the table, the jobs, the expected result, and the seeds
+//	workload.go, generate_workload.go    the jobs, the expected result, and the seeds
+//	workload_table.go                    the shapes of the table
 //	workload_worker.go                   a worker that may have threads or answer late, stops and crashes
 //	workload_outage.go                   a time in which every job fails
 //	workload_deadly.go                   how many workers a deadly job may kill
@@ -81,8 +82,10 @@
 // Workloads have seeds of their own, which are written w1, w2 and so on. One router or three members, with default
 // settings, pull jobs of a millisecond to an hour for one to five workers. Those stop, crash, are replaced, and scale
 // from zero. Some have threads, or answer late as Proton does. In an outage they answer every job with modified, release it, or
-// crash. The table may have an audit, a split or a hash group, and any name may be paused. The routers, the broker and the
-// network do not fail. The scenarios stay within the limits of docs/reference/sources.md: an outage hits every job and meets
+// crash. The table has the shapes of the data plane's crossed test: a split or a failover, with an audit beside or behind it;
+// a standby that is written as a hop or as a name; a wildcard or selectors in front. It may also have a hash group, and
+// any name may be paused. The routers, the broker and the network do not fail.
+// The scenarios stay within the limits of docs/reference/sources.md: an outage hits every job and meets
 // new ones, a deadly job is followed by others, and a worker that needs isolation answers within a minute.
 //
 // # Promises
@@ -147,7 +150,7 @@
 // A workload expects what its workers would get at their broker, and has no excuses:
 //
 //   - The rejected and the deadly jobs are the dead letters, whatever the outages. All others are done, reach the audit,
-//     and leave the queue.
+//     and leave the queue. A standby queue may take a job instead, but not because a worker has failed it.
 //   - A deadly job kills at most 12 workers while its pool works, and at most 15 in all if every job is quick.
 //   - A job is begun again only if its worker failed it or died with it. That holds for a competing audit too.
 //   - An only worker gets the queue's order, also in a cluster, until a job fails or a receiver comes

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -110,7 +111,25 @@ func GenerateWorkload(seed uint64) Scenario {
 		}
 		oneOf(g.generator, actions...)()
 	}
+	g.steps[0] = append(g.steps[0], tableShape(seed, g.steps[0])...)
 	return g.steps
+}
+
+// tableShape returns further options for the first step of a workload. It has random numbers of its own,
+// so a new shape changes nothing else in a seed's workload.
+func tableShape(seed uint64, s Step) []string {
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, 3))}
+	shape := oneOf(g, "", "", "", "", "front=wildcard", "front=selector") + " "
+	switch {
+	case s.has("hash"):
+	case s.has("pools") && s.has("audit"):
+		shape += oneOf(g, "", "behind", "behind", "first", "first behind")
+	case s.has("pools"):
+		shape += oneOf(g, "", "", "first")
+	case s.text("audit") == "queue":
+		shape += oneOf(g, "", "standby=hop", "standby=name")
+	}
+	return strings.Fields(shape)
 }
 
 func (g *workloadGenerator) pick(values ...string) string { return oneOf(g.generator, values...) }

@@ -34,7 +34,7 @@ const (
 // auditName is the name of the audit's receivers, and of its queue.
 const auditName = "audit"
 
-// poolNames are the names of the workers. Only a split or a hash group uses more than the first.
+// poolNames are the names of the workers. Only a group uses more than the first.
 var poolNames = []string{"workers", "workers2", "workers3"}
 
 // workload is the state of such a scenario.
@@ -48,6 +48,7 @@ type workload struct {
 
 	work, audit ledger
 	changedAt   time.Duration // when a receiver last came or went, or a job failed
+	absentAt    time.Duration // when a pool last had a reason to fail over: see noteAbsence
 	activeAt    time.Duration // when a job was last queued, or a worker last finished one or died of it
 	hasFault    bool          // a worker has crashed, or has failed or rejected a job
 	wasShared   bool          // a name has had two workers at once, or one with threads
@@ -92,7 +93,7 @@ func workloadVerbs() map[string]verb {
 		}
 	}
 	return map[string]verb{
-		"workload":   {"", "cluster source pools weight hash audit log", (*world).addWorkload},
+		"workload":   {"", "cluster source pools weight hash first audit behind standby front log", (*world).addWorkload},
 		"jobs":       {"", "n takes fails rejected deadly", in((*workload).addJobs)},
 		"worker":     {"WORKER NODE NAME", "credit threads late bare takes copies quota releases drains lingers restart", in((*workload).addWorker)},
 		"terminate":  {"WORKER", "for", on((*poolWorker).terminate)},
@@ -102,9 +103,8 @@ func workloadVerbs() map[string]verb {
 }
 
 // addWorkload starts a broker, and one router or a "cluster", with default settings. The "source" runs at
-// the member of that name, or else is in the table. WORK leads to so many "pools". Those are a hash group by the key
-// "hash", or else a split, and the first has the "weight". The "audit" is a "name" or a broker's "queue".
-// With "log", the events include all that the routers log.
+// the member of that name, or else is in the table. With "log", the events include all that the routers log.
+// workload.routes explains the other options.
 func (w *world) addWorkload(s Step) {
 	if len(w.actors) > 0 {
 		return
@@ -126,31 +126,13 @@ func (w *world) addWorkload(s Step) {
 	} else {
 		do("node n1")
 	}
-	pools := poolNames[:s.number("pools", 1)]
-	l.names = slices.Clone(pools)
-	group := ""
-	if len(pools) > 1 && s.has("hash") {
-		group = "pick=any balance=hash hash-key=" + s.text("hash")
-	} else if len(pools) > 1 {
-		group = "pick=any balance=weighted"
-	}
+	l.names = slices.Clone(l.pools())
 	if s.text("audit") == "name" {
 		l.names = append(l.names, auditName)
 	}
 	for _, n := range w.nodes {
-		do("route", n.name, "FAILED amqp://b1/failed capabilities=queue")
-		for i, pool := range pools {
-			weight := ""
-			if i == 0 && group != "" && s.has("weight") {
-				weight = "weight=" + s.text("weight")
-			}
-			do("route", n.name, "WORK route:"+pool, "dead-letter=FAILED", group, weight)
-		}
-		switch s.text("audit") {
-		case "name":
-			do("route", n.name, "WORK route:"+auditName)
-		case "queue":
-			do("route", n.name, "WORK amqp://b1/"+auditName, "capabilities=queue")
+		for _, route := range l.routes() {
+			do("route", n.name, route)
 		}
 	}
 	w.wait(4 * time.Second) // The members meet.
@@ -265,10 +247,11 @@ func (l *workload) workersOf(name string) []*poolWorker {
 // lack returns what a job still needs, or "" if it has the result that a broker would give.
 func (l *workload) lack(j *job) string {
 	isBad := j.isRejected || j.isDeadly
+	needsWorker := !l.mayBeAtStandby(j)
 	switch {
-	case isBad && j.letters == 0:
+	case needsWorker && isBad && j.letters == 0:
 		return "is no dead letter"
-	case !isBad && !l.work[j].isEnded:
+	case needsWorker && !isBad && !l.work[j].isEnded:
 		return "is not done"
 	case !isBad && l.step.has("audit") && !j.isAudited:
 		return "has not reached the audit"

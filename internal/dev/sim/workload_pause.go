@@ -19,7 +19,8 @@ func (l *workload) pause(s Step) {
 			must(n.table.Apply(routetable.Op{Verb: routetable.VerbObject, Object: "drain/route:" + name, Text: text}))
 		}
 		l.activeAt = w.now()
-		if name != auditName && l.step.number("pools", 1) > 1 { // Its keys move, as if its worker came or went.
+		l.noteAbsence(name)
+		if name != auditName && (len(l.pools()) > 1 || l.hasStandby()) { // Its keys move, as if its worker came or went.
 			l.changedAt = w.now()
 		}
 	}

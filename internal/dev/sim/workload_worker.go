@@ -77,6 +77,7 @@ func (x *poolWorker) start() {
 	}
 	p.role = p
 	l.noteStart(x)
+	l.noteAbsence(x.address)
 	x.process = p
 	l.changedAt = l.world.now()
 	p.connect()
@@ -279,6 +280,9 @@ func (p *process) answer(h *heldJob, a answer) {
 	if !p.worker.isAudit() {
 		p.worker.workload.noteAnswer(h.job, a)
 	}
+	if a == release || a == putBack {
+		p.worker.workload.noteAbsence(p.worker.address)
+	}
 	if h.delivery != nil {
 		h.delivery.Settle(a.state())
 	}
@@ -344,6 +348,7 @@ func (p *process) exit(how string) {
 	x := p.worker
 	p.world.log("%s %s, with %d jobs unsettled", p.name, how, len(p.held))
 	x.process = nil
+	x.workload.noteAbsence(x.address)
 	x.workload.changedAt = p.world.now()
 	p.world.after(x.downtime, x.start)
 }
