@@ -42,11 +42,11 @@ var senderDifferences = []senderDifference{
 	},
 	{
 		who:     "the [outbox](publishes.md#to-a-broker)",
-		how:     "It keeps only the copies for dialled hops. An attached receiver gets its copy pre-settled, so it misses what is sent while it is away, and what waits for it longer than the timeout.",
+		how:     "It keeps only the copies that may go to a dialled hop. Any other is pre-settled: its receiver misses it while away, or after the timeout, and no edit moves it.",
 		why:     "A publish does not wait for its subscribers.",
 		senders: []*senderKind{outboxSender},
 		replace: func(c crossedCase, f *fate) bool {
-			if !c.sender.isPreSettledAt(c.place) {
+			if c.place == secondRouter || c.table.broker != "" {
 				return false
 			}
 			var missed []int

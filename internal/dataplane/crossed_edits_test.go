@@ -129,7 +129,7 @@ func deletesRouteBesideReceiver(meanwhile func(*scene)) func(*scene) {
 	return func(s *scene) {
 		comeUp := s.startBehindClosedPort("a")
 		s.names["audit"] = jobAddress
-		s.startWorker("audit", acceptsAll)
+		s.startWorker("audit")
 		s.load("orders.eu --> @a")
 		s.send(waitingJobs...)
 		pass(absence)
@@ -186,7 +186,7 @@ func TestAnEditKeepsTheOrderAndLosesNoJob(t *testing.T) {
 				s.t.Skip("the outbox keeps no copy for an attached receiver")
 			}
 			s.startSlowWorker("a")
-			s.startWorker("b", acceptsAll)
+			s.startWorker("b")
 			s.load("orders.eu --> @a")
 			s.send(sixJobs...)
 			pass(absence)
@@ -197,7 +197,7 @@ func TestAnEditKeepsTheOrderAndLosesNoJob(t *testing.T) {
 			s.wantFate(allAccepted(len(sixJobs), map[string][]int{"a": sixJobs[:slowPrefetch], "b": sixJobs[slowPrefetch:]}), slowBatch)
 		}},
 		{"route-deleted-beside-receiver", deletesRouteBesideReceiver(func(*scene) {})},
-		{"route-deleted-as-stranger-attaches", deletesRouteBesideReceiver(func(s *scene) { s.startWorker("stranger", acceptsAll) })},
+		{"route-deleted-as-stranger-attaches", deletesRouteBesideReceiver(func(s *scene) { s.startWorker("stranger") })},
 	}
 	for _, sender := range keepers {
 		for _, c := range cases {

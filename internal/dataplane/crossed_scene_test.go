@@ -73,10 +73,13 @@ func (s *scene) setUp(table *crossedTable, troubled string) {
 	if table.isDirect {
 		s.names["a"] = jobAddress
 	}
+	if table.broker != "" {
+		s.startBroker(table.broker, brokerScript{})
+	}
 	s.load(table.routes...)
 	for _, pool := range slices.Sorted(maps.Keys(table.jobs)) {
-		if pool != troubled {
-			s.startWorker(pool, acceptsAll)
+		if pool != troubled && pool != table.broker {
+			s.startWorker(pool)
 		}
 	}
 }
@@ -92,6 +95,9 @@ func (s *scene) nameOf(pool string) string {
 func (s *scene) wayTo(pool string) string {
 	if way, ok := s.ways[pool]; ok {
 		return way
+	}
+	if b := s.brokers[pool]; b != nil {
+		return b.url + "/" + pool
 	}
 	if s.place == secondRouter {
 		return s.far.url + "/" + s.nameOf(pool)
@@ -137,31 +143,31 @@ func (s *scene) sendTo(address string, job int) {
 	s.senders[target].put(address, job)
 }
 
-func acceptsAll(int) *wire.State { return isAccepted }
+// ampleCredit exceeds the jobs of any case.
+const ampleCredit = 1000
 
-// startWorker attaches a receiver with ample credit. The audit receives copies, and the others compete.
-func (s *scene) startWorker(pool string, answer func(job int) *wire.State) *manualClient {
-	return s.attachWorker(pool, 1000, func(_ *manualClient, a *arrival) {
-		if a.incoming == nil {
-			s.finish(pool, a, isAccepted)
-		} else {
-			s.finish(pool, a, answer(jobOf(a.message.Data[0])))
-		}
-	})
+// startWorker attaches a worker that accepts each job at once.
+func (s *scene) startWorker(pool string) *manualClient {
+	return s.attachWorker(pool, ampleCredit, func(_ *manualClient, a *arrival) { s.finish(pool, a, isAccepted) })
 }
 
-// startTroubledWorker is startWorker, but the case fails unless the worker has refused a job.
+// startTroubledWorker attaches a worker that gives the answers of a function. The case fails unless
+// the worker has refused a job, or has got one that it could not answer.
 func (s *scene) startTroubledWorker(pool string, answer func(job int) *wire.State) {
-	s.isUntouched.Store(!s.kind.isPreSettledAt(s.place))
-	s.startWorker(pool, func(job int) *wire.State {
-		state := answer(job)
-		if state != isAccepted {
+	s.isUntouched.Store(true)
+	s.attachWorker(pool, ampleCredit, func(_ *manualClient, a *arrival) {
+		state := isAccepted
+		if !a.settled {
+			state = answer(jobOf(a.message.Data[0]))
+		}
+		if a.settled || state != isAccepted {
 			s.isUntouched.Store(false)
 		}
-		return state
+		s.finish(pool, a, state)
 	})
 }
 
+// startSlowWorker attaches a worker that answers its jobs together, slowBatch after the first of them.
 func (s *scene) startSlowWorker(pool string) {
 	var held []*arrival
 	s.attachWorker(pool, slowPrefetch, func(h *manualClient, a *arrival) {
@@ -184,6 +190,7 @@ func (s *scene) startSlowWorker(pool string) {
 	})
 }
 
+// attachWorker attaches a receiver for a pool. The audit receives copies, and the others compete.
 func (s *scene) attachWorker(pool string, credit uint32, handle func(*manualClient, *arrival)) *manualClient {
 	var options []attachOption
 	if pool != "audit" {
@@ -229,7 +236,7 @@ const closedPort = "127.0.0.1:2"
 func (s *scene) startBehindClosedPort(pool string) (comeUp func()) {
 	address := s.far.hop
 	if s.place == secondRouter {
-		s.startWorker(pool, acceptsAll)
+		s.startWorker(pool)
 	} else {
 		address = strings.TrimPrefix(s.startBroker(pool, brokerScript{}).url, "amqp://")
 	}
@@ -242,7 +249,7 @@ func (s *scene) startFullBroker(pool string) (makeRoom func()) {
 	b := s.startBroker(pool, brokerScript{starves: pool})
 	return func() {
 		b.do(func() { b.script.starves = "" })
-		b.steer(func(l *engine.Link) { l.Grant(1000) })
+		b.steer(func(l *engine.Link) { l.Grant(ampleCredit) })
 	}
 }
 
@@ -250,7 +257,6 @@ func (s *scene) startFullBroker(pool string) (makeRoom func()) {
 func (s *scene) startBroker(pool string, script brokerScript) *broker {
 	b := startBroker(s.t, script)
 	s.brokers[pool] = b
-	s.ways[pool] = b.url + "/" + pool
 	return b
 }
 

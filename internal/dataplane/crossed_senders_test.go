@@ -56,9 +56,6 @@ var (
 	messengerSender = &senderKind{name: "messenger", attach: attachMessenger}
 )
 
-// isPreSettledAt reports whether the receivers that are attached at a place cannot answer the sender's jobs.
-func (k *senderKind) isPreSettledAt(p place) bool { return k.name == "outbox" && p != secondRouter }
-
 // keyOfJob returns a job's group-id.
 func keyOfJob(job int) string { return fmt.Sprint("key-", job%8) }
 

@@ -13,6 +13,7 @@ type crossedTable struct {
 	jobs   map[string][]int // what each pool does if there is no trouble
 
 	standby  string // the pool that takes the jobs of a while a is away; empty if they wait
+	broker   string // the pool that is a broker's queue, and not an attached receiver
 	isSplit  bool   // a and b share the jobs
 	isDirect bool   // the workers of a attach to jobAddress itself
 	isCopied bool   // jobAddress keeps a route while these workers are away
@@ -84,6 +85,13 @@ var crossedTables = []*crossedTable{
 		standby: "audit",
 	},
 	{
+		name:    "failover-to-audit-at-broker",
+		routes:  []string{"orders.eu --> route:main", "orders.eu --> @audit", "main --> @a" + inOrder, "main --> @audit" + inOrder},
+		jobs:    map[string][]int{"a": sixJobs, "audit": sixJobs},
+		standby: "audit",
+		broker:  "audit",
+	},
+	{
 		name: "failover-to-audit-by-name",
 		routes: []string{
 			"orders.eu --> route:main", "orders.eu --> route:archive", "archive --> @audit",
@@ -104,6 +112,14 @@ var crossedTables = []*crossedTable{
 		routes:  []string{"orders.eu --> route:main", "orders.eu --> @audit", "main --> @a" + inTurn, "main --> @b" + inTurn},
 		jobs:    map[string][]int{"a": evenJobs, "b": oddJobs, "audit": sixJobs},
 		standby: "b",
+		isSplit: true,
+	},
+	{
+		name:    "split-with-broker-beside-audit",
+		routes:  []string{"orders.eu --> route:main", "orders.eu --> @audit", "main --> @a" + inTurn, "main --> @b" + inTurn},
+		jobs:    map[string][]int{"a": evenJobs, "b": oddJobs, "audit": sixJobs},
+		standby: "b",
+		broker:  "b",
 		isSplit: true,
 	},
 	{

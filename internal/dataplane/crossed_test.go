@@ -61,7 +61,9 @@ func runCrossed(t *testing.T, name string, position int, test func(*testing.T)) 
 }
 
 // exists reports whether the table has the receiver that the trouble hits.
-func (c crossedCase) exists() bool { return c.table.jobs[c.trouble.pool] != nil }
+func (c crossedCase) exists() bool {
+	return c.table.jobs[c.trouble.pool] != nil && c.trouble.pool != c.table.broker
+}
 
 // waitsInsideSecondRouter reports whether the case needs a message back that already waits at the second
 // router. That router does not hand it back, so the first can neither re-route it nor refuse it.

@@ -52,13 +52,13 @@ var restart = &trouble{
 	name: "restart", pool: "a", within: soon,
 	play: func(s *scene, table *crossedTable) {
 		s.setUp(table, "a")
-		worker := s.startWorker("a", acceptsAll)
+		worker := s.startWorker("a")
 		s.send(0, 1)
 		pass(tick)
 		worker.close()
 		s.send(missedJobs...)
 		pass(absence)
-		s.startWorker("a", acceptsAll)
+		s.startWorker("a")
 		s.send(4, 5)
 	},
 	expect: func(table *crossedTable, f *fate) {
@@ -95,7 +95,7 @@ func handBack(name string, state *wire.State) *trouble {
 		play: func(s *scene, table *crossedTable) {
 			s.setUp(table, "a")
 			s.startTroubledWorker("a", func(int) *wire.State { return state })
-			s.startWorker("a", acceptsAll)
+			s.startWorker("a")
 			s.send(sixJobs...)
 		},
 		expect: func(_ *crossedTable, f *fate) { f.orderKey = noOrder },
