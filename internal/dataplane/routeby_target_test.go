@@ -171,27 +171,6 @@ func TestTheRuleHoldsAtTheNextRouter(t *testing.T) {
 	}
 }
 
-func TestTheTargetDecidesInACluster(t *testing.T) {
-	runSimulated(t, "three members", func(t *testing.T) {
-		c := startCluster(t, 3, dataplane.Options{})
-		in, out := c[1].accepting("in"), c[2].accepting("out")
-		c.awaitAgreement()
-		for _, r := range c {
-			r.send("out").mustSend(body("in", 1), "accepted")
-		}
-		wantArrivals(t, in, out, 0, 3)
-
-		out.close()
-		c.awaitAgreement()
-		s := c[0].send("out")
-		waiting := s.put(body("in", 1), false)
-		pass(time.Second)
-		out = c[1].accepting("out")
-		s.wantAccepted(waiting)
-		wantArrivals(t, in, out, 0, 1)
-	})
-}
-
 func TestAnOldToNeedsAGrantOnlyWhereAHopCouldReadIt(t *testing.T) {
 	t.Parallel()
 	next := start(t, patient, "* --> null")

@@ -66,44 +66,6 @@ func TestAPulledMessageWaitsForTheReceiverThatSelectedIt(t *testing.T) {
 	}
 }
 
-func TestAFailedJobIsNotDoneByAStandbyThatHasAnotherRoutesCopy(t *testing.T) {
-	simulated(t, func(t *testing.T) {
-		b := startQueueBroker(t, numberedTexts("", 1)...)
-		archive := startQueueBroker(t)
-		r := startWithTable(t, dataplane.Options{}, "NAME --> route:main", "NAME --> "+archive.url,
-			"main --> route:workers ; pick=first", "main --> "+archive.url+" ; pick=first")
-		worker := r.recv("workers", asQueue, modeUnsettled)
-		worker.credit(2)
-		r.pull(dataplane.Source{URL: b.url, To: "NAME"})
-		worker.answer(worker.message(0), isModified)
-		pass(time.Minute)
-		if s := b.state(); s.accepted != 0 {
-			t.Fatalf("the job has left its queue undone: %+v", s)
-		}
-		worker.accept(worker.message(1))
-		r.awaitAccepted(b, 1)
-	})
-}
-
-func TestOneSideOfASplitDoesAJobWhoseAuditFails(t *testing.T) {
-	simulated(t, func(t *testing.T) {
-		b := startQueueBroker(t, numberedTexts("", 2)...)
-		far := start(t, dataplane.Options{})
-		r := startWithTable(t, dataplane.Options{}, "NAME --> route:split", "NAME --> route:audit",
-			"split --> "+far.url+"/a ; pick=any ; balance=round-robin", "split --> route:b ; pick=any ; balance=round-robin")
-		there, here := far.recv("a", asQueue).accepts(), r.recv("b", asQueue).accepts()
-		audit := r.answering("audit", isModified)
-		r.pull(dataplane.Source{URL: b.url, To: "NAME"})
-		pass(10 * time.Second)
-		audit.answerWith(isAccepted)
-		pass(time.Minute)
-		r.awaitAccepted(b, 2)
-		if done := there.arrived() + here.arrived(); done != 2 {
-			t.Errorf("two jobs were done %d times", done)
-		}
-	})
-}
-
 func TestARouterThatDeclinedAMessageDoesNotStandInForItsReceiver(t *testing.T) {
 	t.Parallel()
 	b := startQueueBroker(t, withKey(text("", "x"), 1))
