@@ -19,6 +19,9 @@ type batch struct {
 	held     heldConns    // connections that got copies and are not flushed yet
 	adding   []*sendQueue // scratch: queues that need commitAdded
 	ended    []*Copy      // scratch: copies that have their outcome
+
+	table        readTable // see plan_read.go
+	followsSweep bool      // its messages were held until the latest sweep: see retry_order.go
 }
 
 func (b *batch) add(c *Copy) {

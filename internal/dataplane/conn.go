@@ -93,7 +93,6 @@ type connReader struct {
 	pending []pendingLookup
 	keys    []byte         // backs the keys of pending
 	ahead   *pendingLookup // the entry of pending that is being forwarded, or nil
-	table   readTable
 
 	// delivering is set while batch has copies that have not reached their outlets. Messages that
 	// wait for a route must not overtake these copies, so the node's clock then only sets
@@ -152,7 +151,7 @@ func (c *conn) AfterInput(more bool) {
 	if more {
 		return
 	}
-	c.reader.table = readTable{}
+	c.reader.batch.table = readTable{}
 	if c.reader.delivering.Load() {
 		c.reader.delivering.Store(false)
 		if c.reader.recheckWanted.Load() {

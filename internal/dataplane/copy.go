@@ -73,6 +73,8 @@ type copyExtras struct {
 	isReported bool   // see reportTaken
 
 	plan         *plan         // a later plan, with consumers that the message's plan lacks: see receiver_newconsumer.go
+	outlook      *outlook      // where the table leads it now; read it by Copy.outlook
+	displacedAt  int64         // when an outlook first showed it as displaced
 	reader       *streamReader // the copy's position in a stream
 	heldBy       uint64        // the drain during which it was last queued: see outboundLink.drain
 	deadLetter   *deadLetter   // nil unless the copy has failed and has a dead letter

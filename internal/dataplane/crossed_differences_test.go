@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // senderDifference is a way in which some kinds of sender must differ from an application whose link
@@ -42,7 +44,7 @@ var senderDifferences = []senderDifference{
 	},
 	{
 		who:     "the [outbox](publishes.md#to-a-broker)",
-		how:     "It keeps only the copies that may go to a dialled hop. Any other is pre-settled: its receiver misses it while away, or after the timeout, and no edit moves it.",
+		how:     "It keeps only the copies that may go to a dialled hop. Any other is pre-settled, so its receiver can miss it.",
 		why:     "A publish does not wait for its subscribers.",
 		senders: []*senderKind{outboxSender},
 		replace: func(c crossedCase, f *fate) bool {
@@ -53,6 +55,8 @@ var senderDifferences = []senderDifference{
 			switch {
 			case c.trouble == restart && c.table.standby == "":
 				missed = missedJobs
+			case c.trouble == slowWorker && c.table.isSplit && c.table.standby != "" && c.place == sameRouter:
+				return false // At its timeout, the copy finds the idle side.
 			case c.trouble == slowWorker:
 				missed = c.table.jobs["a"][slowPrefetch:]
 			case c.trouble == editFromHungWorker:
@@ -92,6 +96,33 @@ var senderDifferences = []senderDifference{
 			return true
 		},
 	},
+	{
+		who:     "a [sender with a store](#senders-with-a-store), a source, the outbox",
+		how:     "The message outlasts an outage of any length. Other senders are told after the timeout.",
+		why:     "They would discard it, or send it again at once.",
+		senders: outlastOutages,
+		replace: func(crossedCase, *fate) bool { return false }, // No trouble lasts that long.
+	},
+}
+
+var outlastOutages = []*senderKind{storeSender, sourceSender, outboxSender}
+
+func TestWhoOutlastsALongOutage(t *testing.T) {
+	for _, sender := range senderKinds {
+		runCrossed(t, sender.name, 0, func(t *testing.T) {
+			s := newScene(t, sameRouter, sender, dataplane.Options{DeliveryTimeout: crossedTimeout})
+			comeUp := s.startBehindClosedPort("a")
+			s.load("orders.eu --> @a")
+			s.send(0)
+			pass(3 * crossedTimeout)
+			comeUp()
+			want := fate{told: []string{"released"}}
+			if slices.Contains(outlastOutages, sender) {
+				want = allAccepted(1, map[string][]int{"a": {0}})
+			}
+			s.wantFate(want, redialled)
+		})
+	}
 }
 
 func TestTheManualHasTheDifferencesBetweenSenders(t *testing.T) {

@@ -20,9 +20,7 @@ import (
 // copies have failed gets no further letter as a whole, whatever became of theirs. The exception is a
 // message all of whose copies have looped.
 //
-// There is no letter either if somebody else keeps the message and will try again: a source, here
-// or at an earlier router, the outbox, an adapter that waits for the outcome, or this router for a
-// sender with a store.
+// There is no letter either if the message's keeper will try again: see Copy.sequel.
 //
 // A dead letter that failed again and again could spin between a queue and its source. So only a job that
 // has returned to its own source, as from a delay queue, gets another letter: see mayRepeatLetter.
@@ -85,7 +83,7 @@ func (d *delivery) letterForCopy(c *Copy) *deadLetter {
 	if !t.optional || c.counts() {
 		name = d.conn.node.deadLetterName(name)
 	}
-	if name == "" || d.isHandledElsewhere(c) || !d.mayBecomeLetter(c) {
+	if name == "" || c.sequel() != sequelFailure || !d.mayBecomeLetter(c) {
 		return nil
 	}
 	if d.isDeadLetter() && !d.mayRepeatLetter(c, name) {
@@ -103,19 +101,6 @@ func (d *delivery) letterForCopy(c *Copy) *deadLetter {
 		problem:  problem,
 		original: c.outcome,
 	}
-}
-
-// isHandledElsewhere reports whether the failure of a copy is left to whoever has sent its message.
-func (d *delivery) isHandledElsewhere(c *Copy) bool {
-	switch l := d.link; {
-	case l == nil, !l.rules().isTraffic, l.inlet.quiet:
-		return true // The message is the node's own, a management request, or an adapter's aside.
-	case !l.rules().hasLetters && !d.Settled && !c.isAttempt():
-		return true // A member or an adapter waits for the outcome.
-	case c.isRetriedByOutbox(), d.isCarried(), c.isRoutedAgain():
-		return true
-	}
-	return d.isPulled() && c.counts() && c.isOutage() // The source or its broker keeps the message.
 }
 
 // mayBecomeLetter reports whether the message and the copy's cause allow a dead letter.

@@ -16,7 +16,7 @@ import (
 //	              │  ▲  └────────│─────────────▲
 //	              ▼  │           │       accepted or failed without a copy
 //	              held ◀─────────┘
-//	                     its only receiver has left
+//	                     it is to be routed again
 //
 //	routed      It is being looked up, under the lock: forward.go.
 //	held        It is in its link's held list, and has no copies: held.go.

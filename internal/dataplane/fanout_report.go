@@ -1,8 +1,6 @@
 package dataplane
 
 import (
-	"slices"
-
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/missedroute"
 	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -23,8 +21,10 @@ func (o *routeObserver) noteAccepted(d *delivery) {
 			o.missed.NoteSkipped(m.route.id, m.hop, d.whySkipped(m))
 		}
 	}
-	if p := d.plan; p != nil && !p.isMembers {
-		o.absentWorkers.NoteAccepted(func(name string) bool { return p.hasLookedUp(&d.Message, name) && !p.hasLostReceiver() })
+	if p := d.plan; p != nil && !p.isMembers && !p.hasLostReceiver() {
+		for _, name := range p.appendNames(make([]string, 0, 8), &d.Message) {
+			o.absentWorkers.NoteAccepted(name)
+		}
 	}
 }
 
@@ -36,15 +36,6 @@ func (d *delivery) whySkipped(m missingRoute) missedroute.Reason {
 		return missedroute.Exempt
 	}
 	return missedroute.Lenient
-}
-
-// hasLookedUp reports whether a message of the plan is routed by a name, or through it.
-func (p *plan) hasLookedUp(m *Message, name string) bool {
-	names := p.deps.names
-	if p.anyName && len(names) > 0 { // The first is the address of the message that made the plan.
-		names = names[1:]
-	}
-	return p.addressOf(m) == name || slices.Contains(names, name)
 }
 
 func (c *routeCounts) countSkipped(r *routeCount) {

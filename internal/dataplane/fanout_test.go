@@ -392,14 +392,14 @@ func TestWorkersBesideACopyingRouteGetWarnings(t *testing.T) {
 				t.Errorf("the edit warns: %v", warnings)
 			}
 			if want != "" {
-				r.wantMissed("while its competing consumers restart, the route")
+				r.wantMissed("if its competing consumers are away for longer than routeWait, the route")
 			} else {
 				r.wantMissed("")
 			}
 			s := r.send("")
 			s.mustSend(body("in.eu", 1), "accepted")
 			worker.close()
-			pass(time.Second)
+			pass(31 * time.Second) // Until then, the messages wait.
 			for _, to := range []string{"in.eu", "in.us", "in.eu"} {
 				s.outcome(s.put(body(to, 1), false))
 			}

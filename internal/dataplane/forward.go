@@ -70,6 +70,7 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 	if p.hasMissing || d.extras().fanOut.plan != nil {
 		p = l.applyFanOutRule(d, p)
 	}
+	isTableNew := l.plans.generation != c.node.follower.generation.Load()
 	switch {
 	case isExpired:
 		if !p.isFound() && l.owner == nil {
@@ -78,6 +79,8 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 		d.fail(cause.Expired, nil)
 	case l.held.watched && l.wouldOvertake(b) && l.mayHold(d):
 		l.hold(heldMessage{delivery: d, why: heldInOrder})
+	case (isTableNew || l.held.watched) && l.holdBehindBacklog(d, whole, b):
+		// The link's earlier messages follow an edit first.
 	case l.held.watched && d.extras().unrouted.wasOrphaned() && whole.hasLostReceiver():
 		// A receiver of the plan has detached, and its route is about to be removed.
 		l.hold(heldMessage{delivery: d, why: heldForRoute})
@@ -87,6 +90,8 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 		// The table may lack a member's receivers, so holdForMembers has held or ended the message.
 	case l.owner != nil && l.owner.holdUndeliverable(d, p):
 		// A source keeps a message that cannot be delivered now.
+	case (isTableNew || c.node.observer.absentWorkers.HasAbsences()) && l.holdForWorkers(d, p):
+		// The message waits for workers that restart.
 	case p.hasReceiver():
 		return c.dispatch(l, d, p, b)
 
@@ -107,8 +112,8 @@ func (l *inboundLink) findPlan(d *delivery, b *batch) *plan {
 	p := cmp.Or(d.extras().durable.plan, l.hiddenPlan(d))
 	switch {
 	case p != nil: // The outbox or a link route has decided the plan.
-	case l.kind == senderLink && c.isReaderBatch(b):
-		p = c.node.plans.findInRead(l, &d.Message)
+	case l.kind == senderLink && b != nil:
+		p = c.node.plans.findInRead(l, &d.Message, b)
 	default:
 		p = c.node.plans.find(l, &d.Message)
 	}

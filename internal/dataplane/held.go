@@ -30,6 +30,8 @@ type heldList struct {
 	resuming   bool   // some messages are being delivered to their outlets
 	watched    bool   // the link is in Node.watched
 	generation uint64 // the table's generation at the latest recheck
+
+	backlog linkBacklog
 }
 
 type heldMessage struct {
@@ -52,7 +54,9 @@ const (
 	heldInOrder     holdReason = iota // the messages before it
 	heldForEdit                       // the routes that its connection has asked for: see receiver_edits.go
 	heldForMembers                    // see member_hold.go, member_catchup.go and member_leave.go
+	heldForBacklog                    // the earlier copies that have to follow an edit: see retry_order.go
 	heldForRoute                      // see holdForReceiver
+	heldForWorkers                    // see unrouted_workers.go
 	heldForReceiver                   // a receiver for a temporary queue or a source's message, or at a lost router
 	heldUntilClose                    // the end of its connection: see Node.Stop
 	heldForRetry                      // this and the reasons below are for sources: see source_outcome.go
@@ -62,7 +66,7 @@ const (
 )
 
 // blocksLater reports whether the link's later messages must wait behind such a message.
-func (why holdReason) blocksLater() bool { return why <= heldForRoute }
+func (why holdReason) blocksLater() bool { return why <= heldForWorkers }
 
 // awaitsTurn reports whether the wait is the router's own, and not for a receiver or a retry.
 func (why holdReason) awaitsTurn() bool { return why < heldForRoute }
@@ -106,7 +110,9 @@ func (x *heldList) block() { x.blocks = true }
 
 func (x *heldList) setResuming(is bool) { x.resuming = is }
 
-func (x *heldList) isIdle() bool { return len(x.messages) == 0 && !x.resuming }
+func (x *heldList) isIdle() bool {
+	return len(x.messages) == 0 && !x.resuming && len(x.backlog.recalled) == 0
+}
 
 func (x *heldList) beginWatch() { x.watched = true }
 
@@ -148,7 +154,7 @@ func (l *inboundLink) wouldOvertake(b *batch) bool {
 func (l *inboundLink) dropHeld() {
 	isStuck := l.source() != nil // A source's broker has all its messages back.
 	for _, h := range l.held.takeAll() {
-		isStuck = isStuck || h.why == heldForRoute // No later message may pass one that had no route.
+		isStuck = isStuck || h.why == heldForRoute || h.why == heldForWorkers // No later message may pass one that had no route.
 		if (!isStuck && h.why.awaitsTurn()) || h.delivery.isAcceptedReply() {
 			l.held.putBack(h)
 			continue
@@ -170,8 +176,20 @@ func (l *inboundLink) recheck(at int64) {
 			c.release()
 			return
 		}
+		if l.held.backlog.wantsSweep && !b.followsSweep {
+			l.held.backlog.wantsSweep = false
+			c.release()
+			c.node.follower.catchUp()
+			b.followsSweep = true
+			continue
+		}
+		if at >= l.held.backlog.recallUntil {
+			l.held.backlog.recalled = nil
+		}
 		c.at = at
 		sent := l.routeHeld(&b, at)
+		b.followsSweep = false
+		b.table = readTable{}
 		l.held.setResuming(sent)
 		l.recheckTarget()
 		l.unwatchIfIdle()

@@ -170,7 +170,8 @@ func (c *Copy) isOverShare(shares map[*inboundLink]int) bool {
 	if shares == nil || l == nil || !l.sendsByMessage() {
 		return false
 	}
-	isExempt := l.inlet.inside != "" || c.extras().inDoubt || c.isAttempt() || c.isJob() || c.delivery.isAcceptedReply()
+	keeper := c.delivery.keeper()
+	isExempt := l.inlet.inside != "" || c.extras().inDoubt || c.isJob() || keeper == keptByOutbox || keeper == keptByRouter
 	if isExempt {
 		return false
 	}

@@ -23,7 +23,7 @@ type inboundLink struct {
 	gone       atomic.Bool // set by the detach
 
 	readsFailures bool // its sender takes released and modified for failures: see settle_rejection.go
-	hasStore      bool // see retry_stored.go; it never changes, so any goroutine may read it
+	hasStore      bool // see keeper.go; it never changes, so any goroutine may read it
 
 	asked      askedAttach
 	attachedAt uint64 // the table's revision at the attach

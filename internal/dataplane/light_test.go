@@ -7,7 +7,7 @@ const (
 	matrixStep        = 47 // It has no divisor in common with the sides of the matrix.
 	matrixBytes       = 4 << 20
 	messagesToMany    = 30_000
-	crossedStep       = 9
+	crossedStep       = 23
 	returnRoutes      = 3000
 	streamScripts     = 2
 	shiftSeeds        = 3

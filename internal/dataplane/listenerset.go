@@ -81,6 +81,7 @@ func (n *Node) ListenWith(o ListenOptions) (net.Addr, error) {
 		return nil, fmt.Errorf("listen at %s: the node is stopped", o.Address)
 	}
 	n.listeners.all = append(n.listeners.all, ln)
+	n.observer.absentWorkers.AllowWait(o.RouteWait)
 	n.running.Go(func() {
 		ln.Serve(func(nc net.Conn) *amqp.Conn { return n.listeners.take(nc, own) }, n.listeners.connEnded)
 	})

@@ -118,9 +118,10 @@ func (l *inboundLink) isReassemblingJob() bool {
 func (l *inboundLink) applySenderFlags(d *delivery, flags byte) {
 	if flags&memberwire.FlagPulled != 0 {
 		d.ensureExtras().need.set(needReceiver)
+		d.extra.keeper = keptByEarlierSource
 	}
 	if flags&memberwire.FlagRecalls != 0 {
-		d.ensureExtras().pull.allowRecall()
+		d.ensureExtras().keeper = keptByMemberSource
 	}
 	if flags&memberwire.FlagAlone != 0 {
 		d.ensureExtras().pull.setGoesAlone(true)

@@ -257,6 +257,9 @@ func (d *delivery) handleMemberOutcome(c *Copy) {
 	if t.member != nil && t.inPickOneGroup && c.cause == cause.Accepted {
 		t.member.first.noteAccepted(d.conn.clock())
 	}
+	if c.cause == cause.Accepted && d.link != nil && d.link.held.backlog.noteAccepted(c) {
+		d.conn.node.clock.scheduleRecheck()
+	}
 	isHandedBack := t.member != nil && c.cause.Rule().Member != "" && c.outcome.Kind == wire.Released
 	if !isHandedBack || c.delivery.Settled {
 		return
@@ -264,8 +267,9 @@ func (d *delivery) handleMemberOutcome(c *Copy) {
 	c.state = copyQueued
 	if at := now(); c.cause.IsReassignment() && c.expires <= at && !c.isJob() {
 		// The member's timeout begins anew each time, so the copy could pass between hung consumers for ever.
-		work := patience.Hop{IdleFor: time.Duration(at - t.member.first.acceptedAt.Load())}
-		if !patience.MayWait(c.describeWait(at, true), work) {
+		idleSince := max(t.member.first.acceptedAt.Load(), d.receivedAt)
+		work := patience.Hop{IdleFor: time.Duration(at - idleSince), HoldsJob: t.member.first.Busy() > 0}
+		if !patience.MayWait(c.describeWait(at), work) {
 			c.end(cause.Late, nil)
 		}
 	}

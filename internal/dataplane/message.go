@@ -58,10 +58,11 @@ type messageExtras struct {
 	trace     *messageTrace   // trace.go: its record, if a trace has selected it
 
 	// These parts are a byte or two each, and share one word.
+	keeper  keeper       // keeper.go: who has it, if that is a source or the outbox
 	need    need         // need.go: the receivers that it needs to be accepted
 	loop    loopState    // loop.go: whether it has been here before
 	failure failureState // outcome.go: why it has failed
-	reroute rerouteState // retry_wait.go: its part in being routed a second time
+	reroute rerouteState // retry_again.go: its part in being routed a second time
 }
 
 var noMessageExtras messageExtras // never written

@@ -36,6 +36,7 @@ func (l *inboundLink) readNeed(d *delivery) {
 	}
 	if raw, ok, err := wire.LookupAnnotation(section, needKey); ok && err == nil {
 		x := d.ensureExtras()
+		x.keeper = keptByEarlierSource
 		if text, _ := textOf(raw); string(text) == needDelivery.String() {
 			x.need.set(needDelivery)
 		} else {

@@ -60,6 +60,7 @@ type Node struct {
 	stats          statistics
 	observer       routeObserver
 	clock          nodeClock
+	follower       follower
 	spool          spool.Store
 	outbox         *outbox
 	management     *managementEndpoint
@@ -113,6 +114,7 @@ func New(core *admin.Core, o Options) *Node {
 
 	n.edits.node = n
 	n.clock.init(n)
+	n.follower.node = n
 	n.stats.init(n)
 	n.listeners.init(n)
 	n.cluster.init(n)

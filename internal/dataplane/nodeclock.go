@@ -75,7 +75,9 @@ func (cl *nodeClock) tick(at int64) {
 	peers := slices.Collect(maps.Values(n.hops.peers))
 	n.mu.Unlock()
 	idle := newIdleConsumers()
-	for _, q := range n.busyQueues() {
+	queues := n.busyQueues()
+	n.follower.sweep(queues)
+	for _, q := range queues {
 		q.check(at, idle)
 	}
 	n.checkStreams(at)

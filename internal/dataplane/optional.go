@@ -19,7 +19,7 @@ import (
 // not as a loop (plan_result.go). Three other places keep the rule:
 //
 //	planner.merge, shareCopy   a required and an optional route lead to one hop
-//	retry_wait.go               a message that has optional copies waits for a new receiver
+//	retry_again.go              a message that has optional copies waits for a new receiver
 //	retry_merge.go              a required copy fails over to the hop of an optional copy
 
 // skipsOptional reports whether a message is routed without the optional routes of its plan. It does

@@ -25,9 +25,17 @@ func (d *delivery) splitDurable(b *batch) (removed int) {
 	kept := 0
 	r := role.receipt
 	hasOthers := false
+	if len(d.plan.picking) > 0 {
+		r.notePicks(d)
+	}
 	for i := range d.copies {
-		switch c := &d.copies[i]; {
-		case c.counts() && c.mayGoTo((*planTarget).isDurable) && !c.mayGoTo(r.hasGoneTo):
+		c := &d.copies[i]
+		// A standby that has the message by another route has not served this copy's group.
+		hasServedGroup := func(t *planTarget) bool {
+			return r.hasGoneTo(t) && (t.outlet == c.outlet() || !d.plan.isFixed(t.outlet))
+		}
+		switch {
+		case c.counts() && c.mayGoTo((*planTarget).isDurable) && !c.mayGoTo(hasServedGroup):
 			b.add(d.beginAttempt(c))
 		case role.isResend(): // An earlier routing has made this copy.
 			c.end(cause.Accepted, nil)
@@ -57,6 +65,7 @@ func (d *delivery) beginAttempt(c *Copy) *Copy {
 	x.origin.setTag(d.extra.origin.tag)
 	x.identity.setStamp(d.extra.identity.stamp)
 	x.mesh.setPublish(d.extra.mesh.Publish)
+	x.keeper = keptByOutbox
 	x.durable.makeAttempt(!c.mayGoTo((*planTarget).isBroker))
 	if p.hops.neighbour {
 		a.stampForNeighbours()
@@ -69,7 +78,9 @@ func (d *delivery) beginAttempt(c *Copy) *Copy {
 	}
 	if len(p.picking) > 0 { // Another route may need several copies.
 		a.copies = make([]Copy, 0, p.maxCopies)
+		a.ensureHistory().served = c.servedBeside()
 	}
+	d.link.held.backlog.hasAttempts = true
 	a.copies = append(a.copies, *c)
 	c = &a.copies[0]
 	c.delivery = a
@@ -77,9 +88,10 @@ func (d *delivery) beginAttempt(c *Copy) *Copy {
 	if p.hops.member {
 		a.noteMemberCopies(a.conn.clock())
 	}
-	t := c.plannedTarget()
-	r.beginAttempt(t.hopName())
+	x.durable.target = c.plannedTarget()
+	r.beginAttempt(x.durable.target.hopName())
 	x.onOutcome.set(func(o Outcome) {
+		t := x.durable.target
 		if x.failure.cause != cause.BackPressure && a.rescue(t, o) {
 			o = outcomeOf(cause.Accepted, nil)
 		}
@@ -88,6 +100,20 @@ func (d *delivery) beginAttempt(c *Copy) *Copy {
 		}
 	})
 	return c
+}
+
+// notePicks keeps the picks behind which a delivery has several copies. Each becomes an attempt of its own, so a
+// resend must take the same side for the one that has failed.
+func (r *Receipt) notePicks(d *delivery) {
+	picks := &served{}
+	for i := range d.copies {
+		if c := &d.copies[i]; c.counts() {
+			picks.keepSides(c)
+		}
+	}
+	if len(picks.picks) > 0 {
+		r.picks.Store(picks)
+	}
 }
 
 // newDelivery returns a delivery of the message that shares its payload. The caller holds the lock of l.
@@ -124,6 +150,9 @@ func (in *Inlet) resend(r *Receipt) {
 	d.seq = l.seq
 	d.Settled = true
 	d.extra.durable.makeResend()
+	if picks := r.picks.Load(); picks != nil {
+		d.ensureHistory().add(picks)
+	}
 	p := c.node.plans.find(l, &d.Message)
 	switch {
 	case p.hasTarget(r.mayNeed) && !p.isRefused() && c.mayUse(l, d, p):
@@ -159,33 +188,19 @@ func (c *Copy) mayGoTo(f func(*planTarget) bool) bool {
 	return f(c.plannedTarget())
 }
 
-// isAttempt reports whether the copy is the unsettled copy of a durable message.
-func (c *Copy) isAttempt() bool { return c.delivery.extras().durable.isAttempt() }
-
-// isRetriedByOutbox reports whether the outbox handles the copy's failure, so that the copy gets no
-// dead letter. A rejection by the next router for lack of a route does get a dead letter.
-func (c *Copy) isRetriedByOutbox() bool {
-	role := &c.delivery.extras().durable
-	switch {
-	case !role.isAttempt():
-		return false
-	case c.cause == cause.BackPressure:
-		return true // Every kind of Retry covers this, also for a handover that was postponed.
-	case role.isHandover():
-		return false // The hop that takes over does the retries, so its failure is final.
+// sequelOf is Copy.sequel for an attempt. A rejection by the next router for lack of a route does get a dead
+// letter.
+func (x *durableRole) sequelOf(c *Copy) sequel {
+	// A hop that takes over does the retries, so its failure is final unless it is only full.
+	isFinal := x.isHandover() && c.cause != cause.BackPressure
+	if !isFinal && min(x.receipt.retry, RetryOutages).covers(c.cause, c.outcome) {
+		return sequelKeeper
 	}
-	return role.receipt.retry >= RetryOutages && c.outcome.Kind != wire.Rejected
+	return sequelFailure
 }
 
-// isRetriedAfterTimeout reports whether the outbox would send the copy again if it timed out.
-func (c *Copy) isRetriedAfterTimeout() bool {
-	return c.isAttempt() && c.delivery.extra.durable.receipt.retry >= RetryOutages
-}
-
-// hasLostRoute reports whether the copy's route has left the table, or leads elsewhere. An attempt keeps its
-// plan, so a new lookup would not show that.
-func (c *Copy) hasLostRoute() bool {
-	t := c.plannedTarget()
-	r := c.delivery.conn.node.table.Snapshot().Row(t.route.id)
-	return r == nil || r.Address != t.hop.Text
+// redirect lets an attempt count for the hop that has taken the place of its own.
+func (x *durableRole) redirect(to *planTarget) {
+	x.receipt.redirect(x.target.hopName(), to.hopName())
+	x.target = to
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -50,11 +51,18 @@ const (
 	RetryAll
 )
 
+// covers reports whether a failure is retried instead of being reported to the sender.
+func (r Retry) covers(why cause.Cause, o Outcome) bool {
+	isAlwaysCovered := why == cause.BackPressure || why == cause.Withdrawn
+	return isAlwaysCovered || r == RetryAll || (r == RetryOutages && o.Kind != wire.Rejected)
+}
+
 // durableRole is a delivery's role in sending a durable message. It is zero for other messages, and
 // does not change while outlets have copies.
 type durableRole struct {
 	receipt *Receipt
 	step    durableStep
+	target  *planTarget // the hop that an attempt counts for; the lock of its connection guards it
 
 	// plan is set for a retained message, and is used even if the table has changed since. The
 	// message was stored (see Node.Deposit) for the routers that this plan does not reach. Under a
@@ -73,8 +81,6 @@ const (
 )
 
 func (x *durableRole) isResend() bool { return x.step == laterRouting }
-
-func (x *durableRole) isAttempt() bool { return x.step == brokerAttempt || x.step == handoverAttempt }
 
 func (x *durableRole) isHandover() bool { return x.step == handoverAttempt }
 

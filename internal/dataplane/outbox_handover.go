@@ -25,7 +25,7 @@ const handoverKey = "x-opt-fingerpost-durable"
 // Retry returns the value that an adapter should pass to [Inlet.SendDurable] when it forwards this
 // message.
 func (m *Message) Retry() Retry {
-	if role := &m.extras().durable; role.isAttempt() {
+	if role := &m.extras().durable; m.extras().keeper == keptByOutbox {
 		return role.receipt.retry
 	}
 	return RetryBackPressure

@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -18,6 +19,8 @@ type Receipt struct {
 	receivedAt int64
 	retry      Retry
 	isStored   bool // the message belongs in the outbox's journal
+
+	picks atomic.Pointer[served] // see notePicks; they are not persisted
 
 	// outbox.mu guards the rest. Invariant: the message has ended if open == 0 && !isHeld.
 	// open counts the unfinished attempts and deposits, plus one while the message is being routed.
@@ -94,7 +97,18 @@ func (r *Receipt) mayNeed(t *planTarget) bool {
 func (r *Receipt) hasGoneTo(t *planTarget) bool {
 	r.outbox.mu.Lock()
 	defer r.outbox.mu.Unlock()
-	return r.failures > 0 && (slices.Contains(r.served, t.hopName()) || slices.Contains(r.active, t.hopName()))
+	return r.failures > 0 && r.lists(t.hopName())
+}
+
+// hasAttempted is hasGoneTo for any message.
+func (r *Receipt) hasAttempted(t *planTarget) bool {
+	r.outbox.mu.Lock()
+	defer r.outbox.mu.Unlock()
+	return r.lists(t.hopName())
+}
+
+func (r *Receipt) lists(hop string) bool {
+	return slices.Contains(r.served, hop) || slices.Contains(r.active, hop)
 }
 
 func (r *Receipt) beginAttempt(hop string) {
@@ -102,10 +116,30 @@ func (r *Receipt) beginAttempt(hop string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	r.open++
+	r.activate(hop)
+}
+
+// redirect moves an attempt to another hop.
+func (r *Receipt) redirect(from, to string) {
+	r.outbox.mu.Lock()
+	defer r.outbox.mu.Unlock()
+	r.active = without(r.active, from)
+	r.discharge(from)
+	r.activate(to)
+}
+
+func (r *Receipt) activate(hop string) {
 	r.active = append(r.active, hop)
 	if !slices.Contains(r.charged, hop) {
 		r.charged = append(r.charged, hop)
-		o.addBacklog(hop, r.size())
+		r.outbox.addBacklog(hop, r.size())
+	}
+}
+
+func (r *Receipt) discharge(hop string) {
+	if slices.Contains(r.charged, hop) {
+		r.charged = without(r.charged, hop)
+		r.outbox.addBacklog(hop, -r.size())
 	}
 }
 
@@ -130,17 +164,14 @@ func (r *Receipt) endAttempt(t *planTarget, p *plan, isHandover bool, why cause.
 	// The adapter or neighbour can never accept the message, or has left.
 	case isHandover && why != cause.BackPressure:
 		r.fail(outcome)
-	case r.isRetried(why, outcome):
+	case r.retry.covers(why, outcome) && (r.giveUpAt == 0 || now() < r.giveUpAt):
 		r.hold(hop, p, why, outcome)
 		return true
 	default:
 		r.fail(outcome)
 	}
 	r.served = append(r.served, hop)
-	if slices.Contains(r.charged, hop) {
-		r.charged = without(r.charged, hop)
-		o.addBacklog(hop, -r.size())
-	}
+	r.discharge(hop)
 	if r.open > 1 || r.isHeld {
 		o.record(recordServed, r, hop)
 	}
@@ -149,17 +180,6 @@ func (r *Receipt) endAttempt(t *planTarget, p *plan, isHandover bool, why cause.
 
 func without(hops []string, hop string) []string {
 	return slices.DeleteFunc(hops, func(h string) bool { return h == hop })
-}
-
-// isRetried reports whether a failure is retried instead of being reported to the sender.
-func (r *Receipt) isRetried(why cause.Cause, o Outcome) bool {
-	switch r.retry {
-	case RetryBackPressure:
-		return why == cause.BackPressure && now() < r.giveUpAt
-	case RetryOutages:
-		return why == cause.BackPressure || o.Kind != wire.Rejected
-	}
-	return true
 }
 
 // fail notes a failure for the sender. The first rejection outranks all others.
@@ -174,7 +194,7 @@ func (r *Receipt) fail(o Outcome) {
 func (r *Receipt) hold(hop string, p *plan, why cause.Cause, outcome Outcome) {
 	delay := firstBackOff << min(r.failures, 10)
 	switch {
-	case why == cause.BackPressure:
+	case why == cause.BackPressure, why == cause.Withdrawn:
 		delay = 0
 	case why.Rule().Outage:
 		delay = min(delay, lastRetryDelay)

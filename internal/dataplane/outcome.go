@@ -41,8 +41,8 @@ func (d *delivery) finish() {
 		d.accept()
 	case why == cause.LoopAhead, d.plan.hasOnlyTaps(): // These failures have no dead letter yet.
 		d.fail(why, state)
-	case d.routeStoredAgain():
-		// The sender has a store, and is not told.
+	case d.routeAgain():
+		// The sender is not told.
 	default:
 		d.giveUp(why, outcomeOf(why, state))
 	}
@@ -252,6 +252,9 @@ func (d *delivery) reject(why cause.Cause, condition wire.Symbol, text string) {
 // giveUp reports a failure to the sender. A pre-settled message is counted as dropped instead,
 // unless its copies were already counted.
 func (d *delivery) giveUp(why cause.Cause, o Outcome) {
+	if o.Kind == wire.Rejected && d.keeper() == keptByStore {
+		o = d.outcomeForStore(why, o)
+	}
 	if o.Kind == wire.Released && d.mayBeDelivered() { // Released would promise too much.
 		o = outcomeOf(cause.InDoubt, nil)
 	}

@@ -61,6 +61,7 @@ type plan struct {
 	hops           hopKinds
 
 	hasOptional bool // an optional route takes part: see optional.go
+	hasFallback bool // a fallback route takes part
 	hasNames    bool // a configured route leads to a name: see stats_names.go
 	hasMissing  bool // a route of a fan-out leads to no receiver: see fanout.go
 
@@ -78,7 +79,6 @@ type plan struct {
 
 	name              string // the message's own address: see nameOf
 	address           string // the name that was looked up and found: see addressOf
-	hasFallback       bool   // a fallback route takes part
 	hasHashGroup      bool   // see planTarget.inHashGroup
 	mayGetCompetitors bool   // isMembers is set: see memberwire.Entry
 	lacksLeg          bool   // isMembers is set, and all receivers of one leg have left
@@ -155,7 +155,7 @@ type fixedCopy struct {
 type planGroup struct {
 	targets []planTarget
 	rule    pick.Group
-	id      groupID   // zero unless the group picks one route
+	id      groupID
 	outer   targetRef // if isInner is set, the target whose name led to this group
 	sharing *sharing  // nil unless least-busy chooses for a cluster: see member_compete.go
 	isInner bool

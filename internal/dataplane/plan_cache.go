@@ -17,6 +17,8 @@ type planCache struct {
 
 	changed bool // the two latest messages had different plans
 
+	mayFollowReceiver bool // a receiver that attaches may take over waiting copies: see retry_order.go
+
 	// A plan from the decision tree does not record its address, so these fields do.
 	lastName []byte // the address for which last was found
 	current  bool   // the table has not changed since then
@@ -53,6 +55,9 @@ func (l *inboundLink) handleTableChange(s *routetable.Snapshot) {
 func (c *planCache) noteRouted(p *plan, m *Message) {
 	c.changed = p != c.last
 	c.last = p
+	if c.changed && p.hasFallback {
+		c.mayFollowReceiver = true
+	}
 	// If the plan is repeated and serves only one address, lastName already holds that address.
 	if !p.isByAnswers() || (!c.changed && !p.anyName && c.current) {
 		return
@@ -158,12 +163,41 @@ func (p *plan) hasSameRoutes(n *Node, s *routetable.Snapshot) bool {
 	return true
 }
 
+// hasChangedSince reports whether a message of the plan may have had another one in an earlier generation of
+// the table. Unlike hasSameRoutes, it also asks about the names that only this message has looked up.
+func (p *plan) hasChangedSince(d *delivery, table *routetable.Snapshot, generation uint64) bool {
+	hasChanged := func(name string) bool { return d.conn.node.plans.changedSince(table, generation, name) }
+	if generation == table.Generation() {
+		return false
+	}
+	return p.deps.volatile || slices.ContainsFunc(p.appendNames(make([]string, 0, 8), &d.Message), hasChanged)
+}
+
+// appendNames appends to an empty slice the names that a message of the plan is routed by, or through. They may
+// be views of the message.
+func (p *plan) appendNames(names []string, m *Message) []string {
+	if !p.anyName {
+		return append(names, p.deps.names...)
+	}
+	names = append(names, p.nameOf(m))
+	for _, q := range p.deps.questions { // A question's position is that of its name.
+		var captured []byte
+		if q.kind == askCaptured {
+			captured, _ = q.route.AppendName(nil, names[q.of])
+		}
+		names = append(names, view(captured))
+	}
+	return append(names, p.deps.common...)
+}
+
 // planDeps records what a plan was made from. The plan is valid until one of these inputs changes.
 type planDeps struct {
-	pruned   uint64       // hopSet.pruned
-	names    []string     // the names that were looked up
-	queues   []*sendQueue // receivers and neighbours that may leave while their route stays
-	volatile bool         // the plan is valid for one generation of the table only
+	pruned    uint64       // hopSet.pruned
+	names     []string     // the names that were looked up
+	queues    []*sendQueue // receivers and neighbours that may leave while their route stays
+	common    []string     // with anyName, the names that all its messages look up
+	questions []question   // the lookups that each message of a plan with anyName repeats
+	volatile  bool         // the plan is valid for one generation of the table only
 }
 
 // add records that a name was looked up. A plan with too many names, or a very long one, becomes

@@ -56,6 +56,11 @@ func (p *plan) collectCopies(groups []int32) {
 	}
 }
 
+// isFixed reports whether every message of the plan gets a required copy for an outlet.
+func (p *plan) isFixed(o Outlet) bool {
+	return slices.ContainsFunc(p.fixed, func(x fixedCopy) bool { return x.to.outlet == o && !x.to.optional })
+}
+
 // findSingle sets single if the plan leads to one hop, directly or through one name.
 func (p *plan) findSingle() {
 	routes := p.lookup.routes

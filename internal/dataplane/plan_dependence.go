@@ -32,6 +32,7 @@ type dependence struct {
 
 	questions []question
 	varying   []string // the names that were derived from this message's address
+	common    []string // the other names
 }
 
 // askedName is a name that the planner has looked up.
@@ -154,6 +155,8 @@ func (d *dependence) fixed(name string) askedName {
 func (d *dependence) note(a askedName) askedName {
 	if a.varies {
 		d.varying = append(d.varying, a.text)
+	} else if d.plan.anyName {
+		d.common = append(d.common, a.text)
 	}
 	d.plan.deps.add(a.text)
 	return a
@@ -195,6 +198,8 @@ func (d *dependence) conclude() {
 		return
 	}
 	p.name = ""
+	p.deps.questions = d.questions
+	p.deps.common = d.common
 	if p.byOwnName {
 		p.address = ""
 	}

@@ -15,14 +15,16 @@ type readTable struct {
 	edits    int64                // conn.editsBegun at that time
 }
 
-// findInRead is find for a message that the reader has just read. The caller holds the lock.
-func (ps *planSet) findInRead(l *inboundLink, m *Message) *plan {
+// findInRead is find for a message that the reader has just read, or for a held one: a recheck counts as a
+// read. b is the message's batch. The caller holds the lock.
+func (ps *planSet) findInRead(l *inboundLink, m *Message, b *batch) *plan {
 	c := l.conn
 	s := ps.node.table.Snapshot()
-	read := &c.reader.table
+	read := &b.table
 	// A message must see the earlier edits of its own connection, even those of the same read.
 	hasTable := read.snapshot != nil && read.edits == c.editsBegun
-	if hasTable && read.snapshot != s && !l.held.watched { // wouldOvertake relies on the latest table.
+	mayOvertake := l.held.watched && c.isReaderBatch(b) // wouldOvertake relies on the latest table.
+	if hasTable && read.snapshot != s && !mayOvertake {
 		if p := ps.findCached(read.snapshot, l, m); p != nil && p.isLarge {
 			return p
 		}

@@ -48,6 +48,7 @@ type planTarget struct {
 	// subscriber does. A group treats it as a hop that is down.
 	onlyTaps bool
 
+	isLearned       bool // the route is a receiver's own, or comes from another router
 	hasNodesTimeout bool // no route has set timeout
 	inHashGroup     bool // it is a route of a hash group, or behind one
 }
@@ -57,6 +58,15 @@ type planTarget struct {
 const noRetryLimit = -1
 
 func (t *planTarget) hasRetryLimit() bool { return t.retry >= 0 }
+
+// routesRetry returns the retry of the target's routes. A member does the retries of a copy that its receivers
+// share, so such a target has none of its own.
+func (t *planTarget) routesRetry() int {
+	if t.member != nil && !t.inPickOneGroup {
+		return t.member.entries[t.member.first].Retry
+	}
+	return t.retry
+}
 
 // targetRef is the position of a target in a plan.
 type targetRef struct{ group, target int32 }

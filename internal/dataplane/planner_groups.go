@@ -49,9 +49,7 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 			continue
 		}
 		places = append(places, place)
-		if !g.rule.All() {
-			g.id = groupID{via: via, pattern: g.pattern, competes: g.rule.Competing(), optional: b.plan.isOptionalGroup(place)}
-		}
+		g.id = groupID{via: via, pattern: g.pattern, pick: groups[i].Pick, optional: b.plan.isOptionalGroup(place)}
 	}
 	return places, b.sumUp(&from.legs)
 }
@@ -153,6 +151,7 @@ func (b *planner) addRoute(g *routetable.Group, m *routetable.Match, count *rout
 func newTarget(m *routetable.Match, outer *planTarget, picksOne bool) planTarget {
 	t := planTarget{
 		hop:            m.Hop,
+		isLearned:      !routetable.Configured(m.Route.Origin),
 		optional:       m.Route.Optional || outer.optional,
 		inPickOneGroup: picksOne || outer.inPickOneGroup,
 		timeout:        m.Route.Timeout,
@@ -181,6 +180,8 @@ func (b *planner) fillWithStandIns(place int32, g *routetable.Group, from *looku
 	var targets []planTarget
 	var members []routetable.Match
 	var choices reach
+	defer func(via string) { b.under.via = via }(b.under.via)
+	b.under.via += " " + g.Pattern
 	for _, part := range g.Parts() {
 		t := planTarget{hop: name, optional: outer.optional, inPickOneGroup: true, lookup: &lookup{}}
 		endingsBefore := b.count.endings()

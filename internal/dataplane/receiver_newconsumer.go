@@ -93,7 +93,7 @@ const maxLateOffers = 3
 // tryNewConsumers moves a copy to a new consumer if its consumer has released it or has left, and reports
 // whether there was one. The caller holds the lock of d.conn.
 func (d *delivery) tryNewConsumers(c *Copy) bool {
-	wasSeen := c.cause == cause.Released
+	wasSeen := c.cause == cause.Released || c.cause == cause.Modified
 	switch {
 	case !wasSeen && c.cause != cause.Gone && c.cause != cause.NoReceiver:
 		return false

@@ -14,7 +14,7 @@ import (
 
 // isOrdered reports whether the copy has a position in a Replayer's order.
 func (c *Copy) isOrdered() bool {
-	return c.delivery.link != nil && c.delivery.link.inlet.inside != "" && !c.delivery.extras().letter.isLetter && !c.isAttempt()
+	return c.delivery.link != nil && c.delivery.link.inlet.inside != "" && !c.delivery.extras().letter.isLetter && c.delivery.keeper() != keptByOutbox
 }
 
 // mayNotMiss reports whether the hop must be notified if it misses the copy.

@@ -2,7 +2,6 @@ package dataplane
 
 import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
 )
 
 // A caller often sends its request before it receives, and a service often replies before it accepts the
@@ -97,18 +96,6 @@ func (d *delivery) tellAccepted() {
 		d.link.credit.inFlight++ // The sender's settlement returns this credit, and settle the delivery's own.
 	}
 	d.forgetSender()
-}
-
-// releaseIfModifiedReply treats the outcome modified as released for an accepted reply, which no sender
-// would send again. JMS answers so for a session that closes without acknowledging, and so does Proton's
-// release. The caller holds the lock of the delivery's connection.
-func (c *Copy) releaseIfModifiedReply() {
-	state := c.outcome.State
-	if c.cause != cause.Modified || !c.delivery.isAcceptedReply() || !c.counts() || state.UndeliverableHere {
-		return
-	}
-	c.ensureExtras().attempts += uint32(bit(state.DeliveryFailed))
-	c.end(cause.Released, nil)
 }
 
 // keepsReplyWhole reports whether the link's unfinished message is for a temporary queue, and still small

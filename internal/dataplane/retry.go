@@ -11,15 +11,16 @@ import "github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
 //	   if another one has released the copy or has left.
 //	3. The same hop after a delay, if that hop has released it, and no     retry_delay.go
 //	   group picks. A copy that has tried all routes of such a group ends.
-//	4. A new lookup of the whole message, if its only receiver has left.   retry_wait.go
+//	4. A new lookup of the whole message, if its only receiver has left.   retry_again.go
 //
 // Way 2 comes before the routes of an outer group. If the receiver has left, way 4 comes before way 2.
 //
 // Otherwise the copy ends as released, or with a dead letter. If an earlier attempt has left it in
 // doubt, it ends as modified instead, since a hop may have it.
 //
-// A copy that has timed out in its queue takes none of these ways. Nor does one that is rejected or
-// modified, except for a source's message (source_refusal.go) and for the case of findsReceiverGone.
+// A copy that has timed out in its queue goes only to an idle route of its split, and one that an edit has
+// displaced follows the table (retry_follow.go). A copy that is rejected or has failed ends, except for the
+// cases of readAnswer, deliverElsewhere and findsReceiverGone.
 //
 // delivery.recoverCopy calls nextStep, and carries out the result.
 
@@ -27,22 +28,26 @@ import "github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
 type retryStep uint8
 
 const (
-	retryEnded      retryStep = iota // the copy ends with the outcome that it has
-	retryResend                      // the copy goes to the outlet of its target, which may be new
-	retryAwaitRoute                  // the copy is gone, and the whole message waits for a route
-	retryMerged                      // the copy ends, and another copy's outcome counts for it
-	retryRefused                     // the copy ends with its new hop's answer to an optional copy
+	retryEnded   retryStep = iota // the copy ends with the outcome that it has
+	retryResend                   // the copy goes to the outlet of its target, which may be new
+	retryMerged                   // the copy ends, and another copy's outcome counts for it
+	retryRefused                  // the copy ends with its new hop's answer to an optional copy
 )
 
 // nextStep decides what a released copy does. Further copies that it makes are added to more. The
 // caller holds the lock of d.conn.
 func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
+	if c.cause == cause.Withdrawn && !c.isWithdrawn() && d.followTable(c) {
+		return retryResend
+	}
 	required := c.standsInFor()
 	// A stand-in is late by its optional route's timeout, which must not end the required copy.
 	isLateStandIn := required != nil && c.cause == cause.Late
-	switch reader := c.extras().reader; {
+	switch {
+	case c.cause == cause.Late && required == nil:
+		return d.tryIdleRoute(c, more)
 	case !c.cause.Rule().Reroute && !isLateStandIn:
-		return retryEnded // The copy has timed out, or its message is aborted or withdrawn.
+		return retryEnded // Its message is aborted or withdrawn.
 	case c.isWithdrawn():
 		return retryEnded // The broker that it was pulled from has it back.
 	case c.cause.IsReassignment():
@@ -51,7 +56,7 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 		return retryEnded // Its source routes it again, in the order of its key.
 	case d.Settled && c.state == copySent && !d.isAcceptedReply():
 		return retryEnded // A pre-settled message is sent at most once.
-	case reader != nil && !reader.mayBegin():
+	case !c.isWhole():
 		return retryEnded // The large message can no longer be read from its start.
 	case required != nil:
 		return c.failOverAs(required, more)
@@ -74,12 +79,65 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 			return retryResend
 		}
 	case cause.Gone, cause.NoReceiver:
-		if d.waitAgain(c) {
-			return retryAwaitRoute
-		}
-		if d.tryNewConsumers(c) {
+		if !c.mayAwaitReceiver() && d.tryNewConsumers(c) {
 			return retryResend
 		}
+	}
+	return retryEnded
+}
+
+// tryIdleRoute moves a copy that has waited for the default timeout to another route of its split, if one is
+// idle. A hung canary then fails no message.
+func (d *delivery) tryIdleRoute(c *Copy, more *[]*Copy) retryStep {
+	mayMove := c.counts() && c.plannedTarget().hasNodesTimeout && c.isWhole() && !c.isKeyed() && !c.extras().inDoubt
+	if !mayMove || !c.hasIdleAlternative() {
+		return retryEnded
+	}
+	step, _ := d.tryOtherRoutes(c, more)
+	if step == retryResend {
+		c.expires = d.expiry(now(), c.plannedTarget())
+	}
+	return step
+}
+
+// readAnswer records the answer to a copy that was not accepted. It means the same whoever has sent the
+// message. The caller holds the lock of d.conn.
+func (d *delivery) readAnswer(c *Copy) {
+	// Only the flag asks to count the attempt (AMQP 1.0 part 3, 3.4.5), and Proton's release sends neither. No
+	// sender would repeat an accepted reply, which JMS fails if its session closes without acknowledging.
+	if state := c.outcome.State; c.cause == cause.Modified && c.counts() && !state.UndeliverableHere {
+		if !state.DeliveryFailed || d.keeper() == keptByRouter {
+			c.ensureExtras().attempts += uint32(bit(state.DeliveryFailed))
+			c.end(cause.Released, nil)
+		}
+	}
+	if c.cause == cause.Released && c.isJob() {
+		d.noteRelease(c)
+	}
+	if s := c.ownSource(); s != nil && d.isPulled() {
+		s.noteAnswer(c)
+	}
+}
+
+// deliverElsewhere moves a copy whose receiver has answered undeliverable-here (AMQP 1.0 part 3, 3.4.5) to
+// another route of its group. If there is none, the sender is told, and a pulled message is rejected.
+func (d *delivery) deliverElsewhere(c *Copy, more *[]*Copy) retryStep {
+	source := d.link.source()
+	if source != nil && !c.isBarred() {
+		d.ensureHistory().barred = append(d.ensureHistory().barred, c.outlet())
+	}
+	if d.stream == nil && d.keeper() != keptByNobody {
+		if step, _ := d.tryOtherRoutes(c, more); step != retryEnded {
+			return step
+		}
+		if source == nil && d.tryNewConsumers(c) {
+			return retryResend
+		}
+	}
+	// Another member may have a worker. And after a change of the routes, a source's next attempt may find one.
+	hasOtherWay := c.plan().hasCompetitors || (source != nil && !d.planOfAddress().isValid(d.conn.node, d.conn.node.table.Snapshot()))
+	if d.isPulled() && !hasOtherWay {
+		c.end(cause.Undeliverable, cause.Rejection(cause.CondUndeliverable, "its receiver has answered modified with undeliverable-here"))
 	}
 	return retryEnded
 }

@@ -7,26 +7,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/patience"
 )
 
-// Package patience decides whether a copy goes on waiting, and this file gathers the facts for it. One
-// fact needs the lock of the copy's sender: whether the table still leads the message to this hop. So a
-// queue lists the copies whose routes have changed, the clock looks their messages up after it has released
-// the queue's lock, and the queue uses the answers at the next tick.
-
-// displacedCopies is a send queue's state for those lookups.
-type displacedCopies struct {
-	toLookUp []copyRef
-	found    map[copyRef]bool
-}
-
-// takeLookups returns the copies that were listed since the last tick.
-func (x *displacedCopies) takeLookups() []copyRef {
-	refs := x.toLookUp
-	x.toLookUp = nil
-	if len(refs) == 0 {
-		x.found = nil
-	}
-	return refs
-}
+// Package patience decides whether a copy goes on waiting, and this file gathers the facts for it.
 
 // isDue reports whether the timeout of an unsent copy has passed. It begins no earlier than since, but the
 // time to live runs regardless.
@@ -36,11 +17,7 @@ func (c *Copy) isDue(at, since int64) bool {
 
 // isLate reports whether an unsent copy must stop waiting. The caller holds the lock.
 func (q *sendQueue) isLate(c *Copy, at, since int64, hop patience.Hop) bool {
-	isDue := c.isDue(at, since)
-	if !isDue && !c.isStored() { // This only saves gathering the facts.
-		return false
-	}
-	return !patience.MayWait(q.describeWait(c, at, isDue), hop)
+	return c.isDue(at, since) && !patience.MayWait(c.describeWait(at), hop)
 }
 
 // isLateAside is isLate for a copy that waits beside the queue, so that the hop's work brings it no nearer.
@@ -48,61 +25,51 @@ func (q *sendQueue) isLateAside(c *Copy, at, since int64) bool {
 	return q.isLate(c, at, since, patience.Hop{IdleFor: math.MaxInt64})
 }
 
-// describeWait returns the facts of a copy in this queue. The caller holds the lock.
-func (q *sendQueue) describeWait(c *Copy, at int64, isDue bool) patience.Copy {
-	x := c.describeWait(at, isDue)
-	if x.HasNewRoutes && (x.Keeper == patience.Nobody || x.Keeper == patience.Store) {
-		ref := refTo(c)
-		x.IsDisplaced = q.displaced.found[ref]
-		q.displaced.toLookUp = append(q.displaced.toLookUp, ref)
-	}
-	// A large message cannot be routed again, so it leaves only for the reasons that would fail any copy.
-	if x.Keeper == patience.Store && c.delivery.stream != nil {
-		x.HasNewRoutes = false
-		x.IsDisplaced = x.IsDisplaced && isDue
-	}
-	return x
-}
-
-// describeWait returns the facts that need no lookup. Any holder of the copy may call it.
-func (c *Copy) describeWait(at int64, isDue bool) patience.Copy {
+// describeWait returns the facts of a copy whose timeout has passed. The caller has the copy.
+func (c *Copy) describeWait(at int64) patience.Copy {
 	d := c.delivery
 	t := c.plannedTarget()
-	n := d.conn.node
 	x := patience.Copy{
-		Timeout:         t.timeout,
-		HasOwnTimeout:   !t.hasNodesTimeout,
-		IsDue:           isDue,
-		IsExpired:       d.isExpired(at),
-		IsOptional:      t.optional && c.droppable,
-		IsPreSettled:    d.wantsNoOutcome() && d.link != nil && d.link.kind != inletLink,
-		IsStopping:      n.isInLastStep(),
-		HasNewRoutes:    !c.plan().hasSameRoutes(n, n.table.Snapshot()),
-		HasUnseenRoutes: c.droppable || d.link.isFromRouter(),
+		Timeout:       t.timeout,
+		HasOwnTimeout: !t.hasNodesTimeout,
+		IsExpired:     d.isExpired(at),
+		IsOptional:    t.optional && c.droppable,
+		IsUncovered:   c.droppable,
+		IsPreSettled:  d.wantsNoOutcome() && d.link != nil && d.link.kind != inletLink,
+		IsStopping:    d.conn.node.isInLastStep(),
+		IsDisplaced:   c.isLongDisplaced(at),
 	}
-	switch {
+	switch keeper := c.keeper(); {
 	case c.isJob(): // Its source looks for idle routes: see reviewWait.
 		isMemberDown := c.queue.peer != nil && c.queue.peer.down.Load() // It may stay so.
-		x.Keeper = patience.Source
-		x.IsDisplaced = c.isWithdrawn() || c.isDisplaced() || isMemberDown
+		x.IsRetried = true
+		x.IsDisplaced = x.IsDisplaced || c.isWithdrawn() || isMemberDown
 		return x
-	case c.isRetriedAfterTimeout():
-		x.Keeper = patience.Outbox
-		x.IsDisplaced = x.HasNewRoutes && c.hasLostRoute()
-		x.HasIdleRoute = c.hasAlternative()
-		return x
-	case c.isStored():
-		x.Keeper = patience.Store
+	case keeper == keptByOutbox && d.extra.durable.receipt.retry >= RetryOutages:
+		x.IsRetried = true
+	case keeper == keptByStore:
+		x.HasStore = true
 		x.IsAbandoned = d.senderIsGone()
+		x.HasNewRoute = len(c.outlook().successors) > 0 && d.stream == nil
 	}
-	x.HasIdleRoute = isDue && c.hasIdleAlternative()
+	x.HasIdleRoute = c.hasIdleAlternative()
 	return x
 }
 
-// isFromRouter reports whether the link's messages were routed before, by another router or a member.
-// l may be nil. Any goroutine may call it.
-func (l *inboundLink) isFromRouter() bool {
-	return l != nil && (l.kind == memberLink || (l.rules().isPushed && l.clientSession == nil))
+// isLongDisplaced reports whether the table has not led to the copy's hop for a timeout. Until then, a route
+// that was deleted may be added again.
+func (c *Copy) isLongDisplaced(at int64) bool {
+	return c.outlook().isDisplaced && at-c.extra.displacedAt >= int64(c.plannedTarget().timeout)
+}
+
+// mustLeaveMember reports whether a copy that was sent to a member has waited too long, for a reason that only
+// this router can see. The caller holds the lock.
+func (c *Copy) mustLeaveMember(at int64) bool {
+	if c.keeper() == keptByNobody || c.expires > at {
+		return false
+	}
+	x := c.describeWait(at)
+	return x.IsDisplaced || x.HasIdleRoute
 }
 
 // describeWork returns what the clock has seen of the hop's work. The caller holds the lock.
@@ -121,45 +88,15 @@ func (q *sendQueue) describeWork(at int64) patience.Hop {
 	answersNothing := q.sent > 0 && q.link != nil && q.waiting.count > 0 && q.sendsSettled(&q.waiting.front().delivery.Message)
 	return patience.Hop{
 		IdleFor:    time.Duration(at - max(q.pace.tookAt, q.answers.latestAt)),
-		HoldsJob:   q.peer == nil && (unsettled > 0 || answersNothing),
+		HoldsJob:   q.mayLeadToWorkers() && (unsettled > 0 || answersNothing),
 		LongestJob: time.Duration(q.answers.longest),
 	}
 }
 
-// findDisplaced looks up the messages of copies whose routes have changed. The caller holds no lock.
-func (q *sendQueue) findDisplaced(refs []copyRef) {
-	type way struct {
-		latest *plan
-		own    *planTarget
-	}
-	isGone := map[way]bool{} // Most copies share one.
-	found := map[copyRef]bool{}
-	eachLive(refs, func(d *delivery, c *Copy) {
-		if c.ended || !d.followsTable() {
-			return
-		}
-		w := way{d.presentPlan(), c.plannedTarget()}
-		if _, ok := isGone[w]; !ok {
-			isGone[w] = w.latest != nil && !w.latest.requires(w.own)
-		}
-		if isGone[w] {
-			found[refTo(c)] = true
-		}
-	})
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.displaced.found = found
-}
-
-// requires reports whether the plan has a required route to the hop of a target of an earlier plan.
-func (p *plan) requires(own *planTarget) bool {
-	for _, t := range p.targets {
-		isSameHop := t.outlet == own.outlet || (t.outlet != nil && own.member == nil && t.hop.Key == own.hop.Key)
-		if isSameHop && !t.optional && (own.member == nil || t.member.requiresAll(own.member)) {
-			return true
-		}
-	}
-	return false
+// mayLeadToWorkers reports whether the hop may answer a copy only when a worker has done it. A broker answers
+// when it has stored the copy.
+func (q *sendQueue) mayLeadToWorkers() bool {
+	return q.peer == nil || q.leadsToMember() || q.peer.isRouter.Load()
 }
 
 // hasIdleAlternative reports whether a retry could take the copy to a hop that would send it at once. A hash
@@ -167,13 +104,13 @@ func (p *plan) requires(own *planTarget) bool {
 func (c *Copy) hasIdleAlternative() bool {
 	p := c.plan()
 	isBusy := func(t *planTarget) bool { return t.optional || !t.isIdleWithCredit() }
-	for at := range c.enclosingGroups() {
+	for at, tried := range c.enclosingGroups() {
 		if at.group == c.group && c.plannedTarget().consumersPattern() != "" && !c.isJob() {
 			continue // A copy need not fail to reach a competing consumer: see receiver_idle.go.
 		}
 		g := &p.groups[at.group]
 		for i := 0; g.rule.Competing() && !g.rule.ByKey() && i < len(g.targets); i++ {
-			isOther := i != int(at.target) // The copy's own member may seem idle between two jobs.
+			isOther := !tried.Has(i) // The copy's own member may seem idle between two jobs.
 			if isOther && g.rule.SameTier(i, int(at.target)) && !p.eachHop(&g.targets[i], isBusy) {
 				return true
 			}

@@ -139,7 +139,7 @@ func TestAJobMayOutlastTheTimeoutUntilItsWorkerCountsAsHung(t *testing.T) {
 	})
 }
 
-func TestACopyWithABetterPlaceTimesOut(t *testing.T) {
+func TestACopyDoesNotStayWhereItIsNotWanted(t *testing.T) {
 	split := []string{"pay --> route:stable ; pick=any ; balance=round-robin", "pay --> route:canary ; pick=any ; balance=round-robin"}
 	runSimulated(t, "its split has an idle route", func(t *testing.T) {
 		r := startWithTable(t, dataplane.Options{}, split...)
@@ -148,7 +148,7 @@ func TestACopyWithABetterPlaceTimesOut(t *testing.T) {
 		s := r.send("pay")
 		sent := s.putNumbers(20, false)
 		pass(31 * time.Second)
-		s.wantOutcomes(sent, "accepted:10 released:9")
+		s.wantOutcomes(sent, "accepted:19")
 	})
 	runSimulated(t, "an edit has removed its route", func(t *testing.T) {
 		r := startWithTable(t, dataplane.Options{}, "pay --> route:canary")
@@ -162,8 +162,10 @@ func TestACopyWithABetterPlaceTimesOut(t *testing.T) {
 		worker.step(20 * time.Second)
 		s.wantOutcomes(sent, "accepted:2")
 		r.edited(r.table.Replace("pay", "route:stable"))
-		worker.step(time.Second)
-		s.wantOutcomes(sent, "accepted:3 released:17")
+		worker.step(20 * time.Second) // The name stable has no receiver, so the copies stay.
+		s.wantOutcomes(sent, "accepted:3")
+		worker.step(11 * time.Second)
+		s.wantOutcomes(sent, "accepted:4 released:16")
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // A message that is routed again must not reach a receiver twice, nor the other side of a split. So it
@@ -27,11 +28,11 @@ type served struct {
 	taken bool // one of the hops has the message for certain: see isAcceptanceCertain
 }
 
-// groupID identifies a group that picks one route, among the groups of all plans of a message.
+// groupID identifies a group among the groups of all plans of a message.
 type groupID struct {
-	via      string // the route that leads to the group's name; empty for the first lookup
+	via      string // see askedName.via
 	pattern  string
-	competes bool
+	pick     routetable.Pick
 	optional bool
 }
 
@@ -57,7 +58,7 @@ func (p *plan) picksOnWay(at targetRef) iter.Seq2[*planGroup, *planTarget] {
 // wayTo yields a target, and then each name that has led to it.
 func (p *plan) wayTo(at targetRef) iter.Seq2[*planGroup, *planTarget] {
 	return func(yield func(*planGroup, *planTarget) bool) {
-		for g := &p.groups[at.group]; yield(g, at.in(p)) && g.isInner; g = &p.groups[at.group] {
+		for g := &p.groups[at.group]; yield(g, &g.targets[at.target]) && g.isInner; g = &p.groups[at.group] {
 			at = g.outer
 		}
 	}
@@ -77,6 +78,9 @@ func (h *pullHistory) noteCopies(d *delivery) {
 		if c := &d.copies[i]; c.ended && c.outcome.Kind != wire.Accepted && c.counts() {
 			h.owed = true
 			h.reopenPicks(c)
+			if c.mayHaveArrived() { // Otherwise it would change sides whenever the copy beside it was not sent yet.
+				h.keepSides(c)
+			}
 		}
 	}
 }
@@ -97,6 +101,28 @@ func (x *served) reopenPicks(c *Copy) {
 		if pick := x.pickOf(g.id); pick != nil {
 			pick.isDone = false
 		}
+	}
+}
+
+// keepSides records the picks behind which a copy has others beside it, and that they are not done.
+func (x *served) keepSides(c *Copy) {
+	isAlone := true
+	for g, t := range c.plan().wayTo(c.place()) {
+		if !isAlone && !g.rule.All() {
+			x.setPick(groupPick{group: g.id, hop: t.hop.Text})
+		}
+		isAlone = isAlone && g.isOnly
+	}
+}
+
+// add adds the hops and picks of other, which may be nil.
+func (x *served) add(other *served) {
+	if other == nil {
+		return
+	}
+	x.hops = append(x.hops, other.hops...)
+	for _, pick := range other.picks {
+		x.setPick(pick)
 	}
 }
 
@@ -160,6 +186,39 @@ func (d *delivery) served() *served {
 		return &h.served
 	}
 	return nil
+}
+
+// servedBeside returns the required hops and groups that the copy's plan leaves to the message's other copies.
+func (c *Copy) servedBeside() served {
+	way := map[*planGroup]*planTarget{}
+	for g, t := range c.plan().wayTo(c.place()) {
+		way[g] = t
+	}
+	var beside served
+	beside.noteBeside(c.plan(), c.plan().roots, way)
+	beside.taken = len(beside.hops) > 0
+	return beside
+}
+
+func (x *served) noteBeside(p *plan, groups []int32, way map[*planGroup]*planTarget) {
+	for _, gi := range groups {
+		g := &p.groups[gi]
+		switch own := way[g]; {
+		case g.id.optional:
+		case g.rule.All():
+			for i := range g.targets {
+				t := &g.targets[i]
+				if t.outlet != nil && t != own && !t.optional {
+					x.hops = append(x.hops, t.servedHops()...)
+				}
+				x.noteBeside(p, t.inner, way)
+			}
+		case own != nil:
+			x.noteBeside(p, own.inner, way)
+		default:
+			x.setPick(groupPick{group: g.id, isDone: true})
+		}
+	}
 }
 
 // servedHops returns the hops that a copy for the target serves. Several receivers at one member share a

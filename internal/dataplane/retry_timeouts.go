@@ -35,9 +35,6 @@ func (q *sendQueue) check(at int64, idle *idleConsumers) {
 	// The rest needs the locks of the copies' senders, or of other hops.
 	q.node.settle(found.over)
 	demoteQueued(found.toDemote, q, at)
-	if len(found.toLookUp) > 0 {
-		q.findDisplaced(found.toLookUp)
-	}
 	eachLive(found.unanswered, func(d *delivery, c *Copy) {
 		if c.counts() {
 			d.releaseCredit()
@@ -62,7 +59,6 @@ type tickFindings struct {
 	over       []*Copy   // the copies that have left the queue with an outcome
 	toDemote   []copyRef // the copies to demote, because the hop is slow
 	unanswered []copyRef // the sent copies whose senders need their credit back
-	toLookUp   []copyRef // the copies that an edit may have displaced
 
 	awaitsDownHop bool // copies wait for a hop that cannot be reached
 	isRefused     bool // the hop has refused the link
@@ -88,7 +84,6 @@ func (q *sendQueue) inspect(at int64, idle *idleConsumers) (found tickFindings) 
 	q.announceBacklog(at)
 	found.unanswered = q.sweepSent(at)
 	q.checkIsolation(at)
-	found.toLookUp = q.displaced.takeLookups()
 	q.forgetGone()
 	if q.competes { // Copies may have left the queue without a flow frame.
 		q.publishCredit()
@@ -185,6 +180,9 @@ func (q *sendQueue) sweepSent(at int64) (unanswered []copyRef) {
 				abandoned = append(abandoned, cp)
 				return
 			}
+			if q.leadsToMember() && cp.mustLeaveMember(at) {
+				d.Recall()
+			}
 			q.reportTaken(cp)
 			oldest = min(oldest, cp.delivery.receivedAt)
 			if cp.holdsSharedCredit(at) {
@@ -229,7 +227,7 @@ func (c *Copy) isOverdue(at int64) bool {
 		return false
 	case !c.droppable && c.plannedTarget().consumersPattern() != "":
 		return false // Another consumer would do the job while this one is still at it.
-	case c.isJob() && !c.isDisplaced(), c.isStored() && !c.queue.describeWait(c, at, true).IsDisplaced:
+	case (c.isJob() || c.keeper() == keptByStore) && !c.outlook().isDisplaced:
 		return false
 	}
 	return c.extras().reader == nil || !c.extra.reader.sending()
@@ -238,16 +236,26 @@ func (c *Copy) isOverdue(at int64) bool {
 // expire moves the late copies from list to over, and returns both slices. list holds copies of
 // this queue that are not in q.waiting.
 func (q *sendQueue) expire(list []*Copy, at, since int64, over []*Copy) (_, _ []*Copy) {
-	list = slices.DeleteFunc(list, func(cp *Copy) bool {
+	return q.removeAsideIf(list, over, func(cp *Copy) bool {
 		if !q.isLateAside(cp, at, since) {
 			return false
 		}
-		q.decBusy()
 		cp.timeOut(at)
-		over = append(over, cp)
 		return true
 	})
-	return list, over
+}
+
+// removeAsideIf is removeIf for a list of the queue's copies that are not in q.waiting.
+func (q *sendQueue) removeAsideIf(list, out []*Copy, f func(*Copy) bool) (_, _ []*Copy) {
+	list = slices.DeleteFunc(list, func(cp *Copy) bool {
+		if !f(cp) {
+			return false
+		}
+		q.decBusy()
+		out = append(out, cp)
+		return true
+	})
+	return list, out
 }
 
 // abandon settles copies without their receiver's answer. The caller holds the lock.

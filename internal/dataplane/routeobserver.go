@@ -30,6 +30,7 @@ type routeObserver struct {
 
 func (o *routeObserver) init(n *Node) {
 	o.node = n
+	o.absentWorkers.AllowWait(n.options.RouteWait)
 	o.standbys = standby.NewWatch(n.log, n.hops.addresses, n.hops.failoverHop)
 }
 
@@ -53,7 +54,7 @@ func (o *routeObserver) loop() {
 		o.standbys.Follow(v.table, v.roles, n.stats.routes.usedFirsts())
 		o.down.Follow(began, v.table, v.roles, n.stats.routes.activeTotals())
 		o.missed.Follow(v.table, n.log)
-		o.absentWorkers.Follow()
+		o.absentWorkers.Follow(v.table)
 		if began.Sub(failuresReadAt) >= readFailuresEvery {
 			failuresReadAt = began
 			v.lookAtFailures().Advance()

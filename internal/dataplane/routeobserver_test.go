@@ -241,7 +241,12 @@ func TestTheWarningOfAMissingQueueEndsWithItsRoute(t *testing.T) {
 		},
 	} {
 		runSimulated(t, name, func(t *testing.T) {
-			missing := func(*wire.Target) *engine.LinkError { return &engine.LinkError{Condition: wire.CondNotFound} }
+			missing := func(target *wire.Target) *engine.LinkError {
+				if target.Address != "typo" {
+					return nil
+				}
+				return &engine.LinkError{Condition: wire.CondNotFound}
+			}
 			r, a, _ := startWithBrokers(t, brokerScript{refuses: missing}, dataplane.Options{}, "q --> $A/typo")
 			isReported := func() bool {
 				return slices.ContainsFunc(r.node.Hops(), func(h dataplane.HopState) bool { return h.Reason != "" })

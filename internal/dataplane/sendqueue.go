@@ -79,7 +79,6 @@ type backlog struct {
 	sentAtTick uint64       // sendQueue.sent at the latest tick
 	answers    answers
 	pace       queuePace
-	displaced  displacedCopies
 	shares     map[*inboundLink]int // the waiting copies by their inbound link; nil unless the hop is stuck
 
 	alarm   alarm

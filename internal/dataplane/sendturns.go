@@ -146,7 +146,7 @@ func (q *sendQueue) noteDue(cp *Copy, at int64, idleFor time.Duration) {
 
 // noteTimeOut records a copy that has timed out. The caller holds the lock.
 func (q *sendQueue) noteTimeOut(cp *Copy, at int64) {
-	if cp.isWanted(at) && !cp.isStored() {
+	if cp.isWanted(at) && cp.keeper() != keptByStore {
 		q.pace.failedAt = at
 	}
 }

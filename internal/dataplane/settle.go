@@ -120,15 +120,15 @@ func (d *delivery) handleCopyOutcome(c *Copy, again *[]*Copy) {
 	if c.outcome.Kind != wire.Accepted && d.recoverCopy(c, again) {
 		return
 	}
-	if d.extras().pull.canRecall {
+	if d.extras().keeper >= keptBySource {
 		c.noteOutcomeAtSource()
 	}
 	d.conn.countEnded(c)
 	d.endCopy(c)
 }
 
-// recoverCopy retries a copy that was not accepted, or sends its dead letter. It reports whether it
-// did either. If not, the caller ends the copy.
+// recoverCopy retries a copy that was not accepted, ends it so that its message is routed again, or sends
+// its dead letter. It reports whether it did one of these. If not, the caller ends the copy.
 func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 	d.conn.countHopFailure(c)
 	if c.role == roleSharedAfterFailover && c.plannedTarget().member == nil {
@@ -137,25 +137,18 @@ func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 	if c.findsReceiverGone() {
 		c.end(cause.Gone, nil)
 	}
-	c.releaseIfModifiedReply()
-
-	if d.isPulled() {
-		d.readAnswer(c)
-	}
+	d.readAnswer(c)
 
 	step := retryEnded
 	switch {
 	case c.outcome.Kind == wire.Released:
 		step = d.nextStep(c, again)
-	case d.isPulled() && c.cause == cause.Modified && c.outcome.State.UndeliverableHere:
+	case c.cause == cause.Modified && c.outcome.State.UndeliverableHere:
 		step = d.deliverElsewhere(c, again)
 	}
-	switch step {
-	case retryResend:
+	if step == retryResend {
 		c.queue = d.queueFor(c.plannedTarget())
 		*again = append(*again, c)
-		return true
-	case retryAwaitRoute:
 		return true
 	}
 
@@ -173,7 +166,17 @@ func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 	if s := c.ownSource(); s != nil {
 		s.rejectIfSpent(c)
 	}
-	return d.deadLetterCopy(c)
+	if !c.sequel().routesAgain() {
+		return d.deadLetterCopy(c)
+	}
+	if d.stream != nil {
+		d.stream.forgetReader(c.extra.reader)
+	}
+	if d.keeper() != keptByRouter { // The reply would count as lost.
+		d.conn.countEnded(c)
+	}
+	d.endCopy(c)
+	return true
 }
 
 // endCopy ends a copy, and finishes the delivery after the last copy that counts.

@@ -20,9 +20,10 @@ import (
 
 // The values of Message.settledBy.
 const (
-	settledByNobody uint32 = iota
-	settledBySender        // after it had sent the message
-	settledByRouter        // the message is a reply, which is accepted on arrival
+	settledByNobody   uint32 = iota
+	settledBySender          // after it had sent the message
+	settledByRouter          // the message is a reply, which is accepted on arrival
+	takenBackBySender        // it is not settled, but a broker has requeued it, or a member has recalled it
 )
 
 // wantsNoOutcome reports whether the sender has settled the message, or the router has accepted it in

@@ -66,7 +66,7 @@ func (d *delivery) settle(o Outcome) {
 // isFromAdapter reports whether the delivery is one that an adapter has sent, and not a further attempt
 // that the outbox has made of it.
 func (d *delivery) isFromAdapter() bool {
-	return d.link != nil && d.link.kind == inletLink && !d.extras().durable.isAttempt()
+	return d.link != nil && d.link.kind == inletLink && d.keeper() != keptByOutbox
 }
 
 // sendDisposition sends the outcome. It returns true if the delivery keeps its credit until the
@@ -77,7 +77,7 @@ func (d *delivery) sendDisposition(o Outcome) (keepsCredit bool) {
 		d.incoming.Context = d.link
 		keepsCredit = true
 	}
-	if d.link.kind == memberLink && (o.Kind == wire.Released || (o.Kind == wire.Modified && d.isPulledInCluster())) {
+	if d.link.kind == memberLink && (o.Kind == wire.Released || (o.Kind == wire.Modified && d.keeper() == keptByMemberSource)) {
 		d.conn.node.stats.count.handedBack.Add(1)
 	}
 	switch {

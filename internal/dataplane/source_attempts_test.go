@@ -290,11 +290,6 @@ func TestAJobThatIsPutBackKeepsItsDeliveryCount(t *testing.T) {
 		}
 		s.wantResult(20, 0)
 	})
-	simulated(t, func(t *testing.T) {
-		r := start(t, dataplane.Options{})
-		r.answering("jobs", isPutBack)
-		r.send("jobs").mustSend(text("", "a sender gets the outcome unchanged"), "modified")
-	})
 }
 
 // The worker works through its prefetch before it writes any answer, as Proton does.

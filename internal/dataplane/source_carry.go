@@ -20,9 +20,6 @@ func (l *inboundLink) isCarrier() bool {
 	return s != nil && s.config.Carry
 }
 
-// isCarried reports whether a carrier routes the message.
-func (m *Message) isCarried() bool { return m.extras().pull.attempt.isCarried }
-
 // missingForCarrier returns what a plan lacks for a carrier to use it, or "". Every path through
 // the plan must require a broker. A fallback route does not qualify, since it is meant for
 // unforeseen names.

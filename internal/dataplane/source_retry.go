@@ -2,7 +2,6 @@ package dataplane
 
 import (
 	"hash/maphash"
-	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
@@ -19,12 +18,12 @@ import (
 // history is lost and x gets the message again, but the source still knows by a fingerprint that it
 // is owed.
 
-// pullHistory records the earlier attempts to deliver a pulled message, or one whose sender has a store.
+// pullHistory records the earlier attempts to deliver a pulled message, or another that is routed again.
 type pullHistory struct {
 	failures int
 	owed     bool     // a required copy has failed
 	served            // what has accepted it, and gets no second copy
-	doubts   int      // attempts after which a hop that is not served may have it: see routeStoredAgain
+	doubts   int      // attempts after which a hop that is not served may have it: see routeAgain
 	complete bool     // every hop of its current plan is served
 	barred   []Outlet // the hops that answered undeliverable-here; only ever appended to
 
@@ -41,17 +40,12 @@ type pullState struct {
 	history *pullHistory // nil unless the source has held the message after a failure
 	attempt pullAttempt  // the present attempt
 
-	isTakenBack atomic.Bool // the broker has requeued the message; any holder of a copy may read this
-	isTaken     bool        // a later router has reported that a receiver has it
-	isDisplaced bool        // see source.noteDisplaced
-	canRecall   bool        // see delivery.isPulledInCluster; it does not change while outlets have copies
-	goesAlone   bool        // see receiver_crash.go; it does not change then either
+	isTaken     bool // a later router has reported that a receiver has it
+	isDisplaced bool // see source.noteDisplaced
+	goesAlone   bool // see receiver_crash.go; it does not change while outlets have copies
 
-	latestPlan atomic.Pointer[plan] // nil unless lookUpJobs has looked the message up again
-	releasedBy wire.List            // at a member: the links here that have released it
+	releasedBy wire.List // at a member: the links here that have released it
 }
-
-func (x *pullState) allowRecall() { x.canRecall = true }
 
 func (x *pullState) setGoesAlone(is bool) { x.goesAlone = is }
 
@@ -72,7 +66,6 @@ func (x *pullState) continueHistory(h *pullHistory) { x.history = h }
 // begin starts an attempt, which avoids the hops that are barred now.
 func (x *pullState) begin(a pullAttempt) {
 	x.attempt = a
-	x.allowRecall()
 	if x.history != nil {
 		x.attempt.barred = x.history.barred
 	}
@@ -82,8 +75,6 @@ func (x *pullState) keepPicks(picks []targetRef) { x.attempt.keyPicks = picks }
 
 func (x *pullState) noteTaken() { x.isTaken = true }
 
-func (x *pullState) noteTakenBack() { x.isTakenBack.Store(true) }
-
 // pullAttempt describes one attempt. Unlike the history, it does not change while outlets have copies.
 type pullAttempt struct {
 	beganAt    int64
@@ -92,7 +83,6 @@ type pullAttempt struct {
 	barred     []Outlet    // a snapshot of pullHistory.barred
 	pullMark   string      // see source.pullMark
 	keyPicks   []targetRef // what its hash groups have picked: see source_keys.go
-	isCarried  bool        // the source is a carrier
 
 	hasSpentTTL   bool // see source.isTTLSpent
 	needsOneTaker bool // it needs delivery only because it is a queue's job: see relaxNeed
@@ -153,10 +143,13 @@ func (s *source) beginAttempt(d *delivery) {
 		generation:    s.node.table.Snapshot().Generation(),
 		inFlight:      d.link.credit.inFlight - len(s.held()),
 		pullMark:      s.pullMark(),
-		isCarried:     s.config.Carry,
 		hasSpentTTL:   s.config.Carry && s.isTTLSpent(&d.Message),
 		needsOneTaker: isJob && !isOwed,
 	})
+	x.keeper = keptBySource
+	if s.config.Carry {
+		x.keeper = keptByCarrier
+	}
 	x.pull.setGoesAlone(s.attempts.GoesAlone(d.seq))
 	if isJob || isOwed {
 		x.need.set(needDelivery)

@@ -20,9 +20,9 @@ func (c *conn) TakenBack(in *engine.InDelivery) {
 	d, isKnown := in.Context.(*delivery)
 	s := l.source()
 	if s == nil {
-		if isKnown && d.isPulledInCluster() { // A member has recalled it, and still awaits the outcome.
-			d.extra.pull.noteTakenBack()
-			c.node.clock.scheduleWithdrawal()
+		// A member has recalled it, and still awaits the outcome. Only a source can repeat a part of a fan-out.
+		if isKnown && l.kind == memberLink && (d.keeper() == keptByMemberSource || d.hasOneRequiredCopy()) {
+			d.takeBack()
 		}
 		return
 	}
@@ -49,6 +49,16 @@ func (s *source) forget(d *delivery) {
 		d.fail(cause.SenderGone, nil)
 		return
 	}
-	d.ensureExtras().pull.noteTakenBack()
-	s.node.clock.scheduleWithdrawal()
+	d.takeBack()
+}
+
+// takeBack has the message's unsent copies withdrawn. The caller holds the lock.
+func (d *delivery) takeBack() {
+	d.settledBy.CompareAndSwap(settledByNobody, takenBackBySender)
+	d.conn.node.clock.scheduleWithdrawal()
+}
+
+func (d *delivery) hasOneRequiredCopy() bool {
+	first, _ := d.outerRequiredCopies()
+	return first != nil && d.isOnlyRequired(first)
 }

@@ -12,7 +12,8 @@ import (
 //
 //	a copy that is   ends if                                        as
 //	not yet sent     its message's time to live has passed          Expired
-//	                 the table no longer leads to its receiver      Withdrawn: the source routes it again
+//	                 an edit leads it elsewhere                     Withdrawn: see retry_follow.go
+//	                 its route is deleted                           Withdrawn; in a fan-out, Late after a timeout
 //	                 a group has picked it, and the routes change   Withdrawn, unless it has a key
 //	                 its name is drained, and another name has a    Withdrawn
 //	                   worker, or the router stops
@@ -24,19 +25,6 @@ import (
 // The router that runs the source decides all this. If the copy is at a member, it recalls the copy, and
 // the member hands that back unless a receiver has it: see source_withdraw.go.
 
-// isPulledInCluster reports whether a source of this router, or of a member that can recall its copies, has
-// the message unsettled. Any holder of a copy may call it.
-func (d *delivery) isPulledInCluster() bool {
-	return d.extras().pull.canRecall && !d.wantsNoOutcome()
-}
-
-// isJob reports whether the copy is a required one of such a message, for an attached receiver here or at
-// a member. Any holder of the copy may call it.
-func (c *Copy) isJob() bool {
-	q := c.queue
-	return c.delivery.isPulledInCluster() && !c.droppable && q != nil && (q.isClientReceiver() || q.leadsToMember())
-}
-
 // reviewWait reports whether a source should route an unsent copy again. It renews the copy's timeout if that
 // has passed. The caller holds the lock of the copy's queue.
 func (c *Copy) reviewWait(at int64) (mustLeave bool) {
@@ -45,8 +33,8 @@ func (c *Copy) reviewWait(at int64) (mustLeave bool) {
 	switch n := d.conn.node; {
 	case !c.isJob() || d.link.source() == nil:
 		return false
-	case c.isDisplaced():
-		return true
+	case c.outlook().isDisplaced:
+		return c.outlook().isAlone() // Otherwise the retry would find it done, although its route may return.
 	case d.stream != nil:
 		return false // Its retry would cost the source its link.
 	case c.canLeaveDrain():
@@ -69,37 +57,6 @@ func (c *Copy) reviewWait(at int64) (mustLeave bool) {
 func (c *Copy) canLeaveDrain() bool {
 	t := c.plannedTarget()
 	isDrained := c.queue.is(health.Drained) || (t.member != nil && t.isDrainedAtMember())
-	p := cmp.Or(c.delivery.extras().pull.latestPlan.Load(), c.plan())
+	p := cmp.Or(c.outlook().plan, c.plan())
 	return isDrained && (c.queue.node.draining.Load() || p.missingTarget(p.roots, (*planTarget).present) == nil)
-}
-
-// lookUpJobs looks the messages of a queue's jobs up again if their routes have changed, so that isDisplaced
-// is current. The caller holds no lock.
-func (q *sendQueue) lookUpJobs() {
-	table := q.node.table.Snapshot()
-	var stale []copyRef
-	isSent := map[*Copy]bool{}
-	q.eachCopy(func(cp *Copy) {
-		d := cp.delivery
-		if cp.isJob() && d.link.source() != nil && !cmp.Or(d.extra.pull.latestPlan.Load(), d.plan).hasSameRoutes(q.node, table) {
-			stale = append(stale, refTo(cp))
-			isSent[cp] = cp.state == copySent && !q.leadsToMember()
-		}
-	})
-	eachLive(stale, func(d *delivery, c *Copy) {
-		if !d.senderWaits() {
-			return
-		}
-		d.extra.pull.latestPlan.Store(q.node.plans.find(d.link, &d.Message))
-		if !c.ended && c.isDisplaced() && (isSent[c] || d.extra.pull.isTaken) {
-			d.link.source().noteDisplaced(d)
-		}
-	})
-}
-
-// isDisplaced reports whether the table no longer leads the message to the receivers of a copy. Any holder of
-// the copy may call it.
-func (c *Copy) isDisplaced() bool {
-	latest := c.delivery.extras().pull.latestPlan.Load()
-	return latest != nil && latest != c.plan() && !latest.requires(c.plannedTarget())
 }

@@ -213,9 +213,9 @@ func (s *source) creditBound(unsettled int) int {
 	return bound
 }
 
-// noteDisplaced stops counting a message against the source's window, because the receiver that has it is no
-// longer part of the demand. A hung one would otherwise keep jobs from its replacement. The caller holds the
-// lock.
+// noteDisplaced stops counting a message against the source's window, because the receiver that has it, or that
+// it waits for, is no longer part of the demand. A hung one would otherwise keep jobs from the others. The
+// caller holds the lock.
 func (s *source) noteDisplaced(d *delivery) {
 	if x := &d.extra.pull; !x.isDisplaced {
 		x.noteDisplaced()

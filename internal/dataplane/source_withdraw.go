@@ -1,7 +1,6 @@
 package dataplane
 
 import (
-	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
 )
@@ -16,15 +15,16 @@ import (
 // isWithdrawn reports whether the broker has taken the copy's message back, or is about to. Sending
 // the copy would then deliver the message twice. Any holder of the copy may call it.
 func (c *Copy) isWithdrawn() bool {
-	s := c.delivery.link.source()
-	if (s == nil && !c.delivery.isPulledInCluster()) || c.droppable || c.delivery.wantsNoOutcome() {
+	d := c.delivery
+	switch s := d.link.source(); {
+	case c.keeper() == keptByNobody:
 		return false
+	case d.settledBy.Load() == takenBackBySender:
+		return true
+	case s != nil:
+		return d.link.gone.Load() || s.isRetired() || s.strandedAt.Load() != 0
 	}
-	isRequeued := c.delivery.link.gone.Load() || c.delivery.extras().pull.isTakenBack.Load()
-	if s == nil { // The member that runs the source has recalled the copy, or counts it as lost.
-		return isRequeued
-	}
-	return isRequeued || s.isRetired() || s.strandedAt.Load() != 0
+	return d.keeper() == keptByMemberSource && d.link.gone.Load() // That member counts the copy as lost.
 }
 
 // stopPulledCopy ends a copy that must not be sent, and reports whether it did. The caller holds the lock.
@@ -43,29 +43,12 @@ func (q *sendQueue) stopPulledCopy(cp *Copy) bool {
 // withdrawCopies ends the withdrawn copies in all send queues, and those that their sources should route
 // again. The caller holds no lock.
 func (n *Node) withdrawCopies() {
+	n.follower.catchUp()
 	for _, q := range n.busyQueues() {
 		q.withdrawCopies(now())
 	}
 }
 
 func (q *sendQueue) withdrawCopies(at int64) {
-	mustLeave := func(cp *Copy) bool { return cp.isWithdrawn() || cp.reviewWait(at) }
-	q.lookUpJobs()
-	q.mu.Lock()
-	over := q.removeIf(nil, func(cp *Copy) bool {
-		if !mustLeave(cp) {
-			return false
-		}
-		cp.end(cause.Withdrawn, nil)
-		return true
-	})
-	if q.leadsToMember() && q.link != nil {
-		q.link.Unsettled(func(out *engine.OutDelivery) {
-			if cp, ok := out.Context.(*Copy); ok && mustLeave(cp) {
-				out.Recall()
-			}
-		})
-	}
-	q.unlock()
-	q.node.settle(over)
+	q.node.settle(q.withdrawIf(nil, func(cp *Copy) bool { return cp.isWithdrawn() || cp.reviewWait(at) }))
 }

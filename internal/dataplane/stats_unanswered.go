@@ -58,7 +58,7 @@ func (q *sendQueue) unansweredFor(at int64) time.Duration {
 	if q.backlog == nil || q.link == nil || q.answers.noneSince == 0 || at-q.answers.noneSince < int64(q.node.options.DeliveryTimeout) {
 		return 0
 	}
-	if q.peer == nil && at-q.answers.noneSince < patience.LongJobFactor*q.answers.longest {
+	if q.mayLeadToWorkers() && at-q.answers.noneSince < patience.LongJobFactor*q.answers.longest {
 		return 0
 	}
 	if r, ok := q.link.Context.(*receiver); ok && isReplyPattern(r.address) {

@@ -98,7 +98,7 @@ func (t *streamReader) mayWait(at int64) bool {
 	if cp == nil || q.sending != t {
 		return false
 	}
-	wait := q.describeWait(cp, at, true)
+	wait := cp.describeWait(at)
 	wait.HoldsUpOthers = starvesOthers
 	return patience.MayWait(wait, q.describeWork(at))
 }

@@ -156,7 +156,7 @@ func (d *delivery) traceRoutes(p *plan) {
 func (d *delivery) traceOutcome(o Outcome) {
 	x := d.extra.trace
 	switch {
-	case x.isDurable && !d.extra.durable.isAttempt():
+	case x.isDurable && d.keeper() != keptByOutbox:
 		return // The attempts decide the outcome.
 	case x.isDurable && x.Outcome != "" && o.Kind == wire.Accepted:
 		return // One attempt's success must not hide another's failure.

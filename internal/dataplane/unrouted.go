@@ -170,9 +170,11 @@ func (l *inboundLink) allowsNoSubscriber(d *delivery) bool {
 // left.
 func (d *delivery) unroutedSince() int64 { return max(d.receivedAt, d.extras().unrouted.orphanedAt) }
 
+// forever is the wait of a sender with a store. A time plus this does not overflow.
+const forever = 100 * 365 * 24 * time.Hour
+
 // routeWait returns how long the link's messages wait for a route.
 func (l *inboundLink) routeWait() time.Duration {
-	const forever = 100 * 365 * 24 * time.Hour // A time plus this does not overflow.
 	switch o := l.conn.client.listener; {
 	case o != nil && o.RouteWait != 0:
 		return o.RouteWait

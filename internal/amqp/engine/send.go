@@ -211,12 +211,16 @@ func (d *OutDelivery) Settle() {
 }
 
 // Recall asks the receiver, once, to give back a whole delivery that it has not answered. It sends the state
-// released without settling: see QueueConsumer. The receiver's outcome still ends the delivery.
-func (d *OutDelivery) Recall() {
-	if l := d.link; l != nil && l.Whole(d) && !d.isRecalled {
-		d.isRecalled = true
-		l.session.asSend.add(l.session, false, d.id, wire.Released, nil, false)
+// released without settling: see QueueConsumer. The receiver's outcome still ends the delivery. Recall
+// reports whether it has asked.
+func (d *OutDelivery) Recall() bool {
+	l := d.link
+	if l == nil || !l.Whole(d) || d.isRecalled {
+		return false
 	}
+	d.isRecalled = true
+	l.session.asSend.add(l.session, false, d.id, wire.Released, nil, false)
+	return true
 }
 
 // Whole reports whether a delivery on the link is completely encoded.

@@ -106,6 +106,7 @@
 //   - Nothing is made up: the bare message is unchanged, and goes only where a table led during its flight. A hop
 //     gets one copy, and one more for each break on the way to it, or failed transfer to a router before it.
 //     Changes of order have a documented cause.
+//   - Edits re-route: where a scenario says so with "got" or "accepted", a waiting message has followed an edit at once.
 //   - Senders with a store wait: only a limit that an operator has set, a selector or a shutdown releases a small
 //     message on a link with a target. After the last fault, such a message waits only if it has no way to go.
 //   - Queues are safe: a source takes only what its receivers can take, and ends its link only for a reason. A message

@@ -218,7 +218,7 @@ func (h *history) isInDoubt(x *arrival) bool {
 func (w *world) isFinal(first, later *arrival, f fate) bool {
 	m := first.message
 	switch {
-	case w.isReleased(first), w.isInDoubt(first):
+	case w.isReleased(first), w.isInDoubt(first), first.answer == undeliverable && first.place != later.place:
 		return false
 	case later.expiredWithoutCopies && first.isLetter() && !first.expiredWithoutCopies:
 		return false // The first was the letter of a fan-out's missing route, and the later is the message's own.

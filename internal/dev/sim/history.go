@@ -174,6 +174,9 @@ func (h *history) isReleased(x *arrival) bool {
 	})
 }
 
+// isHandedBack reports whether a consumer has left a copy to others without a failure.
+func (h *history) isHandedBack(x *arrival) bool { return x.answer == undeliverable || h.isReleased(x) }
+
 func (h *history) hasSilence(s span) bool {
 	return slices.ContainsFunc(h.silences, func(x *silence) bool { return x.overlaps(s) })
 }

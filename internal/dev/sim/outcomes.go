@@ -47,8 +47,8 @@ func (w *world) checkAccepted(a *attempt) {
 }
 
 // lastRouting returns the time after which the tables of a message's first node no longer count. A
-// sender's message is not routed again once a required copy has been accepted. Only a copy for a silent
-// peer follows a later edit (docs/reference/failures.md), and a hop of that edit must then accept it.
+// sender's message is not routed again once a required copy has been accepted. Only a copy that still
+// waits follows a later edit (docs/reference/delivery.md), and a hop of that edit must then accept it.
 func (w *world) lastRouting(a *attempt, f fate) time.Duration {
 	m := a.message
 	accepted := slices.DeleteFunc(slices.Clone(m.arrivals), func(x *arrival) bool {
@@ -61,7 +61,7 @@ func (w *world) lastRouting(a *attempt, f fate) time.Duration {
 	original := w.fateIfRoutedBy(a, routedBy, a.to)
 	unanswered := slices.DeleteFunc(original.countingPaths(), func(p path) bool { return m.isAcceptedAt(p.place) })
 	for _, x := range accepted {
-		if !original.requires(x.place) && w.hasSilenceOn(unanswered, span{a.from, x.from}) {
+		if !original.requires(x.place) && len(unanswered) > 0 {
 			routedBy = max(routedBy, x.from)
 		}
 	}
@@ -118,7 +118,7 @@ func (w *world) hasFailedAt(a *attempt, f fate, place string) bool {
 	if len(w.breaksOn(f.paths.to(place), a.span)) > 0 { // It may have been sent again, and by another way.
 		return false
 	}
-	return slices.ContainsFunc(a.message.arrivals, func(x *arrival) bool { return x.place == place && !w.isReleased(x) })
+	return slices.ContainsFunc(a.message.arrivals, func(x *arrival) bool { return x.place == place && !w.isHandedBack(x) })
 }
 
 // checkRejected checks that the error of a rejection has come from a hop, or is true.
@@ -186,7 +186,7 @@ func (m *message) countAcceptedAt(place string) (n int) {
 // its delivery.
 func (w *world) checkReleased(a *attempt) {
 	for _, x := range a.message.arrivals {
-		if !w.isReleased(x) && w.fateOf(a, max(a.to, x.from)).requires(x.place) {
+		if !w.isHandedBack(x) && w.fateOf(a, max(a.to, x.from)).requires(x.place) {
 			w.violate(releasedIsTrue, "kept", a.message, "was released, but %s may have kept it", x.place)
 		}
 	}

@@ -21,13 +21,13 @@ func (g *generator) store() string {
 	return ""
 }
 
-// replaceDeadHop has a sender with a store wait for a hop that never answers, until an edit replaces it.
+// replaceDeadHop has a sender wait for a hop that never answers, until an edit replaces it.
 func (g *generator) replaceDeadHop() {
 	node := g.node()
 	sender := name(&g.senders, "s")
 	address := "to-" + sender
 	g.add("route", node, address, "amqp://absent/q1")
-	g.add("sender", sender, node, "target="+address, "store")
+	g.add("sender", sender, node, "target="+address, g.maybe("store"))
 	g.add("send", sender, oneOf(g, "n=1", "n=20"))
 	g.add("wait", oneOf(g, "1ms", "25s"))
 	g.add("route", node, address, "amqp://"+oneOf(g, g.brokers...)+"/q1")

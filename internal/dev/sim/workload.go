@@ -72,6 +72,7 @@ type job struct {
 	isInDoubt      bool   // it has failed, and no worker has since accepted it or a later job
 	blames         int    // crashes of any cause at which it was its worker's oldest job
 	hasFailed      bool   // a worker has begun it, and then handed it back
+	pool           string // the pool of that worker
 	letters        int
 	isAudited      bool
 }

@@ -41,12 +41,13 @@ func (l *workload) isQuick() bool {
 }
 
 // noteAnswer follows the doubt that a worker's answer raises or ends. It errs on the side of doubt: each
-// failure raises it anew.
-func (l *workload) noteAnswer(j *job, a answer) {
+// failure raises it anew. A job that an audit behind its side has accepted stays on that side, so only its own
+// pool can end the doubt.
+func (l *workload) noteAnswer(j *job, pool string, a answer) {
 	j.isInDoubt = a != accept && a != reject && j.hasFailed
 	if a == accept {
 		for _, earlier := range l.jobs[:j.serial] {
-			earlier.isInDoubt = false
+			earlier.isInDoubt = earlier.isInDoubt && l.step.has("behind") && earlier.pool != pool
 		}
 	}
 }

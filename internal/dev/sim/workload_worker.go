@@ -231,6 +231,7 @@ func (p *process) finishJob(h *heldJob) {
 	} else {
 		delete(p.ledger, j)
 		j.hasFailed = true
+		j.pool = p.worker.address
 		l.changedAt = p.world.now()
 	}
 	l.activeAt = p.world.now()
@@ -278,7 +279,7 @@ func (p *process) answer(h *heldJob, a answer) {
 	p.answeredAt = p.world.now()
 	p.world.log("%s answers %s: %s", p.name, h.id, a)
 	if !p.worker.isAudit() {
-		p.worker.workload.noteAnswer(h.job, a)
+		p.worker.workload.noteAnswer(h.job, p.worker.address, a)
 	}
 	if a == release || a == putBack {
 		p.worker.workload.noteAbsence(p.worker.address)

@@ -16,32 +16,38 @@ import (
 )
 
 const (
-	// watchedFor is how long messages count after the last consumer has left, and how long the warning
+	// watchedFor is how long messages count after their wait for the consumers, and how long the warning
 	// outlasts the last of them.
 	watchedFor = time.Minute
-	// maxAbsences bounds the names that each accepted message is compared with.
-	maxAbsences = 100
 
 	advice = "make that route optional, or give the workers a name that no other route matches"
 )
 
 // Watch follows the competing consumers of a table. The zero value is ready for use.
 type Watch struct {
-	// watched lists the names whose last consumer has lately left. It is nil if there are none.
-	watched atomic.Pointer[[]*absence]
+	// A message's path reads these, without the lock.
+	absent     sync.Map      // the absences of the names whose last consumer has lately left, by name
+	absentSize atomic.Int64  // the number of entries in absent
+	generation atomic.Uint64 // of the latest change that was noted; 0 while no name has consumers
 
-	mu        sync.Mutex
-	consumers map[string]int // the number of their routes, by name
-	absences  map[string]*absence
+	mu          sync.Mutex
+	consumers   map[string]int // the number of their routes, by name
+	absences    map[string]*absence
+	longestWait time.Duration
 }
 
-// absence is the record of a name that has been without its consumers.
+// absence is the record of a name that has been without its consumers. Times are in Unix nanoseconds.
 type absence struct {
-	name   string
-	leftAt time.Time // Watch.mu guards it
-
+	leftAt   atomic.Int64
 	accepted atomic.Uint64
-	lastAt   atomic.Int64 // when the latest message was accepted, in Unix nanoseconds
+	lastAt   atomic.Int64 // when the latest message was accepted
+}
+
+// AllowWait makes each absence last at least as long as a message may wait.
+func (w *Watch) AllowWait(wait time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.longestWait = max(w.longestWait, wait)
 }
 
 // NoteChange takes each change of the table, in order.
@@ -55,6 +61,7 @@ func (w *Watch) NoteChange(c *routetable.Change, table *routetable.Snapshot) {
 	for _, r := range c.Added {
 		if name, ok := consumedName(r); ok {
 			w.consumers[name]++
+			w.endAbsence(name)
 		}
 	}
 	for _, r := range c.Removed {
@@ -62,8 +69,16 @@ func (w *Watch) NoteChange(c *routetable.Change, table *routetable.Snapshot) {
 			w.removeConsumer(name, table)
 		}
 	}
-	w.publish()
+	if len(w.consumers) > 0 {
+		w.generation.Store(c.Generation)
+	} else {
+		w.generation.Store(0)
+	}
 }
+
+// Generation returns the table's generation up to which the absences are known. It is 0 if no consumer is left
+// that could begin one. It takes no lock.
+func (w *Watch) Generation() uint64 { return w.generation.Load() }
 
 // consumedName returns the name of a route that leads to competing consumers, here or at a member.
 func consumedName(r *routetable.Route) (name string, ok bool) {
@@ -82,51 +97,55 @@ func (w *Watch) removeConsumer(name string, table *routetable.Snapshot) {
 		return
 	}
 	delete(w.consumers, name)
-	if w.absences[name] == nil && len(w.absences) < maxAbsences && len(copyingRoutes(table, name)) > 0 {
-		w.absences[name] = &absence{name: name}
+	if len(copyingRoutes(table, name)) == 0 {
+		return
 	}
-	if x := w.absences[name]; x != nil {
-		x.leftAt = time.Now()
+	if w.absences[name] == nil {
+		w.absences[name] = &absence{}
+	}
+	w.absences[name].leftAt.Store(time.Now().UnixNano())
+	w.absent.Store(name, w.absences[name])
+	w.absentSize.Add(1)
+}
+
+func (w *Watch) endAbsence(name string) {
+	if _, wasAbsent := w.absent.LoadAndDelete(name); wasAbsent {
+		w.absentSize.Add(-1)
 	}
 }
 
-// Follow ends the watches and the warnings whose time is over. Call it about once a second.
-func (w *Watch) Follow() {
+// Follow ends the absences and the warnings whose time is over, or whose copying route is gone. Call it about
+// once a second.
+func (w *Watch) Follow(table *routetable.Snapshot) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.publish()
-}
-
-func (w *Watch) publish() {
-	var watched []*absence
 	for name, x := range w.absences {
-		if w.consumers[name] == 0 && time.Since(x.leftAt) <= watchedFor {
-			watched = append(watched, x)
-		} else if time.Since(time.Unix(0, x.lastAt.Load())) > watchedFor {
+		if w.consumers[name] == 0 && since(&x.leftAt) <= w.longestWait+watchedFor && len(copyingRoutes(table, name)) > 0 {
+			continue
+		}
+		w.endAbsence(name)
+		if since(&x.lastAt) > watchedFor {
 			delete(w.absences, name)
 		}
 	}
-	if len(watched) == 0 {
-		w.watched.Store(nil)
-	} else {
-		w.watched.Store(new(watched))
-	}
 }
 
-// HasAbsences reports whether NoteAccepted has anything to do. It takes no lock.
-func (w *Watch) HasAbsences() bool { return w.watched.Load() != nil }
+func since(at *atomic.Int64) time.Duration { return time.Since(time.Unix(0, at.Load())) }
 
-// NoteAccepted counts an accepted message for each watched name that it was for. It takes no lock.
-func (w *Watch) NoteAccepted(wasFor func(name string) bool) {
-	watched := w.watched.Load()
-	if watched == nil {
-		return
-	}
-	for _, x := range *watched {
-		if wasFor(x.name) {
-			x.lastAt.Store(time.Now().UnixNano())
-			x.accepted.Add(1)
-		}
+// HasAbsences reports whether any name's consumers have lately left. It takes no lock.
+func (w *Watch) HasAbsences() bool { return w.absentSize.Load() > 0 }
+
+// IsAwaited reports whether the last consumer of a name has left less than wait ago. It takes no lock.
+func (w *Watch) IsAwaited(name string, wait time.Duration) bool {
+	x, ok := w.absent.Load(name)
+	return ok && since(&x.(*absence).leftAt) < wait
+}
+
+// NoteAccepted counts an accepted message for a name, if its consumers have missed it. It takes no lock.
+func (w *Watch) NoteAccepted(name string) {
+	if x, ok := w.absent.Load(name); ok {
+		x.(*absence).lastAt.Store(time.Now().UnixNano())
+		x.(*absence).accepted.Add(1)
 	}
 }
 
@@ -141,7 +160,7 @@ func (w *Watch) Problems(table *routetable.Snapshot) (all []problem.Problem) {
 		}
 		p := problem.Problem{
 			Severity: problem.SeverityWarning, Type: problem.TypeAddress, Name: routetable.MaskUserinfo(name), State: problem.StateCopied,
-			Reason: fmt.Sprintf("while its competing consumers restart, the route %s takes their jobs", nameOf(routes[0])),
+			Reason: fmt.Sprintf("if its competing consumers are away for longer than routeWait, the route %s takes their jobs", nameOf(routes[0])),
 			Advice: safeForms(name, routes),
 		}
 		if missed[name] > 0 {

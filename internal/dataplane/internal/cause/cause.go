@@ -33,7 +33,7 @@ const (
 	Overdue
 	Stalled
 	Aborted
-	Withdrawn // the source or its broker has the message back
+	Withdrawn // the copy was taken back unsent, by its source or for an edit
 	TooLarge
 	Undeliverable
 
@@ -141,7 +141,7 @@ var rules = [Count]Rule{
 	},
 	Stalled:   {State: released, Reroute: true, Outage: true, Drop: DropUnfinished, Text: "the receiver stopped reading"},
 	Aborted:   {State: released, Outage: true, Text: "the message was aborted"},
-	Withdrawn: {State: released, GivenBack: true, Outage: true, Text: "its source has withdrawn it", Member: "fingerpost:member:withdrawn"},
+	Withdrawn: {State: released, GivenBack: true, Outage: true, Text: "it was withdrawn, to be routed again", Member: "fingerpost:member:withdrawn"},
 	TooLarge: {
 		State: Rejection(wire.CondMessageSizeExceeded, "the message exceeds the receiver's max-message-size"), Drop: DropRefused,
 		Letter: LetterRejected,

@@ -12,41 +12,32 @@ const (
 	LongJobFactor = 3
 )
 
-// Keeper says who routes a message again if its copy stops waiting.
-type Keeper uint8
-
-const (
-	Nobody Keeper = iota // the copy fails
-	Source               // the source that has pulled it for an attached receiver
-	Store                // this router, for a sender that has a store of its own
-	Outbox
-)
-
-// Copy is a copy that is not sent yet, or a large one that its hop has stopped reading.
+// Copy is a copy whose timeout has passed. It is not sent yet, or it is a large one that its hop has stopped
+// reading.
 type Copy struct {
-	Keeper        Keeper
 	Timeout       time.Duration
 	HasOwnTimeout bool // a route has set Timeout
-	IsDue         bool // Timeout has passed
 	IsExpired     bool // the message's time to live has passed
 
+	IsRetried    bool // its source or the outbox would send it to the same hop again
+	HasStore     bool // its sender has a store of its own
+	IsAbandoned  bool // that sender has disconnected, and will send the message again
+	IsPreSettled bool // nobody would send it again, so it is lost if it stops waiting
+
 	IsOptional    bool
-	IsPreSettled  bool // nobody would send it again, so it is lost if it stops waiting
-	IsAbandoned   bool // its Store has disconnected, and will send the message again
+	IsUncovered   bool // no sender's credit covers it
 	HoldsUpOthers bool // other required copies of a large message wait for this one
 	IsStopping    bool // the router is about to close, so its sender needs an outcome now
 
-	IsDisplaced  bool // the table no longer leads the message to this hop
-	HasNewRoutes bool // the routes of its address have changed in any way
+	IsDisplaced  bool // the table has not led the message to this hop for Timeout
+	HasNewRoute  bool // an edit has added a route to its group
 	HasIdleRoute bool // another route of its split would take it at once
-	// HasUnseenRoutes means that it may have a better place of which this router does not know.
-	HasUnseenRoutes bool
 }
 
 // Hop is what the router has seen of the copy's hop.
 type Hop struct {
 	IdleFor    time.Duration // the time since it last took or answered a copy
-	HoldsJob   bool          // it is an attached receiver, and may be at work on a copy
+	HoldsJob   bool          // it is an attached receiver or a router, and a worker may be at work on a copy
 	LongestJob time.Duration
 }
 
@@ -57,23 +48,19 @@ func MayWait(c Copy, h Hop) bool {
 	switch {
 	case c.IsExpired:
 		return false
-	case c.Keeper == Store && (c.IsDisplaced || (c.HasNewRoutes && !isMoving)):
-		return false // It follows an edit at once, before later messages overtake it.
-	case !c.IsDue:
-		return true
 	case c.IsPreSettled && !c.HasOwnTimeout && !c.IsOptional && !c.HoldsUpOthers:
 		// It cannot reach a better place. It only must not keep its sender's credit at a hung hop.
 		return isMoving || (isAtWork && !c.IsDisplaced && !c.HasIdleRoute)
 	case c.IsDisplaced, c.HasIdleRoute, c.IsAbandoned:
 		return false
-	case c.Keeper == Source, c.Keeper == Outbox:
+	case c.IsRetried:
 		return true // A timeout would only bring it to the same hop again, behind later messages.
 	case c.HasOwnTimeout, c.IsOptional:
 		return false
-	case c.Keeper == Store:
-		return true
+	case c.HasStore:
+		return isMoving || !c.HasNewRoute
 	case c.HoldsUpOthers, c.IsStopping:
 		return false
 	}
-	return isMoving || (isAtWork && !c.HasUnseenRoutes)
+	return isMoving || (isAtWork && !c.IsUncovered)
 }

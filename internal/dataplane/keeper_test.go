@@ -252,3 +252,26 @@ func TestTheCopiesOfAShovelThatHasLeftTimeOut(t *testing.T) {
 		letters.wantEachOnce(0)
 	})
 }
+
+func TestAShovelIsNotToldWhatItWouldDiscard(t *testing.T) {
+	runSimulated(t, "a large message has no route at a second router", func(t *testing.T) {
+		far := start(t, dataplane.Options{})
+		s := start(t, dataplane.Options{}, "* --> "+far.url).shovel("jobs")
+		sent := []*dispatch{s.put(large("", 5*mib), false)}
+		pass(time.Minute)
+		s.wantOutcomes(sent, "released:1")
+	})
+	runSimulated(t, "a message on an anonymous link has no route", func(t *testing.T) {
+		start(t, dataplane.Options{}).shovel("").mustSend(text("jobs", "0"), "released")
+	})
+	runLayouts(t, "a queue is full", func(t *testing.T, near, far *router) {
+		queue := far.answering("jobs", &wire.State{Kind: wire.Rejected, Error: &wire.Error{Condition: wire.CondResourceLimitExceeded}})
+		pass(time.Second)
+		s := near.shovel("jobs")
+		sent := s.putNumbers(1, false)
+		pass(time.Minute)
+		s.wantOutcomes(sent, "")
+		queue.answerWith(isAccepted)
+		s.wantAccepted(sent...)
+	})
+}

@@ -1,0 +1,55 @@
+package dataplane
+
+import "slices"
+
+// A name may have competing consumers, and a route that copies each of its messages:
+//
+//	jobs --> amqp://broker/audit      workers are attached to jobs
+//
+// While the workers restart, that route alone would accept their jobs. So a message that somebody awaits is held
+// until a worker attaches, or until the route wait has passed since the last one left. It then goes on, since the
+// name may have moved to the broker. Package absentworkers knows the names and the times.
+
+// holdForWorkers holds a message whose plan p lacks workers that are expected back, and reports whether it did.
+// The caller holds the lock.
+func (l *inboundLink) holdForWorkers(d *delivery, p *plan) bool {
+	n := l.conn.node
+	watch := &n.observer.absentWorkers
+	if l.link == nil || d.Settled || !p.hasReceiver() || !l.mayHold(d) {
+		return false
+	}
+	// The watch learns of a change a moment after the table has published it.
+	if known := watch.Generation(); known != 0 && known < l.plans.generation && p.hasChangedSince(d, n.table.Snapshot(), known) {
+		l.hold(heldMessage{delivery: d, why: heldForBacklog})
+		return true
+	}
+	if !watch.HasAbsences() || !l.awaitsWorkers(d, p) {
+		return false
+	}
+	switch {
+	case l.kind == sourceLink:
+		l.source().holdForReceiver(d)
+	case l.hasTarget:
+		l.hold(heldMessage{delivery: d, why: heldForWorkers})
+	case !d.hasArrived(): // A held stream would close its session's window.
+		d.stream.deferUntilWhole()
+	default: // The link's other addresses pass.
+		d.releaseCredit()
+		l.hold(heldMessage{delivery: d, why: heldForReceiver})
+	}
+	return true
+}
+
+func (l *inboundLink) awaitsWorkers(d *delivery, p *plan) bool {
+	n := l.conn.node
+	wait := l.routeWait()
+	if wait == forever {
+		wait = n.options.RouteWait
+	}
+	lacksWorkers := func(p *plan) bool {
+		return slices.ContainsFunc(p.appendNames(make([]string, 0, 8), &d.Message), func(name string) bool {
+			return n.observer.absentWorkers.IsAwaited(name, wait)
+		})
+	}
+	return lacksWorkers(p) && (!p.hasOptional || lacksWorkers(l.requiredPlan(d, p)))
+}
