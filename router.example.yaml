@@ -41,7 +41,7 @@ listeners:
     streaming: true               # forward messages over 1 MiB while they are still arriving
     routeWait:                    # wait for a route; default: limits.routeWait, and no limit for a shovel
     rejectFailures: null          # true: no sender is told released or modified; false: all are
-    routeBy: ""                   # to: a message's to decides even if its link's target has a route
+    routeBy: ""                   # to: a message's to decides in place of its link's target
     idleTimeout:                  # heartbeat interval; any value turns the early close off; a home has its own
     home: ""                      # a link route that takes all unclaimed links; routectl needs a listener without one
     otherProtocols: ""            # home relays AMQP 0-9-1, Core, OpenWire, STOMP and MQTT to the home

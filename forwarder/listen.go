@@ -45,8 +45,9 @@ type ListenOptions struct {
 	// PassFailures gives it to none. It cannot be combined with RejectFailures.
 	PassFailures bool
 	// RouteBy says which address decides if a message has a "to", and its link another target. If it is
-	// empty, the target decides if it has a route that is neither optional nor a fallback. With "target", a
-	// fallback counts too. With "to", the message's own address decides if it has a route.
+	// empty, the target does; but that of a router or a Messenger only if it has a route that is neither
+	// optional nor a fallback. With "target", their fallbacks count too. With "to", the message's own
+	// address decides if it has a route, whoever sends it.
 	RouteBy string
 	// RouteWait replaces Options.RouteWait for the senders of this listener, unless it is 0. A negative
 	// value turns waiting off. It also bounds the wait of senders with a store of their own.

@@ -74,6 +74,17 @@ func TestAMessageGoesWhereItsLinkSays(t *testing.T) {
 			s.forward("in", "out")
 			s.deliver(addressedClients(), "in", "in", "out")
 		},
+		"a Messenger's own route names a target that the router does not know": func(s *plainSite) {
+			s.start(rows("OTHER", "null"))
+			s.attach("COLOSSUS", acceptIt)
+			s.deliver(map[string]plainSender{protonsMessenger: sendByProgram(pythonProgram, "defaults/send.py", "routed")}, "COLOSSUS", "COLOSSUS")
+		},
+		"a route names a target that the second router does not know": func(s *plainSite) {
+			other := s.second(rows("OTHER", "null"))
+			s.attachAt(other, "COLOSSUS")
+			s.start(rows("COLOSSUS", other.url()+"/in"))
+			s.deliver(addressedClients(), "COLOSSUS", "COLOSSUS")
+		},
 		"two names at a second router": func(s *plainSite) {
 			other := s.second(rows("OTHER", "null"))
 			s.attachAt(other, "trades")

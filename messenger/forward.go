@@ -20,8 +20,9 @@ import (
 // Forward sends a received message on by the table, and settles the delivery with the outcome that
 // a router would give. It does not wait for that outcome, and blocks only as [Messenger.Put] does.
 //
-// As at a router, the message is routed by the target of its link if that has a route, and otherwise
-// by its own address. A subscription's source is used only if that address has none. Changes to
+// As at a router, the message is routed by the target of its link. Its own address decides if the link
+// has no target, or if a router or a Messenger has sent it and the target has no route. A subscription's
+// source is used only if the message's own address has no route. Changes to
 // d.Message have no effect: the bare message is sent as it arrived. Only the table is used, so an
 // address without a route is rejected with amqp:not-found even if it names a host. So is a fan-out
 // of which one required name has no route, and the other names then get no copy. A message in a
@@ -170,7 +171,7 @@ func (d *Delivery) onwardAddress(table *routetable.Snapshot, e *encoded) string 
 	to := string(e.sections.ToText(e.payload))
 	if d.link.sub != nil {
 		target = d.link.sub.source
-	} else if target != "" && target != to && table.TargetDecides(target) {
+	} else if target != "" && target != to && (!d.link.senderHasTable || table.TargetDecides(target)) {
 		return target
 	}
 	_, routed, _ := table.Route(nil, routetable.Envelope{To: to, HasTo: e.sections.HasTo, Target: target, HasTarget: target != "", Property: e.property})

@@ -1,13 +1,16 @@
 package messenger_test
 
 import (
+	"strings"
 	"testing"
+
+	"github.com/Azure/go-amqp"
 
 	"github.com/fingerpost/fingerpost/messenger"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-func TestForwardGoesByTheLinksTargetIfItHasARoute(t *testing.T) {
+func TestForwardGoesByAMessengersTargetIfItHasARoute(t *testing.T) {
 	node, url, _ := startNode(t, messenger.Options{})
 	receiver := newMessenger(t, messenger.Options{})
 	last := listen(t, receiver)
@@ -29,5 +32,21 @@ func TestForwardGoesByTheLinksTargetIfItHasARoute(t *testing.T) {
 			t.Errorf("on a link to %s: the message to %q has arrived at %q, want %q", target, d.Message.Address, d.LinkTarget(), want)
 		}
 		d.Accept()
+	}
+}
+
+func TestForwardAlwaysGoesByAnApplicationsTarget(t *testing.T) {
+	node, url, _ := startNode(t, messenger.Options{})
+	add(t, node, "orders", "null")
+	conn, err := amqp.Dial(within(t), url, nil)
+	must(t, err)
+	defer conn.Close()
+	session, err := conn.NewSession(within(t), nil)
+	must(t, err)
+	sender, err := session.NewSender(within(t), "unknown", nil)
+	must(t, err)
+	err = sender.Send(within(t), &amqp.Message{Properties: &amqp.MessageProperties{To: new("orders")}, Value: "x"}, nil)
+	if err == nil || !strings.Contains(err.Error(), `no route matches "unknown"`) {
+		t.Errorf("got %v, want a rejection for the link's target", err)
 	}
 }

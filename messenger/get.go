@@ -300,6 +300,7 @@ type inlink struct {
 	asked    *wire.Source // what a subscription has asked for
 
 	rejectsFailures bool // the peer of a listener may take released and modified for success
+	senderHasTable  bool // the peer of a listener is a router or a Messenger
 
 	// Set when the peer accepts a subscription's link.
 	readsInPlace bool // the source is a stream, or is browsed

@@ -164,6 +164,7 @@ func (c *conn) attachSender(l *engine.Link) {
 	}
 	in := &inlink{conn: c, prefetch: c.messenger.options.Prefetch, window: c.messenger.options.Prefetch, by: c.by, target: t.Address, link: l}
 	in.rejectsFailures = !product.ReadsFailures(c.transport.Engine.Remote(), l.Remote().Source)
+	in.senderHasTable = product.HasTable(c.transport.Engine.Remote(), l.Remote())
 	l.Context = in
 	answer := *t
 	l.Accept(l.Remote().Source, &answer, 0, engine.AttachOptions{})

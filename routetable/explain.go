@@ -1,6 +1,7 @@
 package routetable
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -101,18 +102,15 @@ type Explained struct {
 }
 
 // Explain says which routes fit addr, what they expand it to, and where the message would go. addr is
-// a message's to, and target is its link's target or empty. The routes of target are explained
-// if it decides (see [Snapshot.TargetDecides]), or if addr matches no route. property is as for LookupInto.
+// a message's to, and target is its link's target or empty. As on an application's link, a target decides
+// in place of addr. property is as for LookupInto.
 //
 // The routes are in table order, whether they are used or not. The lists are never nil. Hops holds
 // "null" only if it would otherwise be empty.
 func (s *Snapshot) Explain(addr, target string, property func(string) (string, bool)) *Explanation {
 	x := &Explanation{Address: addr, Revision: s.revision, Matches: []Explained{}, Hops: []string{}}
 	property = withTo(property, addr)
-	first := addr
-	if target != "" && s.TargetDecides(target) {
-		first = target
-	}
+	first := cmp.Or(target, addr)
 	groups, routed, ok := s.Route(nil, Envelope{To: first, HasTo: first == addr, Target: target, HasTarget: target != "", Property: property})
 	if !ok && len(groups) == 0 {
 		routed = first

@@ -7,10 +7,10 @@ import (
 	"github.com/fingerpost/fingerpost/internal/route/address"
 )
 
-// TargetDecides reports whether the messages of a link are routed by its target, whatever their own
-// address. That holds if a route fits the target that is neither optional nor a fallback, even one whose
-// predicate declines a message. It also holds for a topic, a reply address, and a name whose receivers
-// have left: a message must not take another way only because nobody reads at the moment.
+// TargetDecides reports whether the messages that a router or a Messenger sends on a link are routed by its
+// target, whatever their own address. That holds if a route fits the target that is neither optional nor a
+// fallback, even one whose predicate declines a message. It also holds for a topic, a reply address, and a
+// name whose receivers have left: a message must not take another way only because nobody reads at the moment.
 //
 // It serves the router itself.
 func (s *Snapshot) TargetDecides(target string) bool {

@@ -7,7 +7,7 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-func TestExplainGoesByATargetThatDecides(t *testing.T) {
+func TestWhichTargetsOfARouterDecide(t *testing.T) {
 	table := routetable.New()
 	edited := func(_ routetable.Change, err error) {
 		t.Helper()
@@ -23,14 +23,14 @@ func TestExplainGoesByATargetThatDecides(t *testing.T) {
 	edited(table.Add("last.*", "null", routetable.WithFallback(true), routetable.WithSelector("n = 1")))
 	edited(table.Add("deleted", "amqp://out"))
 	edited(table.Delete("deleted", "amqp://out"))
-	decisive := []string{"any.x", "picky", "topic:news"}
-	for _, target := range append(decisive, "in", "tapped", "last.x", "deleted", "unknown") {
-		want := ""
-		if slices.Contains(decisive, target) {
-			want = target
+	decisive := []string{"any.x", "picky", "topic:news", "in"}
+	for _, target := range append(decisive, "tapped", "last.x", "deleted", "unknown") {
+		s := table.Snapshot()
+		if got := s.TargetDecides(target); got != slices.Contains(decisive, target) {
+			t.Errorf("the target %s decides: %t", target, got)
 		}
-		if got := table.Snapshot().Explain("in", target, nil).Routed; got != want {
-			t.Errorf("with the target %s: routed by %q, want %q", target, got, want)
+		if got := s.Explain("own", target, nil).Routed; got != target {
+			t.Errorf("an application's message on a link to %s is routed by %q", target, got)
 		}
 	}
 }

@@ -103,8 +103,6 @@ type RouteObserver interface {
 	WarnOfAbsentWorkers(edited []*routetable.Route, after *routetable.Snapshot) []routetable.Warning
 	// UnroutedSenders returns the senders whose address has never had a route.
 	UnroutedSenders() []UnroutedSender
-	// Detours returns a warning for each link target that a client's messages pass by.
-	Detours() []problem.Problem
 	// CausedSeries returns the totals of the configured routes that have metrics of their own.
 	CausedSeries() []CausedSeries
 	// ReceiverFailures returns the copies that this router's receivers have not accepted, for a bounded

@@ -140,8 +140,8 @@ type Listener struct {
 	// Without it, those that do not list both outcomes. Default: not set.
 	RejectFailures *bool `yaml:"rejectFailures"`
 	// RouteBy says [which address decides](amqp.md#sending) if a message has a `to`, and its link
-	// another target: `target` or `to`. The other is used if that one has no route. It holds for the
-	// links of routers too. Default: the target, unless it has only a fallback.
+	// another target. With `to`, that address does if it has a route. `target` matters only for the
+	// links of routers and Messengers. Default: the target.
 	RouteBy string `yaml:"routeBy"`
 	// RouteWait replaces `limits.routeWait` for the AMQP senders of this listener. `0s` turns waiting
 	// off. Unlike that key, it also bounds the wait of [senders with a

@@ -149,7 +149,7 @@ func explainCommand(r *run) *cobra.Command {
 	}
 	c.Flags().StringArrayVar(&properties, "property", nil,
 		"message property `K=V` for the routes' --selector, --when and --hash-key; K:int, K:float or K:bool gives it a type; may be repeated")
-	c.Flags().StringVar(&q.target, "target", "", "the sending link's `TARGET`, which decides if it has a route")
+	c.Flags().StringVar(&q.target, "target", "", "the sending link's `TARGET`, which decides in place of ADDRESS")
 	return c
 }
 
@@ -172,12 +172,8 @@ func drawExplanation(p *printer, x explanation, q question) {
 	defer drawLinks(p, x.Links)
 	if len(x.Matches) == 0 {
 		text := strconv.Quote(x.Address) + ": no route matches"
-		switch {
-		case q.target == "":
-		case x.Routed == q.target:
+		if x.Routed != "" && x.Routed == q.target {
 			text = fmt.Sprintf("the link's target, %q, decides, and not the address %q: it has no receiver", q.target, x.Address)
-		default:
-			text += ", nor is there one for the target " + strconv.Quote(q.target)
 		}
 		if len(x.Address) > routetable.MaxTextBytes {
 			text = fmt.Sprintf("an address of %d bytes matches nothing: at most %d KiB", len(x.Address), routetable.MaxTextBytes>>10)
@@ -195,14 +191,11 @@ func drawExplanation(p *printer, x explanation, q question) {
 	}
 	defer drawNear(p, x)
 	defer drawUnused(p, x)
-	switch {
-	case q.target == "" || q.target == x.Address:
-	case x.Routed == q.target:
+	switch x.Routed {
+	case "":
+	case q.target:
 		p.line(fmt.Sprintf("the link's target, %q, decides, and not the address %q", q.target, x.Address))
 	default:
-		p.line(fmt.Sprintf("the link's target, %q, has no route that decides: using the address %q", q.target, x.Address))
-	}
-	if x.Routed != "" && x.Routed != q.target {
 		p.line(fmt.Sprintf("no required route matches %s: using the name in it, %s", strconv.Quote(x.Address), strconv.Quote(x.Routed)))
 	}
 	p.columns("USED", "GROUP", "PICK", "PATTERN", "ADDRESS", "CAPTURES", "HOP", "ROLE")

@@ -41,7 +41,7 @@ func TestADryRunPrintsTheDiffAndTheReroutedAddresses(t *testing.T) {
 			"dry run: 1 added",
 		}},
 		{"a message stays with its link's target", "apply", "add own amqp://c", []string{"no recently seen address would go elsewhere"}},
-		{"a message leaves a target that loses its route", "apply", "add own amqp://c\ndelete-pattern same", []string{"own      null  amqp://c"}},
+		{"a message stays with a target that loses its route", "apply", "add own amqp://c\ndelete-pattern same", []string{"own      null  unrouted"}},
 		{"a target carries its messages along", "apply", "delete-pattern same", []string{
 			"recently seen addresses that would go elsewhere: 2 of 6",
 			"ADDRESS  NOW   AFTERWARDS",

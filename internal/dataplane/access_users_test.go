@@ -89,7 +89,7 @@ func TestEachMessageOfAnAnonymousLinkIsLookedAt(t *testing.T) {
 // A message that waits for a row is not let through by a row that the client may not use.
 func TestAWaitingMessageIsLookedAtAgain(t *testing.T) {
 	r := start(t, dataplane.Options{Access: dataplane.Access{Users: people(t, users.User{Name: "alice", Send: []string{"later", "b"}})}})
-	s, err := sessionOf(t, r.loginAs("alice")).NewSender(within(t), "later", nil)
+	s, err := sessionOf(t, r.routingBy("to").loginAs("alice")).NewSender(within(t), "later", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -616,7 +616,7 @@ func TestAPlaceThatTurnsUsAwayIsNotBack(t *testing.T) {
 
 func TestTargetsWithoutNumberShareSomeLinksToAHop(t *testing.T) {
 	r := start(t, dataplane.Options{}, "far --> "+start(t, dataplane.Options{}, "far --> null").url)
-	session := r.session()
+	session := r.routingBy("to").session()
 	for i := range 400 {
 		if err := mustSender(t, session, fmt.Sprint("t", i)).Send(within(t), message("far", "x"), nil); err != nil {
 			t.Fatal(err)

@@ -257,9 +257,10 @@ func (m *Message) letterText(key string) string {
 
 // isRoutedAsDeadLetter reports whether the message is a dead letter for which the previous router
 // has supplied the name to route by. A source's letter that is routed by its job's address is that job again.
+// A letter that an application sends on has a name too, but no need.
 func (m *Message) isRoutedAsDeadLetter() bool {
 	name := m.extras().naming.given
-	if name == "" || !m.isDeadLetter() {
+	if name == "" || !m.needsReceiver() || !m.isDeadLetter() {
 		return false
 	}
 	return m.letterText(deadletter.SourceKey) == "" || m.letterText(deadletter.AddressKey) != name

@@ -162,12 +162,12 @@ func (l *inboundLink) countPasses(via []byte) int {
 
 // targetWins reports whether a returning message is routed by its link's target instead of by its
 // own address. The target usually wins, since the message's own address is usually the one by which
-// it left this router.
+// it left this router. That matters only where the target does not decide anyway (routeby_target.go).
 //
 // If the target has no route, the message's own address is used, provided that it has a route and
 // that the message was not routed by it before. If the message was routed by it before and comes
 // from another router, that address is used too, so that the loop is rejected at once. A message
-// from any other sender, such as a broker's queue, waits for the target to get a route.
+// from any other sender, such as a Messenger that reads a queue, waits for the target to get a route.
 func (c *conn) targetWins(l *inboundLink, d *delivery) bool {
 	if !l.hasTarget || l.kind != senderLink {
 		return false

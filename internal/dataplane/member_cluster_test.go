@@ -230,12 +230,12 @@ func TestAStuckReceiverAtAMemberHoldsUpNoOtherAddress(t *testing.T) {
 	mixed.mustSend(body("free", 1), "accepted")
 
 	for range 3 { // Links with one target share a link between the members.
-		s := c[0].send("shared")
+		s := c[0].sendAsRouter("shared")
 		for s.put(body("stuck", 1), false); len(s.sent) < 20; {
 			s.put(body("stuck", 1), false)
 		}
 	}
-	c[0].send("shared").mustSend(body("free", 1), "accepted")
+	c[0].sendAsRouter("shared").mustSend(body("free", 1), "accepted")
 
 	other := 0 // This target has the hash of the next sender's.
 	for crc32.ChecksumIEEE(fmt.Append(nil, other))%255 != crc32.ChecksumIEEE([]byte("stuck"))%255 {
@@ -244,7 +244,7 @@ func TestAStuckReceiverAtAMemberHoldsUpNoOtherAddress(t *testing.T) {
 	for s := c[0].send("stuck"); len(s.sent) < 40; {
 		s.put(body("", 1), true)
 	}
-	c[0].send(fmt.Sprint(other)).mustSend(body("free", 1), "accepted")
+	c[0].sendAsRouter(fmt.Sprint(other)).mustSend(body("free", 1), "accepted")
 }
 
 func TestLargeAndOpaqueMessagesCrossMembers(t *testing.T) {

@@ -52,8 +52,7 @@ func (n *Node) isInLastStep() bool {
 // router's dead letter. Work that is under way may wait for those.
 func (l *inboundLink) isNewWork(d *delivery) bool {
 	isReply := strings.HasPrefix(view(l.wholeAddress(d)), replyPrefix)
-	isLetter := d.extras().naming.given != "" && !d.needsReceiver()
-	return l.kind == senderLink && !isReply && !isLetter
+	return l.kind == senderLink && !isReply && !d.isRoutedAsDeadLetter()
 }
 
 // finishWork takes the steps above. It returns when no copy is in flight, or when ctx ends.

@@ -2,36 +2,34 @@ package dataplane
 
 import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/amqp/routeby"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // A message may name one address in its "to", and its link another. The message is never changed, so "to"
 // is often old: a worker sends a received message on, or an earlier router's route names a new target.
-// The link's target therefore decides if it has a route (routetable.Snapshot.TargetDecides), and
-// otherwise the message's own address does. The rule is the same for clients and for routers.
 //
-//	ListenOptions.RouteBy    the target decides
-//	""                       if it has a route; otherwise status warns: see noteDetour
-//	"target"                 also if it has only a fallback, and then at the next routers too
-//	"to"                     only if the message's own address has no route
+// On an application's link the target therefore decides, and replaces "to" at later routers. A router or a
+// Messenger has chosen its link by a route such as COLOSSUS --> amqp://b/in, and may mean "to" to be
+// looked up again. So its target decides only if that has a route (routetable.Snapshot.TargetDecides).
 //
-// If the target decides, and its route leads to a bare host, the link to that host has the same target.
+// If such a target decides, and its route leads to a bare host, the link to that host has the same target.
 // The next router then applies the rule to the same two names.
 
-// lookupOrder says which of a message's two addresses its link tries first.
+// lookupOrder says when a link's target outranks the own address of its messages.
 type lookupOrder uint8
 
 const (
-	toFirst lookupOrder = iota
-	targetFirst
-	targetInsists // RouteBy is "target"
+	toFirst       lookupOrder = iota // never: the link has no target, or RouteBy is "to"
+	targetFirst                      // if it has a route: the sender is a router or a Messenger
+	targetInsists                    // RouteBy is "target": a fallback counts too, and later routers follow
+	targetOnly                       // always, and later routers follow: the sender is an application
 )
 
 // linkLookup is the part of inboundLink that this file writes.
 type linkLookup struct {
-	order        lookupOrder
-	notesDetours bool
+	order lookupOrder
 
 	// These save a lookup of the target for each message.
 	isDecisive bool
@@ -40,18 +38,15 @@ type linkLookup struct {
 
 // chooseOrder sets the order of a link that a peer attaches.
 func (l *inboundLink) chooseOrder(link *engine.Link) {
-	if l.kind != senderLink || !l.hasTarget {
-		return
-	}
-	switch c := l.conn; c.client.routeBy {
-	case routeby.Target:
+	switch c := l.conn; {
+	case l.kind != senderLink, !l.hasTarget, c.client.routeBy == routeby.To:
+		l.lookup.order = toFirst
+	case !c.claimsRouter() && !product.HasTable(c.transport.Engine.Remote(), link.Remote()):
+		l.lookup.order = targetOnly
+	case c.client.routeBy == routeby.Target:
 		l.lookup.order = targetInsists
-	case "":
-		// A Messenger means its "to" to be looked up again. It gives both ends of its link the same address.
-		source := link.Remote().Source
-		isMessenger := source != nil && source.Address == l.target && !c.claimsRouter()
+	default:
 		l.lookup.order = targetFirst
-		l.lookup.notesDetours = !isMessenger
 	}
 }
 
@@ -59,7 +54,7 @@ func (l *inboundLink) chooseOrder(link *engine.Link) {
 // called before a message's plan is looked up. The caller holds the lock.
 func (l *inboundLink) putTargetFirst(d *delivery) {
 	if l.isTargetFirst(&d.Message) {
-		d.ensureExtras().naming.preferTarget(l.target, l.lookup.order == targetInsists)
+		d.ensureExtras().naming.preferTarget(l.target, l.lookup.order != targetFirst)
 	}
 }
 
@@ -72,12 +67,12 @@ func (l *inboundLink) isTargetFirst(m *Message) bool {
 	if !hasTo || string(to) == l.target {
 		return false
 	}
+	if l.lookup.order == targetOnly || l.checkTarget() {
+		return true
+	}
 	// The table forgets that a receiver has left when the next one comes. If that happens during the
 	// check, the first answer has seen neither of them.
-	if !l.checkTarget() {
-		return l.checkTarget()
-	}
-	return true
+	return l.checkTarget()
 }
 
 // checkTarget brings isDecisive up to date with the table, and returns it.
@@ -98,14 +93,4 @@ func (l *inboundLink) isTargetDecisive(s *routetable.Snapshot) bool {
 	hasLostReceiver := last != nil && last.address == l.target && last.hasLostReceiver()
 	return s.TargetDecides(l.target) || hasLostReceiver || l.targetNeedsNoRoute() ||
 		(l.lookup.order == targetInsists && l.targetHasRoute())
-}
-
-// noteDetour records a detour, of which status warns. A message makes a detour if its link's target has no
-// route, and its plan p is for another name. It is called only for sampled messages. The caller holds the
-// lock.
-func (l *inboundLink) noteDetour(d *delivery, p *plan) {
-	address := p.addressOf(&d.Message)
-	if p.isFound() && targetFor(address, "") != l.target && address != l.target {
-		l.conn.node.observer.detours.Note(l.target, address, l.conn.senderName().String())
-	}
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/absentworkers"
-	"github.com/fingerpost/fingerpost/internal/dataplane/internal/detour"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/downroute"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/missedroute"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/standby"
@@ -17,13 +16,12 @@ import (
 )
 
 // routeObserver joins the node to the packages that watch routes. It is the node's
-// admin.RouteObserver. The path of a message comes here only from noteDetour and fanout_report.go.
+// admin.RouteObserver. The path of a message comes here only from fanout_report.go.
 type routeObserver struct {
 	node          *Node
 	failures      failshare.Watch
 	standbys      *standby.Watch
 	down          downroute.Watch
-	detours       detour.Watch
 	missed        missedroute.Watch
 	absentWorkers absentworkers.Watch
 }
@@ -75,8 +73,6 @@ func (o *routeObserver) Observe(table *routetable.Snapshot) admin.RouteView { re
 func (o *routeObserver) DownStandbys() []problem.Problem { return o.standbys.Problems() }
 
 func (o *routeObserver) DownRoutes() []problem.Problem { return o.down.Problems() }
-
-func (o *routeObserver) Detours() []problem.Problem { return o.detours.Problems() }
 
 func (o *routeObserver) Outliers() (all []problem.Problem) {
 	for _, v := range o.newView(o.node.table.Snapshot()).lookAtFailures().Outliers() {

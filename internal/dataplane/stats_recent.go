@@ -75,13 +75,10 @@ func (l *inboundLink) noteAddress(d *delivery, p *plan) {
 	// Reply addresses are many and short-lived, and would displace the others.
 	if len(to)+len(l.target) <= maxPlanName && (hasTo || l.hasTarget) && !strings.HasPrefix(view(to), replyPrefix) {
 		target := l.target
-		if hasTo && l.lookup.order == toFirst && p.isFound() && p.addressOf(&d.Message) != target {
-			target = "" // A dry run would put the target first.
+		if hasTo && p.isFound() && p.addressOf(&d.Message) != target {
+			target = "" // A dry run would go by the target.
 		}
 		l.conn.node.stats.recent.add(to, hasTo, target, at)
-		if hasTo && l.lookup.notesDetours {
-			l.noteDetour(d, p)
-		}
 	}
 }
 

@@ -81,7 +81,7 @@ func originOf(table *routetable.Snapshot, p problem.Problem) origin {
 		return originOfName(table, p.Name)
 	case p.Type == problem.TypeRoute && p.Awaits.Name != "":
 		return originOfName(table, p.Awaits.Name)
-	case p.Type == problem.TypeRoute && p.State != problem.StateBypassed:
+	case p.Type == problem.TypeRoute:
 		return originOfRoute(table, p.Pattern, p.Address)
 	}
 	return own

@@ -110,7 +110,6 @@ type Destination struct{ Name, Hop string }
 
 // These are the states of the problems that a RouteObserver finds.
 const (
-	StateBypassed    = "bypassed"
 	StateCopied      = "copied"
 	StateDegraded    = "degraded"
 	StateFailing     = "failing"

@@ -488,8 +488,7 @@ func (t *Topology) problems() []problem.Problem {
 		all[i].Also = "" // It may have the reasons of other problems, and so may the advice and the details.
 		all[i].Advice = ""
 		all[i].Details = nil
-		namesClient := p.State == problem.StateBypassed
-		if namesClient || slices.Contains(private, p.Type) || (p.Type == problem.TypeMember && !cluster.State(p.State).IsAbsent()) {
+		if slices.Contains(private, p.Type) || (p.Type == problem.TypeMember && !cluster.State(p.State).IsAbsent()) {
 			all[i].Reason = "a viewer can read the reason at /api/v1/problems"
 			all[i].Error = ""
 			all[i].Summary = ""

@@ -24,6 +24,13 @@ func isFingerpost(open *wire.Open) bool {
 	return name == "fingerpost" || name == "fingerpost messenger" || strings.HasPrefix(open.ContainerID, "routectl-")
 }
 
+// HasTable reports whether a sender has chosen its link by a routing table of its own: it is a router of
+// ours, or a Messenger. Proton's Messenger names no product, but gives all its sending links one name.
+func HasTable(open *wire.Open, link *wire.Attach) bool {
+	name := nameOf(open)
+	return name == "fingerpost" || name == "fingerpost messenger" || link.Name == "sender-xxx"
+}
+
 // shovelName begins the product name of the Erlang client on which RabbitMQ's shovel is built.
 // RabbitMQ 3 adds "from the RabbitMQ Project". The name "RabbitMQ" is that of the Java client.
 const shovelName = "AMQP 1.0 client"

@@ -263,11 +263,16 @@ func (f *flight) enter(at position) fate {
 	return result
 }
 
-// lookUpFirst routes a message by its own address or by its link's target, in the order of its listener.
+// lookUpFirst routes a message by its own address or by its link's target, as its sender and listener say.
 func (f *flight) lookUpFirst(at position) fate {
 	routeBy := f.settings[at.node].routeBy
+	isFromApplication := at.last == nil
 	var may, must bool
-	if routeBy != "to" && at.target != "" && at.name != "" && at.name != at.target {
+	switch {
+	case routeBy == "to", at.target == "", at.name == "", at.name == at.target:
+	case isFromApplication:
+		may, must = true, true
+	default:
 		may, must = f.targetDecides(at, routeBy == "target")
 	}
 	if !may {
@@ -275,7 +280,7 @@ func (f *flight) lookUpFirst(at position) fate {
 	}
 	decided := at
 	decided.byTarget = true
-	if routeBy == "target" { // The next node goes by the same name.
+	if isFromApplication || routeBy == "target" { // The next node goes by the same name.
 		decided.name = at.target
 	}
 	byTarget := f.lookUp(decided, false, at.target)
@@ -285,7 +290,7 @@ func (f *flight) lookUpFirst(at position) fate {
 	return byTarget.or(f.lookUp(at, false, at.name, at.target))
 }
 
-// targetDecides reports whether a link's target may have decided, and whether it must have. A name that has
+// targetDecides reports whether the target of a node's link may have decided, and whether it must have. A name that has
 // had a receiver only may, since a node that restarts forgets it.
 func (f *flight) targetDecides(at position, countsFallbacks bool) (may, must bool) {
 	if strings.HasPrefix(at.target, "topic:") {

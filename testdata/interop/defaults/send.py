@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""send.py blocking|events|messenger URL ADDRESS BODY sends one message with an API of Qpid Proton.
+"""send.py blocking|events|messenger|routed URL ADDRESS BODY sends one message with an API of Qpid Proton.
 
 Each API keeps its defaults. The program prints what it then believes: "delivered", "failed", or
 "unknown" if the API has sent the message pre-settled.
@@ -58,15 +58,19 @@ class Bytes(ctypes.Structure):
     _fields_ = (("size", ctypes.c_size_t), ("start", ctypes.c_char_p))
 
 
-def send_by_messenger(url: str, address: str, body: str) -> str:
+def send_by_messenger(url: str, address: str, body: str, target: str = "") -> str:
     """Calls the C library, since Proton's Python package no longer has a Messenger."""
     lib = ctypes.CDLL("libqpid-proton.so.11")
     for function in (lib.pn_messenger, lib.pn_message, lib.pn_message_body):
         function.restype = ctypes.c_void_p
     messenger = ctypes.c_void_p(lib.pn_messenger(None))
     message = ctypes.c_void_p(lib.pn_message())
+    if target:
+        lib.pn_messenger_route(messenger, address.encode(), f"{url}/{target}".encode())
+    else:
+        address = f"{url}/{address}"
     lib.pn_messenger_start(messenger)
-    lib.pn_message_set_address(message, f"{url}/{address}".encode())
+    lib.pn_message_set_address(message, address.encode())
     lib.pn_data_put_string(ctypes.c_void_p(lib.pn_message_body(message)), Bytes(len(body), body.encode()))
     if lib.pn_messenger_put(messenger, message) < 0 or lib.pn_messenger_send(messenger, -1) < 0:
         return "failed"
@@ -74,7 +78,12 @@ def send_by_messenger(url: str, address: str, body: str) -> str:
     return "unknown"
 
 
-APIS = {"blocking": send_blocking, "events": send_with_events, "messenger": send_by_messenger}
+def send_by_route(url: str, address: str, body: str) -> str:
+    """Sends by the Messenger's own route ADDRESS --> URL/in."""
+    return send_by_messenger(url, address, body, "in")
+
+
+APIS = {"blocking": send_blocking, "events": send_with_events, "messenger": send_by_messenger, "routed": send_by_route}
 
 if __name__ == "__main__":
     print(APIS[sys.argv[1]](*sys.argv[2:]))
