@@ -117,17 +117,33 @@ func (q *sendQueue) moveForGood(c *outCopy) bool {
 	return q.move(c)
 }
 
-// moveWaiting lets the waiting copies choose again if the endpoint is down. It takes the lock.
-func (ep *endpoint) moveWaiting() {
+// moveIfDisplaced is move for a copy whose hop is up. It leaves only if an edit has taken its route.
+func (q *sendQueue) moveIfDisplaced(c *outCopy) bool {
+	if c.to.route == nil {
+		return false
+	}
+	table := q.messenger.routes.Snapshot()
+	isPresent := func(r *routetable.Route) bool {
+		now := table.Row(r.ID)
+		return now != nil && now.Address == r.Address
+	}
+	return !(isPresent(c.to.route) && isPresent(c.to.outer)) && q.move(c)
+}
+
+// moveWaiting lets the waiting copies choose again if the endpoint is down, or their route is gone. It
+// takes the lock.
+func (ep *endpoint) moveWaiting(isEdited bool) {
 	ep.mu.Lock()
 	defer ep.mu.Unlock()
-	if !ep.down.Load() {
-		return
-	}
 	for _, q := range ep.queues {
-		q.waiting.removeIf(q.move)
-		if ep.messenger.closing.Load() {
-			q.giveUpIf(func(c *outCopy) bool { return c.to.optional }, ErrClosed)
+		switch {
+		case ep.down.Load():
+			q.waiting.removeIf(q.move)
+			if ep.messenger.closing.Load() {
+				q.giveUpIf(func(c *outCopy) bool { return c.to.optional }, ErrClosed)
+			}
+		case isEdited:
+			q.waiting.removeIf(q.moveIfDisplaced)
 		}
 	}
 }

@@ -23,6 +23,7 @@ type conn struct {
 	address   string    // the host and port that we dialled
 
 	isAtRabbitMQ bool // set when the connection opens
+	isAtBroker   bool // likewise; a broker answers without waiting for a worker
 	isAtArtemis  bool // likewise
 
 	// Guarded by the connection's lock.
@@ -95,6 +96,7 @@ func (c *conn) Opened() {
 	c.replyLinks = map[replyKind]*inlink{}
 	c.isAtRabbitMQ = product.Of(c.transport.Engine.Remote()) == product.RabbitMQ
 	c.isAtArtemis = product.Of(c.transport.Engine.Remote()) == product.Artemis
+	c.isAtBroker = product.Of(c.transport.Engine.Remote()) != ""
 	c.endsSessions = c.isAtRabbitMQ
 	if c.endpoint != nil {
 		c.endpoint.opened(c)
@@ -184,7 +186,9 @@ func (c *conn) Sent(d *engine.OutDelivery) {
 func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, state []byte) {
 	cp := d.Context.(*outCopy)
 	cp.isRefused = kind == wire.Rejected && c.isRefusal(state, cp.to.hop.Name)
-	cp.queue.finish(cp, outcomeOf(kind, state))
+	outcome := outcomeOf(kind, state)
+	cp.queue.work.noteAnswer(outcome, time.Now())
+	cp.queue.finish(cp, outcome)
 }
 
 // OutDropped is called for each copy that was in flight on a link that has ended.

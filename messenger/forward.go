@@ -95,6 +95,7 @@ func (d *Delivery) claim() error {
 
 var (
 	errLoop    = &Error{Condition: loopmark.Condition, Description: "routing loop: the message has passed this node before"}
+	errTooDeep = &Error{Condition: loopmark.Condition, Description: "the address leads through more than 8 names"}
 	errExpired = &Error{Condition: "fingerpost:expired", Description: "the message has expired"}
 )
 
@@ -134,6 +135,8 @@ func (x *lookup) routeOnward(d *Delivery, served servedHops) (_ []destination, r
 	missing, lacksName := x.missingName(table, found)
 	found = slices.DeleteFunc(found, func(to destination) bool { return to.err == ErrNoRoute })
 	switch {
+	case slices.ContainsFunc(found, destination.isCutShort):
+		return slices.DeleteFunc(found, destination.isRequired), errTooDeep
 	case !slices.ContainsFunc(found, destination.isRequired):
 		return found, notFound(x.address)
 	case lacksName && !e.settled: // Nobody would send a pre-settled message again.
@@ -149,12 +152,8 @@ func notFound(name string) *Error {
 // missingName returns a required name of a fan-out that has no route. As at a router, a topic needs no
 // subscriber, and a name is not missing if the predicates of its routes decline the message.
 func (x *lookup) missingName(table *routetable.Snapshot, found []destination) (name string, ok bool) {
-	isTopic := func(name string) bool {
-		scheme, _ := address.ReservedScheme(name)
-		return address.AllowsNoSubscriber(scheme)
-	}
 	for _, to := range found {
-		if to.err != ErrNoRoute || to.optional || isTopic(to.text) || isTopic(to.route.Pattern) || isTopic(x.address) {
+		if to.err != ErrNoRoute || to.optional || address.IsTopic(to.text) {
 			continue
 		}
 		var matcher routetable.Matcher

@@ -3,6 +3,7 @@ package messenger_test
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"crypto/tls"
 	"errors"
 	"log/slog"
@@ -61,10 +62,16 @@ func TestForwardGivesARoutersOutcome(t *testing.T) {
 	add(t, node, "glob:{loop,echo}", url)
 	add(t, node, "old", dead)
 	add(t, node, "discarded", "null")
-	add(t, node, "glob:{skips,declined,published}", living)
+	add(t, node, "glob:{skips,declined,published,audited,deep}", living)
 	add(t, node, "skips", "route:nobody")
 	add(t, node, "declined", "route:picky")
 	add(t, node, "published", "topic:nobody")
+	add(t, node, "audited", "topic:audited")
+	add(t, node, "topic:audited", "route:nobody")
+	add(t, node, "deep", "route:n1")
+	for i := 1; i <= routetable.MaxDepth; i++ {
+		add(t, node, fmt.Sprint("n", i), fmt.Sprint("route:n", i+1))
+	}
 	_, err := node.Routes().Add("picky", dead, routetable.WithSelector("n = 1"))
 	must(t, err)
 	for address, want := range map[string]string{
@@ -72,6 +79,7 @@ func TestForwardGivesARoutersOutcome(t *testing.T) {
 		"later": "released", "down": "released", "half": "modified", "bad": "app:bad",
 		"nowhere": "amqp:not-found", living + "/x": "amqp:not-found", "loop": "fingerpost:loop",
 		"skips": `amqp:not-found: no route matches "nobody"`, "declined": "accepted", "published": "accepted",
+		"audited": `amqp:not-found: no route matches "nobody"`, "deep": "more than 8 names",
 	} {
 		if o, _ := wait(t, putTo(t, sender, address)); !strings.Contains(o.String(), want) {
 			t.Errorf("%s: got %v, want %s", address, o, want)

@@ -42,6 +42,11 @@ type destination struct {
 
 func (to destination) isRequired() bool { return !to.optional }
 
+func (to destination) isCutShort() bool {
+	names, ok := errors.AsType[*namesError](to.err)
+	return ok && names.isCutShort && to.isRequired()
+}
+
 func (to destination) isNull() bool { return to.hop != nil && to.hop.Scheme == routetable.NullAddress }
 
 // isPicked reports whether an any or first group has chosen the destination.
@@ -66,7 +71,10 @@ func isDialled(hop *routetable.Hop) bool { return hop.Scheme == "amqp" || hop.Sc
 
 // namesError says that the names behind an address are too many, or nested too deeply. A router
 // rejects such a message as a loop.
-type namesError struct{ why string }
+type namesError struct {
+	why        string
+	isCutShort bool // the names are nested too deeply, and form no circle
+}
 
 func (e *namesError) Error() string { return ErrNoRoute.Error() + ": " + e.why }
 func (e *namesError) Unwrap() error { return ErrNoRoute }
@@ -139,7 +147,7 @@ func (x *lookup) resolve(resolver pick.Resolver) (found []destination, mayVary b
 		case routetable.EndProblem:
 			continue // Treat the route as absent.
 		case routetable.EndTooDeep:
-			to.err = &namesError{cmp.Or(c.Problem, "names are nested too deeply")}
+			to.err = &namesError{cmp.Or(c.Problem, "names are nested too deeply"), c.Depth > routetable.MaxDepth}
 		case routetable.EndEmpty:
 			to.err = ErrNoRoute
 		default:

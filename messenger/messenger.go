@@ -36,8 +36,9 @@ type Options struct {
 	// large messages.
 	MaxOutgoing int
 
-	// DeliveryTimeout is how long a copy may wait to be sent, unless its route sets a timeout. It
-	// also limits how long Subscribe waits for its peers. Zero means 30 seconds.
+	// DeliveryTimeout is how long a copy may wait to be sent, unless its route sets a timeout. As at
+	// a router, it does not end the wait for a hop that works. It also limits how long Subscribe waits
+	// for its peers. Zero means 30 seconds.
 	DeliveryTimeout time.Duration
 
 	// Prefetch is the maximum number of unsettled deliveries on each receiving link. Zero means

@@ -24,9 +24,10 @@ import (
 //
 // Copies for the same target are sent in the order of the puts. A copy waits for a connection, a
 // link and credit until its TTL or its delivery timeout expires. The timeout comes from its route,
-// or else from [Options.DeliveryTimeout]. If its hop is down, it goes to another that the table
-// offers. The same holds if the peer refuses the link or the credentials, but without another hop
-// the copy then fails at once. Later puts may overtake a copy that changes its hop or is retried.
+// or else from [Options.DeliveryTimeout], which does not end the wait for a hop that works. If its hop
+// is down or its route is replaced, it goes to another hop that the table offers. The same holds if the
+// peer refuses the link or the credentials, but without another hop the copy then fails at once.
+// Later puts may overtake a copy that changes its hop or is retried.
 // A copy that is released or in doubt is sent again only if its route sets retry. Otherwise the
 // tracker reports it, and the application may put the message again.
 //

@@ -62,10 +62,10 @@ func (m *Messenger) review() {
 	}
 	generation := m.routes.Generation()
 	mayMove := m.mayMove.Swap(false)
-	if mayMove || generation != m.reviewedGeneration {
+	if isEdited := generation != m.reviewedGeneration; mayMove || isEdited {
 		m.reviewedGeneration = generation
 		for _, ep := range m.allEndpoints() {
-			ep.moveWaiting()
+			ep.moveWaiting(isEdited)
 		}
 	}
 	for s := range m.subscriptions.Range {

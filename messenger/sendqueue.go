@@ -35,6 +35,7 @@ type sendQueue struct {
 	dropped  []*outCopy  // copies that were in flight when the link ended; see drop
 	timer    *time.Timer // fires at the earliest expiry of a copy; nil until first needed
 	earliest time.Time   // when timer fires; zero if it is not set
+	work     hopWork
 
 	optionalCopies int // those that wait or are in flight
 	optionalBytes  int
@@ -146,7 +147,7 @@ func (q *sendQueue) pump() {
 		if now.IsZero() {
 			now = time.Now()
 		}
-		if !now.Before(c.expires) {
+		if q.isOverdue(c, now) {
 			q.waiting.pop()
 			q.giveUp(c, Outcome{State: Released, Err: causedBy(ErrNotSent, q.why())})
 			continue
@@ -194,6 +195,7 @@ func (q *sendQueue) send(c *outCopy, now time.Time, replyTo string) bool {
 		q.endpoint.status.Sent++
 	}
 	q.used = true
+	q.work.noteSent(now)
 	c.settled = settled
 	if result == engine.Complete {
 		q.wholeSent(c)
@@ -290,36 +292,6 @@ func (q *sendQueue) why() error {
 		return errors.New("the peer has not answered")
 	}
 	return errors.New("the peer gives no credit")
-}
-
-// watch makes sure that the expiry timer fires no later than at.
-func (q *sendQueue) watch(at time.Time) {
-	if !q.earliest.IsZero() && !at.Before(q.earliest) {
-		return
-	}
-	q.earliest = at
-	if q.timer == nil {
-		q.timer = time.AfterFunc(time.Until(at), q.expire)
-		return
-	}
-	q.timer.Reset(time.Until(at))
-}
-
-// expire fails the queued copies that have expired or are withdrawn. It runs on the queue's timer.
-func (q *sendQueue) expire() {
-	if !q.messenger.start() {
-		return
-	}
-	defer q.messenger.running.Done()
-	q.mu.Lock()
-	now := time.Now()
-	q.earliest = time.Time{}
-	q.giveUpIf((*outCopy).isWithdrawn, errWithdrawn)
-	q.giveUpIf(func(c *outCopy) bool { return !now.Before(c.expires) }, causedBy(ErrNotSent, q.why()))
-	for _, c := range q.waiting.rest() {
-		q.watch(c.expires)
-	}
-	q.unlock()
 }
 
 // attach asks for the send queue's link. The caller holds the lock, and q.conn is not nil.

@@ -14,7 +14,7 @@ import (
 //
 // It serves the router itself.
 func (s *Snapshot) TargetDecides(target string) bool {
-	if scheme, _ := address.ReservedScheme(target); address.AllowsNoSubscriber(scheme) || strings.HasPrefix(target, "$reply/") {
+	if address.IsTopic(target) || strings.HasPrefix(target, "$reply/") {
 		return true
 	}
 	var groups [4]Group

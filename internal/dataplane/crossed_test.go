@@ -74,8 +74,10 @@ func (c crossedCase) waitsInsideSecondRouter() bool {
 
 func (c crossedCase) run(t *testing.T) {
 	o := dataplane.Options{DeliveryTimeout: crossedTimeout}
-	if c.sender == messengerSender && c.trouble == slowWorker {
-		o.LinkCredit = 4 // Some jobs then wait in the Messenger itself.
+	// With little credit, some jobs wait in the Messenger itself. But a link whose messages go to different
+	// hops may spend only a quarter of its credit at a stuck one, whoever its sender is (hop_slow.go).
+	if c.sender == messengerSender && c.trouble == slowWorker && c.table.name != "selector" {
+		o.LinkCredit = 4
 	}
 	s := newScene(t, c.place, c.sender, o)
 	c.trouble.play(s, c.table)

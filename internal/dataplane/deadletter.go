@@ -179,7 +179,7 @@ func (d *delivery) newLetter(x *deadLetter) *delivery {
 func (c *conn) routeLetter(letter *delivery, name string) {
 	l := c.deadLetterLookup(name)
 	l.routeBy(letter, name)
-	p := c.node.plans.find(l, &letter.Message)
+	p := l.applyFanOutRule(letter, c.node.plans.find(l, &letter.Message))
 	if c.node.traces.Any() {
 		letter.startRecord([]string{name})
 		if letter.traced {

@@ -16,8 +16,9 @@ import (
 // without a receiver does (unrouted.go, source_hold.go), and audit gets no copy meanwhile. If the missing
 // routes get dead letters, the message is routed again for the others (fanout_letters.go).
 //
-// The rule holds for a source's messages, and without Options.LenientFanOut for a sender's. Any other message
-// skips the missing routes, which is counted when it is accepted. planner_fanout.go finds those routes.
+// The rule holds for a source's messages, and without Options.LenientFanOut for a sender's and for dead
+// letters. Any other message skips the missing routes, which is counted when it is accepted.
+// planner_fanout.go finds those routes.
 
 // SetLenientFanOut changes [Options.LenientFanOut] for the messages that are routed from now on.
 func (n *Node) SetLenientFanOut(isLenient bool) { n.lenientFanOut.Store(isLenient) }
@@ -99,8 +100,11 @@ func (x *fanOutState) hasLetters() bool { return len(x.lettered) > 0 }
 
 // awaits reports whether the message may not go on without a missing route.
 func (x *fanOutState) awaits(m missingRoute) bool {
-	return x.isStrict && m.holdsMessages() && !x.lettered[m.letter()]
+	return x.isStrict && !x.lettered[m.letter()]
 }
+
+// isHeld reports whether the message may not go on without some missing route.
+func (x *fanOutState) isHeld() bool { return slices.ContainsFunc(x.missing, x.awaits) }
 
 // awaited returns the routes without which the message may not go on, one for each dead letter. A name
 // that has no receiver at all comes first, since the message may wait for that.
@@ -120,12 +124,12 @@ func (d *delivery) needsEveryRoute() bool {
 	switch l := d.link; {
 	case d.Settled, d.isCarried():
 		return false
-	case l.kind == sourceLink:
+	case l.kind == sourceLink, d.isPulled():
 		return true
-	case d.isRoutedAsDeadLetter():
-		return false
+	case d.extras().letter.isLetter:
+		return !d.conn.node.lenientFanOut.Load()
 	default:
-		return d.isPulled() || (l.isStrict() && !l.allowsNoSubscriber(d))
+		return l.isStrict()
 	}
 }
 

@@ -18,7 +18,7 @@ func (o *routeObserver) noteAccepted(d *delivery) {
 	for _, m := range x.missing {
 		if !x.lettered[m.letter()] {
 			o.node.stats.routes.countSkipped(m.route)
-			o.missed.NoteSkipped(m.route.id, m.hop, d.whySkipped(m))
+			o.missed.NoteSkipped(m.route.id, m.hop, d.whySkipped())
 		}
 	}
 	if p := d.plan; p != nil && !p.isMembers && !p.hasLostReceiver() {
@@ -28,11 +28,8 @@ func (o *routeObserver) noteAccepted(d *delivery) {
 	}
 }
 
-func (d *delivery) whySkipped(m missingRoute) missedroute.Reason {
-	switch {
-	case m.isExcused:
-		return missedroute.OwnReceivers
-	case d.Settled, !d.conn.node.lenientFanOut.Load():
+func (d *delivery) whySkipped() missedroute.Reason {
+	if d.Settled || !d.conn.node.lenientFanOut.Load() {
 		return missedroute.Exempt
 	}
 	return missedroute.Lenient

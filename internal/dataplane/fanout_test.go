@@ -61,6 +61,11 @@ func TestAMessageWaitsOnlyForARequiredRouteThatIsMissing(t *testing.T) {
 		"a whole split":                 {"WORK --> route:a ; pick=any\nWORK --> route:b ; pick=any\nWORK --> route:audit", "", "audit", "a"},
 		"behind a failover":             {"in --> route:WORK ; pick=first\nin --> route:b ; pick=first\n" + jobsAndAudit, "in", "audit b", "jobs"},
 		"an unread alias":               {"WORK --> route:queue://WORK\nWORK --> route:audit", "", "audit", "queue://WORK"},
+		"beside its own receivers":      {"old.* --> route:new.$1", "old.eu", "old.eu", "new.eu"},
+		"beside those of a later name":  {jobsAndAudit + "jobs --> route:v2", "", "audit jobs", "v2"},
+		"behind a topic":                {"topic:t --> route:audit", "topic:t", "", "audit"},
+		"beside a topic's subscriber":   {"topic:t --> route:audit", "topic:t", "topic:t", "audit"},
+		"behind a later topic":          {"WORK --> topic:t\ntopic:t --> route:audit", "", "", "audit"},
 		"beside an alias":               {"WORK --> route:queue://WORK\nWORK --> route:audit", "", "WORK", "audit"},
 
 		"an optional route":            {"WORK --> route:jobs ; optional\nWORK --> route:audit", "", "audit", ""},
@@ -72,8 +77,6 @@ func TestAMessageWaitsOnlyForARequiredRouteThatIsMissing(t *testing.T) {
 		"a subscriber that declines":   {jobsAndAudit, "", "audit jobs?", ""},
 		"a route that declines":        {jobsAndAudit + `jobs --> route:red ; selector="colour = 'red'"`, "", "audit", ""},
 		"another that declines there":  {"in.* --> route:in.jobs ; selector=\"colour IS NULL\"\nin.eu --> route:audit\nin.jobs --> route:red ; selector=\"colour = 'red'\"", "in.eu", "audit", ""},
-		"a rename":                     {"old.* --> route:new.$1", "old.eu", "old.eu", ""},
-		"a rename behind a route":      {jobsAndAudit + "jobs --> route:v2", "", "audit jobs", ""},
 		"an alias with own receivers":  {"WORK --> route:queue://WORK\nWORK --> route:audit", "", "audit WORK", ""},
 		"an alias with ones declining": {"WORK --> route:queue://WORK\nWORK --> route:audit", "", "audit WORK?", ""},
 		"an alias for a slash":         {"/* --> route:$1\n/in --> route:audit", "/in", "audit /in", ""},
@@ -213,15 +216,70 @@ func TestACopyDoesNotFailOverToHalfAFanOut(t *testing.T) {
 	})
 }
 
-func TestPreSettledMessagesAndDeadLettersDoNotWait(t *testing.T) {
+func TestAPreSettledMessageSkipsAMissingRoute(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		r := startFanOut(t, true, jobsAndAudit)
-		r.setDeadLetter("WORK")
 		audit := r.accepting("audit")
 		r.send("WORK").put(body("", 1), true)
 		audit.message(0)
-		r.send("").mustSend(body("nowhere", 1), "accepted")
-		audit.message(1)
+	})
+}
+
+func TestADeadLetterFailsUnlessEachRouteHasItsReceiver(t *testing.T) {
+	for name, isAtSecondRouter := range map[string]bool{"at its own router": false, "at a second router": true} {
+		runSimulated(t, name, func(t *testing.T) {
+			last := startFanOut(t, true, jobsAndAudit)
+			first := last
+			if isAtSecondRouter {
+				first = startFanOut(t, true, "WORK --> "+last.url)
+			}
+			first.setDeadLetter("WORK")
+			audit := last.accepting("audit")
+			first.send("").mustSend(body("nowhere", 1), "rejected amqp:not-found")
+			jobs := last.accepting("jobs")
+			first.send("").mustSend(body("nowhere", 1), "accepted")
+			wantArrivals(t, jobs, audit, 1, 1)
+		})
+	}
+}
+
+func TestABranchThatIsCutShortRefusesTheMessage(t *testing.T) {
+	chain := func(names int) string {
+		routes := "WORK --> route:audit\n"
+		for i := 1; i < names; i++ {
+			routes += fmt.Sprintf("n%d --> route:n%d\n", i, i+1)
+		}
+		return routes
+	}
+	for name, c := range map[string]struct {
+		routes, last, told string
+		copies             int
+	}{
+		"eight names":       {chain(8) + "WORK --> route:n1", "n8", "accepted", 2},
+		"nine names":        {chain(9) + "WORK --> route:n1", "n9", "rejected fingerpost:loop", 0},
+		"an optional route": {chain(9) + "WORK --> route:n1 ; optional", "n9", "accepted", 1},
+		"a circle":          {"WORK --> route:audit\nWORK --> route:a.1\na.* --> route:b.$1\nb.* --> route:a.$1", "", "accepted", 1},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			r := startFanOut(t, true, c.routes)
+			arrived := r.attachAll("audit " + c.last)
+			r.send("WORK").mustSend(body("", 1), c.told)
+			x := r.table.Snapshot().Explain("WORK", "", nil)
+			r.node.Choose(x)
+			if got := arrived(); got != c.copies || (x.Next == nil) != (c.copies == 0) {
+				t.Errorf("got %d copies, want %d; explained as %+v", got, c.copies, x)
+			}
+		})
+	}
+}
+
+func TestACopyThatIsStoppedAtItsFifthPassFailsTheMessage(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		far := start(t, dataplane.Options{})
+		near := startFanOut(t, true, "n* --> "+far.url+"/n$1x\nn --> route:audit")
+		far.edited(far.table.Add("n*", near.url+"/n$1"))
+		near.accepting("audit")
+		near.send("n").mustSend(body("", 1), "rejected fingerpost:loop")
 	})
 }
 

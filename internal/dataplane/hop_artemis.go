@@ -8,7 +8,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/route/address"
+	routeaddress "github.com/fingerpost/fingerpost/internal/route/address"
 )
 
 // Artemis accepts and discards a message in two cases. It makes a topic of a new address, unless the
@@ -62,12 +62,7 @@ func (q *sendQueue) impliesKind() bool { return q.peer.isArtemis() && q.capabili
 // newKindQuestion returns false if the address needs no question.
 func newKindQuestion(address string, wantsTopic bool) (_ kindQuestion, ok bool) {
 	ok = len(address) <= maxKindAddress && product.IsPlainAtArtemis(address)
-	return kindQuestion{address, wantsTopic || isTopicName(address)}, ok
-}
-
-func isTopicName(name string) bool {
-	scheme, ok := address.ReservedScheme(name)
-	return ok && address.AllowsNoSubscriber(scheme)
+	return kindQuestion{address, wantsTopic || routeaddress.IsTopic(address)}, ok
 }
 
 // linkQuestion returns the question that precedes the attach of the queue's link, if any.

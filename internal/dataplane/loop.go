@@ -22,7 +22,7 @@ import (
 //
 //	as "orders"    checkReturn finds A's id, and dispatch finds the mark of A and "orders": it is rejected
 //	as "orders.2"  checkReturn finds A's id, but the mark is new: it is routed
-//	a fourth time  it is rejected whatever its address (loopmark.MaxPasses)
+//	a fourth time  it is rejected whatever its address (loopmark.MaxPasses), which B counts as a failure
 //
 // loop_mesh.go keeps a message from being sent back to a neighbour at all.
 
@@ -136,8 +136,13 @@ func (c *conn) checkReturn(l *inboundLink, d *delivery, via []byte) bool {
 	if l.kind == neighbourLink {
 		d.readStamp()
 	}
-	if passes >= loopmark.MaxPasses || (l.kind == neighbourLink && d.passedInMesh(c.node.id, l.target)) {
-		d.reject(cause.Loop, cause.CondLoop, "routing loop: the message keeps returning to this router")
+	const keepsReturning = "routing loop: the message keeps returning to this router"
+	switch {
+	case l.kind == neighbourLink && (passes >= loopmark.MaxPasses || d.passedInMesh(c.node.id, l.target)):
+		d.reject(cause.Loop, cause.CondLoop, keepsReturning)
+		return false
+	case passes >= loopmark.MaxPasses:
+		d.reject(cause.TooManyPasses, cause.CondLoop, keepsReturning)
 		return false
 	}
 	x := d.ensureExtras()

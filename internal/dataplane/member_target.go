@@ -11,7 +11,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/health"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/memberwire"
-	"github.com/fingerpost/fingerpost/internal/dataplane/internal/patience"
+	"github.com/fingerpost/fingerpost/internal/patience"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -62,7 +62,7 @@ func (b *planner) memberTarget(t *planTarget, in *remoteInterest, r *routetable.
 	t.member = &memberTarget{first: in, entries: map[*remoteInterest]memberwire.Entry{in: e}}
 	t.member.names = map[*remoteInterest]nameCounts{}
 	t.member.lacksRoutes = !b.seesWholeTable()
-	if !b.isBehindTopic || b.hasFallbackFor(r.Pattern) { // A topic may lose its last subscriber.
+	if !b.under.isTopic() || b.hasFallbackFor(r.Pattern) { // A topic may lose its last subscriber.
 		t.member.names[in] = t.names
 	}
 	b.plan.hops.member = true

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/route/address"
+	routeaddress "github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -47,6 +48,9 @@ type askedName struct {
 	question  int // if it varies, the index of its question; the first is 0
 	selective routetable.Selective
 }
+
+// isTopic reports whether the name may lack subscribers, as a topic or an event may.
+func (a *askedName) isTopic() bool { return routeaddress.IsTopic(a.text) }
 
 // leaveSpentOut corrects a name for which the table has found no required route. A route that would only
 // lead the name to itself again is spent, and must not seem to decline the message.

@@ -63,13 +63,12 @@ func (n *Node) Choose(x *routetable.Explanation) {
 }
 
 // explainWait warns of a missing route for which a fan-out would hold messages. If that includes a
-// sender's, it also takes back the explanation's choices.
+// sender's, or if the table refuses them, it takes back the explanation's choices.
 func (ps *planSet) explainWait(x *routetable.Explanation, isStrict bool) {
 	table, groups, property := x.Lookup()
 	address := cmp.Or(x.Routed, x.Address)
-	scheme, _ := routeaddress.ReservedScheme(address)
 	mayLackReceiver := func(c routetable.Candidate) bool { return c.End != routetable.EndHop || (c.Optional && c.Depth > 0) }
-	if routeaddress.AllowsNoSubscriber(scheme) || !slices.ContainsFunc(table.Resolve(nil, groups, nil, property), mayLackReceiver) {
+	if !slices.ContainsFunc(table.Resolve(nil, groups, nil, property), mayLackReceiver) {
 		return
 	}
 	if property == nil {
@@ -80,16 +79,18 @@ func (ps *planSet) explainWait(x *routetable.Explanation, isStrict bool) {
 	p, _ := ps.makePlan(&inquiry{snapshot: table, property: property}, &inboundLink{conn: self, target: address, hasTarget: true}, "", false)
 	self.release()
 	awaited, isHeld := p.awaitedByAll(p.lookup.missing, p.roots)
+	if p.isRefused() || (isHeld && isStrict) {
+		x.Next = nil
+		for i := range x.Matches {
+			*x.Matches[i].Chosen = false
+		}
+	}
 	if !isHeld {
 		return
 	}
 	consequence := "a source's messages wait"
 	if isStrict {
 		consequence = "messages wait, fail or get a dead letter"
-		x.Next = nil
-		for i := range x.Matches {
-			*x.Matches[i].Chosen = false
-		}
 	}
 	at := slices.IndexFunc(x.Matches, func(m routetable.Explained) bool { return m.Route != nil && m.Route.ID == awaited.route.id })
 	if at < 0 { // The route is behind a further name.

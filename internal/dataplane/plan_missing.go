@@ -34,14 +34,14 @@ func (p *plan) mayHold(missing []missingRoute, groups []int32) bool {
 			return p.mayHold(t.missing(), t.inner)
 		})
 	}
-	return slices.ContainsFunc(missing, missingRoute.holdsMessages) || slices.ContainsFunc(groups, isBehind)
+	return len(missing) > 0 || slices.ContainsFunc(groups, isBehind)
 }
 
 // awaitedByAll returns a missing route for which the rule would hold every message. It looks among some
 // routes, and behind some groups.
 func (p *plan) awaitedByAll(missing []missingRoute, groups []int32) (m missingRoute, ok bool) {
-	if i := slices.IndexFunc(missing, missingRoute.holdsMessages); i >= 0 {
-		return missing[i], true
+	if len(missing) > 0 {
+		return missing[0], true
 	}
 	for i := 0; i < len(groups) && !ok; i++ {
 		m, ok = p.awaitedBehind(&p.groups[groups[i]])

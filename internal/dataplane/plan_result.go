@@ -14,12 +14,13 @@ import (
 //	a receiver or another hop         planRouted          planRouted
 //	null                              planDiscarded       planRouted
 //	a topic without a subscriber      planNoSubscriber    planNoSubscriberButTaps
-//	a name more than 8 names deep     planRefused         planOnlyTaps
+//	a circle of names                 planRefused         planOnlyTaps
 //	nothing, or no route matches      planUnmatched       planOnlyTaps
 //
 // If the routes lead to several of these, the first line that applies decides. "Nothing" is a name
 // that no route matches, or a hop that is not there. Any optional route counts as a tap here, and
-// null counts as a hop in a group that picks one route.
+// null counts as a hop in a group that picks one route. A required route that leads through too many
+// names, and not in a circle, refuses the plan whatever the others lead to.
 //
 // inboundLink.route, in forward.go, acts on the result.
 
@@ -135,6 +136,8 @@ func (n *targetCount) result(hasGroups bool) planResult {
 	return planUnmatched
 }
 
+const tooDeepText = "the address leads through more than 8 names"
+
 // conclude sets the result of a plan whose groups are complete.
 func (p *plan) conclude(n targetCount) {
 	p.result = n.result(len(p.roots) > 0)
@@ -142,7 +145,7 @@ func (p *plan) conclude(n targetCount) {
 	case planOnlyTaps:
 		p.problem.text = "no route that counts matches the address " + p.address
 	case planRefused:
-		p.problem.text = "the address leads through more than 8 names"
+		p.problem.text = tooDeepText
 		p.problem.condition = cause.CondLoop
 	}
 	switch isUnrouted := p.result == planUnmatched || p.result == planOnlyTaps; {
@@ -157,8 +160,8 @@ func (p *plan) conclude(n targetCount) {
 func (p *plan) markRouted() { p.result = planRouted }
 
 // refuseTooManyNames sets the result of a plan whose routes lead to more names than may be looked up.
-func (p *plan) refuseTooManyNames(err error) {
+func (p *plan) refuseTooManyNames(why string) {
 	p.result = planRefused
 	p.declined = 0
-	p.problem = planProblem{condition: cause.CondLoop, text: err.Error()}
+	p.problem = planProblem{condition: cause.CondLoop, text: why}
 }

@@ -29,9 +29,9 @@ type planner struct {
 	skipsOptional bool // optional routes are left out: see optional.go
 
 	// followName changes these for the time of each descent.
-	under         askedName            // the name whose routes are being added
-	table         *routetable.Snapshot // the table or the view in which that name was looked up
-	isBehindTopic bool                 // a route on the way leads to a name that needs no subscriber
+	under askedName            // the name whose routes are being added
+	table *routetable.Snapshot // the table or the view in which that name was looked up
+	path  []string             // the names that have led there, without the first
 
 	// These record what has been added so far.
 	depends    dependence
@@ -42,6 +42,7 @@ type planner struct {
 	choosing   map[choosingName]reach // the names that must not be followed again
 	lastResort string                 // see noteRetained
 
+	isCutShort       bool // a required route leads through too many names, and not in a circle
 	hasFanOut        bool // some lookup has several legs: see planner_fanout.go
 	hasAliasInFanOut bool // one of them is an alias
 }
@@ -116,13 +117,17 @@ func (ps *planSet) newPlan(to string, s *routetable.Snapshot) *plan {
 func (b *planner) planGroups(groups []routetable.Group) {
 	p := b.plan
 	if err := b.limitLookups(groups); err != nil {
-		p.refuseTooManyNames(err)
+		p.refuseTooManyNames(err.Error())
 		for i := range groups {
 			p.lookup.routes = append(p.lookup.routes, b.node.stats.routes.find(groups[i].Matches)...)
 		}
 		return
 	}
 	roots, found := b.groups(groups, &p.lookup, planTarget{retry: noRetryLimit}, 1)
+	if b.isCutShort {
+		p.refuseTooManyNames(tooDeepText)
+		return
+	}
 	p.roots = roots
 	b.concludeFanOut(found)
 

@@ -16,7 +16,8 @@ import (
 //	jobs and audit                      jobs
 //	jobs and us                         both, since each may have a dead letter
 //	audit, and one of eu and us         nothing: the group picks eu
-//	jobs, and WORK's own receivers      jobs, but no message is held for it
+//	jobs, and WORK's own receivers      jobs
+//	jobs, by way of a topic             jobs: only the topic's own subscribers may be away
 //
 // A route that is missing behind a group which picks one is listed at that group's target, since only
 // the messages that go there miss it. fanout.go acts on these lists.
@@ -29,12 +30,7 @@ type missingRoute struct {
 
 	// declined is not 0 if the name has competing consumers, whose selectors decline the message.
 	declined routetable.Selective
-
-	// isExcused is set if only the address's own receivers take the message, as during a rename.
-	isExcused bool
 }
-
-func (m missingRoute) holdsMessages() bool { return !m.isExcused }
 
 // letterKey is equal for routes that one dead letter serves, as one copy would.
 type letterKey struct{ hop, deadLetter string }
@@ -137,8 +133,7 @@ func (b *planner) addChoice(group *reach, t *planTarget, found reach) {
 // sumUp returns the reach of the present lookup.
 func (b *planner) sumUp(x *legs) reach {
 	sum := x.configured
-	switch {
-	case x.hasAlias:
+	if x.hasAlias {
 		hasOnlySubscribers := b.under.selective&(routetable.SelectiveCopy|routetable.SelectiveCompeting) == routetable.SelectiveCopy
 		if x.own.kind == reachesNothing && hasOnlySubscribers {
 			x.own.kind = needsNothing // The name's own subscribers decline the message.
@@ -146,20 +141,14 @@ func (b *planner) sumUp(x *legs) reach {
 		x.aliases.addAlternative(x.own)
 		sum.add(x.aliases)
 		b.hasAliasInFanOut = b.hasAliasInFanOut || x.count > 0
-	case x.own.kind == reachesHop && sum.kind != reachesHop:
-		sum.kind = reachesHop
-		for i := range sum.missing {
-			sum.missing[i].isExcused = true
-		}
-	default:
+	} else {
 		sum.add(x.own)
 	}
 	type missingKey struct {
-		route     *routeCount
-		letter    letterKey
-		isExcused bool
+		route  *routeCount
+		letter letterKey
 	}
-	sum.missing = withoutRepeats(sum.missing, func(m missingRoute) missingKey { return missingKey{m.route, m.letter(), m.isExcused} })
+	sum.missing = withoutRepeats(sum.missing, func(m missingRoute) missingKey { return missingKey{m.route, m.letter()} })
 	hasOwnLeg := x.hasAlias || x.own.kind != reachesNothing
 	b.hasFanOut = b.hasFanOut || x.count > 1 || (x.count == 1 && hasOwnLeg)
 	return sum
@@ -180,7 +169,7 @@ func (b *planner) reachOfName(t *planTarget, groups []routetable.Group, inner re
 		m := inner.missing[0]
 		m.route = t.route
 		return reach{missing: []missingRoute{m}}
-	case b.isBehindTopic, declined != 0 && declined&routetable.SelectiveCompeting == 0:
+	case b.under.isTopic(), declined != 0 && declined&routetable.SelectiveCompeting == 0:
 		return reach{kind: needsNothing}
 	}
 	return reach{missing: []missingRoute{{route: t.route, hop: t.hop, deadLetter: t.deadLetter, declined: declined}}}
@@ -188,7 +177,8 @@ func (b *planner) reachOfName(t *planTarget, groups []routetable.Group, inner re
 
 // concludeFanOut lists the routes that every message of the plan misses.
 func (b *planner) concludeFanOut(found reach) {
-	isAlone := found.kind == reachesNothing && len(found.missing) == 1
+	hasTopic := b.under.isTopic() || b.count.emptyTopics > 0 // It would accept the message.
+	isAlone := found.kind == reachesNothing && len(found.missing) == 1 && !hasTopic
 	if !isAlone {
 		b.listMissing(&b.plan.lookup, found.missing)
 	}

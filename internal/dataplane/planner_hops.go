@@ -144,7 +144,7 @@ func (b *planner) dialled(m *routetable.Match) *sendQueue {
 		b.termini[target] = key.terminus
 	}
 	q := b.node.hops.queueFor(m.Hop, key)
-	if isTopicName(b.under.text) || (b.from.wantsTopic && (!m.Hop.HasName || m.Route.HasCaptures())) { // The sender names the topic.
+	if b.under.isTopic() || (b.from.wantsTopic && (!m.Hop.HasName || m.Route.HasCaptures())) { // The sender names the topic.
 		q.wantsTopic.Store(true)
 	}
 	return q

@@ -42,14 +42,13 @@ func (b *planner) followName(t *planTarget, r *routetable.Route, from *lookupCon
 	}
 	b.lookups++
 	if from.depth > routetable.MaxDepth {
-		b.count.noteTooDeep()
+		b.noteTooDeep(t)
 		return reach{kind: needsNothing}, false // No receiver would mend a loop.
 	}
 
 	b.noteName(t, r)
 	outerName := b.under
 	outerTable := b.table
-	wasBehindTopic := b.isBehindTopic
 	groups := b.descend(t, r)
 	used := from.used
 	if t.inPickOneGroup { // The name's routes count as matched only for the messages that pick it.
@@ -71,13 +70,23 @@ func (b *planner) followName(t *planTarget, r *routetable.Route, from *lookupCon
 	b.noteRetained(t, b.under.varies)
 	b.under = outerName
 	b.table = outerTable
-	b.isBehindTopic = wasBehindTopic
+	b.path = b.path[:len(b.path)-1]
 
 	if len(t.inner) == 0 {
 		b.noteDeadEnd(t, from)
 		return found, false
 	}
 	return found, true
+}
+
+// noteTooDeep records a route that is not followed. If its path has a circle, the first round has
+// reached every receiver.
+func (b *planner) noteTooDeep(t *planTarget) {
+	names := append(slices.Clone(b.path), t.hop.LookupName())
+	slices.Sort(names)
+	isCircle := len(slices.Compact(names)) <= len(b.path)
+	b.isCutShort = b.isCutShort || (!t.optional && !isCircle)
+	b.count.noteTooDeep()
 }
 
 // seesWholeTable reports whether no route is hidden from the present lookup. Some routes, such as a
@@ -93,7 +102,7 @@ func (b *planner) descend(t *planTarget, r *routetable.Route) []routetable.Group
 	name := t.hop.LookupName()
 	b.under = b.depends.inner(r, name, b.under)
 	b.table = b.table.Behind(r, name)
-	b.isBehindTopic = b.isBehindTopic || address.AllowsNoSubscriber(t.hop.Scheme)
+	b.path = append(b.path, name)
 	groups := b.table.Inner(nil, t.hop, b.depends.inquiry.property)
 	if t.optional { // The predicates behind an optional route never affect the sender.
 		return groups

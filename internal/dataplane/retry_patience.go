@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/dataplane/internal/patience"
+	"github.com/fingerpost/fingerpost/internal/patience"
 )
 
 // Package patience decides whether a copy goes on waiting, and this file gathers the facts for it.

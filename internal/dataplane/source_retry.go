@@ -5,6 +5,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 )
 
 // A retry of a pulled message differs from its first attempt in two ways. First, hops that have
@@ -137,7 +138,7 @@ func (m *Message) fingerprint() uint64 {
 func (s *source) beginAttempt(d *delivery) {
 	x := d.ensureExtras()
 	isOwed := s.config.Carry || (x.pull.history != nil && x.pull.history.owed) || s.owed.has(&d.Message)
-	isJob := !s.readsTopic() && !isTopicName(view(d.link.wholeAddress(d)))
+	isJob := !s.readsTopic() && !address.IsTopic(view(d.link.wholeAddress(d)))
 	x.pull.begin(pullAttempt{
 		beganAt:       d.conn.clock(),
 		generation:    s.node.table.Snapshot().Generation(),

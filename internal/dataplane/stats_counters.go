@@ -135,7 +135,7 @@ func (n *Node) Counters() map[string]uint64 {
 		"connections": uint64(max(c.connections.Load(), 0)),
 		"received":    c.received(), "copies": sumOf(c.by.copies[:]),
 		"accepted": c.outcome(wire.Accepted), "rejected": c.outcome(wire.Rejected), "released": c.outcome(wire.Released), "modified": c.outcome(wire.Modified),
-		"discarded": c.discarded.Load(), "unrouted": c.unrouted.Load(), "loops": c.byCause[cause.Loop].Load(), "repeats": c.repeats.Load(), "unusableRoutes": c.problems.Load(),
+		"discarded": c.discarded.Load(), "unrouted": c.unrouted.Load(), "loops": c.byCause[cause.Loop].Load() + c.byCause[cause.TooManyPasses].Load(), "repeats": c.repeats.Load(), "unusableRoutes": c.problems.Load(),
 		"droppedBusy": c.dropped[cause.DropBusy].Load(), "droppedGone": c.dropped[cause.DropGone].Load(),
 		"connectionsRefused": c.connectionsRefused.Load(), "handshakesFailed": c.handshakesFailed.Load(), "loginsFailed": c.loginsFailed.Load(),
 		"otherProtocolsRefused": c.othersRefused.Load(), "descriptorShortages": c.descriptorShortages.Load(),

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
-	"github.com/fingerpost/fingerpost/internal/dataplane/internal/patience"
+	"github.com/fingerpost/fingerpost/internal/patience"
 )
 
 // A receiver that accepts transfers and settles none produces no outcome that could be counted. The

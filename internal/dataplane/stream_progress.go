@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
-	"github.com/fingerpost/fingerpost/internal/dataplane/internal/patience"
+	"github.com/fingerpost/fingerpost/internal/patience"
 )
 
 // A slow line must not look like a receiver that has stopped. Frames are a poor measure of its

@@ -157,14 +157,11 @@ func (c *conn) endUnrouted(l *inboundLink, d *delivery, p *plan) {
 
 // needsNoReceiver reports whether a message is accepted even if no receiver gets it.
 func (l *inboundLink) needsNoReceiver(d *delivery) bool {
-	return l != nil && !d.needsReceiver() && l.allowsNoSubscriber(d)
+	return l != nil && !d.needsReceiver() && l.allowsNoSubscriber(d) && !d.extras().fanOut.isHeld()
 }
 
 // allowsNoSubscriber reports whether the message goes to a name that may lack subscribers.
-func (l *inboundLink) allowsNoSubscriber(d *delivery) bool {
-	scheme, ok := address.ReservedScheme(l.addressOf(d))
-	return ok && address.AllowsNoSubscriber(scheme)
-}
+func (l *inboundLink) allowsNoSubscriber(d *delivery) bool { return address.IsTopic(l.addressOf(d)) }
 
 // unroutedSince returns when a message began to wait for a route: at its arrival, or when its receiver
 // left.

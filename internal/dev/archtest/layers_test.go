@@ -75,7 +75,7 @@ var packagesByLayer = [][]string{
 	},
 	1: {
 		"internal/dataplane/internal/memberwire",
-		"internal/dataplane/internal/attempts", "internal/dataplane/internal/health", "internal/dataplane/internal/keyorder", "internal/dataplane/internal/patience",
+		"internal/dataplane/internal/attempts", "internal/dataplane/internal/health", "internal/dataplane/internal/keyorder", "internal/patience",
 		"internal/amqp/brokername", "internal/amqp/loopmark",
 		"internal/amqp/routeby", "internal/route", "internal/base/dedup",
 		"internal/base/duration", "internal/base/jwks", "internal/base/memory", "internal/base/owner", "internal/base/recent",

@@ -1,10 +1,5 @@
 package sim
 
-import (
-	"slices"
-	"strings"
-)
-
 // In a strict fan-out a required route fares as it would alone: adding another route never turns its
 // failure or its wait into accepted. A lenient fan-out skips a route to a name without a receiver.
 
@@ -29,13 +24,7 @@ func addToBranch(branches []branch, r *route, one fate) []branch {
 	return append(branches, branch{one, []*route{r}})
 }
 
-// isBinding reports whether a route is configured and required. Only such routes hold each other up, so a
-// name's own receivers work beside a route to a name that has none yet.
-func isBinding(r *route) bool { return r.receiver == "" && !r.optional }
-
-func (b branch) isBinding() bool {
-	return !slices.ContainsFunc(b.routes, func(r *route) bool { return !isBinding(r) })
-}
+func (b branch) isRequired() bool { return isRequired(b.routes[0]) }
 
 // hasHop reports whether some way leads a required copy to a hop.
 func (a fate) hasHop() bool { return len(a.copies) > 0 || a.discards || a.relayed }
@@ -48,36 +37,28 @@ func (a *attempt) isExemptFromStrictness() bool {
 	return a.message.settled || a.message.durable || (a.pull != nil && a.pull.source.Carry)
 }
 
-// isStrict reports whether the fan-out of a name is strict for the message. The model routes a
+// isStrict reports whether a fan-out is strict for the message. The model routes a
 // message only at the member where it has entered, so that member decides.
-func (f *flight) isStrict(at position, name string) bool {
-	if f.isExempt || at.isLetter {
-		return false
-	}
-	isBehindTopic := strings.Contains(at.aliases+name, "topic:") // Alone, a route without a receiver is accepted there.
-	return f.pulled || (f.settings[at.node].isStrict && !isBehindTopic)
+func (f *flight) isStrict(at position) bool {
+	return !f.isExempt && (f.pulled || f.settings[at.node].isStrict)
 }
 
 // fanOut is the fate of a message that goes to all the branches of a name.
-func (f *flight) fanOut(at position, name string, branches []branch) fate {
-	isStrict := f.isStrict(at, name)
+func (f *flight) fanOut(at position, branches []branch) fate {
+	isStrict := f.isStrict(at)
 	result := fate{void: true}
-	var binding []fate
-	configured := 0
+	var required []fate
 	for _, b := range branches {
-		if slices.ContainsFunc(b.routes, isBinding) {
-			configured++
-		}
-		if isStrict && b.isBinding() {
-			binding = append(binding, b.fate)
+		if isStrict && b.isRequired() {
+			required = append(required, b.fate)
 		} else {
 			result = result.and(b.fate)
 		}
 	}
-	if len(binding) > 0 {
-		result = result.and(allOf(binding))
+	if len(required) > 0 {
+		result = result.and(allOf(required))
 	}
-	result.mayBeHeld = result.mayBeHeld || (isStrict && configured > 1 && result.mayMiss)
+	result.mayBeHeld = result.mayBeHeld || (len(required) > 1 && result.mayMiss)
 	return result
 }
 

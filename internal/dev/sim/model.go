@@ -205,7 +205,7 @@ func (h *history) fateIfRoutedBy(a *attempt, routedBy, until time.Duration) fate
 		if x.answer == accept && x.to <= until {
 			f.accepted += x.place + "," + h.laterConsumers(a, x)
 		}
-		if h.isReleased(x) && x.to <= until {
+		if h.isHandedBack(x) && x.to <= until {
 			f.released += x.place + ","
 		}
 	}
@@ -348,7 +348,8 @@ func (f *flight) lookUp(at position, fallback bool, names ...string) fate {
 				if !slices.ContainsFunc(used, isRequired) {
 					besideFallback = merge(besideFallback, followed.optional, larger)
 				}
-				if followed.void && !followed.remote && strings.HasPrefix(name, "topic:") && !f.pulled && !at.isLetter {
+				needsNobody := followed.waived || (followed.void && !f.isStrict(at))
+				if needsNobody && !followed.remote && strings.HasPrefix(name, "topic:") && !f.pulled && !at.isLetter {
 					result = result.or(fate{done: true, mayMiss: true}) // The topic has no subscriber, not even behind a name.
 				}
 			}
@@ -564,7 +565,7 @@ func (f *flight) follow(at position, name string, routes []*route) fate {
 		}
 		branches = addToBranch(branches, r, one)
 	}
-	result := f.fanOut(at, name, branches)
+	result := f.fanOut(at, branches)
 	for _, r := range routes {
 		result = result.or(f.deadLetter(at, r.deadLetter))
 	}
@@ -629,7 +630,7 @@ func (f *flight) alias(at position, r *route, from, to string) fate {
 		return looping
 	}
 	result := f.lookUp(at, false, to)
-	if strings.HasPrefix(to, "topic:") {
+	if strings.HasPrefix(to, "topic:") && (result.done || f.pulled || at.isLetter || !f.isStrict(at)) {
 		result.waived = result.void
 	}
 	return result

@@ -68,6 +68,12 @@ func IsPubSub(scheme string) bool { return TraitsOf(scheme).PubSub }
 // refused, when the name has no route.
 func AllowsNoSubscriber(scheme string) bool { return TraitsOf(scheme).AllowsNoSubscriber }
 
+// IsTopic reports whether an address has a scheme that allows no subscriber, as "topic:" and "event:" do.
+func IsTopic(address string) bool {
+	scheme, _ := ReservedScheme(address)
+	return AllowsNoSubscriber(scheme)
+}
+
 // TraitsOf returns the traits of a lower-case scheme.
 func TraitsOf(name string) Traits {
 	if name == "" || len(name) > MaxSchemeBytes {

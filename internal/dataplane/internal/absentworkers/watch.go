@@ -85,7 +85,7 @@ func consumedName(r *routetable.Route) (name string, ok bool) {
 	if r.Pick != routetable.PickAny || r.Optional || routetable.Configured(r.Origin) || !strings.HasPrefix(r.Address, "link:") {
 		return "", false
 	}
-	if scheme, _ := address.ReservedScheme(r.Pattern); address.AllowsNoSubscriber(scheme) {
+	if address.IsTopic(r.Pattern) {
 		return "", false // A topic keeps nothing for absent subscribers, whatever its routes.
 	}
 	return pattern.LiteralOf(r.Pattern)

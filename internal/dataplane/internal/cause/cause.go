@@ -45,8 +45,9 @@ const (
 	Unroutable // the routes refuse the message, and no new receiver would help
 	Unwanted   // the message has no route, and its adapter needs no receiver
 	Unauthorized
-	Loop
-	Refused // the message is malformed, or too large or of the wrong format
+	Loop          // this router has routed the message by the same address, so no receiver misses it
+	TooManyPasses // it keeps returning under new addresses
+	Refused       // the message is malformed, or too large or of the wrong format
 	NoMemory
 	Incomplete // the sender did not send the whole message
 	SenderGone
@@ -154,14 +155,15 @@ var rules = [Count]Rule{
 		State: released, Outage: true, Drop: DropRefused, Text: "no receiver takes it",
 		Letter: LetterNoRoute, LetterText: "amqp:not-found: no receiver takes the message",
 	},
-	Unroutable:   {State: rejected, Drop: DropRefused, Letter: LetterNoRoute},
-	Unwanted:     {State: released, Outage: true},
-	Unauthorized: {State: Rejection(wire.CondUnauthorizedAccess, "this client may not send to this address"), Drop: DropRefused},
-	Loop:         {State: rejected, Drop: DropRefused, Letter: LetterRejected, Upstream: LoopAhead},
-	Refused:      {State: rejected, Drop: DropRefused},
-	NoMemory:     {State: released, Outage: true, Drop: DropBusy, Text: "the router is low on memory"},
-	Incomplete:   {State: released, Outage: true},
-	SenderGone:   {State: released, Outage: true, Drop: DropGone},
+	Unroutable:    {State: rejected, Drop: DropRefused, Letter: LetterNoRoute},
+	Unwanted:      {State: released, Outage: true},
+	Unauthorized:  {State: Rejection(wire.CondUnauthorizedAccess, "this client may not send to this address"), Drop: DropRefused},
+	Loop:          {State: rejected, Drop: DropRefused, Letter: LetterRejected, Upstream: LoopAhead},
+	TooManyPasses: {State: rejected, Drop: DropRefused, Letter: LetterRejected},
+	Refused:       {State: rejected, Drop: DropRefused},
+	NoMemory:      {State: released, Outage: true, Drop: DropBusy, Text: "the router is low on memory"},
+	Incomplete:    {State: released, Outage: true},
+	SenderGone:    {State: released, Outage: true, Drop: DropGone},
 }
 
 // Rule returns the cause's entry in the table. The caller must not change it.
@@ -171,7 +173,7 @@ func (c Cause) Rule() *Rule { return &rules[c] }
 func (c Cause) IsReassignment() bool { return c == ConsumerStuck || c == ConsumerSlow }
 
 // IsLoop reports whether this router or a later one has found the message in a loop.
-func (c Cause) IsLoop() bool { return c == Loop || c == LoopAhead }
+func (c Cause) IsLoop() bool { return c == Loop || c == TooManyPasses || c == LoopAhead }
 
 // Drop is a counter of pre-settled messages and optional copies that were not delivered.
 type Drop uint8

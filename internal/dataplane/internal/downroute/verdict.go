@@ -130,9 +130,8 @@ func (j *judge) leadsToTopic(r *routetable.Route) bool {
 	start := routetable.Group{Matches: []routetable.Match{pick.WrittenMatch(r)}}
 	hasTopic := false
 	for _, end := range j.table.Resolve(nil, []routetable.Group{start}, nil, nil) {
-		scheme, _ := address.ReservedScheme(end.Name)
 		switch {
-		case address.AllowsNoSubscriber(scheme) && (end.End == routetable.EndEmpty || end.Optional):
+		case address.IsTopic(end.Name) && (end.End == routetable.EndEmpty || end.Optional):
 			hasTopic = true
 		case !end.Optional:
 			return false

@@ -22,18 +22,14 @@ type Reason uint8
 
 // These are the reasons.
 const (
-	Lenient      Reason = iota
-	Exempt              // it is of a kind that never waits, such as a pre-settled message
-	OwnReceivers        // only the receivers of the address itself have taken it
+	Lenient Reason = iota
+	Exempt         // it is of a kind that never waits, such as a pre-settled message
 )
 
 func (r Reason) advice() string {
 	const optional = "set --optional if the route may miss messages"
-	switch r {
-	case Exempt:
-		return optional + "; pre-settled messages, carried ones, dead letters and those for a topic do not wait"
-	case OwnReceivers:
-		return optional + "; to make them wait, give the address's own receivers a name and a route too"
+	if r == Exempt {
+		return optional + "; pre-settled messages and carried ones do not wait"
 	}
 	return optional + ", or remove fanOut: lenient to make them wait"
 }
