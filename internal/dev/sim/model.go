@@ -36,6 +36,8 @@ type fate struct {
 	mayDecline    bool // like mayMiss, because all matching routes decline it
 	mayBeHeld     bool // like mayMissInPart, in a fan-out that may be strict
 
+	mayBeUnwanted bool // on some way, the name has subscribers, and they all decline it
+
 	// missing is the maximum number of routes without a receiver that hold the message at its first node.
 	missing int
 
@@ -100,7 +102,8 @@ func (a fate) join(b fate, combine func(x, y int) int) fate {
 		mayDecline:        a.mayDecline || b.mayDecline, dropsLetters: a.dropsLetters || b.dropsLetters,
 		copies: merge(a.copies, b.copies, combine), optional: merge(a.optional, b.optional, combine), paths: a.paths.with(b.paths),
 		ends: combine(a.ends, b.ends), discards: a.discards || b.discards, nulls: a.nulls.with(b.nulls),
-		mayBeHeld: a.mayBeHeld || b.mayBeHeld, missing: combine(a.missing, b.missing),
+		mayBeUnwanted: a.mayBeUnwanted || b.mayBeUnwanted,
+		mayBeHeld:     a.mayBeHeld || b.mayBeHeld, missing: combine(a.missing, b.missing),
 	}
 }
 
@@ -420,7 +423,7 @@ func (f *flight) holds(r *route) bool {
 func (f *flight) untaken(at position, name string, routes []*route) fate {
 	subscribes := func(r *route) bool { return r.receiver != "" && !r.optional }
 	isTopic := strings.HasPrefix(name, "topic:")
-	unwanted := fate{done: true, mayMiss: true}
+	unwanted := fate{done: true, mayMiss: true, mayBeUnwanted: slices.ContainsFunc(routes, subscribes)}
 	if f.isJob { // It leaves its queue only if another route takes it.
 		unwanted = filtered
 	}

@@ -43,7 +43,8 @@ func (w *world) checkStoredRelease(a *attempt, f fate) {
 	hasLimit := func(r *route) bool { return r.timeout > 0 || r.limitsRetries() }
 	isBounded := w.settings[a.node].boundsStores || slices.ContainsFunc(w.routes, hasLimit)
 	isDismissed := w.hasStop(a.node, a.span) || w.wasRemoved(a.node, span{a.to, a.to}) // Its connection ends too.
-	isOff := isBounded || isDismissed || a.target == "" || f.mayDecline || a.message.isStreamed() || w.hasLargeMessages(a.span)
+	isDeclined := f.mayDecline || (f.changed && f.mayBeUnwanted)                       // The subscriber that wanted it may have left.
+	isOff := isBounded || isDismissed || a.target == "" || isDeclined || a.message.isStreamed() || w.hasLargeMessages(a.span)
 	w.noteCheck("no timeout, of the releases to senders with a store", a.message, isOff)
 	if !isOff {
 		w.violate(storesWait, "released", a.message, "was released to a sender with a store")
