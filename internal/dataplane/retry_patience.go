@@ -38,6 +38,8 @@ func (c *Copy) describeWait(at int64) patience.Copy {
 		IsPreSettled:  d.wantsNoOutcome() && d.link != nil && d.link.kind != inletLink,
 		IsStopping:    d.conn.node.isInLastStep(),
 		IsDisplaced:   c.isLongDisplaced(at),
+
+		MayAwaitItself: d.extras().loop.returned && c.queue != nil && c.queue.peer != nil && !c.queue.leadsToMember(),
 	}
 	switch keeper := c.keeper(); {
 	case c.isJob(): // Its source looks for idle routes: see reviewWait.

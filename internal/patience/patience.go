@@ -24,10 +24,11 @@ type Copy struct {
 	IsAbandoned  bool // that sender has disconnected, and will send the message again
 	IsPreSettled bool // nobody would send it again, so it is lost if it stops waiting
 
-	IsOptional    bool
-	IsUncovered   bool // no sender's credit covers it
-	HoldsUpOthers bool // other required copies of a large message wait for this one
-	IsStopping    bool // the router is about to close, so its sender needs an outcome now
+	IsOptional     bool
+	IsUncovered    bool // no sender's credit covers it
+	HoldsUpOthers  bool // other required copies of a large message wait for this one
+	MayAwaitItself bool // it has come back, and its hop is a router whose job may be its own first pass
+	IsStopping     bool // the router is about to close, so its sender needs an outcome now
 
 	IsDisplaced  bool // the table has not led the message to this hop for Timeout
 	HasNewRoute  bool // an edit has added a route to its group
@@ -44,7 +45,7 @@ type Hop struct {
 // MayWait reports whether a copy goes on waiting.
 func MayWait(c Copy, h Hop) bool {
 	isMoving := h.IdleFor < c.Timeout
-	isAtWork := h.HoldsJob && h.IdleFor < max(hungAfter*c.Timeout, LongJobFactor*h.LongestJob)
+	isAtWork := h.HoldsJob && !c.MayAwaitItself && h.IdleFor < max(hungAfter*c.Timeout, LongJobFactor*h.LongestJob)
 	switch {
 	case c.IsExpired:
 		return false

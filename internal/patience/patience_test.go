@@ -35,6 +35,7 @@ func TestHowLongACopyMayWait(t *testing.T) {
 		{"a copy that no credit covers waits for a receiver that takes copies", Copy{IsUncovered: true}, moving, true},
 		{"but not for a long job", Copy{IsUncovered: true}, busy, false},
 		{"a router that stops gives an old backlog back", Copy{IsStopping: true}, moving, false},
+		{"a copy in a circle does not wait for its own first pass", Copy{MayAwaitItself: true}, busy, false},
 		{"a large copy does not hold up its fellows", Copy{HoldsUpOthers: true}, busy, false},
 
 		{"a pre-settled copy stays at a hop that takes copies", Copy{IsPreSettled: true, IsDisplaced: true}, moving, true},
