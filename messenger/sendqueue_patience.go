@@ -33,7 +33,7 @@ func (w *hopWork) noteSent(now time.Time) {
 func (w *hopWork) noteAnswer(o Outcome, now time.Time) {
 	reason, hasReason := errors.AsType[*Error](o.Err)
 	hadReceiver := !w.lacksReceiver
-	w.lacksReceiver = o.State == Released || (hasReason && reason.Condition == wire.CondNotFound)
+	w.lacksReceiver = hasReason && reason.Condition == wire.CondNotFound
 	if w.lacksReceiver {
 		return
 	}

@@ -23,7 +23,7 @@ func (o *routeObserver) noteAccepted(d *delivery) {
 	}
 	if p := d.plan; p != nil && !p.isMembers && !p.hasLostReceiver() {
 		for _, name := range p.appendNames(make([]string, 0, 8), &d.Message) {
-			o.absentWorkers.NoteAccepted(name)
+			o.absentWorkers.NoteAccepted(name, p.hasConsumerOf)
 		}
 	}
 }

@@ -133,8 +133,12 @@ func (c *Copy) sequelForStore() sequel {
 	isKept := c.cause.Rule().Outage && t.hasNodesTimeout
 	switch c.cause {
 	case cause.Late:
-		// The present table would accept the message without the hop whose route was deleted.
-		if isKept && (!c.outlook().isDisplaced || d.isOnlyRequired(c)) {
+		// If the hop's route was deleted, the present table must not accept the message without it.
+		x := c.outlook()
+		awaitsRoute := func() bool {
+			return d.isOnlyRequired(c) && !x.plan.hasReceiver() && !x.plan.lacksSubscriber() && !d.link.needsNoReceiver(d)
+		}
+		if isKept && (!x.isDisplaced || x.hasWayOn() || awaitsRoute()) {
 			return sequelRouteNow
 		}
 		return sequelFailure

@@ -103,9 +103,6 @@ func TestAMessageIsNotAcceptedBecauseItsRouteIsDeleted(t *testing.T) {
 			"an application": func(r *router, address string) *manualClient { return r.send(address) },
 			"a shovel":       (*router).shovel,
 		} {
-			if name == "before a discarder" && kind == "a shovel" {
-				continue // Its next attempt is discarded, whether the router or the shovel makes it.
-			}
 			runSimulated(t, name+"/"+kind, func(t *testing.T) {
 				r := startWithTable(t, dataplane.Options{}, table.before...)
 				r.accepting("audit")
@@ -144,6 +141,24 @@ func TestJobsWaitForTheWorkersBesideACopyingRouteOnlyForTheRouteWait(t *testing.
 			s.wantOutcomes(sent, "accepted:1")
 		})
 	}
+}
+
+func TestJobsWaitBesideACopyingRouteForTheWorkerWhoseSelectorTakesThem(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		r := startWithTable(t, dataplane.Options{}, "jobs --> route:audit")
+		audit := r.accepting("audit")
+		stays := r.recv("jobs", asQueue, selecting("JMSCorrelationID = 'none'")).accepts()
+		r.recv("jobs", asQueue, selecting("n IS NULL")).close()
+		pass(time.Second)
+		s := r.send("jobs")
+		sent := s.putNumbers(3, false)
+		pass(2 * time.Second)
+		audit.wantEachOnce(0)
+		back := r.recv("jobs", asQueue, selecting("n IS NULL")).accepts()
+		pass(time.Second)
+		s.wantOutcomes(sent, "accepted:3")
+		wantArrivals(t, stays, back, 0, 3)
+	})
 }
 
 func TestAJobThatIsUndeliverableHereReachesAnotherMember(t *testing.T) {

@@ -1,6 +1,10 @@
 package dataplane
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
+)
 
 // A name may have competing consumers, and a route that copies each of its messages:
 //
@@ -48,8 +52,18 @@ func (l *inboundLink) awaitsWorkers(d *delivery, p *plan) bool {
 	}
 	lacksWorkers := func(p *plan) bool {
 		return slices.ContainsFunc(p.appendNames(make([]string, 0, 8), &d.Message), func(name string) bool {
-			return n.observer.absentWorkers.IsAwaited(name, wait)
+			return n.observer.absentWorkers.IsAwaited(name, wait) && !p.hasConsumerOf(name)
 		})
 	}
 	return lacksWorkers(p) && (!p.hasOptional || lacksWorkers(l.requiredPlan(d, p)))
+}
+
+// hasConsumerOf reports whether a competing consumer of a name takes the plan's messages.
+func (p *plan) hasConsumerOf(name string) bool {
+	for _, t := range p.targets {
+		if consumed, _ := pattern.LiteralOf(t.consumersPattern()); consumed == name {
+			return true
+		}
+	}
+	return false
 }

@@ -65,7 +65,7 @@ func (w *Watch) NamesUnder(patterns []string) (names []string) {
 		if !isLiteral {
 			return slices.Sorted(maps.Keys(w.consumers))
 		}
-		if w.consumers[name] > 0 {
+		if len(w.consumers[name]) > 0 {
 			names = append(names, name)
 		}
 	}

@@ -26,18 +26,20 @@ const (
 // Watch follows the competing consumers of a table. The zero value is ready for use.
 type Watch struct {
 	// A message's path reads these, without the lock.
-	absent     sync.Map      // the absences of the names whose last consumer has lately left, by name
+	absent     sync.Map      // the absences of the names whose consumers have lately left, by name
 	absentSize atomic.Int64  // the number of entries in absent
 	generation atomic.Uint64 // of the latest change that was noted; 0 while no name has consumers
 
 	mu          sync.Mutex
-	consumers   map[string]int // the number of their routes, by name
+	consumers   map[string]map[string]int // the number of their routes, by name and selector
 	absences    map[string]*absence
 	longestWait time.Duration
 }
 
 // absence is the record of a name that has been without its consumers. Times are in Unix nanoseconds.
 type absence struct {
+	selectors map[string]bool // of the consumers that are away; Watch.mu guards it
+
 	leftAt   atomic.Int64
 	accepted atomic.Uint64
 	lastAt   atomic.Int64 // when the latest message was accepted
@@ -55,18 +57,17 @@ func (w *Watch) NoteChange(c *routetable.Change, table *routetable.Snapshot) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.consumers == nil {
-		w.consumers = map[string]int{}
+		w.consumers = map[string]map[string]int{}
 		w.absences = map[string]*absence{}
 	}
 	for _, r := range c.Added {
 		if name, ok := consumedName(r); ok {
-			w.consumers[name]++
-			w.endAbsence(name)
+			w.addConsumer(name, r.Selector)
 		}
 	}
 	for _, r := range c.Removed {
 		if name, ok := consumedName(r); ok {
-			w.removeConsumer(name, table)
+			w.removeConsumer(name, r.Selector, table)
 		}
 	}
 	if len(w.consumers) > 0 {
@@ -91,25 +92,47 @@ func consumedName(r *routetable.Route) (name string, ok bool) {
 	return pattern.LiteralOf(r.Pattern)
 }
 
-func (w *Watch) removeConsumer(name string, table *routetable.Snapshot) {
-	w.consumers[name]--
-	if w.consumers[name] > 0 {
+func (w *Watch) addConsumer(name, selector string) {
+	if w.consumers[name] == nil {
+		w.consumers[name] = map[string]int{}
+	}
+	w.consumers[name][selector]++
+	if x := w.absences[name]; x != nil {
+		delete(x.selectors, selector)
+		if selector == "" || len(x.selectors) == 0 {
+			w.endAbsence(name)
+		}
+	}
+}
+
+// removeConsumer begins an absence, unless another consumer takes the same jobs.
+func (w *Watch) removeConsumer(name, selector string, table *routetable.Snapshot) {
+	others := w.consumers[name]
+	if others[selector] > 1 {
+		others[selector]--
 		return
 	}
-	delete(w.consumers, name)
-	if len(copyingRoutes(table, name)) == 0 {
+	delete(others, selector)
+	if len(others) == 0 {
+		delete(w.consumers, name)
+	}
+	if others[""] > 0 || len(copyingRoutes(table, name)) == 0 {
 		return
 	}
 	if w.absences[name] == nil {
-		w.absences[name] = &absence{}
+		w.absences[name] = &absence{selectors: map[string]bool{}}
 	}
-	w.absences[name].leftAt.Store(time.Now().UnixNano())
-	w.absent.Store(name, w.absences[name])
-	w.absentSize.Add(1)
+	x := w.absences[name]
+	x.selectors[selector] = true
+	x.leftAt.Store(time.Now().UnixNano())
+	if _, wasAbsent := w.absent.Swap(name, x); !wasAbsent {
+		w.absentSize.Add(1)
+	}
 }
 
 func (w *Watch) endAbsence(name string) {
-	if _, wasAbsent := w.absent.LoadAndDelete(name); wasAbsent {
+	if x, wasAbsent := w.absent.LoadAndDelete(name); wasAbsent {
+		clear(x.(*absence).selectors)
 		w.absentSize.Add(-1)
 	}
 }
@@ -120,7 +143,7 @@ func (w *Watch) Follow(table *routetable.Snapshot) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for name, x := range w.absences {
-		if w.consumers[name] == 0 && since(&x.leftAt) <= w.longestWait+watchedFor && len(copyingRoutes(table, name)) > 0 {
+		if len(x.selectors) > 0 && since(&x.leftAt) <= w.longestWait+watchedFor && len(copyingRoutes(table, name)) > 0 {
 			continue
 		}
 		w.endAbsence(name)
@@ -135,15 +158,16 @@ func since(at *atomic.Int64) time.Duration { return time.Since(time.Unix(0, at.L
 // HasAbsences reports whether any name's consumers have lately left. It takes no lock.
 func (w *Watch) HasAbsences() bool { return w.absentSize.Load() > 0 }
 
-// IsAwaited reports whether the last consumer of a name has left less than wait ago. It takes no lock.
+// IsAwaited reports whether the last consumer of a name, or the last with some selector, has left less than wait
+// ago. It takes no lock.
 func (w *Watch) IsAwaited(name string, wait time.Duration) bool {
 	x, ok := w.absent.Load(name)
 	return ok && since(&x.(*absence).leftAt) < wait
 }
 
 // NoteAccepted counts an accepted message for a name, if its consumers have missed it. It takes no lock.
-func (w *Watch) NoteAccepted(name string) {
-	if x, ok := w.absent.Load(name); ok {
+func (w *Watch) NoteAccepted(name string, hasConsumer func(name string) bool) {
+	if x, ok := w.absent.Load(name); ok && !hasConsumer(name) {
 		x.(*absence).lastAt.Store(time.Now().UnixNano())
 		x.(*absence).accepted.Add(1)
 	}
