@@ -187,7 +187,7 @@ func (c *conn) copyToHops(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 	switch {
 	case c.node.makeCopies(d, p, b) > 0:
 		return true
-	case d.hasServedAllHops():
+	case d.hasServedAllHops() && !d.extras().unrouted.wasOrphaned():
 		d.finish() // The plan decides the outcome, since those hops may all be taps.
 	default:
 		d.fail(cause.Gone, nil)

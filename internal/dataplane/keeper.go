@@ -108,8 +108,10 @@ func (c *Copy) mayAwaitReceiver() bool {
 		// The hop is no receiver, here or at a member. Its route stays, so it might be found gone
 		// again and again.
 		return false
-	case !c.counts(), d.answered, !d.isOnlyRequired(c), !c.isWhole():
+	case !c.counts(), d.answered, !c.isWhole():
 		return false
+	case !d.isOnlyRequired(c) && (c.plannedTarget().consumersPattern() == "" || d.stream != nil):
+		return false // Only workers are awaited beside other hops: see unrouted_workers.go.
 	case d.isAcceptedReply():
 		return l.isForTemporaryQueue(d) // Only a queue keeps it for another receiver.
 	case !d.senderWaits(), l.link == nil, l.link.Gone():

@@ -11,9 +11,9 @@ import "github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
 //	   if another one has released the copy or has left.
 //	3. The same hop after a delay, if that hop has released it, and no     retry_delay.go
 //	   group picks. A copy that has tried all routes of such a group ends.
-//	4. A new lookup of the whole message, if its only receiver has left.   retry_again.go
+//	4. A new lookup of the whole message, if its receiver has left.        retry_again.go
 //
-// Way 2 comes before the routes of an outer group. If the receiver has left, way 4 comes before way 2.
+// Way 2 comes before the routes of an outer group. If the only receiver has left, way 4 comes before way 2.
 //
 // Otherwise the copy ends as released, or with a dead letter. If an earlier attempt has left it in
 // doubt, it ends as modified instead, since a hop may have it.
@@ -79,7 +79,8 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 			return retryResend
 		}
 	case cause.Gone, cause.NoReceiver:
-		if !c.mayAwaitReceiver() && d.tryNewConsumers(c) {
+		keepsOrder := c.mayAwaitReceiver() && d.isOnlyRequired(c)
+		if !keepsOrder && d.tryNewConsumers(c) {
 			return retryResend
 		}
 	}

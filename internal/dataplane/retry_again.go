@@ -11,7 +11,7 @@ import (
 //
 //	the copy                                               the sender
 //	is withdrawn, because an edit leads elsewhere          any
-//	is the only one, and its receiver has left unseen      any that has a target, and awaits the outcome
+//	is a job or alone, and its receiver has left unseen    any that has a target, and awaits the outcome
 //	meets an outage                                        one with a store
 //
 // That happens when the message's other copies have ended, and the hops that have accepted it get no second

@@ -161,6 +161,48 @@ func TestJobsWaitBesideACopyingRouteForTheWorkerWhoseSelectorTakesThem(t *testin
 	})
 }
 
+func TestAWorkersBacklogOutlastsItsRestartBesideAnAudit(t *testing.T) {
+	for name, c := range map[string]struct {
+		routes   []string
+		audit    string
+		isBack   bool
+		outcomes string
+	}{
+		"a copying route":          {[]string{"jobs --> route:audit"}, "audit", true, "accepted:3"},
+		"the worker does not come": {[]string{"jobs --> route:audit"}, "audit", false, "modified failed:3"},
+		"a subscriber":             {nil, "jobs", false, "modified failed:3"},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			r := startWithTable(t, dataplane.Options{}, c.routes...)
+			audit := r.accepting(c.audit)
+			worker := r.recv("jobs", asQueue) // It gives no credit.
+			s := r.send("jobs")
+			sent := s.putNumbers(3, false)
+			pass(time.Second)
+			worker.close()
+			pass(time.Second)
+			if c.isBack {
+				defer r.recv("jobs", asQueue).accepts().wantEachOnce(3)
+			}
+			pass(time.Minute)
+			s.wantOutcomes(sent, c.outcomes)
+			audit.wantEachOnce(3)
+		})
+	}
+}
+
+func TestNoJobWaitsForTheWorkersOfAStandby(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		r := startWithTable(t, dataplane.Options{}, "pay --> route:svc.main"+inOrder, "pay --> route:svc.standby"+inOrder, "svc.* --> route:audit")
+		r.accepting("audit")
+		r.recv("svc.main", asQueue).accepts()
+		r.recv("svc.standby", asQueue).close()
+		pass(time.Second)
+		s := r.send("pay")
+		s.wantAcceptedAtOnce(s.put(body("", 1), false))
+	})
+}
+
 func TestAJobThatIsUndeliverableHereReachesAnotherMember(t *testing.T) {
 	runSimulated(t, "a source's", func(t *testing.T) {
 		c := startCluster(t, 3, dataplane.Options{})

@@ -186,7 +186,7 @@ func (n *Node) restartTime() time.Duration { return min(10*time.Second, n.option
 
 // awaitsRouteFor returns Link.AwaitsRoute. The caller holds the lock.
 func (l *inboundLink) awaitsRouteFor(at int64) time.Duration {
-	i := slices.IndexFunc(l.held.messages, func(h heldMessage) bool { return h.why == heldForRoute })
+	i := slices.IndexFunc(l.held.messages, func(h heldMessage) bool { return h.why == heldForRoute || h.why == heldForWorkers })
 	if i < 0 {
 		return 0
 	}

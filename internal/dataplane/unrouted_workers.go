@@ -52,7 +52,7 @@ func (l *inboundLink) awaitsWorkers(d *delivery, p *plan) bool {
 	}
 	lacksWorkers := func(p *plan) bool {
 		return slices.ContainsFunc(p.appendNames(make([]string, 0, 8), &d.Message), func(name string) bool {
-			return n.observer.absentWorkers.IsAwaited(name, wait) && !p.hasConsumerOf(name)
+			return n.observer.absentWorkers.IsAwaited(name, wait) && !p.hasConsumerOf(name) && !p.onlyStandsBy(name)
 		})
 	}
 	return lacksWorkers(p) && (!p.hasOptional || lacksWorkers(l.requiredPlan(d, p)))
@@ -66,4 +66,33 @@ func (p *plan) hasConsumerOf(name string) bool {
 		}
 	}
 	return false
+}
+
+// onlyStandsBy reports whether the plan leads to a name only by way of standbys that no message takes now.
+func (p *plan) onlyStandsBy(name string) (isStandby bool) {
+	for gi := range p.groups {
+		for ti, t := range p.groups[gi].targets {
+			if t.outlet != nil || t.hop.LookupName() != name {
+				continue
+			}
+			isStandby = p.isBehindStandby(targetRef{int32(gi), int32(ti)})
+			if !isStandby {
+				return false
+			}
+		}
+	}
+	return isStandby
+}
+
+func (p *plan) isBehindStandby(at targetRef) bool {
+	for g := &p.groups[at.group]; ; g = &p.groups[at.group] {
+		firstUp := slices.IndexFunc(g.targets, func(t planTarget) bool { return p.isUp(&t) })
+		if !g.rule.All() && firstUp >= 0 && !g.rule.SameTier(firstUp, int(at.target)) {
+			return true
+		}
+		if !g.isInner {
+			return false
+		}
+		at = g.outer
+	}
 }
