@@ -95,7 +95,7 @@ test: parts ## every package, without the heavy cases; installs gcc, Node.js, sh
 	@go build -race ./internal/app ./internal/ctl
 	@$(SUMMED) -timeout 14m -p 4
 
-smoke: parts artemis jms rabbitmq pika-tools ## the guides to a migration and the package messenger at Artemis and at RabbitMQ, and the examples
+smoke: parts artemis jms rabbitmq edri-tools pika-tools ## the guides to a migration and the package messenger at Artemis and at RabbitMQ, and the examples
 	@$(SUMMED) -timeout 30m -parallel 3 -tags heavy -run '^(TestManualMigration|TestMessengerAtBrokers|TestExampleScripts)' ./interop
 
 # This test runs alone. On a busy machine its members miss each other's heartbeats, and rightly report that.

@@ -116,28 +116,29 @@ address_of() {
   sed -n "s|^ready $2://||p" "$work/$1.log"
 }
 
-# find_python MINOR prints a Python of version 3.MINOR or later that can make virtual environments.
+# find_python prints a Python of the version in .python-version that can make virtual environments.
 find_python() {
-  local python
-  for python in "${PYTHON:-python3}" python3 python3.{12,13,14} .python/bin/python3; do
-    if "$python" -c "import ensurepip, sys; sys.exit(sys.version_info < (3, $1))" 2>/dev/null; then
+  local python version
+  version=$(<../../.python-version)
+  for python in "${PYTHON:-python3}" "python$version" ".python/bin/python$version"; do
+    if "$python" -c "import ensurepip, sys; sys.exit(not sys.version.startswith('$version.'))" 2>/dev/null; then
       echo "$python"
       return
     fi
   done
   command -v micromamba >/dev/null ||
-    fail "this example needs Python 3.$1 or later with its module venv: set PYTHON to one, or install micromamba"
-  micromamba create -q -y -p "$PWD/.python" --override-channels -c conda-forge python=3.12 pip >&2 ||
-    fail "micromamba could not install Python: set PYTHON to a Python 3.$1 or later"
-  echo .python/bin/python3
+    fail "this example needs Python $version with its module venv: set PYTHON to one, or install micromamba"
+  micromamba create -q -y -p "$PWD/.python" --override-channels -c conda-forge "python=$version" pip >&2 ||
+    fail "micromamba could not install Python: set PYTHON to a Python $version"
+  echo ".python/bin/python$version"
 }
 
-# install_python MINOR installs requirements.txt into .venv, and puts its python on the PATH.
+# install_python installs requirements.txt into .venv, and puts its python on the PATH.
 install_python() {
   if ! cmp -s requirements.txt .venv/.installed; then
     say "Installing requirements.txt into $PWD/.venv."
     local python
-    python=$(find_python "$1")
+    python=$(find_python)
     "$python" -m venv --clear .venv
     .venv/bin/python -m pip install -q --disable-pip-version-check --no-compile -r requirements.txt
     cp requirements.txt .venv/.installed

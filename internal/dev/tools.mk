@@ -1,6 +1,8 @@
 # The targets that install what tests and linters need. The Makefile at the root of the repository includes this file.
 
+# PYTHON is Debian's, because the tests of "make test" import Debian's modules.
 PYTHON      ?= /usr/bin/python3
+PYTHON_ENV  ?= $(CURDIR)/.tools/python$(PYTHON_VERSION)
 RABBITMQ    ?= $(CURDIR)/.tools/rabbitmq
 RABBITMQ3   ?= $(CURDIR)/.tools/rabbitmq3
 ARTEMIS     ?= $(CURDIR)/.tools/artemis
@@ -32,6 +34,26 @@ NPM_INSTALL = if ! cmp -s package-lock.json node_modules/.installed; then \
 		npm ci --silent; \
 		cp package-lock.json node_modules/.installed; \
 	fi
+
+# The Python of the virtual environments. Rembus holds it at 3.14: orjson and DuckDB 1 have no wheels for 3.15.
+PYTHON_VERSION := $(shell cat .python-version)
+
+# Installs the requirements $(1) from PyPI into the virtual environment $(2). It is made anew when they or Python's version
+# change, unless somebody else made it. If that Python is not on the PATH, it comes from conda-forge into $(PYTHON_ENV).
+define INSTALL_VENV
+	@if ! cat .python-version $(1) | cmp -s - "$(2)/.installed"; then \
+		python=python$(PYTHON_VERSION); \
+		if ! $$python -c 'import ensurepip' 2>/dev/null; then \
+			$(call conda_install,PYTHON_ENV,python=$(PYTHON_VERSION)); \
+			python="$(PYTHON_ENV)/bin/$$python"; \
+		fi; \
+		echo "installing with pip: the packages of $(1), into $(2)"; \
+		if [ -f "$(2)/.installed" ]; then rm -r "$(2)"; fi; \
+		[ -e "$(2)/bin/pip" ] || "$$python" -m venv "$(2)"; \
+		"$(2)/bin/pip" install -q --disable-pip-version-check -r $(1); \
+		cat .python-version $(1) >"$(2)/.installed"; \
+	fi
+endef
 
 MAVEN = MAVEN_OPTS="-XX:TieredStopAtLevel=1 $${MAVEN_OPTS:-}" mvn -q -B
 

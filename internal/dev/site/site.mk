@@ -19,16 +19,8 @@ lint-site: site edri-tools console-tools ## the site's links and sidebar, and th
 	"$(EDRI_VENV)/bin/ruff" format --no-cache --diff --quiet --config clients/python/pyproject.toml internal/dev/site
 	"$(EDRI_VENV)/bin/mypy" --cache-dir "$(EDRI_VENV)/mypy-cache" --config-file clients/python/pyproject.toml internal/dev/site
 
-# Zensical comes from PyPI into the virtual environment $(SITE_VENV), and again when the list of versions changes.
-# The libraries of the search come from npm.
+# Zensical comes from PyPI, and the libraries of the search from npm.
 interop: site
 site-tools:
-	@need=(); \
-	command -v npm >/dev/null || need+=(nodejs npm); \
-	$(PYTHON) -c 'import ensurepip' 2>/dev/null || need+=(python3-venv); \
-	$(APT_INSTALL)
 	@cd internal/dev/site; $(NPM_INSTALL)
-	@cmp -s internal/dev/site/requirements.txt "$(SITE_VENV)/.installed" || { \
-		$(PYTHON) -m venv --clear "$(SITE_VENV)" && \
-		"$(SITE_VENV)/bin/pip" install -q --disable-pip-version-check -r internal/dev/site/requirements.txt && \
-		cp internal/dev/site/requirements.txt "$(SITE_VENV)/.installed"; }
+	$(call INSTALL_VENV,internal/dev/site/requirements.txt,$(SITE_VENV))

@@ -5,10 +5,6 @@ export AMQP_CLIENT_VENV
 
 .PHONY: rabbitmq-python-tools
 
-# The client comes from PyPI into the virtual environment $(AMQP_CLIENT_VENV), and again when its version changes. It uses EDRI's Python.
-# pip compiles its Qpid Proton with the gcc that "parts" installs.
-rabbitmq-python-tools: edri-tools parts
-	@test -e "$(AMQP_CLIENT_VENV)/bin/pip" || "$(EDRI_VENV)/bin/python" -m venv "$(AMQP_CLIENT_VENV)"
-	@cmp -s testdata/interop/rabbitmq/requirements.txt "$(AMQP_CLIENT_VENV)/.installed" || { \
-		"$(AMQP_CLIENT_VENV)/bin/pip" install -q --disable-pip-version-check -r testdata/interop/rabbitmq/requirements.txt && \
-		cp testdata/interop/rabbitmq/requirements.txt "$(AMQP_CLIENT_VENV)/.installed"; }
+# pip compiles the client's Qpid Proton with the gcc that "parts" installs.
+rabbitmq-python-tools: parts
+	$(call INSTALL_VENV,testdata/interop/rabbitmq/requirements.txt,$(AMQP_CLIENT_VENV))
