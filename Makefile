@@ -132,15 +132,13 @@ compare: ## whether this tree, or commit TREE, is worse than commit RELEASE: new
 	@go run ./internal/dev/compare -release '$(RELEASE)' -tree '$(TREE)' $(if $(SEED),-seed $(SEED),-for $(COMPARE)) $(COMPAREFLAGS)
 
 # go test fuzzes one target of one package at a time, and saves a failing input in the package's testdata/fuzz.
-# Go 1.26 sometimes reports the end of -fuzztime as a failure, "context deadline exceeded". That target runs once more.
 fuzz: ## the fuzz targets in turn, FUZZTIME=60s each: of all packages, or of FUZZED=regexp; the failures are listed at the end
-	@mkdir -p bin; passed=0; failed=(); \
-	run() { go test -vet=off -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 100x "$$package" | tee bin/fuzz-target.log; }; \
+	@passed=0; failed=(); \
 	for found in $$($(GREP_TESTS) -o '^func Fuzz[[:alnum:]_]*' . | sed 's/:func /:/' | sort); do \
 		package=$${found%/*}; target=$${found##*:}; \
 		[[ $$package =~ $(FUZZED) ]] || continue; \
 		echo "fuzz $$package $$target"; \
-		if run || { grep -qx ' *context deadline exceeded' bin/fuzz-target.log && run; }; \
+		if go test -vet=off -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 100x "$$package"; \
 			then passed=$$((passed + 1)); else failed+=("$$package $$target"); fi; \
 	done; \
 	[ $${#failed[@]} = 0 ] || printf 'FAIL %s\n' "$${failed[@]}"; \

@@ -2,7 +2,7 @@
 #
 #   docker build -f deploy/Dockerfile --build-arg VERSION=$(sh deploy/packaging/version.sh) -t fingerpost .
 
-FROM --platform=$BUILDPLATFORM golang:1.26 AS build
+FROM --platform=$BUILDPLATFORM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

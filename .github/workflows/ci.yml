@@ -15,7 +15,7 @@ jobs:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-latest
     # The Makefile installs the tests' tools with apt-get, as root on Debian.
-    container: golang:1.26-bookworm
+    container: golang:1.27-bookworm
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
@@ -41,6 +41,6 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
       - run: make vulncheck

@@ -27,7 +27,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
           cache: false # Nothing that another run has built goes into a release.
       - uses: mamba-org/setup-micromamba@v3 # Helm and Syft come from conda-forge.

@@ -19,7 +19,7 @@ jobs:
     runs-on: ubuntu-latest
     # The Makefile installs the tests' tools with apt-get, as root on Debian.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --init # reaps the processes that the tests orphan
     timeout-minutes: 300
     steps:

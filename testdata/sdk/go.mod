@@ -1,6 +1,6 @@
 module github.com/fingerpost/fingerpost/testdata/sdk
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus v1.11.0
