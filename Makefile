@@ -91,7 +91,7 @@ check: ## gofmt, go vet, and the tests that need only Go; installs nothing
 # Many tests wait for a timer or a process, so four packages run at a time. interop builds the programs
 # itself, and would compile their packages a second time if they were not in the build cache yet.
 test: GO_TEST = internal/dev/testutil/suite.sh
-test: parts ## every package, without the heavy cases; installs gcc, Node.js, shells and AMQP clients if they are missing
+test: parts ## every package, without the heavy cases; installs gcc, shells and AMQP clients if they are missing
 	@go build -race ./internal/app ./internal/ctl
 	@$(SUMMED) -timeout 14m -p 4
 

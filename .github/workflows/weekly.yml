@@ -31,10 +31,17 @@ jobs:
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/setup-node@v5
         with:
-          node-version: 22
+          node-version: 26
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
+      - uses: stCarolas/setup-maven@v5
+        with:
+          maven-version: 3.10.3
       - name: Install the tool that unpacks micromamba
         run: apt-get update -qq && apt-get install -y -qq --no-install-recommends bzip2
-      - uses: mamba-org/setup-micromamba@v3 # RabbitMQ and Python 3.12 come from conda-forge.
+      - uses: mamba-org/setup-micromamba@v3 # RabbitMQ and Python come from conda-forge.
         with:
           init-shell: none
       - run: make release-check PARTS='${{ matrix.parts }}'

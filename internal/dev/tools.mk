@@ -29,9 +29,10 @@ conda_install = if [ ! -e "$($(1))" ]; then \
 	fi
 
 # Installs the packages of the lock file in the current directory, unless that has been done.
-NPM_INSTALL = if ! cmp -s package-lock.json node_modules/.installed; then \
+NPM_INSTALL = command -v npm >/dev/null || { echo "npm is not on the PATH: install Node.js 26" >&2; exit 1; }; \
+	if ! cmp -s package-lock.json node_modules/.installed; then \
 		echo "installing with npm: the packages of $$PWD/package-lock.json, into node_modules there"; \
-		npm ci --silent; \
+		npm ci --engine-strict --no-audit --no-fund --loglevel error >/dev/null; \
 		cp package-lock.json node_modules/.installed; \
 	fi
 
@@ -55,23 +56,18 @@ define INSTALL_VENV
 	fi
 endef
 
-MAVEN = MAVEN_OPTS="-XX:TieredStopAtLevel=1 $${MAVEN_OPTS:-}" mvn -q -B
+# The phase "validate" checks the versions of Java and Maven.
+MAVEN = MAVEN_OPTS="-XX:TieredStopAtLevel=1 $${MAVEN_OPTS:-}" mvn -q -B validate
 
 .PHONY: console-tools parts broker rabbitmq rabbitmq3 artemis jms vertx rabbitmq-java embedded-brokers java
 
 console-tools:
-	@need=(); \
-	command -v npm >/dev/null || need+=(nodejs npm); \
-	$(APT_INSTALL)
 	@cd $(CONSOLE); $(NPM_INSTALL)
 
-# What the tests need beside Go. A part that cannot be had is an error: no test is left out for want of it.
+# What the tests need beside Go and Node.js. A part that cannot be had is an error: no test is left out for want of it.
 parts:
 	@need=(); \
 	command -v gcc >/dev/null || need+=(gcc libc6-dev); \
-	$(PYTHON) -c 'import websockets' 2>/dev/null || need+=(python3-websockets); \
-	command -v node >/dev/null || need+=(nodejs); \
-	command -v npm >/dev/null || need+=(npm); \
 	$(PYTHON) -c 'import proton' 2>/dev/null || need+=(python3-qpid-proton libsasl2-modules); \
 	command -v zsh >/dev/null || need+=(zsh); \
 	command -v fish >/dev/null || need+=(fish); \
@@ -81,7 +77,6 @@ parts:
 	@cd testdata/interop; $(NPM_INSTALL)
 	@cd testdata/relay; $(NPM_INSTALL)
 	@$(PYTHON) -c 'import proton, cbor2, websockets, cryptography'
-	@node --version >/dev/null
 
 # What "make interop" needs beside that: RabbitMQ, Artemis, JMS clients, NATS, HAProxy and a browser. They are installed and not started; the tests
 # start their own. NATS, HAProxy and the browser come from Debian, as do the tools for network namespaces.
@@ -147,6 +142,4 @@ embedded-brokers: java
 	$(call INSTALL_JARS,testdata/artemis/pom.xml,$(OIDC_JARS))
 
 java:
-	@need=(); \
-	{ command -v javac && command -v mvn; } >/dev/null || need+=(default-jdk-headless maven); \
-	$(APT_INSTALL)
+	@{ command -v javac && command -v mvn; } >/dev/null || { echo "javac or mvn is not on the PATH: install a JDK 25 and Maven 3.10" >&2; exit 1; }

@@ -2,9 +2,12 @@
 <!-- The broker that OidcArtemis.java runs. Maven only downloads: see "embedded-brokers" in the Makefile. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>fingerpost</groupId>
+  <parent>
+    <groupId>fingerpost</groupId>
+    <artifactId>testdata</artifactId>
+    <version>0</version>
+  </parent>
   <artifactId>artemis</artifactId>
-  <version>0</version>
   <packaging>pom</packaging>
 
   <properties>
@@ -29,13 +32,4 @@
       <version>2.0.16</version>
     </dependency>
   </dependencies>
-
-  <build>
-    <plugins>
-      <plugin>
-        <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
-      </plugin>
-    </plugins>
-  </build>
 </project>

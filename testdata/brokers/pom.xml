@@ -2,9 +2,12 @@
 <!-- The brokers that Broker.java runs. Maven only downloads: see "embedded-brokers" in the Makefile. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>fingerpost</groupId>
+  <parent>
+    <groupId>fingerpost</groupId>
+    <artifactId>testdata</artifactId>
+    <version>0</version>
+  </parent>
   <artifactId>brokers</artifactId>
-  <version>0</version>
   <packaging>pom</packaging>
 
   <properties>
@@ -39,13 +42,4 @@
       <version>${broker-j.version}</version>
     </dependency>
   </dependencies>
-
-  <build>
-    <plugins>
-      <plugin>
-        <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
-      </plugin>
-    </plugins>
-  </build>
 </project>

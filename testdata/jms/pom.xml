@@ -2,9 +2,12 @@
 <!-- The versions of the Java software that "make interop" runs. Maven only downloads: see "artemis" and "jms" in the Makefile. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>fingerpost</groupId>
+  <parent>
+    <groupId>fingerpost</groupId>
+    <artifactId>testdata</artifactId>
+    <version>0</version>
+  </parent>
   <artifactId>interop</artifactId>
-  <version>0</version>
   <packaging>pom</packaging>
 
   <properties>
@@ -44,7 +47,6 @@
     <plugins>
       <plugin>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
         <executions>
           <execution>
             <id>artemis</id>

@@ -2,9 +2,12 @@
 <!-- Spring AMQP and RabbitMQ's Java client, for "make interop". Maven only downloads: see "rabbitmq-java" in the Makefile. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>fingerpost</groupId>
+  <parent>
+    <groupId>fingerpost</groupId>
+    <artifactId>testdata</artifactId>
+    <version>0</version>
+  </parent>
   <artifactId>rabbitmq-java</artifactId>
-  <version>0</version>
   <packaging>pom</packaging>
 
   <dependencies>
@@ -19,13 +22,4 @@
       <version>4.2.0</version>
     </dependency>
   </dependencies>
-
-  <build>
-    <plugins>
-      <plugin>
-        <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
-      </plugin>
-    </plugins>
-  </build>
 </project>

@@ -2,9 +2,12 @@
 <!-- Vert.x's AMQP client, for "make interop". Maven only downloads: see "vertx" in the Makefile. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>fingerpost</groupId>
+  <parent>
+    <groupId>fingerpost</groupId>
+    <artifactId>testdata</artifactId>
+    <version>0</version>
+  </parent>
   <artifactId>vertx</artifactId>
-  <version>0</version>
   <packaging>pom</packaging>
 
   <dependencies>
@@ -14,13 +17,4 @@
       <version>5.2.3</version>
     </dependency>
   </dependencies>
-
-  <build>
-    <plugins>
-      <plugin>
-        <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
-      </plugin>
-    </plugins>
-  </build>
 </project>
