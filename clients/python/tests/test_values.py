@@ -33,7 +33,7 @@ class Leaf:
 @dataclass
 class Tree:
     name: str
-    children: "list[Tree]" = field(default_factory=list)
+    children: "list[Tree]" = field(default_factory=list)  # noqa: UP037 - applications have quoted hints too
 
 
 @dataclass

@@ -50,7 +50,7 @@ class Connector(multiprocessing.Process):
     component's name unless FINGERPOST_NAME is set. The constructor and start may raise SetupError.
     """
 
-    def __init__(self, router_queue: "Queue[Event]", router_id: UUID | None = None) -> None:
+    def __init__(self, router_queue: Queue[Event], router_id: UUID | None = None) -> None:
         super().__init__(name="FingerpostConnector")
         self.router_queue = router_queue
         self.router_id = router_id

@@ -33,7 +33,7 @@ class LocalRouter:
                         if type(event) in shareable_events:
                             self._last = event._id
                         yield event
-            except (EOFError, OSError):  # The Router drops a reader that falls too far behind.
+            except EOFError, OSError:  # The Router drops a reader that falls too far behind.
                 log.warning("EDRI's Router has closed the connector's pipe: asking for another")
 
     def _follow(self, reader: Connection, writer: Connection) -> Iterator[Event]:
@@ -82,7 +82,7 @@ def _receive(reader: Connection) -> Event:
     while True:
         try:
             event: Event = reader.recv()
-        except (EOFError, OSError):
+        except EOFError, OSError:
             raise
         except Exception:
             log.exception("skipped an event of EDRI's Router that cannot be read")

@@ -52,7 +52,7 @@ def _parse_url(text: str) -> str:
         scheme = {"http": "ws", "https": "wss"}.get(parts.scheme, parts.scheme)
         url = parts._replace(scheme=scheme, path=parts.path.rstrip("/") or "/router/manager").geturl()
         parse_uri(url)
-    except (ValueError, InvalidURI):
+    except ValueError, InvalidURI:
         raise SetupError("set FINGERPOST_URL to the router's HTTP listener, as ws://HOST:PORT") from None
     return url
 
