@@ -19,7 +19,7 @@ FUZZTIME    ?= 60s
 FUZZED      ?= .
 RELEASE     ?= 024dc104
 PARALLEL    ?= 5
-GOVULNCHECK ?= golang.org/x/vuln/cmd/govulncheck@v1.10.0
+GOVULNCHECK ?= golang.org/x/vuln/cmd/govulncheck@v1.11.0
 STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
 # With their profile, the programs' dependencies are compiled once more for them alone. Checks do without.

@@ -4,7 +4,7 @@ KUBERNETES_NODE     ?= $(CURDIR)/.tools/kubernetes-node
 DEPLOY_TOOLS        ?= $(CURDIR)/.tools/deploy-tools
 IMAGE               ?= fingerpost
 KUBERUN             ?= .
-PROMETHEUS_OPERATOR ?= github.com/prometheus-operator/prometheus-operator@v0.94.1
+PROMETHEUS_OPERATOR ?= github.com/prometheus-operator/prometheus-operator@v0.96.0
 
 export KUBERNETES DEPLOY_TOOLS
 

@@ -3,7 +3,7 @@ DIST      ?= dist
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 DEB_ARCH  ?= $(shell go env GOHOSTARCH)
 VERSION   ?= $(shell sh deploy/packaging/version.sh)
-NFPM      ?= github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
+NFPM      ?= github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2
 
 # Files get the time of the commit, so that two builds of one commit are identical.
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --no-show-signature --format=%ct 2>/dev/null || date +%s)
