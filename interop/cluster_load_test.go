@@ -268,7 +268,7 @@ func (l *clusterLoad) checkEdits(first, last uint64, table map[string]string) {
 func TestTheModelOfEditsRefusesWhatNoOrderExplains(t *testing.T) {
 	t.Parallel()
 	edit := func(status int, revision uint64, ifRevision *uint64) *recordedEdit {
-		return &recordedEdit{id: "x", ifRevision: ifRevision, reply: reply{status: status, revision: revision}}
+		return &recordedEdit{id: "x", ifRevision: ifRevision, status: status, revision: revision}
 	}
 	for name, input := range map[string]any{
 		"a revision that is given twice": edit(200, 7, nil),

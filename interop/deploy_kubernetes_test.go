@@ -93,7 +93,7 @@ func (k *apiServer) mountSecrets(statefulSet, root string) {
 	query := func(path string) string {
 		return k.run("get", "statefulset", statefulSet, "-o", "jsonpath={.spec.template.spec."+path+"}")
 	}
-	for _, volume := range strings.Fields(query("volumes[?(@.secret)].name")) {
+	for volume := range strings.FieldsSeq(query("volumes[?(@.secret)].name")) {
 		dir := filepath.Join(root, query(fmt.Sprintf("containers[0].volumeMounts[?(@.name==%q)].mountPath", volume)))
 		var source struct {
 			Name     string      `yaml:"secretName"`

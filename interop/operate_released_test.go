@@ -38,7 +38,7 @@ func TestReleasedFlagsOfTheRouterAreStillThere(t *testing.T) {
 	_, flags, _ := strings.Cut(string(help), "\nFlags:\n")
 	var got []string
 	for line := range strings.Lines(flags) {
-		for _, word := range strings.Fields(line) {
+		for word := range strings.FieldsSeq(line) {
 			if !strings.HasPrefix(word, "-") {
 				break
 			}
@@ -49,7 +49,7 @@ func TestReleasedFlagsOfTheRouterAreStillThere(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, flag := range strings.Fields(string(released)) {
+	for flag := range strings.FieldsSeq(string(released)) {
 		if !slices.Contains(got, flag) {
 			t.Errorf("release %s has the flag %s, and this version does not", lastRelease, flag)
 		}

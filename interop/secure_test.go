@@ -99,7 +99,7 @@ func TestGoClientsLogInOverTLS(t *testing.T) {
 		{"--cert carol.crt --key carol.key --ca ca.crt list", 1}, // no role
 	} {
 		args := []string{"--url", f.at("")}
-		for _, a := range strings.Fields(c.args) {
+		for a := range strings.FieldsSeq(c.args) {
 			if _, err := os.Stat(f.path(a)); err == nil {
 				a = f.path(a)
 			}

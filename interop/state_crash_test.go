@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -285,9 +286,7 @@ func (e *editor) next() *tableEdit {
 			}
 			x := e.one(kind)
 			op := map[string]any{"operation": x.operation}
-			for k, v := range x.arguments {
-				op[k] = v
-			}
+			maps.Copy(op, x.arguments)
 			if ops[i] = op; i == 0 {
 				first = x.command
 			}

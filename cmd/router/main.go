@@ -294,8 +294,7 @@ func run(f *flags) (int, error) {
 	var ready bytes.Buffer
 	a, err := app.Start(f.load, log, &ready)
 	if err != nil {
-		var ce *app.ConfigError
-		if errors.As(err, &ce) {
+		if _, ok := errors.AsType[*app.ConfigError](err); ok {
 			return exitUsage, err
 		}
 		return exitFailure, err

@@ -110,7 +110,6 @@ func statusOf(err error) (int, string) {
 	var conflict *routetable.ConflictError
 	var table *routetable.RefusedError
 	var file *routetable.FileError
-	var state *routetable.StateError
 	var scope *routetable.ScopeError
 	switch {
 	case errors.As(err, &refused):
@@ -124,7 +123,7 @@ func statusOf(err error) (int, string) {
 	case errors.As(err, &table), errors.As(err, &file):
 		return StatusBadRequest, err.Error()
 	}
-	if errors.As(err, &state) {
+	if _, ok := errors.AsType[*routetable.StateError](err); ok {
 		return StatusInternal, err.Error() // The operator needs the disk's error.
 	}
 	return StatusInternal, "internal error"

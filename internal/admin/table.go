@@ -152,7 +152,7 @@ func changeAnswer(caller Caller, ch routetable.Change) answer {
 func ShortNote(note string) string {
 	var parts []string
 	times := map[string]int{}
-	for _, part := range strings.Split(note, "; ") {
+	for part := range strings.SplitSeq(note, "; ") {
 		times[part]++
 		if times[part] == 1 {
 			parts = append(parts, part)

@@ -175,8 +175,8 @@ func checkMap(n *yaml.Node, t reflect.Type, path string, rules valueRules) error
 	var names []string
 	if t.Kind() == reflect.Struct {
 		names = keysOf(t)
-		for f := range t.NumField() {
-			fields[t.Field(f).Tag.Get("yaml")] = t.Field(f)
+		for field := range t.Fields() {
+			fields[field.Tag.Get("yaml")] = field
 		}
 	}
 	var all faults
@@ -221,8 +221,8 @@ var unmarshaler = reflect.TypeFor[yaml.Unmarshaler]()
 // keysOf returns the YAML keys of a struct, in the order of its fields.
 func keysOf(t reflect.Type) []string {
 	var names []string
-	for f := range t.NumField() {
-		if key := t.Field(f).Tag.Get("yaml"); key != "" {
+	for field := range t.Fields() {
+		if key := field.Tag.Get("yaml"); key != "" {
 			names = append(names, key)
 		}
 	}

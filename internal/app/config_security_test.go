@@ -417,7 +417,7 @@ func TestListenersOfOneURLHaveTheirOwnCertificates(t *testing.T) {
 	}
 	t.Cleanup(a.Stop)
 	var urls []string
-	for _, line := range strings.Split(strings.TrimSpace(ready.String()), "\n") {
+	for line := range strings.SplitSeq(strings.TrimSpace(ready.String()), "\n") {
 		urls = append(urls, strings.TrimPrefix(line, "ready "))
 	}
 	serials := func() (all [2]string) {

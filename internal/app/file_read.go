@@ -72,8 +72,7 @@ func readContent(path string) (content, error) {
 
 // fileError formats a file system error as "PATH: reason".
 func fileError(path string, err error) error {
-	var pe *fs.PathError
-	if errors.As(err, &pe) {
+	if pe, ok := errors.AsType[*fs.PathError](err); ok {
 		err = pe.Err
 	}
 	return fmt.Errorf("%s: %w", path, err)

@@ -175,11 +175,10 @@ func TestAPortThatIsTakenIsTold(t *testing.T) {
 				a.Stop()
 				t.Fatal("it started")
 			}
-			var bad *ConfigError
 			if !strings.Contains(err.Error(), taken+": the port is in use") || !strings.Contains(err.Error(), c.want) {
 				t.Errorf(`Start: got %v, want "%s: the port is in use" and %q`, err, taken, c.want)
 			}
-			if errors.As(err, &bad) {
+			if _, ok := errors.AsType[*ConfigError](err); ok {
 				t.Errorf("Start: got the ConfigError %v, want another kind of error", err)
 			}
 		})

@@ -19,7 +19,7 @@ func TestTheSurveyCoversAllMembersAndNamesASilentOne(t *testing.T) {
 	all[0].add("x")
 	awaitAgreement(t, all...)
 	send := func(r *router, address string) {
-		link := survey.Link{Way: survey.Way{Address: address, Name: address}, IsSender: true, Hop: "amqp://old"}
+		link := survey.Link{Address: address, Name: address, IsSender: true, Hop: "amqp://old"}
 		admin.SurveyOf(r.core).Join(link, time.Now()).Add(1, time.Now())
 	}
 	const many = 2000 // Their names take several pieces.
@@ -53,7 +53,7 @@ func TestAllMembersForgetAndKnowWhoSteers(t *testing.T) {
 	all := startMembers(t, newNATS(t), "a", "b", "c")
 	all[0].expectPeers("a", "b", "c")
 	for _, address := range []string{"orders", "other"} {
-		link := survey.Link{Way: survey.Way{Address: address, Name: address}, Hop: "amqp://old"}
+		link := survey.Link{Address: address, Name: address, Hop: "amqp://old"}
 		admin.SurveyOf(all[1].core).Join(link, time.Now())
 	}
 	steering := survey.Steering{Command: "move other amqp://new"}

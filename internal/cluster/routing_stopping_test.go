@@ -9,7 +9,7 @@ import (
 
 func TestAStoppingMemberExplainsItsMissingLinks(t *testing.T) {
 	missing := func(to string) Warning { return Warning{problem.Finding{Reason: "no link", Error: "to b; or c"}, to} }
-	a, b := Report{Peer: Peer{Name: "a"}}, Report{Peer: Peer{Name: "b"}, Routing: &Routing{IsStopping: true}}
+	a, b := Report{Name: "a"}, Report{Name: "b", Routing: &Routing{IsStopping: true}}
 	a.setWarnings([]Warning{missing("b"), missing("c")})
 	b.setWarnings([]Warning{missing("a")})
 	reports := []Report{a, b}

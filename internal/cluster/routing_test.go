@@ -51,7 +51,7 @@ func TestMembersOutsideTheMajorityOfASettingAreWarned(t *testing.T) {
 	} {
 		var reports []Report
 		for i, value := range values {
-			r := Report{Peer: Peer{Name: string(rune('a' + i))}, Routing: &Routing{}}
+			r := Report{Name: string(rune('a' + i)), Routing: &Routing{}}
 			if value == '-' {
 				r.Routing = nil
 			} else if value != '?' {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/internal/route/pattern"
@@ -34,7 +33,7 @@ func narrowByPrefix(_ []string, typed string) filter {
 }
 
 func narrowByPattern(argv []string, _ string) filter {
-	return filter{RouteFilter: admin.RouteFilter{OfPattern: true, Pattern: argv[0]}}
+	return filter{OfPattern: true, Pattern: argv[0]}
 }
 
 // narrowByHost searches for the host alone, because an address may have a login, and the default port.

@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -239,9 +240,7 @@ func carried(verb, address string) error {
 
 func rowArguments(argv []string, columns map[string]any) map[string]any {
 	m := map[string]any{"pattern": text(argv[0]), "address": text(argv[1])}
-	for k, v := range columns {
-		m[k] = v
-	}
+	maps.Copy(m, columns)
 	return m
 }
 
@@ -298,7 +297,7 @@ func describeOtherRoutes(ctx context.Context, ed editor, e edit) string {
 	if !hasAddress {
 		return ""
 	}
-	rows, _ := ed.rows(ctx, filter{RouteFilter: admin.RouteFilter{Pattern: pattern, OfPattern: true}})
+	rows, _ := ed.rows(ctx, filter{Pattern: pattern, OfPattern: true})
 	meant, isDialled := pick.ParseEndpoint(address)
 	var all, atHop []string
 	for _, x := range rows {
@@ -327,7 +326,7 @@ func inheritedNote(ctx context.Context, ed editor, e edit) string {
 	if e.operation != "REPLACE" || e.arguments["note"] != nil || !isText {
 		return ""
 	}
-	rows, _ := ed.rows(ctx, filter{RouteFilter: admin.RouteFilter{Pattern: pattern, OfPattern: true}})
+	rows, _ := ed.rows(ctx, filter{Pattern: pattern, OfPattern: true})
 	first := slices.IndexFunc(rows, func(x row) bool { return routetable.Configured(originOf(x.Route)) })
 	if first < 0 || e.arguments["address"] == rows[first].Address {
 		return ""

@@ -302,7 +302,7 @@ func editOf(op routetable.Op) edit {
 
 // filesOfLinkRoutes returns the table file of each pattern that has a link route there.
 func (t *moveRouter) filesOfLinkRoutes(ctx context.Context) (map[string]string, error) {
-	rows, err := t.rows(ctx, filter{RouteFilter: admin.RouteFilter{Origin: "file"}})
+	rows, err := t.rows(ctx, filter{Origin: "file"})
 	files := map[string]string{}
 	for _, r := range rows {
 		if r.Mode != routetable.ModeMessage {

@@ -31,7 +31,7 @@ func newMovingRouter(t *testing.T) *movingRouter {
 	runOn(m, "", "add", "MAIN", "amqp://old", "--mode", "link")
 	for _, isSender := range []bool{false, true} {
 		way := survey.Way{Home: "MAIN", Address: "orders", Name: "orders"}
-		tally := admin.SurveyOf(m.core).Join(survey.Link{Way: way, Traits: survey.Traits{Kind: survey.Queue}, IsSender: isSender, Hop: "amqp://old"}, time.Now())
+		tally := admin.SurveyOf(m.core).Join(survey.Link{Way: way, Kind: survey.Queue, IsSender: isSender, Hop: "amqp://old"}, time.Now())
 		tally.Add(1, time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC))
 	}
 	admin.AddHome(m.core, "MAIN")

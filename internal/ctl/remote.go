@@ -72,9 +72,7 @@ func (t *remote) apply(ctx context.Context, edits []edit, o applyOptions) (resul
 	ops := make([]any, len(edits))
 	for i, e := range edits {
 		op := map[string]any{"operation": e.operation}
-		for k, v := range e.arguments {
-			op[k] = v
-		}
+		maps.Copy(op, e.arguments)
 		ops[i] = op
 	}
 	arguments := map[string]any{"ops": ops, "dryRun": o.dryRun}

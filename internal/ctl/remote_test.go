@@ -142,7 +142,7 @@ func TestListPagesOverOneSnapshot(t *testing.T) {
 		}
 	}
 	last := ops[len(ops)-1].Route.Pattern
-	rows, err = (&remote{caller: d}).rows(context.Background(), filter{RouteFilter: admin.RouteFilter{OfPattern: true, Pattern: last}})
+	rows, err = (&remote{caller: d}).rows(context.Background(), filter{OfPattern: true, Pattern: last})
 	if err != nil || len(rows) != 1 || rows[0].Pattern != last {
 		t.Errorf("the routes of one pattern: got %d, %v, want only that of %s", len(rows), err, last)
 	}

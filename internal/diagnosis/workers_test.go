@@ -26,7 +26,7 @@ func TestOnlyASendersWaitingMessagesMakeAReceiverAnError(t *testing.T) {
 
 func TestAnOutageDoesNotContinueTheWarningOfALongJob(t *testing.T) {
 	table := routetable.New().Snapshot()
-	longJob := stalled(table, []dataplane.Link{{Address: "jobs", Backlog: dataplane.Backlog{Unanswered: time.Minute}}})[0]
+	longJob := stalled(table, []dataplane.Link{{Address: "jobs", Unanswered: time.Minute}})[0]
 	outage := stalled(table, []dataplane.Link{{Address: "jobs", AwaitsRoute: time.Minute}})[0]
 	warning, cause := originOf(table, longJob), originOf(table, outage)
 	if warning.Key == cause.Key || !warning.suspects(cause) {

@@ -30,7 +30,7 @@ func (d *destination) isSelf() bool { return d.key == "" }
 
 // self returns the destination of a link that the router's message routes serve.
 func self(address string) destination {
-	return destination{place: place{address: address}, broker: Broker{Name: "this router"}}
+	return destination{address: address, broker: Broker{Name: "this router"}}
 }
 
 // choice holds the candidate destinations for a link.

@@ -42,7 +42,7 @@ func (w surveyed) rehearse(pattern, address, mode string) []string {
 
 // use tells the survey of links that have ended.
 func (w surveyed) use(address string, traits survey.Traits, isSender bool, at *broker, messages uint64) {
-	link := survey.Link{Way: survey.Way{Home: "MAIN", Address: address, Name: address}, Traits: traits, IsSender: isSender, Hop: at.url}
+	link := survey.Link{Home: "MAIN", Address: address, Name: address, Traits: traits, IsSender: isSender, Hop: at.url}
 	admin.SurveyOf(w.core).Join(link, time.Now()).Add(messages, time.Now())
 }
 

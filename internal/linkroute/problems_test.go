@@ -61,8 +61,8 @@ func TestPassedMessagesAreCountedOnceInEachDirection(t *testing.T) {
 		old.refuse(2, &wire.Error{Condition: wire.CondNotFound})
 
 		h := w.countsAt(w.old)
-		w.wantEqual("to the broker", h.ToBroker, admin.PassedMessages{Count: 2, Outcomes: admin.Outcomes{Accepted: 1, Modified: 1}})
-		w.wantEqual("to the client", h.ToClient, admin.PassedMessages{Count: 1, Outcomes: admin.Outcomes{Accepted: 1}})
+		w.wantEqual("to the broker", h.ToBroker, admin.PassedMessages{Count: 2, Accepted: 1, Modified: 1})
+		w.wantEqual("to the client", h.ToClient, admin.PassedMessages{Count: 1, Accepted: 1})
 		w.wantEqual("the refusals", h.Refusals, map[string]uint64{"unreachable": 0, "login": 0, "connection": 0, "link": 1})
 		s := w.node.Sample()
 		w.wantEqual("the sample", []uint64{s.Received, s.Passed.ToBrokers, s.Passed.ToClients}, []uint64{0, 2, 1})

@@ -24,8 +24,8 @@ type carrierSpec struct {
 
 func (c carrierSpec) trials() []survey.Trial {
 	return []survey.Trial{
-		{Node: survey.Node{Hop: c.from.Hop, Address: c.from.Address}, Capability: c.fromKind},
-		{Node: survey.Node{Hop: c.to.Hop, Address: c.to.Address}, Capability: c.toKind, IsSender: true},
+		{Hop: c.from.Hop, Address: c.from.Address, Capability: c.fromKind},
+		{Hop: c.to.Hop, Address: c.to.Address, Capability: c.toKind, IsSender: true},
 	}
 }
 

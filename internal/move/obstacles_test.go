@@ -63,10 +63,10 @@ func TestObstacles(t *testing.T) {
 		{"the survey is young", func(w *world) { w.Since = noon.Add(-20 * time.Second) }, forceable, "20s old | --observed 1m"},
 		{"the survey has dropped addresses", func(w *world) { w.Dropped = 3 }, forceable, "dropped"},
 		{"a durable subscriber is not connected", func(w *world) {
-			w.use("app.news", survey.Topic).Subscriptions = []survey.Subscription{{SubscriptionID: survey.SubscriptionID{Name: "audit", Client: "billing", Hop: oldHop}}}
+			w.use("app.news", survey.Topic).Subscriptions = []survey.Subscription{{Name: "audit", Client: "billing", Hop: oldHop}}
 		}, forceable, `"audit" of the client "billing" is not connected`},
 		{"an earlier move has left a subscription at the new broker", func(w *world) {
-			w.use("app.news", survey.Topic).Subscriptions = []survey.Subscription{{SubscriptionID: survey.SubscriptionID{Name: "audit", Hop: newHop}}}
+			w.use("app.news", survey.Topic).Subscriptions = []survey.Subscription{{Name: "audit", Hop: newHop}}
 		}, none, ""},
 		{"a queue has a backlog and no receiver", func(w *world) { w.count("app.a", 7); w.of("app.a").Receivers[0].Links = 0 }, forceable, "[app.a] | backlog | no receiver"},
 		{"a receiver attaches for each message", func(w *world) {

@@ -285,7 +285,7 @@ func TestATopicWhosePublishersHaveMovedCannotTurnBack(t *testing.T) {
 func TestPublishersWaitForSubscribersThatMayLackAStandby(t *testing.T) {
 	for waitsFor, arrange := range map[string]func(*world){
 		`subscriber "audit"`: func(w *world) {
-			w.of("app.news").Subscriptions = []survey.Subscription{{SubscriptionID: survey.SubscriptionID{Name: "audit", Hop: oldHop}}}
+			w.of("app.news").Subscriptions = []survey.Subscription{{Name: "audit", Hop: oldHop}}
 		},
 		"has watched its clients for 1m0s": func(w *world) { w.Since = w.At },
 	} {

@@ -44,7 +44,7 @@ func (c *consumer) set(busy, credit int) {
 
 func newConsumers(n int) (all []*consumer) {
 	for i := range n {
-		all = append(all, &consumer{member: member{host: fmt.Sprint("h", i)}, signal: &pick.Signal{}})
+		all = append(all, &consumer{host: fmt.Sprint("h", i), signal: &pick.Signal{}})
 	}
 	return all
 }

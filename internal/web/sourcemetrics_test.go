@@ -12,7 +12,7 @@ import (
 func TestSourcesBeyondTheFirstShareTheirSeries(t *testing.T) {
 	var sources []dataplane.SourceState
 	add := func(name, state string) {
-		sources = append(sources, dataplane.SourceState{Source: dataplane.Source{Name: name}, State: state, Received: 10, Held: 1})
+		sources = append(sources, dataplane.SourceState{Name: name, State: state, Received: 10, Held: 1})
 	}
 	h := handler(Options{Metrics: Metrics{Sources: func() []dataplane.SourceState { return slices.Clone(sources) }}})
 	expect := func(own int, lines ...string) {

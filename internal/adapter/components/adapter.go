@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -208,9 +209,7 @@ func (a *adapterCall) request(ctx context.Context, e *proto.Event) (*http.Reques
 	u := *base
 	u = *u.JoinPath(within(given.EscapedPath()))
 	query := given.Query()
-	for k, v := range base.Query() {
-		query[k] = v
-	}
+	maps.Copy(query, base.Query())
 	u.RawQuery = query.Encode()
 	method := textValue(e, "method")
 	if method == "" {

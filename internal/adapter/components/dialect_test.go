@@ -29,7 +29,7 @@ func TestDialectIsNotThatOfOthers(t *testing.T) {
 	w := backend
 	w.dialect = proto.D3
 	b := x.connect(w)
-	b.respond(&received{Event: proto.Event{Context: proto.Context{Platform: "lab"}}}, 200, "", nil)
+	b.respond(&received{Context: proto.Context{Platform: "lab"}}, 200, "", nil)
 	b.awaitHandled()
 	f := x.connect(frontend)
 	f.handler = func(r *received) { f.respond(r, 200, "ok", nil) }

@@ -157,7 +157,7 @@ func TestABrokerIsKilled(t *testing.T) {
 	killed := make(chan struct{})
 	for range 4 {
 		load.Go(func() {
-			for i := 0; i < 100; i++ {
+			for i := range 100 {
 				start := time.Now()
 				code, body, _ := web.do("GET", "/prod/hello", "")
 				if _, there := handled.Load(body); code == 200 && !there {

@@ -3,6 +3,7 @@ package components
 import (
 	"bytes"
 	"errors"
+	"maps"
 	"strings"
 	"time"
 
@@ -116,9 +117,7 @@ func (s *stream) inherit(all map[string]pendingRequest) bool {
 		s.pending.all = all
 		return true
 	}
-	for id, d := range all {
-		s.pending.all[id] = d
-	}
+	maps.Copy(s.pending.all, all)
 	return true
 }
 

@@ -48,7 +48,7 @@ func (n *node) event(r *amqp.Receiver) (e got) {
 func (n *node) wants(r *amqp.Receiver, want string) {
 	n.t.Helper()
 	var ids []string
-	for range strings.Fields(want) {
+	for range strings.FieldsSeq(want) {
 		e := n.event(r)
 		if e.Replay {
 			e.ID += "*"

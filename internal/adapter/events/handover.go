@@ -59,7 +59,7 @@ func (r *Router) restoreHandover(hop string, message []byte, receipt *dataplane.
 	r.ownSeq = max(r.ownSeq, seq) // The clock may have gone back.
 	r.hasStoredFor[key] = true
 	m := handover.Message{ID: string(f.seq), Name: addressOf(string(e.typ), e.response), Payload: message}
-	r.takers.Restore(handover.Record{Identity: handover.Identity{Name: key, Label: key}, Hop: hop}, m, receipt)
+	r.takers.Restore(handover.Record{Name: key, Label: key, Hop: hop}, m, receipt)
 }
 
 // sendHandovers sends the handovers that are due. The caller holds r.mu.

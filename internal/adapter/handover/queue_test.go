@@ -17,7 +17,7 @@ func TestBrokersThatAreDownDoNotFillTheWindow(t *testing.T) {
 		var number uint64
 		push := func(name string) {
 			number++
-			q.push(&handover{Message: Message{ID: fmt.Sprint(number), Name: name}, number: number}, func(string) bool { return true })
+			q.push(&handover{ID: fmt.Sprint(number), Name: name, number: number}, func(string) bool { return true })
 		}
 		for range 1000 {
 			for _, name := range c.down {

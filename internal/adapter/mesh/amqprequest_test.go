@@ -136,8 +136,8 @@ func TestRembusAsksAMQP(t *testing.T) {
 			want   string
 		}{
 			{amqp.NewMessage([]byte{0xbe, 0xef}), wire.StatusOK, "42beef"},
-			{&amqp.Message{Data: [][]byte{{3}}, Properties: &amqp.MessageProperties{ContentType: pointer(contentCBOR)}}, wire.StatusOK, "03"},
-			{&amqp.Message{Data: [][]byte{{0xf6}}, Properties: &amqp.MessageProperties{ContentType: pointer(contentCBOR)}, ApplicationProperties: map[string]any{statusProperty: uint32(40)}}, wire.StatusException, "f6"},
+			{&amqp.Message{Data: [][]byte{{3}}, Properties: &amqp.MessageProperties{ContentType: new(contentCBOR)}}, wire.StatusOK, "03"},
+			{&amqp.Message{Data: [][]byte{{0xf6}}, Properties: &amqp.MessageProperties{ContentType: new(contentCBOR)}, ApplicationProperties: map[string]any{statusProperty: uint32(40)}}, wire.StatusException, "f6"},
 		} {
 			id := number(uint64(1000 + j))
 			caller.send(&wire.Frame{Type: wire.Request, ID: id, Name: []byte("sum"), Data: []byte{0x82, 1, 2}})
@@ -172,5 +172,3 @@ func TestRembusAsksAMQP(t *testing.T) {
 		}
 	}
 }
-
-func pointer(s string) *string { return &s }

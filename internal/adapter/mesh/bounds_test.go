@@ -138,8 +138,8 @@ func TestAFloorRemovesRoutes(t *testing.T) {
 	tell := func(list ...linkstate.Advertisement) {
 		east.ask(&wire.Frame{Type: wire.Admin, Name: []byte("__config__"), Data: appendAdvertisements(nil, 7, list)})
 	}
-	tell(linkstate.Advertisement{Origin: 7, Key: linkstate.Key{Kind: linkstate.Topic, Name: "t"}, Version: linkstate.Version{Seq: 1, Alive: true}}, linkstate.Advertisement{Origin: 7, Key: linkstate.Key{Kind: linkstate.Link, Name: linkstate.FormatID(r.mesh.routerID)}, Version: linkstate.Version{Seq: 3, Alive: true}})
+	tell(linkstate.Advertisement{Origin: 7, Kind: linkstate.Topic, Name: "t", Seq: 1, Alive: true}, linkstate.Advertisement{Origin: 7, Kind: linkstate.Link, Name: linkstate.FormatID(r.mesh.routerID), Seq: 3, Alive: true})
 	r.awaitRoutes("topic:t", 1)
-	tell(linkstate.Advertisement{Origin: 7, Key: linkstate.Key{Kind: linkstate.Floor, Name: "floor"}, Version: linkstate.Version{Seq: 2, Alive: true}})
+	tell(linkstate.Advertisement{Origin: 7, Kind: linkstate.Floor, Name: "floor", Seq: 2, Alive: true})
 	r.awaitRoutes("topic:t", 0)
 }

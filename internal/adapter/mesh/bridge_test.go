@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -215,8 +216,8 @@ func TestEqualIDs(t *testing.T) {
 	if asked[0].ID == asked[1].ID {
 		t.Fatal("the exposer cannot tell them apart")
 	}
-	for i := len(asked) - 1; i >= 0; i-- {
-		exposer.send(&wire.Frame{Type: wire.Response, ID: asked[i].ID, Data: asked[i].Data})
+	for _, a := range slices.Backward(asked) {
+		exposer.send(&wire.Frame{Type: wire.Response, ID: a.ID, Data: a.Data})
 	}
 	for i, c := range []*client{a, b} {
 		if f := c.next(); f.ID != number(7) || f.Data[0] != byte(i) {

@@ -261,8 +261,7 @@ func (c *conn) closeForShutdown() {
 
 // fail closes the connection, and tells a WebSocket peer about a malformed frame.
 func (c *conn) fail(err error) {
-	var fe *wire.FrameError
-	if errors.As(err, &fe) {
+	if fe, ok := errors.AsType[*wire.FrameError](err); ok {
 		c.transport.close(badProtocol, fe.Error())
 		return
 	}

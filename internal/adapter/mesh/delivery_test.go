@@ -38,7 +38,7 @@ func TestSendQueueRetries(t *testing.T) {
 		var o sendQueue
 		now := start
 		var got []string
-		for _, step := range strings.Fields(c.steps) {
+		for step := range strings.FieldsSeq(c.steps) {
 			verb, arg, _ := strings.Cut(step, ":")
 			var n, qos int
 			fmt.Sscanf(arg, "%d:%d", &n, &qos)

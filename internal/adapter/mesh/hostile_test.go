@@ -118,10 +118,10 @@ func TestForgedAdvertisements(t *testing.T) {
 	r.awaitRoutes("topic:t", 1)
 	forger := r.neighbour("forger")
 	for _, ad := range []linkstate.Advertisement{
-		{Origin: victim, Key: linkstate.Key{Kind: linkstate.Topic, Name: "t"}, Version: linkstate.Version{Seq: 1 << 40, Alive: false}},
-		{Origin: victim, Key: linkstate.Key{Kind: linkstate.Topic, Name: "forged"}, Version: linkstate.Version{Seq: 1 << 41, Alive: true}},
-		{Origin: victim, Key: linkstate.Key{Kind: linkstate.Floor, Name: "floor"}, Version: linkstate.Version{Seq: 1 << 50, Alive: true}},
-		{Origin: victim, Key: linkstate.Key{Kind: linkstate.Link, Name: linkstate.FormatID(r.mesh.routerID)}, Version: linkstate.Version{Seq: 1<<64 - 1, Alive: false}},
+		{Origin: victim, Kind: linkstate.Topic, Name: "t", Seq: 1 << 40, Alive: false},
+		{Origin: victim, Kind: linkstate.Topic, Name: "forged", Seq: 1 << 41, Alive: true},
+		{Origin: victim, Kind: linkstate.Floor, Name: "floor", Seq: 1 << 50, Alive: true},
+		{Origin: victim, Kind: linkstate.Link, Name: linkstate.FormatID(r.mesh.routerID), Seq: 1<<64 - 1, Alive: false},
 	} {
 		forger.ask(&wire.Frame{Type: wire.Admin, Name: []byte("__config__"), Data: appendAdvertisements(nil, 7, []linkstate.Advertisement{ad})})
 		r.awaitRoutes("topic:t", 1)

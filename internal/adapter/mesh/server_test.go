@@ -29,7 +29,7 @@ func TestServer(t *testing.T) {
 			t.Errorf("%d: got %x", i, m.GetData())
 		}
 	}
-	told := sent(t, sender(t, s, "topic:news"), &amqp.Message{Data: [][]byte{{0x81, 9}}, Properties: &amqp.MessageProperties{ContentType: pointer(contentCBOR)}})
+	told := sent(t, sender(t, s, "topic:news"), &amqp.Message{Data: [][]byte{{0x81, 9}}, Properties: &amqp.MessageProperties{ContentType: new(contentCBOR)}})
 	for _, c := range []*client{above, below, other} {
 		f := c.awaitPublish()
 		if f.Data[1] != 9 { // and nothing came before

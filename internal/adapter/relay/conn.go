@@ -328,8 +328,7 @@ func (c *Conn) end(err error) {
 
 // reasonOf describes why a connection ended, without quoting the peer.
 func reasonOf(err error) string {
-	var ce *websocket.CloseError
-	if errors.As(err, &ce) {
+	if ce, ok := errors.AsType[*websocket.CloseError](err); ok {
 		if ce.Remote {
 			return fmt.Sprintf("closed by the peer with %d", ce.Code)
 		}

@@ -56,7 +56,7 @@ func inBubble(t *testing.T, test func(h *harness)) {
 
 func (h *harness) pipe(topics ...string) *pipePeer {
 	near, far := net.Pipe()
-	p := &pipePeer{testPeer: testPeer{harness: h, nc: far, in: bufio.NewReader(far)}}
+	p := &pipePeer{harness: h, nc: far, in: bufio.NewReader(far)}
 	h.broker.start(pipeSocket{near, p}, nil, h.broker.keys.Load().find("full"), false)
 	go p.read()
 	for _, topic := range topics {

@@ -257,7 +257,7 @@ func (g *gauge) Append(dst []byte, k int) []byte {
 
 func TestAStreamHasSmallFramesWhateverThePeerAllows(t *testing.T) {
 	p := newPair(t, engine.Config{}, engine.Config{MaxFrameSize: 1 << 20})
-	source := &gauge{trickle: trickle{data: make([]byte, 1<<20), come: 1 << 20}}
+	source := &gauge{data: make([]byte, 1<<20), come: 1 << 20}
 	p.sender(t, 1).SendStream(&engine.OutDelivery{}, true, 0, nil, source)
 	p.mustRun(t)
 	if len(p.server.got) != 1 || source.most > 64<<10 {

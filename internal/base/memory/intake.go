@@ -105,7 +105,7 @@ func (a *Account) ReadAll(ctx context.Context, r io.Reader, declared int64, size
 	if declared >= 0 {
 		size = int(min(declared, int64(size)))
 	}
-	in := &Intake{Meter: Meter{Account: a}}
+	in := &Intake{Account: a}
 	defer in.Finish(0)
 	b := make([]byte, 0, 512)
 	for {

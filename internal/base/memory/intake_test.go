@@ -41,7 +41,7 @@ func TestAnyNumberOfQueuesStaysBelowTheLimit(t *testing.T) {
 func TestLargeMessagesTakeTurnsWhileTheBudgetIsTight(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		a := New(16 * mib).Account("events")
-		first, second := &Intake{Meter: Meter{Account: a}}, &Intake{Meter: Meter{Account: a}}
+		first, second := &Intake{Account: a}, &Intake{Account: a}
 		want := func(why string, in *Intake, size int, admitted bool) {
 			t.Helper()
 			if in.Admit(size) != admitted {
@@ -68,7 +68,7 @@ func TestReadAllWaitsForItsTurn(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		a := New(16 * mib).Account("components")
 		a.Add(15 * mib)
-		other := &Intake{Meter: Meter{Account: a}}
+		other := &Intake{Account: a}
 		other.Admit(mib)
 		body := bytes.Repeat([]byte("0123456"), 100_000)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -68,7 +68,7 @@ func CheckURL(url string) error {
 	if isEmbedded(url) {
 		return nil
 	}
-	for _, u := range strings.Split(url, ",") {
+	for u := range strings.SplitSeq(url, ",") {
 		if !strings.HasPrefix(u, "nats://") && !strings.HasPrefix(u, "tls://") {
 			return fmt.Errorf("%q: write embedded, embedded://HOST:PORT, or nats://HOST:PORT,…", url)
 		}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/ctl/canary/verdict"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -180,7 +179,7 @@ func (w *world) Away(error)                 {}
 func (w *world) run(ctx context.Context, check func(context.Context) error) (*Run, error) {
 	r, plan, err := Begin(Options{
 		Name: "pay", Address: "route:new", Steps: w.steps, Timeout: 5 * time.Minute, Check: check, Router: w, Output: w,
-		Rules: verdict.Rules{Hold: 20 * time.Second, Copies: w.copies, MaxFailed: 0.01, AnswerWithin: 30 * time.Second},
+		Hold: 20 * time.Second, Copies: w.copies, MaxFailed: 0.01, AnswerWithin: 30 * time.Second,
 	})
 	if err != nil || len(plan.Refusals) > 0 {
 		w.t.Fatal(err, plan.Refusals)

@@ -28,7 +28,7 @@ type inlet struct {
 }
 
 func (r *runner) newReceiver(i int, c *amqp.Conn) *receiver {
-	return &receiver{endpoint: endpoint{conn: c, runner: r}, index: uint32(i), credit: uint32(r.options.Credit)}
+	return &receiver{conn: c, runner: r, index: uint32(i), credit: uint32(r.options.Credit)}
 }
 
 // plan attaches to the only address, or attaches the receiver's share of the addresses or consumers.

@@ -3,6 +3,7 @@ package load
 import (
 	"context"
 	"errors"
+	"maps"
 	"net"
 	"os"
 	"sync/atomic"
@@ -43,7 +44,7 @@ func startBroker(t *testing.T, odd func(uint64) int) *broker {
 		defer close(b.done)
 		ln.Serve(func(nc net.Conn) *amqp.Conn {
 			return amqp.NewConn(nc, engine.Config{ContainerID: "broker"}, nil, func(c *amqp.Conn) amqp.Owner {
-				return &brokerConn{endpoint: endpoint{conn: c}, b: b}
+				return &brokerConn{conn: c, b: b}
 			})
 		}, nil)
 	}()
@@ -72,9 +73,7 @@ func (c *brokerConn) Attached(l *engine.Link) {
 		for {
 			old := c.b.lock.Load()
 			links := map[string][]*out{}
-			for k, v := range *old {
-				links[k] = v
-			}
+			maps.Copy(links, *old)
 			a := l.Remote().Source.Address
 			links[a] = append(links[a][:len(links[a]):len(links[a])], o)
 			if c.b.lock.CompareAndSwap(old, &links) {

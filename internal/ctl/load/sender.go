@@ -36,7 +36,7 @@ type slot struct {
 }
 
 func (r *runner) newSender(i int, c *amqp.Conn) *sender {
-	s := &sender{endpoint: endpoint{conn: c, runner: r}, index: uint32(i), step: 1}
+	s := &sender{conn: c, runner: r, index: uint32(i), step: 1}
 	slots := r.options.Window
 	if r.options.Settled {
 		slots = 16 // More than one is used only if a message needs several frames.

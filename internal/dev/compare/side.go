@@ -82,7 +82,7 @@ func writeModule(home, source string) error {
 	if err != nil {
 		return err
 	}
-	for _, path := range strings.Fields(paths) {
+	for path := range strings.FieldsSeq(paths) {
 		dir, isOurs := strings.CutPrefix(path, module+"/")
 		if !isOurs || !strings.HasPrefix(dir, "internal/") {
 			continue

@@ -13,7 +13,7 @@ import (
 func at(second int64) time.Time { return time.Unix(second, 0) }
 
 func linkTo(address, hop string, isSender bool) Link {
-	return Link{Way: Way{Address: address, Name: address}, Hop: hop, IsSender: isSender, Client: "shop"}
+	return Link{Address: address, Name: address, Hop: hop, IsSender: isSender, Client: "shop"}
 }
 
 func partOf(s *Survey, now *Census) *Report {

@@ -38,7 +38,7 @@ func TestALongMessageWaitsForItsTurnInAFullBudget(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				b := memory.New(16 << 20)
-				other, account := &memory.Intake{Meter: memory.Meter{Account: b.Account("other")}}, b.Account("ours")
+				other, account := &memory.Intake{Account: b.Account("other")}, b.Account("ours")
 				other.Set(15 << 20)
 				other.Admit(1 << 20)
 				ours, theirs := net.Pipe()

@@ -101,8 +101,7 @@ func (c *Stream) Read(p []byte) (int, error) {
 // readFailed records a permanent error, and sends a close frame if the peer is at fault. A timeout
 // is not permanent.
 func (c *Stream) readFailed(err error) error {
-	var own *CloseError
-	if errors.As(err, &own) {
+	if own, ok := errors.AsType[*CloseError](err); ok {
 		c.sendClose(own.Code, own.Text)
 	}
 	var t net.Error

@@ -134,10 +134,8 @@ func (p *Pattern) Competes() bool {
 		mode := address.ModeOf(text)
 		return mode != address.TableMode && mode != address.AllRoutes
 	}
-	for _, lit := range p.Literals {
-		if one(lit) {
-			return true
-		}
+	if slices.ContainsFunc(p.Literals, one) {
+		return true
 	}
 	for i := range p.Forms {
 		if one(p.Forms[i].Prefix) {

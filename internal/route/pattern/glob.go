@@ -65,8 +65,7 @@ func checkGlobSyntax(text string) error {
 		return &refusal.Error{What: "a glob: pattern is longer than 1 KiB", Where: "pattern"}
 	}
 	if _, err := glob.Compile(text[len(GlobPrefix):], '/'); err != nil {
-		var se *glob.SyntaxError
-		if errors.As(err, &se) {
+		if se, ok := errors.AsType[*glob.SyntaxError](err); ok {
 			return &refusal.Error{What: se.Reason, Where: "pattern, column " + strconv.Itoa(len(GlobPrefix)+se.Offset+1)}
 		}
 		return &refusal.Error{What: err.Error(), Where: "pattern"}

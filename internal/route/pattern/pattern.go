@@ -1,6 +1,7 @@
 package pattern
 
 import (
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -333,10 +334,8 @@ func (p *Pattern) Match(addr string) bool { return p.match(addr, false) }
 func (p *Pattern) Fits(addr string) bool { return p.match(addr, true) }
 
 func (p *Pattern) match(addr string, orPlain bool) bool {
-	for _, lit := range p.Literals {
-		if lit == addr {
-			return true
-		}
+	if slices.Contains(p.Literals, addr) {
+		return true
 	}
 	if len(addr) > address.MaxBytes {
 		return false

@@ -25,7 +25,7 @@ type selectorParser struct {
 
 // parseSelector returns the tree of a selector that is not blank.
 func parseSelector(text string) (*expr, error) {
-	p := &selectorParser{scanner: scanner{source: text}}
+	p := &selectorParser{source: text}
 	if len(text) > maxSelectorBytes {
 		p.failAt(maxSelectorBytes, "the selector is longer than 64 KiB", "")
 		return nil, p.err

@@ -18,7 +18,7 @@ func estate() *Map {
 		{Address: "(temporary at old)", Kind: survey.Temporary},
 		{Address: "a", Transactions: []survey.Transaction{joins("a", "x")}},
 		{Address: "b", Senders: []survey.End{{Hop: "old", Links: 2, Messages: 7, Clients: []string{"Billing"}}}, Receivers: []survey.End{{Hop: "old", Links: 1}}},
-		{Address: "m", Receivers: []survey.End{{Hop: "old", Links: 1, Holdup: survey.Holdup{Refusal: "no such queue"}}}},
+		{Address: "m", Receivers: []survey.End{{Hop: "old", Links: 1, Refusal: "no such queue"}}},
 		{Address: "n"},
 		{Address: "x", Transactions: []survey.Transaction{joins("a", "x"), joins("x", "z")}},
 		{Address: "z", Transactions: []survey.Transaction{joins("x", "z")}},

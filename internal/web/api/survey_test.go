@@ -12,7 +12,7 @@ func TestAViewerGetsTheSurveyWithoutReplyAddresses(t *testing.T) {
 	r := newRouter(t)
 	const secret = "0123456789abcdef0123456789abcdef"
 	for _, address := range []string{"orders", "$reply/east/" + secret} {
-		link := survey.Link{Way: survey.Way{Address: address, Name: address}, Hop: "amqp://old", Client: "$reply/east/" + secret}
+		link := survey.Link{Address: address, Name: address, Hop: "amqp://old", Client: "$reply/east/" + secret}
 		admin.SurveyOf(r.api.core).Join(link, time.Now())
 	}
 	r.want(200, "GET survey", "", as("viewer")).wantContains(`"address":"orders"`, `"kind":"temporary"`, `"backlog":null`).wantAbsent(secret)
@@ -22,7 +22,7 @@ func TestAViewerGetsTheSurveyWithoutReplyAddresses(t *testing.T) {
 
 func TestTheBrokersAreAskedForBacklogsOnlyOnRequest(t *testing.T) {
 	r := newRouter(t)
-	admin.SurveyOf(r.api.core).Join(survey.Link{Way: survey.Way{Address: "orders", Name: "orders"}, Hop: "amqp://old"}, time.Now())
+	admin.SurveyOf(r.api.core).Join(survey.Link{Address: "orders", Name: "orders", Hop: "amqp://old"}, time.Now())
 	managed := admin.NodeOf(r.api.core)
 	managed.Brokers = counter{fill: func(addresses []*survey.Address) {
 		addresses[0].SetBacklogs([]survey.HopBacklog{{Hop: "amqp://old", Backlog: new(uint64(12))}})
@@ -36,7 +36,7 @@ func TestTheBrokersAreAskedForBacklogsOnlyOnRequest(t *testing.T) {
 func TestAddressesHaveTheirMovesAndOnlyTheseAreCounted(t *testing.T) {
 	r := newRouter(t)
 	for _, name := range []string{"done", "orders", "other"} {
-		admin.SurveyOf(r.api.core).Join(survey.Link{Way: survey.Way{Address: name, Name: name}, Hop: "amqp://old:5672"}, time.Now())
+		admin.SurveyOf(r.api.core).Join(survey.Link{Address: name, Name: name, Hop: "amqp://old:5672"}, time.Now())
 	}
 	managed := admin.NodeOf(r.api.core)
 	managed.Brokers = counter{fill: func(addresses []*survey.Address) {

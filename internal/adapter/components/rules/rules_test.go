@@ -76,7 +76,7 @@ func vectors(t testing.TB) []vector {
 // event is the vector's event.
 func (q *vectorRequest) event(t *testing.T) Request {
 	if q.URL == "" {
-		return Request{View: View{Type: q.Type}}
+		return Request{Type: q.Type}
 	}
 	u, err := url.Parse(q.URL)
 	if err != nil {

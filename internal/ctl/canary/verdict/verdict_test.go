@@ -20,7 +20,7 @@ type (
 
 // answered returns a route that has failed some of its copies, and accepted the others.
 func answered(failed, of uint64) route {
-	return route{Caused: admin.Caused{Made: of, Accepted: of - failed, Failed: failed}, Rejected: failed, LastError: "rejected"}
+	return route{Made: of, Accepted: of - failed, Failed: failed, Rejected: failed, LastError: "rejected"}
 }
 
 func released(copies uint64, r route) route {
@@ -46,8 +46,8 @@ func at(seconds int64, members []member) Reading {
 func TestJudge(t *testing.T) {
 	good := answered(0, 2000)
 	down := route{DownReason: "no receiver"}
-	modifying := route{Caused: admin.Caused{Accepted: 70, Failed: 10}, LastError: "modified"}
-	releasing := route{Caused: admin.Caused{Accepted: 100, Released: 100}}
+	modifying := route{Accepted: 70, Failed: 10, LastError: "modified"}
+	releasing := route{Accepted: 100, Released: 100}
 	three := []member{{Name: "a"}, {Name: "b"}, {Name: "c"}}
 	beside := func(b, c member) []member {
 		b.Name = "b"
@@ -67,9 +67,9 @@ func TestJudge(t *testing.T) {
 		{name: "time alone does not", seconds: 600, last: one(good, answered(0, 99)), want: Collect},
 		{name: "earlier copies do not count", seconds: 60, first: one(good, good), last: one(good, answered(0, 2099)), want: Collect},
 		{name: "released copies are no answers and no failures", seconds: 60,
-			last: one(good, route{Caused: admin.Caused{Made: 500, Released: 500}}), want: Collect},
+			last: one(good, route{Made: 500, Released: 500}), want: Collect},
 		{name: "pre-settled copies are no evidence", seconds: 60,
-			last: one(good, route{Caused: admin.Caused{Made: 500, PreSettled: 500}}), want: Wait, reason: "pre-settled"},
+			last: one(good, route{Made: 500, PreSettled: 500}), want: Wait, reason: "pre-settled"},
 
 		{name: "failures take back at once", last: one(answered(0, 121), answered(24, 40)), want: TakeBack, reason: "60% failed; last error: rejected"},
 		{name: "three failures are enough", last: one(answered(0, 57), answered(3, 3)), want: TakeBack},

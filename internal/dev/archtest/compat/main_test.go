@@ -84,7 +84,7 @@ func startRouter(t *testing.T, dir string) *router {
 	must(t, err)
 	t.Cleanup(a.Stop)
 	r := &router{t: t, urls: map[string]string{}}
-	for _, word := range strings.Fields(ready.String()) {
+	for word := range strings.FieldsSeq(ready.String()) {
 		if scheme, _, ok := strings.Cut(word, "://"); ok {
 			r.urls[scheme] = word
 		}
