@@ -4,8 +4,6 @@ import (
 	"context"
 	"testing"
 	"testing/synctest"
-
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 )
 
 // lateContext wakes nobody when it ends, as if it had ended just after a delivery woke its waiter.
@@ -14,7 +12,7 @@ type lateContext struct{ context.Context }
 func (lateContext) Done() <-chan struct{} { return nil }
 
 func TestACancelledGetLeavesTheDeliveryToTheNext(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newInbox()
 		defer b.close()
 		ctx, cancel := context.WithCancel(t.Context())

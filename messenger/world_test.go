@@ -13,7 +13,6 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/memnet"
 	"github.com/fingerpost/fingerpost/messenger"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -48,7 +47,7 @@ func (b *logBuffer) count(text string) int {
 
 func inWorld(t *testing.T, name string, play func(*testing.T, *world)) {
 	t.Run(name, func(t *testing.T) {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			w := &world{t: t, brokers: map[string]*broker{}}
 			for name := range brokerAddresses {
 				w.brokers[name] = stoppedBroker(t)

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/fingerpost/fingerpost/internal/access"
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -53,7 +53,7 @@ func answerText(c *Core, caller Caller, operation string, arguments args) string
 // The same requests go to two routers that differ in a password alone. One of them has the guess.
 // Answers name the time of the router's start, so the clock must stand still.
 func TestNoAnswerDependsOnAHiddenPassword(t *testing.T) {
-	bubble.Test(t, compareAnswersWithAndWithoutTheGuess)
+	synctest.Test(t, compareAnswersWithAndWithoutTheGuess)
 }
 
 func compareAnswersWithAndWithoutTheGuess(t *testing.T) {

@@ -7,12 +7,12 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
 )
 
@@ -393,7 +393,7 @@ func TestASilentClientOfTLSHoldsNobodyUp(t *testing.T) {
 
 // A half-open handshake ends by the clock.
 func TestAHandshakeHasItsTime(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ours, theirs := net.Pipe()
 		defer theirs.Close()
 		c := amqp.NewConn(ours, engine.Config{}, nil, func(*amqp.Conn) amqp.Owner { return quiet{} })

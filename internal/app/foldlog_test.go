@@ -9,8 +9,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 )
 
 // foldedLog is a log behind Fold, and what it writes without times.
@@ -41,7 +39,7 @@ type writerFunc func(p []byte) (int, error)
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 func TestRepeatsAreFolded(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		log, _, lines := foldedLog()
 		want := func(what string, all ...string) {
 			t.Helper()
@@ -76,7 +74,7 @@ func TestRepeatsAreFolded(t *testing.T) {
 }
 
 func TestFlushTellsAtOnce(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		log, h, lines := foldedLog()
 		one := log.With("node", "x").WithGroup("g")
 		for range 3 {
@@ -98,7 +96,7 @@ func TestFlushTellsAtOnce(t *testing.T) {
 
 // What is remembered is bounded, and what is beyond passes.
 func TestManyKindsOfLinesPass(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		log, h, lines := foldedLog()
 		for i := range 3 * maxFolded {
 			log.Info(fmt.Sprint("kind ", i))

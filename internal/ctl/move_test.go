@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/move"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -75,7 +75,7 @@ func (m *movingRouter) move(flags ...string) (stdout, stderr string, status int)
 }
 
 func inBubble(t *testing.T, name string, test func(*testing.T, *movingRouter)) {
-	t.Run(name, func(t *testing.T) { bubble.Test(t, func(t *testing.T) { test(t, newMovingRouter(t)) }) })
+	t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(t, newMovingRouter(t)) }) })
 }
 
 func TestMove(t *testing.T) {

@@ -6,9 +6,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 )
 
 func TestSlowWorkShowsProgressOnATerminal(t *testing.T) {
@@ -24,7 +23,7 @@ func TestSlowWorkShowsProgressOnATerminal(t *testing.T) {
 		{"quick work", true, 900 * time.Millisecond, failure},
 		{"no terminal", false, time.Minute, failure},
 	} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			var out, errs bytes.Buffer
 			r := &run{
 				env:  Env{Stdout: &out, Stderr: &errs, Terminal: x.terminal, Getenv: func(string) string { return "" }},

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 	"github.com/fingerpost/fingerpost/internal/problem"
 )
@@ -17,7 +17,7 @@ func TestWaitingForAnOutcomeIsToldOnce(t *testing.T) {
 		time.Second: "",
 		time.Minute: "waiting for an outcome, up to 1m0s: routectl explain '$A' says where the message goes\n  a reason\n",
 	} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			var errs strings.Builder
 			r := &run{env: Env{Stderr: &errs}}
 			why := func(context.Context) []string { return []string{"a reason"} }

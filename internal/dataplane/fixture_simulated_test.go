@@ -13,7 +13,6 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/memnet"
 )
 
@@ -29,9 +28,8 @@ var networks sync.Map
 // simulated runs a test on a simulated clock, with its routers, brokers and clients connected
 // in memory. The test has to start them all itself, and must not wait while it holds a mutex that they
 // need: the clock stands still while a goroutine waits for a mutex or a real socket.
-// It does not run in parallel, because bubble.Test would leave the other tests one processor.
 func simulated(t *testing.T, test func(*testing.T)) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		networks.Store(t, &memnet.Network{})
 		t.Cleanup(func() { networks.Delete(t) })
 		test(t)

@@ -3,16 +3,16 @@ package diagnosis
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 func TestAMoveWaitsWhenNoRoutectlHasSteeredItFor30Seconds(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		core := admin.New(routetable.New(), admin.Options{})
 		defer core.Close()
 		edit := func(command string, verb routetable.Verb, name, note string) {

@@ -15,7 +15,6 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/memnet"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -36,7 +35,7 @@ type world struct {
 
 // scene runs a test in a new world. setUp may change the node's options and those of its home listener.
 func scene(t *testing.T, test func(w *world), setUp ...func(*world, *dataplane.Options, *dataplane.ListenOptions)) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		w := &world{T: t, table: routetable.New()}
 		w.old, w.new = w.broker(), w.broker()
 		o, home := dataplane.Options{Network: &w.net}, dataplane.ListenOptions{Address: "127.0.0.1:0", Home: "MAIN"}

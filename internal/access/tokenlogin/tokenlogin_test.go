@@ -20,7 +20,6 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/base/jwks"
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/issuer"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 )
@@ -159,7 +158,7 @@ func TestARoleBesideAnEditScopeIsWarnedOfOnce(t *testing.T) {
 }
 
 func TestKeysAreReadAsOftenAsAsked(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var loads atomic.Int64
 		c := startKeyCache(func(context.Context) (*jwks.Set, error) {
 			if loads.Add(1) == 1 {
@@ -184,7 +183,7 @@ func TestKeysFollowTheIssuer(t *testing.T) {
 	second, bothKeys := token(), i.JWKS()
 	i.RetireOldKeys()
 
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var published atomic.Value // if it is empty, the issuer does not answer
 		var loads atomic.Int64
 		published.Store(firstKeys)

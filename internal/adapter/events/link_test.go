@@ -12,7 +12,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
@@ -55,7 +54,7 @@ var errDown = errors.New("the wire is down")
 // inRouters runs f with n routers, R1 and so on.
 func inRouters(t *testing.T, n int, f func(x *routers)) {
 	t.Helper()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		x := &routers{t: t, way: map[string]*wireOf{}}
 		for i := range n {
 			w := &world{t: t}

@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
@@ -19,7 +18,7 @@ type trio struct {
 
 func inTrio(t *testing.T, f func(x *trio)) {
 	t.Helper()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		x := &trio{t: t}
 		for i := range x.w {
 			x.start(i)

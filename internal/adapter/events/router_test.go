@@ -15,7 +15,6 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/journal"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/race"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
@@ -33,7 +32,7 @@ type world struct {
 // inWorld runs f with a router.
 func inWorld(t *testing.T, o Options, f func(w *world)) {
 	t.Helper()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		w := &world{t: t}
 		w.start(o)
 		f(w)

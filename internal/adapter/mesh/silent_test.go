@@ -6,12 +6,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/tube"
 	"github.com/fingerpost/fingerpost/internal/net/socket"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -35,7 +35,7 @@ func (c *mortalConn) TCPState() socket.TCPState {
 
 // simulate runs a router without listeners on a simulated clock.
 func simulate(t *testing.T, play func(t *testing.T, r *router)) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		core := admin.New(routetable.New(), admin.Options{})
 		r := &router{t: t, table: core.Table(), node: dataplane.New(core, dataplane.Options{Name: "router"})}
 		r.mesh = New(r.node, core, Options{})

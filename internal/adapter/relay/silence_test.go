@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/net/socket"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -46,7 +45,7 @@ func (s pipeSocket) TCPState() (state socket.TCPState) {
 }
 
 func inBubble(t *testing.T, test func(h *harness)) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		h := &harness{TB: t, broker: New(admin.New(routetable.New(), admin.Options{}), Options{})}
 		h.keys(testKeys)
 		defer h.broker.Stop(t.Context())

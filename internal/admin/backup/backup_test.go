@@ -18,7 +18,6 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -189,7 +188,7 @@ func TestABackupHasNoEditThatFollowsItsBeginning(t *testing.T) {
 
 func TestSessionsAreForAdminsAndFewAndEnd(t *testing.T) {
 	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := NewService(*newMember(t), slog.New(slog.DiscardHandler))
 		defer s.Close()
 		want := func(status int, caller admin.Caller, operation string, arguments map[string]any) {

@@ -3,14 +3,14 @@ package failover
 import (
 	"log/slog"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 )
 
 func TestOnlyAnUnusedHopIsAskedAboutAndForgotten(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		questions := 0
 		tracker := NewTracker(Options{Log: slog.New(slog.DiscardHandler), Wanted: func([]string) map[string]bool {
 			questions++

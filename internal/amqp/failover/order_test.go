@@ -7,10 +7,10 @@ import (
 	"log/slog"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 )
 
 // threeAddresses is a hop with the addresses a, b and c, which has been dialled once at a.
@@ -75,7 +75,7 @@ func TestADialThatSucceedsEndsAnOutage(t *testing.T) {
 }
 
 func TestChecksWaitForASlowAddressAndNoticeAHangUp(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		x := newThreeAddresses(false, func(ctx context.Context, address string) (net.Conn, error) {
 			time.Sleep(2300 * time.Millisecond)
 			near, far := net.Pipe()
@@ -99,7 +99,7 @@ func TestChecksWaitForASlowAddressAndNoticeAHangUp(t *testing.T) {
 }
 
 func TestAHopKeepsItsAddressesIfItsSettingsFail(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		x := newThreeAddresses(false, nil)
 		x.hops["hop"].Addresses = func() ([]amqp.DialOptions, error) { return nil, errors.New("no settings") }
 		time.Sleep(checkEvery)

@@ -8,10 +8,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/issuer"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 )
@@ -35,7 +35,7 @@ func (e *endpoint) RoundTrip(*http.Request) (*http.Response, error) {
 }
 
 func TestATokenIsSharedRenewedAndOutlastsItsIssuer(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		e, s := &endpoint{}, New(Options{TokenURL: "https://issuer.invalid/token", ClientID: "router", ClientSecret: "hunter2"})
 		s.client.Transport = e
 		want := func(password string) amqp.Token {
@@ -79,7 +79,7 @@ func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { retur
 
 func TestABrokerThatRefusesEveryTokenCostsFew(t *testing.T) {
 	for _, test := range []struct{ life, lasts, most int }{{86400, 60, 4}, {86400, 3 * 86400, 20}, {4, 60, 32}} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			issued, s := 0, New(Options{TokenURL: "https://issuer.invalid/token", Parameters: map[string]string{"audience": "broker"}})
 			s.client.Transport = roundTripper(func(r *http.Request) (*http.Response, error) {
 				if got := r.FormValue("audience"); got != "broker" {
@@ -108,7 +108,7 @@ func TestABrokerThatRefusesEveryTokenCostsFew(t *testing.T) {
 
 func TestRetryAfterIsObeyed(t *testing.T) {
 	for _, isDate := range []bool{false, true} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			requests, s := 0, New(Options{TokenURL: "https://issuer.invalid/token", ClientSecret: "hunter2"})
 			s.client.Transport.(*backoff.Transport).Next = roundTripper(func(r *http.Request) (*http.Response, error) {
 				if requests++; requests > 1 {

@@ -5,12 +5,10 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 )
 
 func TestAFullOutputCostsOnlyTheLinesBeyondEachCapacity(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		in, out := io.Pipe()
 		q := New(out)
 		ordinary := q.NewWriter(4)

@@ -5,9 +5,8 @@ import (
 	"maps"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 )
 
 const mib = 1 << 20
@@ -54,7 +53,7 @@ func TestAccountsAddUpToTheThresholds(t *testing.T) {
 }
 
 func TestAnIdleWindowGivesWayToAnotherProtocol(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := New(160 * mib)
 		window, other := b.Account("events"), b.Account("amqp")
 		var rounds atomic.Int64

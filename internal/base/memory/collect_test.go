@@ -3,9 +3,8 @@ package memory
 import (
 	"runtime"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 )
 
 func TestCollectOftenCollectsAfterLargeAllocations(t *testing.T) {
@@ -14,7 +13,7 @@ func TestCollectOftenCollectsAfterLargeAllocations(t *testing.T) {
 		runtime.ReadMemStats(&m)
 		return m.NumForcedGC
 	}
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		defer CollectOften()()
 		before := forced()
 		if time.Sleep(2 * collectPoll); forced() != before {

@@ -5,9 +5,8 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 )
 
 func TestAMeterCountsInStepsAndReturnsToZero(t *testing.T) {
@@ -39,7 +38,7 @@ func TestAnyNumberOfQueuesStaysBelowTheLimit(t *testing.T) {
 }
 
 func TestLargeMessagesTakeTurnsWhileTheBudgetIsTight(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		a := New(16 * mib).Account("events")
 		first, second := &Intake{Account: a}, &Intake{Account: a}
 		want := func(why string, in *Intake, size int, admitted bool) {
@@ -65,7 +64,7 @@ func TestLargeMessagesTakeTurnsWhileTheBudgetIsTight(t *testing.T) {
 }
 
 func TestReadAllWaitsForItsTurn(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		a := New(16 * mib).Account("components")
 		a.Add(15 * mib)
 		other := &Intake{Account: a}

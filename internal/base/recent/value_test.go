@@ -2,13 +2,12 @@ package recent
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 )
 
 func TestAResultIsSharedUntilItIsTooOld(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var v Value[int]
 		searches := 0
 		find := func() int { searches++; return searches }

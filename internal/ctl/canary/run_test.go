@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -234,7 +234,7 @@ func TestRuns(t *testing.T) {
 			at: map[int]func(*world){30: func(w *world) { w.beforeEdit = func() { w.load("pay --> amqp://c ; optional") } }}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t, before)
 				w.at = map[int]func(){}
 				for seconds, happen := range c.at {
@@ -254,7 +254,7 @@ func TestRuns(t *testing.T) {
 
 // The source pulls 15 jobs ahead for each route in the first second. From then on, the slow version sets the pace.
 func TestAnOnlyStepWaitsForASlowVersionBehindASmallWindow(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "pay --> route:old ; pick=first")
 		w.steps = []float64{50}
 		w.at = map[int]func(){1: func() {
@@ -277,7 +277,7 @@ func TestAnOnlyStepWaitsForASlowVersionBehindASmallWindow(t *testing.T) {
 
 // A burst arrives in the first second. The new version takes 2.5 s for each job, but does many at a time.
 func TestAnOnlyStepPromotesAVersionWithLongJobsAfterABurst(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "pay --> route:old ; pick=first")
 		w.steps = []float64{50}
 		correctAnswers := func(atOld, atNew int) {
@@ -320,7 +320,7 @@ func TestASecondRunGoesOnAndRestoresEveryColumn(t *testing.T) {
 		{"pay --> route:new ; optional ; timeout=1s", "pay --> route:old ; pick=any ; balance=hash ; hash-key=customer"},
 		{"pay --> route:old ; pick=first", "pay --> route:new ; pick=first ; order=2 ; fallback"},
 	} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, routes...)
 			before := w.table()
 			w.at = map[int]func(){30: func() { w.isAway = true }}
@@ -343,7 +343,7 @@ func TestASecondRunGoesOnAndRestoresEveryColumn(t *testing.T) {
 }
 
 func TestAMirrorsEarlierCopiesAreNoEvidence(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "pay --> route:old", "pay --> route:new ; optional")
 		mirror := w.core.Table().Snapshot().Find("pay", "route:new", routetable.OriginOperator)
 		w.counts[mirror.ID] = admin.Caused{Made: 1000, Failed: 1000}
@@ -354,7 +354,7 @@ func TestAMirrorsEarlierCopiesAreNoEvidence(t *testing.T) {
 }
 
 func TestASplitWithoutAHistoryIsTakenBackToTheOldRoute(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "pay --> route:old ; pick=any ; balance=weighted ; weight=9", "pay --> route:new ; pick=any ; weight=1")
 		w.isBad = true
 		if _, err := w.run(t.Context(), nil); err != ErrTakenBack || w.table() != "pay --> route:old" || !strings.HasPrefix(w.lines[0], "10%") {
@@ -384,7 +384,7 @@ func TestAScopedOperatorStaysInItsScopeAndSeesNoLogin(t *testing.T) {
 
 func TestAStepOf100IsJudgedAlsoByASecondRun(t *testing.T) {
 	for isBad, want := range map[bool]string{true: "pay --> route:old ; note=ours", false: "pay --> route:new ; note=ours"} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, "pay --> route:old ; note=ours")
 			w.steps = []float64{50, 100}
 			w.at = map[int]func(){30: func() { w.isAway = true }}
@@ -404,7 +404,7 @@ func TestAStepOf100IsJudgedAlsoByASecondRun(t *testing.T) {
 // The new route gets 3,000 copies within the timeout.
 func TestTooLittleTrafficIsToldOnceInTheFirstMinute(t *testing.T) {
 	for copies, want := range map[uint64]int{2500: 0, 4000: 1} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, "pay --> route:old")
 			w.steps = []float64{50}
 			w.copies = copies
@@ -420,7 +420,7 @@ func TestTooLittleTrafficIsToldOnceInTheFirstMinute(t *testing.T) {
 
 func TestUndoTakesAWholeRolloutBack(t *testing.T) {
 	const before = "pay --> amqp://tap ; optional=true\npay --> route:old ; pick=first ; note=ours"
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, before)
 		undo := func(want, warning string) {
 			t.Helper()

@@ -10,9 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 )
 
 // worker runs scenarios in another process, so that a panic, a data race, a leaked goroutine or a hang
@@ -52,7 +51,7 @@ func serve(t *testing.T) {
 			return
 		}
 		var r Result
-		bubble.Test(t, func(*testing.T) { r = Run(sc) })
+		synctest.Test(t, func(*testing.T) { r = Run(sc) })
 		if err := out.Encode(r); err != nil {
 			t.Fatal(err)
 		}

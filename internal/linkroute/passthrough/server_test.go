@@ -7,9 +7,8 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 )
 
 // end is one end of a connection through memory that can be half closed.
@@ -39,7 +38,7 @@ func startRelay(s *Server) (client, broker end) {
 }
 
 func TestAClientThatHasFinishedSendingMayListenForEver(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		client, broker := startRelay(NewServer())
 		client.CloseWrite()
 		io.ReadAll(broker)
@@ -52,7 +51,7 @@ func TestAClientThatHasFinishedSendingMayListenForEver(t *testing.T) {
 }
 
 func TestOnceTheBrokerHasFinishedAConnectionLastsWhileBytesMove(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := NewServer()
 		client, broker := startRelay(s)
 		broker.CloseWrite()
@@ -71,7 +70,7 @@ func TestOnceTheBrokerHasFinishedAConnectionLastsWhileBytesMove(t *testing.T) {
 }
 
 func TestACrowdGetsThroughToASlowBroker(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := NewServer()
 		defer s.Stop()
 		var crowd sync.WaitGroup

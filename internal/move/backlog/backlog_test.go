@@ -8,12 +8,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/memnet"
 	"github.com/fingerpost/fingerpost/internal/move/backlog"
 )
@@ -68,7 +68,7 @@ func (b *broker) Transfer(d *engine.InDelivery, payload []byte, _ bool) {
 
 // serve runs a test that reaches the broker behind an address that is down.
 func (b *broker) serve(t *testing.T, test func(*testing.T, []amqp.DialOptions)) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var network memnet.Network
 		port, _ := network.Listen("127.0.0.1:0")
 		defer port.Close()

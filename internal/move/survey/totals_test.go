@@ -3,9 +3,8 @@ package survey
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 )
 
 func TestTheFirstAddressesWithAMessageHaveTheirOwnTotals(t *testing.T) {
@@ -55,7 +54,7 @@ func TestTotalsOutlastWhatTheSurveyDrops(t *testing.T) {
 }
 
 func TestAnIdleOrForgottenAddressGivesItsTotalsUp(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := New(at(0))
 		send := func(address string) {
 			tally := s.Join(linkTo(address, "old", true), at(0))

@@ -4,9 +4,8 @@ import (
 	"context"
 	"math"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 )
 
 func TestDelaysStayWithinTheirBounds(t *testing.T) {
@@ -47,7 +46,7 @@ func TestDelaysStayWithinTheirBounds(t *testing.T) {
 }
 
 func TestWaitEndsWithItsContext(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
 		defer cancel()
 		b, began := Backoff{First: time.Second, Max: time.Hour}, time.Now()

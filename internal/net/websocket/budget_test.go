@@ -6,12 +6,12 @@ import (
 	"io"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gobwas/ws"
 
 	"github.com/fingerpost/fingerpost/internal/base/memory"
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 )
 
 func TestALongMessageWaitsForItsTurnInAFullBudget(t *testing.T) {
@@ -36,7 +36,7 @@ func TestALongMessageWaitsForItsTurnInAFullBudget(t *testing.T) {
 		"cut off in its midst": {wire: whole[:200_000], want: io.ErrUnexpectedEOF},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				b := memory.New(16 << 20)
 				other, account := &memory.Intake{Account: b.Account("other")}, b.Account("ours")
 				other.Set(15 << 20)

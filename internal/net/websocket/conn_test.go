@@ -10,12 +10,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 	"unicode/utf8"
 
 	"github.com/gobwas/ws"
 
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/leaks"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/race"
 )
@@ -433,7 +433,7 @@ func TestBothEndsAtOnce(t *testing.T) {
 }
 
 func TestASilentPeerIsAskedAndThenLeft(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		c := New(near, nil, false, Options{PingEvery: 30 * time.Second, PongWait: 10 * time.Second})
 		began := time.Now()
@@ -462,7 +462,7 @@ func TestASilentPeerIsAskedAndThenLeft(t *testing.T) {
 
 // An owner that does not read, for its own reasons, does not take the peer for silent.
 func TestAnOwnerThatPausesIsNotThePeersFault(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		c := New(near, nil, false, Options{PingEvery: 30 * time.Second})
 		go io.Copy(io.Discard, far)
@@ -647,7 +647,7 @@ func (l *lateSender) Close() error {
 // What a peer still sends when it is told of a close is read, so that no reset overtakes that: to its end, or for a while.
 func TestAPeerThatStillSendsIsWaitedFor(t *testing.T) {
 	for reads, early := range map[int]bool{1: false, 30: false, 1000: true} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			l := &lateSender{reads: reads}
 			New(l, nil, false, Options{}).End(TooBig, "the message is too long")
 			if !l.closed || l.early != early {

@@ -4,16 +4,16 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gobwas/ws"
 
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/net/silence"
 )
 
 func TestAFrozenPeerIsMuteAndKeepsItsUsualTime(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		c := New(near, nil, false, Options{PingEvery: time.Minute, PongWait: 50 * time.Second})
 		began := time.Now()
