@@ -64,9 +64,9 @@ hops:
 	for route, want := range map[string]int{
 		"a --> amqp://green ; mode=link\nb --> amqp://green/b ; mode=link": 1,
 		"q.* --> amqp://green/$1 ; mode=link-senders":                      1,
-		"a --> amqp://green/a":                                             0,
-		"a --> amqp://forced ; mode=link":                                  0,
-		"a --> amqp://own ; mode=link":                                     0,
+		"a --> amqp://green/a":            0,
+		"a --> amqp://forced ; mode=link": 0,
+		"a --> amqp://own ; mode=link":    0,
 	} {
 		for _, query := range []string{"?dryRun=true", ""} {
 			r, _ := http.NewRequest(http.MethodPut, "http://"+s.at["http"]+"/api/v1/table"+query, strings.NewReader(route))
