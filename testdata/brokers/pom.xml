@@ -11,8 +11,8 @@
   <packaging>pom</packaging>
 
   <properties>
-    <classic.version>6.3.3</classic.version>
-    <broker-j.version>9.2.1</broker-j.version>
+    <classic.version>6.4.1</classic.version>
+    <broker-j.version>10.1.0</broker-j.version>
   </properties>
 
   <dependencies>

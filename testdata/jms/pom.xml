@@ -11,15 +11,15 @@
   <packaging>pom</packaging>
 
   <properties>
-    <artemis.version>2.40.0</artemis.version>
-    <spring.version>6.2.7</spring.version>
+    <artemis.version>2.44.0</artemis.version>
+    <spring.version>7.1.1</spring.version>
   </properties>
 
   <dependencies>
     <dependency>
       <groupId>org.apache.qpid</groupId>
       <artifactId>qpid-jms-client</artifactId>
-      <version>2.7.0</version>
+      <version>2.11.0</version>
     </dependency>
     <dependency>
       <groupId>org.springframework</groupId>
@@ -34,12 +34,12 @@
     <dependency>
       <groupId>org.messaginghub</groupId>
       <artifactId>pooled-jms</artifactId>
-      <version>3.1.7</version>
+      <version>3.2.6</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
-      <version>2.0.16</version>
+      <version>2.0.20</version>
     </dependency>
   </dependencies>
 

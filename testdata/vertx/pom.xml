@@ -14,7 +14,7 @@
     <dependency>
       <groupId>io.vertx</groupId>
       <artifactId>vertx-amqp-client</artifactId>
-      <version>5.2.3</version>
+      <version>5.2.5</version>
     </dependency>
   </dependencies>
 </project>
