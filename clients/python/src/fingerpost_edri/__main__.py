@@ -27,6 +27,9 @@ def replace_connector() -> None:
         self.connector = Connector(self.router_queue, router_id)  # type: ignore[assignment]
 
     def run(self: EDRI) -> None:
+        # A child that is not forked pickles the main module's classes under this name. multiprocessing
+        # bound the name to this launcher, before runpy made the application the main module.
+        sys.modules["__mp_main__"] = sys.modules["__main__"]
         if not any(isinstance(child, Connector) for child in multiprocessing.active_children()):
             if not hasattr(self, "connector"):
                 start_connector(self)
