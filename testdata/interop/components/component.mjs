@@ -25,7 +25,10 @@ export function connect ({ broker, ca, cert, key, platform, app, name, hash, tok
   const self = { type: 'KubeFox', app, name, hash, id }
   const metadata = new grpc.Metadata()
   for (const [k, v] of Object.entries({ id, hash, app, platform, token, component: name, type: self.type })) metadata.set(k, v)
-  const client = new Broker(broker, ca ? grpc.credentials.createSsl(ca, key, cert) : grpc.credentials.createInsecure(), { 'grpc.max_receive_message_length': 8 << 20 })
+  const options = { 'grpc.max_receive_message_length': 8 << 20 }
+  // grpc-js names the broker's host to TLS, and Node refuses an IP address there.
+  if (ca && broker.startsWith('127.0.0.1:')) options['grpc.ssl_target_name_override'] = 'localhost'
+  const client = new Broker(broker, ca ? grpc.credentials.createSsl(ca, key, cert) : grpc.credentials.createInsecure(), options)
   const stream = client.Subscribe(metadata)
   const waiting = new Map() // what is called when the answer to a request comes, by the request's id
 

@@ -34,7 +34,8 @@ function login(url) {
     if (u.username) Object.assign(o, { username: decodeURIComponent(u.username), password: decodeURIComponent(u.password) });
     if (url.startsWith('amqps:')) {
         const read = (name) => process.env[name] && fs.readFileSync(process.env[name]);
-        Object.assign(o, { transport: 'tls', ca: read('INTEROP_CA'), cert: read('INTEROP_CERT'), key: read('INTEROP_KEY') });
+        // rhea would name the host to TLS, and Node refuses an IP address there.
+        Object.assign(o, { transport: 'tls', servername: 'localhost', ca: read('INTEROP_CA'), cert: read('INTEROP_CERT'), key: read('INTEROP_KEY') });
         if (o.cert) Object.assign(o, { enable_sasl_external: true, username: undefined });
     }
     return o;
