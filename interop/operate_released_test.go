@@ -42,7 +42,8 @@ func TestReleasedFlagsOfTheRouterAreStillThere(t *testing.T) {
 			if !strings.HasPrefix(word, "-") {
 				break
 			}
-			got = append(got, strings.TrimSuffix(word, ","))
+			name, _, _ := strings.Cut(strings.TrimSuffix(word, ","), "[") // as in --check[=true|false]
+			got = append(got, name)
 		}
 	}
 	released, err := os.ReadFile("../testdata/compat/surface-" + lastRelease + "/router.txt")
