@@ -42,8 +42,8 @@ func (c *outCopy) alternatives(isDryRun bool) (found []destination, _ fate) {
 	isOfOwnGroup := func(to destination) bool { return to.outer.Pattern == c.to.outer.Pattern }
 	hasOtherChoice := hasRoute && slices.ContainsFunc(found, isOfOwnGroup)
 	found = slices.DeleteFunc(distinct(found), func(to destination) bool {
-		// A null route that only stands beside the copy's own is no reason to discard the copy.
-		isNullBeside := to.isNull() && hasRoute && !to.isPicked()
+		// A null route that only stands beside or behind the copy's own is no reason to discard the copy.
+		isNullBeside := to.isNull() && (hasRoute || to.route.Fallback) && !to.isPicked()
 		return isServedBy(others, to) || isNullBeside
 	})
 	isUsable := func(to destination) bool { return c.tracker.lookup.isUp(to) && !slices.Contains(c.tried, to.hop.Key) }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/messenger"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 func TestABacklogAtAWorkingHopFollowsAReplacedRoute(t *testing.T) {
@@ -42,4 +43,29 @@ func TestAHopThatHasNoReceiverDoesNotCountAsWorking(t *testing.T) {
 	if o, _ := wait(t, last); o.State != messenger.Released {
 		t.Errorf("the last message has waited for its turn: %v", o)
 	}
+}
+
+func TestABacklogIsNotDiscardedBecauseItsRouteIsDeleted(t *testing.T) {
+	busy := newMessenger(t, messenger.Options{Prefetch: 1})
+	idle := newMessenger(t, messenger.Options{})
+	sender := newMessenger(t, messenger.Options{})
+	url := listen(t, busy)
+	add(t, sender, "jobs", url+"/jobs")
+	add(t, sender, "witness", url+"/witness")
+	_, err := sender.Routes().Add("*", "null", routetable.WithFallback(true))
+	must(t, err)
+	for _, address := range []string{"jobs", "jobs", "witness", "witness"} {
+		putTo(t, sender, address)
+	}
+	inWork := []*messenger.Delivery{get(t, busy), get(t, busy)}
+
+	_, err = sender.Routes().Delete("jobs", url+"/jobs")
+	must(t, err)
+	_, err = sender.Routes().Replace("witness", listen(t, idle))
+	must(t, err)
+	must(t, get(t, idle).Accept()) // The backlog has now been reviewed.
+	for _, d := range inWork {
+		must(t, d.Accept())
+	}
+	must(t, get(t, busy).Accept())
 }

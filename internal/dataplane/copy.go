@@ -75,6 +75,7 @@ type copyExtras struct {
 	plan         *plan         // a later plan, with consumers that the message's plan lacks: see receiver_newconsumer.go
 	outlook      *outlook      // where the table leads it now; read it by Copy.outlook
 	displacedAt  int64         // when an outlook first showed it as displaced
+	owed         owedEntries   // see leaveOutServed
 	reader       *streamReader // the copy's position in a stream
 	heldBy       uint64        // the drain during which it was last queued: see outboundLink.drain
 	deadLetter   *deadLetter   // nil unless the copy has failed and has a dead letter

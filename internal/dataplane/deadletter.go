@@ -31,6 +31,7 @@ type deadLetter struct {
 	original Outcome // the outcome that applies unless the letter is accepted
 
 	accepted bool
+	mayPass  bool // it has failed for a reason that may pass, such as a receiver that is away
 }
 
 // letterState is a message's part in dead letters.
@@ -134,6 +135,7 @@ func (d *delivery) sendDeadLetter(x *deadLetter, done func()) {
 	letter := d.newLetter(x)
 	letter.extra.onOutcome.set(func(o Outcome) {
 		x.accepted = o.Kind == wire.Accepted
+		x.mayPass = letter.extra.failure.cause.Rule().Outage
 		if x.accepted {
 			count.deadLetters[x.cause.Rule().Letter].Add(1)
 			if s := d.link.source(); s != nil {

@@ -133,6 +133,9 @@ func (c *Copy) sequelForStore() sequel {
 	d := c.delivery
 	t := c.plannedTarget()
 	isKept := c.cause.Rule().Outage && t.hasNodesTimeout
+	if letter := c.extras().deadLetter; letter != nil && letter.mayPass {
+		return sequelRouteLater // The sender would discard what the dead letter was to keep.
+	}
 	switch c.cause {
 	case cause.Late:
 		// If the hop's route was deleted, the present table must not accept the message without it.

@@ -275,3 +275,19 @@ func TestAShovelIsNotToldWhatItWouldDiscard(t *testing.T) {
 		s.wantAccepted(sent...)
 	})
 }
+
+func TestAShovelKeepsARejectedJobUntilItsDeadLetterIsAccepted(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		r := startWithTable(t, dataplane.Options{}, "dlq --> route:keep", "dlq --> route:alert")
+		r.setDeadLetter("dlq")
+		keep := r.accepting("keep")
+		r.answering("jobs", &wire.State{Kind: wire.Rejected})
+		s := r.shovel("jobs")
+		sent := s.putNumbers(1, false)
+		pass(3 * time.Second)
+		alert := r.accepting("alert")
+		pass(3 * time.Second)
+		s.wantOutcomes(sent, "accepted:1")
+		wantArrivals(t, keep, alert, 1, 1)
+	})
+}

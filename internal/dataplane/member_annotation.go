@@ -11,7 +11,7 @@ import (
 func (q *sendQueue) appendForMember(dst []byte, cp *Copy, at int64) []byte {
 	const vbin8, vbin32 = 0xa0, 0xb0
 	m := &cp.delivery.Message
-	entries := cp.plannedTarget().member.encoded
+	entries := cp.entries()
 	flags := cp.delivery.senderFlags(at) | memberwire.FlagNextID
 	if cp.needsAllLegs() {
 		flags |= memberwire.FlagNeedsAll

@@ -185,12 +185,43 @@ func (t *memberTarget) requiresAll(other *memberTarget) bool {
 	return true
 }
 
-// encode fills t.encoded, in the order of the ids.
-func (t *memberTarget) encode() {
+func (t *memberTarget) encode() { t.encoded = encodeEntries(t.entries) }
+
+// encodeEntries encodes entries in the order of their ids.
+func encodeEntries(entries map[*remoteInterest]memberwire.Entry) (encoded []byte) {
 	byID := func(a, b memberwire.Entry) int { return cmp.Compare(a.ID, b.ID) }
-	for _, e := range slices.SortedFunc(maps.Values(t.entries), byID) {
-		t.encoded = e.Append(t.encoded)
+	for _, e := range slices.SortedFunc(maps.Values(entries), byID) {
+		encoded = e.Append(encoded)
 	}
+	return encoded
+}
+
+// owedEntries is the part of a member's shared copy that a message still needs.
+type owedEntries struct {
+	of      *memberTarget
+	encoded []byte
+}
+
+// leaveOutServed keeps a member's shared copy from those of its receivers that have the message.
+func (c *Copy) leaveOutServed(x *served) {
+	t := c.plannedTarget().member
+	if t == nil {
+		return
+	}
+	owed := maps.Clone(t.entries)
+	maps.DeleteFunc(owed, func(in *remoteInterest, _ memberwire.Entry) bool { return slices.Contains(x.hops, "link:"+in.name) })
+	if len(owed) > 0 && len(owed) < len(t.entries) {
+		c.ensureExtras().owed = owedEntries{t, encodeEntries(owed)}
+	}
+}
+
+// entries returns the encoded interests of a copy for a member.
+func (c *Copy) entries() []byte {
+	t := c.plannedTarget().member
+	if x := c.extras().owed; x.of == t {
+		return x.encoded
+	}
+	return t.encoded
 }
 
 // hasLostReceiver reports whether the last receiver of an interest has left. The target may be nil.

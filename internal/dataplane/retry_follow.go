@@ -198,9 +198,11 @@ func (d *delivery) followTable(c *Copy) bool {
 	x := c.outlook()
 	isWhole := c.isWhole()
 	if to, ok := d.findSuccessor(c); ok && isWhole {
+		others := d.servedByOthers(c)
 		c.changePlan(x.plan, to)
 		c.extra.noteMove()
 		d.move(c, to, pick.Tried{})
+		c.leaveOutServed(others)
 		c.expires = d.expiry(now(), c.plannedTarget())
 		if d.keeper() == keptByOutbox {
 			d.extra.durable.redirect(c.plannedTarget())

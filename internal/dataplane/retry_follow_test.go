@@ -203,6 +203,31 @@ func TestNoJobWaitsForTheWorkersOfAStandby(t *testing.T) {
 	})
 }
 
+func TestACopyThatFollowsAnEditToAMemberSparesTheAuditThere(t *testing.T) {
+	for name, successors := range map[string][]string{"one hop": {"new"}, "several hops": {"new", "here"}} {
+		runSimulated(t, name, func(t *testing.T) {
+			near, far := start(t, dataplane.Options{}), start(t, dataplane.Options{})
+			cluster{near, far}.introduce()
+			near.load("in --> route:old", "in --> route:audit")
+			near.recv("old") // It gives no credit.
+			near.accepting("here")
+			audit, next := far.accepting("audit"), far.accepting("new")
+			cluster{near, far}.awaitAgreement()
+			s := near.send("in")
+			sent := s.putNumbers(3, false)
+			pass(time.Second)
+			routes := []string{"in --> route:audit"}
+			for _, name := range successors {
+				routes = append(routes, "in --> route:"+name)
+			}
+			near.load(routes...)
+			pass(time.Second)
+			s.wantOutcomes(sent, "accepted:3")
+			wantArrivals(t, audit, next, 3, 3)
+		})
+	}
+}
+
 func TestAJobThatIsUndeliverableHereReachesAnotherMember(t *testing.T) {
 	runSimulated(t, "a source's", func(t *testing.T) {
 		c := startCluster(t, 3, dataplane.Options{})

@@ -271,6 +271,8 @@ func (d *delivery) dropServedCopies() {
 			c.end(cause.Accepted, nil)
 			d.conn.countEnded(c)
 			d.copies = slices.Delete(d.copies, i, i+1)
+		} else if mayDrop {
+			c.leaveOutServed(&history.served)
 		}
 	}
 	history.complete = before > 0 && len(d.copies) == 0
