@@ -3,9 +3,9 @@ package messenger_test
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"

@@ -178,7 +178,7 @@ func TestExplainARouterAndAMessengerAgreeOnGeneratedTables(t *testing.T) {
 			routes := generateTable(random)
 			mode := oneOf(random, routetable.MatchAll, routetable.MatchAll, routetable.MatchFirst)
 			c := newComparison(w, routes, mode)
-			for _, name := range strings.Fields(oneOf(random, "", "", "A", "B", "A C")) {
+			for name := range strings.FieldsSeq(oneOf(random, "", "", "A", "B", "A C")) {
 				w.stop(name)
 				c.down = append(c.down, expand("@"+name))
 			}

@@ -167,9 +167,8 @@ func (x *lookup) itself() (destination, error) {
 	}
 	shown := routetable.MaskUserinfo(x.address)
 	if err != nil && authorityStart(x.address) > 0 {
-		var refused *routetable.RefusedError
 		what := err.Error()
-		if errors.As(err, &refused) {
+		if refused, ok := errors.AsType[*routetable.RefusedError](err); ok {
 			what = refused.What
 		}
 		return destination{}, fmt.Errorf("%w: %w", ErrNoRoute, &AddressError{Address: shown, What: what})

@@ -358,9 +358,8 @@ func (f *File) check() error {
 		s, _, err = e.finish()
 	}
 	if err != nil {
-		var re *RefusedError
 		at := place{1, 1}
-		if errors.As(err, &re) {
+		if re, ok := errors.AsType[*RefusedError](err); ok {
 			if n, _ := fmt.Sscanf(re.Where, "line %d, column %d", &at.line, &at.column); n == 2 {
 				return at.errorf("%s", (&RefusedError{What: re.What, Hint: re.Hint}).Error())
 			}

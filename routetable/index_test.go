@@ -188,9 +188,7 @@ func TestReadersSeeOneGeneration(t *testing.T) {
 	var wg sync.WaitGroup
 	stop := make(chan struct{})
 	for r := range 4 {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			rnd := rand.New(rand.NewPCG(uint64(r), 1))
 			var kept *Snapshot
 			for {
@@ -222,7 +220,7 @@ func TestReadersSeeOneGeneration(t *testing.T) {
 				}
 				n.Add(1)
 			}
-		}()
+		})
 	}
 	for i := uint64(1); i < readerEdits; i++ {
 		set(i)

@@ -108,10 +108,7 @@ func groupNumber(text string, i int) (group, end int) {
 	}
 	digits := i
 	for i < len(text) && text[i] >= '0' && text[i] <= '9' {
-		group = group*10 + int(text[i]-'0')
-		if group >= maxGroup {
-			group = maxGroup
-		}
+		group = min(group*10+int(text[i]-'0'), maxGroup)
 		i++
 	}
 	if i == digits || (brace && (i >= len(text) || text[i] != '}')) {

@@ -315,12 +315,10 @@ func (t *Table) compactJournal() {
 		t.snapshotDone(size, err)
 		return
 	}
-	t.running.Add(1)
-	go func() {
-		defer t.running.Done()
+	t.running.Go(func() {
 		err := w.Write(func(w io.Writer) error { return writeState(w, s, durable, ids, nextPos, entries) })
 		t.snapshotDone(size, err)
-	}()
+	})
 }
 
 // snapshotDone records the end of writing a snapshot. After a failure, the next attempt waits until

@@ -99,16 +99,14 @@ func TestWaitingEditsShareASync(t *testing.T) {
 	})
 	var wg sync.WaitGroup
 	for i := range 500 {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			c, err := table.Add(fmt.Sprintf("row-%d", i), "h1")
 			if err != nil {
 				t.Error(err)
 			} else if s := table.Snapshot(); s.Revision() < c.Revision || !s.hasPattern(fmt.Sprintf("row-%d", i)) {
 				t.Errorf("row %d is acknowledged and cannot be seen", i)
 			}
-		}()
+		})
 	}
 	wg.Wait()
 	want := kept(table.Snapshot())
@@ -140,8 +138,7 @@ func TestDiskFails(t *testing.T) {
 	}
 	for range 3 {
 		_, err := table.Add("B", "h2")
-		var se *StateError
-		if !errors.As(err, &se) {
+		if _, ok := errors.AsType[*StateError](err); !ok {
 			t.Fatalf("Add on a failed disk: got %v, want a StateError", err)
 		}
 	}

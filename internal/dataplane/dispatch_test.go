@@ -128,9 +128,7 @@ func TestRoutesVanishUnderLoad(t *testing.T) {
 	s := r.sender("A")
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
-	wg.Add(1)
-	go func() {
-		defer wg.Done()
+	wg.Go(func() {
 		for {
 			select {
 			case <-stop:
@@ -142,7 +140,7 @@ func TestRoutesVanishUnderLoad(t *testing.T) {
 			r.table.Add("A", "route:H")
 			time.Sleep(2 * time.Millisecond)
 		}
-	}()
+	})
 	const n = vanishingMessages
 	receipts := make([]amqp.SendReceipt, 0, n)
 	for i := range uint64(n) {

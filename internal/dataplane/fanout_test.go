@@ -24,7 +24,7 @@ func startFanOut(t *testing.T, isStrict bool, routes string) *router {
 // declines every message, "!" for such a competing consumer, and "~" for a tap.
 func (r *router) attachAll(names string) (arrived func() int) {
 	var all []*manualClient
-	for _, name := range strings.Fields(names) {
+	for name := range strings.FieldsSeq(names) {
 		all = append(all, r.recv(strings.TrimRight(name, "?!~"), func(o *engine.AttachOptions) {
 			switch name[len(name)-1] {
 			case '!':

@@ -154,8 +154,7 @@ func (r *router) outcome(s *amqp.Sender, m *amqp.Message) string {
 
 // condition is the condition of a rejection, "" for none.
 func condition(err error) string {
-	var e *amqp.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*amqp.Error](err); ok {
 		return string(e.Condition)
 	}
 	if err != nil {

@@ -38,9 +38,7 @@ func (r *router) taker(name string, act func(*amqp.Receiver, *amqp.Message)) *at
 	n := &atomic.Int64{}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	wg.Add(1)
-	go func() {
-		defer wg.Done()
+	wg.Go(func() {
 		for {
 			m, err := rcv.Receive(ctx, nil)
 			if err != nil {
@@ -53,7 +51,7 @@ func (r *router) taker(name string, act func(*amqp.Receiver, *amqp.Message)) *at
 				rcv.AcceptMessage(ctx, m)
 			}
 		}
-	}()
+	})
 	r.t.Cleanup(func() { cancel(); wg.Wait() })
 	return n
 }

@@ -24,9 +24,7 @@ func TestEditsOfOtherRoutesCostMessagesNothing(t *testing.T) {
 	before, generation := r.node.Plans(), r.table.Generation()
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
-	wg.Add(1)
-	go func() {
-		defer wg.Done()
+	wg.Go(func() {
 		tick := time.NewTicker(10 * time.Millisecond)
 		defer tick.Stop()
 		for i := 0; ctx.Err() == nil; {
@@ -37,7 +35,7 @@ func TestEditsOfOtherRoutesCostMessagesNothing(t *testing.T) {
 				i++
 			}
 		}
-	}()
+	})
 	const n = 1000
 	for range n {
 		if out := r.outcome(s, message("A", "x")); out != "Accepted" {

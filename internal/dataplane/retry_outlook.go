@@ -1,5 +1,7 @@
 package dataplane
 
+import "slices"
+
 // A copy keeps the plan that its message had on arrival. If the table changes meanwhile, the clock looks the
 // message up again (retry_follow.go), and gives the copy an outlook. That is the only answer to where the
 // table leads the copy now. For a copy that waits for the hop old:
@@ -57,6 +59,9 @@ func (c *Copy) newOutlook(later *plan) *outlook {
 	for g, t := range old.wayTo(c.place()) {
 		x.addSuccessors(c, g, t)
 	}
+	if x.isDisplaced {
+		x.addSharedSuccessors(old)
+	}
 	x.isDiscarded = x.isDisplaced && len(later.lookup.nulls) > len(old.lookup.nulls) && !later.hasFallback
 	return x
 }
@@ -100,6 +105,21 @@ func (x *outlook) addSuccessors(c *Copy, ownGroup *planGroup, own *planTarget) {
 			}
 			return true
 		})
+	}
+}
+
+// addSharedSuccessors adds the copies for members that a new route has joined. That route has no target of its own.
+func (x *outlook) addSharedSuccessors(old *plan) {
+	isNew := func(r *routeCount) bool { return !old.hasRoute(r.id) }
+	for _, t := range x.plan.targets {
+		if t.member == nil || t.inPickOneGroup || len(t.member.entries) == 1 {
+			continue
+		}
+		for in, routes := range t.member.names {
+			if !t.member.entries[in].Optional && slices.ContainsFunc(routes, isNew) {
+				x.successors = append(x.successors, t)
+			}
+		}
 	}
 }
 

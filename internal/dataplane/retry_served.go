@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"iter"
+	"maps"
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -190,10 +191,7 @@ func (d *delivery) served() *served {
 
 // servedBeside returns the required hops and groups that the copy's plan leaves to the message's other copies.
 func (c *Copy) servedBeside() served {
-	way := map[*planGroup]*planTarget{}
-	for g, t := range c.plan().wayTo(c.place()) {
-		way[g] = t
-	}
+	way := maps.Collect(c.plan().wayTo(c.place()))
 	var beside served
 	beside.noteBeside(c.plan(), c.plan().roots, way)
 	beside.taken = len(beside.hops) > 0

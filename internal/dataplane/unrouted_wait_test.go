@@ -45,7 +45,7 @@ func TestMessagesToAnAliasOfTheLastReceiverWaitOnlyOnce(t *testing.T) {
 	to, s := r.recv("A"), r.send("ALIAS")
 	to.close()
 	within := within(t)
-	for i := 0; i < 100; i++ { // each with a wait of its own, these would outlast the test
+	for i := range 100 { // each with a wait of its own, these would outlast the test
 		if got := s.outcome(s.put(body("", 1), false)); got != "released" || within.Err() != nil {
 			t.Fatalf("message %d: got %s, %v", i, got, within.Err())
 		}

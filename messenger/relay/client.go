@@ -150,8 +150,7 @@ func connectURL(o *Options) (string, error) {
 func (c *Client) dial(ctx context.Context) (*websocket.Conn, error) {
 	conn, err := websocket.Dial(ctx, c.address, websocket.DialOptions{TLS: c.options.TLS,
 		Conn: websocket.Options{MaxMessage: c.options.MaxMessage, PingEvery: c.options.PingEvery, Mutex: &c.mu, Release: c.release}})
-	var refused *websocket.RefusedError
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*websocket.RefusedError](err); ok {
 		switch refused.Status {
 		// 404 means an unknown domain, or a server without a relay.
 		case http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound:

@@ -65,8 +65,7 @@ func (e *Error) Unwrap() error { return e.Cause }
 
 // CodeOf returns the code of the [*Error] that err is or wraps, or "" if there is none.
 func CodeOf(err error) string {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Code
 	}
 	return ""
@@ -97,8 +96,7 @@ func Failure(data json.RawMessage) (*Error, bool) {
 func failed(err error) json.RawMessage {
 	code := "internal"
 	message := "the server failed"
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		code = e.Code
 		message = e.Message
 	}
