@@ -83,7 +83,9 @@ func TestAMessageGoesWhereItsLinkSays(t *testing.T) {
 			other := s.second(rows("OTHER", "null"))
 			s.attachAt(other, "COLOSSUS")
 			s.start(rows("COLOSSUS", other.url()+"/in"))
-			s.deliver(addressedClients(), "COLOSSUS", "COLOSSUS")
+			clients := addressedClients()
+			delete(clients, goAMQP) // Its message has no address of its own.
+			s.deliver(clients, "COLOSSUS", "COLOSSUS")
 		},
 		"two names at a second router": func(s *plainSite) {
 			other := s.second(rows("OTHER", "null"))

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/route/address"
-	routeaddress "github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -50,7 +49,7 @@ type askedName struct {
 }
 
 // isTopic reports whether the name may lack subscribers, as a topic or an event may.
-func (a *askedName) isTopic() bool { return routeaddress.IsTopic(a.text) }
+func (a *askedName) isTopic() bool { return address.IsTopic(a.text) }
 
 // leaveSpentOut corrects a name for which the table has found no required route. A route that would only
 // lead the name to itself again is spent, and must not seem to decline the message.

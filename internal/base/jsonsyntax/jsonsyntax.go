@@ -18,8 +18,8 @@ func Explain(text []byte) error {
 	if !isInvalid {
 		return nil
 	}
-	at := int(syntax.Offset) - 1
-	found, _ := utf8.DecodeRune(text[at:])
+	found, size := utf8.DecodeLastRune(text[:syntax.Offset])
+	at := int(syntax.Offset) - size
 	before := bytes.TrimRight(text[:at], " \t\r\n")
 	cause := "look for a missing comma, colon, quote or bracket"
 	switch {
