@@ -61,7 +61,7 @@ func TestAnEditMayNotGiveTheWorkersJobsToACopyingRoute(t *testing.T) {
 func checkWorkersAreGuarded(s, ofWorkers *router) {
 	const (
 		refusal = `competing consumers read "jobs"`
-		warning = "while its competing consumers restart, the route jobs --> "
+		warning = "if its competing consumers are away for longer than routeWait, the route jobs --> "
 	)
 	run := func(commands ...string) {
 		s.Helper()
