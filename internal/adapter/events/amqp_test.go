@@ -406,14 +406,14 @@ func TestRoutesCountEvents(t *testing.T) {
 	}
 }
 
-// The target has only a fallback, so it does not decide.
+// The target has only a fallback, so on a Messenger's link it does not decide. Proton's has that link name.
 func TestTheLinksTargetTakesAnEventThatHasNoRoute(t *testing.T) {
 	n := startNode(t)
 	out := n.receiver("out")
 	if _, err := n.table.Add("rest", "route:out", routetable.WithFallback(true)); err != nil {
 		t.Fatal(err)
 	}
-	s, err := n.session.NewSender(t.Context(), "rest", nil)
+	s, err := n.session.NewSender(t.Context(), "rest", &amqp.SenderOptions{Name: "sender-xxx"})
 	if err != nil {
 		t.Fatal(err)
 	}
