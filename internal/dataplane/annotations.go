@@ -76,13 +76,18 @@ func (m *Message) readMarks() (via []byte, isStamped bool) {
 		entries.Reset(m.scan.DeliveryAnnotations.Of(m.Payload))
 		for entries.Next() {
 			key := view(entries.Key())
-			isRouters := key == towardKey || key == routeByKey || key == needKey
+			isRouters := key == towardKey || isForNextRouter(key)
 			m.annotated = m.annotated || isRouters
 			hasOwn = hasOwn || !isRouters
 		}
 	}
 	m.onlyAnnotated = m.annotated && !hasOwn && !entries.IsMalformed()
 	return via, isStamped
+}
+
+// isForNextRouter reports whether a delivery annotation is one that each router writes anew.
+func isForNextRouter(key string) bool {
+	return key == routeByKey || key == needKey || key == resumeKey || key == excusedKey
 }
 
 func hasAnnotation(section []byte, key string) bool {
@@ -161,6 +166,8 @@ type onward struct {
 	name string   // only for a router: see routeBy
 	need need     // only for a router
 	kind kindEdit // only for Artemis
+
+	resumes, isExcused bool // only for a router: see resumeKey and excusedKey
 }
 
 // appendDeliveryAnnotations appends the delivery annotations, replacing the entries that routers
@@ -177,7 +184,7 @@ func (m *Message) appendDeliveryAnnotations(dst []byte, o onward, toward string,
 	n := 0
 	for entries.Next() {
 		switch key := view(entries.Key()); {
-		case key == routeByKey, key == needKey, key == memberwire.Key, key == towardKey && (toReceiver || toward != ""):
+		case isForNextRouter(key), key == memberwire.Key, key == towardKey && (toReceiver || toward != ""):
 		default:
 			dst = append(dst, entries.Entry()...)
 			n++
@@ -190,6 +197,8 @@ func (m *Message) appendDeliveryAnnotations(dst []byte, o onward, toward string,
 		dst, n = appendTextEntry(dst, n, needKey, o.need.String())
 		dst, n = appendTextEntry(dst, n, routeByKey, o.name)
 		dst, n = appendTextEntry(dst, n, towardKey, toward)
+		dst, n = appendFlag(dst, n, resumeKey, o.resumes)
+		dst, n = appendFlag(dst, n, excusedKey, o.isExcused)
 	}
 	return wire.EndSection(dst, start, n)
 }
@@ -201,6 +210,14 @@ func appendTextEntry(dst []byte, n int, key, text string) ([]byte, int) {
 		return dst, n
 	}
 	return wire.AppendString(wire.AppendKey(dst, key), bytesOf(text)), n + 1
+}
+
+// appendFlag is appendTextEntry for an entry that says all by its key.
+func appendFlag(dst []byte, n int, key string, isSet bool) ([]byte, int) {
+	if !isSet {
+		return dst, n
+	}
+	return appendTextEntry(dst, n, key, "yes")
 }
 
 // appendPlain appends the annotations as receivers get them, without the entries of routers.

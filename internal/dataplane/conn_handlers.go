@@ -4,6 +4,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/health"
 )
 
 // The engine calls the methods in this file under the connection's lock. The Context of a link says what
@@ -236,7 +237,8 @@ func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, raw []byte) {
 		c.passed.MarkRollbackOnly(raw)
 		kind = wire.Released
 	}
-	if kind == wire.Accepted && !isStream {
+	isOffering := cp.queue.is(health.HandedBack)
+	if kind == wire.Accepted && !isStream && !isOffering {
 		c.deferAccepted(cp)
 		return
 	}
@@ -246,6 +248,12 @@ func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, raw []byte) {
 	}
 	if why == cause.NoRouteAhead && cp.queue.peer != nil && !cp.queue.anonymous {
 		cp.queue.pace.unroutedAt = c.clock()
+	}
+	if why == cause.LoopAhead && cp.queue.peer != nil {
+		why = cp.queue.readEcho(cp, state)
+	}
+	if (isOffering || (why.IsHandBack() && cp.queue.peer != nil)) && cp.queue.noteAnswer(cp, why, state) {
+		return
 	}
 	if why == cause.Released && cp.queue.holdReleased(cp) {
 		return

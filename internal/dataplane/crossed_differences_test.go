@@ -24,11 +24,11 @@ type senderDifference struct {
 var senderDifferences = []senderDifference{
 	{
 		who:     "an anonymous link",
-		how:     "A message without a receiver fails at once, and does not [wait for a route](#no-route).",
+		how:     "A message without a receiver fails at once, and does not [wait for a route](#no-route), unless a route names its target at a second router.",
 		why:     "It would hold up the link's other addresses.",
 		senders: []*senderKind{anonymousSender},
 		replace: func(c crossedCase, f *fate) bool {
-			if c.trouble != restart || c.table.standby != "" || c.table.isCopied {
+			if c.trouble != restart || c.table.standby != "" || c.table.isCopied || c.place == secondRouter {
 				return false
 			}
 			for _, job := range missedJobs {

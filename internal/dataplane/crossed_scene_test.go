@@ -302,7 +302,7 @@ func (s *scene) fate() fate {
 // wantFate checks that the jobs meet a fate within some time, and that nothing follows it.
 func (s *scene) wantFate(want fate, within time.Duration) {
 	s.t.Helper()
-	want.isToldInSum = s.kind == sourceSender
+	want.isToldInSum = s.kind.name == sourceSender.name
 	check := func(when string) {
 		s.t.Helper()
 		got := s.fate()

@@ -106,10 +106,10 @@ func (s *scene) sendBy(h *manualClient, to func(address string) string) *jobSend
 	}
 }
 
-// attachSource has a source pull the jobs from a queue, and route each by its "to".
-func attachSource(s *scene, _ string) *jobSender {
+// attachSource has a source pull the jobs from a queue, and route each by its "to", unless it has a To of its own.
+func attachSource(s *scene, to string) *jobSender {
 	b := startQueueBroker(s.t)
-	s.near.pull(dataplane.Source{URL: b.url})
+	s.near.pull(dataplane.Source{URL: b.url, To: to})
 	return &jobSender{
 		put: func(address string, job int) { b.put(jobMessage(address, job)) },
 		told: func() []string { // The broker only counts.

@@ -65,11 +65,10 @@ func (c crossedCase) exists() bool {
 	return c.table.jobs[c.trouble.pool] != nil && c.trouble.pool != c.table.broker
 }
 
-// waitsInsideSecondRouter reports whether the case needs a message back that already waits at the second
-// router. That router does not hand it back, so the first can neither re-route it nor refuse it.
+// waitsInsideSecondRouter reports whether the case needs a message back that is queued for a receiver at the second
+// router. That router hands back only what has no receiver.
 func (c crossedCase) waitsInsideSecondRouter() bool {
-	leavesAtRestart := c.table.standby != "" || c.sender == anonymousSender
-	return c.place == secondRouter && (c.trouble == editFromHungWorker || (c.trouble == restart && leavesAtRestart))
+	return c.place == secondRouter && c.trouble == editFromHungWorker
 }
 
 func (c crossedCase) run(t *testing.T) {

@@ -241,7 +241,7 @@ func TestADeadLetterThatNobodyGetsAtTheNextRouterFails(t *testing.T) {
 	}
 }
 
-func TestALoopHasOneDeadLetterAtTheFirstRouter(t *testing.T) {
+func TestACircleHasOneDeadLetter(t *testing.T) {
 	t.Parallel()
 	a, b := start(t, withDLQ), start(t, withDLQ)
 	a.rows(row{"*", b.url, nil})
@@ -254,8 +254,8 @@ func TestALoopHasOneDeadLetterAtTheFirstRouter(t *testing.T) {
 		}
 	}
 	got := &dlq.message(0).message
-	if why(got) != "rejected X amqp" || !strings.HasPrefix(deadError(got), "fingerpost:loop") {
-		t.Errorf("the dead letter has the annotations %v, want rejected X amqp, with fingerpost:loop", got.MessageAnnotations)
+	if !strings.HasPrefix(why(got), "no-route X") || !strings.HasSuffix(deadError(got), "only leads back") {
+		t.Errorf("the dead letter has the annotations %v, want no-route X, and the route that leads back", got.MessageAnnotations)
 	}
 	if dlq.arrived() != 1 {
 		t.Errorf("%d dead letters arrived, want 1", dlq.arrived())

@@ -92,14 +92,18 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 		// A source keeps a message that cannot be delivered now.
 	case (isTableNew || c.node.observer.absentWorkers.HasAbsences()) && l.holdForWorkers(d, p):
 		// The message waits for workers that restart.
+	case p.hasReceiver() && l.handBack.isFenced.Load() && d.mayGoBack():
+		d.giveUp(cause.Behind, outcomeOf(cause.Behind, nil))
 	case p.hasReceiver():
 		return c.dispatch(l, d, p, b)
 
 	// No required receiver would get the message now.
+	case l.endIfExcused(d, p):
+		// Receivers at an earlier router have taken the message.
 	case l.holdForLostRouter(d, p):
 		// The message waits for a subscriber to return.
 	case l.holdForReceiver(d, p):
-		// The message waits for a route.
+		// The message waits for a route, here or at an earlier router.
 	default:
 		return c.endWithoutReceiver(l, d, p, b)
 	}
@@ -118,7 +122,10 @@ func (l *inboundLink) findPlan(d *delivery, b *batch) *plan {
 		p = c.node.plans.find(l, &d.Message)
 	}
 	if p.hasOptional && l.skipsOptional(d, p) {
-		return l.requiredPlan(d, p)
+		p = l.requiredPlan(d, p)
+	}
+	if p.hops.dialled && (d.annotated || d.extra != nil) {
+		return l.withoutEchoes(d, p)
 	}
 	return p
 }
@@ -128,7 +135,9 @@ func (c *conn) isReaderBatch(b *batch) bool { return b == &c.reader.batch }
 
 // isRouted reports whether a plan has a route for the link. On a link with a target, taps alone do
 // not count as a route.
-func (l *inboundLink) isRouted(p *plan) bool { return p.isFound() && !(p.hasOnlyTaps() && l.hasTarget) }
+func (l *inboundLink) isRouted(p *plan) bool {
+	return p.isFound() && !(p.hasOnlyTaps() && l.waitsInTurn())
+}
 
 // dispatch carries out a plan that was found, and reports whether it added copies to b.
 func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
@@ -138,7 +147,7 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 	switch {
 	// These messages cannot go where the plan leads, and get no copy at all.
 	case d.extras().loop.returned && l.wasRouted(&d.Message, p.addressOf(&d.Message)):
-		d.reject(cause.Loop, cause.CondLoop, "routing loop: this router has already routed the message by this address")
+		l.rejectEcho(d, p)
 	case d.isUnreadableFor(p):
 		c.rejectUnreadable(l, d, p)
 	case d.stream != nil && p.hops.foreign:
@@ -177,9 +186,10 @@ func (c *conn) copyToHops(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 		c.countTapsOnly(l, d, p)
 	} else if !lacksReceiver {
 		l.restoreCredit()
+		l.handBack.lack.end()
 	}
 	if l.isRouted(p) && !lacksReceiver {
-		l.plans.noteRouted(p, &d.Message)
+		l.plans.noteRouted(cmp.Or(p.whole, p), &d.Message)
 	}
 	if c.isReaderBatch(b) && !c.reader.delivering.Load() { // Held messages must not overtake this batch.
 		c.reader.delivering.Store(true)

@@ -145,7 +145,7 @@ func (q *sendQueue) appendHead(dst []byte, c *Copy, at int64) []byte {
 	case q.leadsToMember():
 		return q.appendForMember(dst, c, at)
 	case q.takesGivenNames():
-		return q.appendOnwardAnnotations(dst, d, onwardOf(c))
+		return q.appendOnwardAnnotations(dst, d, q.onwardOf(c))
 	case q.peer != nil && d.isCarried():
 		return q.appendCarried(dst, &d.Message)
 	case isRemote:

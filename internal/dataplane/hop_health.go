@@ -59,7 +59,7 @@ func (q *sendQueue) updateHealth(at int64) (demote []copyRef) {
 		q.facts.StuckAt = at
 		is |= health.Dormant
 	}
-	q.setState(^(health.Blocked | health.OfSilence | health.Drained), is)
+	q.setState(^(health.Blocked | health.OfSilence | health.Drained | health.HandedBack), is)
 	switch {
 	case was.Is(health.Slow): // Its copies were demoted then.
 	case is.Is(health.Slow):

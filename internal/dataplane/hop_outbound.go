@@ -37,6 +37,7 @@ type outboundLink struct {
 	session    *engine.Session // the link's own session, if the peer needs one for each link
 	attachment attachment
 	intake     linkIntake
+	offers     *offers // nil unless the queue is health.HandedBack
 
 	resend   []*Copy                    // the copies that were in flight on a link that is just ending
 	released []releasedCopy             // the copies that a broker has just released
@@ -226,8 +227,13 @@ func (q *sendQueue) attachOptions() engine.AttachOptions {
 	for name := range strings.FieldsFuncSeq(q.capabilities, func(r rune) bool { return r == ',' }) {
 		target.Capabilities = append(target.Capabilities, wire.Symbol(name))
 	}
+	var properties wire.Map
+	if p := q.peer; p.nodeID != "" && p.member == nil && p.neighbour == nil {
+		properties = wire.Map{{Key: waitsProperty, Value: q.waitsForReceivers()}}
+	}
 	return engine.AttachOptions{
-		Name: fmt.Sprintf("%s/%d", q.node.name, q.node.nextID.Add(1)), Role: engine.RoleSender,
+		Properties: properties,
+		Name:       fmt.Sprintf("%s/%d", q.node.name, q.node.nextID.Add(1)), Role: engine.RoleSender,
 		Source: wire.SendersSource(address, !q.anonymous), Target: target,
 		SenderMode: engine.SenderMixed, ReceiverMode: engine.ReceiverFirst,
 		Context: q,

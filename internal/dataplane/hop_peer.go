@@ -30,6 +30,8 @@ type peer struct {
 	named    atomic.Bool // a route names its host, so it is not just a sender's choice
 	isRouter atomic.Bool // nodeID is not empty
 
+	nodeIDs atomic.Pointer[[]string] // nodeID, and the members of its cluster that are known: see loop_echo.go
+
 	busyShards   atomic.Int32              // the sum of sendQueue.busy over its shards
 	refusedShard atomic.Pointer[sendQueue] // a shard that has no link and is not merged, or nil
 
@@ -235,6 +237,7 @@ func (p *peer) use(c *conn, s *engine.Session) {
 	p.conn = c
 	p.session = s
 	p.nodeID = c.peerID
+	p.noteNodeID(c.peerID)
 	p.isRouter.Store(c.claimsRouter())
 	p.product = product.Of(c.transport.Engine.Remote())
 	p.kinds = nil

@@ -39,10 +39,14 @@ func (l *inboundLink) queueKeyFor(hop *routetable.Hop, p *plan, hasTo bool) queu
 // shardKey returns the key of the link's shard. The caller holds the lock.
 func (l *inboundLink) shardKey() queueKey {
 	if l.link != nil && l.shard == 0 { // Inlets and detached links acquire no shard.
-		l.shard = l.conn.node.hops.shards.acquire(l.target)
+		l.shard = l.conn.node.hops.shards.acquire(l.shardUser())
 	}
 	return queueKey{anonymous: true, shard: l.shard}
 }
+
+// shardUser returns the target for which the link has its shard, or "". Another router's shard for a target
+// stands for that target.
+func (l *inboundLink) shardUser() string { return cmp.Or(l.target, l.handBack.shardName) }
 
 // memberShardKey is shardKey for a member, where every target has its own shard.
 func (l *inboundLink) memberShardKey() queueKey {
@@ -120,6 +124,12 @@ func (x *shardTable) acquire(target string) uint16 {
 	return s.shard
 }
 
+func (x *shardTable) isShared(shard uint16) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.users[shard] > 1
+}
+
 // leaveShard frees the shard of a detached link after its last message has ended. If it were freed
 // earlier, the next sender would wait behind those messages. The caller holds the lock.
 func (l *inboundLink) leaveShard() {
@@ -129,11 +139,11 @@ func (l *inboundLink) leaveShard() {
 	x := &l.conn.node.hops.shards
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if s := x.byTarget[l.target]; s.links > 1 {
-		x.byTarget[l.target] = targetShard{s.shard, s.links - 1}
+	if s := x.byTarget[l.shardUser()]; s.links > 1 {
+		x.byTarget[l.shardUser()] = targetShard{s.shard, s.links - 1}
 	} else {
 		x.users[l.shard]--
-		delete(x.byTarget, l.target)
+		delete(x.byTarget, l.shardUser())
 	}
 	l.shard = 0
 }

@@ -47,6 +47,7 @@ type inboundLink struct {
 	reassembly linkReassembly
 	held       heldList
 	wait       routeWait
+	handBack   linkHandBack
 	inlet      inletTraits
 
 	shard       uint16 // the shard at hops without a name; 0 until needed
@@ -97,6 +98,7 @@ func (c *conn) handleSenderAttach(l *engine.Link) *engine.LinkError {
 		in.attachedAt = c.node.table.Snapshot().Revision()
 	}
 	in.chooseOrder(l)
+	in.readWaits(l)
 	in.joinSession()
 	if t.Dynamic {
 		answer.Capabilities = temporaryCapability(t.Capabilities)

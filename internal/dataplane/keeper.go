@@ -86,7 +86,7 @@ func (c *Copy) sequel() sequel {
 		return sequelKeeper
 	case !c.counts():
 		return sequelFailure
-	case c.cause == cause.Withdrawn && l.source() == nil, c.mayAwaitReceiver():
+	case (c.cause == cause.Withdrawn || c.cause == cause.Bounced) && l.source() == nil, c.mayAwaitReceiver():
 		return sequelRouteNow
 	case keeper == keptByStore && d.stream == nil:
 		return c.sequelForStore()
@@ -119,7 +119,7 @@ func (c *Copy) mayAwaitReceiver() bool {
 	}
 	// A waiting message holds up its link, which on an anonymous link would stop other addresses. A
 	// message for a temporary queue holds up nothing.
-	return l.rules().waitsAgain && (l.hasTarget || l.isForTemporaryQueue(d))
+	return l.rules().waitsAgain && (l.waitsInTurn() || l.isForTemporaryQueue(d))
 }
 
 // maxDoubts is how often a store's message is routed again although a hop may have it. A job that kills its
@@ -149,9 +149,9 @@ func (c *Copy) sequelForStore() sequel {
 		return sequelFailure
 	case cause.Modified:
 		return sequelFailure // The receiver has failed, and only the sender limits its attempts.
-	case cause.Released, cause.BackPressure, cause.Lost, cause.Crashed, cause.InDoubt:
+	case cause.Released, cause.ReleasedAhead, cause.BackPressure, cause.Lost, cause.Crashed, cause.InDoubt:
 		isKept = isKept && t.routesRetry() < 0
-	case cause.NoRouteAhead:
+	case cause.NoRouteAhead, cause.NoReceiverAhead:
 		isKept = isKept && time.Duration(now()-d.receivedAt) < d.link.routeWait()
 	case cause.Busy:
 		isKept = isKept && d.link.hasTarget // The other addresses of an anonymous link need its credit.

@@ -24,7 +24,7 @@ import (
 //	as "orders.2"  checkReturn finds A's id, but the mark is new: it is routed
 //	a fourth time  it is rejected whatever its address (loopmark.MaxPasses), which B counts as a failure
 //
-// loop_mesh.go keeps a message from being sent back to a neighbour at all.
+// loop_echo.go and loop_mesh.go keep most messages from being sent back at all.
 
 const (
 	viaKey    = loopmark.ViaKey
@@ -36,7 +36,10 @@ const (
 type loopState struct {
 	returned      bool // the message has been at this node before
 	forgetsPasses bool // the message's earlier passes are ignored and dropped: see source.pullMark
+	isExcused     bool // see Copy.isExcused
 }
+
+func (x *loopState) noteExcused() { x.isExcused = true }
 
 func (x *loopState) noteReturn() { x.returned = true }
 
@@ -78,15 +81,34 @@ func appendPassMark(dst []byte, node, address string) []byte {
 	return new(markerOf(node)).append(dst, nil, address)
 }
 
-// wasRouted reports whether this node has already routed the message by the given address. A pass
-// through another member counts too, if the cluster shares the address.
-func (l *inboundLink) wasRouted(m *Message, address string) bool {
+// routedBy returns the id of this node if it has already routed the message by the given address, or that of
+// another member which has, if the cluster shares the address. Otherwise it returns "".
+func (l *inboundLink) routedBy(m *Message, address string) string {
 	n := l.conn.node
 	passes := m.annotation(passesKey)
 	routedAt := func(node string) bool {
 		return bytes.Contains(passes, new(markerOf(node)).append(make([]byte, 0, markSize), l, address))
 	}
-	return routedAt(n.id) || (slices.ContainsFunc(l.otherMembers(), routedAt) && n.cluster.isShared(address))
+	if routedAt(n.id) {
+		return n.id
+	}
+	members := l.otherMembers()
+	if i := slices.IndexFunc(members, routedAt); i >= 0 && n.cluster.isShared(address) {
+		return members[i]
+	}
+	return ""
+}
+
+func (l *inboundLink) wasRouted(m *Message, address string) bool { return l.routedBy(m, address) != "" }
+
+// rejectEcho rejects a message that this node has routed by the address of its plan before.
+func (l *inboundLink) rejectEcho(d *delivery, p *plan) {
+	const text = "routing loop: this router has already routed the message by this address"
+	state := cause.Rejection(cause.CondLoop, text)
+	if l.kind == senderLink && l.conn.claimsRouter() {
+		state = cause.Echo{Router: l.conn.node.id, Member: l.routedBy(&d.Message, p.addressOf(&d.Message))}.Rejection(text)
+	}
+	d.fail(cause.Loop, state)
 }
 
 // otherMembers returns the node ids of the members whose passes count as this node's own, for
@@ -110,14 +132,20 @@ func (d *delivery) appendPasses(dst, encoded []byte, node *marker) []byte {
 	}
 	x := d.extras()
 	l := d.link
-	dst = wire.AppendStringHead(dst, len(before)+len(x.pull.attempt.pullMark)+len(x.mesh.mark)+markSize)
-	if len(before) > 0 || d.extra != nil {
-		dst = append(append(append(dst, before...), x.pull.attempt.pullMark...), x.mesh.mark...)
-	}
 	if x.letter.isLetter { // A dead letter is created here, so its mark includes no source.
 		l = nil
 	}
-	return node.append(dst, l, d.plan.addressOf(&d.Message))
+	// Later routers do not know a source's URL, so they need the plain mark to see an echo.
+	own := markSize * (1 + int(bit(l.source() != nil)))
+	dst = wire.AppendStringHead(dst, len(before)+len(x.pull.attempt.pullMark)+len(x.mesh.mark)+own)
+	if len(before) > 0 || d.extra != nil {
+		dst = append(append(append(dst, before...), x.pull.attempt.pullMark...), x.mesh.mark...)
+	}
+	address := d.plan.addressOf(&d.Message)
+	if l.source() != nil {
+		dst = node.append(dst, nil, address)
+	}
+	return node.append(dst, l, address)
 }
 
 // checkReturn records whether a message has been here before, and rejects it after too many passes.

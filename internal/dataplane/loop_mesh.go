@@ -55,12 +55,15 @@ func (d *delivery) wasRoutedAt(node, address string) bool {
 	return bytes.Contains(d.annotation(passesKey), appendPassMark(make([]byte, 0, markSize), node, address))
 }
 
-// wouldLoop reports whether the queue leads to a mesh neighbour that has had the message under the
-// queue's address.
-func (q *sendQueue) wouldLoop(d *delivery) bool {
+// wouldLoop reports whether the queue leads to a router that has had the message under the name that it would get.
+func (q *sendQueue) wouldLoop(c *Copy) bool {
+	d := c.delivery
 	p := q.peer
-	if p == nil || p.neighbour == nil {
+	switch {
+	case p == nil, p.member != nil:
 		return false
+	case p.neighbour == nil: // Its node id may have been unknown when the copy was made.
+		return d.link != nil && !d.isCarried() && !d.extras().letter.isLetter && d.hasPassed(dialledHop{c.Hop(), p})
 	}
 	entersHere := !d.isFromNeighbour() && d.extras().identity.stamp.isOf(q.node.id)
 	return !entersHere && d.passedInMesh(p.nodeID, q.target)

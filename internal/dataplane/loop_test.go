@@ -78,7 +78,7 @@ func TestAMessageMayComeBackFromAnotherRouterUnderAnotherAddress(t *testing.T) {
 	b := start(t, patient, "WORK --> "+a.url+"/DONE", "CIRCLE --> "+a.url+"/unknown")
 	a.rows(row{"WORK", b.url, nil}, row{"CIRCLE", b.url, nil})
 	s := a.send("")
-	for to, want := range map[string]string{"WORK": "accepted", "CIRCLE": "rejected fingerpost:loop"} {
+	for to, want := range map[string]string{"WORK": "accepted", "CIRCLE": "rejected amqp:not-found"} {
 		if got := s.outcome(s.put(text(to, "x"), false)); got != want {
 			t.Errorf("%s: got %s, want %s", to, got, want)
 		}

@@ -79,7 +79,10 @@ type Link struct {
 	Limited bool
 	// AwaitsRoute is how long a sender's oldest message has waited for a route. It is zero until that
 	// time exceeds 10 seconds, or the delivery timeout if that is shorter.
+	// A link between two routers has it while the later one hands messages back.
 	AwaitsRoute time.Duration
+	// Lack is the later router's reason for that, at the earlier one.
+	Lack string
 	// Backlog describes the send queue of a receiver. It is zero for other links.
 	Backlog
 	// Origin is the origin of a receiver's route. It is empty for other links.
@@ -190,6 +193,7 @@ func (c *conn) appendLinks(links []Link) []Link {
 			x.Messages = own.messages
 			x.Limited = own.credit.limited
 			x.AwaitsRoute = own.awaitsRouteFor(now())
+			x.showLack(c.node, &own.handBack.lack, "")
 		case *receiver:
 			x.Class = linkReceiver.String()
 			x.Address = own.address
@@ -203,6 +207,9 @@ func (c *conn) appendLinks(links []Link) []Link {
 			x.Address = own.target
 			x.InFlight = own.Busy()
 			x.Messages = own.sent
+			if own.is(health.HandedBack) {
+				x.showLack(c.node, &own.offers.lack, own.offers.reason)
+			}
 		default:
 			return
 		}
@@ -223,6 +230,14 @@ func (c *conn) appendLinks(links []Link) []Link {
 	}
 	slices.SortFunc(links[first:], func(a, b Link) int { return cmp.Compare(a.Name, b.Name) })
 	return links
+}
+
+func (x *Link) showLack(n *Node, lack *lackShown, reason string) {
+	if age := lack.age(n, now()); age > 0 {
+		x.AwaitsRoute = age
+		x.Address = lack.address
+		x.Lack = reason
+	}
 }
 
 // Backlog describes the copies that are queued for a hop.

@@ -4,6 +4,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -44,13 +45,13 @@ func TestAMessageOfAnotherFormatIsOpaque(t *testing.T) {
 
 // What needs more of a message than its bytes refuses one of another format, or does without.
 func TestWhatAMessageOfAnotherFormatCannotDo(t *testing.T) {
-	r := start(t, dataplane.Options{}, "NAME --> route:NEXT")
+	r := start(t, dataplane.Options{RouteWait: time.Millisecond}, "NAME --> route:NEXT")
 	back := start(t, dataplane.Options{}, "NAME --> "+r.hop)
 	r.rows(row{"ROUND", "amqp://" + back.hop + "/ROUND", nil})
 	back.rows(row{"ROUND", "amqp://" + r.hop + "/ROUND", nil})
 	for _, c := range []struct{ target, want string }{
 		{"", "rejected amqp:not-found"},
-		{"ROUND", "rejected fingerpost:loop"},
+		{"ROUND", "rejected amqp:not-found"},
 	} {
 		s := r.send(c.target)
 		if got := s.outcome(s.putBytes([]byte("\x00\x53\x73\xc0\x09\x03\x40\x40\xa1\x04NAME"), 7)); got != c.want {

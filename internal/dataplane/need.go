@@ -63,9 +63,9 @@ func (c *Copy) hasFailedBefore() bool {
 }
 
 // onwardOf returns the delivery annotations that a dialled router gets with a copy.
-func onwardOf(c *Copy) onward {
+func (q *sendQueue) onwardOf(c *Copy) onward {
 	x := c.delivery.extras()
-	o := onward{name: x.naming.onward, need: x.need}
+	o := onward{name: x.naming.onward, need: x.need, resumes: q.resumes(), isExcused: c.isExcused()}
 	switch {
 	case c.plannedTarget().optional: // The message does not wait in its queue for this copy.
 		o.need = min(x.need, needReceiver)

@@ -265,17 +265,6 @@ func TestAChainTranslatesAtEachHop(t *testing.T) {
 	}
 }
 
-func TestALoopOfTwoEnds(t *testing.T) {
-	a := start(t, dataplane.Options{})
-	b := start(t, dataplane.Options{}, "X --> amqp://"+a.hop)
-	if _, err := a.table.Add("X", "amqp://"+b.hop); err != nil {
-		t.Fatal(err)
-	}
-	if got := condition(a.sender("").Send(within(t), message("X", "round"), nil)); got != "fingerpost:loop" {
-		t.Errorf("got %q, want fingerpost:loop", got)
-	}
-}
-
 func TestManagementAndReplies(t *testing.T) {
 	r := start(t, dataplane.Options{})
 	s := r.session()

@@ -44,7 +44,7 @@ func (l *inboundLink) requiredPlan(d *delivery, p *plan) (required *plan) {
 	to, hasTo := d.lookupName()
 	for range maxPlanAttempts {
 		table := cmp.Or(p.hidden, c.node.table.Snapshot())
-		required, _ = c.node.plans.planRoutes(c.inquire(table, &d.Message), l, string(to), hasTo, true)
+		required, _ = c.node.plans.planRoutes(c.inquire(table, &d.Message), l, string(to), hasTo, omissions{skipsOptional: true})
 		if p.hidden != nil || !required.mayHaveLostHop(c.node, table) {
 			break
 		}

@@ -103,7 +103,7 @@ func (d *delivery) combineOutcomes() (cause.Cause, *wire.State) {
 		return worst.cause, worst.outcome.State
 	case count[wire.Rejected] > 0:
 		e := *cmp.Or(worst.outcome.State.Error, &wire.Error{Condition: wire.CondInternalError})
-		e.Info = wire.Map{{Key: wire.Symbol("copies"), Value: d.copyList()}}
+		e.Info = append(cause.PlaceOf(e.Info), wire.KV{Key: wire.Symbol("copies"), Value: d.copyList()})
 		return worst.cause, &wire.State{Kind: wire.Rejected, Error: &e}
 	}
 	annotations := wire.Map{{Key: wire.Symbol(copiesKey), Value: d.copyList()}}

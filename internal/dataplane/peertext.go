@@ -2,13 +2,11 @@ package dataplane
 
 import (
 	"strings"
-
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // errorText returns the error of a rejection as "condition: description", or "".
 func errorText(o Outcome) string {
-	if o.Kind != wire.Rejected || o.State.Error == nil || o.State.Error.Condition == "" {
+	if o.State == nil || o.State.Error == nil || o.State.Error.Condition == "" {
 		return ""
 	}
 	return strings.TrimSuffix(string(o.State.Error.Condition)+": "+o.State.Error.Description, ": ")

@@ -103,6 +103,12 @@ type plan struct {
 	// has copies.
 	deadLetter string
 
+	dialledHops     []dialledHop
+	whole           *plan // set only if the plan leaves echoes out: see loop_echo.go
+	skipsOptional   bool  // the plan leaves the optional routes out: see optional.go
+	hasOwnReceivers bool  // a name has required receivers of its own
+	hasDefaultHop   bool  // a route with the pattern * leads to a dialled hop
+
 	hidden *routetable.Snapshot // set only if a link route hides the plan's routes: see hiddenPlan
 
 	problem planProblem

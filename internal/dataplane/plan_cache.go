@@ -17,6 +17,8 @@ type planCache struct {
 
 	changed bool // the two latest messages had different plans
 
+	echo *echoCache // see loop_echo.go
+
 	mayFollowReceiver bool // a receiver that attaches may take over waiting copies: see retry_order.go
 
 	// A plan from the decision tree does not record its address, so these fields do.
@@ -55,7 +57,7 @@ func (l *inboundLink) handleTableChange(s *routetable.Snapshot) {
 func (c *planCache) noteRouted(p *plan, m *Message) {
 	c.changed = p != c.last
 	c.last = p
-	if c.changed && p.hasFallback {
+	if c.changed && (p.hasFallback || p.hasDefaultHop) {
 		c.mayFollowReceiver = true
 	}
 	// If the plan is repeated and serves only one address, lastName already holds that address.

@@ -71,7 +71,10 @@ type planProblem struct {
 
 	absentHop     string // a hop that a route names and that is not there
 	unmatchedName string // a name that a route leads to and that no route matches
+	echo          string // a route that only leads back: see loop_echo.go
 }
+
+func (p *plan) noteEcho(route string) { p.problem.echo = route }
 
 func (p *plan) noteAbsentHop(text string) { p.problem.absentHop = text }
 

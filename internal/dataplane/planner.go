@@ -26,7 +26,7 @@ type planner struct {
 	from  *inboundLink
 	hasTo bool // the message has an address of its own
 
-	skipsOptional bool // optional routes are left out: see optional.go
+	omissions
 
 	// followName changes these for the time of each descent.
 	under askedName            // the name whose routes are being added
@@ -47,15 +47,21 @@ type planner struct {
 	hasAliasInFanOut bool // one of them is an alias
 }
 
+// omissions says which routes a plan leaves out.
+type omissions struct {
+	skipsOptional bool     // see optional.go
+	echoes        []string // the keys of hops: see loop_echo.go
+}
+
 // makePlan makes the plan for the address to or, failing that, for the link's target. It also returns
 // what the plan depends on. The caller holds the lock.
 func (ps *planSet) makePlan(x *inquiry, l *inboundLink, to string, hasTo bool) (*plan, dependence) {
-	return ps.planRoutes(x, l, to, hasTo, false)
+	return ps.planRoutes(x, l, to, hasTo, omissions{})
 }
 
 // planRoutes is makePlan. With skipsOptional, the plan has no optional routes and serves only its own
 // address.
-func (ps *planSet) planRoutes(x *inquiry, l *inboundLink, to string, hasTo, skipsOptional bool) (*plan, dependence) {
+func (ps *planSet) planRoutes(x *inquiry, l *inboundLink, to string, hasTo bool, omitted omissions) (*plan, dependence) {
 	p := ps.newPlan(to, x.snapshot)
 	if ps.planForSchemeOutlet(x, p, l, to, hasTo) { // An adapter takes the address without a lookup.
 		return p, dependence{plan: p}
@@ -75,14 +81,14 @@ func (ps *planSet) planRoutes(x *inquiry, l *inboundLink, to string, hasTo, skip
 	p.address = address
 
 	b := planner{
-		node:          ps.node,
-		plan:          p,
-		from:          l,
-		table:         x.snapshot,
-		hasTo:         hasTo,
-		skipsOptional: skipsOptional,
-		all:           map[Outlet]*planTarget{},
-		depends:       dependence{inquiry: x, plan: p},
+		node:      ps.node,
+		plan:      p,
+		from:      l,
+		table:     x.snapshot,
+		hasTo:     hasTo,
+		omissions: omitted,
+		all:       map[Outlet]*planTarget{},
+		depends:   dependence{inquiry: x, plan: p},
 	}
 	b.under = b.depends.first(l, to, hasTo, groups, found)
 	switch {
@@ -92,6 +98,7 @@ func (ps *planSet) planRoutes(x *inquiry, l *inboundLink, to string, hasTo, skip
 		ps.planDirect(p, l, direct, to, hasTo)
 	}
 	if b.skipsOptional {
+		p.skipsOptional = true
 		b.depends.bind()
 	}
 	b.depends.conclude()

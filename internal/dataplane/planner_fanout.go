@@ -133,6 +133,7 @@ func (b *planner) addChoice(group *reach, t *planTarget, found reach) {
 // sumUp returns the reach of the present lookup.
 func (b *planner) sumUp(x *legs) reach {
 	sum := x.configured
+	b.plan.hasOwnReceivers = b.plan.hasOwnReceivers || x.own.kind == reachesHop
 	if x.hasAlias {
 		hasOnlySubscribers := b.under.selective&(routetable.SelectiveCopy|routetable.SelectiveCompeting) == routetable.SelectiveCopy
 		if x.own.kind == reachesNothing && hasOnlySubscribers {

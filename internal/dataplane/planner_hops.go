@@ -1,6 +1,11 @@
 package dataplane
 
-import "github.com/fingerpost/fingerpost/routetable"
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/problem"
+	"github.com/fingerpost/fingerpost/routetable"
+)
 
 // The scheme of a route's address says where its outlet is found:
 //
@@ -27,6 +32,8 @@ func (b *planner) resolve(t *planTarget, m *routetable.Match, from *lookupContex
 		} else if in := b.node.cluster.remoteInterest(m.Hop.Name); in != nil && b.memberTarget(t, in, m.Route) {
 			return atHop, true
 		}
+	case slices.Contains(b.echoes, m.Hop.Key):
+		return b.resolveEcho(t, m.Route), false
 	case scheme == "amqp" || scheme == "amqps":
 		b.resolveDialled(t, m, &from.outer)
 	case m.Hop.IsName():
@@ -50,6 +57,19 @@ func (b *planner) resolve(t *planTarget, m *routetable.Match, from *lookupContex
 	t.setOutlet(t.outlet)
 	b.tally(t)
 	return atHop, true
+}
+
+// resolveEcho returns the reach of a route to a router that has had the message. That router has served its own
+// routes. A fallback only stands in for a receiver here, which is still missing.
+func (b *planner) resolveEcho(t *planTarget, r *routetable.Route) reach {
+	if t.optional {
+		return reach{}
+	}
+	b.plan.noteEcho(problem.OfRoute(r.Pattern, r.Address).Name)
+	if r.Fallback {
+		return reach{}
+	}
+	return reach{kind: needsNothing}
 }
 
 // tally counts a target that has a hop.
@@ -109,6 +129,8 @@ func (b *planner) resolveDialled(t *planTarget, m *routetable.Match, outer *plan
 	}
 	p.hops.dialled = true
 	p.hops.onward = true
+	p.dialledHops = append(p.dialledHops, dialledHop{m.Hop, q.peer})
+	p.hasDefaultHop = p.hasDefaultHop || m.Route.Pattern == "*"
 
 	// The sender needs permission for what it has put into the hop's target: see access_grants.go.
 	p.noteNames(m.Hop, m.Route, q.peer.isRouter.Load())

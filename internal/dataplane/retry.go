@@ -78,6 +78,10 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 		if mayRepeatHop && d.retry(c) {
 			return retryResend
 		}
+	case cause.HandedBack, cause.Behind:
+		if !c.mayGoBack() { // Its other route has just gone down.
+			return retryResend
+		}
 	case cause.Gone, cause.NoReceiver:
 		keepsOrder := c.mayAwaitReceiver() && d.isOnlyRequired(c)
 		if !keepsOrder && d.tryNewConsumers(c) {

@@ -46,9 +46,7 @@ func (f *follower) sweep(queues []*sendQueue) {
 		}
 	}
 	// One link's copies may come from several queues, and go to one.
-	slices.SortStableFunc(leaving, func(a, b *Copy) int {
-		return cmp.Or(cmp.Compare(a.delivery.receivedAt, b.delivery.receivedAt), cmp.Compare(a.delivery.seq, b.delivery.seq))
-	})
+	slices.SortStableFunc(leaving, compareArrivals)
 	f.node.settle(leaving)
 	f.generation.Store(table.Generation())
 	f.revision.Store(table.Revision())
@@ -62,7 +60,7 @@ func (q *sendQueue) follow(table *routetable.Snapshot, since uint64, leaving []*
 	isTaken := map[*Copy]bool{}
 	mayLeave := false
 	q.eachCopy(func(c *Copy) {
-		mayLeave = mayLeave || c.hasBetterPlace()
+		mayLeave = mayLeave || c.hasBetterPlace() || c.mayComeBackFirst(at)
 		if c.needsLookup(table, since, at) {
 			stale = append(stale, refTo(c))
 			isTaken[c] = c.isJob() && c.state == copySent && !q.leadsToMember()
@@ -85,7 +83,8 @@ func (c *Copy) needsLookup(table *routetable.Snapshot, since uint64, at int64) b
 	d := c.delivery
 	x := c.outlook()
 	p := cmp.Or(x.plan, c.plan())
-	isBeingAnswered := c.state == copySent && !c.queue.leadsToMember() && at-d.receivedAt < int64(health.SlowAfter)
+	mayComeBack := c.queue.leadsToMember() || c.standsInForReceiver()
+	isBeingAnswered := c.state == copySent && !mayComeBack && at-d.receivedAt < int64(health.SlowAfter)
 	switch {
 	case c.droppable, !d.followsTable():
 		return false
@@ -149,6 +148,9 @@ func (c *Copy) setOutlook(x *outlook, at int64) {
 // hasBetterPlace reports whether the copy should leave its hop for a successor. The caller has the copy.
 func (c *Copy) hasBetterPlace() bool {
 	x := c.outlook()
+	if c.isAwaitedHere() {
+		return c.isWhole()
+	}
 	if x.isDisplaced || len(x.successors) == 0 {
 		return x.hasWayOn() && c.isWhole()
 	}
@@ -165,7 +167,6 @@ func (c *Copy) isWhole() bool {
 // withdrawIf ends the unsent copies for which mustLeave is true, and appends them to out. It recalls those that
 // wait at a member. The caller holds no lock.
 func (q *sendQueue) withdrawIf(out []*Copy, mustLeave func(*Copy) bool) []*Copy {
-	var recalled []copyRef
 	withdraw := func(c *Copy) bool {
 		if !mustLeave(c) {
 			return false
@@ -174,7 +175,10 @@ func (q *sendQueue) withdrawIf(out []*Copy, mustLeave func(*Copy) bool) []*Copy 
 		return true
 	}
 	q.mu.Lock()
-	out = q.removeIf(out, withdraw)
+	recalled, mustStay := q.awaitedBeforeLeaving(now())
+	if !mustStay {
+		out = q.removeIf(out, withdraw)
+	}
 	q.delayed, out = q.removeAsideIf(q.delayed, out, withdraw)
 	if q.leadsToMember() && q.link != nil {
 		q.link.Unsettled(func(sent *engine.OutDelivery) {
@@ -209,7 +213,7 @@ func (d *delivery) followTable(c *Copy) bool {
 		}
 		return true
 	}
-	hasWayOn := x.hasWayOn() || (len(x.successors) > 0 && !c.queue.Present())
+	hasWayOn := x.hasWayOn() || x.gainsReceiver || (len(x.successors) > 0 && !c.queue.Present())
 	isReadable := d.stream == nil || (isWhole && d.isOnlyRequired(c)) // The other copies free a stream's bytes.
 	if d.link.source() == nil && !(hasWayOn && isReadable) {
 		c.end(cause.Late, nil) // A member has handed back a copy whose time is over.

@@ -228,6 +228,24 @@ func TestACopyThatFollowsAnEditToAMemberSparesTheAuditThere(t *testing.T) {
 	}
 }
 
+func TestAuditsAtOneMemberDoNotSucceedADeletedRoute(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		near, far := start(t, dataplane.Options{}), start(t, dataplane.Options{})
+		cluster{near, far}.introduce()
+		audits := []string{"in --> route:first", "in --> route:second"}
+		near.load(append(audits, "in --> "+deadHop)...)
+		far.accepting("first")
+		far.accepting("second")
+		cluster{near, far}.awaitAgreement()
+		s := near.send("in")
+		sent := s.putNumbers(3, false)
+		pass(time.Second)
+		near.load(audits...)
+		pass(time.Minute)
+		s.wantOutcomes(sent, "modified failed:3")
+	})
+}
+
 func TestAJobThatIsUndeliverableHereReachesAnotherMember(t *testing.T) {
 	runSimulated(t, "a source's", func(t *testing.T) {
 		c := startCluster(t, 3, dataplane.Options{})

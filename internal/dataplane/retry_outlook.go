@@ -18,9 +18,10 @@ type outlook struct {
 	from *planTarget
 	plan *plan
 
-	isDisplaced bool          // plan does not require the hop of from
-	successors  []*planTarget // the required hops that may take its place
-	isDiscarded bool          // a route to null has taken its place
+	isDisplaced   bool          // plan does not require the hop of from
+	successors    []*planTarget // the required hops that may take its place
+	isDiscarded   bool          // a route to null has taken its place
+	gainsReceiver bool          // a name has receivers of its own, which it lacked
 
 	beside served // what the earlier plan has left to the message's other copies
 }
@@ -56,6 +57,7 @@ func (c *Copy) newOutlook(later *plan) *outlook {
 	if _, lacksReceiver := later.awaitedByAll(later.lookup.missing, later.roots); lacksReceiver && d.needsEveryRoute() {
 		return x
 	}
+	x.gainsReceiver = later.hasOwnReceivers && !old.hasOwnReceivers
 	for g, t := range old.wayTo(c.place()) {
 		x.addSuccessors(c, g, t)
 	}

@@ -77,7 +77,11 @@ func (h *pullHistory) noteCopies(d *delivery) {
 	}
 	for i := range d.copies {
 		if c := &d.copies[i]; c.ended && c.outcome.Kind != wire.Accepted && c.counts() {
-			h.owed = true
+			if c.cause == cause.Bounced { // Nobody has missed the message.
+				h.bounced = append(h.bounced, c.Hop().Key)
+			} else {
+				h.owed = true
+			}
 			h.reopenPicks(c)
 			if c.mayHaveArrived() { // Otherwise it would change sides whenever the copy beside it was not sent yet.
 				h.keepSides(c)
@@ -260,7 +264,7 @@ func (d *delivery) dropServedCopies() {
 	isNeedless := func(c *Copy) bool {
 		return history.hasHop(c.plannedTarget()) || (history.isBehindDone(d.plan, c.place()) && c.othersAll(history.isDone))
 	}
-	mayDrop := history.taken
+	mayDrop := history.taken || !history.owed
 	for i := range d.copies {
 		mayDrop = mayDrop || (d.copies[i].counts() && !isNeedless(&d.copies[i]))
 	}

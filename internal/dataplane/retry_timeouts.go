@@ -72,6 +72,9 @@ func (q *sendQueue) inspect(at int64, idle *idleConsumers) (found tickFindings) 
 	q.passSettled()
 	q.delayed, found.over = q.expire(q.delayed, at, 0, nil)
 	found.over = q.checkSuspects(at, found.over)
+	if q.is(health.HandedBack) {
+		q.setAlarm(at) // An awaited copy may have left without an answer.
+	}
 
 	// The hop's health must be current before the sweeps, which depend on it.
 	found.verdict, found.needsStandby = q.judge(at)

@@ -90,13 +90,13 @@ func TestAGivenNameNeedsTheConnectionsGrant(t *testing.T) {
 	}
 }
 
-func TestAGivenNameThatReturnsIsALoop(t *testing.T) {
+func TestAGivenNameThatOnlyLeadsBackFails(t *testing.T) {
 	t.Parallel()
-	a := start(t, patient, "OWN --> null")
+	a := start(t, hasty, "OWN --> null")
 	b := start(t, patient, "OWN --> null", "NAME --> "+a.url)
 	a.rows(row{"NAME", b.url, nil})
 	s := a.sendAsRouter("")
-	if got := s.outcome(s.put(givenName("NAME", "OWN"), false)); got != "rejected fingerpost:loop" {
-		t.Errorf("got %s, want rejected fingerpost:loop", got)
+	if got := s.outcome(s.put(givenName("NAME", "OWN"), false)); got != "rejected amqp:not-found" {
+		t.Errorf("got %s, want rejected amqp:not-found", got)
 	}
 }

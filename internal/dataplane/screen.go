@@ -76,6 +76,7 @@ func (l *inboundLink) screenMarks(d *delivery) (isStamped, ok bool) {
 	if d.annotated && d.scan.DeliveryAnnotations.Present() {
 		l.readGivenName(d)
 		l.readNeed(d)
+		l.readFlags(d)
 	}
 	if l.kind == replyLink && !c.checkReply(d) {
 		return false, false
@@ -88,4 +89,15 @@ func (l *inboundLink) screenMarks(d *delivery) (isStamped, ok bool) {
 		l.rememberMarks(d, members)
 	}
 	return isStamped, true
+}
+
+// readFlags applies what the previous router says of its copy.
+func (l *inboundLink) readFlags(d *delivery) {
+	section := d.scan.DeliveryAnnotations.Of(d.Payload)
+	if l.handBack.takesBack && hasAnnotation(section, resumeKey) {
+		l.handBack.isFenced.Store(false)
+	}
+	if l.handBack.readsReasons && hasAnnotation(section, excusedKey) {
+		d.ensureExtras().loop.noteExcused()
+	}
 }

@@ -39,7 +39,7 @@ func (q *sendQueue) handleAlarm() {
 	var over []*Copy
 	if q.peer != nil {
 		q.passReleased(at)
-		over = q.endMalformed(nil)
+		over = q.collect(at, q.endMalformed(nil))
 	}
 	refs := q.updateHealth(at)
 	if q.link != nil {

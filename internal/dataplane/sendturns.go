@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/health"
 )
 
 // In a slow send queue the senders take turns, so that one sender's batch does not starve the others.
@@ -139,7 +140,7 @@ func (l *inboundLink) creditForTurn(p *plan, enough int) int {
 // A source's jobs are meant to wait. The caller holds the lock.
 func (q *sendQueue) noteDue(cp *Copy, at int64, idleFor time.Duration) {
 	isWorking := idleFor < cp.plannedTarget().timeout/2
-	if isWorking && cp.isWanted(at) && !cp.isJob() {
+	if isWorking && cp.isWanted(at) && !cp.isJob() && !q.is(health.HandedBack) {
 		q.pace.overloadedAt = at
 	}
 }

@@ -137,6 +137,9 @@ func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 	if c.findsReceiverGone() {
 		c.end(cause.Gone, nil)
 	}
+	if c.cause == cause.LoopAhead && c.isBounce() {
+		c.end(cause.Bounced, nil)
+	}
 	d.readAnswer(c)
 
 	step := retryEnded

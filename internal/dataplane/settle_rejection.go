@@ -32,7 +32,11 @@ func (c *conn) RejectsFailures(source *wire.Source) bool {
 
 // asRejection returns the rejection that replaces a released or a modified outcome.
 func (d *delivery) asRejection(o Outcome) *wire.State {
-	r := deadletter.AsRejection(o.Kind, d.extra.failure.cause.Rule().Text)
+	why := d.extra.failure.cause.Rule().Text
+	if e := o.State.Error; e != nil { // A later router has given the reason.
+		why = e.Description
+	}
+	r := deadletter.AsRejection(o.Kind, why)
 	if o.Kind == wire.Modified {
 		if list, ok := o.State.Annotations.Get(copiesKey); ok {
 			r.Error.Info = wire.Map{{Key: wire.Symbol("copies"), Value: list}}

@@ -91,14 +91,26 @@ func (d *delivery) sendDisposition(o Outcome) (keepsCredit bool) {
 	case o.Kind != wire.Rejected && d.conn.rejectsFailures(d.link.readsFailures):
 		d.incoming.Settle(d.asRejection(o))
 	case o.Kind == wire.Released:
-		d.incoming.SettleAs(o.Kind)
+		if state := d.reasonedRelease(o); state != nil {
+			d.tellRouter(state)
+		} else {
+			d.incoming.SettleAs(o.Kind)
+		}
 	case d.conn.claimsRouter():
-		// Another router is also told the cause.
-		d.incoming.Settle(d.extra.failure.cause.Tell(o.State))
+		d.tellRouter(o.State)
 	default:
 		d.incoming.Settle(o.State)
 	}
 	return keepsCredit
+}
+
+// tellRouter sends a failure to another router, with its cause, and its place unless that is a member.
+func (d *delivery) tellRouter(state *wire.State) {
+	why := d.extra.failure.cause
+	if d.link.kind != memberLink {
+		state = why.Locate(state, d.conn.node.name)
+	}
+	d.incoming.Settle(why.Tell(state))
 }
 
 // outcomeCallback passes the outcome of a message to a sender inside the process, such as an inlet.

@@ -27,6 +27,7 @@ type pullHistory struct {
 	doubts   int      // attempts after which a hop that is not served may have it: see routeAgain
 	complete bool     // every hop of its current plan is served
 	barred   []Outlet // the hops that answered undeliverable-here; only ever appended to
+	bounced  []string // the keys of the hops that have had it before: see loop_echo.go
 
 	hasLetter bool // a required copy has had a dead letter: see mayRepeatLetter
 

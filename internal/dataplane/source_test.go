@@ -151,8 +151,8 @@ func TestASourceWaitsForAReceiverAtTheNextRouter(t *testing.T) {
 	if rerunSimulated(t, TestASourceWaitsForAReceiverAtTheNextRouter) {
 		return
 	}
-	b, next := startQueueBroker(t, text("", "x")), start(t, hasty)
-	r := start(t, patient, "NAME --> "+next.url+"/NAME")
+	b, next := startQueueBroker(t, text("", "x")), start(t, patient)
+	r := start(t, hasty, "NAME --> "+next.url+"/NAME")
 	r.pull(dataplane.Source{URL: b.url, To: "NAME"})
 	r.until("an attempt has failed", func() bool { return r.source().Retries > 0 })
 	next.accepting("NAME")
@@ -244,7 +244,7 @@ func TestALoopThroughAnotherRouterIsStopped(t *testing.T) {
 	r.pull(dataplane.Source{URL: other.url + "/q", To: "NAME"})
 	r.awaitSource("running", "")
 	other.send("q").put(text("", "x"), false)
-	r.awaitSource("paused", "fingerpost:loop")
+	r.awaitSource("waiting", `a route or a receiver for "NAME"`)
 }
 
 func TestAMessageMayLeaveAQueueByTheNameThatItEnteredBy(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/health"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -50,6 +51,11 @@ func (q *sendQueue) eachCopy(f func(*Copy)) {
 	}
 	for _, cp := range q.delayed {
 		f(cp)
+	}
+	if q.is(health.HandedBack) {
+		for _, cp := range q.offers.returned {
+			f(cp)
+		}
 	}
 	if q.link != nil {
 		q.link.Unsettled(func(d *engine.OutDelivery) {

@@ -49,7 +49,7 @@ func (f *failures) note(why cause.Cause, state *wire.State, isRefused bool, n ui
 	if why == cause.Late || why == cause.Expired {
 		f.timedOut += n
 	}
-	if why.IsReassignment() {
+	if why.IsReassignment() || why.IsHandBack() || why == cause.Bounced {
 		f.reassigned += n
 		return
 	}
@@ -166,6 +166,9 @@ func (c *conn) countRouteFailure(r *routeCount, why cause.Cause, state *wire.Sta
 
 // countFailedCopy is countRouteFailure for a copy that has its outcome.
 func (c *conn) countFailedCopy(r *routeCount, cp *Copy) {
+	if cp.cause == cause.LoopAhead && cp.isExcused() {
+		return
+	}
 	why, state := cp.countedOutcome()
 	// A route to a member's workers outlasts one that stops, and that member reports on those that fail.
 	mayHaveStopped := state.Kind == wire.Released || (why == cause.Lost && cp.isJob())
@@ -208,7 +211,8 @@ func (c *conn) countHopFailure(cp *Copy) {
 		return
 	}
 	switch cp.cause {
-	case cause.Expired, cause.ExpiredAhead, cause.LoopAhead, cause.Aborted, cause.Withdrawn, cause.ConsumerStuck, cause.ConsumerSlow:
+	case cause.Expired, cause.ExpiredAhead, cause.LoopAhead, cause.Aborted, cause.Withdrawn, cause.ConsumerStuck, cause.ConsumerSlow,
+		cause.HandedBack, cause.Behind:
 		return
 	}
 	x := c.failureRuns()
@@ -218,7 +222,8 @@ func (c *conn) countHopFailure(cp *Copy) {
 	}
 	why, state := cp.countedOutcome()
 	// A member reports on its own receivers, and the link to it has a state.
-	x.ofHop.note(why, state, isRefusal(why, state, wasSent) && !q.leadsToMember(), 1)
+	// A router that only passes a later one's failure on is healthy.
+	x.ofHop.note(why, state, isRefusal(why, state, wasSent) && !q.leadsToMember() && !cause.IsFromFurther(state), 1)
 }
 
 func (c *conn) flushRouteFailures() {

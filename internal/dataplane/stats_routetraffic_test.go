@@ -126,9 +126,10 @@ func TestTheTimeToSettleIsSampled(t *testing.T) {
 	next := start(t, dataplane.Options{}, "slow --> route:later")
 	r := start(t, dataplane.Options{}, "slow --> amqp://"+next.hop)
 	s := r.send("slow")
+	later := next.recv("later")
 	first := s.put(body("", 1), false)
-	pass(2 * time.Second) // It waits for a route at the next router.
-	next.quick("later")
+	pass(2 * time.Second) // It waits for credit at the next router.
+	later.accepts()
 	s.outcome(first)
 	for range 640 {
 		s.outcome(s.put(body("", 1), false))

@@ -142,6 +142,9 @@ func (l *inboundLink) noRouteText(d *delivery, p *plan) string {
 	if n := len(l.wholeAddress(d)); n > routetable.MaxTextBytes {
 		return fmt.Sprintf("the address is longer than %d KiB (%d bytes)", routetable.MaxTextBytes>>10, n)
 	}
+	if p.problem.echo != "" {
+		return "the address " + strconv.Quote(l.addressOf(d)) + " has no receiver, and the route " + p.problem.echo + " only leads back"
+	}
 	if p.problem.unmatchedName != "" {
 		name := p.problem.unmatchedName[:min(len(p.problem.unmatchedName), maxLostAddress)]
 		return "the address " + strconv.Quote(l.addressOf(d)) + " leads to " + strconv.Quote(name) + ", which no route matches"
@@ -165,14 +168,19 @@ func (d *delivery) countUnrouted() (isFirst bool) {
 	return isFirst
 }
 
-// countNotFound tallies an address that nothing matches. The caller holds the lock.
-func (st *statistics) countNotFound(l *inboundLink, d *delivery, p *plan, accepted bool) {
-	reason := l.whyNotFound(d, p)
+// listNotFound lists an address that nothing matches, and returns the reason. The caller holds the lock.
+func (st *statistics) listNotFound(l *inboundLink, d *delivery, p *plan, accepted bool) (reason string) {
+	reason = l.whyNotFound(d, p)
 	st.lost.addFrom(l.conn.senderName(), Lost{
 		Address: l.addressOf(d), Reason: reason, Since: wallTime(d.unroutedSince()), Last: wallTime(l.conn.clock()),
 		Accepted: accepted, LacksReceiver: p.problem.unmatchedName != "",
 	})
-	if reason == reasonHandlerGone {
+	return reason
+}
+
+// countNotFound is listNotFound for a message that ends here, and counts it. The caller holds the lock.
+func (st *statistics) countNotFound(l *inboundLink, d *delivery, p *plan, accepted bool) {
+	if st.listNotFound(l, d, p, accepted) == reasonHandlerGone {
 		st.count.handlerGone.Add(1)
 	} else {
 		st.count.notWired.Add(1)

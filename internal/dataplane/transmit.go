@@ -81,9 +81,14 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 
 	l := q.link
 	switch {
+	case q.is(health.HandedBack) && cp.mayGoBack() && cp.delivery.isFenced():
+		q.finish(cp, cause.Behind, nil)
+		return true
 	case l == nil || !l.CanSend():
 		return false
 	case q.is(health.Drained):
+		return false
+	case q.is(health.HandedBack) && !q.mayOffer(cp):
 		return false
 	case q.peer != nil && q.peer.isRenewing:
 		return false // The connection is about to be replaced.
@@ -98,7 +103,7 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 	m := &cp.delivery.Message
 	id, isRemote := q.remoteNode()
 	switch {
-	case m.annotated && isRemote && q.wouldLoop(cp.delivery):
+	case m.annotated && isRemote && q.wouldLoop(cp):
 		q.finish(cp, cause.LoopAhead, nil)
 		return true
 	case m.expiresAt != 0 && m.isExpired(q.conn.clock()):
@@ -199,6 +204,9 @@ func (q *sendQueue) noteSent(cp *Copy, settled bool) {
 		cp.answerBy = (q.conn.clock() + int64(q.node.options.FanOutTimeout)) &^ isSampled
 	}
 	if c := q.conn; q.peer != nil {
+		if q.is(health.HandedBack) {
+			q.offers.noteOffered()
+		}
 		c.counters.sampler.skip--
 		if c.counters.sampler.skip < 0 {
 			c.sampleCopy(cp)

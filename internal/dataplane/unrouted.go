@@ -80,13 +80,19 @@ func (l *inboundLink) holdForReceiver(d *delivery, p *plan) bool {
 	case !l.mayAwaitRoute(d, p):
 		return false
 	}
+	if d.mayGoBack() && !l.letsOthersPass(d) {
+		l.handBackUnrouted(d, p)
+		return true
+	}
 	d.countUnrouted()
 	if l.letsOthersPass(d) {
 		d.releaseCredit()
 		l.hold(heldMessage{delivery: d, why: heldForReceiver})
 		return true
 	}
-	l.limitCredit()
+	if l.hasTarget {
+		l.limitCredit()
+	}
 	l.hold(heldMessage{delivery: d, why: heldForRoute})
 	return true
 }
@@ -94,7 +100,7 @@ func (l *inboundLink) holdForReceiver(d *delivery, p *plan) bool {
 // mayAwaitRoute reports whether a message may hold up its link until the target has a route.
 func (l *inboundLink) mayAwaitRoute(d *delivery, p *plan) bool {
 	switch {
-	case !l.hasTarget:
+	case !l.waitsInTurn(), !l.hasTarget && isReplyPattern(l.addressOf(d)):
 		return false // The link's other addresses would wait too.
 	case d.Settled:
 		return false
@@ -218,11 +224,11 @@ func (l *inboundLink) isOrphaned(d *delivery) bool {
 	if d.extras().unrouted.wasOrphaned() {
 		return true
 	}
-	if l.hasTarget && l.hasLostPickedReceiver(d) {
+	if l.waitsInTurn() && l.hasLostPickedReceiver(d) {
 		return true
 	}
 	p := l.plans.last
-	if !l.hasTarget || p == nil || !p.hasLostReceiver() || l.conn.node.isDead(l.addressOf(d)) {
+	if !l.waitsInTurn() || p == nil || !p.hasLostReceiver() || l.conn.node.isDead(l.addressOf(d)) {
 		return false
 	}
 

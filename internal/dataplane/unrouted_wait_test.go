@@ -90,25 +90,21 @@ func TestADeletedRouteIsStillNotFound(t *testing.T) {
 }
 
 func TestWhatAReceiverOfTheNextRouterLeavesIsReleased(t *testing.T) {
-	t.Parallel()
-	for _, target := range []string{"", "A"} {
-		next := start(t, dataplane.Options{DeliveryTimeout: time.Hour})
-		r := start(t, dataplane.Options{DeliveryTimeout: time.Hour}, "A --> "+next.url)
-		to, s := next.recv("A"), r.send(target)
-		var sent []*dispatch
-		for range 10 {
-			sent = append(sent, s.put(body("A", 1), false))
-		}
-		next.until("they are queued", func() bool { return next.waiting() == len(sent) })
-		to.close()
-		for i, x := range sent {
-			if got := s.outcome(x); got != "released" {
-				t.Errorf("target %q, message %d: got %s", target, i, got)
+	for target, later := range map[string]string{"": "rejected amqp:not-found", "A": "released"} {
+		runSimulated(t, "the target "+target, func(t *testing.T) {
+			next := start(t, dataplane.Options{DeliveryTimeout: time.Hour})
+			r := start(t, dataplane.Options{DeliveryTimeout: time.Hour, RouteWait: time.Second}, "A --> "+next.url)
+			to, s := next.recv("A"), r.send(target)
+			var sent []*dispatch
+			for range 10 {
+				sent = append(sent, s.put(body("A", 1), false))
 			}
-		}
-		if got := s.outcome(s.put(body("A", 1), false)); got != "rejected amqp:not-found" {
-			t.Errorf("target %q, a later message: got %s", target, got)
-		}
+			next.until("they are queued", func() bool { return next.waiting() == len(sent) })
+			to.close()
+			pass(2 * time.Second)
+			s.wantOutcomes(sent, "released:10")
+			s.mustSend(body("A", 1), later)
+		})
 	}
 }
 

@@ -62,6 +62,7 @@ func stalled(table *routetable.Snapshot, links []dataplane.Link) (all []problem.
 			p = problem.Problem{Severity: problem.SeverityWarning, Type: problem.TypeUnrouted, Name: l.Address, State: "waiting"}
 			p.Reason = fmt.Sprintf("%s; messages waiting: %d", describeRouteWait(table, l), l.InFlight)
 			p.HasRoute = hasRoute(table, l.Address)
+			p.Error = l.Lack
 		default:
 			continue
 		}
@@ -78,6 +79,9 @@ func stalled(table *routetable.Snapshot, links []dataplane.Link) (all []problem.
 
 // describeRouteWait names the service that a sender waits for, if its address leads to another name.
 func describeRouteWait(table *routetable.Snapshot, l dataplane.Link) string {
+	if l.Lack != "" {
+		return "a later router has no receiver for it"
+	}
 	for _, end := range endsOf(table, l.Address) {
 		if end.End == routetable.EndEmpty && end.Name != l.Address {
 			return fmt.Sprintf("its routes lead to %q, which has no receiver", end.Name)

@@ -19,6 +19,7 @@ const causeKey = wire.Symbol("x-opt-fingerpost-cause")
 var names = [...]string{
 	Modified: "modified", Rejected: "rejected", BackPressure: "back-pressure", NoRouteAhead: "no-route",
 	LoopAhead: "loop", ExpiredAhead: "expired", Lost: "lost", Crashed: "crashed",
+	NoReceiverAhead: "no-receiver", ReleasedAhead: "released", HandedBack: "handed-back", Behind: "behind",
 }
 
 // Peer is the kind of hop that has given an answer.
@@ -68,7 +69,8 @@ func Read(s *wire.State, from Peer) (Cause, *wire.State) {
 func readFromRouter(e wire.Error, from Peer) (Cause, *wire.State) {
 	told, ok := takeCause(&e.Info)
 	s := &wire.State{Kind: wire.Rejected, Error: &e}
-	if ok && told.Rule().State.Kind == wire.Rejected {
+	if ok && told.Rule().State.Kind != wire.Modified {
+		s.Kind = told.Rule().State.Kind // Released cannot carry a reason, so it travels as a rejection.
 		return told, s
 	}
 	if i := slices.IndexFunc(rules[:], func(r Rule) bool { return r.Member == e.Condition }); i >= 0 && e.Condition != "" && from == Member {
@@ -131,6 +133,7 @@ func (c Cause) Tell(s *wire.State) *wire.State {
 	case s.Error != nil:
 		e := *s.Error
 		e.Info = append(withoutCause(e.Info), wire.KV{Key: causeKey, Value: names[cmp.Or(rules[c].Upstream, Rejected)]})
+		told.Kind = wire.Rejected
 		told.Error = &e
 	}
 	return &told

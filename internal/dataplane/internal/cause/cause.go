@@ -1,6 +1,7 @@
 package cause
 
 import (
+	"github.com/fingerpost/fingerpost/internal/amqp/deadletter"
 	"github.com/fingerpost/fingerpost/internal/amqp/loopmark"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -18,8 +19,12 @@ const (
 	NoRouteAhead // the next router has no route or no receiver
 	LoopAhead    // the next router has had the message
 	ExpiredAhead
-	Lost    // the receiver left without an answer, here or at the next router
-	Crashed // like Lost, for the oldest job of a worker whose connection has broken
+	NoReceiverAhead // the receiver has left at a later router
+	ReleasedAhead   // a later router has waited and retried in vain
+	HandedBack      // a later router has no receiver now, and the copy waits here
+	Behind          // it is handed back, since an earlier one was
+	Lost            // the receiver left without an answer, here or at the next router
+	Crashed         // like Lost, for the oldest job of a worker whose connection has broken
 
 	// The node itself ends a copy with one of the following causes.
 	Returned // the copy was not sent, since its hop is down, drained or blocked
@@ -34,6 +39,7 @@ const (
 	Stalled
 	Aborted
 	Withdrawn // the copy was taken back unsent, by its source or for an edit
+	Bounced   // the next router has had the message, which is routed again without it
 	TooLarge
 	Undeliverable
 
@@ -71,7 +77,7 @@ type Rule struct {
 	Text       string // explains to people what the node has done
 	LetterText string // the dead letter's error, if the outcome has none
 
-	Upstream Cause       // what a rejection counts as at the previous router; Rejected if not set
+	Upstream Cause       // what it counts as at the previous router; Rejected or Released if not set
 	Member   wire.Symbol // the condition with which a member hands an unsent copy back
 }
 
@@ -82,6 +88,8 @@ const (
 	// CondRejected is used when a receiver's error has no condition.
 	CondRejected      = wire.Symbol("fingerpost:rejected")
 	CondUndeliverable = wire.Symbol("fingerpost:undeliverable")
+
+	condReleased = deadletter.CondReleased
 )
 
 var (
@@ -106,18 +114,27 @@ var rules = [Count]Rule{
 	Released: {
 		State: released, Reroute: true, GivenBack: true, Outage: true, Drop: DropRefused,
 		Letter: LetterTimeout, LetterText: "the receiver released the message, and the timeout or the retry limit was reached",
+		Upstream: ReleasedAhead,
 	},
 	Modified:     {State: failed, GivenBack: true, Outage: true, Drop: DropRefused},
 	Rejected:     {State: rejected, Drop: DropRefused, Letter: LetterRejected, LetterText: noError},
 	BackPressure: {State: rejected, Outage: true, Drop: DropRefused, Letter: LetterRejected, LetterText: noError, Upstream: BackPressure},
-	NoRouteAhead: {State: rejected, Outage: true, Drop: DropRefused, Letter: LetterRejected, Upstream: NoRouteAhead},
+	NoRouteAhead: {State: rejected, Outage: true, Drop: DropRefused, Letter: LetterNoRoute, Upstream: NoRouteAhead},
 	LoopAhead: {
 		State: Rejection(CondLoop, "routing loop: the message has already passed the next router"), Drop: DropRefused,
 		Letter: LetterRejected, Upstream: LoopAhead,
 	},
-	ExpiredAhead: {State: rejected, Drop: DropRefused, Letter: LetterExpired, Upstream: ExpiredAhead},
-	Lost:         {State: failed, GivenBack: true, Outage: true, Drop: DropRefused, Text: "its receiver detached without an outcome"},
-	Crashed:      {State: failed, GivenBack: true, Outage: true, Drop: DropRefused, Text: "its receiver's connection broke before the outcome"},
+	ExpiredAhead:    {State: rejected, Drop: DropRefused, Letter: LetterExpired, Upstream: ExpiredAhead},
+	NoReceiverAhead: {State: released, Outage: true, Drop: DropRefused, Letter: LetterNoRoute, Upstream: NoReceiverAhead},
+	ReleasedAhead:   {State: released, Reroute: true, Outage: true, Drop: DropLate, Letter: LetterTimeout, Upstream: ReleasedAhead},
+	HandedBack:      {State: released, Reroute: true, GivenBack: true, Outage: true, Drop: DropRefused, Upstream: HandedBack},
+	Behind: {
+		State: released, Reroute: true, GivenBack: true, Outage: true, Drop: DropRefused, Upstream: Behind,
+		Text: "an earlier message waits for a receiver",
+	},
+	Bounced: {State: released, GivenBack: true, Outage: true, Text: "it only leads back to a router that has had it"},
+	Lost:    {State: failed, GivenBack: true, Outage: true, Drop: DropRefused, Text: "its receiver detached without an outcome"},
+	Crashed: {State: failed, GivenBack: true, Outage: true, Drop: DropRefused, Text: "its receiver's connection broke before the outcome"},
 
 	Returned: {State: released, Reroute: true, GivenBack: true, Outage: true, Drop: DropRefused},
 	Busy: {
@@ -129,7 +146,7 @@ var rules = [Count]Rule{
 	ConsumerStuck: {State: released, Reroute: true, Outage: true, Drop: DropRefused, Member: "fingerpost:member:yielded"},
 	ConsumerSlow:  {State: released, Reroute: true, Outage: true, Drop: DropRefused, Member: "fingerpost:member:outpaced"},
 	Late: {
-		State: released, Outage: true, Drop: DropLate, Text: "the delivery timed out", Member: "fingerpost:member:late",
+		State: released, Outage: true, Drop: DropLate, Text: "the delivery timed out", Member: "fingerpost:member:late", Upstream: ReleasedAhead,
 		Letter: LetterTimeout, LetterText: "the hop did not take the message",
 	},
 	InDoubt: {
@@ -171,6 +188,9 @@ func (c Cause) Rule() *Rule { return &rules[c] }
 
 // IsReassignment reports whether a waiting copy has left its receiver for a competing consumer.
 func (c Cause) IsReassignment() bool { return c == ConsumerStuck || c == ConsumerSlow }
+
+// IsHandBack reports whether a later router has returned a copy that is to wait at an earlier one.
+func (c Cause) IsHandBack() bool { return c == HandedBack || c == Behind }
 
 // IsLoop reports whether this router or a later one has found the message in a loop.
 func (c Cause) IsLoop() bool { return c == Loop || c == TooManyPasses || c == LoopAhead }

@@ -74,6 +74,9 @@ const (
 	// Drained means that an operator has paused the receiver. Of never returns it.
 	Drained
 
+	// HandedBack means that the next router has had no receiver for a copy. Of never returns it.
+	HandedBack
+
 	// OfSilence holds the flags that the send queue sets itself. Of never returns them.
 	OfSilence = Watched | Doubted | Replaced
 )

@@ -1,0 +1,154 @@
+package dataplane
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
+)
+
+// A message without a receiver waits at the router where it has entered, so that it follows that router's
+// edits, and has one timeout. Later routers hand it back, and its copy returns to its send queue
+// (handback_queue.go). A router that has made other copies of it keeps its own, so that none is made twice.
+//
+// The order does not depend on time. After one hand-back, a link is fenced: it hands back all its messages,
+// even if a receiver attaches, until the previous router says that it has them all and begins again.
+//
+//	previous router              this router
+//	sends 1, 2, 3                has no receiver for 1: HandedBack
+//	                             a receiver attaches; 2 and 3 are Behind
+//	sends 1 with resumeKey       the fence ends, and 1 is delivered
+//	sends 2, 3
+
+const (
+	// waitsProperty is a property of the links that a router attaches at its hops. It says that the router
+	// reads the reason of a release. If it is true, the link's messages also wait there for a receiver.
+	waitsProperty = wire.Symbol("fingerpost-waits")
+
+	// resumeKey is the delivery annotation that ends a fence.
+	resumeKey = "x-opt-fingerpost-resume"
+)
+
+// linkHandBack is the part of inboundLink that this file writes. The first three fields never change.
+type linkHandBack struct {
+	readsReasons bool
+	takesBack    bool
+	shardName    string // set if takesBack is: see shardUser
+
+	isFenced atomic.Bool
+
+	lack lackShown
+}
+
+// lackShown is what operators see of a name that has no receiver at some router.
+type lackShown struct {
+	address       string
+	since, lastAt int64
+}
+
+// lackShownFor is how long a lack outlasts the latest hand-back. It exceeds the pause between two offers.
+const lackShownFor = 5 * time.Second
+
+// note records a hand-back, and reports whether a new lack has begun.
+func (x *lackShown) note(address string, at int64) (isNew bool) {
+	isNew = x.since == 0 || at-x.lastAt > int64(lackShownFor)
+	if isNew {
+		x.since = at
+	}
+	if x.address != address {
+		x.address = strings.Clone(address)
+	}
+	x.lastAt = at
+	return isNew
+}
+
+func (x *lackShown) end() { x.since = 0 }
+
+// age returns how long the lack has lasted. It is 0 if the lack is over, or may be a restart.
+func (x *lackShown) age(n *Node, at int64) time.Duration {
+	if age := time.Duration(at - x.since); x.since != 0 && at-x.lastAt <= int64(lackShownFor) && age > n.restartTime() {
+		return age
+	}
+	return 0
+}
+
+// readWaits applies the property of a link that another router attaches.
+func (l *inboundLink) readWaits(link *engine.Link) {
+	if value, ok := link.Remote().Properties.Get(string(waitsProperty)); ok && l.kind == senderLink && l.conn.claimsRouter() {
+		l.handBack.readsReasons = true
+		l.handBack.takesBack = value == true
+	}
+	if l.handBack.takesBack {
+		l.handBack.shardName = l.conn.peerID + link.Name()
+	}
+}
+
+// waitsInTurn reports whether a message without a receiver may hold up the link. That holds for a link with
+// a target, and for one that carries the messages of such a link from another router.
+func (l *inboundLink) waitsInTurn() bool { return l.hasTarget || l.handBack.takesBack }
+
+// mayGoBack reports whether the previous router would offer the message again, and no receiver would then get
+// it twice. Any holder of a copy may call it.
+func (d *delivery) mayGoBack() bool {
+	if d.link == nil || !d.link.handBack.takesBack || d.stream != nil || d.wantsNoOutcome() {
+		return false
+	}
+	x := d.extras()
+	hasHadCopies := x.reroute.hasOptionalCopies || x.fanOut.hasLetters() || d.mayBeDelivered() || (d.served() != nil && len(d.served().hops) > 0)
+	return !hasHadCopies && !x.letter.isLetter && !d.isAcceptedReply()
+}
+
+// handBackUnrouted hands back a message that has no receiver by the plan p. The caller holds the lock.
+func (l *inboundLink) handBackUnrouted(d *delivery, p *plan) {
+	if isNew := l.handBack.lack.note(l.addressOf(d), l.conn.clock()); isNew {
+		d.countUnrouted()
+		l.conn.node.stats.listNotFound(l, d, p, false)
+	}
+	if d.traced {
+		d.traceRoutes(p)
+	}
+	// A route that leads back replaces the link's plan, which then no longer shows the receiver that has left.
+	hasLeft := l.isOrphaned(d) || (p.problem.echo != "" && l.whyNotFound(d, p) == reasonHandlerGone)
+	state := cause.ReleasedFor(fmt.Sprintf("the receiver of %q has left", cmp.Or(masked(p.problem.unmatchedName), l.addressOf(d))))
+	if !hasLeft {
+		state.Error = &wire.Error{Condition: wire.CondNotFound, Description: l.noRouteText(d, p)}
+	}
+	d.giveUp(cause.HandedBack, outcomeOf(cause.HandedBack, state))
+}
+
+// isFenced reports whether the message has to go back, behind an earlier one. Any holder of a copy may call it.
+func (d *delivery) isFenced() bool {
+	return d.link != nil && d.link.handBack.isFenced.Load() && d.mayGoBack()
+}
+
+// reasonedRelease returns the state that tells the previous router why its message is released, or nil if it
+// gets the plain outcome. The caller holds the lock.
+func (d *delivery) reasonedRelease(o Outcome) *wire.State {
+	x := &d.link.handBack
+	why := d.extra.failure.cause
+	switch {
+	case !x.readsReasons, why.Rule().Upstream == 0, why.IsHandBack() && !x.takesBack:
+		return nil
+	case why == cause.Released && d.isPulled(): // Its source counts the releases.
+		return nil
+	case why.IsHandBack():
+		x.isFenced.Store(true)
+	}
+	for c := range d.countedCopies {
+		switch hop := masked(c.Hop().Text); why {
+		case cause.Late:
+			return cause.ReleasedFor(fmt.Sprintf("%s did not take the message within %v", hop, c.plannedTarget().timeout))
+		case cause.Released:
+			return cause.ReleasedFor(hop + " has released the message")
+		}
+	}
+	if o.State.Error == nil {
+		return cause.ReleasedFor(why.Rule().Text)
+	}
+	return o.State
+}

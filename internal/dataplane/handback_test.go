@@ -1,0 +1,213 @@
+package dataplane_test
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/Azure/go-amqp"
+
+	"github.com/fingerpost/fingerpost/internal/dataplane"
+)
+
+// oneWait is the timeout and the route wait of each router in these tests.
+const oneWait = 6 * time.Second
+
+// eachHub runs a test at a hub with two sites, with and without delays, and with both kinds of link to the hub.
+func eachHub(t *testing.T, hub []string, test func(*testing.T, *network)) {
+	for _, kind := range []*senderKind{targetedSender, sameToSender} {
+		for _, delay := range []time.Duration{0, 300 * time.Millisecond} {
+			runSimulated(t, fmt.Sprint(kind.name, "/", delay), func(t *testing.T) {
+				n := startNetwork(t, networkShape{tables: hubWith(hub, upToHub)}, delay, dataplane.Options{DeliveryTimeout: oneWait, RouteWait: oneWait})
+				n.enterAt("east", kind)
+				test(t, n)
+			})
+		}
+	}
+}
+
+// fail sends one job from east as go-amqp would, and returns its rejection, which must come within one wait.
+func (n *network) fail() *amqp.Error {
+	n.t.Helper()
+	address, err := n.routers["east"].node.ListenWith(dataplane.ListenOptions{Address: "127.0.0.1:0"})
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	s := (&router{t: n.t, hop: address.String(), url: "amqp://" + address.String()}).sender(jobAddress)
+	began := time.Now()
+	m := message("", "x")
+	if n.kind == sameToSender {
+		m = message(jobAddress, "x")
+	}
+	err = s.Send(n.t.Context(), m, nil)
+	e, ok := errors.AsType[*amqp.Error](err)
+	if !ok {
+		n.t.Fatalf("got %v, want a rejection", err)
+	}
+	dialsAndWays := 500*time.Millisecond + 18*n.delay
+	if took := time.Since(began); took < oneWait || took > oneWait+dialsAndWays {
+		n.t.Errorf("the failure took %v", took)
+	}
+	return e
+}
+
+func wantText(t *testing.T, got, want string) {
+	t.Helper()
+	if !strings.Contains(got, want) {
+		t.Errorf("got %q, want %q in it", got, want)
+	}
+}
+
+func TestWaitingMessagesFollowTheEditsOfEachRouterOnTheirWay(t *testing.T) {
+	for _, editor := range []string{"hub", "east"} {
+		t.Run(editor, func(t *testing.T) {
+			eachHub(t, []string{toWest}, func(t *testing.T, n *network) {
+				moved := n.routers[editor].recv("moved")
+				moved.conn.Do(func() {
+					moved.auto = func(a *arrival) { n.finish("moved", a, isAccepted) }
+					moved.link.Grant(ampleCredit)
+				})
+				n.sendFor(5 * time.Second)
+				n.loadAt(editor, jobAddress+" --> route:moved")
+				n.sendFor(time.Second)
+				n.wantAllAt(3*time.Second, "moved")
+			})
+		})
+	}
+}
+
+func TestAFailureComesAfterOneWaitAndNamesItsRouter(t *testing.T) {
+	t.Run("a circle without a receiver", func(t *testing.T) {
+		eachHub(t, []string{toWest}, func(t *testing.T, n *network) {
+			e := n.fail()
+			wantText(t, string(e.Condition), "amqp:not-found")
+			wantText(t, e.Description, `at west, by way of hub: the address "`+jobAddress+`" has no receiver, and the route * --> amqp://`)
+		})
+	})
+	t.Run("a mistyped name", func(t *testing.T) {
+		eachHub(t, nil, func(t *testing.T, n *network) {
+			wantText(t, n.fail().Description, `at hub: no route matches the address "`+jobAddress+`"`)
+		})
+	})
+	t.Run("a hop behind the hub is down", func(t *testing.T) {
+		eachHub(t, []string{jobAddress + " --> " + deadHop}, func(t *testing.T, n *network) {
+			e := n.fail()
+			wantText(t, string(e.Condition), "fingerpost:released")
+			wantText(t, e.Description, "at hub: "+deadHop+" did not take the message within 6s")
+		})
+	})
+	t.Run("the receiver has left", func(t *testing.T) {
+		eachHub(t, []string{toWest}, func(t *testing.T, n *network) {
+			west := n.subscribeAt("west")
+			n.send(0)
+			pass(10 * time.Second)
+			west.close()
+			e := n.fail()
+			wantText(t, string(e.Condition), "fingerpost:released")
+			wantText(t, e.Description, `at west, by way of hub: the receiver of "`+jobAddress+`" has left`)
+		})
+	})
+	t.Run("a circle beside a route that works", func(t *testing.T) {
+		eachHub(t, []string{toWest, jobAddress + " --> route:audit"}, func(t *testing.T, n *network) {
+			audit := n.routers["hub"].accepting("audit")
+			wantText(t, n.fail().Description, "at west, by way of hub: ")
+			if audit.arrived() != 1 {
+				t.Errorf("the audit has %d copies", audit.arrived())
+			}
+		})
+	})
+}
+
+func TestADeadLetterIsMadeOnceWhereItsMessageHasWaited(t *testing.T) {
+	eachHub(t, []string{toWest}, func(t *testing.T, n *network) {
+		letters := map[string]*manualClient{}
+		for name, r := range n.routers {
+			letters[name] = r.withDeadLetter()
+		}
+		n.send(0)
+		pass(2 * oneWait)
+		wantArrivals(t, letters["hub"], letters["west"], 0, 0)
+		wantText(t, fmt.Sprint(letters["east"].message(0).message.MessageAnnotations), "no-route} {x-opt-dead-letter-address")
+		wantText(t, fmt.Sprint(letters["east"].message(0).message.MessageAnnotations), "at west, by way of hub")
+		n.wantFate(allAccepted(1, nil), time.Second)
+	})
+}
+
+func TestAFailoverPassesOverASiteWithoutTheReceiver(t *testing.T) {
+	failover := []string{toWest + inOrder, jobAddress + " --> @east" + inOrder}
+	t.Run("the second site has it", func(t *testing.T) {
+		eachHub(t, failover, func(t *testing.T, n *network) {
+			n.enterAt("hub", n.kind)
+			n.subscribeAt("east")
+			n.sendFor(5 * time.Second)
+			n.wantAllAt(3*time.Second, "east")
+		})
+	})
+	for _, site := range bothSites {
+		t.Run("it comes late to "+site, func(t *testing.T) {
+			eachHub(t, failover, func(t *testing.T, n *network) {
+				n.enterAt("hub", n.kind)
+				n.send(0, 1, 2)
+				pass(4500 * time.Millisecond)
+				n.subscribeAt(site)
+				n.wantAllAt(5*time.Second, site)
+			})
+		})
+	}
+}
+
+func TestOtherNamesFlowWhileOneWaitsAndEachRouterShowsIt(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		n := startNetwork(t, networkShape{tables: hubWith([]string{"* --> @west"}, upToHub)}, 0, dataplane.Options{})
+		n.enterAt("east", sameToSender)
+		n.routers["west"].accepting("other")
+		n.send(0)
+		pass(15 * time.Second)
+		other := n.near.send("other")
+		other.wantAcceptedAtOnce(other.put(body("other", 1), false))
+		for name, lack := range map[string]string{"east": "at west, by way of hub: ", "hub": "at west: ", "west": ""} {
+			if !slices.ContainsFunc(n.routers[name].node.Links(), func(l dataplane.Link) bool {
+				return l.AwaitsRoute > 0 && l.Address == jobAddress && strings.HasPrefix(l.Lack, lack)
+			}) {
+				t.Errorf("%s has the links %+v", name, n.routers[name].node.Links())
+			}
+			if loops := n.routers[name].counter("loops"); loops > 0 {
+				t.Errorf("%s has counted %d loops", name, loops)
+			}
+		}
+		if hop := n.near.node.Hops()[0]; hop.Failing || hop.LastError != "" {
+			t.Errorf("the hub is blamed: %+v", hop)
+		}
+	})
+}
+
+func TestAMessageMayReturnToTheHubUnderAnotherName(t *testing.T) {
+	eachHub(t, []string{toWest}, func(t *testing.T, n *network) {
+		n.loadAt("west", jobAddress+" --> @hub/renamed")
+		renamed := n.routers["hub"].accepting("renamed")
+		n.send(0)
+		n.wantFate(allAccepted(1, nil), 10*time.Second)
+		if renamed.arrived() != 1 {
+			t.Errorf("got %d copies", renamed.arrived())
+		}
+	})
+}
+
+func TestAnAnonymousSendersMessageWaitsBeforeARouteWithAName(t *testing.T) {
+	eachHub(t, []string{toWest + "/" + jobAddress}, func(t *testing.T, n *network) {
+		n.enterAt("hub", anonymousSender)
+		n.sendFor(3 * time.Second)
+		n.subscribeAt("west")
+		n.wantAllAt(5*time.Second, "west")
+	})
+}
+
+func TestACircleOfTwoNamesEnds(t *testing.T) {
+	eachHub(t, []string{jobAddress + " --> @west/b", "b --> @west/b"}, func(t *testing.T, n *network) {
+		n.loadAt("west", "b --> @hub/b")
+		wantText(t, n.fail().Description, "at hub, by way of hub --> west: ")
+	})
+}

@@ -1,0 +1,101 @@
+package cause
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// A sender sees only its own router, so the error of a later one says where it arose. These entries of its
+// info hold the facts from which each router on the way back writes the description anew.
+const (
+	routersKey = wire.Symbol("routers") // their names, in the order in which the message has passed them
+	reasonKey  = wire.Symbol("x-opt-fingerpost-reason")
+
+	// echoKey holds the node ids of the router that has found a loop, and of the member of its cluster that has
+	// had the message.
+	echoKey = wire.Symbol("x-opt-fingerpost-echo")
+)
+
+// Locate returns a state whose error names a router: as the place of the failure if that is the router's own,
+// and as a part of the way if it arose at a later one. A receiver's error stays as it is.
+func (c Cause) Locate(s *wire.State, router string) *wire.State {
+	if s.Error == nil {
+		return s
+	}
+	e := *s.Error
+	value, _ := e.Info.Get(string(routersKey))
+	later, _ := value.(wire.List)
+	reason, hasReason := e.Info.Get(string(reasonKey))
+	switch {
+	case hasReason:
+	case c < Returned && c != HandedBack: // The first router to hand a message back gives the reason.
+		return s
+	default:
+		reason = e.Description
+		later = nil
+	}
+	routers := append(wire.List{router}, later...)
+	names := make([]string, len(routers))
+	for i, name := range routers {
+		names[i] = fmt.Sprint(name)
+	}
+	last := len(names) - 1
+	e.Description = fmt.Sprintf("at %s: %v", names[last], reason)
+	if last > 0 {
+		e.Description = fmt.Sprintf("at %s, by way of %s: %v", names[last], strings.Join(names[:last], " --> "), reason)
+	}
+	e.Info = slices.DeleteFunc(slices.Clone(e.Info), isPlace)
+	e.Info = append(e.Info, wire.KV{Key: routersKey, Value: routers}, wire.KV{Key: reasonKey, Value: reason})
+	return &wire.State{Kind: s.Kind, Error: &e}
+}
+
+func isPlace(entry wire.KV) bool { return entry.Key == routersKey || entry.Key == reasonKey }
+
+// PlaceOf returns the entries of an error's info that say where it arose.
+func PlaceOf(info wire.Map) wire.Map {
+	return slices.DeleteFunc(slices.Clone(info), func(entry wire.KV) bool { return !isPlace(entry) })
+}
+
+// IsFromFurther reports whether a failure arose behind the router that has told of it.
+func IsFromFurther(s *wire.State) bool {
+	if s.Error == nil {
+		return false
+	}
+	value, _ := s.Error.Info.Get(string(routersKey))
+	routers, _ := value.(wire.List)
+	return len(routers) > 1
+}
+
+// Echo says who has refused a message that it has routed before.
+type Echo struct {
+	Router string // a node id
+	Member string // that of the member of its cluster that has routed the message, which may be Router itself
+}
+
+// Rejection returns the state that tells the previous router of the echo.
+func (x Echo) Rejection(text string) *wire.State {
+	s := Rejection(CondLoop, text)
+	s.Error.Info = wire.Map{{Key: echoKey, Value: wire.List{x.Router, x.Member}}}
+	return s
+}
+
+// EchoOf returns the echo of which a rejection tells, if any.
+func EchoOf(s *wire.State) (x Echo, ok bool) {
+	if s == nil || s.Error == nil {
+		return x, false
+	}
+	value, _ := s.Error.Info.Get(string(echoKey))
+	ids, _ := value.(wire.List)
+	if len(ids) != 2 {
+		return x, false
+	}
+	return Echo{fmt.Sprint(ids[0]), fmt.Sprint(ids[1])}, true
+}
+
+// ReleasedFor returns the state released with a reason, which AMQP cannot carry. Tell makes it a rejection.
+func ReleasedFor(reason string) *wire.State {
+	return &wire.State{Kind: wire.Released, Error: &wire.Error{Condition: condReleased, Description: reason}}
+}

@@ -1,0 +1,142 @@
+package dataplane
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// A route to a router that has routed the message by the same name is an echo, and leads nowhere:
+//
+//	hub     NEWS --> amqp://west
+//	west    * --> amqp://hub ; fallback       its receiver of NEWS restarts
+//
+// West makes no copy for the hub, so the message has no receiver there, and waits. Had the receiver been
+// attached, beside a route NEWS --> amqp://hub, it alone would have got the message.
+//
+// The message's marks (loop.go) show most echoes, and the message then gets a plan without those hops. They
+// do not if the hop's node id is not known yet, or if the hop chooses between two names. Such a copy bounces,
+// and its message is routed again without that hop, so it bounces at most once at each.
+
+// excusedKey is the delivery annotation of a copy that need not wait for a receiver if it only leads back.
+const excusedKey = "x-opt-fingerpost-excused"
+
+// maxLearnedIDs bounds the members of a hop's cluster that are remembered.
+const maxLearnedIDs = 64
+
+// dialledHop is a hop of a plan, which may be a router.
+type dialledHop struct {
+	hop  *routetable.Hop
+	peer *peer
+}
+
+// echoCache is a link's latest plan without echoes.
+type echoCache struct {
+	plan    *plan
+	echoes  []string // the keys of the hops that it leaves out
+	address string
+}
+
+// withoutEchoes returns the plan that a message from another router has in place of p. The caller holds the lock.
+func (l *inboundLink) withoutEchoes(d *delivery, p *plan) *plan {
+	var scratch [4]string
+	echoes := scratch[:0]
+	for _, to := range p.dialledHops {
+		if d.hasBounced(to.hop) || d.hasPassed(to) {
+			echoes = append(echoes, to.hop.Key)
+		}
+	}
+	if len(echoes) == 0 || p.hidden != nil || d.extras().durable.plan != nil || d.isCarried() {
+		return p
+	}
+	if d.extras().loop.returned && l.wasRouted(&d.Message, p.addressOf(&d.Message)) {
+		return p // The message is an echo itself, and bounces.
+	}
+	c := l.conn
+	to, hasTo := d.lookupName()
+	x := l.plans.echo
+	if x != nil && x.plan.whole == p && slices.Equal(x.echoes, echoes) && (x.plan.anyName || x.address == string(to)) {
+		return x.plan
+	}
+	x = &echoCache{echoes: slices.Clone(echoes), address: string(to)}
+	inquiry := c.inquire(c.node.table.Snapshot(), &d.Message)
+	x.plan, _ = c.node.plans.planRoutes(inquiry, l, x.address, hasTo, omissions{p.skipsOptional, x.echoes})
+	x.plan.whole = p
+	l.plans.echo = x
+	return x.plan
+}
+
+func (d *delivery) hasBounced(hop *routetable.Hop) bool {
+	h := d.extras().pull.history
+	return h != nil && slices.Contains(h.bounced, hop.Key)
+}
+
+// hasPassed reports whether a hop has routed the message by the name under which it would arrive there.
+func (d *delivery) hasPassed(to dialledHop) bool {
+	ids := to.peer.nodeIDs.Load()
+	if ids == nil {
+		return false
+	}
+	return slices.ContainsFunc(*ids, func(id string) bool {
+		if !bytes.Contains(d.annotationSections(), bytesOf(id)) { // This test is much cheaper.
+			return false
+		}
+		name := cmp.Or(to.hop.Name, d.extras().naming.onward, view(d.link.wholeAddress(d)))
+		return d.wasRoutedAt(id, name) && (len(*ids) == 1 || d.conn.node.cluster.isShared(name))
+	})
+}
+
+// noteNodeID records the id with which the peer has answered a dial. The caller holds the lock.
+func (p *peer) noteNodeID(id string) {
+	switch ids := p.nodeIDs.Load(); {
+	case id == "":
+		p.nodeIDs.Store(nil)
+	case ids == nil || !slices.Contains(*ids, id):
+		p.nodeIDs.Store(&[]string{id})
+	}
+}
+
+// readEcho returns the cause of a copy that a dialled router has rejected as a loop, and learns the members of that
+// router's cluster. A loop that a later router has found is a failure. The caller holds the lock.
+func (q *sendQueue) readEcho(c *Copy, state *wire.State) cause.Cause {
+	echo, ok := cause.EchoOf(state)
+	ids := q.peer.nodeIDs.Load()
+	switch {
+	case !ok, ids == nil, c.isExcused():
+	case echo.Router != q.peer.nodeID:
+		return cause.NoRouteAhead
+	case !slices.Contains(*ids, echo.Member) && len(*ids) < maxLearnedIDs && len(echo.Member) == nodeIDLen:
+		q.peer.nodeIDs.Store(new(append(slices.Clone(*ids), echo.Member)))
+	}
+	return cause.LoopAhead
+}
+
+// isBounce reports whether a copy that was stopped as a loop has its message routed again. Any other such copy is
+// left out of the outcome. The caller holds the lock of the sender's connection.
+func (c *Copy) isBounce() bool {
+	d := c.delivery
+	canBeRoutedAgain := d.followsTable() && d.link.rules().hasLetters && d.stream == nil && d.senderWaits()
+	isInMesh := c.queue == nil || c.queue.peer == nil || c.queue.peer.neighbour != nil
+	return canBeRoutedAgain && c.counts() && !isInMesh && !c.isExcused() && !d.hasBounced(c.Hop())
+}
+
+// isExcused reports whether the copy does not count if it only leads back. Without that, a site with the route
+// * --> amqp://hub could not send to its own receivers. Any holder of the copy may call it.
+func (c *Copy) isExcused() bool {
+	p := c.plan()
+	return (p.hasOwnReceivers || c.delivery.extras().loop.isExcused) && p.groups[c.group].pattern == "*"
+}
+
+// endIfExcused ends a message that only leads back, if its copy at the previous router is excused. It reports
+// whether it did. The caller holds the lock.
+func (l *inboundLink) endIfExcused(d *delivery, p *plan) bool {
+	if p.problem.echo == "" || p.problem.unmatchedName != "" || !d.extras().loop.isExcused {
+		return false
+	}
+	d.giveUp(cause.Loop, outcomeOf(cause.Loop, cause.Rejection(cause.CondLoop, l.noRouteText(d, p))))
+	return true
+}
