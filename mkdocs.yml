@@ -89,6 +89,7 @@ nav:
       - reference/table-files.md
       - reference/selectors.md
       - reference/delivery.md
+      - reference/networks.md
       - reference/message-loss.md
       - reference/failures.md
       - reference/amqp.md

@@ -84,19 +84,20 @@ func TestAFailureComesAfterOneWaitAndNamesItsRouter(t *testing.T) {
 		eachHub(t, []string{toWest}, func(t *testing.T, n *network) {
 			e := n.fail()
 			wantText(t, string(e.Condition), "amqp:not-found")
-			wantText(t, e.Description, `at west, by way of hub: the address "`+jobAddress+`" has no receiver, and the route * --> amqp://`)
+			wantText(t, e.Description, `the address "`+jobAddress+`" has no receiver, and the route * --> amqp://`)
+			wantText(t, e.Description, "only leads back (at west, by way of hub)")
 		})
 	})
 	t.Run("a mistyped name", func(t *testing.T) {
 		eachHub(t, nil, func(t *testing.T, n *network) {
-			wantText(t, n.fail().Description, `at hub: no route matches the address "`+jobAddress+`"`)
+			wantText(t, n.fail().Description, `no route matches the address "`+jobAddress+`" (at hub)`)
 		})
 	})
 	t.Run("a hop behind the hub is down", func(t *testing.T) {
 		eachHub(t, []string{jobAddress + " --> " + deadHop}, func(t *testing.T, n *network) {
 			e := n.fail()
 			wantText(t, string(e.Condition), "fingerpost:released")
-			wantText(t, e.Description, "at hub: "+deadHop+" did not take the message within 6s")
+			wantText(t, e.Description, deadHop+" did not take the message within 6s (at hub)")
 		})
 	})
 	t.Run("the receiver has left", func(t *testing.T) {
@@ -107,13 +108,13 @@ func TestAFailureComesAfterOneWaitAndNamesItsRouter(t *testing.T) {
 			west.close()
 			e := n.fail()
 			wantText(t, string(e.Condition), "fingerpost:released")
-			wantText(t, e.Description, `at west, by way of hub: the receiver of "`+jobAddress+`" has left`)
+			wantText(t, e.Description, `the receiver of "`+jobAddress+`" has left (at west, by way of hub)`)
 		})
 	})
 	t.Run("a circle beside a route that works", func(t *testing.T) {
 		eachHub(t, []string{toWest, jobAddress + " --> route:audit"}, func(t *testing.T, n *network) {
 			audit := n.routers["hub"].accepting("audit")
-			wantText(t, n.fail().Description, "at west, by way of hub: ")
+			wantText(t, n.fail().Description, "(at west, by way of hub)")
 			if audit.arrived() != 1 {
 				t.Errorf("the audit has %d copies", audit.arrived())
 			}
@@ -146,6 +147,14 @@ func TestAFailoverPassesOverASiteWithoutTheReceiver(t *testing.T) {
 			n.wantAllAt(3*time.Second, "east")
 		})
 	})
+	t.Run("the sender has an anonymous link", func(t *testing.T) {
+		eachHub(t, failover, func(t *testing.T, n *network) {
+			n.enterAt("hub", anonymousSender)
+			n.subscribeAt("east")
+			n.send(0)
+			n.wantAllAt(10*time.Second, "east")
+		})
+	})
 	for _, site := range bothSites {
 		t.Run("it comes late to "+site, func(t *testing.T) {
 			eachHub(t, failover, func(t *testing.T, n *network) {
@@ -168,9 +177,9 @@ func TestOtherNamesFlowWhileOneWaitsAndEachRouterShowsIt(t *testing.T) {
 		pass(15 * time.Second)
 		other := n.near.send("other")
 		other.wantAcceptedAtOnce(other.put(body("other", 1), false))
-		for name, lack := range map[string]string{"east": "at west, by way of hub: ", "hub": "at west: ", "west": ""} {
+		for name, lack := range map[string]string{"east": "(at west, by way of hub)", "hub": "(at west)", "west": ""} {
 			if !slices.ContainsFunc(n.routers[name].node.Links(), func(l dataplane.Link) bool {
-				return l.AwaitsRoute > 0 && l.Address == jobAddress && strings.HasPrefix(l.Lack, lack)
+				return l.AwaitsRoute > 0 && l.Address == jobAddress && strings.HasSuffix(l.Lack, lack)
 			}) {
 				t.Errorf("%s has the links %+v", name, n.routers[name].node.Links())
 			}
@@ -208,6 +217,6 @@ func TestAnAnonymousSendersMessageWaitsBeforeARouteWithAName(t *testing.T) {
 func TestACircleOfTwoNamesEnds(t *testing.T) {
 	eachHub(t, []string{jobAddress + " --> @west/b", "b --> @west/b"}, func(t *testing.T, n *network) {
 		n.loadAt("west", "b --> @hub/b")
-		wantText(t, n.fail().Description, "at hub, by way of hub --> west: ")
+		wantText(t, n.fail().Description, "(at hub, by way of hub --> west)")
 	})
 }

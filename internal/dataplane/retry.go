@@ -20,7 +20,7 @@ import "github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
 //
 // A copy that has timed out in its queue goes only to an idle route of its split, and one that an edit has
 // displaced follows the table (retry_follow.go). A copy that is rejected or has failed ends, except for the
-// cases of readAnswer, deliverElsewhere and findsReceiverGone.
+// cases of readAnswer, deliverElsewhere, passOver and findsReceiverGone.
 //
 // delivery.recoverCopy calls nextStep, and carries out the result.
 
@@ -145,6 +145,20 @@ func (d *delivery) deliverElsewhere(c *Copy, more *[]*Copy) retryStep {
 		c.end(cause.Undeliverable, cause.Rejection(cause.CondUndeliverable, "its receiver has answered modified with undeliverable-here"))
 	}
 	return retryEnded
+}
+
+// passOver moves a copy that has found no route at the next router to another route of its group, as a name without
+// a receiver is passed over here.
+func (d *delivery) passOver(c *Copy, more *[]*Copy) retryStep {
+	refusal := c.outcome.State
+	c.state = copyQueued // No receiver has had it.
+	c.end(cause.HandedBack, nil)
+	step, _ := d.tryOtherRoutes(c, more)
+	if step == retryEnded {
+		c.state = copySent
+		c.end(cause.NoRouteAhead, refusal)
+	}
+	return step
 }
 
 // reassign handles a copy that a receiver has given up for a competing consumer: see receiver_idle.go.

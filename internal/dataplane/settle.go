@@ -148,6 +148,8 @@ func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 		step = d.nextStep(c, again)
 	case c.cause == cause.Modified && c.outcome.State.UndeliverableHere:
 		step = d.deliverElsewhere(c, again)
+	case c.cause == cause.NoRouteAhead && !c.mayHaveArrived() && c.isWhole() && !c.isKeyed():
+		step = d.passOver(c, again)
 	}
 	if step == retryResend {
 		c.queue = d.queueFor(c.plannedTarget())

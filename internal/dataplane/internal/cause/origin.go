@@ -43,9 +43,9 @@ func (c Cause) Locate(s *wire.State, router string) *wire.State {
 		names[i] = fmt.Sprint(name)
 	}
 	last := len(names) - 1
-	e.Description = fmt.Sprintf("at %s: %v", names[last], reason)
+	e.Description = fmt.Sprintf("%v (at %s)", reason, names[last])
 	if last > 0 {
-		e.Description = fmt.Sprintf("at %s, by way of %s: %v", names[last], strings.Join(names[:last], " --> "), reason)
+		e.Description = fmt.Sprintf("%v (at %s, by way of %s)", reason, names[last], strings.Join(names[:last], " --> "))
 	}
 	e.Info = slices.DeleteFunc(slices.Clone(e.Info), isPlace)
 	e.Info = append(e.Info, wire.KV{Key: routersKey, Value: routers}, wire.KV{Key: reasonKey, Value: reason})
