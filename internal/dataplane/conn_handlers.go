@@ -109,6 +109,7 @@ func (c *conn) Flow(l *engine.Link) {
 		if l.Credit() > 0 {
 			x.noteCredit()
 		}
+		c.attachReplyLink() // The source may have refused the last one.
 		x.sendWaiting()
 		x.awaitPulled()
 		x.publishCredit()

@@ -51,7 +51,8 @@ func (c cluster) introduce() {
 	}
 	for _, r := range c {
 		r.until("every member takes replies", func() bool {
-			return len(slices.DeleteFunc(rowsOf(r, "$reply/"), func(s string) bool { return !strings.Contains(s, "link:") })) == len(c)-1
+			// A member has a further route for each source that pulls from it.
+			return !slices.ContainsFunc(c, func(other *router) bool { return other != r && len(rowsOf(r, "$reply/"+other.node.ID()+"/*")) == 0 })
 		})
 	}
 }

@@ -25,8 +25,11 @@ import (
 
 // forward takes a message that has just arrived. The caller holds the lock.
 func (c *conn) forward(l *inboundLink, d *delivery) {
-	// A source screens each delivery attempt itself, after it has chosen the address to route by.
-	if l.kind != sourceLink && !l.screen(d) {
+	// A source screens each delivery attempt itself, after it has chosen the address to route by. The
+	// route of a reply must be asked for now, so that the request waits for it below.
+	if l.kind == sourceLink {
+		c.learnReplyRoute(d)
+	} else if !l.screen(d) {
 		return
 	}
 	if !d.Settled {

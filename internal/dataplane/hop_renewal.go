@@ -169,6 +169,10 @@ func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn) error
 	if changedAt := time.Now(); replies != nil {
 		awaitUnderLock(ctx, limit, old, next, func() bool { return time.Since(changedAt) > lateMessages && replies.credit.inFlight == 0 })
 	}
+	awaitUnderLock(ctx, limit, old, next, func() bool { // The replies to a source's requests change links too.
+		r := old.Owner().(*conn).replies.link
+		return r == nil || (next.Owner().(*conn).replies.link != nil && r.Busy() == 0)
+	})
 	old.Close(nil)
 	<-old.Done()
 	return nil

@@ -9,7 +9,7 @@ type linkKind uint8
 const (
 	senderLink     linkKind = iota // a client, a broker, or a router that dialled this node
 	managementLink                 // a client that sends requests to $management
-	replyLink                      // a router that this one dialled, which returns replies
+	replyLink                      // a router that returns replies
 	neighbourLink                  // a router of the mesh
 	memberLink                     // a member of the cluster, which has routed the message
 	sourceLink                     // a broker that this node pulls from
@@ -67,8 +67,8 @@ func (c *conn) kindOfSender(target string) linkKind {
 	return senderLink
 }
 
-// linkOwner is the part of the node that has attached an inbound link: a source, or a peer that wants its
-// replies. Its methods are called under the lock.
+// linkOwner is the part of the node that has attached an inbound link: a source, or the end of a reply
+// link. Its methods are called under the lock.
 type linkOwner interface {
 	handleAttached(*engine.Link)
 	handleDetached(err error)

@@ -105,6 +105,10 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 		r.asked = c.rememberAttach(l)
 	}
 	c.node.stats.count.by.links[linkReceiver].Add(1)
+	if c.replies.puller == nil && slices.Contains(l.Remote().DesiredCapabilities, capReturnsReplies) {
+		c.replies.puller = &pullerReplies{}
+	}
+	c.attachReplyLink() // It must precede the first request.
 
 	accept := r.prepareAnswer(mode, filters.applied)
 	if replay != nil {

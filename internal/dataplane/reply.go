@@ -1,11 +1,14 @@
 package dataplane
 
 import (
+	"cmp"
 	"container/list"
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,16 +19,16 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Replies return across routers without any router dialling back. A node that dials another
-// attaches a receiver on $reply/<its id>/*. Over that link the other node sends the replies for the
-// dialler and for the nodes behind it. The other node learns their ids from the requests that
+// Replies return on the connection that carries the requests, whichever router has dialled it. A node that
+// sends to another attaches a receiver on $reply/<its id>/*. Over that link the other node sends the replies
+// for the first and for the nodes behind it. The other node learns their ids from the requests that
 // arrive on the connection. For each id it adds a route $reply/<id>/* → link:N with the origin
-// link:N/<id>. Such a route is called a path. If A dials B, and B dials C:
+// link:N/<id>. Such a route is called a path. If A sends to B, and B to C:
 //
 //	a request with reply-to $reply/A/x     A ──▶ B ──▶ C    C learns the path $reply/A/* → B's reply link
 //	its reply                              A ◀── B ◀── C    at B, A's own reply link has that route
 //
-// reply_link.go has the dialling end of such a link, and reply_path.go the paths. This file has the
+// reply_link.go has the receiving end of such a link, and reply_path.go the paths. This file has the
 // answering end, which decides what link holds each node's route.
 
 // replyPrefix begins the addresses of dynamic sources: $reply/<node id>/<random>.
@@ -84,7 +87,9 @@ type replyRoutes struct {
 // it.
 type connReplies struct {
 	link  *receiver             // the link on which another router receives replies, or nil
-	paths map[string]*replyPath // the learned paths that lead over link, by node id
+	paths map[string]*replyPath // the learned paths that lead to that router, by node id
+
+	puller *pullerReplies // nil unless a source of the other end has asked for a reply link
 
 	container *containerReplies // the routes for replies to the client's container id
 	warned    bool              // a duplicate container id has been logged
@@ -190,14 +195,23 @@ func (c *conn) handleReplyAttach(l *engine.Link) *engine.LinkError {
 func (c *conn) claimsOtherNode() bool { return c.claimsRouter() && c.peerID != c.node.id }
 
 // isRouter reports whether a peer that claims a node id is treated as a router. If the node has
-// logins, the peer must be logged in, a neighbour, or local.
+// logins, the peer must be logged in, a neighbour, local, or one that a source pulls from.
 func (c *conn) isRouter() bool {
 	a := c.node.access.Load()
 	if !c.claimsOtherNode() {
 		return false
 	}
-	isKnown := c.isToNeighbour() || c.caller.User != ""
+	isKnown := c.isToNeighbour() || c.isOfSource() || c.caller.User != ""
 	return isKnown || !a.hasLogins() || a.trust.Local(c.arrival())
+}
+
+// isOfSource reports whether the node has dialled the connection for a source.
+func (c *conn) isOfSource() bool {
+	if c.dialled == nil {
+		return false
+	}
+	_, ok := c.dialled.owner.(*source)
+	return ok
 }
 
 // claim routes a node's replies to the link r, and moves the paths of its older links there too.
@@ -226,10 +240,7 @@ func (x *replyRoutes) claim(r *receiver, key string) *engine.LinkError {
 	}
 	r.addRoute(admin.Subscribe{Origin: r.origin(), Pattern: r.address, Address: r.origin(), Pick: routetable.PickAny, Order: h.order})
 	for old := range h.own {
-		for n := old.paths.Len(); n > 0 && old.paths.Len() > 0; n-- {
-			p := old.paths.Back().Value.(*replyPath)
-			x.addPath(p.id, r, p.usedAt.Load())
-		}
+		x.movePaths(r.conn, old, r)
 	}
 	h.own[r] = struct{}{}
 	h.order--
@@ -237,12 +248,26 @@ func (x *replyRoutes) claim(r *receiver, key string) *engine.LinkError {
 	return nil
 }
 
-// release removes the paths over a detached reply link. The caller holds the connection's lock.
+// isOwnLink reports whether r is one of the links that hold a node's own route. The caller holds x.mu.
+func (x *replyRoutes) isOwnLink(r *receiver, id string) (is bool) {
+	if h := x.nodes[id]; h != nil {
+		_, is = h.own[r]
+	}
+	return is
+}
+
+// release moves the paths over a detached reply link to another link of the same node, or removes them.
+// The caller holds the connection's lock.
 func (x *replyRoutes) release(r *receiver) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if h := x.nodes[r.conn.peerID]; h != nil {
+		wasOwn := x.isOwnLink(r, r.conn.peerID)
 		delete(h.own, r)
+		if wasOwn && len(h.own) > 0 {
+			newest := slices.MaxFunc(slices.Collect(maps.Keys(h.own)), func(a, b *receiver) int { return cmp.Compare(a.id, b.id) })
+			x.movePaths(r.conn, r, newest)
+		}
 		if len(h.own) == 0 && h.path == nil {
 			delete(x.nodes, r.conn.peerID)
 		}

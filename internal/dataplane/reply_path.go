@@ -48,16 +48,28 @@ func (c *conn) learnPath(id []byte) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	h := x.nodes[string(id)]
+	if h != nil && h.path != nil && x.isOwnLink(h.path.to, c.peerID) { // Two routers may have several connections.
+		h.path.usedAt.Store(at)
+		c.replies.keepPath(h.path)
+		return
+	}
 	if h != nil && (len(h.own) > 0 || (h.path != nil && at-h.path.usedAt.Load() < int64(pathHold))) {
 		return // The connection that has the route keeps it.
 	}
-	x.addPath(string(id), c.replies.link, at)
+	x.addPath(c, string(id), c.replies.link, at)
+}
+
+// movePaths moves all paths from one link to another. The caller holds x.mu and the lock of c.
+func (x *replyRoutes) movePaths(c *conn, from, to *receiver) {
+	for n := from.paths.Len(); n > 0 && from.paths.Len() > 0; n-- {
+		p := from.paths.Back().Value.(*replyPath)
+		x.addPath(c, p.id, to, p.usedAt.Load())
+	}
 }
 
 // addPath routes the replies for a node to a link, replacing any earlier path. The caller holds x.mu
-// and the lock of the link's connection.
-func (x *replyRoutes) addPath(id string, r *receiver, usedAt int64) {
-	c := r.conn
+// and the lock of c, which is a connection of the same node as the link's.
+func (x *replyRoutes) addPath(c *conn, id string, r *receiver, usedAt int64) {
 	p := &replyPath{id: id, to: r, movedAt: usedAt}
 	p.usedAt.Store(usedAt)
 	if r.paths.Len() >= maxPathsOfConn {
@@ -78,7 +90,7 @@ func (x *replyRoutes) addPath(id string, r *receiver, usedAt int64) {
 
 func (p *replyPath) origin() string { return p.to.origin() + "/" + p.id }
 
-// keepPath remembers a path that leads over the connection.
+// keepPath remembers a path that leads to the node at the other end.
 func (r *connReplies) keepPath(p *replyPath) {
 	if len(r.paths) >= 2*maxPathsOfConn {
 		maps.DeleteFunc(r.paths, func(_ string, old *replyPath) bool { return old.gone.Load() })

@@ -197,9 +197,14 @@ func (s *source) attach(c *conn) {
 	s.idleLink = nil
 	s.strandedAt.Store(0)
 	s.firstCredit = firstCreditOfLink{}
+	var desired []wire.Symbol
+	if c.claimsOtherNode() {
+		desired = []wire.Symbol{capReturnsReplies}
+	}
 	l, err := s.peer.session.Attach(engine.AttachOptions{
 		Name: fmt.Sprintf("%s/source/%s/%d", s.node.name, s.config.Name, s.node.nextID.Add(1)), Role: engine.RoleReceiver,
-		Source: s.terminus(), Target: &wire.Target{}, SenderMode: engine.SenderUnsettled, ReceiverMode: engine.ReceiverFirst, Context: in,
+		Source: s.terminus(), Target: &wire.Target{}, SenderMode: engine.SenderUnsettled, ReceiverMode: engine.ReceiverFirst,
+		Desired: desired, Context: in,
 	})
 	if err != nil {
 		s.disconnect(err)
