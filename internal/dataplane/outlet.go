@@ -57,6 +57,13 @@ type Scheme interface {
 	Outlet(hop *routetable.Hop, route *routetable.Route, name string) Outlet
 }
 
+// wayReader is a Scheme whose outlets depend on the earlier names of a message's way too.
+type wayReader interface {
+	// OutletOnWay replaces Scheme.Outlet in a plan. way lists the names that have led to the route, in
+	// order, and has at least one.
+	OutletOnWay(hop *routetable.Hop, route *routetable.Route, way []string) Outlet
+}
+
 // discard is the outlet of null routes.
 type discard struct{ node *Node }
 

@@ -188,7 +188,11 @@ func (b *planner) resolveAtAdapter(t *planTarget, m *routetable.Match, outer *pl
 		t.outlet = q
 		return
 	}
-	t.outlet = comparableOutlet(s.Outlet(m.Hop, m.Route, matchedName), m.Hop, b.all)
+	if x, ok := s.(wayReader); ok {
+		t.outlet = x.OutletOnWay(m.Hop, m.Route, append([]string{b.plan.address}, b.path...))
+	} else {
+		t.outlet = comparableOutlet(s.Outlet(m.Hop, m.Route, matchedName), m.Hop, b.all)
+	}
 	b.plan.hops.foreign = true
 }
 

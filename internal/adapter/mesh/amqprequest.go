@@ -47,11 +47,15 @@ func (sub *subscription) sendAMQPRequest(cp *dataplane.Copy) (taken bool, bad st
 	}
 	f := wire.Frame{Type: wire.Request, ID: wire.NewID(), Name: []byte(sub.name), Data: e.appendPayload(nil)}
 	if sub.kind == toComponent {
-		if m.Properties == nil || wire.NameProblem(m.Properties.Subject) != "" {
-			return true, "a request to a component has the method as its subject"
+		method := sub.method
+		if method == "" && m.Properties != nil {
+			method = m.Properties.Subject
+		}
+		if wire.NameProblem(method) != "" {
+			return true, "a request to a component has the method as its subject, unless an rpc: name leads it there"
 		}
 		f.Target = f.Name
-		f.Name = []byte(m.Properties.Subject)
+		f.Name = []byte(method)
 	}
 	q := &pendingRequest{topic: string(f.Name), data: f.Data, onResponse: func(*wire.Frame) {}}
 	if p := m.Properties; p != nil && p.HasReplyTo {

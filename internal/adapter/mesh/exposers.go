@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
-	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -112,20 +111,6 @@ func (sub *subscription) shouldDecline(caller *session, method string) bool {
 // isNamedBy reports whether a route leads to this subscription by node:NAME.
 func (sub *subscription) isNamedBy(match routetable.Match) bool {
 	return sub.kind == toComponent && match.Hop != nil && match.Hop.Scheme == "node" && match.Hop.Name == sub.name
-}
-
-// methodOf returns the method of a call to rpc:METHOD, also if a route has led it to a component. It
-// returns "" for a request that names its component.
-func (sub *subscription) methodOf(m *dataplane.Message) string {
-	if sub.kind == toMethod {
-		return sub.name
-	}
-	to, _ := m.To()
-	method, isCall := strings.CutPrefix(string(to), "rpc:")
-	if !isCall {
-		return ""
-	}
-	return method
 }
 
 // hasStandby reports whether a group that chooses this subscription's peer could choose one that is

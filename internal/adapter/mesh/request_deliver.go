@@ -30,7 +30,7 @@ func (sub *subscription) deliverRequest(cp *dataplane.Copy) (outcome dataplane.O
 	if isRembus {
 		caller = src.session
 	}
-	if sub.shouldDecline(caller, sub.methodOf(cp.Message())) {
+	if sub.shouldDecline(caller, sub.method) {
 		return outcome, false // exposers.go prefers another exposer.
 	}
 	if !isRembus {
@@ -62,7 +62,9 @@ func (sub *subscription) sendRembusRequest(src *source, e *envelope) bool {
 	if sub.kind == toComponent {
 		f.Target = f.Name
 		f.Name = e.subject
-		if e.subject == nil { // A route has led a call of a method to this component.
+		if sub.method != "" {
+			f.Name = []byte(sub.method)
+		} else if e.subject == nil { // A route has led a publish to this component.
 			f.Name = e.name()
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/Azure/go-amqp"
+
 	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
@@ -160,6 +162,45 @@ func TestANodeRouteSteersAMethodAtEveryMember(t *testing.T) {
 	for _, caller := range callers {
 		caller.call(a, "m", "")
 	}
+}
+
+func TestTheLastMethodOnTheWayToAComponentIsCalled(t *testing.T) {
+	_, x, y, _ := startLinked(t, Options{})
+	a, b := x.component("a"), y.component("b")
+	for _, exposer := range []*client{a, b} {
+		exposer.admin("m", "expose")
+	}
+	x.awaitRoutesFrom(1, "node:b", "peer:")
+	x.awaitExposers(0, 1)
+	split := admin.Split{Pattern: "rpc:m", Shares: []admin.Share{{Address: "node:a", Weight: 50}, {Address: "node:b", Weight: 50}}}
+	if _, err := x.mesh.core.Do(admin.Caller{Role: access.RoleAdmin}, split); err != nil {
+		t.Fatal(err)
+	}
+	x.addRoute("sums", "rpc:m")
+	x.addRoute("rpc:old", "rpc:m")
+	wantCall := func(exposer *client) {
+		t.Helper()
+		if f := exposer.request(); string(f.Name) != "m" {
+			t.Errorf("got a call of %q, want m", f.Name)
+		}
+	}
+
+	sums := sender(t, x.session(), "sums")
+	for _, properties := range []*amqp.MessageProperties{nil, {Subject: new("other")}} {
+		for range 2 {
+			if err := sums.Send(within(t), &amqp.Message{Data: [][]byte{{1}}, Properties: properties}, nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+		wantCall(a)
+		wantCall(b)
+	}
+	caller := x.component("caller")
+	for range 2 {
+		caller.send(&wire.Frame{Type: wire.Request, ID: wire.NewID(), Name: []byte("old"), Data: []byte{0x80}})
+	}
+	wantCall(a)
+	wantCall(b)
 }
 
 func TestANodeRouteDeclinesAndPinsAsAPeerRouteDoes(t *testing.T) {

@@ -17,6 +17,8 @@ import (
 //	rpc:add -> peer:alice       rpc:add      toMethod:    a request for add
 //	node:alice -> peer:alice    node:alice   toComponent: a request with the target alice
 //
+// The last rpc: name on the way to a component is the method of its request, as after rpc:add -> node:alice.
+//
 // offer.go delivers the publishes, and request_deliver.go the requests.
 
 // subscription is the outlet of one session for one topic, pattern, method or target.
@@ -29,6 +31,7 @@ type subscriptionKey struct {
 	kind    subscriptionKind
 	name    string // the topic, the method, the target, or any other address
 	pattern string // set for toPattern
+	method  string // the method of a request; empty for toComponent if the request itself names it
 	isTopic bool   // the address began with topic:
 
 	isLearned bool // the route comes from a native peer's advertisement
@@ -48,6 +51,12 @@ const maxSubscriptions = 1 << 12
 
 // Outlet returns the subscription that a route to a peer: hop leads to.
 func (m *Mesh) Outlet(hop *routetable.Hop, route *routetable.Route, name string) dataplane.Outlet {
+	return m.OutletOnWay(hop, route, []string{name})
+}
+
+// OutletOnWay is Outlet for the last of the names that have led to the route.
+func (m *Mesh) OutletOnWay(hop *routetable.Hop, route *routetable.Route, way []string) dataplane.Outlet {
+	name := way[len(way)-1]
 	if hop.Name == responderName {
 		return m.replyOutletFor(name)
 	}
@@ -55,7 +64,13 @@ func (m *Mesh) Outlet(hop *routetable.Hop, route *routetable.Route, name string)
 	if s == nil {
 		return nil
 	}
-	return s.subscription(s.keyOf(route, name))
+	k := s.keyOf(route, name)
+	for _, earlier := range way {
+		if method, ok := strings.CutPrefix(earlier, "rpc:"); ok && k.kind == toComponent {
+			k.method = method
+		}
+	}
+	return s.subscription(k)
 }
 
 // keyOf returns the session's subscription for an address and the route that it matched, which may be nil.
@@ -82,7 +97,7 @@ func subscriptionKeyOf(pattern, name string, byTopic bool) subscriptionKey {
 		return subscriptionKey{kind: toTopic, name: topic, isTopic: true, isLearned: byTopic}
 	}
 	if method, ok := strings.CutPrefix(name, "rpc:"); ok {
-		return subscriptionKey{kind: toMethod, name: method}
+		return subscriptionKey{kind: toMethod, name: method, method: method}
 	}
 	if target, ok := strings.CutPrefix(name, "node:"); ok {
 		return subscriptionKey{kind: toComponent, name: target}
