@@ -23,6 +23,8 @@ type Explanation struct {
 	Matches []Explained `json:"matches"`
 	// Hops lists the canonical text of every hop that the table allows, without duplicates.
 	Hops []string `json:"hops"`
+	// Arrivals gives the name at each of the Hops that is a bare host behind other names.
+	Arrivals []Arrival `json:"arrivals,omitempty"`
 	// Routed is the address that was used for routing. It is empty if that is Address.
 	Routed string `json:"routed,omitempty"`
 	// Emptied names a pattern that used to match and has lost its routes. It is set only if no
@@ -149,6 +151,12 @@ func (s *Snapshot) Explain(addr, target string, property func(string) (string, b
 	} else {
 		s.explainNames(x.Matches, groups, barriers, property)
 		x.Hops = s.hops(x.Hops, groups, barriers.choose, property)
+		for _, a := range s.Arrivals(routed, property) {
+			isListed := func(o Arrival) bool { return o.Hop == a.Hop && o.Name == a.Name }
+			if slices.Contains(x.Hops, a.Hop) && !slices.ContainsFunc(x.Arrivals, isListed) {
+				x.Arrivals = append(x.Arrivals, a)
+			}
+		}
 	}
 	x.Near = s.near(routed)
 	if s.links.count > 0 {

@@ -101,6 +101,9 @@ type resolver struct {
 	lookups  int
 	path     [MaxDepth]nameInView // the names that led to the current lookup
 	seen     map[followed]int     // the depth at which each name was followed
+
+	address  string // the name of the first lookup; empty unless arrivals are wanted
+	arrivals []Arrival
 }
 
 // nameInView is a name, and the table or the view in which it is looked up.
@@ -149,6 +152,8 @@ func (r *resolver) group(g *Group, outer *Candidate, name string, depth int) {
 		case m.Hop.IsName():
 			r.follow(&c, cmp.Or(g.view, r.snapshot), depth)
 			continue
+		case depth > 0 && r.address != "":
+			r.noteArrival(&c)
 		}
 		r.dst = append(r.dst, c)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/internal/route/address"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -16,8 +17,9 @@ const (
 	maxComparedChange = 1000          // a change of more routes gets no such warnings
 )
 
-// EditWarnings returns what a command has probably done by mistake to the groups of its patterns.
-// after is the table with the change ch. It does not repeat the change's own warnings.
+// EditWarnings returns what a command has probably done by mistake to the groups of its patterns, and
+// under which names its copies arrive. after is the table with the change ch. It does not repeat the
+// change's own warnings.
 func EditWarnings(cmd Command, ch routetable.Change, after *routetable.Snapshot) (texts []string) {
 	commands := []Command{cmd}
 	if batch, ok := cmd.(Apply); ok {
@@ -27,6 +29,18 @@ func EditWarnings(cmd Command, ch routetable.Change, after *routetable.Snapshot)
 	if max(len(commands), l.Added.Len()+l.Updated.Len()+l.Removed.Len()) > maxComparedChange {
 		return nil
 	}
+	add := func(warnings []routetable.Warning) {
+		for _, w := range warnings {
+			if text := w.String(); !slices.Contains(texts, text) && len(texts) < maxChangeRows {
+				texts = append(texts, text)
+			}
+		}
+	}
+	for _, list := range []routetable.RouteList{l.Added, l.Updated} {
+		for r := range list.All() {
+			add(warnOfArrivals(r, after))
+		}
+	}
 	for _, cmd := range commands {
 		pattern, checks := checksOf(cmd)
 		routes := configuredRoutesOf(after, pattern, maxComparedRoutes)
@@ -35,11 +49,7 @@ func EditWarnings(cmd Command, ch routetable.Change, after *routetable.Snapshot)
 		}
 		e := patternEdit{old: routesBefore(l, pattern, routes), routes: routes, given: ch.Warnings}
 		for _, check := range checks {
-			for _, w := range check(e) {
-				if text := w.String(); !slices.Contains(texts, text) && len(texts) < maxChangeRows {
-					texts = append(texts, text)
-				}
-			}
+			add(check(e))
 		}
 	}
 	return texts
@@ -210,6 +220,21 @@ func MixedPicks(s *routetable.Snapshot) (advice []routetable.Warning) {
 		}
 	}
 	return advice
+}
+
+// warnOfArrivals says under which name the bare hosts behind a route get their copies, since the table
+// cannot tell whether a name stands for a site. A wildcard is shown as it is.
+func warnOfArrivals(r *routetable.Route, after *routetable.Snapshot) (warnings []routetable.Warning) {
+	if scheme, _ := address.ReservedScheme(r.Address); !address.TraitsOf(scheme).Name {
+		return nil
+	}
+	name, _ := pattern.LiteralOf(r.Pattern)
+	for _, a := range after.Arrivals(cmp.Or(name, r.Pattern), nil) {
+		if a.Outer.ID == r.ID {
+			warnings = append(warnings, warningOf(r, "its copy arrives at %s as %q: for another name, write that in the route to this host", a.Hop, a.Name))
+		}
+	}
+	return warnings
 }
 
 // warnOfDoubledShares warns of each route that stays, and gets at least twice its share of the messages.

@@ -129,6 +129,11 @@ func explanationMap(x *routetable.Explanation, masked bool) map[string]any {
 	if len(x.Next) > 0 {
 		body["next"] = listOf(x.Next)
 	}
+	var arrivals []any
+	for _, a := range x.Arrivals {
+		arrivals = append(arrivals, map[string]any{"hop": a.Hop, "name": a.Name})
+		body["arrivals"] = arrivals
+	}
 	if len(x.Drained) > 0 {
 		body["drained"] = listOf(x.Drained)
 	}

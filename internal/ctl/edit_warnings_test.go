@@ -26,6 +26,11 @@ func TestEditsWarnOfWhatTheyDoToAGroup(t *testing.T) {
 	const canary = "p --> a ; pick=any ; balance=weighted ; weight=95\np --> b ; pick=any ; balance=weighted ; weight=5\n"
 	for _, c := range []struct{ name, table, line, warnings string }{
 		{"a swap without the pick", failoverTable, "replace-all p b a", "the failover is now a fan-out"},
+		{"an alias of a bare host", "new --> a", "add p route:new", `p --> route:new: its copy arrives at amqp://a as "p"`},
+		{"a route becomes an alias", "new --> a\np --> b", "replace p route:new", `arrives at amqp://a as "p"`},
+		{"a rename before a wildcard", "* --> a ; fallback", "add old.* route:new.$1", `arrives at amqp://a as "new.*"`},
+		{"a call leads to a bare host", "new --> a", "add rpc:m route:new", `arrives at amqp://a as "new"`},
+		{"an alias of a named hop", "new --> a/q", "add p route:new", ""},
 		{"a swap with it", failoverTable, "replace-all p b a --pick first", ""},
 		{"a failover of three", failoverTable + "p --> c ; pick=first", "replace p amqp://u:secret@d", "p --> amqp://***@d: the failover is now a fan-out"},
 		{"a failover of two is told once", failoverTable, "replace p c", "the only route with pick first"},
@@ -136,5 +141,18 @@ func TestAWholeNumberMayHaveAZeroFraction(t *testing.T) {
 	for weight, want := range map[string]string{"95.0": "weight=95", "95.5": `"95.5" is not a number`} {
 		file := writeTemporary(t, "t.json", `[{"pattern":"p","address":"a","pick":"any","balance":"weighted","weight":`+weight+`}]`)
 		wantParts(t, weight, runOn(nil, "", "--file", file, "list", "-o", "wide"), want)
+	}
+}
+
+func TestExplainSaysUnderWhichNameACopyArrives(t *testing.T) {
+	t.Parallel()
+	const table = "old --> route:new\nold --> route:site.west\nold --> route:other\nnew --> a\nsite.* --> amqp://$1 ; dynamic-host=true\n* --> b ; fallback\n"
+	const want = "arrives: at amqp://a as \"old\"\narrives: at amqp://west as \"old\"\narrives: at amqp://b as \"other\"\n"
+	router := newCoreCaller(t, access.RoleOperator)
+	runOn(router, table, "load", "-")
+	for _, flags := range [][]string{nil, {"--file", writeTemporary(t, "t.routes", table)}} {
+		if got := runOn(router, "", append(flags, "explain", "old")...); !strings.Contains(got, want) {
+			t.Errorf("with the flags %q: got\n%s\nwant\n%s", flags, got, want)
+		}
 	}
 }

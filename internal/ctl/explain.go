@@ -33,6 +33,8 @@ type explanation struct {
 	Next    []string `json:"next,omitempty"`    // the hops that the next message takes through other names
 	Drained []string `json:"drained,omitempty"` // the hops that get no new copies
 
+	// the names under which the bare hosts behind other names get their copies
+	Arrivals []routetable.Arrival `json:"arrivals,omitempty"`
 	// where link routes or a home send links
 	Links *routetable.LinkExplanation `json:"links,omitempty"`
 }
@@ -258,6 +260,9 @@ func drawExplanation(p *printer, x explanation, q question) {
 		return
 	}
 	p.line("hops: " + strings.Join(x.Hops, " "))
+	for _, a := range x.Arrivals {
+		p.line(fmt.Sprintf("arrives: at %s as %q", cell(a.Hop), a.Name))
+	}
 	if len(x.Next) > 0 {
 		p.line("next message: " + strings.Join(x.Next, " "))
 	}
@@ -387,7 +392,7 @@ func readExplanation(body any) (explanation, error) {
 
 // explanationOf converts the explanation of a local table file.
 func explanationOf(t *routetable.Explanation) explanation {
-	x := explanation{Address: t.Address, Revision: t.Revision, Hops: t.Hops, Routed: t.Routed, Near: t.Near, Next: t.Next, Links: t.Links}
+	x := explanation{Address: t.Address, Revision: t.Revision, Hops: t.Hops, Routed: t.Routed, Near: t.Near, Next: t.Next, Arrivals: t.Arrivals, Links: t.Links}
 	table, _, _ := t.Lookup()
 	roles := pick.NewRoles(table, nil).OfExplanation(t)
 	for i, m := range t.Matches {

@@ -66,8 +66,12 @@ func (c *Copy) hasFailedBefore() bool {
 func (q *sendQueue) onwardOf(c *Copy) onward {
 	x := c.delivery.extras()
 	o := onward{name: x.naming.onward, need: x.need, resumes: q.resumes(), isExcused: c.isExcused()}
+	t := c.plannedTarget()
+	if t.givesName && (o.name != "" || c.delivery.scan.HasTo) { // Otherwise the link's target is its only name.
+		o.name = t.hop.Name
+	}
 	switch {
-	case c.plannedTarget().optional: // The message does not wait in its queue for this copy.
+	case t.optional: // The message does not wait in its queue for this copy.
 		o.need = min(x.need, needReceiver)
 	case x.need >= needReceiver && c.hasFailedBefore():
 		o.need = needDelivery

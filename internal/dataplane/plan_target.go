@@ -50,6 +50,7 @@ type planTarget struct {
 
 	isLearned       bool // the route is a receiver's own, or comes from another router
 	hasNodesTimeout bool // no route has set timeout
+	givesName       bool // the route has a bare host, which is to route by hop.Name: see nameHost
 	inHashGroup     bool // it is a route of a hash group, or behind one
 }
 

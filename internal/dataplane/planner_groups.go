@@ -221,6 +221,7 @@ func (b *planner) merge(t *planTarget) bool {
 		old.join(t)
 	}
 	old.names = old.names.with(t.names...)
+	old.givesName = old.givesName || t.givesName
 	switch {
 	case old.optional == t.optional:
 		// The larger retry and the first dead-letter name apply. The first route keeps its timeout.

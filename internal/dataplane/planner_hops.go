@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/problem"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -32,9 +33,11 @@ func (b *planner) resolve(t *planTarget, m *routetable.Match, from *lookupContex
 		} else if in := b.node.cluster.remoteInterest(m.Hop.Name); in != nil && b.memberTarget(t, in, m.Route) {
 			return atHop, true
 		}
-	case slices.Contains(b.echoes, m.Hop.Key):
-		return b.resolveEcho(t, m.Route), false
 	case scheme == "amqp" || scheme == "amqps":
+		m = b.nameHost(t, m)
+		if slices.Contains(b.echoes, m.Hop.Key) {
+			return b.resolveEcho(t, m.Route), false
+		}
 		b.resolveDialled(t, m, &from.outer)
 	case m.Hop.IsName():
 		t.outlet, _ = b.node.schemeOutlet(m.Hop.Text, b.from.inlet.inside)
@@ -122,7 +125,7 @@ func (b *planner) resolveDialled(t *planTarget, m *routetable.Match, outer *plan
 		p.temporary = true
 		return
 	}
-	q := b.dialled(m)
+	q := b.dialled(m, t.givesName)
 	t.outlet = q
 	if !m.Route.DynamicHost {
 		q.peer.named.Store(true)
@@ -139,6 +142,30 @@ func (b *planner) resolveDialled(t *planTarget, m *routetable.Match, outer *plan
 	}
 }
 
+// nameHost returns m with the name that its bare host gets, unless that is the message's first name.
+func (b *planner) nameHost(t *planTarget, m *routetable.Match) *routetable.Match {
+	if m.Hop.HasName || len(b.path) == 0 {
+		return m
+	}
+	x := b.depends.inquiry
+	way := b.way()
+	i := x.snapshot.NameAtHost(m.Route, way, x.property)
+	if i == 0 {
+		return m
+	}
+	if i < len(b.path) || b.under.varies { // Another address may lead to another name.
+		b.depends.bind()
+	}
+	named := *m
+	named.Hop = address.WithName(*m.Hop, way[i])
+	t.hop = named.Hop
+	t.givesName = true
+	return &named
+}
+
+// way returns the names that have led to the present lookup, beginning with the first.
+func (b *planner) way() []string { return append([]string{b.plan.address}, b.path...) }
+
 // hopTarget is a target at a dialled hop.
 type hopTarget struct {
 	peer *peer
@@ -147,7 +174,7 @@ type hopTarget struct {
 
 // dialled returns the send queue of a route to an amqp: hop. If several routes lead to one target,
 // the first sets the terminus, so that the target gets only one copy.
-func (b *planner) dialled(m *routetable.Match) *sendQueue {
+func (b *planner) dialled(m *routetable.Match, wasBare bool) *sendQueue {
 	key := b.from.queueKeyFor(m.Hop, b.plan, b.hasTo)
 	target := hopTarget{b.node.hops.peerFor(m.Hop), key}
 	if !m.Hop.HasName && !key.anonymous { // The address is the target.
@@ -166,7 +193,7 @@ func (b *planner) dialled(m *routetable.Match) *sendQueue {
 		b.termini[target] = key.terminus
 	}
 	q := b.node.hops.queueFor(m.Hop, key)
-	if b.under.isTopic() || (b.from.wantsTopic && (!m.Hop.HasName || m.Route.HasCaptures())) { // The sender names the topic.
+	if b.under.isTopic() || (b.from.wantsTopic && (wasBare || !m.Hop.HasName || m.Route.HasCaptures())) { // The sender names the topic.
 		q.wantsTopic.Store(true)
 	}
 	return q
@@ -189,7 +216,7 @@ func (b *planner) resolveAtAdapter(t *planTarget, m *routetable.Match, outer *pl
 		return
 	}
 	if x, ok := s.(wayReader); ok {
-		t.outlet = x.OutletOnWay(m.Hop, m.Route, append([]string{b.plan.address}, b.path...))
+		t.outlet = x.OutletOnWay(m.Hop, m.Route, b.way())
 	} else {
 		t.outlet = comparableOutlet(s.Outlet(m.Hop, m.Route, matchedName), m.Hop, b.all)
 	}

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"net/url"
 	"slices"
@@ -181,6 +182,7 @@ type position struct {
 	passes   string // "NODE=NAME " for each earlier lookup at a node
 	aliases  string // "NAME " for each name that has led to this one, at this node
 	ledBack  string // "PATTERN " for each route that has led back to its own pattern, at this node
+	matched  string // "ROUTE=NAME " for each use of a wildcard's route to a bare host by those names
 	last     *leg   // the leg that the message arrived on, or nil
 }
 
@@ -555,6 +557,11 @@ func (h *history) lifeOf(r *route) (added, removed span) {
 func (f *flight) follow(at position, name string, routes []*route) fate {
 	var branches []branch
 	fates := make([]fate, len(routes))
+	for _, r := range routes {
+		if r.namesNoSite() {
+			at.matched += r.key() + name + " "
+		}
+	}
 	for i, r := range routes {
 		fates[i] = f.hop(at, name, r)
 	}
@@ -617,9 +624,41 @@ func (f *flight) hop(at position, name string, r *route) fate {
 		result = f.alias(at, r, name, address)
 	default:
 		host, target, _ := strings.Cut(strings.TrimPrefix(rest, "//"), "/")
+		if given := at.nameAtHost(r, name); target == "" && given != "" {
+			target = given
+			if at.name != "" {
+				at.name = given
+			}
+		}
 		result = f.dial(at, name, host, target)
 	}
 	return result
+}
+
+// namesNoSite reports whether a route leads the names of a wildcard to one bare host.
+func (r *route) namesNoSite() bool {
+	host, isDialled := strings.CutPrefix(r.address, "amqp://")
+	return isDialled && !strings.ContainsAny(host, "/$") && (strings.ContainsAny(r.pattern, "*%") || globs[r.pattern] != nil)
+}
+
+func (r *route) key() string { return fmt.Sprintf("%p=", r) }
+
+// nameAtHost returns the name that the bare host of a route gets, or "" if that is the first one at this node.
+func (at position) nameAtHost(r *route, name string) string {
+	way := strings.Fields(at.aliases + name)
+	given := 0
+	for i, earlier := range way {
+		if strings.HasPrefix(earlier, "topic:") {
+			given = min(i+1, len(way)-1)
+		}
+	}
+	if r.namesNoSite() {
+		given = slices.IndexFunc(way, func(earlier string) bool { return strings.Contains(at.matched, r.key()+earlier+" ") })
+	}
+	if given == 0 {
+		return ""
+	}
+	return way[given]
 }
 
 // alias is the fate of a copy for a route that leads from one name to another.

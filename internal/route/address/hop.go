@@ -39,6 +39,15 @@ func (h *Hop) LookupName() string {
 	return h.Text
 }
 
+// WithName returns the hop of a name at the bare host h.
+func WithName(h Hop, name string) *Hop {
+	h.Name = name
+	h.HasName = true
+	h.Text += "/" + name
+	h.Key += "/" + name
+	return &h
+}
+
 // String returns the canonical text with userinfo masked, so a hop is safe to print.
 func (h Hop) String() string { return h.Text }
 
