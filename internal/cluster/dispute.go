@@ -40,7 +40,7 @@ func (m *Member) followsLog() bool {
 
 // tellDispute sends the member's report if it disputes the log, and once more when that has ended.
 func (m *Member) tellDispute() {
-	if state := m.Status().State; state == StateDiverged || (m.follower.disputes && !state.isTransient()) {
+	if state := m.Status().State; state == StateDiverged || (m.follower.disputes && !isTransient(state)) {
 		r := m.report(question{})
 		if r.Disputes || m.follower.disputes {
 			m.log.Tell(topicDispute, marshal(r))

@@ -227,7 +227,7 @@ func (m *Member) run() {
 			m.propose()
 		}
 		m.tellRevision()
-		if m.Status().State.isTransient() {
+		if isTransient(m.Status().State) {
 			timer.Reset(time.Until(m.follower.polled.Add(retryInterval)))
 		}
 	}
@@ -264,7 +264,7 @@ func (m *Member) setState(err error) {
 	m.status.Quorum = m.status.Quorum && state != StateNoQuorum
 	m.hasBeenOK = m.hasBeenOK || state == StateOK
 	m.gaveUp = m.gaveUp && state != StateOK
-	if state != StateOK && !state.isTransient() {
+	if state != StateOK && !isTransient(state) {
 		for _, p := range m.queue {
 			p.finish(m.refusal())
 		}
@@ -289,7 +289,7 @@ func (m *Member) setState(err error) {
 		m.options.Log.Error("cluster: edits and messages are refused", "state", state, "reason", reason)
 	case state == before:
 		m.options.Log.Debug("cluster: edits are still refused", "state", state, "reason", reason)
-	case state.isTransient():
+	case isTransient(state):
 		m.options.Log.Warn("cluster: edits are refused; routing continues", "state", state, "reason", reason)
 	default:
 		m.options.Log.Error("cluster: edits are refused; routing continues", "state", state, "reason", reason)

@@ -183,7 +183,7 @@ func (m *Member) submit(start time.Time, proposals ...*proposal) {
 		p.done = make(chan struct{})
 		// Only the first edits of an outage wait. Otherwise the edits queued behind them would wait
 		// even longer.
-		if state := m.status.State; state == StateOK || (state.isTransient() && !m.gaveUp) {
+		if state := m.status.State; state == StateOK || (isTransient(state) && !m.gaveUp) {
 			m.queue = append(m.queue, p)
 		} else {
 			p.finish(m.refusal())
@@ -249,7 +249,7 @@ func (m *Member) reason() string {
 // refusal counts and returns the answer to an edit that is not in the log. The caller holds mu.
 func (m *Member) refusal() error {
 	switch state := m.status.State; {
-	case state != StateOK && !state.isTransient():
+	case state != StateOK && !isTransient(state):
 		return m.refusalFor(fmt.Sprintf("this router is %s: %s", state, m.reason()))
 	case errors.Is(m.cause, nats.ErrNoMajority), m.cause == nil && m.ctx.Err() == nil:
 		return m.refusalFor("the cluster has no quorum: " + m.reason())

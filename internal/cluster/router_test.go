@@ -134,7 +134,7 @@ func adding(pattern string) admin.Add { return admin.Add{Route: routetable.NewRo
 // edit commits a command. It tries again if a loaded machine makes the cluster seem to have no quorum.
 func (r *router) edit(cmd admin.Command) (c routetable.Change, err error) {
 	for range 30 {
-		if c, err = r.core.Do(operator, cmd); statusOf(err) != admin.StatusUnavailable || !r.Status().State.isTransient() {
+		if c, err = r.core.Do(operator, cmd); statusOf(err) != admin.StatusUnavailable || !isTransient(r.Status().State) {
 			break
 		}
 		r.await(StateOK)

@@ -156,7 +156,7 @@ func rosterOf(reports []Report) (all roster) {
 func (m *Member) awaitElection() {
 	ctx, cancel := context.WithTimeout(m.ctx, setupTimeout)
 	defer cancel()
-	for tick := time.Tick(retryInterval); m.Status().State.isTransient() && ctx.Err() == nil; {
+	for tick := time.Tick(retryInterval); isTransient(m.Status().State) && ctx.Err() == nil; {
 		<-tick
 	}
 }

@@ -9,28 +9,22 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// State says whether a member accepts edits, or why not. A member on the roster routes messages in
-// every state.
-type State string
+// State is the state of a member.
+type State = problem.MemberState
 
-// The states of a member.
+// The states that this package sets.
 const (
-	StateOK       State = "ok"
-	StateJoining  State = "joining"   // the member has not read the log since it started
-	StateNoQuorum State = "no-quorum" // NATS, or a majority of its servers, is unavailable
-	StateDiverged State = "diverged"  // this or another member has applied a different log
-	StateRefused  State = "refused"   // the router has its own table, or another member's name
-	StateRemoved  State = "removed"
-	StateFailed   State = "failed" // the member cannot store or decode an entry, or NATS refuses it
-
-	// Only the list of members has these states.
-	StateStopping    State = "stopping"    // its shutdown has begun
-	StateShutDown    State = "shut-down"   // it has announced its shutdown, and does not answer
-	StateUnreachable State = "unreachable" // it does not answer, and may still be routing
+	StateOK          = problem.MemberOK
+	StateJoining     = problem.MemberJoining
+	StateNoQuorum    = problem.MemberNoQuorum
+	StateDiverged    = problem.MemberDiverged
+	StateRefused     = problem.MemberRefused
+	StateRemoved     = problem.MemberRemoved
+	StateFailed      = problem.MemberFailed
+	StateStopping    = problem.MemberStopping
+	StateShutDown    = problem.MemberShutDown
+	StateUnreachable = problem.MemberUnreachable
 )
-
-// IsAbsent reports whether a member in this state does not answer.
-func (s State) IsAbsent() bool { return s == StateShutDown || s == StateUnreachable }
 
 // States returns the states that a member can report for itself.
 func States() []State {
@@ -38,7 +32,7 @@ func States() []State {
 }
 
 // isTransient reports whether the state may end within the time that an edit waits.
-func (s State) isTransient() bool { return s == StateJoining || s == StateNoQuorum }
+func isTransient(s State) bool { return s == StateJoining || s == StateNoQuorum }
 
 // stateError is an error that puts a member into a state.
 type stateError struct {

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/cluster"
 	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -122,7 +121,7 @@ func speakingOrder(p problem.Problem) int {
 	isError := p.Severity == problem.SeverityError
 	isWayToMember := p.Type == problem.TypeHop && strings.HasPrefix(p.Name, routetable.OriginMember)
 	return slices.Index([]bool{
-		orderUnreachableMember: p.Type == problem.TypeMember && cluster.State(p.State).IsAbsent(),
+		orderUnreachableMember: p.Type == problem.TypeMember && problem.MemberState(p.State).IsAbsent(),
 		orderMemberError:       p.Type == problem.TypeMember && isError,
 		orderHopError:          p.Type == problem.TypeHop && isError && !isWayToMember,
 		orderOtherError:        p.Type != problem.TypeRoute && isError && !isWayToMember,

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/cluster"
 	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/internal/route/pattern"
 )
@@ -74,7 +73,7 @@ func listConsequences(all []string) string {
 func withoutHopsOf(members, others []problem.Problem) []problem.Problem {
 	return slices.DeleteFunc(others, func(p problem.Problem) bool {
 		return p.Type == problem.TypeHop && slices.ContainsFunc(members, func(m problem.Problem) bool {
-			return cluster.State(m.State).IsAbsent() && p.Name == "member:"+m.Name
+			return problem.MemberState(m.State).IsAbsent() && p.Name == "member:"+m.Name
 		})
 	})
 }
@@ -116,7 +115,7 @@ func withoutUnroutedOfDown(all []problem.Problem) []problem.Problem {
 func withoutRepeats(members, own []problem.Problem) []problem.Problem {
 	return slices.DeleteFunc(members, func(m problem.Problem) bool {
 		isRepeat := func(p problem.Problem) bool { return p.Reason == m.Reason }
-		return cluster.State(m.State) == memberWarning && slices.ContainsFunc(own, isRepeat)
+		return problem.MemberState(m.State) == memberWarning && slices.ContainsFunc(own, isRepeat)
 	})
 }
 
@@ -124,15 +123,15 @@ func withoutRepeats(members, own []problem.Problem) []problem.Problem {
 // the other members, which warn of lost connections and replicas and may lack a majority. A warning
 // that several members report is listed once.
 func foldMembers(all []problem.Problem) (folded []problem.Problem) {
-	has := func(state cluster.State) bool {
-		return slices.ContainsFunc(all, func(p problem.Problem) bool { return cluster.State(p.State) == state })
+	has := func(state problem.MemberState) bool {
+		return slices.ContainsFunc(all, func(p problem.Problem) bool { return problem.MemberState(p.State) == state })
 	}
-	hasAbsent := has(cluster.StateUnreachable) || has(cluster.StateShutDown)
-	lacksMajority := has(cluster.StateNoQuorum)
+	hasAbsent := has(problem.MemberUnreachable) || has(problem.MemberShutDown)
+	lacksMajority := has(problem.MemberNoQuorum)
 	for _, p := range all {
-		state := cluster.State(p.State)
-		isConsequence := hasAbsent && (state == memberWarning || state == cluster.StateNoQuorum)
-		isRepeat := !state.IsAbsent() && state != cluster.StateStopping && slices.ContainsFunc(folded, func(earlier problem.Problem) bool {
+		state := problem.MemberState(p.State)
+		isConsequence := hasAbsent && (state == memberWarning || state == problem.MemberNoQuorum)
+		isRepeat := !state.IsAbsent() && state != problem.MemberStopping && slices.ContainsFunc(folded, func(earlier problem.Problem) bool {
 			return earlier.State == p.State && earlier.Statement() == p.Statement()
 		})
 		if state.IsAbsent() && lacksMajority {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/cluster"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -131,20 +130,22 @@ func attribute(e admin.Entity, name string) string {
 	return text
 }
 
-func memberState(e admin.Entity) cluster.State { return cluster.State(attribute(e, "state")) }
+func memberState(e admin.Entity) problem.MemberState {
+	return problem.MemberState(attribute(e, "state"))
+}
 
 func sourceState(e admin.Entity) problem.SourceState {
 	return problem.SourceState(attribute(e, "state"))
 }
 
 // memberWarning is the state in the problem of a member that works, but has a warning.
-const memberWarning cluster.State = "warning"
+const memberWarning problem.MemberState = "warning"
 
 func judgeMember(e admin.Entity) problem.Problem {
 	switch state, findings := memberState(e), admin.FindingsOf(e); {
-	case state == cluster.StateStopping:
+	case state == problem.MemberStopping:
 		return problem.Problem{Severity: problem.SeverityWarning, State: string(state)}.With(findings...)
-	case state != cluster.StateOK:
+	case state != problem.MemberOK:
 		return problem.Problem{Severity: problem.SeverityError, State: string(state)}.With(findings...)
 	case findings != nil:
 		return problem.Problem{Severity: problem.SeverityWarning, State: string(memberWarning)}.With(findings...)

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/cluster"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/internal/problem"
@@ -63,7 +62,7 @@ func originOf(table *routetable.Snapshot, p problem.Problem) origin {
 		return originOfHop(p, own)
 	case p.Type == problem.TypeSource:
 		return originOfSource(table, p)
-	case p.Type == problem.TypeMember && (p.State == string(memberWarning) || p.State == string(cluster.StateNoQuorum)):
+	case p.Type == problem.TypeMember && (p.State == string(memberWarning) || p.State == string(problem.MemberNoQuorum)):
 		return origin{own.Key, several, []string{keyMember + "*"}}
 	case p.Type == problem.TypeMember && p.State != string(admin.AbsenceOlder):
 		return origin{Key: keyMember + p.Name}

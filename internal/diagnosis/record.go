@@ -11,7 +11,6 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/cluster"
 	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
@@ -189,7 +188,7 @@ func (r *record) isTentative(now time.Time, e *episode) bool {
 	switch {
 	case e.isLogged():
 		return false
-	case e.Line.Type == problem.TypeMember && !cluster.State(e.Line.State).IsAbsent():
+	case e.Line.Type == problem.TypeMember && !problem.MemberState(e.Line.State).IsAbsent():
 		return now.Sub(e.Line.Since) < joinsWithin
 	case strings.HasPrefix(e.Origin.Key, keyMember) && now.Sub(r.resumed) < joinsWithin:
 		return true

@@ -1,3 +1,3 @@
-// Package problem holds the values that say what is wrong with a router, and the states of its hops, links
-// and sources. Read [Problem] first. The package diagnosis finds problems, and admin serves them.
+// Package problem holds the values that say what is wrong with a router, and the states of its hops, links,
+// sources and members. Read [Problem] first. The package diagnosis finds problems, and admin serves them.
 package problem

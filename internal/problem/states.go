@@ -105,3 +105,26 @@ func StateWord(kind, state string) string {
 	}
 	return state
 }
+
+// MemberState says whether a member accepts edits, or why not. A member on the roster routes messages in
+// every state.
+type MemberState string
+
+// These are the states of a member.
+const (
+	MemberOK       MemberState = "ok"
+	MemberJoining  MemberState = "joining"   // the member has not read the log since it started
+	MemberNoQuorum MemberState = "no-quorum" // NATS, or a majority of its servers, is unavailable
+	MemberDiverged MemberState = "diverged"  // this or another member has applied a different log
+	MemberRefused  MemberState = "refused"   // the router has its own table, or another member's name
+	MemberRemoved  MemberState = "removed"
+	MemberFailed   MemberState = "failed" // the member cannot store or decode an entry, or NATS refuses it
+
+	// Only the list of members has these states.
+	MemberStopping    MemberState = "stopping"    // its shutdown has begun
+	MemberShutDown    MemberState = "shut-down"   // it has announced its shutdown, and does not answer
+	MemberUnreachable MemberState = "unreachable" // it does not answer, and may still be routing
+)
+
+// IsAbsent reports whether a member in this state does not answer.
+func (s MemberState) IsAbsent() bool { return s == MemberShutDown || s == MemberUnreachable }
