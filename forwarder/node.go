@@ -25,6 +25,7 @@ func NewNode(table *routetable.Table, o Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	offerManagement(core)
 	return &Node{core}, nil
 }
 

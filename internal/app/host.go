@@ -11,8 +11,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
-// watchHost logs invalid certificates, samples the counters, and tests a disk that has refused an
-// edit. It repeats that until ctx ends.
+// watchHost logs invalid certificates, and tests a disk that has refused an edit. It repeats that
+// until ctx ends.
 func (a *App) watchHost(ctx context.Context) {
 	tick := time.NewTicker(diagnosis.SampleEvery)
 	defer tick.Stop()
@@ -27,7 +27,6 @@ func (a *App) watchHost(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		a.recent.Sample(a.watchedCounters())
 		a.disk.checkRecovery()
 	}
 }

@@ -100,7 +100,7 @@ func (d *download) call(ctx context.Context, operation string) (reply, error) {
 func (d *download) begin() error {
 	a, err := d.call(d.ctx, backup.OpBegin)
 	if hasStatus(err, admin.StatusNotImplemented) {
-		return failure("backup: this router's release does not support backups: stop it and copy its state directory")
+		return failure("backup: this router offers no backups: upgrade it, or save its routes with routectl store")
 	}
 	d.session = stringOf(a.body, "session")
 	return err

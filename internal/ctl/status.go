@@ -75,6 +75,8 @@ func (r *run) status(ctx context.Context, isLocal bool, since time.Duration) err
 		if hasProblems {
 			drawProblems(p, problems.Widest())
 			entity["health"] = problems.Health()
+		} else {
+			p.line("problems unknown: the router has not listed them")
 		}
 		if since > 0 {
 			drawEndedProblems(p, ended)

@@ -111,7 +111,7 @@ func gatherEndedProblems(ctx context.Context, m caller, isLocal bool, period tim
 	return ended, nil
 }
 
-// gatherProblems returns what is wrong now. ok is false for an embedded router, which lists no problems.
+// gatherProblems returns what is wrong now. ok is false if the router has not listed its problems.
 func gatherProblems(ctx context.Context, m caller, isLocal bool) (problems problem.Report, ok bool) {
 	err := callForReport(ctx, m, "PROBLEMS", map[string]any{"local": isLocal}, &problems)
 	return problems, err == nil

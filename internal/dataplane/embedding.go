@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -48,6 +49,15 @@ func NewNode(table *routetable.Table, o Options) (*Node, error) {
 	})
 	return n, n.SetSources(nil) // This starts the sources that the table stores.
 }
+
+// Core returns what runs the node's commands.
+func (n *Node) Core() *admin.Core { return n.core }
+
+// Options returns the node's options, with their defaults.
+func (n *Node) Options() Options { return n.options }
+
+// Go runs f in a goroutine. [Node.Stop] ends ctx, and waits for f.
+func (n *Node) Go(f func(ctx context.Context)) { n.start(func() { f(n.ctx) }) }
 
 // embedding does for a node of NewNode what the router does around its own node: the router checks
 // its configuration, and stops its adapters first. The methods may be called on nil, which is what

@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"sync"
@@ -59,6 +60,18 @@ type counters = map[string]uint64
 type Recent struct {
 	mu      sync.Mutex                // a leaf
 	samples [samplesInMinute]counters // oldest first; nil for a time before the start
+}
+
+// Watch samples the counters that read returns, until ctx ends.
+func (r *Recent) Watch(ctx context.Context, read func() map[string]uint64) {
+	for tick := time.Tick(SampleEvery); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick:
+			r.Sample(read())
+		}
+	}
 }
 
 // Sample records the present counters, and keeps the map.

@@ -19,7 +19,7 @@ import (
 type Router struct {
 	Manifest Manifest // without At
 	Table    *routetable.Table
-	Grants   *routetable.Table // the mesh's grants
+	Grants   *routetable.Table // the mesh's grants; nil without a mesh
 	Keys     string            // the directory of the mesh's keys; empty if there is none
 
 	// Shared returns the cluster's table, as up to date as possible. It is nil outside a cluster.
@@ -38,7 +38,10 @@ func (r *Router) capture(now time.Time) (func(io.Writer) error, error) {
 	if r.Shared != nil {
 		parts = append(parts, part{clusterPart, r.Shared().Export()})
 	}
-	parts = append(parts, part{tablePart, r.Table.Backup()}, part{grantsPart, r.Grants.Backup()})
+	parts = append(parts, part{tablePart, r.Table.Backup()})
+	if r.Grants != nil {
+		parts = append(parts, part{grantsPart, r.Grants.Backup()})
+	}
 	keys, err := readKeys(r.Keys)
 	if err != nil {
 		return nil, fmt.Errorf("read the keys of the mesh: %w", err)

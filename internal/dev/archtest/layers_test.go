@@ -41,14 +41,14 @@ var packagesByLayer = [][]string{
 		"internal/app", "internal/ctl",
 	},
 	10: {
-		"internal/web",
+		"forwarder", "internal/web",
 	},
 	9: {
 		"internal/adapter/components", "internal/adapter/events", "internal/adapter/mesh", "internal/adapter/relay",
 		"internal/ctl/canary", "internal/web/namepath", "internal/diagnosis",
 	},
 	8: {
-		"forwarder", "internal/adapter/handover", "internal/adapter/memberlinks",
+		"internal/adapter/handover", "internal/adapter/memberlinks",
 	},
 	7: {
 		"internal/dataplane", "internal/example",
