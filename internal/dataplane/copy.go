@@ -72,8 +72,7 @@ type copyExtras struct {
 	acquired   bool   // a receiver has had it before
 	isReported bool   // see reportTaken
 
-	wasHandedBack bool        // see handback_queue.go
-	lack          *wire.State // why it was just handed back, unless it was only behind another
+	wasHandedBack bool // see handback_queue.go
 
 	plan         *plan         // a later plan, with consumers that the message's plan lacks: see receiver_newconsumer.go
 	outlook      *outlook      // where the table leads it now; read it by Copy.outlook

@@ -165,7 +165,7 @@ func (l *inboundLink) applyFanOutRule(d *delivery, p *plan) *plan {
 // alone returns the plan that the address would have with only a missing route. It is not cached.
 func (p *plan) alone(m missingRoute) *plan {
 	alone := &plan{
-		name: p.name, address: p.address, anyName: p.anyName, byOwnName: p.byOwnName, tested: p.tested, deps: p.deps,
+		name: p.name, address: p.address, anyName: p.anyName, byOwnName: p.byOwnName, tested: p.tested, selective: p.selective, deps: p.deps,
 		declined:   m.declined,
 		deadLetter: m.deadLetter,
 		lookup:     lookup{routes: []*routeCount{m.route}},

@@ -47,7 +47,8 @@ type offers struct {
 	roundTrip int64 // from the latest offer to its hand-back
 
 	lack   lackShown
-	reason string // the next router's
+	latest *wire.State // why the next router has handed back a copy for that address in this round, or nil
+	reason string      // the latest description of that
 }
 
 // waitsForReceivers reports whether the queue's copies wait here if the next router has no receiver. The copies of
@@ -90,9 +91,9 @@ func (q *sendQueue) noteAnswer(c *Copy, why cause.Cause, state *wire.State) (isK
 	c.state = copyQueued
 	c.ensureExtras().wasHandedBack = true
 	if why == cause.HandedBack {
-		c.extra.lack = state
-		x.lack.note(c.delivery.plan.addressOf(&c.delivery.Message), at)
+		x.latest = state
 		x.reason = peerText(state.Error.Description)
+		x.lack.note(c.delivery.plan.addressOf(&c.delivery.Message), at)
 	}
 	q.setAlarm(at)
 	return true
@@ -137,26 +138,33 @@ func (q *sendQueue) collect(at int64, over []*Copy) []*Copy {
 	x.stepEnds = at + int64(min(firstBackOff<<min(x.rounds, 10), lastBackOff, q.node.options.DeliveryTimeout/2))
 	x.rounds++
 	over = q.removeIf(over, func(c *Copy) bool { return q.mustLeave(c, at) })
+	x.latest = nil
 	if q.waiting.count > 0 {
 		x.stepEnds = min(x.stepEnds, q.waitEnds(q.waiting.front()))
 	}
 	return over
 }
 
+// lackOf returns why a copy would be handed back, or nil if it is only behind one that was. A router hands back only
+// what it has routed by the address alone.
+func (x *offers) lackOf(c *Copy) *wire.State {
+	if c.delivery.plan.addressOf(&c.delivery.Message) != x.lack.address {
+		return nil
+	}
+	return x.latest
+}
+
 // mustLeave ends a copy that does not go on waiting for the next router's receiver, and reports whether it did. It
 // takes the first of these ways: another route of its group, the previous router, and failure after the route wait.
 // Until then, a copy that has tried all routes of its group goes round them again.
 func (q *sendQueue) mustLeave(c *Copy, at int64) bool {
-	lack := c.extras().lack
-	if lack != nil {
-		c.extra.lack = nil
-	}
+	lack := q.offers.lackOf(c)
 	mayMove := !c.isKeyed() && c.isWhole()
 	switch {
 	case mayMove && c.hasAlternative():
 	case c.mayGoBack():
 		c.delivery.link.handBack.isFenced.Store(true)
-	case lack != nil && at >= q.waitEnds(c):
+	case lack != nil && at >= q.waitEnds(c) && !c.delivery.wantsNoOutcome():
 		c.state = copySent
 		c.end(endOfWait(lack))
 		return true
@@ -176,10 +184,15 @@ func (q *sendQueue) mustLeave(c *Copy, at int64) bool {
 	return true
 }
 
-// mayGoBack reports whether the previous router can wait in place of this one. Any holder of the copy may call it.
+// mayGoBack reports whether the previous router can wait in place of this one. It cannot if the link's other
+// messages may go to other hops, since they would wait too. Any holder of the copy may call it.
 func (c *Copy) mayGoBack() bool {
-	isAlone := c.delivery.plan.maxCopies == 1 && c.plan().maxCopies == 1
-	return isAlone && !c.droppable && !c.extras().inDoubt && c.delivery.mayGoBack()
+	d := c.delivery
+	isAlone := d.plan.maxCopies == 1 && c.plan().maxCopies == 1
+	if !isAlone || c.droppable || c.extras().inDoubt || !d.mayGoBack() {
+		return false
+	}
+	return !d.plan.selective && (!d.link.hasTarget || d.plan.addressOf(&d.Message) == d.link.target)
 }
 
 // waitEnds returns when a copy has waited long enough for a receiver. It does not wait in a shard that several

@@ -122,6 +122,75 @@ func TestAFailureComesAfterOneWaitAndNamesItsRouter(t *testing.T) {
 	})
 }
 
+func TestABacklogFailsAtOnceAndIsListedUnderItsName(t *testing.T) {
+	eachHub(t, []string{toWest}, func(t *testing.T, n *network) {
+		for job := range 90 {
+			n.send(job)
+		}
+		pass(oneWait + time.Second + 20*n.delay)
+		if told := n.fate().told; slices.ContainsFunc(told, func(outcome string) bool { return outcome != "rejected" }) {
+			t.Errorf("the sender was told %v", told)
+		}
+		wantText(t, fmt.Sprint(n.near.node.Unrouted()), "(at west, by way of hub)")
+		if hop := n.near.node.Hops()[0]; hop.Failing || n.near.traffic("*", n.routers["hub"].url).Failing {
+			t.Errorf("the hub is blamed: %+v", hop)
+		}
+	})
+}
+
+func TestASiteWithoutItsReceiverHoldsUpNoOtherBehindASelector(t *testing.T) {
+	eachHub(t, []string{toWest + ` ; selector="n = 0"`, jobAddress + ` --> route:here ; selector="n > 0"`}, func(t *testing.T, n *network) {
+		here := n.routers["hub"].accepting("here")
+		n.sendFor(5 * time.Second)
+		pass(time.Second)
+		if here.arrived() != len(n.sent)-1 {
+			t.Errorf("%d of %d jobs have arrived", here.arrived(), len(n.sent)-1)
+		}
+	})
+}
+
+func TestAMessageThatASitesSubscriberDeclinesIsAccepted(t *testing.T) {
+	eachHub(t, []string{toWest}, func(t *testing.T, n *network) {
+		west := n.routers["west"].recv(jobAddress, selecting("n = 2")).accepts()
+		n.send(0, 1, 2)
+		n.wantFate(allAccepted(3, nil), time.Second+20*n.delay)
+		if west.arrived() != 1 {
+			t.Errorf("got %d messages, want 1", west.arrived())
+		}
+	})
+}
+
+func TestALargeMessageWaitsAtTheSiteThatLacksItsReceiver(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		n := startNetwork(t, networkShape{tables: hubWith([]string{toWest}, upToHub)}, 0, dataplane.Options{})
+		s := n.routers["east"].sender(jobAddress)
+		failure := make(chan error)
+		go func() { failure <- s.Send(t.Context(), amqp.NewMessage(make([]byte, 3<<20)), nil) }()
+		pass(3 * time.Second)
+		west := n.routers["west"].accepting(jobAddress)
+		if err := <-failure; err != nil || west.arrived() != 1 {
+			t.Errorf("got %v, and %d messages", err, west.arrived())
+		}
+	})
+}
+
+func TestAPreSettledCopyThatWouldEchoIsNoLoss(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		n := startNetwork(t, networkShape{tables: hubWith([]string{toEast, toWest}, toHubByName)}, 0, dataplane.Options{})
+		east, west := n.routers["east"].accepting(jobAddress), n.routers["west"].accepting(jobAddress)
+		n.routers["east"].send(jobAddress).putNumbers(20, true)
+		pass(5 * time.Second)
+		wantArrivals(t, east, west, 20, 20)
+		for name, r := range n.routers {
+			for counter, count := range r.node.Counters() {
+				if isLoss := strings.HasPrefix(counter, "dropped") || strings.Contains(counter, "Lost"); isLoss && count > 0 {
+					t.Errorf("%s has counted %d as %s", name, count, counter)
+				}
+			}
+		}
+	})
+}
+
 func TestADeadLetterIsMadeOnceWhereItsMessageHasWaited(t *testing.T) {
 	eachHub(t, []string{toWest}, func(t *testing.T, n *network) {
 		letters := map[string]*manualClient{}

@@ -86,6 +86,8 @@ func (c *Copy) sequel() sequel {
 		return sequelKeeper
 	case !c.counts():
 		return sequelFailure
+	case c.cause == cause.Bounced && d.Settled && (c.state == copySent || len(d.copies) > 1 || !d.followsTable()):
+		return sequelFailure
 	case (c.cause == cause.Withdrawn || c.cause == cause.Bounced) && l.source() == nil, c.mayAwaitReceiver():
 		return sequelRouteNow
 	case keeper == keptByStore && d.stream == nil:

@@ -115,13 +115,19 @@ func (q *sendQueue) readEcho(c *Copy, state *wire.State) cause.Cause {
 	return cause.LoopAhead
 }
 
-// isBounce reports whether a copy that was stopped as a loop has its message routed again. Any other such copy is
-// left out of the outcome. The caller holds the lock of the sender's connection.
+// isBounce reports whether a copy that was stopped as a loop is no failure: its message is routed again, or nobody
+// awaits the copy. Any other such copy is left out of the outcome. The caller holds the lock of the sender's connection.
 func (c *Copy) isBounce() bool {
 	d := c.delivery
-	canBeRoutedAgain := d.followsTable() && d.link.rules().hasLetters && d.stream == nil && d.senderWaits()
-	isInMesh := c.queue == nil || c.queue.peer == nil || c.queue.peer.neighbour != nil
-	return canBeRoutedAgain && c.counts() && !isInMesh && !c.isExcused() && !d.hasBounced(c.Hop())
+	switch {
+	case !c.isDialled(), c.queue.peer.neighbour != nil:
+		return false
+	case d.Settled, !c.counts():
+		return true
+	}
+	isReadable := d.stream == nil || (c.isWhole() && d.isOnlyRequired(c))
+	canBeRoutedAgain := d.followsTable() && d.link.rules().hasLetters && isReadable && d.senderWaits()
+	return canBeRoutedAgain && !c.isExcused() && !d.hasBounced(c.Hop())
 }
 
 // isExcused reports whether the copy does not count if it only leads back. Without that, a site with the route

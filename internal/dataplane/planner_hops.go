@@ -63,13 +63,15 @@ func (b *planner) resolve(t *planTarget, m *routetable.Match, from *lookupContex
 }
 
 // resolveEcho returns the reach of a route to a router that has had the message. That router has served its own
-// routes. A fallback only stands in for a receiver here, which is still missing.
+// routes. A fallback only stands in for a receiver here, which is still missing, unless it has declined
+// the message.
 func (b *planner) resolveEcho(t *planTarget, r *routetable.Route) reach {
 	if t.optional {
 		return reach{}
 	}
 	b.plan.noteEcho(problem.OfRoute(r.Pattern, r.Address).Name)
-	if r.Fallback {
+	b.plan.declined |= b.under.selective
+	if isDeclinedByAll := b.under.selective != 0 && b.under.selective&routetable.SelectiveCompeting == 0; r.Fallback && !isDeclinedByAll {
 		return reach{}
 	}
 	return reach{kind: needsNothing}

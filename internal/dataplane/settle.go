@@ -165,6 +165,9 @@ func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 	if step == retryMerged { // Another copy serves its hop, so it has not failed.
 		return false
 	}
+	if c.cause.IsLackAhead(c.outcome.State) && c.counts() && d.link != nil {
+		d.conn.node.stats.noteUnrouted(d.link, d, peerText(c.outcome.State.Error.Description))
+	}
 	if c.role == roleOptional {
 		c.role = roleFailed
 	}

@@ -62,7 +62,7 @@ func (f *failures) note(why cause.Cause, state *wire.State, isRefused bool, n ui
 
 // isRefusal reports whether a failure counts in failures.refused.
 func isRefusal(why cause.Cause, state *wire.State, wasSent bool) bool {
-	return (wasSent || state.Kind != wire.Released) && why != cause.Withdrawn
+	return (wasSent || state.Kind != wire.Released) && why != cause.Withdrawn && !why.IsLackAhead(state)
 }
 
 // takeLatest takes over the latest failure of other, if that is the later one.
@@ -222,8 +222,7 @@ func (c *conn) countHopFailure(cp *Copy) {
 	}
 	why, state := cp.countedOutcome()
 	// A member reports on its own receivers, and the link to it has a state.
-	// A router that only passes a later one's failure on is healthy.
-	x.ofHop.note(why, state, isRefusal(why, state, wasSent) && !q.leadsToMember() && !cause.IsFromFurther(state), 1)
+	x.ofHop.note(why, state, isRefusal(why, state, wasSent) && !q.leadsToMember(), 1)
 }
 
 func (c *conn) flushRouteFailures() {

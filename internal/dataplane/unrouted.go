@@ -80,7 +80,7 @@ func (l *inboundLink) holdForReceiver(d *delivery, p *plan) bool {
 	case !l.mayAwaitRoute(d, p):
 		return false
 	}
-	if d.mayGoBack() && !l.letsOthersPass(d) {
+	if d.mayGoBack() && !p.selective && !l.letsOthersPass(d) {
 		l.handBackUnrouted(d, p)
 		return true
 	}

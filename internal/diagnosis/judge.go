@@ -60,6 +60,9 @@ func stalled(table *routetable.Snapshot, links []dataplane.Link) (all []problem.
 		case l.AwaitsRoute > 0:
 			p = problem.Problem{Severity: problem.SeverityWarning, Type: problem.TypeUnrouted, Name: l.Address, State: "waiting"}
 			p.Reason = fmt.Sprintf("%s; messages waiting: %d", describeRouteWait(table, l), l.InFlight)
+			if l.InFlight == 0 { // They were handed back, or have taken other routes.
+				p.Reason = describeRouteWait(table, l) + "; its messages wait at an earlier router, or take other routes"
+			}
 			p.HasRoute = hasRoute(table, l.Address)
 			p.Error = l.Lack
 		default:

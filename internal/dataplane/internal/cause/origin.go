@@ -59,14 +59,11 @@ func PlaceOf(info wire.Map) wire.Map {
 	return slices.DeleteFunc(slices.Clone(info), func(entry wire.KV) bool { return !isPlace(entry) })
 }
 
-// IsFromFurther reports whether a failure arose behind the router that has told of it.
-func IsFromFurther(s *wire.State) bool {
-	if s.Error == nil {
-		return false
-	}
-	value, _ := s.Error.Info.Get(string(routersKey))
-	routers, _ := value.(wire.List)
-	return len(routers) > 1
+// IsLackAhead reports whether a later router has said that a name lacks a receiver, or that its hop takes nothing.
+// That concerns the name, and the hop and the route that lead to that router are healthy.
+func (c Cause) IsLackAhead(s *wire.State) bool {
+	isLack := c == NoRouteAhead || c == NoReceiverAhead || c == ReleasedAhead
+	return isLack && s.Error != nil && slices.ContainsFunc(s.Error.Info, isPlace)
 }
 
 // Echo says who has refused a message that it has routed before.
