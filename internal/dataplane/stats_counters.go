@@ -71,7 +71,7 @@ func (c *counters) ended(cp *Copy) {
 	c.byCause[cp.cause].Add(1)
 	drop := cp.cause.Rule().Drop
 	isUntold := (cp.delivery.Settled && !(cp.counts() && cp.delivery.extras().letter.isLetter)) || (!cp.counts() && drop != cause.DropRefused)
-	if isUntold && !cp.isDeadLettered() && !(cp.cause == cause.Withdrawn && cp.counts()) {
+	if isUntold && !cp.isDeadLettered() && !(cp.cause == cause.Withdrawn && cp.counts()) && cp.cause != cause.Bounced {
 		c.dropped[drop].addCopy(cp)
 		// Many callers read their reply, and leave without settling it.
 		mayBeRead := cp.delivery.isAcceptedReply() && cp.state == copySent && cp.cause == cause.Gone

@@ -311,7 +311,7 @@ func (c *conn) countEnded(cp *Copy) {
 	if cp.isOrdered() {
 		c.node.stats.countMissed(cp)
 	}
-	if (cp.cause.Rule().GivenBack && !cp.delivery.Settled) || cp.cause == cause.Withdrawn || (cp.cause == cause.Late && cp.extras().releases > 0) {
+	if (cp.cause.Rule().GivenBack && !cp.delivery.Settled) || cp.cause == cause.Withdrawn || cp.cause == cause.Bounced || (cp.cause == cause.Late && cp.extras().releases > 0) {
 		t.released++
 	} else {
 		t.dropped++
