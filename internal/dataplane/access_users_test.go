@@ -614,8 +614,8 @@ func TestAPlaceThatTurnsUsAwayIsNotBack(t *testing.T) {
 	}
 }
 
-func TestTargetsWithoutNumberShareSomeLinksToAHop(t *testing.T) {
-	r := start(t, dataplane.Options{}, "far --> "+start(t, dataplane.Options{}, "far --> null").url)
+func TestTargetsWithoutNumberShareSomeLinksToABroker(t *testing.T) {
+	r := start(t, dataplane.Options{}, "far --> "+startBroker(t, brokerScript{}).url)
 	session := r.routingBy("to").session()
 	for i := range 400 {
 		if err := mustSender(t, session, fmt.Sprint("t", i)).Send(within(t), message("far", "x"), nil); err != nil {

@@ -195,15 +195,11 @@ func (c *Copy) mayGoBack() bool {
 	return !d.plan.selective && (!d.link.hasTarget || d.plan.addressOf(&d.Message) == d.link.target)
 }
 
-// waitEnds returns when a copy has waited long enough for a receiver. It does not wait in a shard that several
-// targets share, where it would hold up the others.
+// waitEnds returns when a copy has waited long enough for a receiver.
 func (q *sendQueue) waitEnds(c *Copy) int64 {
 	d := c.delivery
 	from := max(d.receivedAt, q.offers.since)
-	switch {
-	case q.anonymous && q.node.hops.shards.isShared(q.shard):
-		return from
-	case d.link == nil:
+	if d.link == nil {
 		return from + int64(q.node.options.RouteWait)
 	}
 	return from + int64(d.link.routeWait())

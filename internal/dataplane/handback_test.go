@@ -191,6 +191,28 @@ func TestAPreSettledCopyThatWouldEchoIsNoLoss(t *testing.T) {
 	})
 }
 
+func TestEachOfManyNamesWaitsByItself(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		n := startNetwork(t, networkShape{tables: hubWith([]string{"* --> @west"}, upToHub)}, 0, dataplane.Options{})
+		const names = 300
+		var senders []*manualClient
+		var sent []*dispatch
+		for i := range names {
+			name := fmt.Sprint("name", i)
+			senders = append(senders, n.routers["east"].send(name))
+			sent = append(sent, senders[i].put(body(name, 1), false))
+			pass(time.Millisecond)
+		}
+		for i := names - 1; i >= 0; i -= 7 {
+			n.routers["west"].accepting(fmt.Sprint("name", i))
+		}
+		pass(3 * time.Second)
+		for i := names - 1; i >= 0; i -= 7 {
+			senders[i].wantAcceptedAtOnce(sent[i])
+		}
+	})
+}
+
 func TestADeadLetterIsMadeOnceWhereItsMessageHasWaited(t *testing.T) {
 	eachHub(t, []string{toWest}, func(t *testing.T, n *network) {
 		letters := map[string]*manualClient{}

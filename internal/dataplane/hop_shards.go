@@ -13,7 +13,8 @@ import (
 // large message would hold up all senders, so there are several links, called shards. An inbound link
 // always uses the same shard, which keeps its order. Shard 0 is for inlets. The next maxShards are
 // for targets, and the last maxShards for anonymous links. Two targets, or two anonymous links, share
-// a shard only when all are in use.
+// a shard only when all are in use. At a router, a further target then gets a link of its own, since a
+// message that waits there for its receiver holds up its link.
 //
 // For example, three clients send to "orders" and one to "audit", all by a route to amqp://broker,
 // and their messages have a "to". The three share one shard and the fourth has another, so a large
@@ -39,7 +40,7 @@ func (l *inboundLink) queueKeyFor(hop *routetable.Hop, p *plan, hasTo bool) queu
 // shardKey returns the key of the link's shard. The caller holds the lock.
 func (l *inboundLink) shardKey() queueKey {
 	if l.link != nil && l.shard == 0 { // Inlets and detached links acquire no shard.
-		l.shard = l.conn.node.hops.shards.acquire(l.shardUser())
+		l.shard, l.sharesShard = l.conn.node.hops.shards.acquire(l.shardUser())
 	}
 	return queueKey{anonymous: true, shard: l.shard}
 }
@@ -65,7 +66,7 @@ type shardCache struct {
 // shardQueueFor returns the link's shard for a target. Links may share plans but not shards. The
 // caller holds the lock; l may be nil.
 func (l *inboundLink) shardQueueFor(t *planTarget) *sendQueue {
-	if l == nil || (l.hasTarget && (t.member != nil || l.shard == t.queue.shard)) {
+	if l == nil || (l.hasTarget && (t.member != nil || (l.shard == t.queue.shard && !l.sharesShard))) {
 		return t.queue
 	}
 	n := l.conn.node
@@ -80,6 +81,9 @@ func (l *inboundLink) shardQueueFor(t *planTarget) *sendQueue {
 			// If the connection has ended, t.queue refuses the copy.
 			q = cmp.Or(p.queueFor(&p.endpoint, key), t.queue)
 		} else {
+			if l.sharesShard && p.isRouter.Load() {
+				key.target = l.shardUser()
+			}
 			q = n.hops.queueFor(t.hop, key)
 		}
 		l.shardQueues.to[t.queue] = q
@@ -96,14 +100,15 @@ type shardTable struct {
 
 // targetShard is the shard of a target, for as long as links to that target use it.
 type targetShard struct {
-	shard uint16
-	links int
+	shard    uint16
+	links    int
+	isShared bool // another target has had the shard first
 }
 
 // acquire returns the shard of a target, or a shard for an anonymous link if target is "". A new
 // user gets a shard with the fewest users. The search begins at the target's hash, so that
 // successive senders usually find the shard already attached.
-func (x *shardTable) acquire(target string) uint16 {
+func (x *shardTable) acquire(target string) (shard uint16, isShared bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	s := x.byTarget[target]
@@ -114,6 +119,7 @@ func (x *shardTable) acquire(target string) uint16 {
 		for fewest := slices.Min(users); users[i] != fewest; {
 			i = (i + 1) % maxShards
 		}
+		s.isShared = users[i] > 0
 		users[i]++
 		s.shard = uint16(first + i)
 	}
@@ -121,13 +127,7 @@ func (x *shardTable) acquire(target string) uint16 {
 	if target != "" {
 		x.byTarget[target] = s
 	}
-	return s.shard
-}
-
-func (x *shardTable) isShared(shard uint16) bool {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return x.users[shard] > 1
+	return s.shard, s.isShared
 }
 
 // leaveShard frees the shard of a detached link after its last message has ended. If it were freed
@@ -140,7 +140,7 @@ func (l *inboundLink) leaveShard() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if s := x.byTarget[l.shardUser()]; s.links > 1 {
-		x.byTarget[l.shardUser()] = targetShard{s.shard, s.links - 1}
+		x.byTarget[l.shardUser()] = targetShard{s.shard, s.links - 1, s.isShared}
 	} else {
 		x.users[l.shard]--
 		delete(x.byTarget, l.shardUser())

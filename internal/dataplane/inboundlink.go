@@ -51,6 +51,7 @@ type inboundLink struct {
 	inlet      inletTraits
 
 	shard       uint16 // the shard at hops without a name; 0 until needed
+	sharesShard bool   // see targetShard
 	shardQueues *shardCache
 }
 
