@@ -19,6 +19,7 @@ const (
 	everyMatchCounts   = "every match gets its copy"
 	storesWait         = "senders with a store wait"
 	gapsAreTold        = "gaps are told"
+	likeOneRouter      = "a network is like one router"
 	tapsOnlyWatch      = "optional routes change nothing"
 	workIsShared       = "work is shared"
 	noTrace            = "faults leave no trace"
@@ -51,6 +52,7 @@ func (w *world) check() {
 		for _, a := range m.attempts {
 			w.checkAnswered(a)
 			w.checkOutcome(a)
+			w.checkWaited(a)
 			w.checkRemoved(a)
 		}
 		for i, x := range m.arrivals {
@@ -101,7 +103,7 @@ func (w *world) checkAnswered(a *attempt) {
 	if end-a.from <= allowed {
 		return
 	}
-	busy := append(w.changes(), w.workOn(w.fateOf(a, end))...)
+	busy := slices.Concat(w.changes(), w.workOn(w.fateOf(a, end)), w.firstCrossings(a.message))
 	for _, x := range a.message.arrivals {
 		busy = append(busy, x.span)
 	}
@@ -124,8 +126,7 @@ func (w *world) checkAnswered(a *attempt) {
 }
 
 // patience returns how long a message may wait for a route, for its hop and for its dead letter.
-// Each route of a group and each further node may add that wait again, and a node may route to
-// itself.
+// A network adds only its round trips, and a message without another way has one wait there.
 func (w *world) patience(a *attempt) time.Duration {
 	if a.pull != nil || a.message.stored { // It is routed again and again.
 		return never
@@ -135,11 +136,14 @@ func (w *world) patience(a *attempt) time.Duration {
 		routeWait = max(routeWait, s.routeWait)
 	}
 	wait := routeWait + 2*w.longestTimeout() + time.Second
+	if f := w.fateOf(a, min(a.to, w.now())); f.relayed {
+		if !f.hasChoice && !w.hasDeadLetters() {
+			wait = max(routeWait, w.longestTimeout()) + time.Second
+		}
+		wait += offersTake + w.roundTrips()
+	}
 	if a.message.isStreamed() {
 		wait += 30 * time.Second
-	}
-	if w.fateOf(a, min(a.to, w.now())).relayed {
-		wait *= time.Duration(2 * len(w.settings))
 	}
 	return wait
 }
@@ -191,7 +195,7 @@ func (w *world) checkOrder() {
 		w.noteCheck("order, of arrivals", x.message, isOff)
 		if ahead := latest[l]; ahead == nil || ahead.message.serial < x.message.serial {
 			latest[l] = a
-		} else if ahead != a && !isOff {
+		} else if ahead != a && !isOff && !w.mayPassWaiting(ahead.message, x) {
 			w.violate(nothingMadeUp, "order", x.message, "arrived at %s after %s", x.place, ahead.message.id)
 		}
 	}
@@ -267,8 +271,10 @@ func (w *world) mayBeOvertaken(x *arrival) bool {
 	ways := f.paths.to(x.place)
 	isRetry := slices.ContainsFunc(x.message.arrivals, func(e *arrival) bool { return e != x && (e.answer != accept || e.place == x.place) })
 	switch {
-	case x.isLetter(), len(ways) > 1, isRetry, len(x.message.attempts) > 1:
+	case x.isLetter(), len(ways) > 1, isRetry, len(x.message.attempts) > 1, w.mayHaveBounced(x.message, f, since):
 		return true
+	case w.keepsItsPlace(x, f, since):
+		return false
 	case len(w.breaksOn(ways, since)) > 0, (a.pull != nil || a.message.stored) && f.mayFail(), w.mayFailOver(x, f, since), w.mayBeRoutedAgain(x, f, since):
 		return true
 	case w.mayHaveWaitedAgain(x, f, since), w.mayBeWithdrawn(x, f, since):

@@ -25,6 +25,7 @@
 //	wiretap.go                what nodes have told each other
 //	model.go                  where the tables lead; it shares no code with the router
 //	fanout.go, generate_fanout.go    strict and lenient fan-outs, their promise, and their scenarios
+//	echo.go, onewait.go, generate_network.go    routes that lead back, the wait in a network, and its scenarios
 //	newconsumer.go            when a new competing consumer may take a waiting copy
 //	gaps.go                   what a member may not know of another's receivers
 //	path.go                   the connections on a copy's way, and their faults
@@ -67,10 +68,14 @@
 // Most such scenarios have an outbox, and restart while it has a backlog. A crash loses the records
 // that were not yet written.
 //
-// Every fourth seed is a cluster: three members with one table and a state directory each, and no NATS. Its faults
+// Three seeds in 16 are clusters: three members with one table and a state directory each, and no NATS. Its faults
 // are partitions in one or both dialling directions, ports that refuse or hang up, cuts, restarts and replaced
 // members. Its table is drawn and edited like a single node's, but has no route to a node. The model treats the cluster
 // as one router.
+//
+// Every sixteenth seed is a network: a hub with two sites, a chain of three, or a ring. The hub may be a cluster of two.
+// A site has a default route, as a fallback or not, or an ordinary one, and its bytes take up to 300 ms. Receivers restart
+// or change site under traffic. "-seed 12 -stride 16" plays only these.
 //
 // Every eighth seed has a fan-out to names whose receivers restart: at one node, at the second of two, or in a cluster.
 // Splits, failovers and fallbacks lie above and below it. A quarter of the nodes are lenient, so members often differ.
@@ -99,6 +104,9 @@
 //     route fares as it would alone. While it has no receiver, no other required route gets the message, unless
 //     each such route has its dead letter. A source's message waits instead. Otherwise a fan-out skips the route and
 //     keeps flowing, but only if one router's table would have led nowhere.
+//   - A network is like one router: a route that only leads back is no receiver, except for a copy that has come by
+//     the pattern * from a router whose own receivers have the message. A message on a link with a target has its whole
+//     route wait, and only one wait. It keeps its place while a receiver restarts, once the routers know each other's ids.
 //   - Released is true: no required receiver has kept it, or may have.
 //   - Failures have causes: a rejection has the error of a hop, or says what is true of the table or the time to
 //     live. Modified and released need a fault or an answer on the message's own path.
@@ -170,6 +178,7 @@
 // sim-mutants" builds each mutant with "go test -overlay". It fails if the search does not find the
 // bug within two minutes or 1,200 scenarios, whichever takes longer. A mutant that only passed
 // links can reveal has a name that begins with "link-". One whose name begins with "workers-" is
-// searched for in workloads. When you change the text that a mutant replaces, put the same bug into
+// searched for in workloads, and one with "network-" in networks.
+// When you change the text that a mutant replaces, put the same bug into
 // the new code.
 package sim

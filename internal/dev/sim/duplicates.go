@@ -64,7 +64,7 @@ func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
 }
 
 // countPasses returns how often a message may have been sent along some paths: once for each
-// delivery by its broker, and once more for each break between two routers. A break before a member
+// delivery by its broker, and once more for each break between two routers. A break between members
 // counts only for a pulled message, because members do not resend but sources do.
 func (w *world) countPasses(m *message, ps paths, during span) (n int) {
 	for _, a := range m.attempts {
@@ -74,7 +74,7 @@ func (w *world) countPasses(m *message, ps paths, during span) (n int) {
 	}
 	for _, b := range w.breaksOn(ps, during) {
 		next := w.settings[b.second]
-		if next != nil && (!next.isMember || m.isPulled() || m.stored) {
+		if next != nil && (!w.areMembers(b.first, b.second) || m.isPulled() || m.stored) {
 			n++
 		}
 	}

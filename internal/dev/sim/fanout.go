@@ -76,6 +76,7 @@ func allOf(branches []fate) fate {
 	}
 	all.done = all.done && isServed
 	all.waived = all.waived && isServed
+	all.excused = all.excused && isServed
 	if all.hasHop() {
 		all.missing += missing
 	}

@@ -84,9 +84,8 @@ func (f fault) untilRedial() span { return span{f.from, f.to + redialTakes} }
 // time during a period.
 func (h *history) mayLackRoutes(node string, during span) bool {
 	isDuring := func(s fault) bool { return s.untilRedial().overlaps(during) }
-	for name, other := range h.settings {
-		areMembers := h.settings[node].isMember && other.isMember && name != node
-		if areMembers && slices.ContainsFunc(slices.Concat(h.separations(node, name), h.separations(name, node)), isDuring) {
+	for name := range h.settings {
+		if name != node && h.areMembers(node, name) && slices.ContainsFunc(slices.Concat(h.separations(node, name), h.separations(name, node)), isDuring) {
 			return true
 		}
 	}
@@ -109,7 +108,11 @@ func (h *history) toldBy(a, b string, t time.Duration) time.Duration {
 
 // hasRoute reports whether a route belongs to a node's table at some time.
 func (h *history) hasRoute(node string, r *route) bool {
-	return r.node == node || (r.receiver != "" && h.settings[node].isMember && h.settings[r.node].isMember)
+	return r.node == node || (r.receiver != "" && h.areMembers(node, r.node))
+}
+
+func (h *history) areMembers(a, b string) bool {
+	return h.settings[a].isMember && h.settings[b].isMember
 }
 
 // lifeAt is lifeOf for the table of a given node. While a receiver's member is unreachable, the

@@ -20,9 +20,10 @@ type generator struct {
 	share    float64         // the fraction of features that are enabled
 	steps    Scenario
 
-	hasStores    bool   // most senders have a store
-	isCluster    bool   // the nodes are members, which share their table
-	lenientNodes uint64 // has one bit for each node, which makes it lenient
+	hasStores    bool     // most senders have a store
+	isCluster    bool     // all nodes are members
+	members      []string // the nodes that share their table
+	lenientNodes uint64   // has one bit for each node, which makes it lenient
 
 	nodes, brokers, senders, receivers, addresses []string
 	targets                                       map[string]string // the target of each sender
@@ -31,19 +32,23 @@ type generator struct {
 	bytes int
 }
 
-// Generate returns the scenario of a seed. A quarter of the seeds are clusters, a quarter test link
+// Generate returns the scenario of a seed. Three seeds in 16 are clusters, one is a network, a quarter test link
 // routes, and a sixteenth compare runs with and without optional routes. Three in 32 have publishes.
 // A sixteenth each have a source that reads a topic, a carrier, and failovers. In another eighth,
 // most scenarios end with a queue whose broker cannot send a message. One seed in 32 has a large group,
 // and one has requests and replies.
-// A quarter of the clusters, and a sixteenth of all seeds besides, have a fan-out whose receivers restart.
+// A third of the clusters, and a sixteenth of all seeds besides, have a fan-out whose receivers restart.
 // In a quarter of the seeds, most senders have a store.
 func Generate(seed uint64) Scenario {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), features: map[string]bool{}, targets: map[string]string{}}
 	g.share = oneOf(g, 0.15, 0.3, 0.5, 0.7)
 	g.lenientNodes = rand.NewPCG(seed, 2).Uint64() &^ rand.NewPCG(seed, 1).Uint64()
-	g.isCluster = seed%4 == 0
 	g.hasStores = seed/32%4 == 1
+	if isNetwork(seed) {
+		g.network()
+		return g.steps
+	}
+	g.isCluster = seed%4 == 0
 	if seed%16 == 4 || seed%32 == 17 || seed%32 == 27 {
 		g.fanOut()
 		return g.steps
@@ -151,7 +156,7 @@ func (g *generator) add(words ...string) Step {
 // edit appends a step that changes a node's table. In a cluster, each member gets that step.
 func (g *generator) edit(verb, node string, words ...string) (s Step) {
 	for _, other := range g.nodes {
-		if other == node || g.isCluster {
+		if other == node || (slices.Contains(g.members, node) && slices.Contains(g.members, other)) {
 			s = g.add(verb, other, strings.Join(words, " "))
 		}
 	}
@@ -203,10 +208,10 @@ func (g *generator) setUp() {
 	}
 }
 
-func (g *generator) addNode() {
+func (g *generator) addNode(options ...string) {
 	g.add("node", name(&g.nodes, "n"), oneOf(g, "", "credit=4", "credit=16", "credit=16"), g.maybe("queue", "4", "20"),
 		g.when("memory", "memory=16", ""), g.maybe("frame", "512", "4096"), g.maybe("timeout", "2s", "10s"),
-		g.maybe("routeWait", "0s", "1s"), g.maybe("deadLetter", "DLQ"), g.leniency())
+		g.maybe("routeWait", "0s", "1s"), g.maybe("deadLetter", "DLQ"), g.leniency(), strings.Join(options, " "))
 }
 
 // setUpLetters gives the names of dead letters a receiver or a route.

@@ -30,7 +30,7 @@ func (g *generator) setUpCluster() {
 	for range 1 + g.IntN(2) {
 		g.addresses = append(g.addresses, oneOf(g, oneOf(g, addresses...), oneOf(g, addresses...), "topic:news"))
 	}
-	g.addMembers()
+	g.addMembers(3)
 	g.add("broker", name(&g.brokers, "b"))
 	g.setUpLetters()
 	g.setUpTable()
@@ -45,12 +45,13 @@ func (g *generator) setUpCluster() {
 	g.add("wait", oneOf(g, "1ms", "1100ms", "4s", "4s"))
 }
 
-func (g *generator) addMembers() {
+func (g *generator) addMembers(n int) {
 	options := fmt.Sprint(oneOf(g, "forgetAfter=0s", "forgetAfter=4s", "forgetAfter=4s", ""), " ", oneOf(g, "", "credit=16"), " ",
 		g.maybe("timeout", "2s", "10s"), " ", g.maybe("routeWait", "0s", "1s"), " ", g.maybe("deadLetter", "DLQ"))
-	for range 3 {
+	for range n {
 		g.add("member", name(&g.nodes, "n"), options, g.leniency())
 	}
+	g.members = slices.Clone(g.nodes)
 }
 
 // maxClusterReceivers bounds the cost of the model, which tries each subset of the unreachable

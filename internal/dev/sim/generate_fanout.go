@@ -36,7 +36,7 @@ func (g *generator) fanOut() {
 func (g *generator) setUpFanOut() {
 	g.addresses = []string{fanOutAddress}
 	if g.isCluster {
-		g.addMembers()
+		g.addMembers(3)
 	} else {
 		for range oneOf(g, 1, 1, 2) {
 			g.addNode()

@@ -50,6 +50,7 @@ type settings struct {
 	deadLetter         string
 	routeBy            string // ListenOptions.RouteBy
 	timeout, routeWait time.Duration
+	delay              time.Duration              // of the bytes from and to other nodes
 	credit             int                        // the credit of each link, or 0 for the default
 	matchFirst         []span                     // periods in which the match mode is "first"
 	drains             []span                     // periods in which it drains a hop

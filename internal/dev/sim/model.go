@@ -20,10 +20,14 @@ type fate struct {
 	// accepted.
 	done    bool
 	void    bool // some way leads nowhere, which a lenient fan-out skips beside an accepted copy
-	waived  bool // like void, and a strict fan-out skips it too: a loop, a topic, or a name whose routes decline
+	waived  bool // like void, and a strict fan-out skips it too: an echo, a topic, or a name whose routes decline
+	excused bool // like waived, and the previous router skips it too
 	remote  bool // some way leads through another node
 	relayed bool // the message or its dead letter may wait at another node
 	inTurn  bool // some way shares a link with messages for its target, which may wait for a route
+
+	isEcho    bool // on some way, the node refuses the message, having routed it by that name: see echo.go
+	leadsBack bool // some way ends at a route that is left out as an echo
 
 	hasChoice bool // one table gives it several ways
 	changed   bool // a table that it may have met has changed during its flight
@@ -64,8 +68,9 @@ const inAll = ""
 var (
 	nowhere  = fate{void: true, mayMiss: true, ends: 1}
 	looping  = fate{void: true, waived: true, mayLoop: true, ends: 1}
+	refused  = fate{isEcho: true, ends: 1}
 	declined = fate{mayMiss: true, mayDecline: true, ends: 1}
-	filtered = fate{void: true, waived: true, mayMiss: true, mayDecline: true, ends: 1}
+	filtered = fate{void: true, waived: true, excused: true, mayMiss: true, mayDecline: true, ends: 1}
 )
 
 // or is the fate of a message that goes one way or the other.
@@ -74,6 +79,7 @@ func (a fate) or(b fate) fate {
 	either.done = a.done || b.done
 	either.void = a.void || b.void
 	either.waived = a.waived || b.waived
+	either.excused = a.excused || b.excused
 	return either
 }
 
@@ -83,6 +89,7 @@ func (a fate) and(b fate) fate {
 	both.done = (a.done && (b.done || b.void)) || (a.void && b.done)
 	both.void = a.void && b.void
 	both.waived = both.void && (a.waived || b.waived)
+	both.excused = both.void && (a.excused || b.excused)
 	both.mayMissInPart = both.mayMissInPart || (a.mayMiss && len(b.copies) > 0) || (b.mayMiss && len(a.copies) > 0)
 	return both
 }
@@ -97,7 +104,7 @@ func larger(x, y int) int { return max(x, y) }
 func (a fate) join(b fate, combine func(x, y int) int) fate {
 	return fate{
 		mayMiss: a.mayMiss || b.mayMiss, mayMissInPart: a.mayMissInPart || b.mayMissInPart,
-		remote: a.remote || b.remote, relayed: a.relayed || b.relayed,
+		remote: a.remote || b.remote, relayed: a.relayed || b.relayed, isEcho: a.isEcho || b.isEcho, leadsBack: a.leadsBack || b.leadsBack,
 		inTurn: a.inTurn || b.inTurn, hasChoice: a.hasChoice || b.hasChoice, changed: a.changed || b.changed, mayLoop: a.mayLoop || b.mayLoop,
 		hasOptionalChoice: a.hasOptionalChoice || b.hasOptionalChoice,
 		mayDecline:        a.mayDecline || b.mayDecline, dropsLetters: a.dropsLetters || b.dropsLetters,
@@ -184,6 +191,8 @@ type position struct {
 	ledBack  string // "PATTERN " for each route that has led back to its own pattern, at this node
 	matched  string // "ROUTE=NAME " for each use of a wildcard's route to a bare host by those names
 	last     *leg   // the leg that the message arrived on, or nil
+
+	excuse excuse
 }
 
 // fateOf follows an attempt from the time at which its message was first sent until the given time.
@@ -251,11 +260,11 @@ func (f *flight) enter(at position) fate {
 		returned := at
 		returned.name = cmp.Or(at.target, at.name)
 		result = result.or(f.lookUp(returned, false, returned.name))
-		result.mayLoop = true
 	}
 	if f.mayReturn { // It may be in a loop.
-		result = result.or(looping)
+		result = result.or(looping).or(refused)
 	}
+	result = result.concludeEchoes(at)
 	if f.mayReturn || f.mayExpire {
 		for _, r := range f.routes { // The whole message then goes to the dead letter of one of its routes.
 			if r.node == at.node {
@@ -337,8 +346,8 @@ func (f *flight) lookUp(at position, fallback bool, names ...string) fate {
 	var result fate
 	var besideFallback map[string]int // the copies of optional routes where no required route matches
 	for _, name := range names {
-		if at.aliases == "" && strings.Contains(at.passes, at.node+"="+name+" ") {
-			return result.or(looping)
+		if at.aliases == "" && f.hasRouted(at, name) {
+			return result.or(refused)
 		}
 		goesOn := false
 		tables := f.tables(at, name, fallback)
@@ -556,6 +565,7 @@ func (h *history) lifeOf(r *route) (added, removed span) {
 // its routes or on one.
 func (f *flight) follow(at position, name string, routes []*route) fate {
 	var branches []branch
+	at.excuse.hasOwnReceivers = at.excuse.hasOwnReceivers || slices.ContainsFunc(routes, isOwnReceiver)
 	fates := make([]fate, len(routes))
 	for _, r := range routes {
 		if r.namesNoSite() {
@@ -630,7 +640,8 @@ func (f *flight) hop(at position, name string, r *route) fate {
 				at.name = given
 			}
 		}
-		result = f.dial(at, name, host, target)
+		at.excuse.passesOn = f.passesExcuse(at, r)
+		result = f.readEcho(at, r, host, f.dial(at, name, host, target))
 	}
 	return result
 }
@@ -674,6 +685,7 @@ func (f *flight) alias(at position, r *route, from, to string) fate {
 	result := f.lookUp(at, false, to)
 	if strings.HasPrefix(to, "topic:") && (result.done || f.pulled || at.isLetter || !f.isStrict(at)) {
 		result.waived = result.void
+		result.excused = result.void
 	}
 	return result
 }
@@ -710,9 +722,6 @@ func (f *flight) dial(at position, name, host, target string) fate {
 		}
 		return result
 	}
-	if f.pulled && at.passes == "" && !at.isLetter { // It is in a loop only if it comes out of its queue again.
-		first = "queue"
-	}
 	next := position{
 		node:     host,
 		name:     at.name,
@@ -720,11 +729,13 @@ func (f *flight) dial(at position, name, host, target string) fate {
 		isLetter: at.isLetter,
 		passes:   at.passes + at.node + "=" + first + " ",
 		last:     at.last,
+		excuse:   excuse{isGiven: at.excuse.passesOn},
 	}
 	result := f.enter(next)
 	result.remote = true
 	result.relayed = true
-	result.void = result.waived // The next router's "no route" is a failed copy.
+	result.void = result.excused // The next router's "no route" or loop is a failed copy.
+	result.waived = result.excused
 	result.missing = 0
 	if target != "" && target != at.name && len(f.pulls) > 0 {
 		next.name = target

@@ -33,6 +33,9 @@ func TestMutants(t *testing.T) {
 				if strings.HasPrefix(filepath.Base(file), "link-") && sc[0][0] != "store" {
 					continue // Only the scenarios of link routes pass links.
 				}
+				if strings.HasPrefix(filepath.Base(file), "network-") && !isNetwork(seed) {
+					continue
+				}
 				played++
 				fails := func(w *worker) bool { return len(w.run(sc).Violations) > 0 }
 				if r := mutant.run(sc); len(r.Violations) > 0 && fails(mutant) && !fails(original) && !fails(original) && !fails(original) {

@@ -16,11 +16,12 @@ import (
 // socketBuffer is how many bytes a socket holds for its reader.
 const socketBuffer = 128 << 10
 
-// network carries all connections in memory, without delay. Nodes use its sockets as net.Conn, and
-// block. Scripted peers poll theirs from the world's goroutine.
+// network carries all connections in memory. Only those between nodes may have a delay. Nodes use its sockets
+// as net.Conn, and block. Scripted peers poll theirs from the world's goroutine.
 type network struct {
 	activity chan struct{} // signals that a scripted peer may have something to do
 	now      func() time.Duration
+	log      func(format string, args ...any)
 
 	mu        sync.Mutex // guards what follows, and all sockets and listeners
 	listeners map[string]*listener
@@ -29,15 +30,16 @@ type network struct {
 	barriers  []*barrier
 	abandoned []linkBreak // see socket.SetLinger
 	// breaks of the connections that nodes have dialled, keyed by the dialling end
-	breaks    map[*socket]linkBreak
-	nodes     map[string]bool        // node names; connections between two nodes get wiretaps
-	crossings map[string][]*crossing // keyed by message id
+	breaks     map[*socket]linkBreak
+	nodes      map[string]time.Duration // the delay of each node; connections between two nodes get wiretaps
+	handshakes []span                   // when connections between nodes were being opened
+	crossings  map[string][]*crossing   // keyed by message id
 }
 
-func newNetwork(now func() time.Duration) *network {
+func newNetwork(now func() time.Duration, log func(string, ...any)) *network {
 	return &network{
-		activity: make(chan struct{}, 1), now: now, listeners: map[string]*listener{}, silent: map[*silence]bool{},
-		breaks: map[*socket]linkBreak{}, nodes: map[string]bool{}, crossings: map[string][]*crossing{},
+		activity: make(chan struct{}, 1), now: now, log: log, listeners: map[string]*listener{}, silent: map[*silence]bool{},
+		breaks: map[*socket]linkBreak{}, nodes: map[string]time.Duration{}, crossings: map[string][]*crossing{},
 	}
 }
 
@@ -74,6 +76,7 @@ type socket struct {
 	isNear   bool       // this end has dialled
 	tap      *wiretap   // reads what this end writes, or is nil
 	unread   *bytes.Buffer
+	underway int // how many bytes at the end of unread have not arrived yet
 	closed   bool
 	deadline [2]time.Time // the read deadline and the write deadline
 }
@@ -97,7 +100,9 @@ func (n *network) dial(from, to string, toHop bool) (*socket, error) {
 		far.closed = true
 		return near, nil
 	}
-	if n.nodes[from] && n.nodes[to] {
+	_, isFromNode := n.nodes[from]
+	if _, isToNode := n.nodes[to]; isFromNode && isToNode {
+		n.handshakes = append(n.handshakes, span{n.now(), n.now() + 4*max(n.nodes[from], n.nodes[to])})
 		near.tap, far.tap = n.newWiretaps(from, to)
 	}
 	n.dialled = append(n.dialled, near)
@@ -160,11 +165,18 @@ func (n *network) closings() []linkBreak {
 	return slices.Collect(maps.Values(n.breaks))
 }
 
-// addNode registers a node, so that its connections with other nodes are tapped.
-func (n *network) addNode(name string) {
+// setNode registers a node, so that its connections with other nodes are tapped and delayed.
+func (n *network) setNode(name string, delay time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.nodes[name] = true
+	n.nodes[name] = delay
+}
+
+// wasConnecting reports whether a connection between two nodes was being opened during a period.
+func (n *network) wasConnecting(during span) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.ContainsFunc(n.handshakes, during.overlaps)
 }
 
 // crossingsOf returns the transfers of a message between nodes.
@@ -211,9 +223,10 @@ func (s *socket) read(p []byte) (int, error) {
 	case s.closed:
 		return 0, net.ErrClosed
 	case s.isSilent():
-	case s.unread.Len() > 0:
+	case s.unread.Len() > s.underway:
 		s.notify()
-		return s.unread.Read(p)
+		return s.unread.Read(p[:min(len(p), s.unread.Len()-s.underway)])
+	case s.underway > 0:
 	case *s.fuse == 0:
 		return 0, syscall.ECONNRESET
 	case s.other.closed:
@@ -223,7 +236,7 @@ func (s *socket) read(p []byte) (int, error) {
 }
 
 func (s *socket) write(p []byte) (int, error) {
-	if s.closed || ((*s.fuse == 0 || s.other.closed) && !s.isSilent()) {
+	if s.closed || ((*s.fuse == 0 || s.other.closed) && !s.isSilent() && s.underway == 0) {
 		return 0, syscall.EPIPE
 	}
 	n := min(len(p), socketBuffer-s.other.unread.Len())
@@ -233,12 +246,28 @@ func (s *socket) write(p []byte) (int, error) {
 	}
 	if n > 0 {
 		s.other.unread.Write(p[:n])
+		s.other.holdBack(n)
 		s.notify()
 	}
 	if s.tap != nil {
 		s.tap.read(p[:n])
 	}
 	return n, nil
+}
+
+// holdBack keeps the latest n bytes from the reader for the connection's delay. The caller holds the lock.
+func (s *socket) holdBack(n int) {
+	delay := max(s.net.nodes[s.owner], s.net.nodes[s.other.owner])
+	if s.tap == nil || delay == 0 {
+		return
+	}
+	s.underway += n
+	time.AfterFunc(delay, func() {
+		s.net.mu.Lock()
+		defer s.net.mu.Unlock()
+		s.underway -= n
+		s.changed.Broadcast()
+	})
 }
 
 // poll calls read or write once.

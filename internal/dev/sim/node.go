@@ -48,7 +48,7 @@ const fanOutTimeout = 20 * time.Second
 
 // addNode starts a node. "credit" is the link credit, "queue" the soft limit of a send queue,
 // "memory" the memory limit in MiB, and "frame" the maximum frame size. "lenient" is "fanOut: lenient".
-// The other options are as in the configuration.
+// "delay" is how long bytes take from and to other nodes. The other options are as in the configuration.
 func (w *world) addNode(s Step) {
 	if n := w.newNode(s); n != nil {
 		n.startFirst()
@@ -62,7 +62,7 @@ func (w *world) newNode(s Step) *node {
 		world: w, name: s[1], table: routetable.New(), known: map[string]dataplane.Source{},
 		settings: &settings{
 			deadLetter: s.text("deadLetter"), routeBy: s.text("routeBy"), timeout: timeout, routeWait: s.duration("routeWait", timeout),
-			credit: s.number("credit", 0), isStrict: !s.has("lenient"),
+			credit: s.number("credit", 0), isStrict: !s.has("lenient"), delay: s.duration("delay", 0),
 		},
 	}
 	if !w.enrol(n.name, n) {
@@ -84,7 +84,7 @@ func (w *world) newNode(s Step) *node {
 	if w.workload != nil {
 		w.workload.configure(n)
 	}
-	w.net.addNode(n.name)
+	w.net.setNode(n.name, n.delay)
 	w.nodes = append(w.nodes, n)
 	w.settings[n.name] = n.settings
 	return n

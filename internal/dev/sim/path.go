@@ -72,6 +72,16 @@ func (p path) dials(x between) bool {
 	return false
 }
 
+// leaves reports whether the path has a leg from a node.
+func (p path) leaves(node string) bool {
+	for l := range p.legs {
+		if l.first == node {
+			return true
+		}
+	}
+	return false
+}
+
 // paths is a set of paths.
 type paths []path
 

@@ -45,6 +45,7 @@ func (w *world) probe() {
 	w.dismissStores()
 	w.log("> the probes begin")
 	for _, n := range w.nodes {
+		w.net.setNode(n.name, 0) // A distant hop may drop a burst of pre-settled messages while it is dialled.
 		w.checkSources(n)
 		w.addSender(Step{"sender", "probe-" + n.name, n.name})
 	}

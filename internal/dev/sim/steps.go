@@ -36,7 +36,7 @@ func init() {
 		"got":      {"CLIENT", "least most", on((*receiver).expectShare)},
 
 		// Who takes part.
-		"node":     {"NODE", "credit queue memory frame timeout routeWait routeBy deadLetter lenient", (*world).addNode},
+		"node":     {"NODE", "delay credit queue memory frame timeout routeWait routeBy deadLetter lenient", (*world).addNode},
 		"member":   {"NODE", "credit queue memory frame timeout routeWait routeBy deadLetter lenient forgetAfter", (*world).addMember},
 		"broker":   {"BROKER", "credit delay limit relay known", (*world).addBroker},
 		"sender":   {"CLIENT NODE", "target store", (*world).addSender},

@@ -16,6 +16,7 @@ type crossing struct {
 	span    // until its outcome, or until the sending node gave up; it ends with never without either
 	id      string
 	outcome wire.StateKind // a pre-settled transfer counts as accepted
+	cause   string         // what the answering node has said of a failure
 }
 
 // mayHaveFailedBy reports whether the sending node may have considered the transfer failed by time
@@ -120,6 +121,7 @@ func (t *wiretap) readTransfer(channel uint16, x *wire.Transfer, payload []byte)
 		p.id = messageID(p.head)
 		if p.id != "" {
 			t.net.crossings[p.id] = append(t.net.crossings[p.id], p.crossing)
+			t.net.log("%s passes %s to %s", t.first, p.id, t.second)
 		}
 	}
 	if x.Settled && !x.Aborted {
@@ -140,6 +142,21 @@ func messageID(head []byte) string {
 	return id
 }
 
+// readAnswer returns the outcome that a node's answer stands for, and its cause. A release with a reason travels
+// as a rejection.
+func readAnswer(encoded []byte) (outcome wire.StateKind, why string) {
+	var state wire.State
+	if state.Parse(encoded) == nil && state.Error != nil {
+		value, _ := state.Error.Info.Get("x-opt-fingerpost-cause")
+		why, _ = value.(string)
+	}
+	switch why {
+	case "handed-back", "behind", "no-receiver", "released":
+		return wire.Released, why
+	}
+	return wire.PeekState(encoded), why
+}
+
 func (t *wiretap) readDisposition(channel uint16, d *wire.Disposition) {
 	sender := t
 	isAnswer := d.Role == wire.RoleReceiver
@@ -154,7 +171,8 @@ func (t *wiretap) readDisposition(channel uint16, d *wire.Disposition) {
 		}
 		c.to = t.net.now()
 		if isAnswer {
-			c.outcome = wire.PeekState(d.State)
+			c.outcome, c.cause = readAnswer(d.State)
+			t.net.log("%s answers %s of %s: %v %s", t.first, c.id, t.second, c.outcome, c.cause)
 		} else { // It has not read an answer that may be on its way.
 			c.outcome = wire.StateNone
 			delete(sender.crossings, numbered{channel, id})

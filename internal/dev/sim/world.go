@@ -70,7 +70,7 @@ func play(sc Scenario) *world {
 	w.settings = map[string]*settings{}
 	w.fates = map[question]fate{}
 	w.legs = map[leg]*leg{}
-	w.net = newNetwork(w.now)
+	w.net = newNetwork(w.now, w.log)
 	for _, s := range sc {
 		w.log("> %v", s)
 		verbs[s[0]].do(w, s)

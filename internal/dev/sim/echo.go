@@ -1,0 +1,80 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+)
+
+// A route to a router that has routed the message by the same name is an echo. Its own router leaves it out. If
+// nothing else takes the message there, it has no receiver, and the previous router's copy has failed.
+//
+// There is one excuse. A copy that only leads back does not count, if it has come by routes with the pattern *
+// from a router at which the message has receivers of its own.
+
+// excuse is what a position holds for that rule.
+type excuse struct {
+	isGiven         bool // by the previous router
+	hasOwnReceivers bool // at this router
+	passesOn        bool // the copy that is being followed is excused
+}
+
+func isOwnReceiver(r *route) bool { return r.receiver != "" && !r.optional }
+
+// passesExcuse reports whether a route's copy is excused. The own receivers may be those of another name
+// to which the message's name leads.
+func (f *flight) passesExcuse(at position, r *route) bool {
+	hasAccepted := func(own *route) bool {
+		return isOwnReceiver(own) && f.hasRoute(at.node, own) && strings.Contains(f.accepted, ","+own.address+",")
+	}
+	return r.pattern == "*" && (at.excuse.isGiven || at.excuse.hasOwnReceivers || slices.ContainsFunc(f.routes, hasAccepted))
+}
+
+// hasRouted reports whether a node, or another member of its cluster, has routed the message by a name.
+func (f *flight) hasRouted(at position, name string) bool {
+	for node := range f.settings {
+		if (node == at.node || f.areMembers(node, at.node)) && strings.Contains(at.passes, node+"="+name+" ") {
+			return true
+		}
+	}
+	return false
+}
+
+// readEcho returns the fate of a route's copy, given what becomes of it at the host. A fallback only stands in
+// for a receiver, so its echo leaves the name without one.
+func (f *flight) readEcho(at position, r *route, host string, there fate) fate {
+	if !there.isEcho {
+		return there
+	}
+	there.isEcho = false
+	echo := fate{void: true, waived: !r.fallback || at.excuse.isGiven, leadsBack: true, mayMiss: r.fallback}
+	// The copy is made, and may wait, if its router has not reached the host yet, or is the host.
+	lately := span{f.from - recoveryTakes, f.to}
+	echo.mayLoop = host == at.node || f.mayBeApart(at.node, host, lately)
+	return there.or(echo)
+}
+
+// concludeEchoes returns the fate of a message at a router, given that of its routes.
+func (a fate) concludeEchoes(at position) fate {
+	switch {
+	case !a.leadsBack || !a.void:
+	case at.excuse.isGiven:
+		a.excused = a.excused || a.waived
+	default:
+		a.mayMiss = true
+		a.mayLoop = true // A message that cannot be routed again fails as a loop.
+	}
+	return a
+}
+
+// mayBeApart reports whether a node may have been unable to reach another during a period.
+func (h *history) mayBeApart(from, to string, during span) bool {
+	isBarrier := func(f *fault) bool { return f.kind == blocked && f.affects(from, to, f.isOneWay) && f.overlaps(during) }
+	return h.mayCutOff(path{last: h.extend(nil, from, to, "")}, during) || slices.ContainsFunc(h.faults, isBarrier)
+}
+
+// mayHaveBounced reports whether a copy was made for an echo, and its message was then routed again. That happens
+// until a router has learned the node ids of its hop.
+func (w *world) mayHaveBounced(m *message, f fate, during span) bool {
+	isBounce := func(c crossing) bool { return c.cause == "loop" }
+	return f.leadsBack && (slices.ContainsFunc(w.net.crossingsOf(m), isBounce) || (f.hasChoice && w.net.wasConnecting(during)))
+}

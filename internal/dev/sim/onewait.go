@@ -1,0 +1,138 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// A message whose receiver is missing behind later routers waits as it would at one router: once, for the whole
+// route wait, and in its place among the messages of its link.
+
+// offersTake is how long a wait may go on for the last offer of a copy, and for the pause before it.
+const offersTake = 2 * time.Second
+
+// roundTrips bounds what the delays of a network add to a wait. A hop's first copy waits for a connection, a
+// session and a link.
+func (h *history) roundTrips() time.Duration {
+	var delay time.Duration
+	for _, s := range h.settings {
+		delay = max(delay, s.delay)
+	}
+	return 8 * delay * time.Duration(len(h.settings)-1)
+}
+
+func (h *history) hasDeadLetters() bool {
+	for _, s := range h.settings {
+		if s.deadLetter != "" {
+			return true
+		}
+	}
+	return slices.ContainsFunc(h.routes, func(r *route) bool { return r.deadLetter != "" })
+}
+
+// firstCrossings returns when a message first went from each node to each other. Its wait for that hop ends then.
+func (w *world) firstCrossings(m *message) (times []span) {
+	seen := map[between]bool{}
+	for _, c := range w.net.crossingsOf(m) {
+		if !seen[c.between] {
+			times = append(times, span{c.from, c.from})
+		}
+		seen[c.between] = true
+	}
+	return times
+}
+
+// mayWaitInNetwork reports whether the message is of a kind that later routers hand back.
+func (a *attempt) mayWaitInNetwork() bool {
+	m := a.message
+	return a.target != "" && !m.settled && !m.durable && !m.isLarge() && m.forebears == 0
+}
+
+// onlyAwaitsReceivers reports whether nothing but receivers that come and go can have held up a message in a network.
+func (w *world) onlyAwaitsReceivers(a *attempt, f fate, during span) bool {
+	lately := span{during.from - recoveryTakes, during.to}
+	if !f.relayed || !a.mayWaitInNetwork() || f.hasChoice || f.mayDecline || w.hasLargeMessages(lately) || w.hasNetworkFault(lately) {
+		return false
+	}
+	isEdited := func(r *route) bool {
+		return r.receiver == "" && (r.added.from > during.from && r.added.overlaps(during) || r.removed.overlaps(during))
+	}
+	isSlow := func(p path) bool {
+		end, exists := w.actors[p.last.second].(consuming)
+		isRefusal := func(x *arrival) bool { return x.consumer == p.last.second && x.answer != accept && x.overlaps(lately) }
+		return !exists || end.mayHoldUp(lately) || w.isInterrupted(paths{p}, lately) || slices.ContainsFunc(w.arrivals, isRefusal)
+	}
+	return !slices.ContainsFunc(w.routes, isEdited) && !slices.ContainsFunc(f.countingPaths(), isSlow)
+}
+
+// hasNetworkFault reports whether any node may have been unable to reach another during a period.
+func (w *world) hasNetworkFault(during span) bool {
+	for from := range w.settings {
+		for to := range w.settings {
+			if w.mayBeApart(from, to, during) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// shortestLimit returns the least of all route waits and timeouts.
+func (h *history) shortestLimit() time.Duration {
+	limit := never
+	for _, s := range h.settings {
+		limit = min(limit, s.routeWait, s.timeout)
+	}
+	for _, r := range h.routes {
+		if r.timeout > 0 {
+			limit = min(limit, r.timeout)
+		}
+	}
+	return limit
+}
+
+// keepsItsPlace reports whether a copy must arrive in order, although receivers have come and gone. Two causes of
+// one router remain: a message is tried again after its wait, and a fan-out is routed again after its other copies.
+func (w *world) keepsItsPlace(x *arrival, f fate, during span) bool {
+	a := x.message.attempts[0]
+	if !w.onlyAwaitsReceivers(a, f, during) || (a.message.isTriedAgain() && during.to-during.from >= w.shortestLimit()) {
+		return false
+	}
+	ways := f.countingPaths()
+	return !slices.ContainsFunc(ways, func(left path) bool {
+		isBeside := func(p path) bool {
+			return p.place != left.place && p.place != x.place && p.leaves(left.last.first)
+		}
+		return w.hasLeft(left.place, during) && slices.ContainsFunc(ways, isBeside)
+	})
+}
+
+// mayPassWaiting reports whether a message may have passed an earlier one that was handed back. Later routers
+// cannot hand back a message that is pre-settled or streamed.
+func (w *world) mayPassWaiting(ahead *message, x *arrival) bool {
+	f := w.fateUntil(x.message, x.from)
+	return (ahead.settled || ahead.isStreamed()) && f.relayed && (f.mayMiss || f.changed)
+}
+
+// checkWaited checks that a message which a network has given up for lack of a receiver has had its whole wait.
+func (w *world) checkWaited(a *attempt) {
+	m := a.message
+	isNotFound := a.outcome == wire.Rejected && a.condition == wire.CondNotFound
+	if (!isNotFound && a.outcome != wire.Released) || len(m.arrivals) > 0 {
+		return
+	}
+	f := w.fateOf(a, a.to)
+	if !w.onlyAwaitsReceivers(a, f, a.span) {
+		return
+	}
+	wait := w.shortestLimit()
+	// Once a wait for a receiver that has left was in vain, later messages do not wait.
+	followsFailure := slices.ContainsFunc(w.messages[:m.serial], func(earlier *message) bool {
+		return slices.ContainsFunc(earlier.attempts, func(b *attempt) bool { return b.outcome != wire.Accepted && b.from <= a.to-wait })
+	})
+	if a.to-a.from < wait && (isNotFound || !followsFailure) {
+		w.violate(likeOneRouter, "no wait", m, "was %v after %v, although it may wait for %v", a.outcome, a.to-a.from, wait)
+	}
+}
