@@ -116,6 +116,7 @@ type severity int
 
 const (
 	severityAccepted severity = iota
+	severityBounced           // nobody has missed the message, so this must not hide why another copy has failed
 	severityFailed
 	severityModified
 	severityFull
@@ -136,6 +137,8 @@ func (c *Copy) severity() severity {
 		return severityRejected
 	case c.cause == cause.Modified:
 		return severityModified
+	case c.cause == cause.Bounced:
+		return severityBounced
 	case o.Kind != wire.Accepted:
 		return severityFailed
 	}
