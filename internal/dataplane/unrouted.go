@@ -62,12 +62,13 @@ func (x *routeWait) noteUnmatched(generation uint64) { x.unmatched = generation 
 // holdForReceiver holds a message that has no receiver, if the message may wait, and reports
 // whether it did. A held message comes here again at each recheck.
 func (l *inboundLink) holdForReceiver(d *delivery, p *plan) bool {
+	goesBack := d.mayGoBack() && !p.selective && !l.letsOthersPass(d) && !l.isForTemporaryQueue(d)
 	switch until := d.unroutedSince() + int64(l.routeWait()); {
 	case l.holdReply(d, p):
 		return true
 	case l.link == nil:
 		return false // The sender is an adapter, or has left.
-	case l.conn.clock() >= until:
+	case l.conn.clock() >= until && !goesBack: // The previous router's wait is the one that counts.
 		return false
 	case d.isRoutedAsDeadLetter():
 		return false // At an earlier router, the failed message's sender waits for this outcome.
@@ -80,7 +81,7 @@ func (l *inboundLink) holdForReceiver(d *delivery, p *plan) bool {
 	case !l.mayAwaitRoute(d, p):
 		return false
 	}
-	if d.mayGoBack() && !p.selective && !l.letsOthersPass(d) {
+	if goesBack {
 		l.handBackUnrouted(d, p)
 		return true
 	}
