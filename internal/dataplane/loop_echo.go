@@ -85,9 +85,18 @@ func (d *delivery) hasPassed(to dialledHop) bool {
 		if !bytes.Contains(d.annotationSections(), bytesOf(id)) { // This test is much cheaper.
 			return false
 		}
-		name := cmp.Or(to.hop.Name, d.extras().naming.onward, view(d.link.wholeAddress(d)))
+		name := cmp.Or(to.hop.Name, d.nameAtBareHost())
 		return d.wasRoutedAt(id, name) && (len(*ids) == 1 || d.conn.node.cluster.isShared(name))
 	})
+}
+
+// nameAtBareHost returns the name by which a router that has had the message routes it, if the route gives none. A
+// target that has decided here is the target of the copy's link, and decides there too.
+func (d *delivery) nameAtBareHost() string {
+	if x := &d.extras().naming; x.onward != "" && !x.byTarget {
+		return x.onward
+	}
+	return view(d.link.wholeAddress(d))
 }
 
 // noteNodeID records the id with which the peer has answered a dial. The caller holds the lock.
