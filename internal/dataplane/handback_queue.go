@@ -168,6 +168,9 @@ func (q *sendQueue) mustLeave(c *Copy, at int64) bool {
 		c.state = copySent
 		c.end(endOfWait(lack))
 		return true
+	case at >= max(c.expires, q.waitEnds(c)+q.offers.offerTime()) && !c.delivery.wantsNoOutcome():
+		c.timeOut(at) // It is behind a message for another address, which may wait for ever.
+		return true
 	case mayMove && c.extras().hasMoved:
 		c.extra.forgetTried()
 		if !c.hasAlternative() {
@@ -226,9 +229,11 @@ func (x *offers) noteOffered() {
 	if x.step == pausing {
 		x.step = offering
 		x.offeredAt = now()
-		x.stepEnds = x.offeredAt + max(int64(minOfferTime), 2*x.roundTrip)
+		x.stepEnds = x.offeredAt + x.offerTime()
 	}
 }
+
+func (x *offers) offerTime() int64 { return max(int64(minOfferTime), 2*x.roundTrip) }
 
 // resumes reports whether the next copy ends the next router's fence. The caller holds the lock.
 func (q *sendQueue) resumes() bool { return q.is(health.HandedBack) && q.offers.step == pausing }
