@@ -74,7 +74,6 @@ func (h *history) mayBeApart(from, to string, during span) bool {
 
 // mayHaveBounced reports whether a copy was made for an echo, and its message was then routed again. That happens
 // until a router has learned the node ids of its hop.
-func (w *world) mayHaveBounced(m *message, f fate, during span) bool {
-	isBounce := func(c crossing) bool { return c.cause == "loop" }
-	return f.leadsBack && (slices.ContainsFunc(w.net.crossingsOf(m), isBounce) || (f.hasChoice && w.net.wasConnecting(during)))
+func (w *world) mayHaveBounced(f fate, during span) bool {
+	return f.leadsBack && (w.net.hasBounce(during) || (f.hasChoice && w.net.wasConnecting(during)))
 }

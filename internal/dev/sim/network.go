@@ -32,6 +32,7 @@ type network struct {
 	// breaks of the connections that nodes have dialled, keyed by the dialling end
 	breaks     map[*socket]linkBreak
 	nodes      map[string]time.Duration // the delay of each node; connections between two nodes get wiretaps
+	bounces    []span                   // the transfers between nodes that were refused as loops
 	handshakes []span                   // when connections between nodes were being opened
 	crossings  map[string][]*crossing   // keyed by message id
 }
@@ -177,6 +178,13 @@ func (n *network) wasConnecting(during span) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.ContainsFunc(n.handshakes, during.overlaps)
+}
+
+// hasBounce reports whether a node has refused another's transfer as a loop during a period.
+func (n *network) hasBounce(during span) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.ContainsFunc(n.bounces, during.overlaps)
 }
 
 // crossingsOf returns the transfers of a message between nodes.

@@ -16,7 +16,6 @@ type crossing struct {
 	span    // until its outcome, or until the sending node gave up; it ends with never without either
 	id      string
 	outcome wire.StateKind // a pre-settled transfer counts as accepted
-	cause   string         // what the answering node has said of a failure
 }
 
 // mayHaveFailedBy reports whether the sending node may have considered the transfer failed by time
@@ -171,8 +170,12 @@ func (t *wiretap) readDisposition(channel uint16, d *wire.Disposition) {
 		}
 		c.to = t.net.now()
 		if isAnswer {
-			c.outcome, c.cause = readAnswer(d.State)
-			t.net.log("%s answers %s of %s: %v %s", t.first, c.id, t.second, c.outcome, c.cause)
+			outcome, why := readAnswer(d.State)
+			c.outcome = outcome
+			if why == "loop" {
+				t.net.bounces = append(t.net.bounces, c.span)
+			}
+			t.net.log("%s answers %s of %s: %v %s", t.first, c.id, t.second, outcome, why)
 		} else { // It has not read an answer that may be on its way.
 			c.outcome = wire.StateNone
 			delete(sender.crossings, numbered{channel, id})
