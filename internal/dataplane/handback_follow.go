@@ -23,10 +23,14 @@ func (c *Copy) standsInForReceiver() bool {
 	return (p.hasFallback || p.hasDefaultHop) && !p.hasOwnReceivers && c.leadsToRouter()
 }
 
-// isAwaitedHere reports whether the next router has no receiver for the copy, and one has attached at this router.
-// The caller has the copy.
+// isAwaitedHere reports whether a receiver has attached at this router, while the next one has none for the copy, or
+// may turn out to have had the message. The caller has the copy.
 func (c *Copy) isAwaitedHere() bool {
-	return c.outlook().gainsReceiver && c.standsInForReceiver() && c.queue.is(health.HandedBack)
+	if !c.outlook().gainsReceiver || !c.isDialled() {
+		return false
+	}
+	mayBeEcho := c.delivery.link.handBack.takesBack && c.queue.peer.isBeingDialled()
+	return mayBeEcho || (c.standsInForReceiver() && c.queue.is(health.HandedBack))
 }
 
 // mayComeBackFirst reports whether a sent copy may yet be handed back, for a receiver that has attached here. The

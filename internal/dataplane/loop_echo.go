@@ -48,6 +48,8 @@ func (l *inboundLink) withoutEchoes(d *delivery, p *plan) *plan {
 	for _, to := range p.dialledHops {
 		if d.hasBounced(to.hop) || d.hasPassed(to) {
 			echoes = append(echoes, to.hop.Key)
+		} else if !p.hasOwnReceivers && to.peer.isBeingDialled() {
+			l.plans.mayFollowReceiver = true // See isAwaitedHere.
 		}
 	}
 	if len(echoes) == 0 || p.hidden != nil || d.extras().durable.plan != nil || d.isCarried() {
@@ -98,6 +100,9 @@ func (d *delivery) nameAtBareHost() string {
 	}
 	return view(d.link.wholeAddress(d))
 }
+
+// isBeingDialled reports whether the peer has neither answered nor failed yet, so that its node id may be unknown.
+func (p *peer) isBeingDialled() bool { return !p.up.Load() && !p.down.Load() }
 
 // noteNodeID records the id with which the peer has answered a dial. The caller holds the lock.
 func (p *peer) noteNodeID(id string) {
