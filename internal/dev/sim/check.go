@@ -45,6 +45,7 @@ func (w *world) violate(promise, part string, m *message, format string, args ..
 // check verifies the history against the promises. recovery.go checks the last promise, noTrace.
 func (w *world) check() {
 	w.collectBreaks()
+	w.handshakes, w.bounces = w.net.firstContacts()
 	for _, n := range w.nodes {
 		n.noteAcknowledgements()
 	}
@@ -271,7 +272,7 @@ func (w *world) mayBeOvertaken(x *arrival) bool {
 	ways := f.paths.to(x.place)
 	isRetry := slices.ContainsFunc(x.message.arrivals, func(e *arrival) bool { return e != x && (e.answer != accept || e.place == x.place) })
 	switch {
-	case x.isLetter(), len(ways) > 1, isRetry, len(x.message.attempts) > 1, w.mayHaveBounced(f, since):
+	case x.isLetter(), len(ways) > 1, isRetry, len(x.message.attempts) > 1, w.mayHaveBounced(x.message, f, since):
 		return true
 	case w.keepsItsPlace(x, f, since):
 		return false

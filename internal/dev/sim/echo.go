@@ -3,6 +3,8 @@ package sim
 import (
 	"slices"
 	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // A route to a router that has routed the message by the same name is an echo. Its own router leaves it out. If
@@ -49,7 +51,10 @@ func (f *flight) readEcho(at position, r *route, host string, there fate) fate {
 	echo := fate{void: true, waived: !r.fallback || at.excuse.isGiven, leadsBack: true, mayMiss: r.fallback}
 	// The copy is made, and may wait, if its router has not reached the host yet, or is the host.
 	lately := span{f.from - recoveryTakes, f.to}
-	echo.mayLoop = host == at.node || f.mayBeApart(at.node, host, lately)
+	isSlowToOpen := func(x linkBreak) bool {
+		return x.between == between{at.node, host} && x.to-x.from >= stuckAfter && x.overlaps(f.span)
+	}
+	echo.mayLoop = host == at.node || f.mayBeApart(at.node, host, lately) || slices.ContainsFunc(f.handshakes, isSlowToOpen)
 	return there.or(echo)
 }
 
@@ -74,6 +79,8 @@ func (h *history) mayBeApart(from, to string, during span) bool {
 
 // mayHaveBounced reports whether a copy was made for an echo, and its message was then routed again. That happens
 // until a router has learned the node ids of its hop.
-func (w *world) mayHaveBounced(f fate, during span) bool {
-	return f.leadsBack && (w.net.hasBounce(during) || (f.hasChoice && w.net.wasConnecting(during)))
+func (w *world) mayHaveBounced(m *message, f fate, during span) bool {
+	isOpening := slices.ContainsFunc(w.handshakes, func(x linkBreak) bool { return x.overlaps(during) })
+	hasFailed := slices.ContainsFunc(w.net.crossingsOf(m), func(c crossing) bool { return c.outcome == wire.Modified })
+	return f.leadsBack && (slices.ContainsFunc(w.bounces, during.overlaps) || (isOpening && (f.hasChoice || hasFailed)))
 }

@@ -14,16 +14,18 @@ import (
 // history is all that the checker knows: what the operator did, and what the clients and brokers
 // saw. Times count from the start of the run. Events with the same time have no known order.
 type history struct {
-	settings map[string]*settings // keyed by node
-	routes   []*route
-	messages []*message
-	arrivals []*arrival // oldest first
-	pulls    []*pull
-	silences []*silence
-	faults   []*fault // faults other than silences and stops
-	gaps     []gapNotice
-	breaks   []linkBreak
-	edits    []time.Duration // when a drain, a source or the match mode changed
+	settings   map[string]*settings // keyed by node
+	routes     []*route
+	messages   []*message
+	arrivals   []*arrival // oldest first
+	pulls      []*pull
+	silences   []*silence
+	faults     []*fault // faults other than silences and stops
+	gaps       []gapNotice
+	breaks     []linkBreak
+	handshakes []linkBreak // see network.handshakes
+	bounces    []span
+	edits      []time.Duration // when a drain, a source or the match mode changed
 
 	fates map[question]fate // the model's cached results
 	legs  map[leg]*leg

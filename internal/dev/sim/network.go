@@ -33,7 +33,7 @@ type network struct {
 	breaks     map[*socket]linkBreak
 	nodes      map[string]time.Duration // the delay of each node; connections between two nodes get wiretaps
 	bounces    []span                   // the transfers between nodes that were refused as loops
-	handshakes []span                   // when connections between nodes were being opened
+	handshakes []linkBreak              // when connections between nodes were being opened
 	crossings  map[string][]*crossing   // keyed by message id
 }
 
@@ -103,7 +103,7 @@ func (n *network) dial(from, to string, toHop bool) (*socket, error) {
 	}
 	_, isFromNode := n.nodes[from]
 	if _, isToNode := n.nodes[to]; isFromNode && isToNode {
-		n.handshakes = append(n.handshakes, span{n.now(), n.now() + 4*max(n.nodes[from], n.nodes[to])})
+		n.handshakes = append(n.handshakes, linkBreak{between{from, to}, span{n.now(), n.now() + 4*max(n.nodes[from], n.nodes[to])}})
 		near.tap, far.tap = n.newWiretaps(from, to)
 	}
 	n.dialled = append(n.dialled, near)
@@ -173,18 +173,11 @@ func (n *network) setNode(name string, delay time.Duration) {
 	n.nodes[name] = delay
 }
 
-// wasConnecting reports whether a connection between two nodes was being opened during a period.
-func (n *network) wasConnecting(during span) bool {
+// firstContacts returns when nodes were opening connections to each other, and when they refused loops.
+func (n *network) firstContacts() (handshakes []linkBreak, bounces []span) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return slices.ContainsFunc(n.handshakes, during.overlaps)
-}
-
-// hasBounce reports whether a node has refused another's transfer as a loop during a period.
-func (n *network) hasBounce(during span) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return slices.ContainsFunc(n.bounces, during.overlaps)
+	return slices.Clone(n.handshakes), slices.Clone(n.bounces)
 }
 
 // crossingsOf returns the transfers of a message between nodes.
