@@ -118,10 +118,13 @@ func (d *delivery) outcomeForStore(why cause.Cause, rejection Outcome) Outcome {
 	return o
 }
 
-// isOnlyRequired reports whether all other copies of the message are optional.
+// isOnlyRequired reports whether all other copies of the message are optional, or were left out as loops. The caller
+// holds the lock.
 func (d *delivery) isOnlyRequired(c *Copy) bool {
 	for i := range d.copies {
-		if other := &d.copies[i]; other != c && other.role != roleOptional && other.role != roleFailed {
+		other := &d.copies[i]
+		isLeftOut := other.ended && other.cause == cause.LoopAhead && d.stream == nil
+		if other != c && other.role != roleOptional && other.role != roleFailed && !isLeftOut {
 			return false
 		}
 	}
