@@ -148,7 +148,8 @@ func (c *Copy) severity() severity {
 // countedCopies yields the copies whose outcomes are combined. It does not read the outcomes of the
 // other copies, which another goroutine may still write.
 func (d *delivery) countedCopies(yield func(*Copy) bool) {
-	onlyLoops := !d.isTranslatedHere()
+	earlier := d.extras().pull.history
+	onlyLoops := !d.isTranslatedHere() && (earlier == nil || !earlier.taken)
 	for i := 0; i < len(d.copies) && onlyLoops; i++ {
 		onlyLoops = !d.copies[i].counts() || d.copies[i].cause == cause.LoopAhead
 	}
