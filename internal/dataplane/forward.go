@@ -101,6 +101,8 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 		return c.dispatch(l, d, p, b)
 
 	// No required receiver would get the message now.
+	case l.isEcho(d, p) && c.claimsRouter(): // It is not missed here: this router has served its routes before.
+		l.rejectEcho(d, p)
 	case l.endIfExcused(d, p):
 		// Receivers at an earlier router have taken the message.
 	case l.holdForLostRouter(d, p):
@@ -149,7 +151,7 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 	}
 	switch {
 	// These messages cannot go where the plan leads, and get no copy at all.
-	case d.extras().loop.returned && l.wasRouted(&d.Message, p.addressOf(&d.Message)):
+	case l.isEcho(d, p):
 		l.rejectEcho(d, p)
 	case d.isUnreadableFor(p):
 		c.rejectUnreadable(l, d, p)

@@ -106,7 +106,7 @@ func (l *inboundLink) rejectEcho(d *delivery, p *plan) {
 	const text = "routing loop: this router has already routed the message by this address"
 	state := cause.Rejection(cause.CondLoop, text)
 	if l.kind == senderLink && l.conn.claimsRouter() {
-		state = cause.Echo{Router: l.conn.node.id, Member: l.routedBy(&d.Message, p.addressOf(&d.Message))}.Rejection(text)
+		state = cause.Echo{Router: l.conn.node.id, Member: l.routedBy(&d.Message, l.routedName(d, p))}.Rejection(text)
 	}
 	d.fail(cause.Loop, state)
 }

@@ -55,7 +55,7 @@ func (l *inboundLink) withoutEchoes(d *delivery, p *plan) *plan {
 	if len(echoes) == 0 || p.hidden != nil || d.extras().durable.plan != nil || d.isCarried() {
 		return p
 	}
-	if d.extras().loop.returned && l.wasRouted(&d.Message, p.addressOf(&d.Message)) {
+	if l.isEcho(d, p) {
 		return p // The message is an echo itself, and bounces.
 	}
 	c := l.conn
@@ -70,6 +70,16 @@ func (l *inboundLink) withoutEchoes(d *delivery, p *plan) *plan {
 	x.plan.whole = p
 	l.plans.echo = x
 	return x.plan
+}
+
+// isEcho reports whether this router has routed the message by the address of the plan before.
+func (l *inboundLink) isEcho(d *delivery, p *plan) bool {
+	return d.extras().loop.returned && l.wasRouted(&d.Message, l.routedName(d, p))
+}
+
+// routedName returns the address of the plan, or the message's if no route has matched.
+func (l *inboundLink) routedName(d *delivery, p *plan) string {
+	return cmp.Or(p.addressOf(&d.Message), view(l.wholeAddress(d)))
 }
 
 func (d *delivery) hasBounced(hop *routetable.Hop) bool {
