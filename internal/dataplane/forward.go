@@ -104,7 +104,7 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 	case l.isEcho(d, p) && c.claimsRouter(): // It is not missed here: this router has served its routes before.
 		l.rejectEcho(d, p)
 	case l.endIfExcused(d, p):
-		// Receivers at an earlier router have taken the message.
+		// Receivers have taken the message, and its other routes only lead back.
 	case l.holdForLostRouter(d, p):
 		// The message waits for a subscriber to return.
 	case l.holdForReceiver(d, p):

@@ -161,12 +161,18 @@ func (c *Copy) isExcused() bool {
 	return (p.hasOwnReceivers || c.delivery.extras().loop.isExcused) && p.groups[c.group].pattern == "*"
 }
 
-// endIfExcused ends a message that only leads back, if its copy at the previous router is excused. It reports
-// whether it did. The caller holds the lock.
+// endIfExcused ends a message that only leads back, if receivers have taken it: here before a bounce, or at the
+// router that has excused its copy. It reports whether it did. The caller holds the lock.
 func (l *inboundLink) endIfExcused(d *delivery, p *plan) bool {
-	if p.problem.echo == "" || p.problem.unmatchedName != "" || !d.extras().loop.isExcused {
+	switch earlier := d.extras().pull.history; {
+	case p.problem.echo == "", p.problem.unmatchedName != "":
+		return false
+	case earlier != nil && earlier.taken && !earlier.owed:
+		d.accept()
+	case d.extras().loop.isExcused:
+		d.giveUp(cause.Loop, outcomeOf(cause.Loop, cause.Rejection(cause.CondLoop, l.noRouteText(d, p))))
+	default:
 		return false
 	}
-	d.giveUp(cause.Loop, outcomeOf(cause.Loop, cause.Rejection(cause.CondLoop, l.noRouteText(d, p))))
 	return true
 }
