@@ -202,6 +202,9 @@ func (c *Copy) mayGoBack() bool {
 func (q *sendQueue) waitEnds(c *Copy) int64 {
 	d := c.delivery
 	from := max(d.receivedAt, q.offers.since)
+	if d.extras().unrouted.hasAwaitedWorkers { // Its wait has begun at this router.
+		from = d.unroutedSince()
+	}
 	if d.link == nil {
 		return from + int64(q.node.options.RouteWait)
 	}

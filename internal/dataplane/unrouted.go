@@ -33,9 +33,10 @@ import (
 
 // unroutedState is what a message remembers of its search for a receiver.
 type unroutedState struct {
-	orphanedAt   int64 // when the receiver that it was queued for left, or 0
-	isCounted    bool  // the statistics have counted it as unrouted
-	isUnreadable bool  // a predicate has needed a property that cannot be read
+	orphanedAt        int64 // when the receiver that it was queued for left, or 0
+	isCounted         bool  // the statistics have counted it as unrouted
+	hasAwaitedWorkers bool  // see unrouted_workers.go
+	isUnreadable      bool  // a predicate has needed a property that cannot be read
 }
 
 // wasOrphaned reports whether the message was queued for a receiver that has left.
@@ -44,6 +45,8 @@ func (x *unroutedState) wasOrphaned() bool { return x.orphanedAt != 0 }
 func (x *unroutedState) noteOrphaned(at int64) { x.orphanedAt = at }
 
 func (x *unroutedState) noteCounted() { x.isCounted = true }
+
+func (x *unroutedState) noteAwaitedWorkers() { x.hasAwaitedWorkers = true }
 
 func (x *unroutedState) noteUnreadable() { x.isUnreadable = true }
 

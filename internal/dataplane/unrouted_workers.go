@@ -30,6 +30,7 @@ func (l *inboundLink) holdForWorkers(d *delivery, p *plan) bool {
 	if !watch.HasAbsences() || !l.awaitsWorkers(d, p) {
 		return false
 	}
+	d.ensureExtras().unrouted.noteAwaitedWorkers()
 	switch {
 	case l.kind == sourceLink:
 		l.source().holdForReceiver(d)
