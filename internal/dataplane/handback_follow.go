@@ -36,8 +36,8 @@ func (c *Copy) isAwaitedHere() bool {
 // mayComeBackFirst reports whether a sent copy may yet be handed back, for a receiver that has attached here. The
 // caller holds the queue's lock.
 func (c *Copy) mayComeBackFirst(at int64) bool {
-	isYoung := at-c.delivery.receivedAt < int64(comeBackTime)
-	return c.state == copySent && c.outlook().gainsReceiver && c.standsInForReceiver() && isYoung
+	isAwaited := c.state == copySent && c.outlook().gainsReceiver && c.standsInForReceiver()
+	return isAwaited && at-c.extra.displacedAt < int64(comeBackTime)
 }
 
 // awaitedBeforeLeaving reports whether the waiting copies have to stay, since earlier ones may be handed back. It then
