@@ -140,12 +140,12 @@ func (d *delivery) reasonedRelease(o Outcome) *wire.State {
 		x.isFenced.Store(true)
 	}
 	for c := range d.countedCopies {
-		switch hop := masked(c.Hop().Text); why {
-		case cause.Late:
-			return cause.ReleasedFor(fmt.Sprintf("%s did not take the message within %v", hop, c.plannedTarget().timeout))
-		case cause.Released:
-			return cause.ReleasedFor(hop + " has released the message")
+		if why == cause.Late && c.cause == cause.Late {
+			return cause.ReleasedFor(fmt.Sprintf("%s did not take the message within %v", masked(c.Hop().Text), c.plannedTarget().timeout))
 		}
+	}
+	if why == cause.Released {
+		return cause.ReleasedFor("a receiver at " + d.conn.node.name + " has released it")
 	}
 	if o.State.Error == nil {
 		return cause.ReleasedFor(why.Rule().Text)

@@ -1,6 +1,7 @@
 package dataplane_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -209,6 +210,32 @@ func TestEachOfManyNamesWaitsByItself(t *testing.T) {
 		pass(3 * time.Second)
 		for i := names - 1; i >= 0; i -= 7 {
 			senders[i].wantAcceptedAtOnce(sent[i])
+		}
+	})
+}
+
+func TestAMessageFailsInTimeBehindOneThatWaitsForEver(t *testing.T) {
+	for _, entry := range []string{"east", "hub"} {
+		t.Run("a store at "+entry, func(t *testing.T) {
+			eachHub(t, []string{toWest}, func(t *testing.T, n *network) {
+				n.routers[entry].shovel(jobAddress).putNumbers(3, false)
+				pass(time.Second)
+				wantText(t, n.fail().Description, "(at west, by way of hub)")
+			})
+		})
+	}
+}
+
+func TestARouterThatStopsReleasesWhatWasHandedBack(t *testing.T) {
+	eachHub(t, []string{toWest}, func(t *testing.T, n *network) {
+		n.send(0)
+		pass(time.Second + 18*n.delay)
+		began := time.Now()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		n.near.node.Stop(ctx)
+		if told := n.fate().told; time.Since(began) > 3*time.Second || told[0] != "released" {
+			t.Errorf("after %v, the sender was told %v", time.Since(began), told)
 		}
 	})
 }
