@@ -151,7 +151,7 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 	}
 	switch {
 	// These messages cannot go where the plan leads, and get no copy at all.
-	case l.isEcho(d, p):
+	case d.extra != nil && l.isEcho(d, p):
 		l.rejectEcho(d, p)
 	case d.isUnreadableFor(p):
 		c.rejectUnreadable(l, d, p)
@@ -194,7 +194,7 @@ func (c *conn) copyToHops(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 		l.handBack.lack.end()
 	}
 	if l.isRouted(p) && !lacksReceiver {
-		l.plans.noteRouted(cmp.Or(p.whole, p), &d.Message)
+		l.plans.noteRouted(p, &d.Message)
 	}
 	if c.isReaderBatch(b) && !c.reader.delivering.Load() { // Held messages must not overtake this batch.
 		c.reader.delivering.Store(true)

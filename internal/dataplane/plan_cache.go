@@ -55,6 +55,9 @@ func (l *inboundLink) handleTableChange(s *routetable.Snapshot) {
 
 // noteRouted records the plan of a message that was just looked up and is routed.
 func (c *planCache) noteRouted(p *plan, m *Message) {
+	if p.whole != nil { // The link's next message may have other echoes.
+		p = p.whole
+	}
 	c.changed = p != c.last
 	c.last = p
 	if c.changed && (p.hasFallback || p.hasDefaultHop) {
