@@ -136,7 +136,7 @@ func TestOutcomesComeBackThroughAChain(t *testing.T) {
 	}
 }
 
-// A loop of two ends with the error of a loop, and a way out of the loop is enough.
+// A loop of two ends as if it had no receiver, and a way out of the loop is enough.
 func TestALoopOfTwo(t *testing.T) {
 	t.Parallel()
 	out := listenRaw(t, nil)
@@ -146,7 +146,7 @@ func TestALoopOfTwo(t *testing.T) {
 	second.ctl(t, "add", "OUT", first.url())
 	second.ctl(t, "add", "OUT", out.url(""))
 	s := newRawSender(t, first.addr, nil)
-	for to, want := range map[string]string{"ROUND": "rejected fingerpost:loop", "OUT": "accepted"} {
+	for to, want := range map[string]string{"ROUND": "rejected amqp:not-found", "OUT": "accepted"} {
 		if o := s.deliver(t, messageOf(batchOf{to: to, id: "m", sizes: []int{1}}, 0)); o.String() != want {
 			t.Errorf("%s: got %v (%v), want %s", to, o, o.value, want)
 		}

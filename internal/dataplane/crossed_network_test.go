@@ -51,6 +51,7 @@ var (
 		{name: "service-named", tables: hubWith([]string{toWest + "/" + jobAddress}, upToHub), receivers: onlyWest, entries: anywhere},
 		{name: "fan-out", tables: hubWith([]string{toEast, toWest}, upToHub), receivers: bothSites, entries: []string{"hub"}},
 		{name: "fan-out-by-name", tables: hubWith([]string{toEast, toWest}, toHubByName), receivers: bothSites, entries: []string{"east", "hub"}},
+		{name: "fan-out-by-wildcard", tables: hubWith([]string{"* --> @east", "* --> @west"}, "* --> @hub"), receivers: bothSites, entries: []string{"east"}},
 		{
 			name: "fan-out-cluster", tables: hubWith([]string{toEast, toWest}, toHubByName), receivers: bothSites,
 			entries: []string{"east", "hub"}, isCluster: true,

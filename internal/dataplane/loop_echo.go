@@ -158,7 +158,12 @@ func (c *Copy) isBounce() bool {
 // * --> amqp://hub could not send to its own receivers. Any holder of the copy may call it.
 func (c *Copy) isExcused() bool {
 	p := c.plan()
-	return p.hasDefaultHop && (p.hasOwnReceivers || c.delivery.extras().loop.isExcused) && p.groups[c.group].pattern == "*"
+	if !p.hasDefaultHop {
+		return false
+	}
+	// The excuse goes round a ring, but a router that fans out means each of its routes.
+	isPassedOn := c.delivery.extras().loop.isExcused && p.whole == nil && p.maxCopies == 1
+	return (p.hasOwnReceivers || isPassedOn) && p.groups[c.group].pattern == "*"
 }
 
 // endIfExcused ends a message that only leads back, if receivers have taken it: here before a bounce, or at the
