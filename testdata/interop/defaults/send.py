@@ -83,7 +83,12 @@ def send_by_route(url: str, address: str, body: str) -> str:
     return send_by_messenger(url, address, body, "in")
 
 
-APIS = {"blocking": send_blocking, "events": send_with_events, "messenger": send_by_messenger, "routed": send_by_route}
+APIS = {
+    "blocking": send_blocking,
+    "events": send_with_events,
+    "messenger": send_by_messenger,
+    "routed": send_by_route,
+}
 
 if __name__ == "__main__":
     print(APIS[sys.argv[1]](*sys.argv[2:]))
