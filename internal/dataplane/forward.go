@@ -58,7 +58,7 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 	isExpired := d.expiresAt != 0 && d.isExpired(c.clock())
 	switch {
 	case l.held.blocks && !isExpired && l.mayHold(d): // It must wait whatever its plan is.
-		l.hold(heldMessage{delivery: d, why: heldInOrder})
+		l.holdInOrder(d)
 		return false
 	case l.kind == managementLink:
 		return c.handleRequest(d, b)
@@ -81,7 +81,7 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 		}
 		d.fail(cause.Expired, nil)
 	case l.held.watched && l.wouldOvertake(b) && l.mayHold(d):
-		l.hold(heldMessage{delivery: d, why: heldInOrder})
+		l.holdInOrder(d)
 	case (isTableNew || l.held.watched) && l.holdBehindBacklog(d, whole, b):
 		// The link's earlier messages follow an edit first.
 	case l.held.watched && d.extras().unrouted.wasOrphaned() && whole.hasLostReceiver():

@@ -24,13 +24,15 @@ func (c *Copy) standsInForReceiver() bool {
 }
 
 // isAwaitedHere reports whether a receiver has attached at this router, while the next one has none for the copy, or
-// may turn out to have had the message. The caller has the copy.
+// has not seen it and may only lead back. The caller has the copy.
 func (c *Copy) isAwaitedHere() bool {
 	if !c.outlook().gainsReceiver || !c.isDialled() {
 		return false
 	}
-	mayBeEcho := c.delivery.link.handBack.takesBack && c.queue.peer.isBeingDialled()
-	return mayBeEcho || (c.standsInForReceiver() && c.queue.is(health.HandedBack))
+	if c.queue.peer.isBeingDialled() {
+		return c.delivery.link.handBack.takesBack || c.plan().hasDefaultHop
+	}
+	return c.standsInForReceiver() && (c.state != copySent || c.queue.is(health.HandedBack))
 }
 
 // mayComeBackFirst reports whether a sent copy may yet be handed back, for a receiver that has attached here. The

@@ -161,9 +161,11 @@ func (c *Copy) isExcused() bool {
 	if !p.hasDefaultHop {
 		return false
 	}
+	d := c.delivery
+	entersHere := d.link != nil && !d.link.handBack.readsReasons
 	// The excuse goes round a ring, but a router that fans out means each of its routes.
-	isPassedOn := c.delivery.extras().loop.isExcused && p.whole == nil && p.maxCopies == 1
-	return (p.hasOwnReceivers || isPassedOn) && p.groups[c.group].pattern == "*"
+	isPassedOn := d.extras().loop.isExcused && p.whole == nil && p.maxCopies == 1
+	return (p.hasOwnReceivers || (p.hasOwnSelectors && entersHere) || isPassedOn) && p.groups[c.group].pattern == "*"
 }
 
 // endIfExcused ends a message that only leads back, if receivers have taken it: here before a bounce, or at the

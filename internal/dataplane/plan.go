@@ -107,6 +107,7 @@ type plan struct {
 	whole           *plan // set only if the plan leaves echoes out: see loop_echo.go
 	skipsOptional   bool  // the plan leaves the optional routes out: see optional.go
 	hasOwnReceivers bool  // a name has required receivers of its own
+	hasOwnSelectors bool  // a name has receivers whose selectors may have declined the message
 	hasDefaultHop   bool  // a route with the pattern * leads to a dialled hop
 
 	hidden *routetable.Snapshot // set only if a link route hides the plan's routes: see hiddenPlan

@@ -130,12 +130,15 @@ func (b *planner) addChoice(group *reach, t *planTarget, found reach) {
 	group.addAlternative(found)
 }
 
+const ownSelectors = routetable.SelectiveCopy | routetable.SelectiveCompeting
+
 // sumUp returns the reach of the present lookup.
 func (b *planner) sumUp(x *legs) reach {
 	sum := x.configured
 	b.plan.hasOwnReceivers = b.plan.hasOwnReceivers || x.own.kind == reachesHop
+	b.plan.hasOwnSelectors = b.plan.hasOwnSelectors || b.under.selective&ownSelectors != 0
 	if x.hasAlias {
-		hasOnlySubscribers := b.under.selective&(routetable.SelectiveCopy|routetable.SelectiveCompeting) == routetable.SelectiveCopy
+		hasOnlySubscribers := b.under.selective&ownSelectors == routetable.SelectiveCopy
 		if x.own.kind == reachesNothing && hasOnlySubscribers {
 			x.own.kind = needsNothing // The name's own subscribers decline the message.
 		}

@@ -70,8 +70,9 @@ func (b *planner) resolveEcho(t *planTarget, r *routetable.Route) reach {
 		return reach{}
 	}
 	b.plan.noteEcho(problem.OfRoute(r.Pattern, r.Address).Name)
-	b.plan.declined |= b.under.selective
-	if isDeclinedByAll := b.under.selective != 0 && b.under.selective&routetable.SelectiveCompeting == 0; r.Fallback && !isDeclinedByAll {
+	declined := b.under.selective & ownSelectors
+	b.plan.declined |= declined
+	if r.Fallback && declined != routetable.SelectiveCopy {
 		return reach{}
 	}
 	return reach{kind: needsNothing}

@@ -45,6 +45,14 @@ func (l *inboundLink) holdForWorkers(d *delivery, p *plan) bool {
 	return true
 }
 
+// holdInOrder holds a message behind the link's earlier ones. It shares their wait for workers.
+func (l *inboundLink) holdInOrder(d *delivery) {
+	if held := l.held.messages; len(held) > 0 && held[0].why == heldForWorkers {
+		d.ensureExtras().unrouted.noteAwaitedWorkers()
+	}
+	l.hold(heldMessage{delivery: d, why: heldInOrder})
+}
+
 func (l *inboundLink) awaitsWorkers(d *delivery, p *plan) bool {
 	n := l.conn.node
 	wait := l.routeWait()

@@ -104,7 +104,7 @@ func (w *world) checkAnswered(a *attempt) {
 	if end-a.from <= allowed {
 		return
 	}
-	busy := slices.Concat(w.changes(), w.workOn(w.fateOf(a, end)), w.firstCrossings(a.message))
+	busy := slices.Concat(w.changes(), w.workOn(w.fateOf(a, end)), w.firstCrossings(a.message), w.waitsForCredit(a.message))
 	for _, x := range a.message.arrivals {
 		busy = append(busy, x.span)
 	}
@@ -142,6 +142,9 @@ func (w *world) patience(a *attempt) time.Duration {
 			wait = max(routeWait, w.longestTimeout()) + time.Second
 		}
 		wait += offersTake + w.roundTrips()
+		if w.mayAwaitWorkersAhead(a) {
+			wait += routeWait
+		}
 	}
 	if a.message.isStreamed() {
 		wait += 30 * time.Second

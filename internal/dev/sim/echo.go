@@ -11,7 +11,7 @@ import (
 // nothing else takes the message there, it has no receiver, and the previous router's copy has failed.
 //
 // There is one excuse. A copy that only leads back does not count, if it has come by routes with the pattern *
-// from a router at which the message has receivers of its own.
+// from a router at which the message has receivers of its own. Where it has entered, they may also decline it.
 
 // excuse is what a position holds for that rule.
 type excuse struct {

@@ -343,6 +343,8 @@ func (f *flight) deadLetter(at position, name string) fate {
 // lookUp routes a message by the first of some names that has a route, or else by a fallback route.
 func (f *flight) lookUp(at position, fallback bool, names ...string) fate {
 	names = slices.Compact(slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "" }))
+	hadOwnReceivers := at.excuse.hasOwnReceivers
+	mayHaveOwnReceivers := hadOwnReceivers
 	var result fate
 	var besideFallback map[string]int // the copies of optional routes where no required route matches
 	for _, name := range names {
@@ -353,6 +355,9 @@ func (f *flight) lookUp(at position, fallback bool, names ...string) fate {
 		tables := f.tables(at, name, fallback)
 		result.changed = result.changed || len(tables) > 1
 		for _, routes := range tables {
+			isOwn := func(r *route) bool { return isOwnReceiver(r) && (f.holds(r) || at.last == nil) }
+			at.excuse.hasOwnReceivers = hadOwnReceivers || slices.ContainsFunc(routes, isOwn)
+			mayHaveOwnReceivers = mayHaveOwnReceivers || at.excuse.hasOwnReceivers
 			taking := slices.DeleteFunc(slices.Clone(routes), func(r *route) bool { return !f.holds(r) })
 			sets := f.byMatchMode(at.node, name, taking)
 			result.hasChoice = result.hasChoice || len(sets) > 1
@@ -361,6 +366,9 @@ func (f *flight) lookUp(at position, fallback bool, names ...string) fate {
 				result = result.or(followed)
 				if !slices.ContainsFunc(used, isRequired) {
 					besideFallback = merge(besideFallback, followed.optional, larger)
+				}
+				if followed.void && followed.leadsBack { // The routes that decline it may be all that are left.
+					result = result.or(f.untaken(at, name, slices.DeleteFunc(slices.Clone(routes), f.holds)))
 				}
 				needsNobody := followed.waived || (followed.void && !f.isStrict(at))
 				if needsNobody && !followed.remote && strings.HasPrefix(name, "topic:") && !f.pulled && !at.isLetter {
@@ -379,6 +387,7 @@ func (f *flight) lookUp(at position, fallback bool, names ...string) fate {
 	if fallback {
 		return result.or(nowhere)
 	}
+	at.excuse.hasOwnReceivers = mayHaveOwnReceivers
 	byFallback := f.lookUp(at, true, names...)
 	byFallback.optional = merge(byFallback.optional, besideFallback, add)
 	return result.or(byFallback)
@@ -565,7 +574,6 @@ func (h *history) lifeOf(r *route) (added, removed span) {
 // its routes or on one.
 func (f *flight) follow(at position, name string, routes []*route) fate {
 	var branches []branch
-	at.excuse.hasOwnReceivers = at.excuse.hasOwnReceivers || slices.ContainsFunc(routes, isOwnReceiver)
 	fates := make([]fate, len(routes))
 	for _, r := range routes {
 		if r.namesNoSite() {

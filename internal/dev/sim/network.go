@@ -32,7 +32,7 @@ type network struct {
 	// breaks of the connections that nodes have dialled, keyed by the dialling end
 	breaks     map[*socket]linkBreak
 	nodes      map[string]time.Duration // the delay of each node; connections between two nodes get wiretaps
-	bounces    []span                   // the transfers between nodes that were refused as loops
+	bounces    []span                   // the transfers between nodes that were refused as echoes
 	handshakes []linkBreak              // when connections between nodes were being opened
 	crossings  map[string][]*crossing   // keyed by message id
 }
@@ -173,7 +173,7 @@ func (n *network) setNode(name string, delay time.Duration) {
 	n.nodes[name] = delay
 }
 
-// firstContacts returns when nodes were opening connections to each other, and when they refused loops.
+// firstContacts returns when nodes were opening connections to each other, and when they refused echoes.
 func (n *network) firstContacts() (handshakes []linkBreak, bounces []span) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -44,6 +44,33 @@ func (w *world) firstCrossings(m *message) (times []span) {
 	return times
 }
 
+// waitsForCredit returns the periods in which other messages held the credit of a link between nodes, before the
+// message first crossed it. The next router counts as a hop that works, even if it only times them out.
+func (w *world) waitsForCredit(m *message) (periods []span) {
+	own := w.net.crossingsOf(m)
+	for _, other := range w.messages {
+		for _, c := range w.net.crossingsOf(other) {
+			hasCrossed := func(x crossing) bool { return x.between == c.between && x.from < c.to }
+			if c.hasTimedOut && !slices.ContainsFunc(own, hasCrossed) {
+				periods = append(periods, c.span)
+			}
+		}
+	}
+	return periods
+}
+
+// mayAwaitWorkersAhead reports whether a later router may have held the message for competing consumers that had left.
+// It does so if the name has another route, and that wait fails no message.
+func (h *history) mayAwaitWorkersAhead(a *attempt) bool {
+	return slices.ContainsFunc(h.routes, func(r *route) bool {
+		hasRouteBeside := func(o *route) bool {
+			return o.node == r.node && o.receiver == "" && !o.fallback && captures(o.pattern, r.pattern) != nil
+		}
+		hasLeft := r.removed.overlaps(span{a.from - h.settings[r.node].routeWait, a.to})
+		return competes(r) && !h.hasRoute(a.node, r) && hasLeft && slices.ContainsFunc(h.routes, hasRouteBeside)
+	})
+}
+
 // mayWaitInNetwork reports whether the message is of a kind that later routers hand back.
 func (a *attempt) mayWaitInNetwork() bool {
 	m := a.message

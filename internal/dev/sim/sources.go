@@ -137,9 +137,15 @@ func (w *world) checkEmptied(pulls []*pull) {
 	left := slices.Concat(held, *w.actors[p.broker].(*broker).outletOf(p).ready)
 	canFlow := func(m *message) bool { return w.isSafe(*m, attempt{node: p.node, target: p.source.To, pull: p}) }
 	mayPause := func(m *message) bool { return w.mayPause(p, m) }
+	mayAwaitWorkers := func(m *message) bool { // A source has its node's route wait, which is an hour beside a listener's.
+		hasLeft := func(r *route) bool {
+			return competes(r) && w.hasRoute(p.node, r) && r.removed.to != never && r.pattern == cmp.Or(p.source.To, m.to)
+		}
+		return w.settings[p.node].boundsStores && slices.ContainsFunc(w.routes, hasLeft)
+	}
 	isLarge := func(m *message) bool { return m.isLarge() }
 	isFull := len(held) >= min(mostHeld, cmp.Or(p.source.Prefetch, mostHeld), cmp.Or(w.settings[p.node].credit, mostHeld)) || slices.ContainsFunc(held, isLarge)
-	isOff := slices.ContainsFunc(unanswered(pulls), mayPause)
+	isOff := slices.ContainsFunc(unanswered(pulls), mayPause) || slices.ContainsFunc(held, mayAwaitWorkers)
 	w.tally.note(emptiedQueue, isOff)
 	if (isFull && !slices.ContainsFunc(held, canFlow)) || isOff {
 		return

@@ -16,6 +16,8 @@ type crossing struct {
 	span    // until its outcome, or until the sending node gave up; it ends with never without either
 	id      string
 	outcome wire.StateKind // a pre-settled transfer counts as accepted
+
+	hasTimedOut bool // a later node has waited and retried in vain
 }
 
 // mayHaveFailedBy reports whether the sending node may have considered the transfer failed by time
@@ -148,6 +150,9 @@ func readAnswer(encoded []byte) (outcome wire.StateKind, why string) {
 	if state.Parse(encoded) == nil && state.Error != nil {
 		value, _ := state.Error.Info.Get("x-opt-fingerpost-cause")
 		why, _ = value.(string)
+		if _, isEcho := state.Error.Info.Get("x-opt-fingerpost-echo"); isEcho {
+			why = "echo"
+		}
 	}
 	switch why {
 	case "handed-back", "behind", "no-receiver", "released":
@@ -172,7 +177,8 @@ func (t *wiretap) readDisposition(channel uint16, d *wire.Disposition) {
 		if isAnswer {
 			outcome, why := readAnswer(d.State)
 			c.outcome = outcome
-			if why == "loop" {
+			c.hasTimedOut = why == "released"
+			if why == "echo" {
 				t.net.bounces = append(t.net.bounces, c.span)
 			}
 			t.net.log("%s answers %s of %s: %v %s", t.first, c.id, t.second, outcome, why)
