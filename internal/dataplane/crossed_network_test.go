@@ -24,6 +24,7 @@ type networkShape struct {
 	receivers []string // the routers at which the address has a receiver
 	entries   []string // the routers at which senders attach
 	isCluster bool     // the hub has two members: the sites dial one, and senders attach at the other
+	isPulling bool     // nobody dials west, which has a source at the hub
 	isCutOff  bool     // west cannot dial the hub
 }
 
@@ -48,6 +49,7 @@ var (
 		{name: "service-plain-default", tables: hubWith([]string{toWest}, "* --> @hub"), receivers: onlyWest, entries: anywhere},
 		{name: "service-cluster", tables: hubWith([]string{toWest}, upToHub), receivers: onlyWest, entries: anywhere, isCluster: true},
 		{name: "service-cut-off", tables: hubWith([]string{toWest}, upToHub), receivers: onlyWest, entries: anywhere, isCutOff: true},
+		{name: "service-pulled", tables: hubWith(nil, upToHub), receivers: onlyWest, entries: []string{"east", "hub"}, isPulling: true},
 		{name: "service-named", tables: hubWith([]string{toWest + "/" + jobAddress}, upToHub), receivers: onlyWest, entries: anywhere},
 		{name: "fan-out", tables: hubWith([]string{toEast, toWest}, upToHub), receivers: bothSites, entries: []string{"hub"}},
 		{name: "fan-out-by-name", tables: hubWith([]string{toEast, toWest}, toHubByName), receivers: bothSites, entries: []string{"east", "hub"}},
@@ -124,6 +126,9 @@ func startNetwork(t *testing.T, shape networkShape, delay time.Duration, o datap
 	n.urls = strings.NewReplacer(urls...)
 	for name, routes := range shape.tables {
 		n.loadAt(name, routes...)
+	}
+	if shape.isPulling {
+		n.routers["west"].pull(dataplane.Source{URL: n.routers["hub"].url + "/" + jobAddress, To: jobAddress})
 	}
 	if shape.isCluster {
 		o.Name = "hub2"
