@@ -158,14 +158,14 @@ func (c *Copy) isBounce() bool {
 // * --> amqp://hub could not send to its own receivers. Any holder of the copy may call it.
 func (c *Copy) isExcused() bool {
 	p := c.plan()
-	if !p.hasDefaultHop {
+	if !p.hasDefaultHop || !c.plannedTarget().isDefaultHop {
 		return false
 	}
 	d := c.delivery
 	entersHere := d.link != nil && !d.link.handBack.readsReasons
 	// The excuse goes round a ring, but a router that fans out means each of its routes.
 	isPassedOn := d.extras().loop.isExcused && p.whole == nil && p.maxCopies == 1
-	return (p.hasOwnReceivers || (p.hasOwnSelectors && entersHere) || isPassedOn) && p.groups[c.group].pattern == "*"
+	return p.hasOwnReceivers || (p.hasOwnSelectors && entersHere) || isPassedOn
 }
 
 // endIfExcused ends a message that only leads back, if receivers have taken it: here before a bounce, or at the

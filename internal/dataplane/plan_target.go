@@ -51,6 +51,7 @@ type planTarget struct {
 	isLearned       bool // the route is a receiver's own, or comes from another router
 	hasNodesTimeout bool // no route has set timeout
 	givesName       bool // the route has a bare host, which is to route by hop.Name: see nameHost
+	isDefaultHop    bool // it is dialled, and only routes with the pattern * lead there
 	inHashGroup     bool // it is a route of a hash group, or behind one
 }
 

@@ -222,6 +222,7 @@ func (b *planner) merge(t *planTarget) bool {
 	}
 	old.names = old.names.with(t.names...)
 	old.givesName = old.givesName || t.givesName
+	old.isDefaultHop = old.isDefaultHop && t.isDefaultHop
 	switch {
 	case old.optional == t.optional:
 		// The larger retry and the first dead-letter name apply. The first route keeps its timeout.

@@ -136,7 +136,8 @@ func (b *planner) resolveDialled(t *planTarget, m *routetable.Match, outer *plan
 	p.hops.dialled = true
 	p.hops.onward = true
 	p.dialledHops = append(p.dialledHops, dialledHop{m.Hop, q.peer})
-	p.hasDefaultHop = p.hasDefaultHop || m.Route.Pattern == "*"
+	t.isDefaultHop = m.Route.Pattern == "*"
+	p.hasDefaultHop = p.hasDefaultHop || t.isDefaultHop
 
 	// The sender needs permission for what it has put into the hop's target: see access_grants.go.
 	p.noteNames(m.Hop, m.Route, q.peer.isRouter.Load())
