@@ -247,7 +247,8 @@ func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, raw []byte) {
 	if said := cp.queue.defaultOutcome(); said != nil && (kind == wire.StateNone || kind == wire.Received) {
 		why, state = cause.Read(said, cause.Other)
 	}
-	if why == cause.NoRouteAhead && cp.queue.peer != nil && !cp.queue.anonymous {
+	isStuckAhead := why == cause.NoRouteAhead || why.IsLackAhead(state)
+	if isStuckAhead && cp.queue.peer != nil && cp.queue.waitsForReceivers() {
 		cp.queue.pace.unroutedAt = c.clock()
 	}
 	if why == cause.LoopAhead && cp.queue.peer != nil {

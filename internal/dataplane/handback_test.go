@@ -240,6 +240,25 @@ func TestARouterThatStopsReleasesWhatWasHandedBack(t *testing.T) {
 	})
 }
 
+func TestABacklogBeyondTheHubsCreditHasOneTimeoutForAHopThatIsDown(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		shape := networkShape{tables: hubWith([]string{jobAddress + " --> " + deadHop}, upToHub)}
+		n := startNetwork(t, shape, 0, dataplane.Options{DeliveryTimeout: oneWait, LinkCredit: 4})
+		var senders []*manualClient
+		for range 10 {
+			senders = append(senders, n.routers["east"].send(jobAddress))
+		}
+		sent := map[*manualClient][]*dispatch{}
+		for _, s := range senders {
+			sent[s] = s.putNumbers(4, false)
+		}
+		pass(2*oneWait + time.Second) // The copies that get the first credit back wait once more.
+		for _, s := range senders {
+			s.wantOutcomes(sent[s], "released:4")
+		}
+	})
+}
+
 func TestADeadLetterIsMadeOnceWhereItsMessageHasWaited(t *testing.T) {
 	eachHub(t, []string{toWest}, func(t *testing.T, n *network) {
 		letters := map[string]*manualClient{}

@@ -80,7 +80,7 @@ func (q *sendQueue) describeWork(at int64) patience.Hop {
 		return patience.Hop{IdleFor: time.Duration(at - since)}
 	}
 	if x := q.pace.unroutedAt; x != 0 && at-x < int64(q.node.options.DeliveryTimeout) {
-		return patience.Hop{IdleFor: math.MaxInt64} // It takes one copy after another, only to reject it.
+		return patience.Hop{IdleFor: math.MaxInt64} // It takes one copy after another, only to fail it.
 	}
 	unsettled := q.Busy() - q.waiting.count - len(q.delayed)
 	if q.sending != nil {

@@ -36,7 +36,7 @@ const (
 type queuePace struct {
 	tookAt       int64 // the latest tick before which the hop took a copy
 	overloadedAt int64 // when a required copy last waited beyond its timeout while the hop took others, or 0
-	unroutedAt   int64 // when the next router last had no route for the link's target, or 0
+	unroutedAt   int64 // when the next router last had no route or no working hop for the link's target, or 0
 	failedAt     int64 // when one last timed out, or 0
 	drainedAt    int64 // when a receiver's present drain began, or 0
 }

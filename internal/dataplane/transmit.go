@@ -84,6 +84,9 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 	case q.is(health.HandedBack) && cp.mayGoBack() && cp.delivery.isFenced():
 		q.finish(cp, cause.Behind, nil)
 		return true
+	case l != nil && cp.delivery.annotated && q.peer != nil && q.wouldLoop(cp):
+		q.finish(cp, cause.LoopAhead, nil) // It must not wait for credit, which may depend on this very message.
+		return true
 	case l == nil || !l.CanSend():
 		return false
 	case q.is(health.Drained):
@@ -102,11 +105,7 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 
 	m := &cp.delivery.Message
 	id, isRemote := q.remoteNode()
-	switch {
-	case m.annotated && isRemote && q.wouldLoop(cp):
-		q.finish(cp, cause.LoopAhead, nil)
-		return true
-	case m.expiresAt != 0 && m.isExpired(q.conn.clock()):
+	if m.expiresAt != 0 && m.isExpired(q.conn.clock()) {
 		q.finish(cp, cause.Expired, nil)
 		return true
 	}

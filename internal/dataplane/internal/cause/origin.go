@@ -63,7 +63,7 @@ func PlaceOf(info wire.Map) wire.Map {
 // That concerns the name, and the hop and the route that lead to that router are healthy.
 func (c Cause) IsLackAhead(s *wire.State) bool {
 	isLack := c == NoRouteAhead || c == NoReceiverAhead || c == ReleasedAhead
-	return isLack && s.Error != nil && slices.ContainsFunc(s.Error.Info, isPlace)
+	return isLack && s != nil && s.Error != nil && slices.ContainsFunc(s.Error.Info, isPlace)
 }
 
 // Echo says who has refused a message that it has routed before.
