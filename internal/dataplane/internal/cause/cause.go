@@ -124,10 +124,16 @@ var rules = [Count]Rule{
 		State: Rejection(CondLoop, "routing loop: the message has already passed the next router"), Drop: DropRefused,
 		Letter: LetterRejected, Upstream: LoopAhead,
 	},
-	ExpiredAhead:    {State: rejected, Drop: DropRefused, Letter: LetterExpired, Upstream: ExpiredAhead},
-	NoReceiverAhead: {State: released, Outage: true, Drop: DropRefused, Letter: LetterNoRoute, Upstream: NoReceiverAhead},
-	ReleasedAhead:   {State: released, Reroute: true, Outage: true, Drop: DropLate, Letter: LetterTimeout, Upstream: ReleasedAhead},
-	HandedBack:      {State: released, Reroute: true, GivenBack: true, Outage: true, Drop: DropRefused, Upstream: HandedBack},
+	ExpiredAhead: {State: rejected, Drop: DropRefused, Letter: LetterExpired, Upstream: ExpiredAhead},
+	NoReceiverAhead: {
+		State: released, Outage: true, Drop: DropRefused, Upstream: NoReceiverAhead,
+		Letter: LetterNoRoute, LetterText: "amqp:not-found: the receiver has left at a later router",
+	},
+	ReleasedAhead: {
+		State: released, Reroute: true, Outage: true, Drop: DropLate, Upstream: ReleasedAhead,
+		Letter: LetterTimeout, LetterText: "a later router has released the message",
+	},
+	HandedBack: {State: released, Reroute: true, GivenBack: true, Outage: true, Drop: DropRefused, Upstream: HandedBack},
 	Behind: {
 		State: released, Reroute: true, GivenBack: true, Outage: true, Drop: DropRefused, Upstream: Behind,
 		Text: "an earlier message waits for a receiver",
