@@ -121,6 +121,21 @@ func (p *peer) noteNodeID(id string) {
 		p.nodeIDs.Store(nil)
 	case ids == nil || !slices.Contains(*ids, id):
 		p.nodeIDs.Store(&[]string{id})
+		p.stopEchoes()
+	}
+}
+
+// stopEchoes ends the queued copies that the peer's new id shows to be echoes. Behind other copies they could wait
+// for credit that depends on their own messages. The caller holds the lock.
+func (p *peer) stopEchoes() {
+	for _, q := range p.allQueues() {
+		if q.waiting.count == 0 || p.neighbour != nil {
+			continue
+		}
+		for _, c := range q.removeIf(nil, func(c *Copy) bool { return c.delivery.annotated && q.wouldLoop(c) }) {
+			c.end(cause.LoopAhead, nil)
+			p.conn.deferSettle(c)
+		}
 	}
 }
 

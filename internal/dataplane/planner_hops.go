@@ -71,6 +71,9 @@ func (b *planner) resolveEcho(t *planTarget, r *routetable.Route) reach {
 	}
 	b.plan.noteEcho(problem.OfRoute(r.Pattern, r.Address).Name)
 	declined := b.under.selective & ownSelectors
+	if b.table.Match() == routetable.MatchFirst && !r.Fallback { // The route may hide a receiver that wants the message.
+		declined = 0
+	}
 	b.plan.declined |= declined
 	if r.Fallback && declined != routetable.SelectiveCopy {
 		return reach{}
