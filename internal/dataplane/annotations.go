@@ -87,7 +87,7 @@ func (m *Message) readMarks() (via []byte, isStamped bool) {
 
 // isForNextRouter reports whether a delivery annotation is one that each router writes anew.
 func isForNextRouter(key string) bool {
-	return key == routeByKey || key == needKey || key == resumeKey || key == excusedKey
+	return key == routeByKey || key == needKey || key == resumeKey || key == excusedKey || key == keptKey
 }
 
 func hasAnnotation(section []byte, key string) bool {
@@ -167,7 +167,7 @@ type onward struct {
 	need need     // only for a router
 	kind kindEdit // only for Artemis
 
-	resumes, isExcused bool // only for a router: see resumeKey and excusedKey
+	resumes, isExcused, isKept bool // only for a router: see resumeKey, excusedKey and keptKey
 }
 
 // appendDeliveryAnnotations appends the delivery annotations, replacing the entries that routers
@@ -199,6 +199,7 @@ func (m *Message) appendDeliveryAnnotations(dst []byte, o onward, toward string,
 		dst, n = appendTextEntry(dst, n, towardKey, toward)
 		dst, n = appendFlag(dst, n, resumeKey, o.resumes)
 		dst, n = appendFlag(dst, n, excusedKey, o.isExcused)
+		dst, n = appendFlag(dst, n, keptKey, o.isKept)
 	}
 	return wire.EndSection(dst, start, n)
 }

@@ -67,7 +67,7 @@ func (n *Node) SetDeadLetter(name string) error {
 // calls for one. It then returns true, and the message is or will be settled. The caller holds the
 // lock of d.conn.
 func (d *delivery) deadLetterMessage(why cause.Cause, o Outcome) bool {
-	if awaited := d.extras().fanOut.awaited(); len(awaited) > 0 && (why == cause.NoRoute || why == cause.Unselected) {
+	if awaited := d.extras().fanOut.awaited(); len(awaited) > 0 && (why == cause.NoRoute || why == cause.Unselected || why == cause.ReceiverLeft) {
 		d.deadLetterMissing(awaited, why, o)
 		return true
 	}

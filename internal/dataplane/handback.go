@@ -32,12 +32,17 @@ const (
 
 	// resumeKey is the delivery annotation that ends a fence.
 	resumeKey = "x-opt-fingerpost-resume"
+
+	// keptKey is the delivery annotation of a message that a store or an outbox would send again after any outage. That
+	// of a source has a need instead (need.go).
+	keptKey = "x-opt-fingerpost-kept"
 )
 
-// linkHandBack is the part of inboundLink that this file writes. The first three fields never change.
+// linkHandBack is the part of inboundLink that this file writes. The first four fields never change.
 type linkHandBack struct {
 	readsReasons bool
 	takesBack    bool
+	depth        uint8  // how many routers its messages have passed: see depthProperty
 	shardName    string // set if takesBack is: see shardUser
 
 	isFenced atomic.Bool
@@ -82,6 +87,9 @@ func (l *inboundLink) readWaits(link *engine.Link) {
 	if value, ok := link.Remote().Properties.Get(string(waitsProperty)); ok && l.kind == senderLink && l.conn.claimsRouter() {
 		l.handBack.readsReasons = true
 		l.handBack.takesBack = value == true
+		value, _ = link.Remote().Properties.Get(string(depthProperty))
+		earlier, _ := value.(uint8)
+		l.handBack.depth = min(earlier, maxDepth) + 1
 	}
 	if l.handBack.takesBack {
 		l.handBack.shardName = l.conn.peerID + link.Name()
@@ -103,6 +111,33 @@ func (d *delivery) mayGoBack() bool {
 	return !hasHadCopies && !x.letter.isLetter && !d.isAcceptedReply()
 }
 
+// isKeptForRetries reports whether the copy gets keptKey. The caller holds the lock of its queue.
+func (c *Copy) isKeptForRetries() bool {
+	d := c.delivery
+	switch c.keeper() {
+	case keptByStore:
+		return d.link.routeWait() == forever && c.plannedTarget().hasNodesTimeout
+	case keptByOutbox:
+		return d.extra.durable.receipt.retry >= RetryOutages
+	case keptByEarlierStore:
+		return c.plannedTarget().hasNodesTimeout
+	}
+	return false
+}
+
+// outlastsOutages reports whether the copy has to wait here for as long as it takes. An earlier router would answer
+// its failure by sending the message again, and the message's other receivers would get it twice. Any holder of the
+// copy may call it.
+func (c *Copy) outlastsOutages() bool {
+	d := c.delivery
+	keeper := c.keeper()
+	isKept := keeper == keptByEarlierSource || keeper == keptByEarlierStore
+	return isKept && !c.isOnlyCopy() && d.link.handBack.takesBack && !d.senderIsGone() && c.plannedTarget().hasNodesTimeout
+}
+
+// isOnlyCopy reports whether the copy's plans make no other, be it optional.
+func (c *Copy) isOnlyCopy() bool { return c.delivery.plan.maxCopies == 1 && c.plan().maxCopies == 1 }
+
 // handBackUnrouted hands back a message that has no receiver by the plan p. The caller holds the lock.
 func (l *inboundLink) handBackUnrouted(d *delivery, p *plan) {
 	if isNew := l.handBack.lack.note(l.addressOf(d), l.conn.clock()); isNew {
@@ -114,11 +149,16 @@ func (l *inboundLink) handBackUnrouted(d *delivery, p *plan) {
 	}
 	// A route that leads back replaces the link's plan, which then no longer shows the receiver that has left.
 	hasLeft := l.isOrphaned(d) || (p.problem.echo != "" && l.whyNotFound(d, p) == reasonHandlerGone)
-	state := cause.ReleasedFor(fmt.Sprintf("the receiver of %q has left", cmp.Or(masked(p.problem.unmatchedName), l.addressOf(d))))
+	state := l.receiverLeft(d, p)
 	if !hasLeft {
 		state.Error = &wire.Error{Condition: wire.CondNotFound, Description: l.noRouteText(d, p)}
 	}
 	d.giveUp(cause.HandedBack, outcomeOf(cause.HandedBack, state))
+}
+
+// receiverLeft returns the state released, with the name whose receiver has left.
+func (l *inboundLink) receiverLeft(d *delivery, p *plan) *wire.State {
+	return cause.ReleasedFor(fmt.Sprintf("the receiver of %q has left", cmp.Or(masked(p.problem.unmatchedName), l.addressOf(d))))
 }
 
 // isFenced reports whether the message has to go back, behind an earlier one. Any holder of a copy may call it.

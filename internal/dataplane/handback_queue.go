@@ -194,8 +194,7 @@ func (q *sendQueue) mustLeave(c *Copy, at int64) bool {
 // messages may go to other hops, since they would wait too. Any holder of the copy may call it.
 func (c *Copy) mayGoBack() bool {
 	d := c.delivery
-	isAlone := d.plan.maxCopies == 1 && c.plan().maxCopies == 1
-	if !isAlone || c.droppable || c.extras().inDoubt || !d.mayGoBack() {
+	if !c.isOnlyCopy() || c.droppable || c.extras().inDoubt || !d.mayGoBack() {
 		return false
 	}
 	return !d.plan.selective && (!d.link.hasTarget || d.plan.addressOf(&d.Message) == d.link.target)
@@ -208,8 +207,11 @@ func (q *sendQueue) waitEnds(c *Copy) int64 {
 	if d.extras().unrouted.hasAwaitedWorkers { // Its wait has begun at this router.
 		from = d.unroutedSince()
 	}
-	if d.link == nil {
+	switch {
+	case d.link == nil:
 		return from + int64(q.node.options.RouteWait)
+	case c.outlastsOutages():
+		return from + int64(forever)
 	}
 	return from + int64(d.link.routeWait())
 }

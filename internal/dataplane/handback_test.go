@@ -357,3 +357,66 @@ func TestACircleOfTwoNamesEnds(t *testing.T) {
 		wantText(t, n.fail().Description, "(at hub, by way of hub --> west)")
 	})
 }
+
+func TestALaterFanOutRepeatsNothingOfASenderThatOutlastsOutages(t *testing.T) {
+	for outage, missingHop := range map[string]string{"no receiver": "@west", "a hop is down": deadHop} {
+		for _, sender := range []*senderKind{storeSender, namedSource} {
+			runSimulated(t, outage+"/"+sender.name, func(t *testing.T) {
+				tables := hubWith([]string{jobAddress + " --> @north", jobAddress + " --> " + missingHop}, upToHub)
+				tables["north"] = nil
+				n := startNetwork(t, networkShape{tables: tables}, 0, dataplane.Options{DeliveryTimeout: oneWait, RouteWait: oneWait})
+				n.enterAt("east", sender)
+				n.subscribeAt("north")
+				n.send(0, 1, 2)
+				pass(15 * oneWait)
+				n.subscribeAt("west")
+				n.loadAt("hub", jobAddress+" --> @north", toWest)
+				n.wantAllAt(5*time.Second, "north", "west")
+			})
+		}
+	}
+}
+
+func TestAMessageThatATapHasSeenWaitsOnce(t *testing.T) {
+	eachHub(t, []string{toWest}, func(t *testing.T, n *network) {
+		n.loadAt("west", jobAddress+" --> route:mirror ; optional")
+		mirror := n.routers["west"].accepting("mirror")
+		west := n.routers["west"].recv(jobAddress) // It gives no credit.
+		n.send(0)
+		pass(time.Second + 18*n.delay)
+		west.close()
+		n.wantFate(fate{told: []string{"released"}}, oneWait+time.Second+2*n.delay)
+		if mirror.arrived() != 1 {
+			t.Errorf("the mirror has %d copies", mirror.arrived())
+		}
+	})
+}
+
+func TestTheSendersOfARingDoNotWaitForEachOthersCredit(t *testing.T) {
+	for _, name := range []string{"", "/" + jobAddress} {
+		for _, to := range []string{"", jobAddress} {
+			runSimulated(t, fmt.Sprintf("name %q, to %q", name, to), func(t *testing.T) {
+				ring := map[string][]string{"east": {toHubByName + name}, "hub": {toWest + name}, "west": {toEast}}
+				n := startNetwork(t, networkShape{tables: ring}, 40*time.Millisecond, dataplane.Options{LinkCredit: 4})
+				sent := map[*manualClient][]*dispatch{}
+				for _, r := range n.routers {
+					r.accepting(jobAddress)
+					for range 3 {
+						sent[r.send(jobAddress)] = nil
+					}
+				}
+				for range 2 {
+					for s := range sent {
+						for range 4 {
+							sent[s] = append(sent[s], s.put(body(to, 1), false))
+						}
+					}
+					pass(10 * time.Second)
+				}
+				for s, messages := range sent {
+					s.wantOutcomes(messages, "accepted:8")
+				}
+			})
+		}
+	}
+}

@@ -64,7 +64,7 @@ func (q *sendQueue) takeByAddress(copies, over []*Copy) []*Copy {
 		copies = append(q.takeAll(), copies...)
 	}
 	for _, cp := range copies {
-		key := queueKey{target: cp.delivery.ownTarget(), terminus: q.terminus}
+		key := queueKey{target: cp.delivery.ownTarget(), depth: q.depth, terminus: q.terminus}
 		over = q.peer.queueFor(cp.Hop(), key).adopt([]*Copy{cp}, over) // The shard keeps the peer from being removed.
 	}
 	return over

@@ -229,7 +229,7 @@ func (q *sendQueue) attachOptions() engine.AttachOptions {
 	}
 	var properties wire.Map
 	if p := q.peer; p.nodeID != "" && p.member == nil && p.neighbour == nil {
-		properties = wire.Map{{Key: waitsProperty, Value: q.waitsForReceivers()}}
+		properties = wire.Map{{Key: waitsProperty, Value: q.waitsForReceivers()}, {Key: depthProperty, Value: q.depth}}
 	}
 	return engine.AttachOptions{
 		Properties: properties,

@@ -105,6 +105,7 @@ type queueKey struct {
 	target    string
 	anonymous bool   // the link has a null target
 	shard     uint16 // only if anonymous is set: see hop_shards.go
+	depth     uint8  // see depthProperty
 	terminus
 }
 

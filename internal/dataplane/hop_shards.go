@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -22,19 +23,35 @@ import (
 
 const maxShards = 255
 
+// depthProperty is a property of a router's link to another. It says how many routers the link's messages have passed
+// before the sending one. Each depth has links of its own, so a link only waits for the credit of deeper ones. In a ring,
+// shared links would wait for each other.
+const depthProperty = wire.Symbol("fingerpost-depth")
+
+// maxDepth bounds the links for one target.
+const maxDepth = 32
+
 // queueKeyFor returns the key of the queue that takes the link's messages to a hop under plan p. If
 // the hop has no name and the message no address, the target is the address that the message was
 // routed by. The caller holds the lock.
 func (l *inboundLink) queueKeyFor(hop *routetable.Hop, p *plan, hasTo bool) queueKey {
 	switch {
 	case hop.HasName:
-		return queueKey{target: hop.Name}
+		return l.targetKey(hop.Name)
 	case !hasTo:
-		return queueKey{target: p.address}
+		return l.targetKey(p.address)
 	case l.conn.node.hops.peerFor(hop).noRelay.Load():
-		return queueKey{target: targetFor(p.name, p.address)}
+		return l.targetKey(targetFor(p.name, p.address))
 	}
 	return l.shardKey()
+}
+
+// targetKey returns the key of the queue that takes the link's messages to a target. l may be nil.
+func (l *inboundLink) targetKey(target string) queueKey {
+	if l == nil {
+		return queueKey{target: target}
+	}
+	return queueKey{target: target, depth: l.handBack.depth}
 }
 
 // shardKey returns the key of the link's shard. The caller holds the lock.
@@ -42,7 +59,7 @@ func (l *inboundLink) shardKey() queueKey {
 	if l.link != nil && l.shard == 0 { // Inlets and detached links acquire no shard.
 		l.shard, l.sharesShard = l.conn.node.hops.shards.acquire(l.shardUser())
 	}
-	return queueKey{anonymous: true, shard: l.shard}
+	return queueKey{anonymous: true, shard: l.shard, depth: l.handBack.depth}
 }
 
 // shardUser returns the target for which the link has its shard, or "". Another router's shard for a target

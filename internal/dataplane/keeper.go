@@ -11,11 +11,12 @@ import (
 type keeper uint8
 
 const (
-	keptBySender keeper = iota // a client, an adapter or another router awaits the outcome
-	keptByNobody               // the message is pre-settled
-	keptByRouter               // it is a reply that was accepted on arrival: see reply_accept.go
-	keptByStore                // its sender has a store of its own, such as a shovel
-	keptByOutbox               // it is an attempt: see outbox_attempt.go
+	keptBySender       keeper = iota // a client, an adapter or another router awaits the outcome
+	keptByNobody                     // the message is pre-settled
+	keptByRouter                     // it is a reply that was accepted on arrival: see reply_accept.go
+	keptByStore                      // its sender has a store of its own, such as a shovel
+	keptByOutbox                     // it is an attempt: see outbox_attempt.go
+	keptByEarlierStore               // a store or an outbox at an earlier router: see keptKey
 
 	// A source has pulled the message, which stays unsettled at its broker.
 	keptByEarlierSource // at another router, which cannot withdraw the copies

@@ -179,7 +179,7 @@ func (c *Copy) isExcused() bool {
 	d := c.delivery
 	entersHere := d.link != nil && !d.link.handBack.readsReasons
 	// The excuse goes round a ring, but a router that fans out means each of its routes.
-	isPassedOn := d.extras().loop.isExcused && p.whole == nil && p.maxCopies == 1
+	isPassedOn := d.extras().loop.isExcused && p.whole == nil && !p.fansOut()
 	return p.hasOwnReceivers || (p.hasOwnSelectors && entersHere) || isPassedOn
 }
 

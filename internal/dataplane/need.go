@@ -65,7 +65,7 @@ func (c *Copy) hasFailedBefore() bool {
 // onwardOf returns the delivery annotations that a dialled router gets with a copy.
 func (q *sendQueue) onwardOf(c *Copy) onward {
 	x := c.delivery.extras()
-	o := onward{name: x.naming.onward, need: x.need, resumes: q.resumes(), isExcused: c.isExcused()}
+	o := onward{name: x.naming.onward, need: x.need, resumes: q.resumes(), isExcused: c.isExcused(), isKept: c.isKeptForRetries()}
 	t := c.plannedTarget()
 	if t.givesName && (o.name != "" || c.delivery.scan.HasTo) { // Otherwise the link's target is its only name.
 		o.name = t.hop.Name

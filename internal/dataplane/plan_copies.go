@@ -61,6 +61,18 @@ func (p *plan) isFixed(o Outlet) bool {
 	return slices.ContainsFunc(p.fixed, func(x fixedCopy) bool { return x.to.outlet == o && !x.to.optional })
 }
 
+// fansOut reports whether a message of the plan may get several required copies.
+func (p *plan) fansOut() bool {
+	if len(p.picking) > 0 {
+		return p.maxCopies > 1
+	}
+	required := 0
+	for _, x := range p.fixed {
+		required += int(bit(!x.to.optional))
+	}
+	return required > 1
+}
+
 // findSingle sets single if the plan leads to one hop, directly or through one name.
 func (p *plan) findSingle() {
 	routes := p.lookup.routes

@@ -68,7 +68,7 @@ func (c *conn) deferLookup(l *inboundLink, d *delivery) bool {
 			return false
 		}
 		read = x.read
-	case l.hasTarget || l.kind == memberLink || !l.recent.areSeveral(d.receivedAt):
+	case l.hasTarget || l.kind == memberLink || l.handBack.depth > 0 || !l.recent.areSeveral(d.receivedAt):
 		return false // The link uses no shared plans, or so few that they are in the processor's cache.
 	default:
 		to, _ := d.To()

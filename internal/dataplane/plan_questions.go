@@ -172,7 +172,7 @@ func (x *inquiry) askFirst(l *inboundLink, to string, hasTo bool) *routetable.Ma
 	hasMore := l.inlet.own != "" || l.inlet.inside != "" || written != "" // Three more texts follow.
 	flags := bit(hasTo) | bit(l.hasTarget)<<1 | bit(l.conn.client.direct)<<2 | bit(hasMore)<<3 |
 		bit(l.inlet.filter != nil)<<4 | bit(l.isCarrier())<<5
-	x.key = appendText(append(x.key[:0], firstQuestion, flags), l.target)
+	x.key = appendText(append(x.key[:0], firstQuestion, flags, l.handBack.depth), l.target)
 	if hasMore {
 		x.key = appendText(appendText(appendText(x.key, l.inlet.own), l.inlet.inside), written)
 	}

@@ -20,7 +20,7 @@ import (
 type planSet struct {
 	node       *Node
 	management *plan         // the plan of all management requests
-	shared     sharedPlans   // plans by address, for anonymous links except at direct listeners
+	shared     sharedPlans   // plans by address, for anonymous links except at direct listeners and from routers
 	byAnswers  sharedPlans   // the decision tree: see plan_questions.go
 	branches   atomic.Uint64 // the id of the tree's latest branch
 	inLinks    atomic.Int64  // counts the plans in the caches of links
@@ -114,7 +114,7 @@ func (ps *planSet) findCached(s *routetable.Snapshot, l *inboundLink, m *Message
 
 // sharesByAddress reports whether the link uses planSet.shared.
 func (l *inboundLink) sharesByAddress() bool {
-	return !l.hasTarget && !l.conn.client.direct && l.inlet.sharesPlans()
+	return !l.hasTarget && !l.conn.client.direct && l.handBack.depth == 0 && l.inlet.sharesPlans()
 }
 
 // findByAddress returns a valid plan that is cached by the address, or nil. It tries the link's latest

@@ -49,6 +49,9 @@ func (c *Copy) describeWait(at int64) patience.Copy {
 		return x
 	case keeper == keptByOutbox && d.extra.durable.receipt.retry >= RetryOutages:
 		x.IsRetried = true
+	case c.outlastsOutages():
+		x.HasStore = true
+		x.HasNewRoute = len(c.outlook().successors) > 0 && d.stream == nil
 	case keeper == keptByStore:
 		x.HasStore = true
 		x.IsAbandoned = d.senderIsGone()

@@ -100,7 +100,9 @@ func (d *delivery) queueFor(t *planTarget) *sendQueue {
 		return t.queue
 	}
 	if d.extras().naming.given != "" && t.member == nil {
-		return d.conn.node.hops.queueFor(t.hop, queueKey{target: d.ownTarget(), terminus: t.queue.terminus})
+		key := d.link.targetKey(d.ownTarget())
+		key.terminus = t.queue.terminus
+		return d.conn.node.hops.queueFor(t.hop, key)
 	}
 	return d.link.shardQueueFor(t)
 }

@@ -100,4 +100,7 @@ func (l *inboundLink) readFlags(d *delivery) {
 	if l.handBack.readsReasons && hasAnnotation(section, excusedKey) {
 		d.ensureExtras().loop.noteExcused()
 	}
+	if l.handBack.takesBack && hasAnnotation(section, keptKey) {
+		d.ensureExtras().keeper = keptByEarlierStore
+	}
 }

@@ -115,7 +115,7 @@ func (l *inboundLink) mayAwaitRoute(d *delivery, p *plan) bool {
 	case l.conn.node.isDead(l.addressOf(d)):
 		return false // No receiver can ever attach to this address again.
 	}
-	hasWaitedInVain := l.wait.timedOut && l.isOrphaned(d)
+	hasWaitedInVain := l.wait.timedOut && l.isOrphaned(d) && !d.mayGoBack() // The previous router has other senders too.
 	return !hasWaitedInVain
 }
 
@@ -157,11 +157,20 @@ func (c *conn) endUnrouted(l *inboundLink, d *delivery, p *plan) {
 		d.accept()
 	case !d.Settled && l.isOrphaned(d):
 		l.wait.setTimedOut(true)
-		d.fail(cause.Unselected, nil) // The sender is told released.
+		l.failOrphan(d, p)
 	case len(l.wholeAddress(d)) > routetable.MaxTextBytes: // No receiver can have such a long address.
 		d.reject(cause.Unroutable, wire.CondNotFound, l.noRouteText(d, p))
 	default:
 		d.reject(cause.NoRoute, wire.CondNotFound, l.noRouteText(d, p))
+	}
+}
+
+// failOrphan releases a message whose receiver has left. The previous router learns why, so that it does not wait again.
+func (l *inboundLink) failOrphan(d *delivery, p *plan) {
+	if l.handBack.takesBack {
+		d.fail(cause.ReceiverLeft, l.receiverLeft(d, p))
+	} else {
+		d.fail(cause.Unselected, nil)
 	}
 }
 

@@ -62,8 +62,9 @@ func (a *attempt) told() string {
 // routes and taps watch it.
 func (g *generator) watched() {
 	g.add("compare")
+	routeWait := g.maybe("routeWait", "0s", "1s") // A message waits at the router that has given it to a tap.
 	for range oneOf(g, 1, 1, 2) {
-		g.add("node", name(&g.nodes, "n"), "timeout=2s", g.maybe("routeWait", "0s", "1s"), g.maybe("deadLetter", "DLQ"))
+		g.add("node", name(&g.nodes, "n"), "timeout=2s", routeWait, g.maybe("deadLetter", "DLQ"))
 	}
 	first := g.nodes[0]
 	last := g.nodes[len(g.nodes)-1]

@@ -47,9 +47,10 @@ const (
 	// to a copy.
 	Expired
 	NoRoute
-	Unselected // the receiver has left, or competing consumers decline the message
-	Unroutable // the routes refuse the message, and no new receiver would help
-	Unwanted   // the message has no route, and its adapter needs no receiver
+	Unselected   // the receiver has left, or competing consumers decline the message
+	ReceiverLeft // like Unselected, after a wait that the previous router must not repeat
+	Unroutable   // the routes refuse the message, and no new receiver would help
+	Unwanted     // the message has no route, and its adapter needs no receiver
 	Unauthorized
 	Loop          // this router has routed the message by the same address, so no receiver misses it
 	TooManyPasses // it keeps returning under new addresses
@@ -177,6 +178,10 @@ var rules = [Count]Rule{
 	Unselected: {
 		State: released, Outage: true, Drop: DropRefused, Text: "no receiver takes it",
 		Letter: LetterNoRoute, LetterText: "amqp:not-found: no receiver takes the message",
+	},
+	ReceiverLeft: {
+		State: released, Outage: true, Drop: DropRefused, Upstream: NoReceiverAhead,
+		Letter: LetterNoRoute, LetterText: "amqp:not-found: the receiver has left",
 	},
 	Unroutable:    {State: rejected, Drop: DropRefused, Letter: LetterNoRoute},
 	Unwanted:      {State: released, Outage: true},
