@@ -12,11 +12,13 @@ import (
 //
 // There is one excuse. A copy that only leads back does not count, if it has come by routes with the pattern *
 // from a router at which the message has receivers of its own. Where it has entered, they may also decline it.
+// A router that fans the message out does not pass the excuse on.
 
 // excuse is what a position holds for that rule.
 type excuse struct {
 	isGiven         bool // by the previous router
 	hasOwnReceivers bool // at this router
+	fansOut         bool // this router makes further copies, so it means each of its routes
 	passesOn        bool // the copy that is being followed is excused
 }
 
@@ -28,7 +30,7 @@ func (f *flight) passesExcuse(at position, r *route) bool {
 	hasAccepted := func(own *route) bool {
 		return isOwnReceiver(own) && f.hasRoute(at.node, own) && strings.Contains(f.accepted, ","+own.address+",")
 	}
-	return r.pattern == "*" && (at.excuse.isGiven || at.excuse.hasOwnReceivers || slices.ContainsFunc(f.routes, hasAccepted))
+	return r.pattern == "*" && (at.excuse.isGiven && !at.excuse.fansOut || at.excuse.hasOwnReceivers || slices.ContainsFunc(f.routes, hasAccepted))
 }
 
 // hasRouted reports whether a node, or another member of its cluster, has routed the message by a name.

@@ -360,6 +360,9 @@ func (p *parcel) mayStillWait() bool {
 	return p.awaitsOutcome() && p.mayBeRouted() && (w.hasRoutedReceiver(p) || (isWithinTimeout && isBlocked))
 }
 
+// isJustNow reports whether something may still be on its way. A listener whose commits all fail never comes to rest.
+func (w *linkWorld) isJustNow(at time.Duration) bool { return w.now()-at < newsTakes }
+
 // mayStillWait reports whether the task is blocked by a message that may still lack its outcome.
 // That is the answer to its next delivery, or a message that holds its sender's only credit.
 func (t *task) mayStillWait() bool {
@@ -390,7 +393,7 @@ func (w *linkWorld) checkOutcomeOf(p *parcel) {
 	hasNotLanded := len(p.landings) == 0
 	switch {
 	case p.outcome == nil:
-		if p.awaitsOutcome() && p.link.isLive() && !p.mayStillWait() {
+		if p.awaitsOutcome() && p.link.isLive() && !p.mayStillWait() && !w.isJustNow(p.sent.from) {
 			w.fail(brokersOutcomes, "none", p, "has no outcome")
 		}
 	case isProvisional != (p.txn != nil) || (isProvisional && !bytes.Equal(id, p.txn.id)):
@@ -402,6 +405,7 @@ func (w *linkWorld) checkOutcomeOf(p *parcel) {
 	case hasNotLanded && wire.PeekState(outcome) == wire.Rejected && p.mayBeRefused():
 	case p.mayBeRouted() && !isAccepted(outcome) && w.mayFailByRoute(p):
 	case p.mayBeRouted() && len(outcome) == 0 && p.link.isClosed: // Message routes settle what a closed link leaves.
+	case hasNotLanded && len(outcome) == 0 && p.link.isClosed && p.gap > 0: // The link was closed in mid-message.
 	default:
 		w.fail(brokersOutcomes, "made up", p, "is %s, and no broker has said so", describeState(p.outcome))
 	}

@@ -38,6 +38,7 @@ type appTxn struct {
 	linger      pause
 
 	isDischarged, rollsBack bool
+	dischargedAt            time.Duration
 	answer                  []byte // the reply to the discharge
 }
 
@@ -88,6 +89,7 @@ func (t *task) transact() {
 		t.transactions++
 		n := t.options.number("rollback", 0)
 		x.isDischarged = true
+		x.dischargedAt = x.coordinator.world.now()
 		x.rollsBack = n > 0 && t.transactions%n == 0
 		t.world.log("%s discharges %s, fail %t", t.name, x.name, x.rollsBack)
 		x.ask(&wire.TxnControl{IsDischarge: true, TxnID: x.id, Fail: x.rollsBack})

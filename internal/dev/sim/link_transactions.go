@@ -137,7 +137,7 @@ func (w *linkWorld) checkTransaction(x *appTxn) {
 	if missing != nil && (x.isCommitted() || at != nil) {
 		w.fail(wholeTransactions, "commit", missing, "is not committed, although %s is", x.name)
 	}
-	if x.isDischarged && x.answer == nil && x.coordinator.isLive() {
+	if x.isDischarged && x.answer == nil && x.coordinator.isLive() && !w.isJustNow(x.dischargedAt) {
 		w.fail(noTrace, "discharge", nil, "%s has no answer", x.name)
 	}
 }

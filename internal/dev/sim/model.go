@@ -217,7 +217,7 @@ func (h *history) fateIfRoutedBy(a *attempt, routedBy, until time.Duration) fate
 	}
 	for _, x := range a.message.arrivals {
 		if x.answer == accept && x.to <= until {
-			f.accepted += x.place + "," + h.laterConsumers(a, x)
+			f.accepted += x.place + "," + h.laterConsumers(a, x) + h.laterSubscribers(a, x)
 		}
 		if h.isHandedBack(x) && x.to <= until {
 			f.released += x.place + ","
@@ -240,6 +240,22 @@ func (h *history) laterConsumers(a *attempt, x *arrival) (places string) {
 	}
 	for _, r := range h.routes {
 		if competes(r) && r.pattern == own.pattern && h.hasRoute(a.node, r) && r.added.to >= x.from {
+			places += r.address + ","
+		}
+	}
+	return places
+}
+
+// laterSubscribers returns "PLACE," for each subscriber that has joined another one at a member after that got the
+// message. They count as one hop, which a retry spares (docs/reference/delivery.md).
+func (h *history) laterSubscribers(a *attempt, x *arrival) (places string) {
+	own := h.routeOf(x.place)
+	if !a.message.isTriedAgain() || x.isLetter() || own == nil || competes(own) || !h.areMembers(a.node, own.node) || own.node == a.node {
+		return ""
+	}
+	for _, r := range h.routes {
+		isAlike := r.receiver != "" && !competes(r) && r.node == own.node && r.pattern == own.pattern && slices.Equal(r.colours, own.colours)
+		if isAlike && r.added.to >= x.from {
 			places += r.address + ","
 		}
 	}
@@ -364,6 +380,11 @@ func (f *flight) lookUp(at position, fallback bool, names ...string) fate {
 			for _, used := range sets {
 				followed := f.follow(at, name, used)
 				result = result.or(followed)
+				if required := slices.DeleteFunc(slices.Clone(used), func(r *route) bool { return r.optional }); at.excuse.isGiven && len(required) > 1 {
+					fanned := at
+					fanned.excuse.fansOut = true
+					result = result.or(f.follow(fanned, name, used))
+				}
 				if !slices.ContainsFunc(used, isRequired) {
 					besideFallback = merge(besideFallback, followed.optional, larger)
 				}
