@@ -88,6 +88,9 @@ func parseEndpoint(raw string, files tlsFiles) (endpoint, error) {
 	if u.Hostname() == "" {
 		return endpoint{}, usage("--url: no host: give %s://host:port", u.Scheme)
 	}
+	if path == "" && strings.Trim(u.Path, "/") != "" {
+		return endpoint{}, usage("--url: an %s URL names a router, and has no path: give %s://host:port", u.Scheme, u.Scheme)
+	}
 	if u.Port() != "" {
 		port = u.Port()
 	}

@@ -255,6 +255,7 @@ func TestLoginsAndPorts(t *testing.T) {
 		{"ws://" + mute.Addr().String(), exitUnreachable, "the peer hung up: is that a port with WebSocket, and one without TLS (wss://)?"},
 		{"ws://" + host, exitUnreachable, "the peer hung up: is that a port with WebSocket"},
 		{"amqp://127.0.0.1:65536", exitUsage, `port "65536" is out of range`},
+		{"amqp://127.0.0.1:1/hub", exitUsage, "names a router, and has no path"},
 		{"amqp://127.0.0.1:0", exitUsage, `port "0" is out of range`},
 	} {
 		var out, errs bytes.Buffer
