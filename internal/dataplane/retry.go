@@ -72,7 +72,7 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 			return retryResend
 		}
 		if s := d.link.source(); s != nil && c.counts() && c.leadsToRouter() {
-			s.setAside(d) // Competing consumers there may have declined it.
+			s.letOthersPass(d) // Competing consumers there may have declined it.
 		}
 		mayRepeatHop := !isInPickOneGroup || d.isAcceptedReply() // No sender would send that reply again.
 		if mayRepeatHop && d.retry(c) {

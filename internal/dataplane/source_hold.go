@@ -117,7 +117,7 @@ func (s *source) holdUndeliverable(d *delivery, p *plan) bool {
 		s.node.stats.countNotFound(d.link, d, p, false)
 	}
 	if s.othersMayFlow(p) {
-		s.setAside(d)
+		s.letOthersPass(d)
 	}
 	s.holdForReceiver(d)
 	return true

@@ -65,8 +65,8 @@ func (s *source) holdForRetry(d *delivery, o Outcome) {
 	letsOthersPass := s.attempts.LetsOthersPass(d.seq)
 	switch {
 	case why == cause.Modified || why == cause.Released || letsOthersPass: // The receiver works, but does not want this one.
-		s.setAside(h.delivery)
-	case !s.window.isAside(d): // The hop is in trouble, so its pace has to be found anew.
+		s.letOthersPass(h.delivery)
+	case !s.window.isPassable(d): // The hop is in trouble, so its pace has to be found anew.
 		s.window.resetPace()
 	}
 	switch {

@@ -178,7 +178,7 @@ func (s *source) noteFailure(d *delivery) *pullHistory {
 // noteSettled forgets a message that leaves its queue. The caller holds the lock.
 func (s *source) noteSettled(d *delivery) {
 	delete(s.missingAtHops, d.seq)
-	s.window.forgetAside(d)
+	s.window.forgetPassable(d)
 	s.owed.remove(&d.Message)
 	s.attempts.Forget(d.seq)
 	s.forgetKey(d)

@@ -40,7 +40,7 @@ func (c *conn) TakenBack(in *engine.InDelivery) {
 // forget does for one message what the end of the link does for all. The caller holds the lock.
 func (s *source) forget(d *delivery) {
 	delete(s.missingAtHops, d.seq)
-	s.window.forgetAside(d)
+	s.window.forgetPassable(d)
 	s.window.endAttempt(d)
 	s.attempts.Forget(d.seq)
 	s.forgetKey(d)

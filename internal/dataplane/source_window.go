@@ -6,7 +6,7 @@ import "github.com/fingerpost/fingerpost/internal/dataplane/internal/pull"
 // no message of higher priority can overtake it, no other consumer can have it, and the end of the
 // link costs it a redelivery. A source therefore pulls only what its receivers can accept:
 //
-//	credit + unsettled - set aside <= demand + lookahead
+//	credit + unsettled - passable <= demand + lookahead
 //
 // The demand of an attached receiver is its credit plus its unsettled copies. The credit of any
 // other hop says nothing about the consumers behind it, so its demand is found by trial. See
@@ -14,7 +14,7 @@ import "github.com/fingerpost/fingerpost/internal/dataplane/internal/pull"
 //
 // For example, the only receiver has 7 credits and 3 unsettled copies, so its demand is 10. The
 // source has those 3 messages unsettled, and gives the broker 11 credits. If the receiver releases
-// one message, that is set aside while it waits for its retry, and so does not keep the next one at
+// one message, that is passable while it waits for its retry, and so does not keep the next one at
 // the broker.
 
 const (
@@ -33,9 +33,9 @@ type pullWindow struct {
 	recent       recentDemand
 	destinations []destination // where recent messages went, the latest last
 
-	// aside holds the delivery.seq of each message that no receiver wants now. These messages do
+	// passable holds the delivery.seq of each message that no receiver wants now. These messages do
 	// not count against the window, so that the messages behind them can flow.
-	aside map[uint64]struct{}
+	passable map[uint64]struct{}
 
 	taken     int // counts the messages that a later router has given to a receiver: see reportTaken
 	displaced int // counts the messages that are at receivers to which the table no longer leads
@@ -47,20 +47,20 @@ type pullWindow struct {
 	arrivedAt int64 // when the latest message came from the broker
 }
 
-// isAside reports whether a message does not count against the window.
-func (w *pullWindow) isAside(d *delivery) bool {
-	_, ok := w.aside[d.seq]
+// isPassable reports whether a message does not count against the window.
+func (w *pullWindow) isPassable(d *delivery) bool {
+	_, ok := w.passable[d.seq]
 	return ok
 }
 
-func (w *pullWindow) setAside(d *delivery) {
-	if w.aside == nil {
-		w.aside = map[uint64]struct{}{}
+func (w *pullWindow) markPassable(d *delivery) {
+	if w.passable == nil {
+		w.passable = map[uint64]struct{}{}
 	}
-	w.aside[d.seq] = struct{}{}
+	w.passable[d.seq] = struct{}{}
 }
 
-func (w *pullWindow) forgetAside(d *delivery) { delete(w.aside, d.seq) }
+func (w *pullWindow) forgetPassable(d *delivery) { delete(w.passable, d.seq) }
 
 func (w *pullWindow) noteArrival(at int64) { w.arrivedAt = max(w.arrivedAt, at) }
 
@@ -179,7 +179,7 @@ func (s *source) wantedCredit() (want, most int) {
 	unsettled := s.link.credit.inFlight + s.link.reassembly.unfinished()
 	least, others, atReceivers := s.surveyDestinations()
 	most = least + lookahead
-	want = most - unsettled + len(w.aside) + w.displaced
+	want = most - unsettled + len(w.passable) + w.displaced
 	if want > 0 {
 		w.noteFlowing()
 	} else {
@@ -200,7 +200,7 @@ func (s *source) wantedCredit() (want, most int) {
 func (s *source) creditBound(unsettled int) int {
 	bound := unlimited
 	failing := s.attempts.Summary()
-	if held := max(len(s.held()), len(s.window.aside)); held > 0 {
+	if held := max(len(s.held()), len(s.window.passable)); held > 0 {
 		bound = maxHeld - held + failing.Bad // Bad jobs must not stop the queue, even without a dead letter.
 	}
 	isFullOfDoubt := bound <= 0 && bound+failing.InDoubt > 0
@@ -224,12 +224,12 @@ func (s *source) noteDisplaced(d *delivery) {
 	}
 }
 
-// setAside stops counting a message against the source's window, because no receiver wants it now.
+// letOthersPass stops counting a message against the source's window, because no receiver wants it now.
 // The caller holds the lock.
-func (s *source) setAside(d *delivery) {
+func (s *source) letOthersPass(d *delivery) {
 	if !d.senderWaits() { // The message is a dead letter, or its link is gone.
 		return
 	}
-	s.window.setAside(d)
+	s.window.markPassable(d)
 	d.link.scheduleCredit()
 }
