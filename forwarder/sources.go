@@ -59,6 +59,8 @@ type SourceState struct {
 	Retries      uint64        // the failed attempts after which a message was held
 	InFlight     int           // the messages whose copies have no outcome yet
 	Held         int           // the messages that wait for a route, a retry or an operator
+	SetAside     int           // those of Held that have failed for good, and have no dead letter
+	SetAsideFor  string        // why the latest of those was set aside
 	Silent       time.Duration // how long the connected broker has been silent, once the node has noticed
 }
 
@@ -79,6 +81,8 @@ func sourceStateOf(s dataplane.SourceState) SourceState {
 		Retries:      s.Retries,
 		InFlight:     s.InFlight,
 		Held:         s.Held,
+		SetAside:     s.SetAside,
+		SetAsideFor:  s.SetAsideFor,
 		Silent:       s.Silent,
 	}
 }

@@ -102,6 +102,7 @@ type listedSource struct {
 	Name, Origin, State, To, WaitingFor, LastError string
 	RunsAt                                         string
 	Received, Accepted, Retries, InFlight, Held    int
+	SetAside                                       int
 }
 
 func (r *router) sources(t *testing.T) (all []listedSource) {

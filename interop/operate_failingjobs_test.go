@@ -10,22 +10,22 @@ import (
 // Another router stands in for the broker. The worker's route has no dead letter.
 func TestStatusTellsAnOutageFromBadJobs(t *testing.T) {
 	t.Parallel()
-	const subject = `error: source jobs \(waiting\): it waits for a worker that does not fail; `
+	const waits = `\(waiting\): it waits for a worker that does not fail; `
 	for name, c := range map[string]struct {
 		jobs           []string
 		reason, advice string
 	}{
 		"an outage": {
 			[]string{"fails", "fails", "fails"},
-			`3 jobs have met \d+ failures, and no later one was done`, "looks like an outage, which makes no dead letters",
+			waits + `3 jobs have met \d+ failures, and no later one was done`, "looks like an outage, which makes no dead letters",
 		},
 		"a lone failing job": {
 			[]string{"works", "fails"},
-			`one job has met \d+ failures, and no later one was done`, "have its worker reject it",
+			waits + `one job has met \d+ failures, and no later one was done`, "have its worker reject it",
 		},
 		"bad jobs": {
 			[]string{"fails", "fails", "works"},
-			`2 jobs have met \d+ failures, while later ones were done`, "give their route a dead letter",
+			`\(set-aside\): 2 jobs are set aside, and stay in their queue.*10 attempts have failed`, "routectl source resume jobs",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -40,7 +40,7 @@ func TestStatusTellsAnOutageFromBadJobs(t *testing.T) {
 				}
 			}
 
-			problem := regexp.MustCompile(`(?m)^(` + subject + c.reason + `.*)((?:\n  .*)*)`)
+			problem := regexp.MustCompile(`(?m)^(error: source jobs ` + c.reason + `.*)((?:\n  .*)*)`)
 			var status string
 			t.Cleanup(func() {
 				if t.Failed() {

@@ -256,6 +256,14 @@ spec:
             summary: "The source {{ $labels.source }} of {{ $labels.instance }} is paused."
             runbook: docs/guides/troubleshooting.md#a-queue-is-not-emptied
 
+        - alert: FingerpostJobsSetAside
+          expr: fingerpost_source_set_aside_messages > 0
+          for: 1m
+          labels: {severity: warning}
+          annotations:
+            summary: "Jobs that the source {{ $labels.source }} of {{ $labels.instance }} has set aside: {{ $value }}."
+            runbook: docs/guides/troubleshooting.md#a-queue-is-not-emptied
+
         - alert: FingerpostMemoryHigh
           expr: sum without (protocol) (fingerpost_memory_used_bytes) / fingerpost_memory_limit_bytes > 0.75
           for: 5m

@@ -197,6 +197,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'fingerpost_source_set_aside_messages{job="fingerpost", instance="good", source="in"}', values: 0x30}
+      - {series: 'fingerpost_source_set_aside_messages{job="fingerpost", instance="bad", source="in"}', values: 2x30}
+    alert_rule_test:
+      - alertname: FingerpostJobsSetAside
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, source: in, severity: warning}
+            exp_annotations:
+              summary: "Jobs that the source in of bad has set aside: 2."
+              runbook: docs/guides/troubleshooting.md#a-queue-is-not-emptied
+
+  - interval: 1m
+    input_series:
       - {series: 'fingerpost_memory_used_bytes{job="fingerpost", instance="good", protocol="amqp"}', values: 40x30}
       - {series: 'fingerpost_memory_used_bytes{job="fingerpost", instance="bad", protocol="amqp"}', values: 40x30}
       - {series: 'fingerpost_memory_used_bytes{job="fingerpost", instance="good", protocol="mesh"}', values: 0x30}

@@ -82,6 +82,7 @@ type copyExtras struct {
 	heldBy       uint64        // the drain during which it was last queued: see outboundLink.drain
 	deadLetter   *deadLetter   // nil unless the copy has failed and has a dead letter
 	reassignedAt int64         // when it last moved to a competitor: see receiver_idle.go
+	spentBy      string        // why its failure was the last attempt of its job: see rejectIfSpent
 	endedAt      int64         // when the copy ended; set only if the message is traced
 }
 

@@ -78,7 +78,7 @@ func TestADeadLetterCannotSpin(t *testing.T) {
 				worker := routers[members-1].answering("workers", isRejected)
 				routers.awaitAgreement()
 				routers[0].pull(dataplane.Source{URL: queue.url, To: "WORK"})
-				routers[0].awaitSource("paused", "is a dead letter already")
+				routers[0].awaitAside()
 				pass(time.Minute)
 				if attempts, letters := worker.arrived(), len(alias.bodies()); attempts != 1 || letters != 0 {
 					t.Errorf("got %d attempts and %d dead letters, want 1 and 0", attempts, letters)
@@ -97,7 +97,7 @@ func TestADeadLetterCannotSpinThroughAPredicate(t *testing.T) {
 		r.setDeadLetter("FAILED")
 		r.answering("WORK", isRejected)
 		r.pull(dataplane.Source{URL: queue.url, To: "WORK"})
-		r.awaitSource("paused", "is a dead letter already")
+		r.awaitAside()
 	})
 }
 
@@ -109,7 +109,7 @@ func TestAReturnedJobDoesNotMultiplyInAFanOut(t *testing.T) {
 		r.answering("billing", isRejected)
 		r.answering("shipping", isRejected)
 		r.pull(dataplane.Source{URL: jobs.url, To: "WORK"})
-		r.awaitSource("paused", "is a dead letter already")
+		r.awaitAside()
 		if got := dead.arrived(); got != 1 {
 			t.Errorf("got %d dead letters, want 1", got)
 		}

@@ -298,3 +298,6 @@ func (n *Node) TestCore() *admin.Core { return n.core }
 
 // Recheck routes the held messages now, as the clock does soon after a change of the table.
 func (n *Node) Recheck() { n.recheckWatched(now()) }
+
+// ResumeSource is routectl source resume. It reports whether the source tries a message again.
+func (n *Node) ResumeSource(name string) bool { return n.sources.resumeHere(name).WasPaused }

@@ -62,6 +62,7 @@ const (
 	heldForRetry                      // this and the reasons below are for sources: see source_outcome.go
 	heldForCapacity
 	heldForKey // see source_keys.go
+	heldAside  // see source_aside.go
 	heldRefused
 )
 
@@ -215,6 +216,8 @@ func (l *inboundLink) routeHeld(b *batch, at int64) (sent bool) {
 		switch h.why {
 		case heldRefused, heldUntilClose: // Neither time nor the table ends these waits.
 			isDue = false
+		case heldAside: // A change of the table is no reason to risk another worker.
+			isDue = h.delivery.isExpired(at) || h.due <= at
 		case heldForEdit:
 			isDue = h.due <= l.conn.editsDone
 		case heldForKey:

@@ -120,6 +120,9 @@ func (d *delivery) handleCopyOutcome(c *Copy, again *[]*Copy) {
 	if c.outcome.Kind != wire.Accepted && d.recoverCopy(c, again) {
 		return
 	}
+	if c.outcome.Kind == wire.Accepted && !d.conn.node.sources.pools.IsEmpty() {
+		c.noteDone()
+	}
 	if d.extras().keeper >= keptBySource {
 		c.noteOutcomeAtSource()
 	}

@@ -35,6 +35,7 @@ import (
 //	source_retry.go      its attempts are recorded
 //	source_refusal.go    some failures are final
 //	source_attempts.go   a job that keeps failing lets the others pass
+//	source_aside.go      one that has failed for good, and has no dead letter, is set aside
 //	source_keys.go       the jobs of a hash group's key keep their order
 //	source_pause.go      the source pauses after a final failure, or after lost links (source_loss.go)
 //	source_withdraw.go   unsent copies end when the broker has the message back (also source_takenback.go)
@@ -97,6 +98,7 @@ type source struct {
 // newSource makes a source of a valid configuration.
 func newSource(n *Node, config Source) *source {
 	s := &source{node: n, config: config, report: SourceState{State: string(problem.SourceConnecting)}}
+	s.attempts = attempts.NewLedger(&n.sources.pools)
 	s.ctx, s.cancel = context.WithCancel(n.ctx)
 	if strings.TrimSpace(config.Selector) != "" {
 		s.selector, _ = predicate.CompileSelector(config.Selector)
@@ -293,13 +295,16 @@ func (s *source) handleDetached(err error) {
 	if l.credit.inFlight > len(s.held()) {
 		s.node.clock.scheduleWithdrawal()
 	}
+	for _, h := range s.held() {
+		s.noteReturned(h)
+	}
 	s.report.Received += l.messages
 	s.link = nil
 	s.attached = false
 	s.window = pullWindow{}
 	s.abandoned = 0
 	s.missingAtHops = nil
-	s.attempts = attempts.Ledger{}
+	s.attempts.Clear()
 	s.keys = keyorder.Queues{}
 	if l.conn.transport.Engine.IsOpen() && !isIdle {
 		s.disconnect(cmp.Or(err, errors.New("the broker has closed the link")))

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/attempts"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
 )
@@ -18,21 +17,57 @@ import (
 //
 // The source's lock guards the ledger, and the callers of this file's methods hold it.
 
-// workerGroup identifies the receivers that could have got a copy: its pool, all pools of its split or hash
-// group, or else its hop. While one name's worker is down, the other names get all jobs.
-func (c *Copy) workerGroup() string {
-	pool := c.plannedTarget().consumersPattern()
-	if pool == "" {
-		return c.Hop().Text
+// workerGroups yields the receivers that could have got a copy, from the narrowest set to the widest: its pool,
+// and then all pools of its split or hash group. A copy for no pool yields its hop.
+func (c *Copy) workerGroups(yield func(attempts.Pool) bool) {
+	pattern := c.plannedTarget().consumersPattern()
+	if pattern == "" {
+		yield(attempts.Pool{Kind: "hop", Name: c.Hop().Text})
+		return
 	}
-	group := "pool " + pool
+	// A plan that serves many addresses has the names of its first message.
+	if !yield(attempts.Pool{Kind: "pool", Pattern: pattern}) || c.plan().anyName {
+		return
+	}
 	for at := range c.enclosingGroups() {
-		// A plan that serves many addresses has the names of its first message.
-		if g := &c.plan().groups[at.group]; !g.rule.All() && !c.plan().anyName {
-			group = fmt.Sprintf("group %q %q %t", g.name, g.pattern, g.rule.Competing())
+		g := &c.plan().groups[at.group]
+		group := attempts.Pool{Kind: "group", Name: g.name, Pattern: g.pattern}
+		if g.rule.Competing() {
+			group.Kind = "consumers"
+		}
+		if !g.rule.All() && !yield(group) {
+			return
 		}
 	}
-	return group
+}
+
+// workerGroup returns the widest of workerGroups, at which a failure counts. While one name's worker is down, the
+// other names get all jobs.
+func (c *Copy) workerGroup() (widest attempts.Pool) {
+	for group := range c.workerGroups {
+		widest = group
+	}
+	return widest
+}
+
+func (d *delivery) asJob() attempts.Job {
+	return attempts.Job{ArrivedAt: time.Duration(d.receivedAt), Seq: d.seq}
+}
+
+// noteDone shows the sources that the receivers of an accepted copy work. A pool's job may be any sender's. The
+// caller holds the lock of the sender's connection.
+func (c *Copy) noteDone() {
+	d := c.delivery
+	s := c.ownSource()
+	if s == nil && (!c.counts() || !d.senderWaits() || c.plannedTarget().consumersPattern() == "") {
+		return
+	}
+	if s != nil {
+		s.attempts.ForgetAt(d.seq, c.workerGroup())
+	}
+	for group := range c.workerGroups {
+		d.conn.node.sources.pools.NoteDone(d.asJob(), group)
+	}
 }
 
 // ownSource returns the source of this router that awaits the copy's outcome, or nil.
@@ -46,14 +81,7 @@ func (c *Copy) ownSource() *source {
 // noteOutcomeAtSource tells the copy's source, if it has one, of the copy's last outcome. The message may
 // still wait for a slow audit.
 func (c *Copy) noteOutcomeAtSource() {
-	s := c.ownSource()
-	if s == nil {
-		return
-	}
-	if c.outcome.Kind == wire.Accepted && !s.attempts.IsEmpty() {
-		s.attempts.NoteDone(c.delivery.seq, c.workerGroup())
-	}
-	if c.isKeyed() {
+	if s := c.ownSource(); s != nil && c.isKeyed() {
 		s.noteKeyedOutcome(c)
 	}
 }
@@ -63,7 +91,7 @@ func (s *source) noteAnswer(c *Copy) {
 	state := c.outcome.State
 	wasHeldAtCrash := c.cause == cause.Crashed || (c.cause == cause.Lost && state.DeliveryFailed)
 	if wasHeldAtCrash && c.plannedTarget().consumersPattern() != "" {
-		s.attempts.NoteCrash(c.delivery.seq, c.workerGroup())
+		s.attempts.NoteCrash(c.delivery.asJob(), c.workerGroup())
 	}
 	if c.cause == cause.Crashed || (c.cause == cause.Modified && !state.UndeliverableHere) {
 		s.failAttempt(c)
@@ -72,8 +100,11 @@ func (s *source) noteAnswer(c *Copy) {
 
 func (s *source) failAttempt(c *Copy) {
 	wasTroubled := s.attempts.Trouble().Kind != attempts.None
-	s.attempts.Fail(c.delivery.seq, c.workerGroup(), c.cause == cause.Crashed, time.Duration(now()))
-	if missing := s.describeFailures(); !wasTroubled && missing.text != "" && !s.attempts.IsSpent(c.delivery.seq, c.workerGroup()) {
+	s.attempts.Fail(c.delivery.asJob(), c.workerGroup(), c.cause == cause.Crashed, time.Duration(now()))
+	if wasTroubled {
+		return
+	}
+	if missing := s.describeFailures(); missing.text != "" {
 		s.node.log.Warn("a source's jobs keep failing", "source", s.config.Name, "waitingFor", missing.String())
 	}
 }
@@ -83,14 +114,15 @@ var lastFailures = [cause.Count]string{
 	cause.Modified: "answered modified", cause.Released: "released the job", cause.Crashed: "crashed",
 }
 
-// rejectIfSpent rejects a failed copy whose job has used up its attempts, if that makes it a dead letter.
-// Otherwise a rejection would pause the source, and stop the other jobs.
+// rejectIfSpent rejects a failed copy whose job has used up its attempts, if that makes it a dead letter. Unless
+// a letter is accepted, the job is then set aside.
 func (s *source) rejectIfSpent(c *Copy) {
 	why, state := c.cause, c.outcome.State
 	if lastFailures[why] == "" || s.attempts.IsEmpty() || !s.attempts.IsSpent(c.delivery.seq, c.workerGroup()) {
 		return
 	}
 	text := fmt.Sprintf("%d attempts have failed; at the last, its worker has %s", attempts.Limit, lastFailures[why])
+	c.ensureExtras().spentBy = text
 	c.end(cause.Undeliverable, cause.Rejection(cause.CondUndeliverable, text))
 	if c.delivery.letterForCopy(c) == nil {
 		c.end(why, state)
@@ -130,11 +162,7 @@ func (s *source) describeFailures() lack {
 	if x.Jobs == 1 {
 		jobs = "one job has"
 	}
-	others := "and no later one was done"
-	if x.Kind == attempts.BadJobs {
-		others = "while later ones were done"
-	}
-	return lack{text: worker, failure: x.Kind, failures: fmt.Sprintf("%s met %d %s, %s", jobs, x.Failures, failures, others)}
+	return lack{text: worker, failure: x.Kind, failures: fmt.Sprintf("%s met %d %s, and no later one was done", jobs, x.Failures, failures)}
 }
 
 // adviceFor says what to do about jobs that keep failing.
@@ -144,8 +172,6 @@ func adviceFor(failure attempts.Kind) string {
 		return "this looks like an outage, which makes no dead letters: mend the workers, or what they depend on"
 	case attempts.LoneJob:
 		return "only a later job can show whether this one is bad: to get rid of it at once, have its worker reject it"
-	case attempts.BadJobs:
-		return "these are bad jobs: give their route a dead letter, or mend the worker"
 	}
 	return ""
 }

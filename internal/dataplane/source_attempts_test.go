@@ -143,20 +143,6 @@ func TestWorkersThatCrashAtEveryJobMakeNoDeadLetter(t *testing.T) {
 	})
 }
 
-func TestWithoutADeadLetterADeadlyJobWaitsForAMendedWorker(t *testing.T) {
-	runWorkScenes(t, "and the source says so", onePool, func(t *testing.T, s workScene) {
-		s.cluster[0].setDeadLetter("")
-		s.begin(numberedTexts("", 20)...)
-		s.superviseWorker(time.Minute, 1, isAnyOf("0"))
-		s.wantResult(19, 0)
-		if got := s.cluster[0].source(); !strings.Contains(got.WaitingFor, "crashes") || got.Warning != "" {
-			t.Errorf("the source waits for %q and warns of %q, want the crashes and no warning", got.WaitingFor, got.Warning)
-		}
-		s.superviseWorker(6*time.Second, 1, isAnyOf())
-		s.wantResult(20, 0)
-	})
-}
-
 func TestOnlyAWorkersCrashIsBlamed(t *testing.T) {
 	for name, c := range map[string]struct {
 		options []attachOption
@@ -253,7 +239,7 @@ func TestBadJobsDoNotStopTheQueue(t *testing.T) {
 		s.begin(numberedTexts("", 200)...)
 		pass(2 * time.Minute)
 		s.wantResult(200-bad, 0)
-		s.wantWaitingFor("while later ones were done")
+		s.wantAside(bad, "answered modified")
 	})
 }
 

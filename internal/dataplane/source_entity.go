@@ -36,6 +36,7 @@ func (sourceEntity) Attributes() []string {
 		"url", "to", "selector", "capabilities", "member", "origin", "state", "waitingFor", "lastError", "lastErrorAt",
 		"received", "accepted", "deadLettered", "expired", "retries", "inFlight", "held", "prefetch", "detachWhenIdle", "warning", "carry", "silentSeconds",
 		"waitingForName", "waitingForHop", "failure", "waitingSeconds", "mayBeRestart", "runsAt", "findings",
+		"setAside", "setAsideFor", "stuck", "emptySeconds",
 	}
 }
 
@@ -59,6 +60,7 @@ func (e sourceEntity) List() (list []admin.Entity) {
 			"silentSeconds": uint64(s.Silent.Seconds()), "waitingForName": s.lack.name, "waitingForHop": s.lack.hop,
 			"failure": string(s.lack.failure), "waitingSeconds": uint64(waited.Seconds()), "mayBeRestart": mayBeRestart,
 			"runsAt": strings.Join(s.RunsAt, ","), "findings": admin.FindingsAttribute(s.findings()...),
+			"setAside": uint64(s.SetAside), "setAsideFor": s.SetAsideFor, "stuck": uint64(s.stuck), "emptySeconds": uint64(s.emptyFor.Seconds()),
 		})
 	}
 	return list
@@ -216,7 +218,7 @@ func (x *sourceSet) resumeHere(name string) resumeAnswer {
 	return resumeAnswer{Runs: s != nil, WasPaused: s != nil && s.resumeByOperator()}
 }
 
-// resume ends the pause of a source, if it has one. If the source does not run here, the other members are asked.
+// resume has a source try its refused messages, and the jobs that it has set aside, again. If the source does not run here, the other members are asked.
 func (x *sourceSet) resume(name string) (map[string]any, error) {
 	if here := x.resumeHere(name); here.Runs {
 		return map[string]any{"resumed": here.WasPaused}, nil

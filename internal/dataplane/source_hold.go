@@ -35,8 +35,12 @@ type sourceFailures struct {
 	// in flight again.
 	missingAtHops map[uint64]lack
 
+	// returnedAside counts, by hashBare, the jobs that were set aside when the broker got them back. It
+	// outlives the link.
+	returnedAside map[uint64]int
+
 	pushBack pull.PushBack
-	attempts attempts.Ledger
+	attempts *attempts.Ledger
 	keys     keyorder.Queues
 }
 
@@ -101,7 +105,7 @@ func (s *source) holdUndeliverable(d *delivery, p *plan) bool {
 		s.holdForReceiver(d)
 		return true
 	}
-	if s.holdForOthers(d, p) || s.holdForKey(d, p) {
+	if s.holdReturned(d) || s.holdForOthers(d, p) || s.holdForKey(d, p) {
 		return true
 	}
 	if p.hasReceiver() && !p.isDiscarded() && !p.isRefused() {

@@ -144,7 +144,11 @@ func (s *source) waitingFor() lack {
 		}
 		return lackOfReceiver(name)
 	}
-	if len(s.held()) >= maxHeld && s.held()[len(s.held())-1].why == heldForKey {
+	if s.isFullOfAside() {
+		return lack{text: "routectl source resume, since it holds as many jobs as it may, and all are set aside"}
+	}
+	isFull := len(s.held())-s.attempts.Summary().Aside >= maxHeld
+	if isFull && s.held()[len(s.held())-1].why == heldForKey {
 		return lack{text: "the earlier jobs of the keys that move to another worker"}
 	}
 	var oldest uint64
@@ -155,7 +159,8 @@ func (s *source) waitingFor() lack {
 			missing = atHop
 		}
 	}
-	if missing.text == "" && (len(s.held()) >= maxHeld || slices.ContainsFunc(s.held(), func(h heldMessage) bool { return h.due != 0 })) {
+	awaitsRetry := func(h heldMessage) bool { return h.due != 0 && h.why != heldAside }
+	if missing.text == "" && (isFull || slices.ContainsFunc(s.held(), awaitsRetry)) {
 		return lack{text: "receivers that accept the held messages"}
 	}
 	return missing

@@ -17,6 +17,7 @@ import (
 //	an outage, a later failure            nothing          after 100 ms, doubling up to 5 s
 //	a withdrawal                          nothing          at once
 //	a third failed attempt at a receiver  nothing          after other jobs: source_attempts.go
+//	the last attempt, without a letter    nothing          when an operator says so: source_aside.go
 //	back-pressure                         nothing          after a wait that all messages share
 //	a refusal                             nothing          in the trial of a pause: source_pause.go
 //	any failure of a streamed message     nothing          only on a new link: source_loss.go
@@ -62,6 +63,10 @@ func (s *source) holdForRetry(d *delivery, o Outcome) {
 	s.noteMissingAtHop(d)
 	s.returnKey(d, why)
 	h := heldMessage{delivery: d.cloneForRetry(history), plan: d.plan}
+	if reason := d.asideReason(o); reason != "" {
+		s.setAside(d, h.delivery, reason)
+		return
+	}
 	letsOthersPass := s.attempts.LetsOthersPass(d.seq)
 	switch {
 	case why == cause.Modified || why == cause.Released || letsOthersPass: // The receiver works, but does not want this one.

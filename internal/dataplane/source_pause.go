@@ -176,11 +176,13 @@ func (s *source) awaitsRoute(d *delivery) bool {
 	return slices.ContainsFunc(s.held(), func(h heldMessage) bool { return h.delivery == d && h.why == heldForReceiver })
 }
 
-// resumeByOperator begins the trial, and reports whether there was a pause. The caller holds no lock.
+// resumeByOperator begins the trial, and retries the jobs that are set aside. It reports whether there was a pause
+// or such a job. The caller holds no lock.
 func (s *source) resumeByOperator() bool {
 	defer s.lock()()
+	hadAside := s.retryAside()
 	if s.pause == nil {
-		return false
+		return hadAside
 	}
 	if !s.pause.is(pausedForTrial) {
 		s.retryRefused(true)

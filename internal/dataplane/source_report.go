@@ -27,7 +27,12 @@ type SourceState struct {
 	Retries      uint64
 	InFlight     int
 	Held         int
+	SetAside     int
+	SetAsideFor  string
 	Silent       time.Duration
+
+	stuck    int           // see attempts.Summary
+	emptyFor time.Duration // see pullWindow.emptyFor
 
 	lastError problem.Finding // the parts of LastError
 	lack      lack
@@ -59,6 +64,12 @@ func (s *source) describe() SourceState {
 	x.Source = s.config
 	x.Origin = s.origin
 	x.Held = len(s.held())
+	failing := s.attempts.Summary()
+	x.SetAside = failing.Aside
+	if x.SetAside == 0 {
+		x.SetAsideFor = ""
+	}
+	x.stuck = failing.Stuck
 	x.flowedAt = s.flowedAt
 	x.Warning = s.warning()
 	if c := s.peer.conn; c != nil {
@@ -77,6 +88,9 @@ func (s *source) describe() SourceState {
 	}
 	if l == nil || !s.attached {
 		return x
+	}
+	if l.reassembly.unfinished() == 0 {
+		x.emptyFor = s.window.emptyFor()
 	}
 	x.Received += l.messages
 	x.InFlight = l.credit.inFlight - len(s.held())

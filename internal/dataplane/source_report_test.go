@@ -84,15 +84,12 @@ func TestASourceSaysWhatIsMissingAtTheNextRouter(t *testing.T) {
 }
 
 func TestAPauseSaysWhyNoDeadLetterTookTheMessage(t *testing.T) {
-	letter := text("", "x")
-	letter.MessageAnnotations = wire.Map{{Key: wire.Symbol("x-opt-dead-letter-reason"), Value: "rejected"}}
 	for want, c := range map[string]struct {
 		deadLetter string
 		payload    *wire.Message // nil is a malformed one
 	}{
 		"set a dead letter":                          {"", text("", "x")},
 		`the dead letter "NOWHERE" has not taken it`: {"NOWHERE", text("", "x")},
-		"is a dead letter already":                   {"DEAD", letter},
 		"too large for a dead letter":                {"DEAD", large("", mib+mib/2)},
 		"cannot become a dead letter":                {"DEAD", nil},
 	} {

@@ -29,7 +29,8 @@ type pullHistory struct {
 	barred   []Outlet // the hops that answered undeliverable-here; only ever appended to
 	bounced  []string // the keys of the hops that have had it before: see loop_echo.go
 
-	hasLetter bool // a required copy has had a dead letter: see mayRepeatLetter
+	hasLetter bool   // a required copy has had a dead letter: see mayRepeatLetter
+	bareHash  uint64 // set while it is set aside: see noteReturned
 
 	releasedBy map[string]bool // the links that have released it
 	releases   int             // its releases by receivers of copies that had released it before
@@ -152,6 +153,7 @@ func (s *source) beginAttempt(d *delivery) {
 	if s.config.Carry {
 		x.keeper = keptByCarrier
 	}
+	s.attempts.TakeUp(d.seq)
 	x.pull.setGoesAlone(s.attempts.GoesAlone(d.seq))
 	if isJob || isOwed {
 		x.need.set(needDelivery)

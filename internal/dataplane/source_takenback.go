@@ -44,7 +44,8 @@ func (s *source) forget(d *delivery) {
 	s.window.endAttempt(d)
 	s.attempts.Forget(d.seq)
 	s.forgetKey(d)
-	if slices.ContainsFunc(s.held(), func(h heldMessage) bool { return h.delivery == d }) {
+	if i := slices.IndexFunc(s.held(), func(h heldMessage) bool { return h.delivery == d }); i >= 0 {
+		s.noteReturned(s.held()[i])
 		d.link.unhold(d)
 		d.fail(cause.SenderGone, nil)
 		return

@@ -94,7 +94,7 @@ func (d *delivery) describeRejection(o Outcome) problem.Finding {
 	case d.stream != nil:
 		return finding("is too large for a dead letter", fixOrRemove)
 	case len(letters) > 0 && !d.isOpaque():
-		return finding("the dead letter "+strconv.Quote(letters[0].name)+" has not taken it", "give that name a receiver that accepts it, or "+fix)
+		return finding(describeFailedLetter(letters[0]), "give that name a receiver that accepts it, or "+fix)
 	// The message's head may be unreadable.
 	case d.isOpaque(), d.extra.failure.cause.Rule().Letter == cause.NoLetter:
 		return finding("cannot become a dead letter", fixOrRemove)
@@ -102,6 +102,10 @@ func (d *delivery) describeRejection(o Outcome) problem.Finding {
 		return finding("is a dead letter already", fixOrRemove)
 	}
 	return finding("no dead letter takes it", "set a dead letter, or "+fix)
+}
+
+func describeFailedLetter(x *deadLetter) string {
+	return "the dead letter " + strconv.Quote(x.name) + " has not taken it"
 }
 
 // failedLetters returns the dead letters of the message and of its copies that were not accepted.

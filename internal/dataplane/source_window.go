@@ -1,6 +1,10 @@
 package dataplane
 
-import "github.com/fingerpost/fingerpost/internal/dataplane/internal/pull"
+import (
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/pull"
+)
 
 // A pulled message that waits in the router is outside the broker's control. Its lock may expire,
 // no message of higher priority can overtake it, no other consumer can have it, and the end of the
@@ -45,6 +49,7 @@ type pullWindow struct {
 	othersWait bool // the window has long been full, and some route has had no message
 
 	arrivedAt int64 // when the latest message came from the broker
+	askedAt   int64 // since when the broker has had credit, or 0 if it has none
 }
 
 // isPassable reports whether a message does not count against the window.
@@ -63,6 +68,23 @@ func (w *pullWindow) markPassable(d *delivery) {
 func (w *pullWindow) forgetPassable(d *delivery) { delete(w.passable, d.seq) }
 
 func (w *pullWindow) noteArrival(at int64) { w.arrivedAt = max(w.arrivedAt, at) }
+
+// noteCredit records that the broker's credit changes from have to want.
+func (w *pullWindow) noteCredit(have, want int) {
+	if want == 0 {
+		w.askedAt = 0
+	} else if have == 0 || w.askedAt == 0 {
+		w.askedAt = now()
+	}
+}
+
+// emptyFor returns how long the broker has had credit, and has sent nothing.
+func (w *pullWindow) emptyFor() time.Duration {
+	if w.askedAt == 0 {
+		return 0
+	}
+	return time.Duration(now() - max(w.askedAt, w.arrivedAt))
+}
 
 func (w *pullWindow) noteTaken() { w.taken++ }
 
@@ -107,6 +129,7 @@ func (w *pullWindow) close() {
 // broker's present credit.
 func (s *source) limitCredit(have, free int) int {
 	credit := s.chooseCredit(have, free)
+	s.window.noteCredit(have, credit)
 	if credit > 0 && s.firstCredit.at == 0 {
 		s.firstCredit = firstCreditOfLink{at: now(), accepted: s.report.Accepted}
 	}
@@ -201,14 +224,14 @@ func (s *source) creditBound(unsettled int) int {
 	bound := unlimited
 	failing := s.attempts.Summary()
 	if held := max(len(s.held()), len(s.window.passable)); held > 0 {
-		bound = maxHeld - held + failing.Bad // Bad jobs must not stop the queue, even without a dead letter.
+		bound = maxHeld - held + failing.Bad + failing.Aside // Bad jobs must not stop the queue, even without a dead letter.
 	}
 	isFullOfDoubt := bound <= 0 && bound+failing.InDoubt > 0
 	if isFullOfDoubt && now()-s.window.arrivedAt >= int64(failing.ProbeEvery()) {
 		bound = 1
 	}
 	if s.config.Prefetch > 0 {
-		bound = min(bound, s.config.Prefetch-unsettled-s.abandoned+s.attempts.CountPassing())
+		bound = min(bound, s.config.Prefetch-unsettled-s.abandoned+failing.Passing+failing.Aside)
 	}
 	return bound
 }

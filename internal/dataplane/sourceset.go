@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/attempts"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/interest"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/pull"
 	"github.com/fingerpost/fingerpost/internal/problem"
@@ -23,7 +24,8 @@ type Source = pull.Source
 // sourceSet keeps the running sources in step with the configuration and the table's objects. It
 // follows the table and not the commands, because a rollback or a restart changes sources too.
 type sourceSet struct {
-	node *Node
+	node  *Node
+	pools attempts.Pools // shared by the sources' ledgers
 
 	stale   atomic.Bool   // the cluster has changed since the last sync
 	edited  sync.Map      // its keys name the sources whose objects have changed, and are not yet followed

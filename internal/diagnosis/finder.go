@@ -176,7 +176,8 @@ func (f *Finder) find(memberEntities []admin.Entity) []*cause {
 	members = withoutRepeats(members, others)
 	others = foldWithCarriers(withoutHopsOf(members, others), sources)
 	all := slices.Concat(notInForce, admin.HomeProblems(f.core, f.core.Table().Snapshot()),
-		f.tightMemory(), members, orphanedCarriers(sources, memberEntities), orphanedSources(sources, memberEntities), others)
+		f.tightMemory(), members, orphanedCarriers(sources, memberEntities), orphanedSources(sources, memberEntities),
+		judgeAll(problem.TypeSource, sources, judgeSetAside), others)
 	causes := causesOf(time.Now(), f.core.Table().Snapshot(), problem.Report{Own: all}.Widest(), f.record.openSince())
 	return f.record.note(time.Now(), causes)
 }

@@ -22,7 +22,7 @@ const (
 // harmOf returns what a problem shows of its cause. The totals and a drain show little.
 func harmOf(p problem.Problem) harm {
 	switch {
-	case isMild(p), p.Type == problem.TypeMessages, p.State == stateOverloaded:
+	case isMild(p), p.Type == problem.TypeMessages, p.State == stateOverloaded, p.State == problem.StateSetAside:
 		return harmsSome
 	case p.State == string(problem.HopDraining), p.State == string(problem.HopDrained):
 		return harmsSome

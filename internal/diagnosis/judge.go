@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -193,6 +194,23 @@ func judgeSource(e admin.Entity) problem.Problem {
 		p.Awaits = awaits
 	}
 	return p.With(findings...)
+}
+
+// judgeSetAside returns the problem of a source that has set jobs aside. It lasts whatever the source's state.
+func judgeSetAside(e admin.Entity) problem.Problem {
+	count, _ := e["setAside"].(uint64)
+	if count == 0 {
+		return problem.Problem{}
+	}
+	jobs := fmt.Sprintf("%d jobs are set aside, and stay in their queue", count)
+	if count == 1 {
+		jobs = "1 job is set aside, and stays in its queue"
+	}
+	return problem.Problem{Severity: problem.SeverityError, State: problem.StateSetAside}.With(problem.Finding{
+		Reason: jobs,
+		Error:  attribute(e, "setAsideFor"),
+		Advice: "mend the worker or the dead letter, and run routectl source resume " + shellword.Quote(attribute(e, "name")),
+	})
 }
 
 // orphanedSources returns a problem for each source whose member is absent, or is none any more.

@@ -121,7 +121,7 @@ func originOfSource(table *routetable.Snapshot, p problem.Problem) origin {
 		return originOfEnd("", p.Awaits.Hop)
 	case cannotDeliver && p.Awaits.Name != "":
 		return originOfName(table, p.Awaits.Name)
-	case p.State == problem.StateDown: // It runs nowhere, which continues no problem that it had while it ran.
+	case p.State == problem.StateDown, p.State == problem.StateSetAside: // Neither continues another problem of the source.
 		return origin{Key: p.Type + " " + p.Name + " " + p.State}
 	}
 	return origin{Key: p.Type + " " + p.Name}

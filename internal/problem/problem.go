@@ -115,6 +115,7 @@ const (
 	StateFailing     = "failing"
 	StateDown        = "down"
 	StateOutlier     = "outlier"
+	StateSetAside    = "set-aside"
 	StateSkipped     = "skipped"
 	StateStandbyDown = "standby-down"
 )

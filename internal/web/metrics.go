@@ -475,6 +475,7 @@ var (
 
 	sourceState    = metric{"source_state", "1 for the state that the source is in: connecting, running, waiting, detached, paused, refused, reconnecting. The first 100 sources get their own series; the rest are added up in the series other.", prometheus.GaugeValue, []string{"source", "state"}}
 	sourceHeld     = metric{"source_held_messages", "Messages that the source holds unsettled, because it cannot deliver them yet.", prometheus.GaugeValue, []string{"source"}}
+	sourceSetAside = metric{"source_set_aside_messages", "Held jobs that have failed for good and have no dead letter. They wait for routectl source resume, while the others pass.", prometheus.GaugeValue, []string{"source"}}
 	sourceRetries  = metric{"source_retries_total", "Failed attempts after which the source held a message.", prometheus.CounterValue, []string{"source"}}
 	sourceMessages = metric{"source_messages_total", "Messages of the source, by fate: received (all), accepted (dead letters too), dead-lettered, expired.", prometheus.CounterValue, []string{"source", "fate"}}
 

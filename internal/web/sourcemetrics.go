@@ -46,25 +46,26 @@ func (x *sourceSeries) collect(list func() []dataplane.SourceState, put func(d m
 		}
 	}
 	otherStates := map[string]int{}
-	otherHeld := 0
+	var otherHeld, otherAside int
 	for _, s := range sources {
 		counts := sourceCounts{s.Retries, s.Received, s.Accepted, s.DeadLettered, s.Expired}
 		last, wasShared := x.shared[s.Name]
 		getsSeries := !wasShared && len(own) < maxSourceSeries && s.Name != otherSources
 		if own[s.Name] || getsSeries {
 			own[s.Name] = true
-			putSource(put, s.Name, map[string]int{s.State: 1}, s.Held, counts)
+			putSource(put, s.Name, map[string]int{s.State: 1}, s.Held, s.SetAside, counts)
 			continue
 		}
 		x.other.addGrowth(last, counts)
 		shared[s.Name] = counts
 		otherStates[s.State]++
 		otherHeld += s.Held
+		otherAside += s.SetAside
 	}
 	x.own = own
 	x.shared = shared
 	if len(shared) > 0 {
-		putSource(put, otherSources, otherStates, otherHeld, x.other)
+		putSource(put, otherSources, otherStates, otherHeld, otherAside, x.other)
 	}
 }
 
@@ -79,11 +80,12 @@ func (c *sourceCounts) addGrowth(last, now sourceCounts) {
 	}
 }
 
-func putSource(put func(d metric, v float64, labels ...string), name string, states map[string]int, held int, counts sourceCounts) {
+func putSource(put func(d metric, v float64, labels ...string), name string, states map[string]int, held, aside int, counts sourceCounts) {
 	for state, n := range states {
 		put(sourceState, float64(n), name, state)
 	}
 	put(sourceHeld, float64(held), name)
+	put(sourceSetAside, float64(aside), name)
 	put(sourceRetries, float64(counts[0]), name)
 	for i, fate := range sourceFates {
 		put(sourceMessages, float64(counts[1+i]), name, fate)

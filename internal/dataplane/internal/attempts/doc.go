@@ -9,10 +9,12 @@
 //	1 to 3      is tried again at once    always
 //	from 4      lets the others pass      only if no job of its pool is in doubt
 //
-// Ten failures that count are the end of a job.
+// Ten failures that count are the end of a job. From the tenth failure, each crash that does not count
+// doubles the job's wait.
 //
-// The package is pure. A job is its position in the queue, a pool is any text, and a time is a duration
-// since any fixed moment. A source's window bounds the ledger, so each method may read all of it.
+// Whether a pool works is a fact of the pool, so the ledgers of a node share one [Pools]. Its lock is a leaf.
+// A pool is known by any [Pool], and a time is a duration since any fixed moment. No method reads the
+// whole ledger, so an answer costs the same however many jobs fail.
 //
 // In an outage a source takes about 110 jobs, or its workers' prefetch if that is more, and one more
 // every 5 s. It makes about 20 attempts a second. A long run of bad jobs passes at that pace, and

@@ -1,35 +1,51 @@
 package attempts
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
-// Summary counts a ledger's failing jobs. A job that fails at two pools counts twice.
+// Summary counts a ledger's jobs.
 type Summary struct {
+	// A job that fails at two pools counts twice in these.
 	InDoubt int // their pools have done no later job
-	Bad     int // they let the others pass, and are not in doubt
+	Bad     int // they let the others pass, are not in doubt, and are not set aside
+
+	Passing int // they let the others pass, and are not set aside
+	Stuck   int // they have failed Limit times, counted or not, and are not set aside
+	Aside   int
 }
 
 // Summary returns the present counts.
-func (l *Ledger) Summary() (s Summary) {
-	for _, e := range l.entries {
-		if e.isInDoubt() {
-			s.InDoubt++
-		}
-		if e.letsOthersPass() && e.isPassed {
-			s.Bad++
-		}
+func (l *Ledger) Summary() Summary {
+	if l.IsEmpty() {
+		return Summary{}
 	}
-	return s
+	defer l.lock()()
+	return l.totals
 }
 
-// CountPassing returns how many jobs let the others pass, at however many pools each one fails.
-func (l *Ledger) CountPassing() int {
-	jobs := map[uint64]bool{}
-	for _, e := range l.entries {
-		if e.letsOthersPass() {
-			jobs[e.job] = true
+// total adds a job to the ledger's totals, or subtracts it if sign is -1. The caller holds the lock.
+func (l *Ledger) total(job uint64, sign int) {
+	r := l.jobs[job]
+	if r.isAside {
+		l.totals.Aside += sign
+		return
+	}
+	for _, e := range r.entries {
+		if e.isInDoubt() {
+			l.totals.InDoubt += sign
+			l.doubtFailures += sign * e.failures
+		} else if e.letsOthersPass() {
+			l.totals.Bad += sign
 		}
 	}
-	return len(jobs)
+	if slices.ContainsFunc(r.entries, (*entry).letsOthersPass) {
+		l.totals.Passing += sign
+	}
+	if slices.ContainsFunc(r.entries, func(e *entry) bool { return e.failures >= Limit }) {
+		l.totals.Stuck += sign
+	}
 }
 
 // ProbeEvery returns how often a full source takes one more job. Only a later job can end the doubt.
@@ -45,7 +61,6 @@ const (
 	None    Kind = ""
 	Outage  Kind = "outage"   // several jobs are in doubt
 	LoneJob Kind = "lone-job" // one job is in doubt, so it is bad or its pool has an outage
-	BadJobs Kind = "bad-jobs" // jobs are spent, and have no dead letter
 )
 
 // Trouble is what an operator should know of the failures.
@@ -53,27 +68,21 @@ type Trouble struct {
 	Kind     Kind
 	Jobs     int
 	Failures int  // of those jobs together
-	IsCrash  bool // the latest of those failures was a crash
+	IsCrash  bool // the latest failure of a job in doubt was a crash
 }
 
-// Trouble describes the jobs in doubt once they have failed Limit times together, and otherwise the
-// spent jobs.
+// Trouble describes the jobs in doubt once they have failed Limit times together.
 func (l *Ledger) Trouble() Trouble {
-	doubt := l.sum(Outage, (*entry).isInDoubt)
-	switch {
-	case doubt.Failures < Limit:
-		return l.sum(BadJobs, func(e *entry) bool { return e.counted >= Limit })
-	case doubt.Jobs == 1:
-		doubt.Kind = LoneJob
+	if l.IsEmpty() {
+		return Trouble{}
 	}
-	return doubt
-}
-
-func (l *Ledger) sum(kind Kind, matches func(*entry) bool) (t Trouble) {
-	for _, e := range l.entries {
-		if matches(e) {
-			t = Trouble{Kind: kind, Jobs: t.Jobs + 1, Failures: t.Failures + e.failures, IsCrash: e.lastCrash}
-		}
+	defer l.lock()()
+	if l.doubtFailures < Limit {
+		return Trouble{}
+	}
+	t := Trouble{Kind: Outage, Jobs: l.totals.InDoubt, Failures: l.doubtFailures, IsCrash: l.lastCrash}
+	if t.Jobs == 1 {
+		t.Kind = LoneJob
 	}
 	return t
 }

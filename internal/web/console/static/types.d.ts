@@ -107,6 +107,7 @@ interface HopAddress { address: string; state: string; reason: string; connectio
 interface Hop extends Entity, Traffic { addresses?: HopAddress[]; state: string; health: string; blocked: boolean; reason: string; links: number; passedLinks?: number; passedConnections?: number; waiting: number; copies: number; received?: number }
 interface Source extends Entity {
   url: string; to: string; origin: string; state: string; waitingFor: string; lastError: string; warning: string;
+  setAside: number; setAsideFor: string; deadLettered: number;
   received: number; inFlight: number; held: number; carry: boolean; member: string; runsAt: string;
 }
 interface Connection extends Entity {

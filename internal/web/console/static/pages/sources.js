@@ -30,14 +30,14 @@ export function Sources(props) {
         </div>`,
       action: (body) => editSource(body.name.trim(), "added", () => request("POST", url("sources"), { body })),
     });
-  const buttons = (/** @type {Source} */ { name, state, origin }) => {
+  const buttons = (/** @type {Source} */ { name, state, origin, setAside }) => {
     const path = `sources/${encodeURIComponent(name)}`;
     /** @param {string} verb @param {string} about @param {() => Promise<unknown>} action */
     const button = (verb, about, action) =>
       rowButton(verb, name, () => ask({ title: `${verb} ${name}?`, verb, content: html`<p>${about}</p>`, action }));
     return [
-      state === "paused" &&
-        button("Resume", "The held message is tried again.", () => request("POST", url(`${path}/resume`), { body: {} })),
+      (state === "paused" || setAside > 0) &&
+        button("Resume", "The held messages are tried again.", () => request("POST", url(`${path}/resume`), { body: {} })),
       origin === "operator" &&
         button("Delete", "The router stops pulling. What it has not settled stays in the queue.", () =>
           editSource(name, "removed", () => request("DELETE", url(path))),
@@ -53,11 +53,13 @@ export function Sources(props) {
         ["Name", (s) => html`<b>${s.name}</b>${s.carry && html` ${soft("carrier")}`}`],
         ["Queue", (s) => html`${code(s.url)}${s.to && html` → ${code(s.to)}`}`, "wide"],
         ["State", (s) => html`${chip(s.state)}${(s.runsAt || s.member) && html` ${soft(`at ${s.runsAt || s.member}`)}`}`],
-        ["Reason", (s) => soft(s.state === "running" ? s.warning : s.waitingFor || s.lastError), "wide"],
+        ["Reason", (s) => soft(s.state === "running" ? s.setAsideFor || s.warning : s.waitingFor || s.lastError), "wide"],
         ["Rate", (s) => rate(rates.get(s.identity)), "number"],
         ["Received", (s) => count(s.received), "number"],
         ["In flight", (s) => count(s.inFlight), "number"],
         ["Held", (s) => count(s.held), "number"],
+        ["Set aside", (s) => count(s.setAside), "number"],
+        ["Dead letters", (s) => count(s.deadLettered), "number"],
         ...actions(mayAffectAll(props), buttons),
       ])}
     <//>
