@@ -51,6 +51,7 @@
 //	workload_worker.go                   a worker that may have threads or answer late, stops and crashes
 //	workload_outage.go                   a time in which every job fails
 //	workload_deadly.go                   how many workers a deadly job may kill
+//	workload_aside.go                    bad jobs that can have no dead letter
 //	workload_pause.go                    a name that is drained
 //	workload_order.go                    the order of the queue, and of each key
 //	workload_status.go                   status has no error during ordinary work
@@ -89,7 +90,8 @@
 // from zero. Some have threads, or answer late as Proton does. In an outage they answer every job with modified, release it, or
 // crash. The table has the shapes of the data plane's crossed test: a split or a failover, with an audit beside or behind it;
 // a standby that is written as a hop or as a name; a wildcard or selectors in front. It may also have a hash group, and
-// any name may be paused. The routers, the broker and the network do not fail.
+// any name may be paused. The table may lack a dead letter, and a second source may replay dead letters to the same pool.
+// The routers, the broker and the network do not fail.
 // The scenarios stay within the limits of docs/reference/sources.md: an outage hits every job and meets
 // new ones, a deadly job is followed by others, and a worker that needs isolation answers within a minute.
 //
@@ -161,6 +163,8 @@
 //   - The rejected and the deadly jobs are the dead letters, whatever the outages. All others are done, reach the audit,
 //     and leave the queue. A standby queue may take a job instead, but not because a worker has failed it.
 //   - A deadly job kills at most 12 workers while its pool works, and at most 15 in all if every job is quick.
+//     Otherwise it kills at most 100, and at most 23 in quick succession while no job is done.
+//   - A bad job that can have no dead letter is set aside, and is done once it is mended and its source resumed.
 //   - A job is begun again only if its worker failed it or died with it. That holds for a competing audit too.
 //   - An only worker gets the queue's order, also in a cluster, until a job fails or a receiver comes
 //     or goes. So does each key of a hash group whose names have one worker each. If one router pulls the jobs, a key

@@ -112,7 +112,29 @@ func GenerateWorkload(seed uint64) Scenario {
 		oneOf(g.generator, actions...)()
 	}
 	g.steps[0] = append(g.steps[0], tableShape(seed, g.steps[0])...)
+	if !g.isSolo {
+		varyBadJobs(seed, g.steps)
+	}
 	return g.steps
+}
+
+// varyBadJobs may take the dead letter away, give some jobs to a second source, and leave a deadly job alone at
+// the end. Like tableShape, it has random numbers of its own.
+func varyBadJobs(seed uint64, sc Scenario) {
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, 4))}
+	sc[0] = append(sc[0], strings.Fields(oneOf(g, "", "", "", "replay", "replay", "noletter", "replay noletter"))...)
+	for i, s := range sc {
+		if s[0] != "jobs" {
+			continue
+		}
+		if isBad := s.has("deadly") || s.has("rejected"); sc[0].has("replay") && (g.IntN(4) == 0 || (isBad && g.IntN(2) == 0)) {
+			sc[i] = append(sc[i], "replayed")
+		}
+		if s.has("deadly") && g.IntN(4) == 0 {
+			sc[i] = append(sc[i], "alone=5m")
+			sc[i+1] = Step{"wait", "1s"} // deadlyJob has queued others there.
+		}
+	}
 }
 
 // tableShape returns further options for the first step of a workload. It has random numbers of its own,

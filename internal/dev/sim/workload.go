@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/deadletter"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
@@ -45,6 +46,7 @@ type workload struct {
 	names   []string // the names that WORK leads to
 	jobs    []*job   // in the queue's order
 	workers []*poolWorker
+	cores   map[string]*admin.Core // by node
 
 	work, audit ledger
 	changedAt   time.Duration // when a receiver last came or went, or a job failed
@@ -53,6 +55,7 @@ type workload struct {
 	hasFault    bool          // a worker has crashed, or has failed or rejected a job
 	wasShared   bool          // a name has had two workers at once, or one with threads
 	isOver      bool
+	done        int // counts the jobs that workers have accepted
 
 	outage   poolOutage
 	pausedAt map[string]time.Duration // has the names that are paused now
@@ -61,18 +64,24 @@ type workload struct {
 // job is a message of the queue, and what it does to a worker.
 type job struct {
 	*message
+	queue                string
 	takes                time.Duration
 	isRejected, isDeadly bool
 	failuresLeft         int
 	queuedAt             time.Duration
+	seenAt               time.Duration // when it first arrived at a worker, or 0
 
-	crashes, kills int    // crashes that it has met by chance, and those that it has caused
-	provenKills    int    // its kills while no job was in doubt
-	followers      []*job // the jobs that were queued because of its kills
-	isInDoubt      bool   // it has failed, and no worker has since accepted it or a later job
-	blames         int    // crashes of any cause at which it was its worker's oldest job
-	hasFailed      bool   // a worker has begun it, and then handed it back
-	pool           string // the pool of that worker
+	crashes, kills int // crashes that it has met by chance, and those that it has caused
+	provenKills    int // its kills while no job was in doubt
+	futileKills    int // its kills that came soon after the one before, although no job was done in between
+	killedAt       time.Duration
+	doneAtKill     int           // workload.done at its latest kill
+	followedAt     time.Duration // until then, its kills queue no job
+	followers      []*job        // the jobs that were queued because of its kills
+	isInDoubt      bool          // it has failed, and no worker has since accepted it or a later job
+	blames         int           // crashes of any cause at which it was its worker's oldest job
+	hasFailed      bool          // a worker has begun it, and then handed it back
+	pool           string        // the pool of that worker
 	letters        int
 	isAudited      bool
 }
@@ -94,8 +103,8 @@ func workloadVerbs() map[string]verb {
 		}
 	}
 	return map[string]verb{
-		"workload":   {"", "cluster source pools weight hash first audit behind standby front log", (*world).addWorkload},
-		"jobs":       {"", "n takes fails rejected deadly", in((*workload).addJobs)},
+		"workload":   {"", "cluster source pools weight hash first audit behind standby front replay noletter log", (*world).addWorkload},
+		"jobs":       {"", "n takes fails rejected deadly alone replayed", in((*workload).addJobs)},
 		"worker":     {"WORKER NODE NAME", "credit threads late bare takes copies quota releases drains lingers restart", in((*workload).addWorker)},
 		"terminate":  {"WORKER", "for", on((*poolWorker).terminate)},
 		"outage":     {"HOW", "for", in((*workload).beginOutage)},
@@ -105,6 +114,7 @@ func workloadVerbs() map[string]verb {
 
 // addWorkload starts a broker, and one router or a "cluster", with default settings. The "source" runs at
 // the member of that name, or else is in the table. With "log", the events include all that the routers log.
+// With "replay", the source's router has a second source, for the jobs that are "replayed".
 // workload.routes explains the other options.
 func (w *world) addWorkload(s Step) {
 	if len(w.actors) > 0 {
@@ -116,6 +126,7 @@ func (w *world) addWorkload(s Step) {
 		verbs[step[0]].do(w, step)
 	}
 	l := &workload{world: w, step: s, work: ledger{}, audit: ledger{}, pausedAt: map[string]time.Duration{}}
+	l.cores = map[string]*admin.Core{}
 	w.workload = l
 	do("broker b1 credit=1000")
 	l.broker = w.brokers[0]
@@ -143,6 +154,9 @@ func (w *world) addWorkload(s Step) {
 			storeSource(n)
 		case cmp.Or(s.text("source"), n.name) == n.name:
 			do("source", n.name, "b1 jobs to=WORK declared")
+		}
+		if s.has("replay") && (cmp.Or(s.text("source"), "n1") == n.name || !s.has("cluster")) {
+			do("source", n.name, "b1", replayQueue, "to=WORK declared")
 		}
 	}
 }
@@ -175,18 +189,35 @@ func (sc Scenario) wantsLog() bool   { return sc.isWorkload() && sc[0].has("log"
 
 // addJobs queues "n" jobs, each of which "takes" so long. A worker answers modified to the first "fails"
 // attempts. It then accepts the job, unless that is "rejected". A "deadly" job kills its worker instead.
+// It may stay "alone" at the end of the queue for some time. Jobs that are "replayed" are dead letters, in a
+// queue of their own.
 func (l *workload) addJobs(s Step) {
+	if l.isOver {
+		return
+	}
 	b := l.broker
 	l.activeAt = l.world.now()
+	queue := "jobs"
+	head := &wire.Message{Header: &wire.Header{Durable: true}}
+	if s.has("replayed") && l.step.has("replay") {
+		queue = replayQueue
+		head.MessageAnnotations = wire.Map{{Key: wire.Symbol(deadletter.ReasonKey), Value: "rejected"}}
+	}
+	// Without a dead letter, a new job's rejection would pause the source.
+	isRejected := s.has("rejected") && (queue == replayQueue || !l.step.has("noletter"))
+	if s.has("alone") {
+		l.world.after(s.duration("alone", 0), func() { l.addJobs(Step{"jobs"}) })
+	}
 	for range s.number("n", 1) {
 		m := l.world.newMessage("", fmt.Sprint("key", len(l.jobs)%keyCount), 10)
-		m.head = (&wire.Header{Durable: true}).Append(nil)
+		m.head = must(head.Append(nil))
 		l.jobs = append(l.jobs, &job{
-			message: m, takes: s.duration("takes", time.Millisecond), queuedAt: l.world.now(),
-			isRejected: s.has("rejected"), isDeadly: s.has("deadly"), failuresLeft: min(s.number("fails", 0), maxSetbacks),
+			message: m, queue: queue, takes: s.duration("takes", time.Millisecond), queuedAt: l.world.now(),
+			followedAt: l.world.now() + s.duration("alone", 0),
+			isRejected: isRejected, isDeadly: s.has("deadly"), failuresLeft: min(s.number("fails", 0), maxSetbacks),
 		})
 		l.world.log("%s is queued: %v", m.id, s[1:])
-		*b.ready("jobs") = append(*b.ready("jobs"), m)
+		*b.ready(queue) = append(*b.ready(queue), m)
 		if len(b.outlets) > 1 { // The members take turns.
 			b.outlets = append(b.outlets[1:], b.outlets[0])
 		}
@@ -202,7 +233,7 @@ func (l *workload) violate(part string, j *job, format string, args ...any) {
 // noteStored checks a copy that the broker has accepted: a dead letter, or the copy for the audit.
 func (l *workload) noteStored(x *arrival) {
 	j := l.jobs[x.message.serial]
-	if !x.isLetter() {
+	if !strings.HasPrefix(x.place, "b1/failed") {
 		if j.isAudited {
 			l.violate("repeated at the audit", j, "has reached the audit's queue twice")
 		}
@@ -215,8 +246,8 @@ func (l *workload) noteStored(x *arrival) {
 	reason, _ := letter.MessageAnnotations.Get(deadletter.ReasonKey)
 	text, _ := letter.MessageAnnotations.Get(deadletter.ErrorKey)
 	switch {
-	case j.letters > 1:
-		l.violate("second dead letter", j, "has two dead letters")
+	case j.letters > 1, l.hasNoLetter(j):
+		l.violate("second dead letter", j, "has a dead letter too many")
 	case j.kills == 0 && !(j.isRejected && l.work[j].isEnded):
 		l.violate("dead letter", j, "is a dead letter, although no worker has rejected it or died of it: %v, %v", reason, text)
 	}
@@ -247,16 +278,18 @@ func (l *workload) workersOf(name string) []*poolWorker {
 
 // lack returns what a job still needs, or "" if it has the result that a broker would give.
 func (l *workload) lack(j *job) string {
-	isBad := j.isRejected || j.isDeadly
+	isBad := j.isBad()
 	needsWorker := !l.mayBeAtStandby(j)
 	switch {
+	case l.belongsAside(j):
+		return "is not set aside"
 	case needsWorker && isBad && j.letters == 0:
 		return "is no dead letter"
 	case needsWorker && !isBad && !l.work[j].isEnded:
 		return "is not done"
 	case !isBad && l.step.has("audit") && !j.isAudited:
 		return "has not reached the audit"
-	case !slices.ContainsFunc(j.attempts, func(a *attempt) bool { return a.outcome == wire.Accepted }):
+	case !j.hasLeftQueue():
 		return "has not left its queue"
 	}
 	return ""
@@ -274,7 +307,11 @@ func (l *workload) finish() {
 	}
 	l.activeAt = w.now()
 	for len(w.violations) == 0 {
-		i := slices.IndexFunc(l.jobs, func(j *job) bool { return l.lack(j) != "" })
+		l.mendAside()
+		i := slices.IndexFunc(l.jobs, func(j *job) bool { return l.lack(j) != "" && !l.belongsAside(j) })
+		if i < 0 {
+			i = slices.IndexFunc(l.jobs, l.belongsAside)
+		}
 		idle := w.now() - l.activeAt
 		if slices.ContainsFunc(l.workers, (*poolWorker).isBusy) || l.hasOutage() || slices.ContainsFunc(l.names, l.isPaused) {
 			idle = 0

@@ -6,7 +6,7 @@ import (
 )
 
 // A router can tell a deadly job from an outage only by the later jobs that are done meanwhile. While the
-// other workers are busy with slow jobs, a deadly one may therefore go on killing.
+// other workers are busy with slow jobs, a deadly one may therefore go on killing, but ever more slowly.
 
 const (
 	// maxKills is how many workers a deadly job may kill while no job is in doubt: two before it goes out
@@ -14,19 +14,34 @@ const (
 	maxKills = 12
 	// maxQuickKills bounds all its kills, if every job is quick. RabbitMQ gives up after 21.
 	maxQuickKills = 15
+	// maxFutileKills bounds its kills within futileWithin of the one before, if no job was done in between:
+	// maxKills, six more before its tenth failure, and five while its wait doubles.
+	maxFutileKills = maxKills + 6 + 5
+	futileWithin   = 5 * time.Minute
+	// maxAnyKills bounds all its kills in any workload.
+	maxAnyKills = 100
 	// maxFollowers bounds the jobs that are queued for one deadly job, so that a workload always ends.
 	maxFollowers = 30
 )
 
 // noteKill counts a worker that a deadly job kills. The later jobs may all be done by now, so it queues another.
+// That is never a replayed one, so a replay must learn from the other source that its pool works.
 func (l *workload) noteKill(j *job) {
 	j.kills++
 	if !slices.ContainsFunc(l.jobs, func(other *job) bool { return other.isInDoubt && other.letters == 0 }) {
 		j.provenKills++
 		l.activeAt = l.world.now()
 	}
-	if j.provenKills > maxKills || (j.kills > maxQuickKills && l.isQuick()) {
-		l.violate("deadly", j, "has killed %d workers, %d of them while its pool worked", j.kills, j.provenKills)
+	if j.doneAtKill == l.done && l.world.now()-j.killedAt < futileWithin {
+		j.futileKills++
+	}
+	j.doneAtKill = l.done
+	j.killedAt = l.world.now()
+	if j.provenKills > maxKills || j.futileKills > maxFutileKills || j.kills > maxAnyKills || (j.kills > maxQuickKills && l.isQuick()) {
+		l.violate("deadly", j, "has killed %d workers, %d of them while its pool worked, and %d in quick succession", j.kills, j.provenKills, j.futileKills)
+	}
+	if l.world.now() < j.followedAt {
+		return
 	}
 	if n := len(j.followers); n == 0 || (n < maxFollowers && l.work[j.followers[n-1]].isEnded) {
 		l.addJobs(Step{"jobs", "takes=1ms"})
@@ -34,20 +49,23 @@ func (l *workload) noteKill(j *job) {
 	}
 }
 
-// isQuick reports whether each job takes less than a second, also at the audit.
+// isQuick reports whether each job takes less than a second, also at the audit, and no deadly one stays alone.
 func (l *workload) isQuick() bool {
-	return !slices.ContainsFunc(l.jobs, func(j *job) bool { return j.takes >= time.Second }) &&
+	return !slices.ContainsFunc(l.jobs, func(j *job) bool { return j.takes >= time.Second || j.followedAt > j.queuedAt }) &&
 		!slices.ContainsFunc(l.workers, func(x *poolWorker) bool { return x.step.duration("takes", 0) >= time.Second })
 }
 
 // noteAnswer follows the doubt that a worker's answer raises or ends. It errs on the side of doubt: each
 // failure raises it anew. A job that an audit behind its side has accepted stays on that side, so only its own
-// pool can end the doubt.
+// pool can end the doubt. A job of the other queue is surely later only if it was queued after a worker had this one.
 func (l *workload) noteAnswer(j *job, pool string, a answer) {
 	j.isInDoubt = a != accept && a != reject && j.hasFailed
 	if a == accept {
+		l.done++
 		for _, earlier := range l.jobs[:j.serial] {
-			earlier.isInDoubt = earlier.isInDoubt && l.step.has("behind") && earlier.pool != pool
+			isLater := earlier.queue == j.queue || earlier.seenAt < j.queuedAt
+			isSamePool := !l.step.has("behind") || earlier.pool == pool
+			earlier.isInDoubt = earlier.isInDoubt && !(isLater && isSamePool)
 		}
 	}
 }

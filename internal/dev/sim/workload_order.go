@@ -24,7 +24,7 @@ func (l *workload) checkOrder(p *process, j *job) {
 		return
 	}
 	for _, ahead := range l.jobs[:j.serial] {
-		if !l.work[ahead].isEnded && ahead.keepsItsPlace() && (l.step.number("pools", 1) == 1 || ahead.colour == j.colour) {
+		if ahead.queue == j.queue && !l.work[ahead].isEnded && ahead.keepsItsPlace() && (l.step.number("pools", 1) == 1 || ahead.colour == j.colour) {
 			l.violate("order", ahead, "is overtaken by %s at %s", j.id, p.name)
 			return
 		}

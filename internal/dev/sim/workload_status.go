@@ -22,6 +22,7 @@ func (l *workload) startRouter(n *node) *dataplane.Node {
 	core := admin.New(n.table, admin.Options{Name: n.options.Name, NodeID: n.options.ID})
 	router := dataplane.New(core, n.options)
 	diagnosis.Register(core, router)
+	l.cores[n.name] = core
 	l.readProblems(n, core)
 	return router
 }

@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // routes returns the table of a workload, as the arguments of the verb "route".
@@ -11,10 +12,16 @@ import (
 // a split, whose first pool has the "weight". The "audit" is a "name" or a broker's "queue". It is beside
 // the pools, or "behind" each route of their group. The audit's queue may also be the "standby" of a
 // single pool, written as a "hop" or as a "name". The "front" puts a "wildcard" or a "selector" before all that.
+// With "noletter", no route has a dead letter.
 func (l *workload) routes() []string {
 	s := l.step
 	routes, entry := l.frontRoutes()
-	add := func(format string, args ...any) { routes = append(routes, fmt.Sprintf(format, args...)) }
+	add := func(format string, args ...any) {
+		if s.has("noletter") {
+			format = strings.Replace(format, "dead-letter=FAILED", "", 1)
+		}
+		routes = append(routes, fmt.Sprintf(format, args...))
+	}
 	add("FAILED amqp://b1/failed capabilities=queue")
 
 	audit := map[string]string{"name": "route:" + auditName, "queue": "amqp://b1/" + auditName + " capabilities=queue"}[s.text("audit")]

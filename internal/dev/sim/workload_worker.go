@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -148,6 +149,7 @@ func (p *process) Transfer(d *engine.InDelivery, payload []byte, _ bool) {
 	must(fmt.Sscanf(messageID(payload), "m%d", &serial))
 	j := p.worker.workload.jobs[serial]
 	p.world.log("%s arrives at %s", j.id, p.name)
+	j.seenAt = cmp.Or(j.seenAt, p.world.now())
 	p.worker.workload.checkNotPaused(p, j)
 	p.held = append(p.held, &heldJob{job: j, delivery: d})
 	p.beginNext()
