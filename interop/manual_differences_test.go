@@ -17,12 +17,8 @@ import (
 // differences is the section of sources.md whose commands continue the guide to work queues.
 const differences = "## Differences from a broker"
 
-// These are the indexes of that section's blocks of commands.
-const (
-	makeHashGroup = iota
-	pullDeadLetters
-	stopPullingDeadLetters
-)
+// replayOnce is the section that sends that guide's dead letters again.
+const replayOnce = "## Replay a queue once"
 
 func TestManualDifferencesFromABroker(t *testing.T) {
 	t.Parallel()
@@ -55,9 +51,9 @@ func startOwnQueues(t *testing.T, b *artemis, suffix string) *ownQueues {
 	return q
 }
 
-func (q *ownQueues) followBlock(t *testing.T, index int) {
+func (q *ownQueues) followBlock(t *testing.T, section string) {
 	t.Helper()
-	q.follow(q.rename.Replace(scripts(t, "sources.md", differences)[index]))
+	q.follow(q.rename.Replace(scripts(t, "sources.md", section)[0]))
 }
 
 func (q *ownQueues) awaitLength(t *testing.T, queue string, want int) {
@@ -100,7 +96,7 @@ func keyedJobs(keys, each int) (jobs []*amqp.Message) {
 // One worker is much slower than the other, so competing consumers of one name would mix the keys.
 func aHashGroupKeepsEachKeysOrder(t *testing.T, q *ownQueues) {
 	const keys, each = 16, 10
-	q.followBlock(t, makeHashGroup)
+	q.followBlock(t, differences)
 
 	var mu sync.Mutex
 	done := map[string][]string{} // the ids, by key
@@ -169,16 +165,14 @@ func deadLettersAreSentAgain(t *testing.T, q *ownQueues) {
 		q.awaitLength(t, q.failed, i+1)
 	}
 
-	q.followBlock(t, pullDeadLetters)
+	command := strings.Fields(strings.Replace(q.rename.Replace(scripts(t, "sources.md", replayOnce)[0]), "127.0.0.1:5682", q.broker.addr, 1))
+	replay := start(t, "replay", routectlProgram, append([]string{"--url", q.url()}, command[1:]...)...)
 	answer("mended", true)
 	answer("broken", false)
-	eventually(t, "the second source has paused", func() bool {
-		return slices.ContainsFunc(q.sources(t), func(s listedSource) bool { return s.Name == "again" && s.State == "paused" })
-	})
 	q.broker.put(t, q.jobs, messageWithID("new"))
 	answer("new", true)
 
-	q.followBlock(t, stopPullingDeadLetters)
+	replay.wantLine("source again is deleted: 1 job done, 1 left")
 	q.awaitLength(t, q.jobs, 0)
 	eventually(t, "the source has left the dead letters", func() bool { return q.broker.queue(t, q.failed).consumers(t) == 0 })
 	q.broker.wantHeld(t, q.failed, "broken")

@@ -20,8 +20,8 @@ func TestManualOrdersToSeveralServices(t *testing.T) {
 		"user: fingerpost", "user: "+brokers.User,
 		"python3 retry.py", pythonProgram+" retry.py",
 		"kill $old\n", "kill $old\nwait $old || true\n",
-		"routectl source add again", "routectl send FAILED-SHIP 'order 4'\nroutectl source add again",
-		"routectl source delete again", "routectl recv workers-shipping --timeout 20s | grep -x 'order 4'\nroutectl source delete again",
+		"routectl source add again", "routectl send FAILED-SHIP 'order 4'\nroutectl recv workers-shipping --count 0 &\nroutectl source add again",
+		"--once\n", "--once\nkill $!\nwait $! || true\ngrep -qx 'order 4' job.*\n",
 	).Replace(strings.Join(shellBlocks(t, "orders.md", ""), ""))
 	// The stage sends the output of a background program to a file of its own.
 	out := s.follow(script + "until grep -q ORDERS job.* && grep -qx later job.*; do routectl send ORDERS later; done\n")

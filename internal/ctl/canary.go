@@ -128,16 +128,24 @@ func (r *run) canary(ctx context.Context, o canaryFlags, accessFlags []string) e
 	if o.isDryRun {
 		return r.rehearseCanary(ctx, x, router)
 	}
-	// A pipe whose reader leaves must not end the process, and a terminal that closes counts as Ctrl-C.
+	ctx, stop := outlastTerminal(ctx)
+	defer stop()
+	return output.conclude(x.Finish(ctx))
+}
+
+// outlastTerminal is for a command that has to clean up. A pipe whose reader leaves does not end the process, and a
+// terminal that closes counts as Ctrl-C.
+func outlastTerminal(ctx context.Context) (_ context.Context, stop func()) {
 	brokenPipes := make(chan os.Signal, 1)
 	signal.Notify(brokenPipes, syscall.SIGPIPE)
-	defer signal.Stop(brokenPipes)
+	stopHangUps := func() {}
 	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it.
-		var stop func()
-		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
-		defer stop()
+		ctx, stopHangUps = signal.NotifyContext(ctx, syscall.SIGHUP)
 	}
-	return output.conclude(x.Finish(ctx))
+	return ctx, func() {
+		stopHangUps()
+		signal.Stop(brokenPipes)
+	}
 }
 
 func (r *run) rehearseCanary(ctx context.Context, x *canary.Run, router *canaryRouter) error {

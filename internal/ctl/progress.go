@@ -48,10 +48,14 @@ func (r *run) showProgress(c *cobra.Command, argv []string) {
 	in, isFile := r.env.Stdin.(*os.File)
 	typed := slices.Contains(argv, "-") && c.Name() != "store" && c.Name() != "backup" && isFile && isTerminal(in)
 	printsSteps := c.Name() == "canary" // Its progress goes on below each line of its result.
-	if !r.env.Terminal || typed || c.Parent() != c.Root() || !(printsSteps || slices.Contains(tableVerbs, c.Name())) {
-		return
+	if r.env.Terminal && !typed && c.Parent() == c.Root() && (printsSteps || slices.Contains(tableVerbs, c.Name())) {
+		r.startProgress(c.Name(), printsSteps)
 	}
-	p := &progress{terminal: r.env.Stderr, verb: c.Name(), began: time.Now(), quit: make(chan struct{}), stage: "working"}
+}
+
+// startProgress starts the progress. Standard error must be a terminal.
+func (r *run) startProgress(verb string, printsSteps bool) {
+	p := &progress{terminal: r.env.Stderr, verb: verb, began: time.Now(), quit: make(chan struct{}), stage: "working"}
 	r.progress = p
 	r.env.Stdout = besideProgress{p, r.env.Stdout, !printsSteps}
 	r.env.Stderr = besideProgress{p, r.env.Stderr, false}

@@ -24,7 +24,7 @@ func sourceAddCommand(r *run) *cobra.Command {
 	var to, selector, member string
 	var capabilities []string
 	var prefetch int
-	var detachWhenIdle, carry bool
+	var detachWhenIdle, carry, once bool
 	c := &cobra.Command{
 		Use:   "add NAME URL",
 		Short: "start pulling from a queue",
@@ -50,6 +50,14 @@ func sourceAddCommand(r *run) *cobra.Command {
 			if carry {
 				body["carry"] = true
 			}
+			if once && member != "" {
+				return usage("source add: --once runs the source at the member that routectl talks to: leave out --member, and give that member's --url")
+			}
+			if once {
+				ctx, stop := outlastTerminal(c.Context())
+				defer stop()
+				return r.pullOnce(ctx, body)
+			}
 			return r.editSource(c.Context(), "ADD-SOURCE", body)
 		},
 	}
@@ -61,6 +69,7 @@ func sourceAddCommand(r *run) *cobra.Command {
 	c.Flags().BoolVar(&detachWhenIdle, "detach-when-idle", false,
 		"detach from the queue while --to has no receiver; this deletes an auto-delete queue")
 	c.Flags().BoolVar(&carry, "carry", false, "carry the queue's messages to the broker that --to has moved to, as routectl move does")
+	c.Flags().BoolVar(&once, "once", false, "wait until the queue has nothing more to give, and delete the source; exit with 1 if jobs are left")
 	return c
 }
 
@@ -72,10 +81,11 @@ func sourceListCommand(r *run) *cobra.Command {
 			{"SELECTOR", "selector", true}, {"CAPABILITIES", "capabilities", true}, {"MEMBER", "member", false},
 			{"RUNS-AT", "runsAt", false}, {"ORIGIN", "origin", true},
 			{"PREFETCH", "prefetch", true}, {"DETACH-WHEN-IDLE", "detachWhenIdle", true}, {"CARRY", "carry", true},
-			{"RECEIVED", "received", false}, {"ACCEPTED", "accepted", false}, {"HELD", "held", false},
-			{"IN-FLIGHT", "inFlight", true}, {"RETRIES", "retries", true}, {"DEAD-LETTERED", "deadLettered", true}, {"EXPIRED", "expired", true},
+			{"RECEIVED", "received", false}, {"ACCEPTED", "accepted", false}, {"DEAD-LETTERED", "deadLettered", false},
+			{"HELD", "held", false}, {"SET-ASIDE", "setAside", false},
+			{"IN-FLIGHT", "inFlight", true}, {"RETRIES", "retries", true}, {"EXPIRED", "expired", true},
 			{"WAITING-FOR", "waitingFor", false}, {"LAST-ERROR-AT", "lastErrorAt", true}, {"LAST-ERROR", "lastError", false},
-			{"WARNING", "warning", false},
+			{"SET-ASIDE-FOR", "setAsideFor", true}, {"WARNING", "warning", false},
 		},
 		sparse: []string{"member", "runsAt"},
 	})
@@ -95,7 +105,7 @@ func sourceDeleteCommand(r *run) *cobra.Command {
 func sourceResumeCommand(r *run) *cobra.Command {
 	return &cobra.Command{
 		Use:   "resume NAME",
-		Short: "have a paused source try again",
+		Short: "have a source try its refused messages, and the jobs that it has set aside, again",
 		Args:  arguments(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
 			done, err := r.askSources(c.Context(), "RESUME-SOURCE", map[string]any{"name": argv[0]})
@@ -103,7 +113,7 @@ func sourceResumeCommand(r *run) *cobra.Command {
 				return err
 			}
 			resumed := done["resumed"] == true
-			result := " is not paused"
+			result := " is not paused, and has set no job aside"
 			if resumed {
 				result = " tries again"
 			}

@@ -27,6 +27,8 @@ func (e entity) text(name string) string {
 
 func (e entity) number(name string) float64 { return float64(wholeOr(e[name], 0)) }
 
+func (e entity) count(name string) int { return int(wholeOr(e[name], 0)) }
+
 // view is a command that lists the entities of one type.
 type view struct {
 	verb, kind, short string
