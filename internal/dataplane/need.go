@@ -64,10 +64,15 @@ func (c *Copy) hasFailedBefore() bool {
 
 // onwardOf returns the delivery annotations that a dialled router gets with a copy.
 func (q *sendQueue) onwardOf(c *Copy) onward {
-	x := c.delivery.extras()
-	o := onward{name: x.naming.onward, need: x.need, resumes: q.resumes(), isExcused: c.isExcused(), isKept: c.isKeptForRetries()}
+	d := c.delivery
 	t := c.plannedTarget()
-	if t.givesName && (o.name != "" || c.delivery.scan.HasTo) { // Otherwise the link's target is its only name.
+	isOrdinary := d.extra == nil && d.link != nil && !d.link.hasStore && !t.givesName && !t.isDefaultHop
+	if isOrdinary { // This spares most messages the tests below.
+		return onward{resumes: q.resumes()}
+	}
+	x := d.extras()
+	o := onward{name: x.naming.onward, need: x.need, resumes: q.resumes(), isExcused: c.isExcused(), isKept: c.isKeptForRetries()}
+	if t.givesName && (o.name != "" || d.scan.HasTo) { // Otherwise the link's target is its only name.
 		o.name = t.hop.Name
 	}
 	switch {

@@ -14,7 +14,8 @@ import (
 
 // isOrdered reports whether the copy has a position in a Replayer's order.
 func (c *Copy) isOrdered() bool {
-	return c.delivery.link != nil && c.delivery.link.inlet.inside != "" && !c.delivery.extras().letter.isLetter && c.delivery.keeper() != keptByOutbox
+	d := c.delivery
+	return d.link != nil && d.link.inlet.inside != "" && !d.extras().letter.isLetter && d.extras().keeper != keptByOutbox
 }
 
 // mayNotMiss reports whether the hop must be notified if it misses the copy.
