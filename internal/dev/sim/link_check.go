@@ -357,6 +357,10 @@ func (p *parcel) mayStillWait() bool {
 	w := p.link.world
 	isWithinTimeout := w.now()-p.sent.from <= deliveryTimeout
 	isBlocked := p.link.leadsNow(p.address()).isBlocked || p.link.leadsNow(p.to).isBlocked // Message routes prefer its own address.
+	isBlocked = isBlocked || slices.ContainsFunc(p.messageRoutes(w.now()), func(to linkPlace) bool {
+		next := w.gateway(to.broker)
+		return next != nil && w.mayRefuseOpen(next, span{w.now(), w.now()})
+	})
 	return p.awaitsOutcome() && p.mayBeRouted() && (w.hasRoutedReceiver(p) || (isWithinTimeout && isBlocked))
 }
 

@@ -32,14 +32,18 @@ func (h *history) hasDeadLetters() bool {
 	return slices.ContainsFunc(h.routes, func(r *route) bool { return r.deadLetter != "" })
 }
 
-// firstCrossings returns when a message first went from each node to each other. Its wait for that hop ends then.
+// sharesLink reports whether two crossings have used the same link.
+func (c crossing) sharesLink(other crossing) bool {
+	return c.between == other.between && c.link == other.link
+}
+
+// firstCrossings returns when a message first went on each link between nodes. Its wait for that hop ends then.
 func (w *world) firstCrossings(m *message) (times []span) {
-	seen := map[between]bool{}
-	for _, c := range w.net.crossingsOf(m) {
-		if !seen[c.between] {
+	all := w.net.crossingsOf(m)
+	for i, c := range all {
+		if !slices.ContainsFunc(all[:i], c.sharesLink) {
 			times = append(times, span{c.from, c.from})
 		}
-		seen[c.between] = true
 	}
 	return times
 }

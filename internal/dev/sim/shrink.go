@@ -40,9 +40,9 @@ func Shrink(sc Scenario, fails func(Scenario) bool) Scenario {
 	return sc
 }
 
-// missesBroker reports whether a step starts a broker that the scenario names and does not start.
+// missesBroker reports whether a step starts a broker or a gateway that the scenario names and does not start.
 func (sc Scenario) missesBroker(store Step) bool {
-	if store[0] != "store" && store[0] != "broker" {
+	if store[0] != "store" && store[0] != "broker" && store[0] != "gateway" {
 		return false
 	}
 	isStart := func(s Step) bool { return s[0] == store[0] && s[1] == store[1] }

@@ -192,13 +192,13 @@ func (w *world) checkPulledLetter(x *arrival) {
 	var head wire.Message
 	must(head, head.Parse(x.head))
 	f := w.fateUntil(m, x.from)
+	hasOwnLetter := func(r *route) bool { return r.optional && r.deadLetter != "" } // Its copy does not wait.
+	mayBeOptional := len(f.optional) > 0 && slices.ContainsFunc(w.routes, hasOwnLetter)
 	isRefused := true
 	switch reason, _ := head.MessageAnnotations.Get(deadletter.ReasonKey); reason {
 	case "no-route":
-		isRefused = f.mayDecline || f.mayLoop || cmp.Or(m.to, m.attempts[0].target) == ""
+		isRefused = mayBeOptional || f.mayDecline || f.mayLoop || cmp.Or(m.to, m.attempts[0].target) == ""
 	case "timeout":
-		hasOwnLetter := func(r *route) bool { return r.optional && r.deadLetter != "" } // Its copy does not wait.
-		mayBeOptional := len(f.optional) > 0 && slices.ContainsFunc(w.routes, hasOwnLetter)
 		isRefused = mayBeOptional || slices.ContainsFunc(m.arrivals, w.isReleased) || slices.ContainsFunc(w.routes, (*route).limitsRetries)
 	}
 	if !isRefused {

@@ -15,6 +15,7 @@ type crossing struct {
 	between // the direction is from a to b
 	span    // until its outcome, or until the sending node gave up; it ends with never without either
 	id      string
+	link    numbered       // the channel and the handle
 	outcome wire.StateKind // a pre-settled transfer counts as accepted
 
 	hasTimedOut bool // a later node has waited and retried in vain
@@ -113,7 +114,7 @@ func (t *wiretap) readTransfer(channel uint16, x *wire.Transfer, payload []byte)
 	link := numbered{channel, x.Handle}
 	p := t.partial[link]
 	if p == nil {
-		p = &partialTransfer{crossing: &crossing{between: t.between, span: span{t.net.now(), never}}}
+		p = &partialTransfer{crossing: &crossing{between: t.between, span: span{t.net.now(), never}, link: link}}
 		t.partial[link] = p
 		t.crossings[numbered{channel, x.DeliveryID}] = p.crossing
 	}
@@ -177,7 +178,7 @@ func (t *wiretap) readDisposition(channel uint16, d *wire.Disposition) {
 		if isAnswer {
 			outcome, why := readAnswer(d.State)
 			c.outcome = outcome
-			c.hasTimedOut = why == "released"
+			c.hasTimedOut = why == "released" || why == "no-route" || why == "no-receiver"
 			if why == "echo" {
 				t.net.bounces = append(t.net.bounces, c.span)
 			}
