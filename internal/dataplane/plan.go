@@ -68,7 +68,7 @@ type plan struct {
 	declined routetable.Selective // if no required route applies, the kinds of route whose predicates failed
 
 	key    string  // the key in a sharedPlans
-	scheme string  // InletOptions.Own of the links that a plan in planSet.shared serves
+	scheme string  // the planScope of the links that a plan in planSet.shared serves
 	branch *branch // set if this is not a plan, but an inner node of planSet.byAnswers
 
 	shortKey [32]byte // backs key, if key fits

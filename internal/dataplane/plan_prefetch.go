@@ -68,7 +68,7 @@ func (c *conn) deferLookup(l *inboundLink, d *delivery) bool {
 			return false
 		}
 		read = x.read
-	case l.hasTarget || l.kind == memberLink || l.handBack.depth > 0 || !l.recent.areSeveral(d.receivedAt):
+	case l.hasTarget || l.kind == memberLink || !l.recent.areSeveral(d.receivedAt):
 		return false // The link uses no shared plans, or so few that they are in the processor's cache.
 	default:
 		to, _ := d.To()
@@ -117,7 +117,7 @@ func (c *conn) forwardPending() {
 	prefetchQueues(all)
 	for i := range all {
 		g := &all[i]
-		if l := g.delivery.link; g.table == nil && g.guess != nil && g.guess.scheme == l.inlet.own {
+		if l := g.delivery.link; g.table == nil && g.guess != nil && g.guess.scheme == l.planScope() {
 			l.plans.last = g.guess // planSet.find tries this plan first.
 		}
 		c.reader.ahead = g

@@ -67,7 +67,7 @@ func (b *planBucket) first(places uint64) *plan {
 	return b.plans[bits.TrailingZeros64(places)/8].Load()
 }
 
-// get returns the valid plan of a key for links with that InletOptions.Own, or nil.
+// get returns the valid plan of a key for links with that planScope, or nil.
 func (x *sharedPlans) get(n *Node, s *routetable.Snapshot, own string, key []byte) *plan {
 	b, tag := x.bucket(key)
 	if b == nil {

@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"strconv"
 	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/routetable"
@@ -20,7 +21,7 @@ import (
 type planSet struct {
 	node       *Node
 	management *plan         // the plan of all management requests
-	shared     sharedPlans   // plans by address, for anonymous links except at direct listeners and from routers
+	shared     sharedPlans   // plans by address, for anonymous links except at direct listeners
 	byAnswers  sharedPlans   // the decision tree: see plan_questions.go
 	branches   atomic.Uint64 // the id of the tree's latest branch
 	inLinks    atomic.Int64  // counts the plans in the caches of links
@@ -63,7 +64,7 @@ func (ps *planSet) findWithin(l *inboundLink, m *Message, attempts int) *plan {
 		ps.keepByAnswers(x, l, view(to), hasTo, depends.questions, p)
 	case hasTo && l.sharesByAddress() && p.isFound(): // Unmatched addresses stay in their link's cache.
 		p.isShared = true
-		ps.shared.put(l.inlet.own, p.name, p)
+		ps.shared.put(l.planScope(), p.name, p)
 	default:
 		if p.isLarge {
 			ps.keepByAnswers(x, l, view(to), hasTo, depends.questions, p)
@@ -114,7 +115,15 @@ func (ps *planSet) findCached(s *routetable.Snapshot, l *inboundLink, m *Message
 
 // sharesByAddress reports whether the link uses planSet.shared.
 func (l *inboundLink) sharesByAddress() bool {
-	return !l.hasTarget && !l.conn.client.direct && l.handBack.depth == 0 && l.inlet.sharesPlans()
+	return !l.hasTarget && !l.conn.client.direct && l.inlet.sharesPlans()
+}
+
+// planScope is the same for the links that may share a plan in planSet.shared. Each depth has its own send queues.
+func (l *inboundLink) planScope() string {
+	if depth := l.handBack.depth; depth > 0 {
+		return strconv.Itoa(int(depth))
+	}
+	return l.inlet.own
 }
 
 // findByAddress returns a valid plan that is cached by the address, or nil. It tries the link's latest
@@ -124,7 +133,7 @@ func (ps *planSet) findByAddress(s *routetable.Snapshot, l *inboundLink, to []by
 		if p := l.plans.last; p != nil && p.isShared && p.key == string(to) && p.isValid(ps.node, s) {
 			return p
 		}
-		if p := ps.shared.get(ps.node, s, l.inlet.own, to); p != nil {
+		if p := ps.shared.get(ps.node, s, l.planScope(), to); p != nil {
 			return p
 		}
 	}
