@@ -352,16 +352,31 @@ func (w *linkWorld) hasRoutedReceiver(p *parcel) bool {
 
 // mayStillWait reports whether a message may lack an outcome at the end. A receiver that got it by
 // message routes may itself be waiting for the outcome of its answer. If the message's new broker
-// is unavailable, the message waits for the delivery timeout.
+// is unavailable, the message waits for the delivery timeout, and so do the link's later ones.
 func (p *parcel) mayStillWait() bool {
 	w := p.link.world
 	isWithinTimeout := w.now()-p.sent.from <= deliveryTimeout
-	isBlocked := p.link.leadsNow(p.address()).isBlocked || p.link.leadsNow(p.to).isBlocked // Message routes prefer its own address.
-	isBlocked = isBlocked || slices.ContainsFunc(p.messageRoutes(w.now()), func(to linkPlace) bool {
+	waitsItself := p.mayBeRouted() && (w.hasRoutedReceiver(p) || (isWithinTimeout && p.isBlocked()))
+	return p.awaitsOutcome() && (waitsItself || p.isBehindBlocked())
+}
+
+// isBehindBlocked reports whether an earlier message of the link may still wait for its broker.
+func (p *parcel) isBehindBlocked() bool {
+	w := p.link.world
+	return slices.ContainsFunc(p.link.parcels[:p.serial], func(earlier *parcel) bool {
+		return w.now()-earlier.sent.from <= deliveryTimeout && earlier.outcome == nil && earlier.mayBeRouted() && earlier.isBlocked()
+	})
+}
+
+// isBlocked reports whether the tables now lead the message to no broker that takes it.
+func (p *parcel) isBlocked() bool {
+	w := p.link.world
+	refusesOpen := func(to linkPlace) bool {
 		next := w.gateway(to.broker)
 		return next != nil && w.mayRefuseOpen(next, span{w.now(), w.now()})
-	})
-	return p.awaitsOutcome() && p.mayBeRouted() && (w.hasRoutedReceiver(p) || (isWithinTimeout && isBlocked))
+	}
+	isLinkBlocked := p.link.leadsNow(p.address()).isBlocked || p.link.leadsNow(p.to).isBlocked // Message routes prefer its own address.
+	return isLinkBlocked || slices.ContainsFunc(p.messageRoutes(w.now()), refusesOpen)
 }
 
 // isJustNow reports whether something may still be on its way. A listener whose commits all fail never comes to rest.
@@ -466,7 +481,7 @@ func (w *linkWorld) checkArrived(p *parcel) {
 	if p.isSettled {
 		w.noteCheck("loss, of pre-settled messages", p, isExcused)
 	}
-	if len(p.landings) == 0 && !isExcused {
+	if len(p.landings) == 0 && !isExcused && !p.isBehindBlocked() {
 		w.fail(nothingLost, "sent", p, "has arrived nowhere")
 	}
 }
