@@ -608,6 +608,8 @@ func (f *flight) follow(at position, name string, routes []*route) fate {
 		one := fates[i]
 		for j, other := range fates { // A hop gets one copy, so the dead letter of another route to it serves both.
 			one.done = one.done || (!routes[j].optional && f.sharesLetter(one, other))
+			isStoodInFor := r.fallback && one.void && one.leadsBack && j != i && !routes[j].optional && other.done
+			one.waived = one.waived || isStoodInFor // Its echo is like a receiver that has left, and another fallback applies.
 		}
 		if r.optional {
 			one = one.aside()
