@@ -69,6 +69,18 @@ func TestAReplayEndsByItself(t *testing.T) {
 	}
 }
 
+// A source of the table would run at the first member, and this command talks to the second.
+func TestAReplayEndsByItselfInACluster(t *testing.T) {
+	b := startArtemis(t)
+	password := scratchFile(t, "password", brokers.Password)
+	x := startAddressSpaceWith(t, fmt.Sprintf("hops: [{url: 'amqp://%s', user: %s, passwordFile: %q}]\n", b.addr, brokers.User, password))
+	superviseReplayWorker(t, x.routers[2])
+	b.put(t, "failed", numberedMessages(20)...)
+	out := x.routers[1].ctl(t, "source", "add", "again", b.url("failed"), "--to", "workers", "--once")
+	wantContainsAll(t, "the result", out, "20 jobs done, 0 left\n")
+	eventually(t, "no member has the source", func() bool { return len(x.routers[0].sources(t)) == 0 })
+}
+
 type replayCase struct {
 	jobs           []string
 	result, reason string
