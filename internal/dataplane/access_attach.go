@@ -30,7 +30,7 @@ func (c *conn) mayName(in *inboundLink) *engine.LinkError {
 // name that it chose for management replies.
 func (c *conn) mayReceive(r *receiver, isSource bool) *engine.LinkError {
 	switch {
-	case !r.isPattern && c.node.dynamicTargets.has(r.address):
+	case !r.isPattern && c.node.dynamic.isTarget(r.address):
 		return nil
 	case strings.HasPrefix(r.address, replyPrefix) && (isSource || !r.private):
 		return &engine.LinkError{

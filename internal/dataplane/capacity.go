@@ -66,9 +66,9 @@ func (v *queueLevel) hasCapacity(o *Options) bool {
 
 // capacityOf returns how many of the link's messages the queues of a plan can accept, up to most.
 // A slow hop does not limit pre-settled messages that also go to a faster hop. Nor does a caller limit
-// unsettled replies: it may read only after its last request, and acceptReply has a limit of its own.
+// its replies: it may read only after its last request, and admitReply has a limit of its own.
 func (l *inboundLink) capacityOf(p *plan, most int) int {
-	if p.hops.dynamic && !l.credit.preSettled && isReplyPattern(l.target) {
+	if p.hops.dynamic && isReplyPattern(l.target) {
 		return most
 	}
 	pastSlow := l.credit.preSettled && p.hasFastHop()

@@ -15,7 +15,7 @@ import (
 // checkNotBrowser returns an error for a queue browser. The node stores no messages, so the link
 // would take new messages away from the consumers, or empty a source's queue.
 func (n *Node) checkNotBrowser(src *wire.Source, isTap bool) *engine.LinkError {
-	isQueue := slices.Contains(src.Capabilities, capQueue) || n.dynamicTargets.isOnTemporary(src, capTemporaryQueue)
+	isQueue := slices.Contains(src.Capabilities, capQueue) || n.dynamic.isOnTemporary(src, capTemporaryQueue)
 	if isTap || !isQueue || src.DistributionMode != modeCopy {
 		return nil
 	}

@@ -16,6 +16,7 @@ type linkCredit struct {
 
 	inFlight   int // messages that have arrived and have no outcome yet
 	uncredited int // messages in flight that no longer hold credit: see releaseCredit
+	replies    int // those of them that count against their callers: see reply_unread.go
 	meanSize   int // the running mean of message sizes in bytes; 0 before the first message
 
 	preSettled bool // the latest message was pre-settled
@@ -238,15 +239,22 @@ func (n *Node) recheckBlocked() {
 	n.wake(links)
 }
 
-// maxUncredited bounds linkCredit.uncredited, as a multiple of the link's window.
+// maxUncredited bounds the messages that releaseCredit frees, as a multiple of the link's window.
 const maxUncredited = 4
 
 // releaseCredit frees the credit of a message that still waits for its outcome, so that one slow
 // receiver does not stop an anonymous link. The caller holds the lock.
 func (d *delivery) releaseCredit() {
-	if l := d.link; !d.answered && !d.uncredited && l.credit.uncredited < maxUncredited*l.maxInFlight() {
+	if l := d.link; !d.answered && l.credit.uncredited-l.credit.replies < maxUncredited*l.maxInFlight() {
+		d.uncredit()
+	}
+}
+
+// uncredit is releaseCredit for a message that something else bounds.
+func (d *delivery) uncredit() {
+	if !d.uncredited {
 		d.uncredited = true
-		l.credit.uncredited++
-		l.scheduleCredit()
+		d.link.credit.uncredited++
+		d.link.scheduleCredit()
 	}
 }

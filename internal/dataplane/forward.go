@@ -175,8 +175,8 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 		d.plan = p // See routeObserver.noteAccepted.
 		d.accept()
 	default:
-		if p.hops.dynamic {
-			l.acceptIfReply(d, p)
+		if p.hops.dynamic && !l.admitIfReply(d, p) {
+			return false
 		}
 		return c.copyToHops(l, d, p, b)
 	}

@@ -55,6 +55,7 @@ const (
 	heldForEdit                       // the routes that its connection has asked for: see receiver_edits.go
 	heldForMembers                    // see member_hold.go, member_catchup.go and member_leave.go
 	heldForBacklog                    // the earlier copies that have to follow an edit: see retry_order.go
+	heldForCaller                     // a caller that has too many replies: see reply_unread.go
 	heldForRoute                      // see holdForReceiver
 	heldForWorkers                    // see unrouted_workers.go
 	heldForReceiver                   // a receiver for a temporary queue or a source's message, or at a lost router

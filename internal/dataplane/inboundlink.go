@@ -80,6 +80,7 @@ func (c *conn) handleSenderAttach(l *engine.Link) *engine.LinkError {
 		kind:       c.kindOfSender(answer.Address),
 		target:     answer.Address,
 		hasTarget:  answer.HasAddress && answer.Address != "",
+		isDynamic:  t.Dynamic,
 		wantsTopic: slices.Contains(t.Capabilities, capTopic),
 	}
 	in.readsFailures = c.readsFailures(l.Remote().Source)
@@ -103,7 +104,7 @@ func (c *conn) handleSenderAttach(l *engine.Link) *engine.LinkError {
 	in.joinSession()
 	if t.Dynamic {
 		answer.Capabilities = temporaryCapability(t.Capabilities)
-		c.node.dynamicTargets.add(in, answer.Capabilities)
+		c.node.dynamic.add(in.target, &dynamicAddress{isTarget: true, capabilities: answer.Capabilities})
 	}
 	in.credit.limited = in.hasTarget && in.rules().isTraffic && !in.targetHasRoute()
 	l.Accept(l.Remote().Source, answer, 0, engine.AttachOptions{})
@@ -201,7 +202,9 @@ func (l *inboundLink) close() {
 // leave releases what the link needs only for future messages.
 func (l *inboundLink) leave() {
 	l.dropPlans()
-	l.conn.node.dynamicTargets.remove(l)
+	if l.isDynamic {
+		l.conn.node.dynamic.remove(l.target)
+	}
 	l.link = nil
 	l.gone.Store(true)
 	l.leaveShard()

@@ -83,6 +83,9 @@ type Link struct {
 	AwaitsRoute time.Duration
 	// Lack is the later router's reason for that, at the earlier one.
 	Lack string
+	// UnreadReplies counts the replies that wait for the link's dynamic address. It is zero unless a
+	// further one was refused in the last minute.
+	UnreadReplies int
 	// Backlog describes the send queue of a receiver. It is zero for other links.
 	Backlog
 	// Origin is the origin of a receiver's route. It is empty for other links.
@@ -194,6 +197,9 @@ func (c *conn) appendLinks(links []Link) []Link {
 			x.Limited = own.credit.limited
 			x.AwaitsRoute = own.awaitsRouteFor(now())
 			x.showLack(c.node, &own.handBack.lack, "")
+			if own.isDynamic {
+				x.UnreadReplies = c.node.dynamic.countIfRefusing(own.target)
+			}
 		case *receiver:
 			x.Class = linkReceiver.String()
 			x.Address = own.address
@@ -202,6 +208,9 @@ func (c *conn) appendLinks(links []Link) []Link {
 			x.Backlog = own.describeBacklog()
 			x.Silent = c.transport.SilentFor()
 			x.Origin = own.origin()
+			if own.isDynamic {
+				x.UnreadReplies = c.node.dynamic.countIfRefusing(own.address)
+			}
 		case *sendQueue:
 			x.Class = linkHop.String()
 			x.Address = own.target

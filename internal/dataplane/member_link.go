@@ -94,9 +94,7 @@ func (l *inboundLink) screenFromMember(d *delivery) bool {
 	// The sender's credit at the member covers an unsettled message. If the message held this
 	// link's credit too, a slow receiver would stop the other senders that share the link.
 	if !d.Settled && !l.conn.memory.throttled {
-		d.uncredited = true
-		l.credit.uncredited++
-		l.scheduleCredit()
+		d.uncredit()
 	}
 	return true
 }

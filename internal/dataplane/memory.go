@@ -36,6 +36,8 @@ const (
 	exhausted
 )
 
+func fullFrom(b *memory.Budget) int64 { return b.Limit() / 4 * 3 }
+
 func exhaustedFrom(b *memory.Budget) int64 { return b.Limit() / 16 * 13 }
 
 func pressureOf(b *memory.Budget) pressure {

@@ -7,7 +7,7 @@ import "github.com/fingerpost/fingerpost/internal/dataplane/internal/health"
 //   - optional copies, such as those for a tap, a receiver that only watches
 //   - pre-settled copies that come from an inlet
 //   - pre-settled copies whose message also goes to faster hops
-//   - copies whose sender has detached, except for accepted replies: see hasCapacityForReply
+//   - copies whose sender has detached, except for accepted replies: see reply_unread.go
 //
 // All other copies wait, since credit holds their senders back.
 //

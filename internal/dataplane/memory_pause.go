@@ -62,8 +62,9 @@ func (l *inboundLink) leaveSession() {
 // isOverdrawn reports whether the link holds much more than its share and may still send more.
 func (l *inboundLink) isOverdrawn() bool {
 	maySend := l.link != nil && l.rules().isTraffic && l.link.Credit() > 0
-	heldBytes := int64(l.credit.inFlight) * int64(l.credit.meanSize)
-	return maySend && l.credit.inFlight > 2 && heldBytes > 2*l.conn.node.fairShare()
+	held := l.credit.inFlight - l.credit.replies
+	heldBytes := int64(held) * int64(l.credit.meanSize)
+	return maySend && held > 2 && heldBytes > 2*l.conn.node.fairShare()
 }
 
 // noteComplete notes that a whole message has arrived, or the first part of a stream, before it is

@@ -54,6 +54,7 @@ type messageExtras struct {
 	letter    letterState     // deadletter.go: its dead letter, or that it is one
 	unrouted  unroutedState   // unrouted.go: its search for a receiver
 	fanOut    fanOutState     // fanout.go: the routes of its fan-out that have no receiver
+	reply     replyState      // reply_unread.go: the caller that it counts against
 	onOutcome outcomeCallback // settle_sender.go: who gets its outcome, if not a link
 	trace     *messageTrace   // trace.go: its record, if a trace has selected it
 

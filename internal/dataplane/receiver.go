@@ -17,7 +17,8 @@ type receiver struct {
 	sendQueue
 	id               uint64
 	address          string
-	private          bool // the node generated the address
+	private          bool // it receives only replies
+	isDynamic        bool // the node generated the address
 	isPattern        bool
 	isTap            bool // the receiver only watches, so its route is optional
 	pick             routetable.Pick
@@ -144,6 +145,8 @@ func (r *receiver) close() {
 		r.node.replies.release(r)
 	case r.isContainerReply:
 		r.conn.containerLinkEnded(r)
+	case r.isDynamic:
+		r.node.dynamic.remove(r.address)
 	}
 	// Unregister the receiver only after its route is gone, so that no route lacks its receiver.
 	r.conn.editTable(admin.Withdraw{Origin: r.origin()}, func(error) {

@@ -41,7 +41,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 	}
 
 	// Find out what kind of receiver is asked for, and whether the client may have it.
-	r := &receiver{address: address, private: src.Dynamic, pick: pickOf(src)}
+	r := &receiver{address: address, private: src.Dynamic, isDynamic: src.Dynamic, pick: pickOf(src)}
 	namedBySource := address == src.Address // The address is neither dynamic nor that of the target.
 	r.isTap = namedBySource && slices.Contains(src.Capabilities, capTap)
 	if err := cmp.Or(checkNotRabbitManagement(l, address), c.node.checkNotBrowser(src, r.isTap)); err != nil {
@@ -101,6 +101,9 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 	filters.logIgnored(r)
 	r.warnIfWildcard()
 	l.Context = r
+	if src.Dynamic {
+		c.node.dynamic.add(address, &dynamicAddress{})
+	}
 	if namedBySource && !r.private {
 		r.asked = c.rememberAttach(l)
 	}

@@ -51,11 +51,11 @@ func (n *Node) SetAddressRules(rules []AddressRule) {
 // compete.
 func (c *conn) defaultMode(src *wire.Source) wire.Symbol {
 	switch {
-	case c.node.dynamicTargets.isOnTemporary(src, capTemporaryQueue):
+	case c.node.dynamic.isOnTemporary(src, capTemporaryQueue):
 		return modeMove
 	case src.DistributionMode != "" || slices.Contains(src.Capabilities, capQueue) || slices.Contains(src.Capabilities, capTopic):
 		return ""
-	case c.node.dynamicTargets.isOnTemporary(src, capTemporaryTopic):
+	case c.node.dynamic.isOnTemporary(src, capTemporaryTopic):
 		return modeCopy
 	}
 	if rules := c.node.addressRules.Load(); rules != nil {
@@ -76,6 +76,6 @@ func (c *conn) defaultMode(src *wire.Source) wire.Symbol {
 
 // isOnTemporary reports whether a source is a temporary queue or topic, according to its receiver
 // or to the sender that created it.
-func (dt *dynamicTargets) isOnTemporary(src *wire.Source, capability wire.Symbol) bool {
-	return slices.Contains(src.Capabilities, capability) || dt.isTemporary(src.Address, capability)
+func (x *dynamicAddresses) isOnTemporary(src *wire.Source, capability wire.Symbol) bool {
+	return slices.Contains(src.Capabilities, capability) || x.isTemporary(src.Address, capability)
 }

@@ -146,7 +146,7 @@ func textOf(raw []byte) (text []byte, ok bool) {
 // isDead reports whether an unrouted address is one of this node's reply addresses. Such an address
 // never comes back, so no message waits for it. Only a dynamic target may yet get a receiver.
 func (n *Node) isDead(address string) bool {
-	return strings.HasPrefix(address, replyPrefix+n.id+"/") && !n.dynamicTargets.has(address)
+	return strings.HasPrefix(address, replyPrefix+n.id+"/") && !n.dynamic.isTarget(address)
 }
 
 // learnReplyRoute learns where the replies to a message go. The caller holds the lock.

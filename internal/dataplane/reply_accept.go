@@ -8,79 +8,75 @@ import (
 // request. If a reply's outcome were its caller's, each would wait for the other. So the node that owns a
 // dynamic address accepts a message for it on arrival, and then treats it as pre-settled, except for this:
 //
-//	it waits for its caller for pathLife, also after its sender has left    expiry, holdReply, dropHeld
+//	it waits as long as its address lasts, also after its sender has left   expiry, holdReply, dropHeld
 //	it is sent unsettled, as a broker would send it                         isSettledBySender
-//	it is offered again if its receiver gives it back                       releaseIfModifiedReply, nextStep, mayWaitAgain
+//	it is offered again if its receiver gives it back                       readAnswer, nextStep, mayAwaitReceiver
 //	for a temporary queue it is not streamed, so it can be offered again    keepsReplyWhole
 //	it is not dropped because its caller is slow                            mayDemote, isOverShare, isUncovered
 //	its loss has a counter of its own                                       countLost
 //
 // The address decides, and not the receiver: a job that a route leads to a dynamic receiver keeps that
 // receiver's outcome. So does a source's message, which is safer at its broker.
+//
+// One service answers many callers, so a reply holds neither its credit nor memory of its session. It
+// counts against its caller instead: see reply_unread.go.
 
-// acceptIfReply accepts a message that is about to get its copies, if it is for a dynamic address.
-func (l *inboundLink) acceptIfReply(d *delivery, p *plan) {
-	if !isReplyPattern(p.addressOf(&d.Message)) || !p.hasReceiver() {
-		return
-	}
-	hasEnded := p.hasLostReceiver() && !l.isForDynamicTarget(d) // Its route is about to be removed.
-	if !hasEnded {
-		l.acceptReply(d, p)
-	}
+// admitIfReply takes over a message that is about to get its copies, if it is for a dynamic address. If it
+// returns false, the message is held or has failed.
+func (l *inboundLink) admitIfReply(d *delivery, p *plan) bool {
+	a := l.conn.node.dynamic.find(p.addressOf(&d.Message))
+	return a == nil || !p.hasReceiver() || l.admitReply(d, a)
 }
 
-// holdReply accepts and holds a message for a dynamic target that has no receiver for it yet, and reports
-// whether it did. A held reply comes here again at each recheck.
+// holdReply accepts and holds a message for a dynamic target that has no receiver for it yet. It reports
+// whether the message is held or has failed. A held reply comes here again at each recheck.
 func (l *inboundLink) holdReply(d *delivery, p *plan) bool {
+	a := l.dynamicTargetOf(d)
 	isDeclined := p.declined != 0 && !l.isForTemporaryQueue(d) // Only a queue keeps it for a later selector.
-	if isDeclined || !l.isForDynamicTarget(d) || d.isUnreadableFor(p) {
+	if a == nil || isDeclined || d.isUnreadableFor(p) {
 		return false
 	}
-	l.acceptReply(d, p)
-	if !d.isAcceptedReply() || l.conn.clock()-d.receivedAt >= int64(pathLife) {
+	if !l.admitReply(d, a) {
+		return true
+	}
+	if d.isAcceptedReply() {
+		l.hold(heldMessage{delivery: d, why: heldForReceiver})
+	}
+	return d.isAcceptedReply()
+}
+
+// dynamicTargetOf returns the dynamic target that a message is for, or nil.
+func (l *inboundLink) dynamicTargetOf(d *delivery) *dynamicAddress {
+	for _, address := range []string{view(l.wholeAddress(d)), l.target} {
+		if a := l.conn.node.dynamic.find(address); a != nil && a.isTarget {
+			return a
+		}
+	}
+	return nil
+}
+
+// admitReply takes over a reply that has no copies yet, unless its sender is to wait for the outcome. If it
+// returns false, the caller has too many replies, and this one is held or has failed.
+func (l *inboundLink) admitReply(d *delivery, a *dynamicAddress) bool {
+	isCounted := d.extras().reply.unread != nil
+	hasSender := d.senderWaits() || d.Settled
+	if isCounted || !hasSender || !l.rules().isPushed || d.needsReceiver() {
+		return true
+	}
+	if a.unread.isAtLimit(l.conn.node) {
+		l.holdOrRefuseReply(d, &a.unread)
 		return false
 	}
-	l.hold(heldMessage{delivery: d, why: heldForReceiver})
-	return true
-}
-
-func (l *inboundLink) isForDynamicTarget(d *delivery) bool {
-	targets := &l.conn.node.dynamicTargets
-	return targets.has(view(l.wholeAddress(d))) || targets.has(l.target)
-}
-
-// acceptReply takes over a reply that has no copies yet, unless its sender is to wait for the outcome.
-func (l *inboundLink) acceptReply(d *delivery, p *plan) {
-	if !d.senderWaits() || d.isAcceptedReply() || !l.rules().isPushed || d.needsReceiver() {
-		return
-	}
-	// Replies that nobody reads must not use up the link's credit for so long, or fill the memory. Once
-	// there are too many, a further one is an ordinary message, unless its caller has taken all earlier ones.
-	hasCapacity := l.hasCapacityForReply(p)
-	if hasCapacity {
-		d.releaseCredit()
-	}
-	isTooMany := !hasCapacity || !d.uncredited // A held message may have freed its credit earlier.
-	if isTooMany && !p.hasQueue(func(t *planTarget) bool { return !t.optional && t.busy() == 0 }) {
-		return
+	d.countAsUnread(&a.unread)
+	if d.Settled {
+		return true
 	}
 	d.Settled = true
 	d.settledBy.Store(settledByRouter)
 	if d.hasArrived() { // Otherwise the stream's last frame brings the outcome.
 		d.tellAccepted()
 	}
-}
-
-// hasCapacityForReply reports whether the node can keep another accepted reply. None is dropped at the
-// hard limit, so that limit applies here, to what a caller has from other links. A service may open a new
-// link for each reply, and releaseCredit bounds only what one link has sent.
-func (l *inboundLink) hasCapacityForReply(p *plan) bool {
-	n := l.conn.node
-	own := l.credit.uncredited
-	return !n.budget.Tight() && !p.hasQueue(func(t *planTarget) bool {
-		bytes := int(t.queue.level.bytes.Load()) - own*l.credit.meanSize
-		return !t.optional && (t.busy()-own >= n.options.HardQueue || bytes >= n.options.HardQueueBytes)
-	})
+	return true
 }
 
 // hasArrived reports whether the message's last frame has come. The caller holds the lock of d.conn.
@@ -105,6 +101,6 @@ func (l *inboundLink) keepsReplyWhole(scan *wire.Sections) bool {
 	n := l.conn.node
 	parts := l.reassembly.parts
 	isSmall := int64(len(parts)) <= min(maxWhole, n.budget.Limit()/16) && !n.budget.Tight()
-	return isSmall && (n.dynamicTargets.isTemporary(l.target, capTemporaryQueue) ||
-		n.dynamicTargets.isTemporary(view(scan.To.Of(parts)), capTemporaryQueue))
+	return isSmall && (n.dynamic.isTemporary(l.target, capTemporaryQueue) ||
+		n.dynamic.isTemporary(view(scan.To.Of(parts)), capTemporaryQueue))
 }

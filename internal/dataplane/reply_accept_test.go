@@ -107,7 +107,7 @@ func TestAnAcceptedReplyWaitsForALateCaller(t *testing.T) {
 					s.wantAcceptedAtOnce(s.put(withNumber(address, i), false))
 					s.close()
 				}
-				pass(29 * time.Minute)
+				pass(40 * time.Minute)
 				receive().accepts().wantReplies(replies)
 				callers.wantRepliesLost(0)
 			})
@@ -149,18 +149,10 @@ func TestAnAcceptedReplyThatIsLostIsCounted(t *testing.T) {
 			caller.credit(1)
 			caller.answer(caller.message(0), &wire.State{Kind: wire.Modified, UndeliverableHere: true})
 		},
-		"its caller gives no credit": func(r *router, send func(string)) {
-			send(r.recv("", asDynamic).source.Address)
-			pass(30 * time.Minute)
-		},
 		"its queue is deleted": func(r *router, send func(string)) {
 			queue := r.temporary("temporary-queue")
 			send(queue.Address())
 			queue.Close(within(r.t))
-		},
-		"its queue gets no consumer": func(r *router, send func(string)) {
-			send(r.temporary("temporary-queue").Address())
-			pass(30 * time.Minute)
 		},
 	} {
 		runSimulated(t, name, func(t *testing.T) {
@@ -326,33 +318,6 @@ func TestAServiceThatSettlesSecondKeepsItsWindow(t *testing.T) {
 	})
 }
 
-func TestACallerThatReadsNothingLosesNothingAndStopsNobodyElse(t *testing.T) {
-	const window = 8
-	o := dataplane.Options{LinkCredit: window, SoftQueue: window, HardQueue: 2 * window}
-	atEachDistance(t, o, func(t *testing.T, callers, services *router) {
-		hung, healthy, s := callers.recv("", asDynamic), callers.recv("", asDynamic), services.send("")
-		accepted := 0
-		for i := range 6 * window {
-			unread := s.put(withNumber(hung.source.Address, i), false)
-			for pass(0); !s.hasOutcome(unread); {
-				pass(tick)
-			}
-			if s.outcome(unread) == "accepted" {
-				accepted++
-			}
-			s.wantAcceptedAtOnce(s.put(withNumber(healthy.source.Address, i), false))
-			healthy.credit(1)
-			healthy.accept(healthy.message(i))
-			pass(tick)
-		}
-		if accepted != 4*window {
-			t.Errorf("%d unread replies were accepted, want four windows", accepted)
-		}
-		hung.accepts().wantReplies(accepted)
-		callers.wantRepliesLost(0)
-	})
-}
-
 func TestAnAcceptedReplyIsSentUnsettled(t *testing.T) {
 	for kind, open := range dynamicAddresses {
 		runSimulated(t, kind, func(t *testing.T) {
@@ -379,77 +344,6 @@ func TestAnEchoToACallerThatHasLeftDoesNotReturnToItsService(t *testing.T) {
 		services.send(caller.source.Address).mustSend(text("NAME", "reply"), "rejected amqp:not-found")
 		service.wantReplies(0)
 	})
-}
-
-func TestALinkToAReplyAddressGetsFourWindowsAsAnAnonymousOneDoes(t *testing.T) {
-	const window = 8
-	for kind, open := range dynamicAddresses {
-		t.Run(kind, func(t *testing.T) {
-			atEachDistance(t, dataplane.Options{LinkCredit: window, SoftQueue: window}, func(t *testing.T, callers, services *router) {
-				address, receive := open(callers)
-				caller, s := receive(), services.send(address)
-				for i := range 4 * window {
-					s.wantAcceptedAtOnce(s.put(withNumber("", i), false))
-					pass(time.Second)
-				}
-				caller.accepts().wantReplies(4 * window)
-			})
-		})
-	}
-}
-
-func TestAcceptedRepliesOutliveTheirLinksAndStopAtTheHardLimit(t *testing.T) {
-	const limit, size = 8, 10_000
-	for name, c := range map[string]struct {
-		options dataplane.Options
-		credit  uint32
-	}{
-		"in copies":           {options: dataplane.Options{SoftQueue: limit / 2, HardQueue: limit}},
-		"in bytes":            {options: dataplane.Options{SoftQueueBytes: size, HardQueueBytes: limit * size}},
-		"in unsettled copies": {options: dataplane.Options{SoftQueue: limit / 2, HardQueue: limit}, credit: 100},
-	} {
-		runSimulated(t, name, func(t *testing.T) {
-			r := start(t, c.options)
-			caller := r.recv("", asDynamic)
-			caller.credit(c.credit)
-			for range limit {
-				s := r.send("")
-				s.wantAcceptedAtOnce(s.put(large(caller.source.Address, size), false))
-				s.close()
-			}
-			s := r.send("")
-			further := s.put(large(caller.source.Address, size), false)
-			pass(2 * time.Minute)
-			if s.hasOutcome(further) && s.outcome(further) == "accepted" {
-				t.Error("a reply beyond the hard limit was accepted on arrival")
-			}
-			caller.accepts().message(limit - 1)
-			r.wantRepliesLost(0)
-		})
-	}
-}
-
-func TestWhenMemoryIsTightAcceptedRepliesStayAndFurtherOnesWait(t *testing.T) {
-	for kind, open := range dynamicAddresses {
-		runSimulated(t, kind, func(t *testing.T) {
-			r := start(t, dataplane.Options{LinkCredit: 8, SoftQueue: 4, HardQueue: 8})
-			address, receive := open(r)
-			const replies = 16
-			s := r.send("")
-			for i := range replies {
-				s.wantAcceptedAtOnce(s.put(withNumber(address, i), false))
-			}
-			defer r.occupy(9)()
-			further := s.put(withNumber(address, replies), false)
-			pass(time.Minute)
-			if s.outcome(further) == "accepted" {
-				t.Error("a further reply was accepted on arrival")
-			}
-			s.close()
-			pass(2 * time.Minute)
-			receive().accepts().wantReplies(replies)
-		})
-	}
 }
 
 func TestAReplyThatAlwaysFailsIsOfferedAboutOnceASecond(t *testing.T) {

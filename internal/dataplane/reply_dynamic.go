@@ -8,14 +8,24 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// A sender with a dynamic target (AMQP 1.0 part 3, 3.5.4) gets a reply address. Such an address
-// cannot be guessed, matches no wildcard route, and needs no entry in an allow list. Unlike the
-// address of a dynamic source it has no receiver yet, so while the sender is attached, any client
-// that learns the address may attach a receiver.
+// A link with a dynamic source or target (AMQP 1.0 part 3, 3.5.3 and 3.5.4) gets a reply address, which
+// lasts as long as that link. Such an address cannot be guessed, matches no wildcard route, and needs no
+// entry in an allow list. A dynamic target has no receiver yet, so any client that learns its address may
+// attach one.
 
-// dynamicTargets has the dynamic targets of the attached senders.
-type dynamicTargets struct {
-	byAddress sync.Map // Its values are the targets' capabilities.
+// dynamicAddress is the reply address of one link.
+type dynamicAddress struct {
+	// These never change.
+	isTarget     bool
+	capabilities []wire.Symbol // of a target
+
+	unread unreadReplies
+}
+
+// dynamicAddresses has the reply addresses of the attached links.
+type dynamicAddresses struct {
+	mu        sync.RWMutex // a leaf lock
+	byAddress map[string]*dynamicAddress
 }
 
 // A JMS client makes its temporary destinations as dynamic targets with one of these capabilities.
@@ -35,38 +45,41 @@ func temporaryCapability(all []wire.Symbol) []wire.Symbol {
 	return nil
 }
 
-// add records the target of a link that asked for a dynamic one, with its capabilities.
-func (dt *dynamicTargets) add(l *inboundLink, capabilities []wire.Symbol) {
-	l.isDynamic = true
-	dt.byAddress.Store(l.target, capabilities)
-}
-
-// remove undoes add, if that was called.
-func (dt *dynamicTargets) remove(l *inboundLink) {
-	if l.isDynamic {
-		dt.byAddress.Delete(l.target)
+func (x *dynamicAddresses) add(address string, a *dynamicAddress) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.byAddress == nil {
+		x.byAddress = map[string]*dynamicAddress{}
 	}
+	x.byAddress[address] = a
 }
 
-// has reports whether an address is the dynamic target of a link that is attached.
-func (dt *dynamicTargets) has(address string) bool {
-	_, ok := dt.find(address)
-	return ok
+func (x *dynamicAddresses) remove(address string) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	delete(x.byAddress, address)
+}
+
+// find returns nil unless the address is that of a link that is attached.
+func (x *dynamicAddresses) find(address string) *dynamicAddress {
+	if !strings.HasPrefix(address, replyPrefix) {
+		return nil
+	}
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return x.byAddress[address]
+}
+
+// isTarget reports whether an address is the dynamic target of a link that is attached.
+func (x *dynamicAddresses) isTarget(address string) bool {
+	a := x.find(address)
+	return a != nil && a.isTarget
 }
 
 // isTemporary reports whether an address is a dynamic target with a capability.
-func (dt *dynamicTargets) isTemporary(address string, capability wire.Symbol) bool {
-	capabilities, _ := dt.find(address)
-	return slices.Contains(capabilities, capability)
-}
-
-func (dt *dynamicTargets) find(address string) (capabilities []wire.Symbol, ok bool) {
-	if !strings.HasPrefix(address, replyPrefix) {
-		return nil, false
-	}
-	value, ok := dt.byAddress.Load(address)
-	capabilities, _ = value.([]wire.Symbol)
-	return capabilities, ok
+func (x *dynamicAddresses) isTemporary(address string, capability wire.Symbol) bool {
+	a := x.find(address)
+	return a != nil && slices.Contains(a.capabilities, capability)
 }
 
 // deleteOnClose returns the properties of a dynamic node that ends with its link.

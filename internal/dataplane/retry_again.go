@@ -148,6 +148,7 @@ func (d *delivery) leaveCopies() *delivery {
 	next.seq = d.seq
 	next.uncredited = d.uncredited
 	d.uncredited = false
+	next.relieved = d.relieved
 	d.relieveSender()
 	next.charge(deliveryBytes + d.bufferBytes())
 

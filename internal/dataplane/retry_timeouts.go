@@ -214,7 +214,7 @@ func (q *sendQueue) forgetGone() {
 func (d *delivery) expiry(from int64, t *planTarget) int64 {
 	at := from + int64(t.timeout)
 	if d.isAcceptedReply() { // Its sender cannot send it again, and its caller may receive late.
-		at = d.receivedAt + int64(pathLife)
+		at = d.receivedAt + int64(forever)
 	}
 	if d.expiresAt != 0 && d.expiresAt < at {
 		at = d.expiresAt

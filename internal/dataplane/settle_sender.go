@@ -54,6 +54,9 @@ func (d *delivery) settle(o Outcome) {
 
 	if d.uncredited {
 		d.link.credit.uncredited--
+		if d.extras().reply.unread != nil {
+			d.uncountReply()
+		}
 	}
 	if d.link != nil && !keepsCredit {
 		d.link.returnCredit()

@@ -28,8 +28,8 @@ import (
 // is very small.
 //
 // A JMS requester often sends its request before it attaches a consumer to its temporary queue. A
-// reply therefore waits for that consumer: for pathLife if it was accepted (reply_accept.go), and
-// otherwise up to Options.RouteWait. It blocks no other message, so it may wait on an anonymous link too.
+// reply therefore waits for that consumer: as long as the queue lasts if it was accepted (reply_accept.go),
+// and otherwise up to Options.RouteWait. It blocks no other message, so it may wait on an anonymous link too.
 
 // unroutedState is what a message remembers of its search for a receiver.
 type unroutedState struct {
@@ -218,7 +218,7 @@ func (l *inboundLink) awaitsRouteFor(at int64) time.Duration {
 
 func (l *inboundLink) isForTemporaryQueue(d *delivery) bool {
 	n := l.conn.node
-	return n.dynamicTargets.isTemporary(view(l.wholeAddress(d)), capTemporaryQueue) || n.dynamicTargets.isTemporary(l.target, capTemporaryQueue)
+	return n.dynamic.isTemporary(view(l.wholeAddress(d)), capTemporaryQueue) || n.dynamic.isTemporary(l.target, capTemporaryQueue)
 }
 
 // recheckTarget gives a link its full window again once its target has a route.
@@ -269,7 +269,7 @@ func (p *plan) hasLostReceiver() bool {
 func (l *inboundLink) targetNeedsNoRoute() bool {
 	n := l.conn.node
 	outlet, _ := n.schemeOutlet(l.target, l.inlet.inside)
-	return outlet != nil || n.dynamicTargets.has(l.target)
+	return outlet != nil || n.dynamic.isTarget(l.target)
 }
 
 // targetHasRoute reports whether a route matches the link's target for some message, or the target needs

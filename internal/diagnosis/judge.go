@@ -47,6 +47,9 @@ func stalled(table *routetable.Snapshot, links []dataplane.Link) (all []problem.
 		switch {
 		case l.Silent > 0:
 			p = problem.OfSilentPeer(problem.TypeReceiver, "", time.Now().Add(-l.Silent), "its copies wait unless a competing consumer answers")
+		case l.UnreadReplies > 0:
+			p.Severity = problem.SeverityError
+			p.Reason = fmt.Sprintf("this caller has not read or settled %d replies, so further ones are refused", l.UnreadReplies)
 		case l.Stalled >= stalledAfter:
 			p.Severity = problem.SeverityError
 			p.Reason = fmt.Sprintf("it has taken nothing for %v; copies waiting: %d", l.Stalled.Round(time.Second), l.Depth)
