@@ -14,10 +14,13 @@ type linkCredit struct {
 	// window is the latest result of maxInFlight. Other goroutines read it.
 	window atomic.Int32
 
-	inFlight   int // messages that have arrived and have no outcome yet
-	uncredited int // messages in flight that no longer hold credit: see releaseCredit
-	replies    int // those of them that count against their callers: see reply_unread.go
-	meanSize   int // the running mean of message sizes in bytes; 0 before the first message
+	inFlight   int   // messages that have arrived and have no outcome yet
+	uncredited int   // messages in flight that no longer hold credit: see releaseCredit
+	replies    int   // those of them that count against their callers: see reply_unread.go
+	meanSize   int   // the running mean of message sizes in bytes; 0 before the first message
+	grantedFor int   // meanSize when the link last got credit
+	stuck      int   // see memory_stuck.go
+	promised   int64 // the memory that the sender may fill with its present credit
 
 	preSettled bool // the latest message was pre-settled
 	limited    bool // no route matches the target, so the window is 1
@@ -59,6 +62,9 @@ func (l *inboundLink) grantCredit() {
 		return
 	}
 	credit := &l.credit
+	if !l.isStuck() {
+		credit.stuck = 0 // A later backlog of the same size is not stuck.
+	}
 	window := l.maxInFlight()
 	if int32(window) != credit.window.Load() {
 		credit.window.Store(int32(window))
@@ -76,7 +82,9 @@ func (l *inboundLink) grantCredit() {
 	}
 	if want != have {
 		l.link.Grant(uint32(want))
+		credit.grantedFor = credit.meanSize
 	}
+	l.notePromise(want)
 }
 
 // creditForSender returns the credit for an ordinary link, which has no linkOwner. have is the
@@ -115,7 +123,7 @@ func (l *inboundLink) maxInFlight() int {
 		return max(1, min(firstCredit, o.LinkCredit, int(n.budget.Limit()/firstCreditBytes)))
 	}
 	byLinkBytes := o.LinkBytes / l.credit.meanSize
-	byMemoryShare := int(n.linkShare() / (int64(l.credit.meanSize) + deliveryBytes))
+	byMemoryShare := int(l.memoryShare() / l.credit.meanCost())
 	return max(1, min(o.LinkCredit, byLinkBytes, byMemoryShare))
 }
 

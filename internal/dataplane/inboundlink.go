@@ -149,6 +149,10 @@ func (c *conn) handleMessage(l *inboundLink, in *engine.InDelivery, payload []by
 		d.fail(cause.NoMemory, nil)
 		return
 	}
+	if c.memory.throttled && l.isStuck() && l.countHeld() > l.maxInFlight() {
+		d.fail(cause.NoMemory, nil)
+		return
+	}
 	if !c.scanHead(d) {
 		return
 	}
@@ -205,6 +209,7 @@ func (l *inboundLink) leave() {
 	if l.isDynamic {
 		l.conn.node.dynamic.remove(l.target)
 	}
+	l.notePromise(0)
 	l.link = nil
 	l.gone.Store(true)
 	l.leaveShard()

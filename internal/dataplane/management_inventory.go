@@ -83,6 +83,9 @@ type Link struct {
 	AwaitsRoute time.Duration
 	// Lack is the later router's reason for that, at the earlier one.
 	Lack string
+	// PausesSession is how long a sender's waiting messages have kept its session's other links from
+	// sending, for lack of memory.
+	PausesSession time.Duration
 	// UnreadReplies counts the replies that wait for the link's dynamic address. It is zero unless a
 	// further one was refused in the last minute.
 	UnreadReplies int
@@ -197,6 +200,7 @@ func (c *conn) appendLinks(links []Link) []Link {
 			x.Limited = own.credit.limited
 			x.AwaitsRoute = own.awaitsRouteFor(now())
 			x.showLack(c.node, &own.handBack.lack, "")
+			x.PausesSession = own.pausesSessionFor(now())
 			if own.isDynamic {
 				x.UnreadReplies = c.node.dynamic.countIfRefusing(own.target)
 			}

@@ -13,15 +13,16 @@ import (
 // a budget of 1 GiB:
 //
 //	used     pressure   what begins
-//	0        relaxed    a link gets credit for its share, judged by the size of its messages (linkShare)
+//	0        relaxed    a link gets credit for its share, judged by the size of its messages (memoryShare)
 //	512 MiB  tight      the fair share starts to fall, from 4 MiB to 256 KiB at 640 MiB; a link that
-//	                    has used earlier credit for far more has its window closed (memory_pause.go)
+//	                    uses its credit for far larger messages has its window closed (memory_pause.go)
 //	768 MiB  full       a session that holds more than the fair share has its window closed; partial
 //	                    messages that would only queue take turns (memory_partial.go)
 //	832 MiB  exhausted  all partial messages take turns; a sender that ignores its closed window is not
 //	                    read (memory_overrun.go)
 //
 // Until the budget is exhausted, a session that has a stream is left to that stream's own window.
+// A pause that stops other links ends if it frees nothing (memory_stuck.go).
 // Copies that no sender's credit covers are bounded by memory_hardlimit.go instead.
 
 // pressure is how much of the budget is used.
@@ -67,12 +68,30 @@ func (n *Node) fairShare() int64 {
 	return max(min(share, limit/largestShare), limit/smallestShare)
 }
 
-// linkShare returns the bytes that a link may have in flight: its part of what is free before the
-// budget is tight, and at least the fair share.
-func (n *Node) linkShare() int64 {
+// memoryShare returns the bytes that the link may have in flight: its part of what is free before the
+// budget is tight, and at least the fair share. The credit of other links is not free, since it cannot be
+// taken back.
+func (l *inboundLink) memoryShare() int64 {
+	n := l.conn.node
 	links := n.stats.count.by.links[linkSender].Load() + n.stats.count.by.links[linkAnonymous].Load()
-	return max((n.budget.Limit()/2-n.budget.Used())/max(links, 1), n.fairShare())
+	promisedToOthers := n.promised.Load() - l.credit.promised
+	return max((n.budget.Limit()/2-n.budget.Used()-promisedToOthers)/max(links, 1), n.fairShare())
 }
+
+// promiseUnit is the precision of linkCredit.promised. With it, most small messages change nothing there.
+const promiseUnit = 64 << 10
+
+// notePromise records the memory that the link's sender may fill with some credit.
+func (l *inboundLink) notePromise(credit int) {
+	bytes := int64(credit) * l.credit.meanCost() / promiseUnit * promiseUnit
+	if bytes != l.credit.promised {
+		l.conn.node.promised.Add(bytes - l.credit.promised)
+		l.credit.promised = bytes
+	}
+}
+
+// meanCost returns the memory that one of the link's messages occupies.
+func (c *linkCredit) meanCost() int64 { return deliveryBytes + bufferBytesFor(c.meanSize) }
 
 // These are the sizes in bytes of a message's bookkeeping, besides its payload.
 const (
@@ -83,14 +102,17 @@ const (
 // bufferBytes returns the size of the payload's buffer, or the size it will have once the payload
 // is copied.
 func (m *Message) bufferBytes() int64 {
-	switch n := len(m.Payload); {
-	case m.owned:
+	if m.owned {
 		return int64(cap(m.Payload))
-	case n > maxKeptBuffer:
-		return 1 << bits.Len(uint(n-1))
-	default:
-		return int64(n)
 	}
+	return bufferBytesFor(len(m.Payload))
+}
+
+func bufferBytesFor(payload int) int64 {
+	if payload > maxKeptBuffer {
+		return 1 << bits.Len(uint(payload-1))
+	}
+	return int64(payload)
 }
 
 // connMemory is a connection's part of the memory budget. The connection's lock guards it.

@@ -120,9 +120,9 @@ func (x *partialMessages) ceilingFor(w pausedPart, budget *memory.Budget) int64 
 }
 
 // wouldQueue reports whether a message with the same plan as the link's last message would wait
-// behind others.
+// behind others. That of a stuck link would be released.
 func (l *inboundLink) wouldQueue() bool {
-	return l.plans.last != nil && l.plans.last.hasQueue(func(t *planTarget) bool {
+	return !l.isStuck() && l.plans.last != nil && l.plans.last.hasQueue(func(t *planTarget) bool {
 		return !t.optional && (t.queue.level.copies.Load() > 0 || (t.queue.Busy() > 0 && t.queue.is(health.SlowToSettle)))
 	})
 }

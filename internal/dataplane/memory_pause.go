@@ -7,9 +7,9 @@ import (
 )
 
 // Credit counts messages, and cannot safely be revoked. When the budget runs short, a sender that
-// holds too much is therefore paused by closing its session's window. Outcomes and the connection's
-// other sessions are not affected. The budget never narrows a window but closes it, because some
-// clients (rhea) send no part of a message unless the window fits all of it.
+// takes more than its credit was meant for is therefore paused by closing its session's window. Outcomes
+// and the connection's other sessions are not affected. The budget never narrows a window but closes it,
+// because some clients (rhea) send no part of a message unless the window fits all of it.
 //
 // For example, a link got credit for 1000 small messages, and now sends messages of 500 KB. The budget
 // becomes tight, and the fair share is 4 MiB. With more than 8 MiB in flight and credit left, the link
@@ -28,6 +28,8 @@ type inboundSession struct {
 	overdrawn   *inboundLink // a link that has credit for far more than its share, or nil
 	pausedAt    int64        // when its window was closed, or 0
 	finishBy    int64        // when its turn to finish a partial message ends, or 0: see memory_partial.go
+
+	progress pauseProgress
 }
 
 // isPaused reports whether the budget has closed the session's window.
@@ -59,12 +61,16 @@ func (l *inboundLink) leaveSession() {
 	}
 }
 
-// isOverdrawn reports whether the link holds much more than its share and may still send more.
+// countHeld returns how many of the link's messages count against its sender's memory.
+func (l *inboundLink) countHeld() int { return l.credit.inFlight - l.credit.replies }
+
+// isOverdrawn reports whether the link holds much more than its share, and may send more on credit that was
+// meant for far smaller messages. Other credit is within the budget: see memoryShare.
 func (l *inboundLink) isOverdrawn() bool {
-	maySend := l.link != nil && l.rules().isTraffic && l.link.Credit() > 0
-	held := l.credit.inFlight - l.credit.replies
-	heldBytes := int64(held) * int64(l.credit.meanSize)
-	return maySend && held > 2 && heldBytes > 2*l.conn.node.fairShare()
+	maySend := l.link != nil && l.rules().isTraffic && l.link.Credit() > 0 && !l.isStuck()
+	hasOutgrown := l.credit.meanSize > 2*l.credit.grantedFor
+	held := l.countHeld()
+	return maySend && hasOutgrown && held > 2 && int64(held)*int64(l.credit.meanSize) > 2*l.conn.node.fairShare()
 }
 
 // noteComplete notes that a whole message has arrived, or the first part of a stream, before it is
@@ -92,6 +98,7 @@ func (c *conn) throttle() {
 		c.node.wasShort.Store(true)
 	}
 	for _, f := range c.memory.sessions {
+		c.endPauseIfFutile(f)
 		f.update(level)
 		c.setPaused(f, c.mustPause(f, level))
 	}
@@ -104,6 +111,9 @@ func (c *conn) throttle() {
 func (f *inboundSession) update(level pressure) {
 	if f.overdrawn != nil && (level == relaxed || !f.overdrawn.isOverdrawn()) {
 		f.overdrawn = nil
+	}
+	if level == relaxed {
+		f.progress = pauseProgress{}
 	}
 	if level < full {
 		f.endTurn()
@@ -128,9 +138,9 @@ func (c *conn) mustPause(f *inboundSession, level pressure) bool {
 }
 
 // holdsTooMuch reports whether a session holds more than the fair share. It ignores large messages
-// that are still arriving, since pausing them would free nothing.
+// that are still arriving and the messages of stuck links, since a pause would free neither.
 func (c *conn) holdsTooMuch(f *inboundSession) bool {
-	held := f.held
+	held := f.held - f.progress.stuckBytes
 	for _, s := range c.reassembly.streams {
 		if s.session == f.engine && s.delivery != nil {
 			held -= int64(s.delivery.charged)

@@ -76,6 +76,7 @@ type Node struct {
 	stamps        atomic.Uint64             // numbers the messages that enter the mesh here
 	repeats       *dedup.Window[arrivalKey] // messages that neighbours have delivered
 	unsentLetters atomic.Int64              // counts the batches of dead letters that the clock has yet to deliver
+	promised      atomic.Int64              // the sum of linkCredit.promised
 	wasShort      atomic.Bool               // a connection may be throttled
 	draining      atomic.Bool               // no more credit is given
 	cutoff        atomic.Pointer[cutoff]    // nil until a stop holds new work back

@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -176,7 +177,7 @@ func (f *Finder) find(memberEntities []admin.Entity) []*cause {
 	members = withoutRepeats(members, others)
 	others = foldWithCarriers(withoutHopsOf(members, others), sources)
 	all := slices.Concat(notInForce, admin.HomeProblems(f.core, f.core.Table().Snapshot()),
-		f.tightMemory(), members, orphanedCarriers(sources, memberEntities), orphanedSources(sources, memberEntities),
+		f.tightMemory(), pausedSessions(links), members, orphanedCarriers(sources, memberEntities), orphanedSources(sources, memberEntities),
 		judgeAll(problem.TypeSource, sources, judgeSetAside), others)
 	causes := causesOf(time.Now(), f.core.Table().Snapshot(), problem.Report{Own: all}.Widest(), f.record.openSince())
 	return f.record.note(time.Now(), causes)
@@ -214,4 +215,20 @@ func (f *Finder) tightMemory() []problem.Problem {
 	}
 	reason := fmt.Sprintf("messages occupy %d of %d MiB, so senders get less credit", budget.Used()>>20, budget.Limit()>>20)
 	return []problem.Problem{{Severity: problem.SeverityWarning, Type: problem.TypeMemory, Name: "limits.memory", State: "tight", Reason: reason}}
+}
+
+// pausedSessions returns the senders whose waiting messages stop the other links of their sessions.
+func pausedSessions(links []dataplane.Link) (all []problem.Problem) {
+	for _, l := range links {
+		if l.PausesSession < stalledAfter {
+			continue
+		}
+		all = append(all, problem.Problem{
+			Severity: problem.SeverityError, Type: problem.TypeMemory, State: "paused", Since: time.Now().Add(-l.PausesSession),
+			Name:   fmt.Sprintf("sender to %s, on connection %d", cmp.Or(l.Address, "any address"), l.Connection),
+			Reason: fmt.Sprintf("its %d waiting messages hold too much memory, so its session's other links wait too", l.InFlight),
+			Advice: "give this sender a session of its own, or raise limits.memory",
+		})
+	}
+	return all
 }

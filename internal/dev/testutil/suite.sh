@@ -16,5 +16,5 @@ status=0
 xargs go test "$@" -o bin/tests/ -ldflags='-s -w' <<<"$kept" || status=1
 xargs go test "$@" <<<"$namesakes" || status=1
 # The race detector leaves time for only a sample of the crossed tests.
-go test "$@" -race=false -run 'OneFate|AnEdit|ANetworkIsLike' ./internal/dataplane || status=1
+go test "$@" -race=false -run 'OneFate|AnEdit|ANetworkIsLike|HoldsUpNoOther$' ./internal/dataplane || status=1
 exit $status
