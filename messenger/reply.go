@@ -87,10 +87,7 @@ func (ep *endpoint) anonymousDestination() destination {
 	return destination{hop: hop, endpoint: ep.key, text: ep.text, retry: -1}
 }
 
-// dynamicSource returns the request for a temporary queue, in the form that RabbitMQ insists on.
-func dynamicSource() *wire.Source {
-	return &wire.Source{Dynamic: true, ExpiryPolicy: wire.ExpireLinkDetach, Capabilities: []wire.Symbol{"temporary-queue"}}
-}
+func dynamicSource() *wire.Source { return wire.TemporarySource("temporary-queue") }
 
 // replyAddress returns the address that replaces "~" on this connection, and asks the peer for it
 // on first use. It is empty until the peer answers, and the send queues are pumped again then. The

@@ -14,6 +14,7 @@ import (
 //	*receiver       a client or a router receives on it
 //	*sendQueue      the node has attached it to send to a dialled hop
 //	*kindAnswer     the node has attached it to learn whether an address at Artemis is a topic
+//	*callerWatch, *watchedCaller         a router learns when a caller at an earlier one has left
 //	announcer, *memberConn, gapReport    members tell each other of their receivers and gaps
 //
 // The Context of a transfer is its *delivery if it arrives, and its *Copy or *replayed if it leaves.
@@ -33,6 +34,8 @@ func (c *conn) Attached(l *engine.Link) {
 		refusal = c.tooManyLinks()
 	case isWaypoint(l.Remote()):
 		refusal = c.refuseWaypoint()
+	case c.isWatch(l):
+		c.node.replyQueues.watches.accept(c, l)
 	case l.IsSender():
 		refusal = c.handleReceiverAttach(l)
 	default:
@@ -87,6 +90,11 @@ func (c *conn) Detached(l *engine.Link, err error) {
 	case *kindAnswer:
 		x.noteAnswer(err)
 		c.dialled.recovery.attachDue = true
+	case *callerWatch:
+		x.handleDetached(err)
+	case *watchedCaller:
+		c.links--
+		c.node.replyQueues.watches.forget(x)
 	case announcer:
 		c.links--
 		signal(x)

@@ -247,8 +247,8 @@ func (m *Message) isDeadLetter() bool {
 	return hasAnnotation(m.scan.MessageAnnotations.Of(m.Payload), deadletter.ReasonKey)
 }
 
-// letterText returns one of a dead letter's annotations, or "". The result is a view of the payload.
-func (m *Message) letterText(key string) string {
+// annotationText returns the text of a message annotation, or "". The result is a view of the payload.
+func (m *Message) annotationText(key string) string {
 	raw, ok, err := wire.LookupAnnotation(m.scan.MessageAnnotations.Of(m.Payload), key)
 	if !ok || err != nil {
 		return ""
@@ -265,7 +265,7 @@ func (m *Message) isRoutedAsDeadLetter() bool {
 	if name == "" || !m.needsReceiver() || !m.isDeadLetter() {
 		return false
 	}
-	return m.letterText(deadletter.SourceKey) == "" || m.letterText(deadletter.AddressKey) != name
+	return m.annotationText(deadletter.SourceKey) == "" || m.annotationText(deadletter.AddressKey) != name
 }
 
 // appendDeadLetter appends the message as a dead letter. The letter has no ttl. It also has no

@@ -125,7 +125,7 @@ func (d *delivery) mayRepeatLetter(c *Copy, name string) bool {
 	switch {
 	case s == nil, !d.isPulled(), !c.counts():
 		return false
-	case d.letterText(deadletter.SourceKey) != s.config.Name:
+	case d.annotationText(deadletter.SourceKey) != s.config.Name:
 		return false // The source replays the letters of others, and may know their queue by any address.
 	case d.ensureHistory().hasLetter:
 		return false // Each letter returns to the whole fan-out, so two would double the job at each round.

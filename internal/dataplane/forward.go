@@ -28,6 +28,7 @@ func (c *conn) forward(l *inboundLink, d *delivery) {
 	// A source screens each delivery attempt itself, after it has chosen the address to route by. The
 	// route of a reply must be asked for now, so that the request waits for it below.
 	if l.kind == sourceLink {
+		d.restoreReplyTo()
 		c.learnReplyRoute(d)
 	} else if !l.screen(d) {
 		return
@@ -67,6 +68,9 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 	}
 
 	l.putTargetFirst(d)
+	if c.node.replyQueues.aliases.count.Load() > 0 {
+		l.resolveAlias(d)
+	}
 	p := l.findPlan(d, b)
 	l.sampleAddress(d, p)
 	whole := p

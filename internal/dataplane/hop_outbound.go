@@ -253,7 +253,7 @@ func (p *peer) attachHeld() {
 }
 
 // attachLost replaces the links that were lost since the last flush, and resumes the queues that waited
-// for a kindAnswer. It cannot be done when the engine reports the loss, as the answer to the peer's
+// for a kindAnswer or a replyQueue. It cannot be done when the engine reports the loss, as the answer to the peer's
 // detach or end has to go out first. The caller holds the lock.
 func (p *peer) attachLost(c *conn) {
 	p.recovery.attachDue = false
@@ -264,7 +264,7 @@ func (p *peer) attachLost(c *conn) {
 		if q.Busy() > 0 {
 			q.attach()
 		}
-		if q.anonymous && q.link != nil && q.impliesKind() {
+		if q.link != nil && q.waiting.count > 0 {
 			q.sendWaiting()
 		}
 	}

@@ -55,25 +55,26 @@ type peer struct {
 	sessionPerLink bool // each queue has its own session
 	// served is set if the peer began a session on the last connection. An open frame proves
 	// nothing, since even a refusal sends one.
-	served      bool
-	product     product.Name                 // according to the open frame of its last connection
-	kinds       map[kindQuestion]*kindAnswer // what Artemis was asked on this connection
-	nodeID      string
-	containerID string             // the id that its connections use; empty until it is first dialled
-	running     bool               // the goroutine that dials it is running
-	failure     quarantine.Refusal // why the last dial failed or the connection broke, or zero
-	relayed     bool               // an anonymous link has carried messages
-	quarantine  *peerQuarantine    // nil unless copies are in quarantine
-	taken       bool               // a neighbour has opened a connection to this node
-	leaving     int64              // the deadline of a neighbour that is leaving, or 0
-	recovery    peerRecovery
-	replies     peerReplies
-	intake      hopIntake
-	silence     peerSilence
-	illNode     illNode
-	lastUse     int64
-	dialBegan   int64 // when the node began to dial, or its last attempt ended
-	answeredAt  int64 // the latest tick before which one of its links settled a copy
+	served       bool
+	product      product.Name                 // according to the open frame of its last connection
+	kinds        map[kindQuestion]*kindAnswer // what Artemis was asked on this connection
+	nodeID       string
+	containerID  string             // the id that its connections use; empty until it is first dialled
+	running      bool               // the goroutine that dials it is running
+	failure      quarantine.Refusal // why the last dial failed or the connection broke, or zero
+	relayed      bool               // an anonymous link has carried messages
+	quarantine   *peerQuarantine    // nil unless copies are in quarantine
+	taken        bool               // a neighbour has opened a connection to this node
+	leaving      int64              // the deadline of a neighbour that is leaving, or 0
+	recovery     peerRecovery
+	replies      peerReplies
+	replyRefusal replyQueueRefusal
+	intake       hopIntake
+	silence      peerSilence
+	illNode      illNode
+	lastUse      int64
+	dialBegan    int64 // when the node began to dial, or its last attempt ended
+	answeredAt   int64 // the latest tick before which one of its links settled a copy
 
 	queued, queuedBytes     int // totals of all queues, as last published
 	inShards, inShardsBytes int // totals of all shards, as last published
@@ -262,6 +263,7 @@ func (p *peer) attach(c *conn) {
 	if o := c.dialledBy; o != nil {
 		p.node.log.Info("hop connected", "hop", p.endpoint.Text, "at", cmp.Or(o.Address, c.transport.RemoteAddr().String()))
 	}
+	c.replies.broker = p.newBrokerReplies()
 	p.replies.retryAt = 0
 	p.attachReplyLink(now()) // The reply link must precede the first request.
 	for _, q := range p.allQueues() {

@@ -173,6 +173,8 @@ func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn) error
 		r := old.Owner().(*conn).replies.link
 		return r == nil || (next.Owner().(*conn).replies.link != nil && r.Busy() == 0)
 	})
+	// A temporary queue ends with its connection, and a reply to an earlier request may still come.
+	awaitUnderLock(ctx, time.Until(old.Token().Expiry), old, next, func() bool { return !old.Owner().(*conn).hasReplyQueues() })
 	old.Close(nil)
 	<-old.Done()
 	return nil

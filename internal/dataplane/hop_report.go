@@ -139,6 +139,7 @@ func (p *peer) state() HopState {
 	unanswered, isFailing := p.describeUnanswered(at)
 	x.offerReason(problem.Finding{Reason: unanswered})
 	x.Failing = isFailing
+	x.offerReason(p.replyRefusal.describe(at))
 	return x
 }
 

@@ -74,11 +74,12 @@ func (c *conn) handleSenderAttach(l *engine.Link) *engine.LinkError {
 		answer.Dynamic = true
 		answer.DynamicNodeProperties = deleteOnClose()
 	}
+	target, _ := c.node.replyQueues.aliases.resolve(answer.Address)
 	in := &inboundLink{
 		conn:       c,
 		link:       l,
 		kind:       c.kindOfSender(answer.Address),
-		target:     answer.Address,
+		target:     target,
 		hasTarget:  answer.HasAddress && answer.Address != "",
 		isDynamic:  t.Dynamic,
 		wantsTopic: slices.Contains(t.Capabilities, capTopic),

@@ -13,6 +13,7 @@ const (
 	neighbourLink                  // a router of the mesh
 	memberLink                     // a member of the cluster, which has routed the message
 	sourceLink                     // a broker that this node pulls from
+	replyQueueLink                 // a broker that has a temporary queue for a caller
 	inletLink                      // an adapter of another system
 )
 
@@ -47,9 +48,10 @@ var linkKinds = [...]linkRules{
 		isTraffic: true, hasCredit: true, screensAll: true, checksLoops: true, takesNames: true, takesNeeds: true, isPushed: true,
 		waitsAgain: true, hasLetters: true,
 	},
-	memberLink: {isTraffic: true, hasCredit: true},
-	sourceLink: {isTraffic: true, hasCredit: true, checksLoops: true, takesNames: true, entersCluster: true, hasLetters: true},
-	inletLink:  {isTraffic: true},
+	memberLink:     {isTraffic: true, hasCredit: true},
+	sourceLink:     {isTraffic: true, hasCredit: true, checksLoops: true, takesNames: true, entersCluster: true, hasLetters: true},
+	replyQueueLink: {isTraffic: true, hasCredit: true, isPushed: true, waitsAgain: true, hasLetters: true},
+	inletLink:      {isTraffic: true},
 }
 
 func (l *inboundLink) rules() *linkRules { return &linkKinds[l.kind] }
@@ -67,8 +69,8 @@ func (c *conn) kindOfSender(target string) linkKind {
 	return senderLink
 }
 
-// linkOwner is the part of the node that has attached an inbound link: a source, or the end of a reply
-// link. Its methods are called under the lock.
+// linkOwner is the part of the node that has attached an inbound link: a source, a reply queue, or the end
+// of a reply link. Its methods are called under the lock.
 type linkOwner interface {
 	handleAttached(*engine.Link)
 	handleDetached(err error)

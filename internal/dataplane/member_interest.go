@@ -164,7 +164,12 @@ func (c *conn) announce(l *engine.Link, wake announcer) {
 			return
 		}
 		if hasCredit && unsent == nil {
-			x.with(func(*interestSet) { unsent = feed.NextNumbered() })
+			x.with(func(*interestSet) {
+				if feed.NoteApplied() { // A member gives credit when it has applied an announcement.
+					c.node.clock.schedule(c.node.replyQueues.resumeRequests)
+				}
+				unsent = feed.NextNumbered()
+			})
 		}
 		if hasCredit && unsent != nil {
 			payload := unsent.Encode()

@@ -156,9 +156,11 @@ func (x *memberConn) follow(all *membership) (wasUp bool, err error) {
 			if isFirst {
 				n.cluster.noteRoutesArriving(x.name)
 				n.passing.links.ForgetTemporaries(x.name)
+				n.replyQueues.aliases.forget(x.name)
 				isFirst = false
 			}
 			n.passing.links.LearnTemporaries(x.name, a.Temporaries)
+			n.replyQueues.aliases.learn(x.name, a.Aliases)
 			if a.Claims != nil {
 				x.setClaims(a.Claims)
 			}
@@ -337,6 +339,7 @@ func (x *memberConn) close() {
 	p := x.peer
 	p.down.Store(true)
 	x.node.passing.links.ForgetTemporaries(x.name)
+	x.node.replyQueues.aliases.forget(x.name)
 	if len(x.interests) > 0 {
 		x.commit([]admin.Command{admin.Withdraw{Origin: memberOrigin(x.name) + "/"}}, slices.Collect(maps.Values(x.interests)))
 	}

@@ -48,23 +48,24 @@ type Node struct {
 	running      sync.WaitGroup
 
 	// Each part owns the state and the methods of one feature. README.md draws them.
-	listeners  listenerSet
-	plans      planSet
-	hops       hopSet
-	passing    passing
-	sources    sourceSet
-	cluster    cluster
-	replies    replyRoutes
-	dynamic    dynamicAddresses
-	edits      editQueue
-	stats      statistics
-	observer   routeObserver
-	clock      nodeClock
-	follower   follower
-	spool      spool.Store
-	outbox     *outbox
-	management *managementEndpoint
-	embedding  *embedding // nil unless NewNode has made the node
+	listeners   listenerSet
+	plans       planSet
+	hops        hopSet
+	passing     passing
+	sources     sourceSet
+	cluster     cluster
+	replyQueues replyQueueSet
+	replies     replyRoutes
+	dynamic     dynamicAddresses
+	edits       editQueue
+	stats       statistics
+	observer    routeObserver
+	clock       nodeClock
+	follower    follower
+	spool       spool.Store
+	outbox      *outbox
+	management  *managementEndpoint
+	embedding   *embedding // nil unless NewNode has made the node
 
 	// These settings may change while the node runs.
 	access        atomic.Pointer[accessRules]
@@ -120,6 +121,7 @@ func New(core *admin.Core, o Options) *Node {
 	n.listeners.init(n)
 	n.cluster.init(n)
 	n.replies.init()
+	n.replyQueues.init(n)
 	n.sources.init(n)
 	n.outbox = newOutbox(n)
 	n.hops.init(n)

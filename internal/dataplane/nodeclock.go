@@ -84,6 +84,7 @@ func (cl *nodeClock) tick(at int64) {
 	n.throttleAll(at)
 	n.recheckBlocked()
 	n.replies.sweep(n.self, at)
+	n.replyQueues.tick(at)
 	n.cluster.local.announceCredit()
 	n.cluster.announceTemporaries()
 	for _, p := range peers {

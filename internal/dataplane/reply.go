@@ -9,7 +9,6 @@ import (
 	"encoding/hex"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -91,6 +90,8 @@ type connReplies struct {
 
 	puller *pullerReplies // nil unless a source of the other end has asked for a reply link
 
+	broker *brokerReplies // nil unless the node has dialled a broker
+
 	container *containerReplies // the routes for replies to the client's container id
 	warned    bool              // a duplicate container id has been logged
 }
@@ -146,7 +147,32 @@ func textOf(raw []byte) (text []byte, ok bool) {
 // isDead reports whether an unrouted address is one of this node's reply addresses. Such an address
 // never comes back, so no message waits for it. Only a dynamic target may yet get a receiver.
 func (n *Node) isDead(address string) bool {
-	return strings.HasPrefix(address, replyPrefix+n.id+"/") && !n.dynamic.isTarget(address)
+	return n.isOwnReplyAddress(address) && !n.dynamic.isTarget(address)
+}
+
+func (n *Node) isOwnReplyAddress(address string) bool {
+	id, ok := replyNode(bytesOf(address))
+	return ok && string(id) == n.id
+}
+
+// linkTo returns the link that takes the replies to an address at another router, or nil.
+func (x *replyRoutes) linkTo(address string) *receiver {
+	id, ok := replyNode(bytesOf(address))
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	switch h := x.nodes[string(id)]; {
+	case !ok || h == nil:
+		return nil
+	case h.path != nil:
+		return h.path.to
+	default:
+		return h.newest()
+	}
+}
+
+// newest returns the latest of the node's own links, which must have one.
+func (h *replyHolder) newest() *receiver {
+	return slices.MaxFunc(slices.Collect(maps.Keys(h.own)), func(a, b *receiver) int { return cmp.Compare(a.id, b.id) })
 }
 
 // learnReplyRoute learns where the replies to a message go. The caller holds the lock.
@@ -265,8 +291,7 @@ func (x *replyRoutes) release(r *receiver) {
 		wasOwn := x.isOwnLink(r, r.conn.peerID)
 		delete(h.own, r)
 		if wasOwn && len(h.own) > 0 {
-			newest := slices.MaxFunc(slices.Collect(maps.Keys(h.own)), func(a, b *receiver) int { return cmp.Compare(a.id, b.id) })
-			x.movePaths(r.conn, r, newest)
+			x.movePaths(r.conn, r, h.newest())
 		}
 		if len(h.own) == 0 && h.path == nil {
 			delete(x.nodes, r.conn.peerID)

@@ -95,7 +95,7 @@ func (d *delivery) uncountReply() {
 	}
 }
 
-// refusalShownFor is how long operators see that a caller's replies were refused.
+// refusalShownFor is how long operators see that a reply, or a reply queue, was refused.
 const refusalShownFor = time.Minute
 
 // countIfRefusing returns Link.UnreadReplies for the link that has a dynamic address.

@@ -110,6 +110,14 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 		return true
 	}
 
+	var replyQueue *replyQueue
+	if q.peer != nil && q.conn.replies.broker != nil {
+		var isReady bool
+		if replyQueue, isReady = q.replyQueueFor(cp); !isReady {
+			return false
+		}
+	}
+
 	head := []byte(nil)
 	body := m.Payload
 	mayChangeHeader := m.expiresAt != 0 || cp.extras().acquired
@@ -118,7 +126,10 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 		// The head is added to a message of another format only if the peer is a router, since no
 		// other peer could tell where the head ends.
 		if !m.isOpaque() || id != "" || !isRemote {
-			head = q.makeHead(cp)
+			head = q.makeHead(cp, replyQueue)
+		}
+		if replyQueue != nil {
+			body = m.Payload[m.scan.Properties.End:]
 		}
 	}
 	if limit := l.MaxMessage(); limit > 0 && uint64(len(head)+len(body)) > limit {
@@ -214,10 +225,14 @@ func (q *sendQueue) noteSent(cp *Copy, settled bool) {
 }
 
 // makeHead returns the head of a copy that the link can send now. The buffer is reused, unless the
-// head may not fit in the first frame.
-func (q *sendQueue) makeHead(cp *Copy) []byte {
+// head may not fit in the first frame. If the copy has a reply queue, the head includes its properties.
+func (q *sendQueue) makeHead(cp *Copy, replies *replyQueue) []byte {
 	c := q.conn
 	c.head = q.appendHead(c.head[:0], cp, c.clock())
+	if replies != nil {
+		both := cp.delivery.appendWithReplyTo(c.head, c.head, replies.name, replies.caller)
+		c.head = append(both[:0], both[len(c.head):]...)
+	}
 	if !q.link.Fits(len(c.head)) || cap(c.head) > maxKeptHead {
 		head := c.head
 		c.head = nil

@@ -15,6 +15,7 @@ import org.springframework.jms.listener.SessionAwareMessageListener;
  *
  * <p>The cases "plain", "pooled" and "anonymous-pool" send one job to each address, and print
  * "returned" or "threw" for each. The case "request" serves an address, and prints its own reply.
+ * So does "far-request", whose further arguments are the URL and the address of its service.
  * The case "replies" prints three replies, each taken by a new consumer of one temporary queue. The
  * case "durable" prints why a durable subscription is refused.
  */
@@ -26,7 +27,9 @@ public final class Guide {
     public static void main(String[] args) throws Exception {
         var factory = new JmsConnectionFactory(args[1]);
         if (args[0].equals("request")) {
-            requestAndReply(factory, args[2]);
+            requestAndReply(factory, args[2], factory, args[2]);
+        } else if (args[0].equals("far-request")) {
+            requestAndReply(factory, args[2], new JmsConnectionFactory(args[3]), args[4]);
         } else if (args[0].equals("replies")) {
             receiveLate(factory, args[2]);
         } else if (args[0].equals("durable")) {
@@ -59,11 +62,13 @@ public final class Guide {
         }
     }
 
-    private static void requestAndReply(ConnectionFactory factory, String address) throws Exception {
+    private static void requestAndReply(
+            ConnectionFactory factory, String address, ConnectionFactory serviceFactory, String queue)
+            throws Exception {
         var service = new DefaultMessageListenerContainer();
-        service.setConnectionFactory(factory);
+        service.setConnectionFactory(serviceFactory);
         service.setSessionAcknowledgeMode(Session.CLIENT_ACKNOWLEDGE);
-        service.setDestinationName(address);
+        service.setDestinationName(queue);
         service.setMessageListener((SessionAwareMessageListener<Message>) (request, session) -> {
             try (var producer = session.createProducer(request.getJMSReplyTo())) {
                 producer.send(session.createTextMessage("reply to " + request.getBody(String.class)));

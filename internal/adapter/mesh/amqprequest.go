@@ -180,6 +180,19 @@ func (m *Mesh) replyOutletFor(name string) dataplane.Outlet {
 	return replyOutlet{m, id}
 }
 
+// AwaitsReply reports whether an address is that of an unanswered request. Until then, the node keeps the
+// temporary queue by which a broker returns the reply.
+func (m *Mesh) AwaitsReply(address string) bool {
+	to, ok := m.replyOutletFor(address).(replyOutlet)
+	if !ok {
+		return false
+	}
+	s := m.responder.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.pending[to.id.Bare()] != nil
+}
+
 func (replyOutlet) Present() bool { return true }
 func (replyOutlet) Busy() int     { return 0 }
 

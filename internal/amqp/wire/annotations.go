@@ -272,36 +272,65 @@ func propertyIndex(name string) int {
 //
 // It costs 10 to 20 ns for each skipped property, and does not allocate.
 func LookupProperty(section []byte, name string) (raw []byte, ok bool, err error) {
+	x, err := findProperty(section, name)
+	if x.value.End == 0 {
+		return nil, false, err
+	}
+	raw = x.value.Of(section)
+	return raw, raw[0] != fmtNull, nil
+}
+
+// propertyPlace is where a property lies in its section. value is absent if the list ends before it.
+type propertyPlace struct {
+	value, fields Span
+	count         int // of the fields
+}
+
+func findProperty(section []byte, name string) (x propertyPlace, err error) {
 	index := propertyIndex(name)
 	if len(section) == 0 || index < 0 {
-		return nil, false, nil
+		return x, nil
 	}
 	i := 0
 	bad := ""
 	if section[0] == fmtDescribed {
 		_, i, bad = descriptor(section, 0)
 		if bad != "" {
-			return nil, false, failed(i, bad)
+			return x, failed(i, bad)
 		}
 	}
 	at := i
-	i, count, end, bad := listHead(section, i)
+	first, count, end, bad := listHead(section, i)
 	if bad != "" {
-		return nil, false, failed(at, bad)
+		return x, failed(at, bad)
 	}
 	if index >= count {
-		return nil, false, nil
+		return x, nil
 	}
-	for in := section[:end]; ; index-- {
+	for i, in := first, section[:end]; ; index-- {
 		next, bad := skip(in, i)
 		if bad != "" {
-			return nil, false, failed(next, inList(bad))
+			return x, failed(next, inList(bad))
 		}
 		if index == 0 {
-			return in[i:next:next], in[i] != fmtNull, nil
+			return propertyPlace{span(i, next), span(first, end), count}, nil
 		}
 		i = next
 	}
+}
+
+// AppendWithProperty appends a properties section in which a property has a new text. The other properties
+// keep their bytes. A section that lacks the property is appended unchanged.
+func AppendWithProperty(dst, section []byte, name, text string) []byte {
+	x, _ := findProperty(section, name)
+	if !x.value.Present() {
+		return append(dst, section...)
+	}
+	dst, start := BeginSection(dst, CodeProperties)
+	dst = append(dst, section[x.fields.Start:x.value.Start]...)
+	dst = append(AppendStringHead(dst, len(text)), text...)
+	dst = append(dst, section[x.value.End:x.fields.End]...)
+	return closeNarrow(dst, start+3, x.count, fmtList8)
 }
 
 // StandardProperty returns the canonical text (see ApplicationProperty) of a standard property by

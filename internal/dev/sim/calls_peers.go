@@ -104,11 +104,12 @@ func (x *service) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 	}
 	c := x.world.calls.byID[request.Properties.MessageID.(string)]
 	x.pending++
-	reply := &wire.Message{Properties: &wire.Properties{To: request.Properties.ReplyTo, CorrelationID: c.id}, Data: [][]byte{make([]byte, c.size)}}
 	d.Context = c
-	x.send(reply, func(kind wire.StateKind) {
+	x.send(c.replyTo(request), func(kind wire.StateKind) {
 		x.world.log("the service is told that the reply to %s is %v", c.id, kind)
-		c.isAccepted = c.isAccepted || kind == wire.Accepted
+		if kind == wire.Accepted {
+			x.world.calls.noteAccepted(c)
+		}
 		c.isRefused = c.isRefused || (kind != wire.Accepted && !c.caller.left)
 		d.SettleAs(wire.Accepted)
 		if x.pending--; x.pending == 0 && x.step.has("relinks") {
@@ -131,6 +132,8 @@ type caller struct {
 	address  string
 	consumer *engine.Link
 	abandons bool
+
+	mostUnread int // the most accepted replies that have waited for it
 }
 
 // addCaller connects a caller to n1. Its address is a dynamic source, or a "temporary" queue. With

@@ -60,6 +60,7 @@
 //
 //	calls.go, generate_calls.go    the nodes, the promise, and the seeds
 //	calls_peers.go                 callers that receive late, and a service that replies before it accepts
+//	calls_broker.go                a service at a broker, which replies to temporary queues
 //
 // A seed fixes the scenario, but not the interleaving of the nodes' goroutines.
 //
@@ -136,6 +137,8 @@
 //     Senders are told the same, at the same time.
 //   - Accepted replies arrive: a reply is accepted whether or not its caller receives yet. It then reaches that
 //     caller once, or the caller has left and the loss is counted. A cut between nodes excuses only repeats and failures.
+//     Only a caller's own unread replies excuse a refusal. A reply returns through a broker, whose temporary queues end
+//     with their callers.
 //   - Faults leave no trace: a minute after the last fault, healthy receivers get everything. When the clients have
 //     left, no memory, link or goroutine remains.
 //

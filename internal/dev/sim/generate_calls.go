@@ -2,12 +2,11 @@ package sim
 
 import "fmt"
 
-// calls writes a scenario of requests and replies. Its waits outlast the nodes' delivery timeout, but
-// together stay below the time for which a reply waits for its caller.
+// calls writes a scenario of requests and replies. Its waits outlast the nodes' delivery timeout. With a
+// small queue, a caller that does not read reaches its limit.
 func (g *generator) calls() {
 	shape := oneOf(g, "", "chain", "cluster")
-	// A link may have four times its credit in unread replies, and there are at most 60 calls.
-	g.add("calls", shape, g.maybe("credit", "16"), oneOf(g, "", "second"), oneOf(g, "", "relinks"))
+	g.add("calls", shape, g.maybe("credit", "2", "16"), g.maybe("queue", "1", "2"), oneOf(g, "", "second"), oneOf(g, "", "relinks", "broker"))
 	callers := []string{"c1", "c2", "c3"}[:1+g.IntN(3)]
 	for _, name := range callers {
 		g.add("caller", name, oneOf(g, "", "temporary"), oneOf(g, "", "unsettled"))

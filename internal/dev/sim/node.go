@@ -46,6 +46,9 @@ type node struct {
 // fanOutTimeout is how long a node waits for the answer of one of several receivers.
 const fanOutTimeout = 20 * time.Second
 
+// hardQueuePerSoft is the ratio of a send queue's two limits.
+const hardQueuePerSoft = 6
+
 // addNode starts a node. "credit" is the link credit, "queue" the soft limit of a send queue,
 // "memory" the memory limit in MiB, and "frame" the maximum frame size. "lenient" is "fanOut: lenient".
 // "delay" is how long bytes take from and to other nodes. The other options are as in the configuration.
@@ -71,7 +74,7 @@ func (w *world) newNode(s Step) *node {
 	n.deletions = map[string][]time.Duration{}
 	queue := s.number("queue", dataplane.DefaultSoftQueue)
 	n.options = dataplane.Options{
-		Name: n.name, ID: fmt.Sprintf("%016x", len(w.nodes)+1), LinkCredit: n.credit, SoftQueue: queue, HardQueue: 6 * queue,
+		Name: n.name, ID: fmt.Sprintf("%016x", len(w.nodes)+1), LinkCredit: n.credit, SoftQueue: queue, HardQueue: hardQueuePerSoft * queue,
 		Memory: int64(s.number("memory", 1024)) << 20, MaxFrame: uint32(s.number("frame", 0)), DeadLetter: n.deadLetter,
 		DeliveryTimeout: timeout, RouteWait: cmp.Or(n.routeWait, -1), FanOutTimeout: fanOutTimeout, LenientFanOut: !n.isStrict,
 		Log: slog.New(slog.NewTextHandler(n, &slog.HandlerOptions{Level: slog.LevelWarn})),

@@ -163,6 +163,9 @@ func (w *world) pump() (moved bool) {
 	for _, b := range w.brokers {
 		b.accept()
 	}
+	if w.calls != nil && w.calls.broker != nil {
+		w.calls.broker.accept()
+	}
 	moved = (w.links != nil && w.links.work()) || moved
 	for _, c := range w.conns {
 		moved = c.pump() || moved

@@ -31,6 +31,9 @@ type Announcement struct {
 	// its hop, or to "" if the address was removed.
 	Temporaries map[string]string `json:"temporaries,omitempty"`
 
+	// Aliases holds the changes made by Set.SetAlias.
+	Aliases map[string]string `json:"aliases,omitempty"`
+
 	// Claims replaces the member's claims, unless it is nil. A feed's first announcement has them.
 	Claims Claims `json:"claims,omitzero"`
 }
@@ -71,8 +74,11 @@ type Feed[R any] struct {
 	set      *Set[R]
 	nextID   uint64 // the latest Announcement.NextID
 
-	temporaries map[string]string // the next Announcement.Temporaries
-	claims      Claims            // the next Announcement.Claims
+	temporaries changes // the next Announcement.Temporaries
+	aliases     changes // the next Announcement.Aliases
+	claims      Claims  // the next Announcement.Claims
+
+	aliasesSent, aliasesApplied uint64 // numbers of changes: see Set.SetAlias
 }
 
 // Subscribe returns a feed that begins with all groups. The set calls changed when it adds to the feed.
@@ -80,6 +86,7 @@ func (s *Set[R]) Subscribe(changed func()) *Feed[R] {
 	f := &Feed[R]{pending: map[*Group[R]]bool{}, changed: changed, set: s, claims: s.claims}
 	s.feeds[f] = true
 	f.temporaries = maps.Clone(s.temporaries)
+	f.aliases = maps.Clone(s.aliases)
 	for _, g := range s.Groups {
 		if !g.retracted {
 			f.pending[g] = true
@@ -108,7 +115,7 @@ func (s *Set[R]) announce(g *Group[R], isNew bool) {
 // nil if the member is up to date. A member that waits for the end of the list gets an announcement
 // even if it is empty.
 func (f *Feed[R]) Next() *Announcement {
-	if f.upToDate && len(f.pending) == 0 && len(f.temporaries) == 0 && f.claims == nil {
+	if f.upToDate && len(f.pending)+len(f.temporaries)+len(f.aliases) == 0 && f.claims == nil {
 		return nil
 	}
 	a := &Announcement{Claims: f.claims}
@@ -140,7 +147,13 @@ func (f *Feed[R]) Next() *Announcement {
 		}
 		delete(f.pending, g)
 	}
-	f.addTemporaries(a, announcementBytes-size)
+	space := announcementBytes - size
+	a.Temporaries = f.temporaries.take(&space)
+	a.Aliases = f.aliases.take(&space)
+	a.More = a.More || len(f.temporaries)+len(f.aliases) > 0
+	if len(f.aliases) == 0 {
+		f.aliasesSent = f.set.aliasChanges
+	}
 	f.upToDate = !a.More
 	if f.upToDate && len(a.Added)+len(a.Removed) > 64 {
 		f.pending = map[*Group[R]]bool{} // A map does not shrink, and each later call would walk all of it.

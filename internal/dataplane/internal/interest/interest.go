@@ -60,6 +60,9 @@ type Set[R any] struct {
 
 	temporaries map[string]string // see SetTemporaries
 	claims      Claims            // nil before the first SetClaims
+
+	aliases      changes // see SetAlias
+	aliasChanges uint64
 }
 
 // NewSet returns an empty set.

@@ -18,27 +18,32 @@ func (s *Set[R]) SetTemporaries(hops map[string]string) {
 
 func (s *Set[R]) announceTemporary(address, hop string) {
 	for f := range s.feeds {
-		if f.temporaries == nil {
-			f.temporaries = map[string]string{}
-		}
-		f.temporaries[address] = hop
+		f.temporaries.set(address, hop)
 		f.changed()
 	}
 }
 
-// addTemporaries moves changes into an announcement, up to about space bytes.
-func (f *Feed[R]) addTemporaries(a *Announcement, space int) {
-	for address, hop := range f.temporaries {
-		if space <= 0 {
-			a.More = true
-			return
-		}
-		if a.Temporaries == nil {
-			a.Temporaries = map[string]string{}
-		}
-		a.Temporaries[address] = hop
-		space -= entryBytes + len(address) + len(hop)
-		delete(f.temporaries, address)
+// changes are the changes of a map that have yet to be announced. An empty value removes its key.
+type changes map[string]string
+
+func (x *changes) set(key, value string) {
+	if *x == nil {
+		*x = changes{}
 	}
-	f.temporaries = nil // A map does not shrink.
+	(*x)[key] = value
+}
+
+// take removes and returns changes for an announcement, and subtracts their size from space, as long as that
+// is positive.
+func (x *changes) take(space *int) (taken changes) {
+	for key, value := range *x {
+		if *space <= 0 {
+			return taken
+		}
+		taken.set(key, value)
+		*space -= entryBytes + len(key) + len(value)
+		delete(*x, key)
+	}
+	*x = nil // A map does not shrink.
+	return taken
 }

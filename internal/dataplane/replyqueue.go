@@ -1,0 +1,233 @@
+package dataplane
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/product"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/quarantine"
+	"github.com/fingerpost/fingerpost/internal/problem"
+)
+
+// A broker knows no way to a router's reply address. So the node gets a temporary queue of the broker for
+// each caller, names that as the reply-to of its requests, and passes the queue's messages to the caller:
+//
+//	caller ── reply-to $reply/A/x ──▶ A ── reply-to tmp-7 ──▶ broker ──▶ service
+//	caller ◀───────────────────────── A ◀── the link from tmp-7 ◀── broker ◀── service
+//
+//	replyqueue.go          a request waits for its queue, whose link brings the replies
+//	replyqueue_head.go     the request gets the queue's name, and a source gives it the caller's back
+//	replyqueue_alias.go    a reply that is sent to the queue's name at a router goes straight to the caller
+//	replyqueue_set.go      the queue ends when its caller has gone
+//	replyqueue_watch.go    an earlier router says when that is
+
+// replyQueue is one caller's temporary queue at a broker. It owns the link from that queue. The lock of the
+// broker's connection guards it.
+type replyQueue struct {
+	caller  string // the reply address; it never changes
+	conn    *conn  // never changes
+	link    *inboundLink
+	name    string // its address at the broker; empty until the broker has answered
+	alias   uint64 // the number of its alias until all members know that, and then 0
+	askedAt int64
+	usedAt  int64 // when a request last named it
+}
+
+// brokerReplies has the reply queues of one connection to a broker.
+type brokerReplies struct {
+	byCaller map[string]*replyQueue
+	sessions []*engine.Session // They have no other links, since a broker may refuse a link by ending its session.
+}
+
+// replyQueueRefusal is a hop's latest refusal of a reply queue. at is 0 if it has granted one since.
+type replyQueueRefusal struct {
+	at  int64
+	why string
+}
+
+const (
+	// maxReplyQueues bounds the queues of one connection. RabbitMQ's default limits allow that many.
+	maxReplyQueues = 10_000
+
+	// askAgainAfter is how long requests go unchanged after a refusal. Each question delays a request.
+	askAgainAfter = 10 * time.Second
+)
+
+// newBrokerReplies returns nil unless the peer's new connection leads to a broker. A program that listens may
+// take any receiver for a fault, and does not offer an anonymous terminus.
+func (p *peer) newBrokerReplies() *brokerReplies {
+	if !p.isHop() || p.conn.claimsRouter() || !p.offersRelay() {
+		return nil
+	}
+	return &brokerReplies{byCaller: map[string]*replyQueue{}}
+}
+
+// callerOf returns the reply address that a copy for a broker must not keep, or "". The result is a view of the
+// payload. A mirror's service or a reader of dead letters is not meant to answer.
+func callerOf(cp *Copy) string {
+	d := cp.delivery
+	address := d.replyTo()
+	if _, ok := replyNode(address); !ok || cp.plannedTarget().optional || d.isDeadLetter() {
+		return ""
+	}
+	return view(address)
+}
+
+// replyQueueFor returns the queue that a copy names as its reply-to, or nil if the copy goes unchanged. If
+// isReady is false, the copy has to wait. The caller holds the lock.
+func (q *sendQueue) replyQueueFor(cp *Copy) (_ *replyQueue, isReady bool) {
+	caller := callerOf(cp)
+	if caller == "" {
+		return nil, true
+	}
+	x := q.conn.replies.broker.byCaller[caller]
+	if x == nil {
+		x = q.askForReplyQueue(cp, caller)
+		if x == nil {
+			return nil, true
+		}
+		q.askForWaitingCallers()
+	}
+	x.usedAt = q.conn.clock()
+	return x, x.isReady()
+}
+
+// askForWaitingCallers saves each of the queue's waiting requests a round trip of its own.
+func (q *sendQueue) askForWaitingCallers() {
+	for i := range q.waiting.count {
+		cp := q.waiting.at(i)
+		if caller := callerOf(cp); caller != "" && q.conn.replies.broker.byCaller[caller] == nil {
+			q.askForReplyQueue(cp, caller)
+		}
+	}
+}
+
+// isReady reports whether a reply to the queue's name would reach the caller, at the broker and at each member.
+func (x *replyQueue) isReady() bool {
+	if x.alias != 0 && x.conn.node.replyQueues.aliases.hasSpread(x.alias, x.askedAt) {
+		x.alias = 0
+	}
+	return x.name != "" && x.alias == 0
+}
+
+// askForReplyQueue attaches the link of a new queue. It returns nil if the caller is to have none.
+func (q *sendQueue) askForReplyQueue(cp *Copy, caller string) *replyQueue {
+	c := q.conn
+	n := c.node
+	refusedAt := q.peer.replyRefusal.at
+	if (refusedAt != 0 && c.clock()-refusedAt < int64(askAgainAfter)) || !n.replyQueues.mayHaveCaller(caller) {
+		return nil
+	}
+	x := &replyQueue{caller: strings.Clone(caller), conn: c, askedAt: c.clock(), usedAt: c.clock()}
+	x.link = &inboundLink{conn: c, kind: replyQueueLink, owner: x, target: x.caller, hasTarget: true, hasStore: true}
+	kind := capTemporaryQueue
+	if cp.delivery.repliesToTopic() && q.peer.product != product.RabbitMQ {
+		kind = capTemporaryTopic
+	}
+	s, err := c.replies.broker.sessionFor(q)
+	if err == nil {
+		x.link.link, err = s.Attach(engine.AttachOptions{
+			Name: fmt.Sprintf("%s/reply-queue/%d", n.name, n.nextID.Add(1)), Role: engine.RoleReceiver,
+			Source: wire.TemporarySource(kind), Target: &wire.Target{},
+			SenderMode: engine.SenderUnsettled, ReceiverMode: engine.ReceiverFirst, Context: x.link,
+		})
+	}
+	if err != nil {
+		q.peer.noteReplyRefusal(err)
+		return nil
+	}
+	x.link.joinSession()
+	c.links++
+	n.stats.count.by.links[x.link.class()].Add(1)
+	c.replies.broker.byCaller[x.caller] = x
+	n.replyQueues.add(x)
+	return x
+}
+
+// sessionFor returns a session with a free handle. A new session has the limit of q's, which has begun.
+func (b *brokerReplies) sessionFor(q *sendQueue) (*engine.Session, error) {
+	if len(b.byCaller) >= maxReplyQueues {
+		return nil, fmt.Errorf("the router has %d of them there, which is its limit", maxReplyQueues)
+	}
+	_, limit := q.link.Session().Handles()
+	b.sessions = slices.DeleteFunc(b.sessions, (*engine.Session).Ended)
+	for _, s := range b.sessions {
+		if used, _ := s.Handles(); used < limit {
+			return s, nil
+		}
+	}
+	s, err := q.conn.transport.Engine.Begin()
+	if err == nil {
+		b.sessions = append(b.sessions, s)
+	}
+	return s, err
+}
+
+func (p *peer) noteReplyRefusal(err error) {
+	if p.replyRefusal.at == 0 {
+		p.node.log.Warn("hop gives no temporary queue: replies that are sent there do not reach callers at this router",
+			"hop", p.endpoint.Text, "error", reasonOf(err))
+	}
+	p.replyRefusal = replyQueueRefusal{now(), peerText(reasonOf(err))}
+}
+
+// describe returns the hop's warning, which is empty unless the refusal is recent.
+func (r replyQueueRefusal) describe(at int64) problem.Finding {
+	if r.at == 0 || at-r.at > int64(refusalShownFor) {
+		return problem.Finding{}
+	}
+	return problem.Finding{
+		Reason: "it gives no temporary queue, so replies that are sent there do not reach callers here", Error: r.why,
+		Advice: "let the hop's user make temporary queues, or attach the service to the router, behind a source",
+	}
+}
+
+func (x *replyQueue) handleAttached(l *engine.Link) {
+	c := x.conn
+	name := l.Remote().Source.Address
+	alias, err := c.node.replyQueues.aliases.add(c, name, x.caller)
+	if err != nil {
+		l.Detach(&engine.LinkError{Condition: wire.CondInvalidField, Text: err.Error()})
+		return
+	}
+	x.name = name
+	x.alias = alias
+	x.link.scheduleCredit()
+	c.dialled.replyRefusal = replyQueueRefusal{}
+	c.dialled.recovery.attachDue = true
+}
+
+// handleDetached forgets the queue, which the broker deletes with its link. The caller's next request gets a new one.
+func (x *replyQueue) handleDetached(err error) {
+	c := x.conn
+	delete(c.replies.broker.byCaller, x.caller)
+	c.node.replyQueues.remove(x)
+	c.dialled.recovery.attachDue = true
+	switch {
+	case x.name != "":
+		c.node.replyQueues.aliases.retire(x.name)
+	case err != nil && (c.transport.Engine.IsOpen() || quarantine.RefusalOf(err).MayRefuseLink()):
+		c.dialled.noteReplyRefusal(err)
+	}
+}
+
+func (x *replyQueue) limitCredit(have, free int) int { return x.link.creditForSender(have, free) }
+
+// admit routes a reply to the caller, whatever its own address is.
+func (x *replyQueue) admit(d *delivery) bool {
+	n := x.conn.node
+	if !n.replyQueues.mayHaveCaller(x.caller) && n.isOwnReplyAddress(x.caller) { // The queue is about to end.
+		n.stats.count.repliesLost.Add(1)
+		d.accept()
+		return false
+	}
+	x.link.giveName(d, x.caller)
+	return true
+}
+
+func (*replyQueue) holdUndeliverable(*delivery, *plan) bool { return false }
+func (*replyQueue) handleOutcome(*delivery, Outcome)        {}
