@@ -6,8 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -76,7 +75,8 @@ func (x *replyAliases) add(c *conn, name, caller string) (change uint64, err err
 // mayChooseAlias reports whether a hop may take the messages for a name. It may if it could receive from that name
 // anyway. Otherwise a route must name the hop, and the name must be of a form that brokers generate.
 func (c *conn) mayChooseAlias(name string) bool {
-	isGenerated := survey.KindOfName(name) == survey.Temporary || uuid.Validate(name) == nil
+	_, notUUID := uuid.Parse(name)
+	isGenerated := notUUID == nil || survey.KindOfName(name) == survey.Temporary
 	return c.account.Receive.Cover(name) || (isGenerated && c.dialled.named.Load())
 }
 
