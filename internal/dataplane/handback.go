@@ -132,7 +132,14 @@ func (c *Copy) outlastsOutages() bool {
 	d := c.delivery
 	keeper := c.keeper()
 	isKept := keeper == keptByEarlierSource || keeper == keptByEarlierStore
-	return isKept && !c.isOnlyCopy() && d.link.handBack.takesBack && !d.senderIsGone() && c.plannedTarget().hasNodesTimeout
+	if !isKept || c.isOnlyCopy() || !d.link.handBack.takesBack || d.senderIsGone() || !c.plannedTarget().hasNodesTimeout {
+		return false
+	}
+	others := d.plan.maxCopies - 1
+	for _, to := range d.plan.dialledHops {
+		others -= int32(bit(d.hasPassed(to))) // The plan was made before this echo could be known.
+	}
+	return others > 0
 }
 
 // isOnlyCopy reports whether the copy's plans make no other, be it optional.
