@@ -279,6 +279,29 @@ func TestClusterMembersComeAndGo(t *testing.T) {
 	a.ctl(t, "send", "second", "text")
 }
 
+// This is the step of docs/guides/upgrading.md for a cluster whose NATS has no login.
+func TestClusterGetsALoginOneMemberAtATime(t *testing.T) {
+	t.Parallel()
+	const login = ", user: u, passwordEnv: INTEROP_PASSWORD"
+	members := embeddedMembers(t, "a", "b", "c")
+	for _, m := range members {
+		m.nats = strings.Replace(m.nats, login, "", 1)
+		m.run()
+	}
+	members[0].awaitMembers("a=ok b=ok c=ok")
+	members[0].awaitRedundancy(3)
+	for _, m := range members {
+		m.stop()
+		m.nats = strings.TrimSuffix(m.nats, "}") + login + "}"
+		m.run()
+		for _, editor := range members {
+			editor.awaitMembers("a=ok b=ok c=ok")
+			editor.add("after-" + m.name + "-at-" + editor.name)
+		}
+		m.awaitRedundancy(3)
+	}
+}
+
 func TestClusterPausesWorkersAtEveryMember(t *testing.T) {
 	t.Parallel()
 	all := startThreeMembers(t, "a", "b", "c")

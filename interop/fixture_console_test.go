@@ -28,6 +28,9 @@ func startConsole(t testing.TB, f *fortress, program, table, config string) stri
 	sasl := "ANONYMOUS"
 	if strings.Contains(config, "users:") {
 		sasl = "SCRAM-SHA-256, ANONYMOUS"
+		if !strings.Contains(config, "sasl:") {
+			config = strings.Replace(config, "http: {", "http: {sasl: ["+sasl+"], ", 1)
+		}
 	}
 	f.write(t, "router.yaml", []byte("listeners: [{url: 'amqp://127.0.0.1:0', sasl: ["+sasl+"]}]\ntables: [main.routes]\n"+config))
 	p := start(t, "router", program, "--config", f.path("router.yaml"))

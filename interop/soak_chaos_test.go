@@ -171,7 +171,7 @@ listeners:
   - {url: "amqp://127.0.0.1:0", sasl: [ANONYMOUS]}
   - {url: "amqps://127.0.0.1:0", tls: {cert: edge.crt, key: edge.key}, sasl: [SCRAM-SHA-256, PLAIN]}
 users: users.yaml
-http: {listen: "127.0.0.1:0"}
+http: {listen: "127.0.0.1:0", sasl: [ANONYMOUS]}
 tables: [edge.routes]
 limits: {deliveryTimeout: 15s}
 `)

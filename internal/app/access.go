@@ -16,14 +16,26 @@ import (
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
-// allowsAnonymous reports whether an AMQP listener admits clients that do not log in. Where somebody
-// can log in, it does so only if its sasl names ANONYMOUS.
-func (c *Config) allowsAnonymous(l Listener) bool {
-	isOpenByDefault := len(l.SASL) == 0 && !c.hasLogins() && l.TLS.ClientCA == ""
-	return !isRembus(l.URL) && (isOpenByDefault || l.namesAnonymous())
+// canAnybodyLogIn reports whether the router checks any login: a password, a token, or a certificate
+// at a listener of AMQP or HTTP. If it does, every listener is closed unless its own key opens it.
+func (c *Config) canAnybodyLogIn() bool { return c.hasLogins() || c.takesCertificates() }
+
+func (c *Config) takesCertificates() bool {
+	atListener := func(l Listener) bool { return !isRembus(l.URL) && l.TLS.ClientCA != "" }
+	return slices.ContainsFunc(c.Listeners, atListener) || (c.HTTP.on() && c.HTTP.TLS.ClientCA != "")
 }
 
-func (l Listener) namesAnonymous() bool { return slices.Contains(l.SASL, "ANONYMOUS") }
+// isOpen reports whether a listener with the given key sasl admits clients that do not log in.
+func (c *Config) isOpen(sasl []string) bool {
+	if len(sasl) > 0 {
+		return slices.Contains(sasl, "ANONYMOUS")
+	}
+	return !c.canAnybodyLogIn()
+}
+
+func (c *Config) allowsAnonymous(l Listener) bool { return !isRembus(l.URL) && c.isOpen(l.SASL) }
+
+func (c *Config) httpAllowsAnonymous() bool { return c.isOpen(c.HTTP.SASL) }
 
 // mayDelegateLogins reports whether a home's broker may check logins. The table decides which hop
 // is a home, so any hop with login: client counts.
@@ -42,34 +54,11 @@ func (c *Config) hasAnonymousListener() bool {
 	return slices.ContainsFunc(c.Listeners, c.allowsAnonymous)
 }
 
-// httpAllowsAnonymous reports whether the HTTP listener admits clients that do not log in. Without a
-// sasl of its own it follows the AMQP listeners, so that it is no way around them.
-func (c *Config) httpAllowsAnonymous() bool {
-	switch {
-	case len(c.HTTP.SASL) > 0:
-		return slices.Contains(c.HTTP.SASL, "ANONYMOUS")
-	case slices.ContainsFunc(c.Listeners, Listener.namesAnonymous):
-		return true
-	case c.hasLogins() || c.HTTP.TLS.ClientCA != "":
-		return false
-	}
-	takesCertificates := func(l Listener) bool { return !isRembus(l.URL) && l.TLS.ClientCA != "" }
-	return c.hasAnonymousListener() || !slices.ContainsFunc(c.Listeners, takesCertificates)
-}
-
-// httpSASL returns the mechanisms of the HTTP listener.
-func (c *Config) httpSASL() []string {
-	if len(c.HTTP.SASL) > 0 {
-		return c.HTTP.SASL
-	}
-	return slices.DeleteFunc(dataplane.Mechanisms(), func(m string) bool { return m == "ANONYMOUS" && !c.httpAllowsAnonymous() })
-}
-
 func (c *Config) httpAccess() *dataplane.HTTPAccess {
 	h := &c.HTTP
 	return &dataplane.HTTPAccess{
 		Hosts:              h.Hosts,
-		SASL:               c.httpSASL(),
+		SASL:               h.SASL,
 		AllowInsecurePlain: h.AllowInsecurePlain,
 		WholeOnly:          isOff(h.Streaming),
 		RejectFailures:     isTrue(h.RejectFailures),

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
 )
 
 // wantStrangers checks every way in of a router with everyPort and withHTTP, for a local client without a login.
@@ -66,20 +64,7 @@ func TestALoginClosesEveryWayIn(t *testing.T) {
 }
 
 func TestNamingAnonymousKeepsTheWaysOpen(t *testing.T) {
-	newSite(t, openToAll+withHTTP).wantStrangers(true)
-}
-
-func TestAClientCAClosesHTTPUnlessAListenerIsOpen(t *testing.T) {
-	t.Parallel()
-	d := newTableDir(t)
-	ca := certs.New(t)
-	cert, key := ca.Issue(t, "router")
-	d.keep("cert.pem", cert)
-	d.keep("key.pem", key)
-	d.keep("ca.pem", ca.PEM)
-	const secured = "{url: 'amqps://127.0.0.1:0', tls: {cert: cert.pem, key: key.pem, clientCA: ca.pem}}"
-	d.open(withHTTP+"listeners: ["+secured+"]").want(401, "/health")
-	d.open(withHTTP+"listeners: ["+secured+", {url: 'amqp://127.0.0.1:0'}]").want(200, "/health")
+	newSite(t, openToAll+openHTTP).wantStrangers(true)
 }
 
 func TestUsersCloseAListenerWhoseHomeChecksTheLogins(t *testing.T) {

@@ -27,6 +27,7 @@ const (
 	withHTTP  = "http: {listen: '127.0.0.1:0'}\n"
 	scramOnly = "users: users.yaml\nlisteners: [{url: 'amqp://127.0.0.1:0', sasl: [SCRAM-SHA-256]}]\n"
 	everyPort = "listeners: [{url: 'amqp://127.0.0.1:0'}, {url: 'ws://127.0.0.1:0'}, {url: 'rembus+ws://127.0.0.1:0'}]\n"
+	openHTTP  = "http: {listen: '127.0.0.1:0', sasl: [SCRAM-SHA-256, PLAIN, ANONYMOUS]}\n"
 	openToAll = "users: users.yaml\nmesh: {authenticated: false}\nlisteners: [{url: 'amqp://127.0.0.1:0', sasl: [PLAIN, ANONYMOUS]}, " +
 		"{url: 'ws://127.0.0.1:0', sasl: [PLAIN, ANONYMOUS]}, {url: 'rembus+ws://127.0.0.1:0'}]\n"
 	proxied    = "X-Forwarded-For: 192.0.2.1"
@@ -40,6 +41,8 @@ type site struct {
 	*tableDir
 	app *App
 	at  map[string]string // host:port by scheme
+
+	httpTLS *tls.Config // for requests to the HTTP listener, if it has TLS
 }
 
 func newSite(t *testing.T, config string) *site {
@@ -109,6 +112,9 @@ func (s *site) request(scheme, target string, headers ...string) (*http.Response
 	nc, err := net.Dial("tcp", s.at[scheme])
 	if err != nil {
 		s.Fatal(err)
+	}
+	if scheme == "http" && s.httpTLS != nil {
+		nc = tls.Client(nc, s.httpTLS)
 	}
 	s.Cleanup(func() { nc.Close() })
 	nc.SetDeadline(time.Now().Add(20 * time.Second))
@@ -224,7 +230,7 @@ func TestHTTPRequiresLoginsWhereAMQPDoes(t *testing.T) {
 
 func TestAReloadChangesTheHTTPPolicy(t *testing.T) {
 	const base = openToAll
-	s := newSite(t, base+withHTTP)
+	s := newSite(t, base+openHTTP)
 	s.want(200, "/", basic("a proxy's own", "login"))
 	anonymous, err := s.dial("http", "")
 	if err != nil {
@@ -296,7 +302,7 @@ func TestACertificateOpensThePages(t *testing.T) {
 }
 
 func TestClientsOfAProxyAreNotLocal(t *testing.T) {
-	s := newSite(t, openToAll+withHTTP)
+	s := newSite(t, openToAll+openHTTP)
 	for _, scheme := range []string{"http", "ws"} {
 		if !s.isLocal(scheme) || s.isLocal(scheme, proxied) {
 			t.Errorf("%s: a client is not local exactly without a proxy", scheme)
@@ -404,13 +410,13 @@ func TestWarningsOfOpenPorts(t *testing.T) {
 		"listeners: [{url: 'rembus+tcp://[::]:1'}]": {"mesh.authenticated"},
 		everyPort + "http: {listen: ':1'}":          {"see routes and clients"},
 		scramOnly + withHTTP:                        nil,
-		openToAll + withHTTP:                        nil,
-		"users: u\nlisteners: [" + scram + ", {url: 'amqp://localhost', sasl: [ANONYMOUS]}]\n" + withHTTP: {"events.tokens"},
+		openToAll + openHTTP:                        nil,
+		"users: u\nlisteners: [" + scram + ", {url: 'amqp://localhost', sasl: [ANONYMOUS]}]\n" + openHTTP: {"events.tokens"},
+		"users: u\nlisteners: [" + scram + ", {url: 'amqp://localhost', sasl: [ANONYMOUS]}]\n" + withHTTP: nil,
 
 		"anonymousRole: operator\nlisteners: [{url: 'ws://router.example:1'}]":                               {"change the routing table"},
 		scramOnly + "events: {tokens: t}\nhttp: {listen: ':1'}":                                              {"unencrypted"},
 		scramOnly + "events: {tokens: t}\nhttp: {listen: 'localhost:1', sasl: [ANONYMOUS]}":                  {"http.sasl"},
-		scramOnly + "components: {file: c}\nnats: {listen: 'localhost:1'}":                                   {"nats.user"},
 		"users: u\nlisteners: [" + scram + ", {url: 'rembus+ws://localhost'}]":                               nil,
 		"users: u\nlisteners: [" + scram + ", {url: 'rembus+ws://localhost'}]\nmesh: {authenticated: false}": {"mesh.authenticated"},
 	} {

@@ -8,7 +8,7 @@ import (
 )
 
 func TestTheAPIFollowsTheHostPolicyAndLeavesTheRelayItsPath(t *testing.T) {
-	s := newSite(t, openToAll+withHTTP)
+	s := newSite(t, openToAll+openHTTP)
 	s.want(http.StatusOK, "/api/v1/routes")
 	s.want(http.StatusForbidden, "/api/v1/routes", otherHost)
 	s.want(http.StatusOK, "/api/v1/routes", otherHost, basic("alice", "secret"))

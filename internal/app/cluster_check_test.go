@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	joinsNATS    = "nats: {cluster: '10.0.0.1:6222', routes: ['nats://10.0.0.1:6222', 'nats://10.0.0.2:6222']}\n"
+	joinsNATS    = "nats: {tokenFile: t, cluster: '10.0.0.1:6222', routes: ['nats://10.0.0.1:6222', 'nats://10.0.0.2:6222']}\n"
 	externalNATS = "nats: nats://n1:4222\n"
 )
 
@@ -70,9 +70,9 @@ func TestTheMistakesOfAMemberAreNamed(t *testing.T) {
 
 		{"no nats", at, "", alone},
 		{"a login alone", at, "nats: {user: u, passwordFile: pw}", alone},
-		{"only the router's own route", at, "nats: {cluster: '10.0.0.1:6222', routes: ['nats://10.0.0.1:6222']}", alone},
+		{"only the router's own route", at, "nats: {tokenFile: t, cluster: '10.0.0.1:6222', routes: ['nats://10.0.0.1:6222']}", alone},
 		{"external servers", at, externalNATS, ""},
-		{"the others use this server", at, "nats: 'embedded://10.0.0.1:4222'", ""},
+		{"the others use this server", at, "nats: {url: 'embedded://10.0.0.1:4222', tokenFile: t}", ""},
 
 		{"a source on a topic", at, joinsNATS + topic + "}]", "the source in reads a topic"},
 		{"at one member", at, joinsNATS + topic + ", member: a}]", ""},

@@ -122,7 +122,8 @@ type Listener struct {
 	// SASL lists the login mechanisms to offer (AMQP only). Without `ANONYMOUS` every client must
 	// log in. If the home's hop has `login: client`, the list may have `XOAUTH2` and `MSSBCBS`.
 	// Default: with `users`, `SCRAM-SHA-256`, `SCRAM-SHA-512`, `SCRAM-SHA-1` and `PLAIN`; with `oauth`,
-	// `PLAIN`; with `tls.clientCA`, `EXTERNAL`; and `ANONYMOUS` only with none of the three.
+	// `PLAIN`; with `tls.clientCA`, `EXTERNAL`; and `ANONYMOUS` only if
+	// [nobody can log in](access.md#logins) at any listener.
 	SASL []string `yaml:"sasl"`
 	// AllowInsecurePlain offers `PLAIN` and `XOAUTH2` without TLS to clients that are not local (AMQP only).
 	AllowInsecurePlain bool `yaml:"allowInsecurePlain"`
@@ -184,8 +185,7 @@ type HTTP struct {
 	// addresses and `localhost` are always accepted.
 	Hosts []string `yaml:"hosts"`
 	// SASL lists the login mechanisms of `/amqp`. Without `ANONYMOUS` the console needs a login
-	// too. Default: as for a listener. It has `ANONYMOUS` if a listener's `sasl` names that, and lacks it
-	// if `clientCA` closes every AMQP listener.
+	// too. Default: as for a listener.
 	SASL []string `yaml:"sasl"`
 	// AllowInsecurePlain offers `PLAIN` at `/amqp` without TLS to clients that are not local.
 	AllowInsecurePlain bool `yaml:"allowInsecurePlain"`

@@ -88,6 +88,7 @@ func (c *Config) validate() (access.Role, error) {
 	if key, err := c.NATS.check(); err != nil {
 		all.add(c.at("nats"+key, err))
 	}
+	all.add(c.checkNATSPorts())
 	for i, o := range c.HTTP.Origins {
 		if u, err := url.Parse(o); o != "*" && (err != nil || u.Scheme == "" || u.Host == "" || u.Path != "") {
 			all.add(c.at(fmt.Sprintf("http.origins[%d]", i), fmt.Errorf("%q: write https://HOST[:PORT], as browsers do, or *", o)))

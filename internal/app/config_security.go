@@ -95,6 +95,7 @@ func (c *Config) secure() (*secured, error) {
 	s.access = dataplane.Access{AnonymousRole: role, DistrustLoopback: isOff(c.TrustLoopback), HTTP: c.httpAccess(), Limits: dataplane.Limits{
 		Connections: c.Limits.Connections, ConnectionsPerHost: c.Limits.ConnectionsPerHost, Sessions: c.Limits.Sessions, Links: c.Limits.Links,
 	}}
+	s.access.TakesCertificates = c.takesCertificates()
 	if s.access.Users, err = c.users(); err != nil {
 		all.add(c.at("users", err))
 	}

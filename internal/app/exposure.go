@@ -66,7 +66,7 @@ func (c *Config) exposures() (all []exposure) {
 	if c.HTTP.on() {
 		all = append(all, c.httpExposures(hasRembus)...)
 	}
-	return slices.Concat(all, c.componentExposures(), c.natsExposures())
+	return append(all, c.componentExposures()...)
 }
 
 // anonymousRights says what ANONYMOUS may do over AMQP from another host.
@@ -123,28 +123,6 @@ func (c *Config) componentExposures() (all []exposure) {
 			listener: "components.genesis " + at, public: !IsLoopbackAddress(at),
 			allows: "send HTTP requests to components", remedy: "authenticate requests in the components, or in a proxy",
 		})
-	}
-	return all
-}
-
-// natsExposures lists the ports of an embedded server that needs no login.
-func (c *Config) natsExposures() (all []exposure) {
-	n := &c.NATS
-	allows := "read and forge the events of components"
-	if c.inCluster() {
-		allows = "read and edit the cluster's table, and pose as a member"
-	}
-	if !c.usesNATS() || !n.embedded() || n.User != "" || n.TokenFile != "" || n.TokenEnv != "" || n.TLS.CA != "" {
-		return all
-	}
-	_, inURL, _ := strings.Cut(n.URL, "://")
-	for _, at := range []string{inURL, n.Listen, n.Cluster} {
-		if at != "" {
-			all = append(all, exposure{
-				listener: "nats://" + at, public: !IsLoopbackAddress(at),
-				allows: allows, remedy: "set nats.user and nats.passwordFile",
-			})
-		}
 	}
 	return all
 }

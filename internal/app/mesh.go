@@ -47,8 +47,8 @@ type Mesh struct {
 	// exchange messages with AMQP clients and the other systems.
 	Server bool `yaml:"server"`
 	// Authenticated requires every connection to prove its name within 3 s. Until it has done so, a
-	// connection is served only if it is local. A reload that turns it on closes the connections.
-	// Default: `true` with `users` or `oauth`.
+	// connection is served only if it is local, and the router has no logins. A reload that turns it on
+	// closes the connections. Default: `true` if [anybody can log in](access.md#logins).
 	Authenticated *bool `yaml:"authenticated"`
 	// Overwrite lets a second connection with the same name replace the first. If false, the second
 	// is refused.
@@ -112,7 +112,7 @@ type MeshPeer struct {
 // meshIsAuthenticated returns mesh.authenticated, or its default.
 func (c *Config) meshIsAuthenticated() bool {
 	if c.Mesh.Authenticated == nil {
-		return c.hasLogins()
+		return c.canAnybodyLogIn()
 	}
 	return *c.Mesh.Authenticated
 }

@@ -37,7 +37,8 @@ type NATS struct {
 	// member of a [cluster](../concepts/cluster.md); else derived from the node id, or, if `state` names no directory,
 	// from `cluster`.
 	ServerName string `yaml:"serverName"`
-	// User is the user to log in as. An embedded server requires this login from its clients.
+	// User is the user to log in as. An embedded server requires this login from its clients,
+	// and [may have to have one](access.md#logins).
 	User string `yaml:"user"`
 	// Password is the user's password. A file is read again when it changes.
 	Password Secret `yaml:"password"`
@@ -237,6 +238,35 @@ func secretOf(what, file, env string) (secret, key string, err error) {
 
 func (c *Config) usesNATS() bool {
 	return c.NATS.URL != "off" && (c.inCluster() || c.Components.File != "")
+}
+
+// checkNATSPorts refuses a port of the embedded server that needs no login. Its clients can edit a
+// cluster's table and forge the events of components, so it may be open only where they would be
+// admins anyway.
+func (c *Config) checkNATSPorts() error {
+	n := &c.NATS
+	hasLogin := n.User != "" || n.TokenFile != "" || n.TokenEnv != "" || n.TLS.CA != ""
+	if !c.usesNATS() || !n.embedded() || hasLogin {
+		return nil
+	}
+	_, inURL, _ := strings.Cut(n.URL, "://")
+	for _, port := range []struct{ key, at string }{{"nats.url", inURL}, {"nats.listen", n.Listen}, {"nats.cluster", n.Cluster}} {
+		var why string
+		switch {
+		case port.at == "":
+			continue
+		case c.canAnybodyLogIn():
+			why = "the router's other ports need one"
+		case !IsLoopbackAddress(port.at):
+			why = "other hosts can reach it"
+		case isOff(c.TrustLoopback):
+			why = "trustLoopback is false"
+		default:
+			continue
+		}
+		return c.at(port.key, fmt.Errorf("%s needs a login, because %s: set the same nats.user and nats.passwordFile at every router that uses this NATS", port.at, why))
+	}
+	return nil
 }
 
 // checkNATS reads the files that the configuration names for NATS, if the router needs it.

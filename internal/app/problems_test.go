@@ -99,7 +99,7 @@ func TestAFileThatIsNotInForceIsAProblem(t *testing.T) {
 	d.write("password", "secret")
 	d.write("keys.json", `{"keys": {"a": {"token": "a-long-enough-token", "domain": "d", "relay": true}}}`)
 	d.write("tokens.yaml", "[{token: a-long-token}]")
-	s := d.open(withHTTP + `
+	s := d.open(openHTTP + `
 listeners: [{url: 'amqps://127.0.0.1:0', tls: {cert: cert.pem, key: key.pem}, sasl: [ANONYMOUS]}]
 users: users.yaml
 hops: [{url: 'amqp://127.0.0.1:1', user: u, passwordFile: password}]

@@ -9,7 +9,7 @@ import (
 )
 
 func TestABlankUsersFileKeepsTheUsers(t *testing.T) {
-	s := newSite(t, "users: users.yaml\nlisteners: [{url: 'amqp://127.0.0.1:0', sasl: [PLAIN, ANONYMOUS]}]\n"+withHTTP)
+	s := newSite(t, "users: users.yaml\nlisteners: [{url: 'amqp://127.0.0.1:0', sasl: [PLAIN, ANONYMOUS]}]\n"+openHTTP)
 	wantLogin := func(works bool) {
 		t.Helper()
 		if _, err := s.dial("amqp", "alice"); (err == nil) != works {

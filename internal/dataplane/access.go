@@ -22,6 +22,10 @@ type Access struct {
 
 	DistrustLoopback bool
 
+	// TakesCertificates says that a client can log in by a certificate at some listener. That closes
+	// the others too, as Users and Tokens do.
+	TakesCertificates bool
+
 	// HTTP holds the rules for HTTP clients. Nil means the zero value. The node keeps the pointer,
 	// so the caller must not change the value afterwards.
 	HTTP *HTTPAccess
@@ -118,8 +122,13 @@ func (a *accessRules) admitsAnonymous(client *clientOrigin) bool {
 	if named := a.options(client.listener).SASL; len(named) > 0 {
 		return slices.Contains(named, "ANONYMOUS")
 	}
-	return !a.hasLogins() && !client.isAskedForCertificate
+	return !a.canAnybodyLogIn() && !client.isAskedForCertificate
 }
+
+func (a *accessRules) canAnybodyLogIn() bool { return a.hasLogins() || a.TakesCertificates }
+
+// CanAnybodyLogIn reports whether the node checks passwords, tokens or certificates.
+func (n *Node) CanAnybodyLogIn() bool { return n.access.Load().canAnybodyLogIn() }
 
 // user returns the account of a user who has logged in, or nil if there is no such user.
 func (a *accessRules) user(name string) *access.Account {

@@ -45,7 +45,10 @@ func (c *conn) handle(f *wire.Frame) error {
 
 // permitted reports whether the peer may do more than log in.
 func (c *conn) permitted() bool {
-	return !c.mesh.isAuthenticated.Load() || c.login.Attested || c.isLocal() || c.isTrustedLink()
+	if !c.mesh.isAuthenticated.Load() || c.login.Attested || c.isTrustedLink() {
+		return true
+	}
+	return c.isLocal() && !c.mesh.node.CanAnybodyLogIn()
 }
 
 func (c *conn) isTrustedLink() bool { return c.dialled != nil || c.member != nil }
