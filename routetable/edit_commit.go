@@ -381,6 +381,11 @@ func (t *Table) answer(list []*Request) {
 func (t *Table) commit() {
 	err := t.writeBatch()
 	if err != nil {
+		if isLost, failure := t.rewriteIfLost(); isLost && failure == nil {
+			err = t.writeBatch()
+		}
+	}
+	if err != nil {
 		t.abortBatch(&StateError{err})
 	}
 	t.finishBatch()

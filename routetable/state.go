@@ -348,6 +348,33 @@ func (s *state) logWriteResult(err error) {
 	}
 }
 
+// RewriteIfLost stores the table again if its state directory, or a file in it, has been deleted. An
+// edit does so too. After an error, the table exists only in memory.
+//
+// It serves the router itself.
+func (t *Table) RewriteIfLost() error {
+	t.editMu.Lock()
+	defer t.editMu.Unlock()
+	if t.state == nil || t.closed {
+		return nil
+	}
+	_, err := t.rewriteIfLost()
+	return err
+}
+
+// rewriteIfLost is RewriteIfLost for the holder of t.editMu.
+func (t *Table) rewriteIfLost() (isLost bool, err error) {
+	isLost, err = t.state.journal.Reclaim()
+	if !isLost || err != nil {
+		return isLost, err
+	}
+	if err := t.replaceJournal(); err != nil {
+		return true, err
+	}
+	t.state.log.Warn("the state directory was deleted while in use, and the table has been written again")
+	return true, nil
+}
+
 // replaceJournal replaces a broken journal with one that begins with the current table.
 func (t *Table) replaceJournal() error {
 	st := t.state

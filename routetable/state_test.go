@@ -6,6 +6,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"runtime"
 	"strings"
 	"sync"
@@ -440,13 +441,55 @@ func TestEditsOfOneBatch(t *testing.T) {
 	})
 }
 
-func TestAStateDirectoryThatIsRemovedIsNoticedAtTheNextEdit(t *testing.T) {
+func TestADeletedStateIsWrittenAgain(t *testing.T) {
+	for _, deleted := range []string{"", "/*", "/lock", "/table.*", "/*.snapshot", "/*.journal"} {
+		for _, by := range []string{"an edit", "a check"} {
+			t.Run(by+" after the loss of DIR"+deleted, func(t *testing.T) {
+				dir := t.TempDir() + "/state"
+				do, table := must(t), openTable(t, dir)
+				do(table.Add("A", "h1"))
+				if err := table.WriteValue("node", []byte("id")); err != nil {
+					t.Fatal(err)
+				}
+				for _, pattern := range []string{"", deleted} { // The first round leaves a snapshot.
+					names, _ := filepath.Glob(dir + pattern)
+					for _, name := range names {
+						os.RemoveAll(name)
+					}
+					if by == "an edit" {
+						do(table.Add("B", fmt.Sprint("h", table.Revision())))
+					}
+					if by == "a check" || pattern == "/*.snapshot" { // An edit does not touch that file.
+						if err := table.RewriteIfLost(); err != nil {
+							t.Fatal(err)
+						}
+					}
+				}
+				if _, err := Open(dir, nil); !errors.Is(err, ErrInUse) {
+					t.Errorf("a second table gets %v, want ErrInUse", err)
+				}
+				want := kept(table.Snapshot())
+				table.Close()
+				table = openTable(t, dir)
+				if id, _ := table.ReadValue("node"); kept(table.Snapshot()) != want || string(id) != "id" {
+					t.Errorf("got the value %q and\n%s\nwant\n%s", id, kept(table.Snapshot()), want)
+				}
+			})
+		}
+	}
+}
+
+func TestAStateDirectoryThatIsReplacedIsLeftAlone(t *testing.T) {
 	dir := t.TempDir()
 	do, table := must(t), openTable(t, dir)
 	do(table.Add("A", "h1"))
 	before := kept(table.Snapshot())
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
+	}
+	openTable(t, dir).Close()
+	if err := table.RewriteIfLost(); err == nil || !strings.Contains(err.Error(), "other data") {
+		t.Errorf("got %v, want a refusal", err)
 	}
 	_, err := table.Add("A", "h2")
 	if se := (*StateError)(nil); !errors.As(err, &se) || !strings.Contains(err.Error(), "was removed") {

@@ -47,7 +47,8 @@ Without flags it listens on amqp://127.0.0.1:5672 and http://127.0.0.1:8080. Wit
 or Ctrl-C shuts the router down gracefully.
 
 Edits outlast a restart. Without --state they are stored in fingerpost-state/PORT, beside the
-configuration file or else in the working directory. PORT is that of the first listener.
+configuration file or else in the working directory. PORT is that of the first listener. A
+configuration file keeps the directory that it first had.
 
 To see what it does, run it with --example. It then has a small table with a fan-out, a canary and a
 failover, and senders and hops of its own. The example listens on loopback only, and stores nothing.

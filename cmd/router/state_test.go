@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestTheStateDirectoryIsNamedAfterTheFirstListener(t *testing.T) {
+func TestANewStateDirectoryIsNamedAfterTheFirstListener(t *testing.T) {
 	const file = "etc/router.yaml"
 	for _, c := range []struct {
 		name, config, ofService string

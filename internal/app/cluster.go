@@ -65,6 +65,7 @@ func (c *Config) Advertise(url string) {
 // tells the others to dial it. An amqps address needs a certificate, and thus a configured listener.
 func (c *Config) ListenByDefault() {
 	const local = "amqp://127.0.0.1:5672"
+	c.hasDefaultListeners = true
 	advertised := c.Cluster.Advertise
 	if !strings.HasPrefix(advertised, "amqp://") || c.checkAdvertise() != nil {
 		c.Listen([]string{local})

@@ -102,6 +102,9 @@ type Config struct {
 	where map[string]pos    // positions of keys, by path: listeners[0].tls.cert
 	flags map[string]string // flags that override the file, by path
 
+	hasDefaultListeners bool // see ListenByDefault
+	hasVariablePort     bool // see the function of this name
+
 	stateChoice stateChoice
 	shellPaths  []string // paths, as written, that match shellSyntax
 }

@@ -44,6 +44,7 @@ func parseConfigIn(dir string, text []byte) (Config, error) {
 	if err != nil || len(doc.Content) != 1 {
 		return c, err
 	}
+	c.hasVariablePort = hasVariablePort(doc)
 	if err := checkKeys(doc.Content[0], reflect.TypeOf(c), "", valueRules{dir: dir}); err != nil {
 		return c, err
 	}

@@ -11,11 +11,13 @@ import (
 )
 
 // stateDisk reports that the state directory refuses edits, from the first refusal until it takes
-// an edit or a test file again.
+// an edit or a test file again. It also has a deleted directory written again, and reports if that fails.
 type stateDisk struct {
 	dir     string
 	table   *routetable.Table
+	rewrite func() error                // see App.rewriteLostState
 	refusal atomic.Pointer[diskRefusal] // nil while the disk works
+	loss    atomic.Pointer[error]       // why a deleted directory cannot be written again, or nil
 }
 
 type diskRefusal struct {
@@ -40,6 +42,14 @@ func (d *stateDisk) present() *diskRefusal {
 	return nil
 }
 
+func (d *stateDisk) checkLoss() {
+	if err := d.rewrite(); err != nil {
+		d.loss.Store(&err)
+	} else if d.loss.Swap(nil) != nil {
+		d.refusal.Store(nil)
+	}
+}
+
 func (d *stateDisk) checkRecovery() {
 	if r := d.present(); r != nil && time.Now().After(r.testFrom) && d.takesTestFile() {
 		d.refusal.CompareAndSwap(r, nil)
@@ -53,6 +63,17 @@ func (d *stateDisk) takesTestFile() bool {
 }
 
 func (d *stateDisk) problems() []problem.Problem {
+	if _, err := os.Stat(d.dir); err != nil && d.dir != "" {
+		d.checkLoss() // An operator who asks before a restart must not have to wait for the next check.
+	}
+	if loss := d.loss.Load(); loss != nil {
+		return []problem.Problem{{
+			Severity: problem.SeverityError, Type: problem.TypeDisk, Name: "state", State: "failing",
+			Reason: "a restart would lose the table: its state directory is gone, and cannot be written again",
+			Error:  oneLine(*loss),
+			Advice: "do not restart; save the table with routectl backup FILE, and make that path free and writable",
+		}}
+	}
 	r := d.present()
 	if r == nil {
 		return nil

@@ -553,6 +553,7 @@ func TestWhatCannotBeKeptIsNamed(t *testing.T) {
 	if err := os.RemoveAll(state); err != nil {
 		t.Fatal(err)
 	}
+	d.write("state", "") // A file in the way keeps the table from being written again.
 	d.write("b.routes", "B --> amqp://b\n")
 	for _, c := range []struct {
 		names []string

@@ -11,8 +11,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
-// watchHost logs invalid certificates, and tests a disk that has refused an edit. It repeats that
-// until ctx ends.
+// watchHost logs invalid certificates, and checks the state directory. It repeats that until ctx ends.
 func (a *App) watchHost(ctx context.Context) {
 	tick := time.NewTicker(diagnosis.SampleEvery)
 	defer tick.Stop()
@@ -27,6 +26,7 @@ func (a *App) watchHost(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
+		a.disk.checkLoss()
 		a.disk.checkRecovery()
 	}
 }
@@ -39,7 +39,7 @@ func (a *App) watchedCounters() map[string]uint64 {
 
 // hostProblems lists the problems of certificates, of the disk, and of the last minute.
 func (a *App) hostProblems() []problem.Problem {
-	all := slices.Concat(certificateProblems(a.certificates(), time.Now()), a.disk.problems(), a.recent.Problems(a.watchedCounters()))
+	all := slices.Concat(certificateProblems(a.certificates(), time.Now()), a.disk.problems(), a.unusedTables(), a.recent.Problems(a.watchedCounters()))
 	if a.unstored != nil {
 		all = append(all, *a.unstored)
 	}

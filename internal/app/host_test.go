@@ -1,6 +1,7 @@
 package app
 
 import (
+	"errors"
 	"io"
 	"log/slog"
 	"os"
@@ -9,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/logqueue"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
@@ -54,18 +54,16 @@ func TestAKeyThatNeedsConvertingIsRefusedByName(t *testing.T) {
 
 func TestADiskThatRefusesEditsIsAProblemUntilItRecovers(t *testing.T) {
 	s := newSite(t, oneListener+"state: state")
-	rename := func(from, to string) {
-		if err := os.Rename(s.path(from), s.path(to)); err != nil {
-			t.Fatal(err)
-		}
+	blocker := s.path("state/write-test/in-the-way")
+	if err := os.MkdirAll(blocker, 0o700); err != nil {
+		t.Fatal(err)
 	}
-	rename("state", "away")
-	if _, err := s.app.core.Do(admin.Caller{Role: access.RoleAdmin}, admin.Add{Route: routetable.Route{Pattern: "a", Address: "null"}}); err == nil {
-		t.Fatal("the edit was taken")
-	}
+	s.app.disk.noteRefusal(errors.New("no space left on device"))
 	s.app.disk.checkRecovery()
 	s.wantProblems("error disk state (failing)")
-	rename("away", "state")
+	if err := os.RemoveAll(s.path("state/write-test")); err != nil {
+		t.Fatal(err)
+	}
 	s.app.disk.checkRecovery()
 	s.wantProblems()
 }

@@ -32,7 +32,7 @@ func TestAReplacedFileThatIsMountedAloneIsAProblem(t *testing.T) {
 		}
 		t.Cleanup(func() { syscall.Unmount(d.path(inside), syscall.MNT_DETACH) })
 	}
-	s := d.open("listeners: [{url: 'amqp://127.0.0.1:0'}]\n" + openHTTP + "users: inside.yaml\ntables: [inside.routes]\n")
+	s := d.open("listeners: [{url: 'amqp://127.0.0.1:0', sasl: [ANONYMOUS]}]\n" + openHTTP + "users: inside.yaml\ntables: [inside.routes]\n")
 	s.wantProblems()
 	d.replace("outside.yaml", "users: []\n")
 	d.replace("outside.routes", "b --> null\n")

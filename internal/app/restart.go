@@ -16,7 +16,9 @@ func needRestart(old, now *Config) (keys []string) {
 		keys = appendChanged(keys, key, reflect.ValueOf(a), reflect.ValueOf(b))
 	}
 	add("name", old.Name, now.Name)
-	add("state", cmp.Or(old.State, old.stateChoice.byDefault), now.State)
+	if old.stateChoice.byDefault == "" || now.stateChoice.byDefault == "" {
+		add("state", cmp.Or(old.State, old.stateChoice.byDefault), now.State)
+	}
 	add("listeners", withoutFiles(old.Listeners), withoutFiles(now.Listeners))
 	add("http", fixedHTTP(old.HTTP), fixedHTTP(now.HTTP))
 	before := old.Relay

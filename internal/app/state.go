@@ -4,11 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
+	"syscall"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster"
@@ -23,7 +21,8 @@ const StateOff = "off"
 // stateChoice says how Config.State got its value.
 type stateChoice struct {
 	isOff     bool
-	byDefault string // the directory, if no key or flag names one; it is set even if it cannot be made
+	byDefault string    // the directory, if no key or flag names one; it is set even if it cannot be made
+	user      stateUser // who uses that directory
 }
 
 // SetState sets the state directory, or StateOff.
@@ -33,26 +32,6 @@ func (c *Config) SetState(value string) {
 	if c.stateChoice.isOff {
 		c.State = ""
 	}
-}
-
-// KeepStateByDefault gives a router that is told nothing of its state a directory under parent. The first
-// listener names it, since two routers of one machine differ in that. With port 0 a router is not the
-// same after a restart, and gets none.
-func (c *Config) KeepStateByDefault(parent string) {
-	if c.State != "" || c.stateChoice.isOff || len(c.Listeners) == 0 {
-		return
-	}
-	address, _ := listenAddress(c.Listeners[0].URL) // validate reports a bad one.
-	host, port, _ := net.SplitHostPort(strings.ToLower(address))
-	name := strings.TrimLeft(port, "0")
-	if name == "" {
-		return
-	}
-	if !slices.Contains([]string{"", "0.0.0.0", "::", "127.0.0.1", "::1", "localhost"}, host) {
-		name += "-" + strings.ReplaceAll(host, ":", "_") // Windows allows no colon.
-	}
-	c.State = filepath.Join(parent, "fingerpost-state", name)
-	c.stateChoice.byDefault = c.State
 }
 
 // isKnownByNodeID reports whether other routers know this one by its node id, rather than by its name or
@@ -79,11 +58,13 @@ func (a *App) openTable() (id string, err error) {
 		a.table = routetable.New()
 		return dataplane.NewID(), nil
 	}
-	if id, err = nodeID(a.table); err != nil {
+	if id, err = a.nodeID(); err != nil {
 		a.table.Close()
 		return "", err
 	}
+	a.markDefaultState()
 	s := a.table.Snapshot()
+	a.isStartedEmpty = s.Revision() == 0
 	a.log.Info("table persistence enabled", "directory", a.config.State, "rows", s.Len(), "revision", s.Revision())
 	return id, nil
 }
@@ -96,8 +77,7 @@ func (a *App) openState() (err error) {
 		return nil
 	}
 	if c.stateChoice.byDefault != "" {
-		// Another user's router must see whether its directory exists. Open reports any failure.
-		_ = os.Mkdir(filepath.Dir(c.State), 0o755)
+		makeStateRoot(filepath.Dir(c.State))
 	}
 	if !c.inCluster() {
 		err = cluster.Leave(c.State, a.log)
@@ -109,13 +89,23 @@ func (a *App) openState() (err error) {
 		return err
 	}
 	if errors.Is(err, routetable.ErrInUse) {
+		if c.stateChoice.user.File != "" {
+			return fmt.Errorf("the port is in use by another router, or this configuration file is: stop that router, or give this one --state DIR (%w)", err)
+		}
 		return fmt.Errorf("the port is in use by another router: stop that, or choose another port or --state DIR (%w)", err)
 	}
 	if _, missing := os.Stat(c.State); missing == nil || c.inCluster() {
 		return fmt.Errorf("%w; --state DIR names another directory", err)
 	}
-	if cause, ok := errors.AsType[*fs.PathError](err); ok {
-		err = cause.Err // The other texts repeat the path.
+	a.goWithoutState(err)
+	return nil
+}
+
+// goWithoutState makes the router refuse edits, because its default directory cannot be made.
+func (a *App) goWithoutState(err error) {
+	c := &a.config
+	if cause, ok := errors.AsType[syscall.Errno](err); ok {
+		err = cause // The other texts repeat the path.
 	}
 	a.unstored = &problem.Problem{
 		Severity: problem.SeverityWarning, Type: problem.TypeDisk, Name: "state", State: "missing",
@@ -125,7 +115,29 @@ func (a *App) openState() (err error) {
 	}
 	a.log.Warn(a.unstored.Reason, "error", a.unstored.Error, "do", a.unstored.Advice)
 	c.State = ""
-	return nil
+}
+
+func isDiskFull(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}
+
+// rewriteLostState stores the tables again if somebody has deleted the state directory.
+func (a *App) rewriteLostState() error {
+	if a.config.State != "" && a.config.stateChoice.byDefault != "" {
+		makeStateRoot(filepath.Dir(a.config.State))
+	}
+	if err := a.table.RewriteIfLost(); err != nil {
+		return err
+	}
+	a.markDefaultState()
+	var ofMesh, ofCluster error
+	if a.grants != nil {
+		ofMesh = a.grants.RewriteIfLost()
+	}
+	if a.member != nil {
+		ofCluster = a.member.Table().RewriteIfLost()
+	}
+	return errors.Join(ofMesh, ofCluster)
 }
 
 // editRefusal returns the answer to an operator's edits, or nil if the router takes them.
@@ -136,12 +148,17 @@ func (a *App) editRefusal() error {
 	return admin.Refuse(admin.StatusConflict, "%s", a.unstored.Text())
 }
 
-// nodeID returns the id stored in the state directory, and creates one for a new directory.
-func nodeID(t *routetable.Table) (string, error) {
-	text, err := t.ReadValue(admin.NodeValue)
-	if errors.Is(err, fs.ErrNotExist) {
+// nodeID returns the id stored in the state directory. It creates one for a new directory, and for a copy
+// of a default one, since two routers with one id cannot reach each other. A member must keep its id.
+func (a *App) nodeID() (string, error) {
+	text, err := a.table.ReadValue(admin.NodeValue)
+	isCopy := err == nil && !a.config.inCluster() && a.isStateACopy()
+	if isCopy {
+		a.log.Info("the state directory is a copy, so the router gets a new node id", "directory", a.config.State)
+	}
+	if isCopy || errors.Is(err, fs.ErrNotExist) {
 		id := dataplane.NewID()
-		return id, t.WriteValue(admin.NodeValue, []byte(id+"\n"))
+		return id, a.table.WriteValue(admin.NodeValue, []byte(id+"\n"))
 	}
 	if err != nil {
 		return "", err

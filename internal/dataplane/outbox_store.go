@@ -208,11 +208,10 @@ func (o *outbox) commit() {
 }
 
 func (o *outbox) write(s *outboxStore, records []outboxRecord) (err error) {
-	switch {
-	case s.journal == nil:
+	if s.journal == nil {
 		err = s.open(o.node, map[uint64]*Receipt{})
-	case s.journal.Broken() != nil:
-		err = o.compact(s)
+	} else {
+		err = o.mend(s)
 	}
 	if err != nil {
 		return err
@@ -222,6 +221,14 @@ func (o *outbox) write(s *outboxStore, records []outboxRecord) (err error) {
 		s.journal.Append(s.generation, x.append(nil))
 	}
 	return s.journal.Commit()
+}
+
+// mend stores the waiting messages again, if the journal is broken or its directory has been deleted.
+func (o *outbox) mend(s *outboxStore) error {
+	if _, err := s.journal.Reclaim(); err != nil || s.journal.Broken() == nil {
+		return err
+	}
+	return o.compact(s)
 }
 
 // compact replaces the journal by a snapshot of the messages that wait.
@@ -263,8 +270,12 @@ func (o *outbox) closeStore() {
 	}
 	o.mu.Unlock()
 	if stored > 0 {
-		o.node.log.Warn("publishes and events remain in the outbox: the next start sends them",
-			"dir", s.dir, "messages", stored)
+		if err := o.write(s, nil); err != nil {
+			o.node.log.Error("the outbox cannot be written: its publishes and events may be lost", "dir", s.dir, "messages", stored, "error", err)
+		} else {
+			o.node.log.Warn("publishes and events remain in the outbox: the next start sends them",
+				"dir", s.dir, "messages", stored)
+		}
 	}
 	if s != nil && s.journal != nil {
 		if err := s.journal.Close(); err != nil {

@@ -259,3 +259,10 @@ func surveyJournal(d disk, dir string, number uint64, newest bool) (FileReport, 
 	}
 	return f, nil
 }
+
+// IsBlank reports whether a file of a journal's directory holds no entry: it is the lock, a value, or
+// a first journal with only its header.
+func IsBlank(file os.FileInfo) bool {
+	name := file.Name()
+	return name == lockName || strings.HasPrefix(name, valuePrefix) || (name == fileName(kindJournal, 1) && file.Size() == headerSize)
+}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/fingerpost/fingerpost/internal/base/store/atomicfile"
 )
@@ -61,7 +62,7 @@ func (f systemFile) Size() (int64, error) {
 func (f systemFile) named(name string) bool {
 	there, err := os.Stat(name)
 	if err != nil {
-		return !errors.Is(err, os.ErrNotExist)
+		return !errors.Is(err, os.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR)
 	}
 	here, err := f.Stat()
 	return err != nil || os.SameFile(there, here)

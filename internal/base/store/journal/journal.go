@@ -16,14 +16,13 @@ type Options struct {
 
 // Journal is a directory in use.
 //
-// Only one goroutine may call Recover, Append, AppendPieces, Commit, Rotate, Version and Upgrade.
+// Only one goroutine may call Recover, Append, AppendPieces, Commit, Rotate, Reclaim, Version and Upgrade.
 // Other goroutines may call Size, Broken, ReadValue and WriteValue, and write a snapshot.
 type Journal struct {
 	// Set at construction, never changed.
 	dir  string
 	disk disk
 	log  *slog.Logger
-	lock held
 
 	// Owned by the goroutine that appends.
 	file      file               // nil before Recover and after Close
@@ -42,10 +41,14 @@ type Journal struct {
 
 	writers sync.WaitGroup // snapshots being written; grows only while closed is false
 
+	valuesMu sync.Mutex // held while values are written; taken before mu
+
 	mu       sync.Mutex // guards what follows; a leaf: nothing is called while it is held
 	closed   bool
-	snapshot uint64           // number of the newest whole snapshot; 0: none
-	sizes    map[uint64]int64 // bytes of each journal from that number on
+	lock     held
+	values   map[string][]byte // the values that were read or written, by file name; see Reclaim
+	snapshot uint64            // number of the newest whole snapshot; 0: none
+	sizes    map[uint64]int64  // bytes of each journal from that number on
 	broken   error
 	brokenAt uint64 // the journal that broke; a complete snapshot with a later number clears broken
 }
@@ -67,7 +70,7 @@ func open(d disk, dir string, o Options) (*Journal, error) {
 	if err != nil {
 		return nil, err
 	}
-	j := &Journal{dir: dir, disk: d, log: log, lock: lock, sizes: map[uint64]int64{}}
+	j := &Journal{dir: dir, disk: d, log: log, lock: lock, sizes: map[uint64]int64{}, values: map[string][]byte{}}
 	if err := j.tidy(); err != nil {
 		lock.Close()
 		return nil, err
@@ -109,8 +112,11 @@ func (j *Journal) tidy() error {
 // write, because data in an unlinked file is lost when the process ends. It costs two system calls,
 // or a few microseconds.
 func (j *Journal) gone() error {
-	if !j.lock.named(join(j.dir, lockName)) {
-		return fmt.Errorf("%s was removed, moved or replaced while in use: nothing is persisted until it is restored, or the router is restarted", j.dir)
+	j.mu.Lock()
+	lock := j.lock
+	j.mu.Unlock()
+	if !lock.named(join(j.dir, lockName)) {
+		return fmt.Errorf("%s was removed, moved or replaced while in use", j.dir)
 	}
 	return nil
 }

@@ -39,22 +39,32 @@ func (j *Journal) ReadValue(name string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read value %s: %w", name, err)
 	}
+	j.remember(file, b)
 	return b, nil
 }
 
+func (j *Journal) remember(file string, value []byte) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.values[file] = bytes.Clone(value)
+}
+
 // WriteValue durably stores a small value in a file of its own. A crash leaves either the old or
-// the new value. Only one goroutine at a time may write each name.
+// the new value.
 func (j *Journal) WriteValue(name string, value []byte) error {
 	file, err := j.valueFile(name)
 	if err != nil {
 		return err
 	}
+	j.valuesMu.Lock()
+	defer j.valuesMu.Unlock()
 	if err := j.gone(); err != nil {
 		return fmt.Errorf("write value %s: %w", name, err)
 	}
 	if _, err := place(j.disk, j.dir, file, write(bytes.NewReader(value))); err != nil {
 		return fmt.Errorf("write value %s: %w", name, err)
 	}
+	j.remember(file, value)
 	return nil
 }
 
