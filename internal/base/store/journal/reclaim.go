@@ -8,7 +8,7 @@ import (
 	"os"
 )
 
-// Reclaim reports whether somebody has deleted the directory, or a file that a recovery needs. If so,
+// Reclaim reports whether somebody has deleted the directory, its lock, or a file that a recovery needs. If so,
 // it takes the directory again, and stores the values that were read or written. The journal is then
 // broken, and the caller, which still has the whole state, must rotate it and write a snapshot.
 //
@@ -21,8 +21,7 @@ func (j *Journal) Reclaim() (isLost bool, err error) {
 		if err := j.lockAgain(); err != nil {
 			return true, err
 		}
-	}
-	if j.file.named(j.name) && j.hasFirstFile() {
+	} else if j.file.named(j.name) && j.hasFirstFile() {
 		return false, nil
 	}
 	j.breakOff(fmt.Errorf("files of %s were removed while in use", j.dir))
