@@ -7,6 +7,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/Azure/go-amqp"
 
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/brokers"
 	"github.com/fingerpost/fingerpost/messenger"
@@ -51,6 +54,49 @@ func TestMessengerAtBrokers(t *testing.T) {
 		c.must(c.get().Accept())
 		acceptNext(t, subscriber)
 		artemis.wantKinds(t, "news", "MULTICAST")
+	})
+	t.Run("Artemis as a bare host keeps every message", func(t *testing.T) {
+		subscriber := artemis.consumer(t, "topic", "bare.news")
+		c := newGoClient(t, brokers.User, "* --> amqp://"+artemis.addr)
+		var trackers []*messenger.Tracker
+		var ids []string
+		for i := range 10 {
+			ids = append(ids, fmt.Sprint(i))
+			trackers = append(trackers, c.put(messenger.Message{Address: "bare.new", MessageID: ids[i]}))
+		}
+		const addresses = 1100 // more than a Messenger keeps links for
+		for i := range addresses {
+			trackers = append(trackers, c.put(messenger.Message{Address: fmt.Sprint("bare.", i), MessageID: "job"}))
+		}
+		c.wantAccepted(append(trackers, c.put(messenger.Message{Address: "bare.news"}))...)
+		artemis.wantHeld(t, "bare.new", ids...)
+		artemis.wantHeld(t, "bare.0", "job")
+		artemis.wantHeld(t, fmt.Sprint("bare.", addresses-1), "job")
+		acceptNext(t, subscriber)
+		artemis.wantKinds(t, "bare.news", "MULTICAST")
+	})
+	t.Run("a request at Artemis as a bare host", func(t *testing.T) {
+		messengerRequests(t, "q --> "+artemis.url("q")+"\n* --> amqp://"+artemis.addr+" ; fallback")
+	})
+	t.Run("a JMS topic's messages are forwarded to a queue", func(t *testing.T) {
+		artemis.consumer(t, "topic", "prices")
+		c := newGoClient(t, brokers.User, "in --> "+artemis.url("prices")+"\nprices --> "+artemis.url("prices.kept"))
+		c.subscribe("in")
+		messages := topicMessages(5)
+		for i, m := range messages {
+			m.Header = &amqp.MessageHeader{TTL: time.Duration(i) * time.Hour}
+			m.Properties = &amqp.MessageProperties{To: new("prices")}
+			m.Annotations["x-opt-other"] = "kept"
+		}
+		carrierEnd{session: artemis.session}.send(t, "topic", "prices", messages...)
+		for range messages {
+			c.must(c.Forward(c.ctx, c.get()))
+		}
+		for i, m := range acceptNumbered(t, artemis.consumer(t, "queue", "prices.kept"), len(messages)) {
+			if m.Annotations["x-opt-other"] != "kept" || (i > 0 && m.Header.TTL == 0) {
+				t.Errorf("message %d has the annotations %v and the header %+v", i, m.Annotations, m.Header)
+			}
+		}
 	})
 	t.Run("producer and consumer fail over together", func(t *testing.T) {
 		const columns = " ; pick=first ; retry=3\n"

@@ -2,6 +2,7 @@ package messenger_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
@@ -10,13 +11,45 @@ import (
 	"github.com/fingerpost/fingerpost/messenger"
 )
 
-func TestAnAddressAtArtemisIsAQueueUnlessItIsATopic(t *testing.T) {
-	t.Parallel()
+func startArtemis(t *testing.T) *broker {
 	l, err := amqp.Listen("127.0.0.1:0")
 	must(t, err)
 	b := stoppedBroker(t)
 	b.topic = "news"
 	b.serve(l, engine.Config{ContainerID: "broker", Properties: wire.Map{{Key: wire.Symbol("product"), Value: "apache-activemq-artemis"}}})
+	return b
+}
+
+func TestABareHostAtArtemisGetsALinkForEachAddress(t *testing.T) {
+	t.Parallel()
+	b := startArtemis(t)
+	m := newMessenger(t, messenger.Options{})
+	_, err := m.Routes().Add("*", "amqp://"+b.addr())
+	must(t, err)
+	for range 2 { // The first messages are queued before the broker's product is known.
+		var trackers []*messenger.Tracker
+		for _, name := range []string{"jobs", "news", "jobs"} {
+			trackers = append(trackers, put(t, m, &messenger.Message{Address: name}))
+		}
+		for _, tracker := range trackers {
+			_, err := wait(t, tracker)
+			must(t, err)
+		}
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var got []string
+	for _, target := range b.termini {
+		got = append(got, fmt.Sprint(target.Address, target.Capabilities))
+	}
+	if slices.Sort(got); fmt.Sprint(got) != "[jobs[queue] news[]]" {
+		t.Errorf("the links have the targets %v", got)
+	}
+}
+
+func TestAnAddressAtArtemisIsAQueueUnlessItIsATopic(t *testing.T) {
+	t.Parallel()
+	b := startArtemis(t)
 	m := newMessenger(t, messenger.Options{})
 	for name, want := range map[string]string{"jobs": "[queue] [queue]", "news": "[] []", "news::audit": "[] []"} {
 		address := "amqp://" + b.addr() + "/" + name

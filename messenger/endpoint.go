@@ -152,12 +152,22 @@ func (ep *endpoint) sendQueue(k queueKey) *sendQueue {
 		ep.mu.Unlock()
 		return q
 	}
+	q = ep.sendQueueLocked(k)
+	ep.unlock()
+	return q
+}
+
+// sendQueueLocked is sendQueue for the holder of the lock, who must release it by unlock.
+func (ep *endpoint) sendQueueLocked(k queueKey) *sendQueue {
+	q := ep.queues[k]
+	if q != nil {
+		return q
+	}
 	if len(ep.queues) >= maxQueues {
 		ep.dropIdle()
 	}
 	q = &sendQueue{messenger: ep.messenger, endpoint: ep, queueKey: k, mu: &ep.mu, conn: ep.conn, retired: ep.closed}
 	ep.queues[k] = q
-	ep.unlock()
 	return q
 }
 
@@ -278,6 +288,8 @@ func (ep *endpoint) opened(c *conn) {
 	ep.setUp()
 	for _, q := range ep.queues {
 		q.conn = c
+	}
+	for _, q := range ep.queues { // A queue may pass its copies to others.
 		q.pump()
 	}
 	for s := range ep.subs {

@@ -90,6 +90,9 @@ func (q *sendQueue) put(c *outCopy) bool {
 		q.mu.Unlock()
 		return false
 	}
+	if q.needsLinkPerAddress() && !q.gone {
+		q = q.queueOfAddress(c) // It has the same lock.
+	}
 	if err := q.admit(c); err != nil {
 		refusal := Outcome{State: Released, Err: err}
 		q.countOutcome(refusal)
@@ -100,10 +103,7 @@ func (q *sendQueue) put(c *outCopy) bool {
 	if q.isDown() {
 		q.messenger.mayMove.Store(true) // The hop may have gone down since the lookup.
 	}
-	c.queue = q
-	q.count(c, 1)
-	q.waiting.push(c)
-	q.watch(c.expires)
+	q.enqueue(c)
 	if q.endpoint != nil {
 		q.endpoint.want()
 	}
@@ -115,6 +115,13 @@ func (q *sendQueue) put(c *outCopy) bool {
 		q.conn.release(hasMore)
 	}
 	return true
+}
+
+func (q *sendQueue) enqueue(c *outCopy) {
+	c.queue = q
+	q.count(c, 1)
+	q.waiting.push(c)
+	q.watch(c.expires)
 }
 
 // unlock releases the lock. If there is a connection, it does so through the connection, which then
@@ -130,6 +137,10 @@ func (q *sendQueue) unlock() {
 // pump sends as many queued copies as the link allows. The caller holds the lock.
 func (q *sendQueue) pump() {
 	if q.conn == nil || q.waiting.len() == 0 || !q.conn.transport.Engine.IsOpen() {
+		return
+	}
+	if q.needsLinkPerAddress() {
+		q.spreadByAddress()
 		return
 	}
 	if q.link == nil {
@@ -167,7 +178,7 @@ func (q *sendQueue) pump() {
 
 // send passes c, the first queued copy, to the link. It returns false if c stays in the queue.
 func (q *sendQueue) send(c *outCopy, now time.Time, replyTo string) bool {
-	head, body := c.encoded.parts(now, replyTo)
+	head, body := q.forLink(c.encoded).parts(now, replyTo)
 	if err := q.checkMessage(c.encoded, len(head)+len(body)); err != nil {
 		q.waiting.pop()
 		q.giveUp(c, Outcome{State: Rejected, Err: err})
