@@ -26,7 +26,7 @@ import (
 
 // moveOf returns the arguments of a routectl move that does not wait for an older survey.
 func moveOf(arguments ...string) []string {
-	return slices.Concat([]string{"move"}, arguments, []string{"--observed", "0s", "--quiet", "1s"})
+	return slices.Concat([]string{"move"}, arguments, []string{"--observed", "0s", "--quiet", "1s", "--accept", "other-protocols"})
 }
 
 // move runs routectl move, which must succeed and print some texts.

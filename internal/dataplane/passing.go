@@ -141,6 +141,7 @@ func (pa *passing) warnOfLinkHop(hop *routetable.Hop) string {
 
 func (pa *passing) takeCensus() *survey.Census {
 	census := pa.links.Census()
+	census.OtherProtocolHomes = pa.others.listHomes()
 	for _, c := range pa.others.Connections() {
 		census.OtherProtocols[c.Hop]++
 	}

@@ -34,6 +34,12 @@ func (o *otherProtocols) addHome(name string) {
 	}
 }
 
+func (o *otherProtocols) listHomes() []string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return slices.Clone(o.homes)
+}
+
 // serveOther relays a connection to the listener's home, or logs why not.
 func (pa *passing) serveOther(nc net.Conn, first []byte, o *ListenOptions) {
 	err := pa.relayOther(nc, first, o)
@@ -77,10 +83,7 @@ func (pa *passing) otherConnections() (all []Connection) {
 
 // checkOtherProtocols returns a warning for each hop of a home that cannot be given other protocols.
 func (pa *passing) checkOtherProtocols(table *routetable.Snapshot) (warnings []string) {
-	pa.others.mu.Lock()
-	homes := pa.others.homes
-	pa.others.mu.Unlock()
-	for _, home := range homes {
+	for _, home := range pa.others.listHomes() {
 		for _, err := range pa.links.CheckOtherProtocols(table, home) {
 			warnings = append(warnings, fmt.Sprintf("otherProtocols cannot relay to the home %s: %v", home, err))
 		}

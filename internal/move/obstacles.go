@@ -20,6 +20,7 @@ const (
 	NoReceiver       = "no-receiver"
 	Lacks            = "lacks"
 	Outsiders        = "outsiders"
+	OtherProtocols   = "other-protocols"
 	Bindings         = "bindings"
 	VirtualHost      = "virtual-host"
 	Merged           = "merged"
@@ -34,8 +35,8 @@ const (
 // ObstacleNames returns the names of the obstacles of a move that can be accepted.
 func ObstacleNames() []string {
 	return []string{
-		Young, Full, AbsentSubscriber, NoCount, NoReceiver, Lacks, Outsiders, Bindings, VirtualHost, Merged, WrongKind, Altered, Unlisted,
-		NodeDown, Circle, Clustered,
+		Young, Full, AbsentSubscriber, NoCount, NoReceiver, Lacks, Outsiders, OtherProtocols, Bindings, VirtualHost, Merged, WrongKind,
+		Altered, Unlisted, NodeDown, Circle, Clustered,
 	}
 }
 

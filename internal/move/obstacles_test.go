@@ -87,6 +87,16 @@ func TestObstacles(t *testing.T) {
 		{"clients of other protocols have long been gone", func(w *world) {
 			w.OtherProtocols = map[string]survey.Relayed{oldHop: {Last: noon.Add(-time.Hour)}}
 		}, none, ""},
+		{"other protocols may come to a queue", func(w *world) { w.OtherProtocolHomes = []string{"MAIN"} }, none, ""},
+		{"other protocols may come to a topic", func(w *world) {
+			w.OtherProtocolHomes = []string{"MAIN"}
+			w.use("app.news", survey.Topic)
+		}, forceable, "other-protocols [app.news] | otherProtocols"},
+		{"other protocols have another home than a topic", func(w *world) {
+			w.load("MAIN --> amqp://old ; mode=link\nOTHER --> amqp://third ; mode=link")
+			w.OtherProtocolHomes = []string{"OTHER"}
+			w.use("app.news", survey.Topic)
+		}, none, ""},
 		{"two queues would become one", func(w *world) { w.URL = "amqp://new/all" }, forceable, `[app.a app.b] | become "all"`},
 		{"only the name would change", func(w *world) { w.Patterns, w.URL = []string{"app.a"}, "amqp://old/a" }, firm, "not names"},
 		{"a member's table file has the route", func(w *world) {

@@ -168,7 +168,14 @@ func (v *review) checkSenders(hop string, u *user, leaving []*Address) {
 
 // checkOtherProtocols reports obstacles for clients of other protocols, whose addresses the router
 // cannot see. An unseen queue may belong to them, however long ago they were connected.
+//
+// A queue keeps what such a client sends later. A topic does not, so there the setting alone is an obstacle.
 func (v *review) checkOtherProtocols(hop string, leaving []*Address) {
+	topics := namesOf(leaving, func(a *Address) bool { return a.Kind == survey.Topic })
+	if len(topics) > 0 && v.relaysOtherProtocolsTo(hop) {
+		v.addAcceptable(OtherProtocols, fmt.Sprintf("a listener relays other protocols to %s (otherProtocols), and such a client would go on using the topic there", hop),
+			"make sure that no such client uses it, not even one that seldom connects; or move all with routectl retire", topics...)
+	}
 	if _, hasBeenUsed := v.seen.OtherProtocols[hop]; !hasBeenUsed {
 		return
 	}
@@ -180,6 +187,14 @@ func (v *review) checkOtherProtocols(hop string, leaving []*Address) {
 		v.addAcceptable(Outsiders, "no client of AMQP 1.0 has used it, so it may belong to a client of otherProtocols, which will not follow",
 			"leave it out of the move, and let routectl retire move it with those clients", unseen...)
 	}
+}
+
+// relaysOtherProtocolsTo reports whether a hop is the home of a listener with otherProtocols.
+func (p *Plan) relaysOtherProtocolsTo(hop string) bool {
+	return slices.ContainsFunc(p.seen.OtherProtocolHomes, func(home string) bool {
+		g, _ := p.Table.LookupLink(home, false)
+		return slices.ContainsFunc(g.Matches, func(m routetable.Match) bool { return m.Hop != nil && survey.HopName(m.Hop) == hop })
+	})
 }
 
 // hasOtherProtocols reports whether clients of other protocols are at a hop, or recently were. Some

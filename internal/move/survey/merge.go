@@ -31,6 +31,7 @@ func Merge(parts ...*Report) *Report {
 		all.Steerings = append(all.Steerings, part.Steerings...)
 		all.Forgotten = union(math.MaxInt, all.Forgotten, part.Forgotten)
 		all.Homes = union(MaxAddresses, all.Homes, part.Homes)
+		all.OtherProtocolHomes = union(MaxAddresses, all.OtherProtocolHomes, part.OtherProtocolHomes)
 		all.DeadLetter = cmp.Or(all.DeadLetter, part.DeadLetter)
 		for _, a := range part.Addresses {
 			if known := byName[a.Address]; known != nil {

@@ -16,6 +16,8 @@ type Report struct {
 	Addresses []*Address `json:"addresses"` // sorted
 
 	OtherProtocols map[string]Relayed `json:"otherProtocols,omitempty"` // keyed by hop
+	// the homes of the listeners that relay other protocols
+	OtherProtocolHomes []string `json:"otherProtocolHomes,omitempty"`
 
 	Homes   []string `json:"homes,omitempty"`   // the homes of the listeners
 	Drained []string `json:"drained,omitempty"` // the addresses of the hops that the table has drained
@@ -218,14 +220,15 @@ func (t Transaction) compare(other Transaction) int {
 
 // Census is what links and transactions are doing at one moment.
 type Census struct {
-	Links, Unsettled map[*Tally]int
-	Holdups          map[*Tally]Holdup
-	Demands          map[*Tally]Demand
-	Homes            []string
-	DeadLetter       string
-	OtherProtocols   map[string]int          // connections, by hop
-	Subscriptions    map[SubscriptionID]bool // the subscriptions that are attached
-	Transactions     [][]*Tally              // the distinct tallies that each open transaction has touched
+	Links, Unsettled   map[*Tally]int
+	Holdups            map[*Tally]Holdup
+	Demands            map[*Tally]Demand
+	Homes              []string
+	OtherProtocolHomes []string
+	DeadLetter         string
+	OtherProtocols     map[string]int          // connections, by hop
+	Subscriptions      map[SubscriptionID]bool // the subscriptions that are attached
+	Transactions       [][]*Tally              // the distinct tallies that each open transaction has touched
 }
 
 // NewCensus returns an empty census.
@@ -255,7 +258,7 @@ func (s *Survey) Report(now *Census, after string, matches func(string) bool) *R
 			open[t]++
 		}
 	}
-	report := &Report{Since: s.since, Homes: now.Homes, DeadLetter: now.DeadLetter}
+	report := &Report{Since: s.since, Homes: now.Homes, OtherProtocolHomes: now.OtherProtocolHomes, DeadLetter: now.DeadLetter}
 	byName := map[string]*Address{}
 	for _, r := range s.listRecords() { // Lock for each record, so that links need not wait long.
 		s.mu.Lock()
