@@ -3,6 +3,7 @@ package ctl
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -23,7 +24,10 @@ func hopsCommand(r *run) *cobra.Command {
 			{"NODE-ID", "nodeId", true}, {"LAST-ERROR", "lastError", true},
 		},
 		sparse: []string{"passedLinks", "passedConnections", "outcomes.accepted", "outcomes", "received", "failing"},
-		below:  drawHopAddresses,
+		below: func(p *printer, hops []entity) {
+			drawHopAddresses(p, hops)
+			drawAssumedQueues(p, hops)
+		},
 		reword: rewordHops,
 	})
 }
@@ -84,6 +88,21 @@ func drawHopAddresses(p *printer, hops []entity) {
 			var a entity
 			a, _ = item.(map[string]any)
 			p.columns(a.text("address"), a.text("state"), a.text("connections"), hop.text("name"), a.text("reason"))
+		}
+	}
+}
+
+// drawAssumedQueues names the addresses of Artemis that the router has taken for queues.
+func drawAssumedQueues(p *printer, hops []entity) {
+	for _, hop := range hops {
+		var names []string
+		for _, name := range plainList(hop["assumedQueues"]) {
+			names = append(names, fmt.Sprint(name))
+		}
+		if len(names) > 0 {
+			p.line("")
+			p.line("At " + cell(hop.text("name")) + ", these are taken for queues, because no route names their kind: " + listNames(names))
+			p.line("If one is a topic, give its route capabilities=topic, and delete its queue at the broker.")
 		}
 	}
 }

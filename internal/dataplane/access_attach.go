@@ -98,6 +98,5 @@ func (c *conn) hasAllLinks() bool {
 
 // tooManyLinks counts and returns the refusal of a link beyond the limit.
 func (c *conn) tooManyLinks() *engine.LinkError {
-	c.node.stats.count.linksRefused.Add(1)
 	return &engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "too many links on this connection (limits.links)"}
 }

@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/memberwire"
 )
@@ -108,7 +109,7 @@ func (m *Message) appendUnmarked(dst []byte, x *marks, kind kindEdit) (_ []byte,
 	entries.Reset(m.scan.MessageAnnotations.Of(m.Payload))
 	for entries.Next() {
 		key := view(entries.Key())
-		isDropped := (key == ccKey && m.isCarried()) || (kind == dropKind && (key == jmsDestKey || key == routingTypeKey))
+		isDropped := (key == ccKey && m.isCarried()) || (kind == dropKind && product.IsKindKey(key))
 		if !isDropped && !x.take(entries.Key(), entries.Value()) {
 			dst = append(dst, entries.Entry()...)
 			n++

@@ -25,6 +25,8 @@ type conn struct {
 
 	isSuccessor bool // dialled to replace another connection: see hop_renewal.go
 
+	router atomic.Pointer[routerProcess] // nil unless the other end is a Fingerpost router
+
 	mu sync.Mutex // the connection's lock if transport is nil
 
 	// The connection's lock guards these.
@@ -128,6 +130,9 @@ func (c *conn) Opened() {
 		}
 	}
 	c.node.join(c)
+	if c.claimsRouter() {
+		c.identifyRouter()
+	}
 	c.countAtAddress(1)
 	if c.dialled != nil {
 		if !c.isSuccessor {

@@ -33,7 +33,7 @@ func (c *conn) Attached(l *engine.Link) {
 	case c.hasAllLinks():
 		refusal = c.tooManyLinks()
 	case isWaypoint(l.Remote()):
-		refusal = c.refuseWaypoint()
+		refusal = refuseWaypoint()
 	case c.isWatch(l):
 		c.node.replyQueues.watches.accept(c, l)
 	case l.IsSender():
@@ -45,10 +45,7 @@ func (c *conn) Attached(l *engine.Link) {
 		c.links++
 		return
 	}
-	l.Refuse(refusal)
-	if refusal.Condition == wire.CondUnauthorizedAccess {
-		c.node.stats.count.byCause[cause.Unauthorized].Add(1)
-	}
+	l.Refuse(refusal) // Detached logs and counts it.
 }
 
 // handleAttachReply continues a link of ours that the peer has accepted.
@@ -72,6 +69,8 @@ func (c *conn) handleAttachReply(l *engine.Link) {
 func (c *conn) Detached(l *engine.Link, err error) {
 	c.node.stats.count.linkEnded(err)
 	switch x := l.Context.(type) {
+	case nil:
+		c.noteIfRefused(l, err)
 	case *inboundLink:
 		if x.owner != nil {
 			x.owner.handleDetached(err)
@@ -89,6 +88,9 @@ func (c *conn) Detached(l *engine.Link, err error) {
 		x.handleDetached(err)
 	case *kindAnswer:
 		x.noteAnswer(err)
+		if c.transport.Engine.IsOpen() {
+			c.dialled.noteAssumedQueue(x)
+		}
 		c.dialled.recovery.attachDue = true
 	case *callerWatch:
 		x.handleDetached(err)

@@ -33,7 +33,8 @@ func (r *receiver) checkNotDurable(src *wire.Source) *engine.LinkError {
 	}
 	return &engine.LinkError{Condition: wire.CondNotImplemented, Text: "a durable subscription is not supported: " +
 		"the router stores no messages, so it would miss what is published while it is detached. " +
-		"Subscribe without durability, or at a broker by a link route (--mode link)"}
+		"Subscribe without durability, or at a broker by a link route (--mode link). " +
+		"If it means a durable queue, let it compete: by the router's key addresses, or the listener's shared"}
 }
 
 // RabbitMQ's clients declare queues over a pair of links to this address, which have this property.
@@ -73,10 +74,8 @@ func isWaypoint(a *wire.Attach) bool {
 	})
 }
 
-// refuseWaypoint returns the error for a waypoint link. It also logs the refusal, since Artemis
-// does not.
-func (c *conn) refuseWaypoint() *engine.LinkError {
-	c.node.log.Warn("link refused: waypoints ("+capWaypoint+") are not supported; use a route and a source instead", "container", c.container())
+// refuseWaypoint returns the error for a waypoint link.
+func refuseWaypoint() *engine.LinkError {
 	return &engine.LinkError{Condition: wire.CondNotImplemented, Text: "the capability " + capWaypoint + " is not supported: " +
 		"messages would circle between the router and the broker. Give the address a route to the broker's queue, and read that queue with a source"}
 }

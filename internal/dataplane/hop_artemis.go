@@ -2,10 +2,10 @@ package dataplane
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	routeaddress "github.com/fingerpost/fingerpost/internal/route/address"
@@ -27,9 +27,6 @@ import (
 // A link with a target then has that kind as its capability. An anonymous link has the capability
 // queue, and marks its messages for topics. A message there that names its own kind is sent as it is.
 
-// jmsDestKey is the message annotation in which JMS clients name the kind of their destination.
-const jmsDestKey = "x-opt-jms-dest"
-
 // kindQuestion asks which kind an address at Artemis has.
 type kindQuestion struct {
 	address    string
@@ -38,7 +35,7 @@ type kindQuestion struct {
 
 // kindAnswer is the Context of the browser that asks a kindQuestion. The peer's lock guards it.
 type kindAnswer struct {
-	wantsTopic bool
+	kindQuestion
 	isKnown    bool
 	isTopic    bool
 	validUntil int64
@@ -51,12 +48,15 @@ const (
 	maxKindAnswers = 16 << 10
 	maxKindAddress = 1 << 10
 
+	// maxAssumedQueues bounds the addresses that are logged and listed for one hop.
+	maxAssumedQueues = 1000
+
 	// kindAnswerLife limits how long an anonymous link misses that an address has changed its kind.
 	kindAnswerLife = time.Minute
 )
 
 // impliesKind reports whether the node chooses the capability of the queue's link. The caller holds
-// the lock, as for all methods in this file.
+// the lock, as for all methods in this file that do not say otherwise.
 func (q *sendQueue) impliesKind() bool { return q.peer.isArtemis() && q.capabilities == "" }
 
 // newKindQuestion returns false if the address needs no question.
@@ -90,8 +90,7 @@ func (q *sendQueue) awaitsKind(d *delivery) bool {
 }
 
 func (m *Message) namesKind() bool {
-	annotations := m.scan.MessageAnnotations.Of(m.Payload)
-	return hasAnnotation(annotations, jmsDestKey) || hasAnnotation(annotations, routingTypeKey)
+	return product.NamesKind(m.scan.MessageAnnotations.Of(m.Payload))
 }
 
 // askKind asks the question unless it has been asked, and reports whether the answer is known.
@@ -104,14 +103,12 @@ func (p *peer) askKind(x kindQuestion) (isKnown bool) {
 		p.kinds = map[kindQuestion]*kindAnswer{}
 	}
 	x.address = strings.Clone(x.address)
-	a := &kindAnswer{wantsTopic: x.wantsTopic, validUntil: at + int64(kindAnswerLife)}
+	a := &kindAnswer{kindQuestion: x, validUntil: at + int64(kindAnswerLife)}
 	p.kinds[x] = a
-	_, err := p.session.Attach(engine.AttachOptions{
-		Name: fmt.Sprintf("%s/kind/%d", p.node.name, p.node.nextID.Add(1)), Role: engine.RoleReceiver,
-		Source: &wire.Source{Address: x.address, HasAddress: true, DistributionMode: modeCopy, Capabilities: kindCapability(x.wantsTopic)},
-		Target: &wire.Target{}, Context: a,
-	})
-	if err != nil {
+	browser := product.KindBrowser(x.address, x.wantsTopic)
+	browser.Name = fmt.Sprintf("%s/kind/%d", p.node.name, p.node.nextID.Add(1))
+	browser.Context = a
+	if _, err := p.session.Attach(browser); err != nil {
 		a.noteAnswer(err)
 	}
 	return a.isKnown
@@ -134,6 +131,19 @@ func (a *kindAnswer) noteAnswer(err error) {
 	a.isTopic = a.wantsTopic != product.IsWrongKindAtArtemis(err)
 }
 
+// noteAssumedQueue tells the operator of an address that is a queue although no route has said so. If only
+// wildcard subscribers or a divert read it, that queue grows without any other sign.
+func (p *peer) noteAssumedQueue(a *kindAnswer) {
+	address := masked(a.address)
+	i, isListed := slices.BinarySearch(p.assumedQueues, address)
+	if a.wantsTopic || a.isTopic || isListed || len(p.assumedQueues) >= maxAssumedQueues {
+		return
+	}
+	p.assumedQueues = slices.Insert(p.assumedQueues, i, address)
+	p.node.log.Info("an address at Artemis is taken for a queue, because no route names its kind",
+		"hop", endpointText(&p.endpoint), "address", address, "do", "give its route capabilities=queue, or capabilities=topic")
+}
+
 func (p *peer) isTopic(x kindQuestion) bool {
 	if a := p.kinds[x]; a != nil && a.isKnown {
 		return a.isTopic
@@ -141,20 +151,13 @@ func (p *peer) isTopic(x kindQuestion) bool {
 	return x.wantsTopic
 }
 
-func kindCapability(isTopic bool) []wire.Symbol {
-	if isTopic {
-		return []wire.Symbol{capTopic}
-	}
-	return []wire.Symbol{capQueue}
-}
-
 // impliedCapabilities returns what the queue's link asks for in place of its route.
 func (q *sendQueue) impliedCapabilities() []wire.Symbol {
 	if x, ok := q.linkQuestion(); ok {
-		return kindCapability(q.peer.isTopic(x))
+		return product.KindCapability(q.peer.isTopic(x))
 	}
 	if q.anonymous && q.impliesKind() {
-		return kindCapability(false)
+		return product.KindCapability(false)
 	}
 	return nil
 }
@@ -180,4 +183,18 @@ func (q *sendQueue) kindEditFor(d *delivery) kindEdit {
 		return markAsTopic
 	}
 	return keepKind
+}
+
+// assumedQueues returns the addresses of noteAssumedQueue, by hop. The caller holds no lock.
+func (hs *hopSet) assumedQueues() map[string][]any {
+	all := map[string][]any{}
+	for _, p := range hs.allPeers() {
+		hop := endpointText(&p.endpoint)
+		p.mu.Lock()
+		for _, address := range p.assumedQueues {
+			all[hop] = append(all[hop], address)
+		}
+		p.mu.Unlock()
+	}
+	return all
 }

@@ -2,6 +2,7 @@ package dataplane_test
 
 import (
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/journal"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -189,5 +191,21 @@ func TestASourceAtArtemisMeansAQueue(t *testing.T) {
 				t.Errorf("got %s and the error %q, want %s", got, r.source().LastError, c.want)
 			}
 		})
+	}
+}
+
+func TestAnAddressThatIsTakenForAQueueIsLoggedAndListed(t *testing.T) {
+	b := startArtemis(t)
+	var log journal.Journal
+	r := start(t, dataplane.Options{Log: slog.New(slog.NewTextHandler(&log, nil))}, "named --> "+b.url+"/named", "topic --> "+b.url+"/topic", "bare --> "+b.url)
+	r.edited(r.table.Apply(routetable.Op{Verb: routetable.VerbAdd, Route: routetable.Route{Pattern: "said", Address: b.url + "/said", Capabilities: "queue"}}))
+	for _, to := range []string{"named", "topic", "bare", "said", "named", "bare"} {
+		r.send("").mustSend(text(to, "x"), "accepted")
+	}
+	if got := fmt.Sprint(r.node.TestCore().Provider("hop").List()[0]["assumedQueues"]); got != "[bare named]" {
+		t.Errorf("the hop lists %s", got)
+	}
+	if strings.Count(log.String(), "taken for a queue") != 2 || !log.Has("address=bare") {
+		t.Errorf("the log has:\n%s", &log)
 	}
 }

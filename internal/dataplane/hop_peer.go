@@ -30,7 +30,8 @@ type peer struct {
 	named    atomic.Bool // a route names its host, so it is not just a sender's choice
 	isRouter atomic.Bool // nodeID is not empty
 
-	nodeIDs atomic.Pointer[[]string] // nodeID, and the members of its cluster that are known: see loop_echo.go
+	nodeIDs atomic.Pointer[[]string]      // nodeID, and the members of its cluster that are known: see loop_echo.go
+	router  atomic.Pointer[routerProcess] // that of the latest connection
 
 	busyShards   atomic.Int32              // the sum of sendQueue.busy over its shards
 	refusedShard atomic.Pointer[sendQueue] // a shard that has no link and is not merged, or nil
@@ -55,26 +56,27 @@ type peer struct {
 	sessionPerLink bool // each queue has its own session
 	// served is set if the peer began a session on the last connection. An open frame proves
 	// nothing, since even a refusal sends one.
-	served       bool
-	product      product.Name                 // according to the open frame of its last connection
-	kinds        map[kindQuestion]*kindAnswer // what Artemis was asked on this connection
-	nodeID       string
-	containerID  string             // the id that its connections use; empty until it is first dialled
-	running      bool               // the goroutine that dials it is running
-	failure      quarantine.Refusal // why the last dial failed or the connection broke, or zero
-	relayed      bool               // an anonymous link has carried messages
-	quarantine   *peerQuarantine    // nil unless copies are in quarantine
-	taken        bool               // a neighbour has opened a connection to this node
-	leaving      int64              // the deadline of a neighbour that is leaving, or 0
-	recovery     peerRecovery
-	replies      peerReplies
-	replyRefusal replyQueueRefusal
-	intake       hopIntake
-	silence      peerSilence
-	illNode      illNode
-	lastUse      int64
-	dialBegan    int64 // when the node began to dial, or its last attempt ended
-	answeredAt   int64 // the latest tick before which one of its links settled a copy
+	served        bool
+	product       product.Name                 // according to the open frame of its last connection
+	kinds         map[kindQuestion]*kindAnswer // what Artemis was asked on this connection
+	assumedQueues []string                     // sorted; see noteAssumedQueue
+	nodeID        string
+	containerID   string             // the id that its connections use; empty until it is first dialled
+	running       bool               // the goroutine that dials it is running
+	failure       quarantine.Refusal // why the last dial failed or the connection broke, or zero
+	relayed       bool               // an anonymous link has carried messages
+	quarantine    *peerQuarantine    // nil unless copies are in quarantine
+	taken         bool               // a neighbour has opened a connection to this node
+	leaving       int64              // the deadline of a neighbour that is leaving, or 0
+	recovery      peerRecovery
+	replies       peerReplies
+	replyRefusal  replyQueueRefusal
+	intake        hopIntake
+	silence       peerSilence
+	illNode       illNode
+	lastUse       int64
+	dialBegan     int64 // when the node began to dial, or its last attempt ended
+	answeredAt    int64 // the latest tick before which one of its links settled a copy
 
 	queued, queuedBytes     int // totals of all queues, as last published
 	inShards, inShardsBytes int // totals of all shards, as last published
@@ -239,6 +241,7 @@ func (p *peer) use(c *conn, s *engine.Session) {
 	p.conn = c
 	p.session = s
 	p.nodeID = c.peerID
+	p.router.Store(c.router.Load())
 	p.noteNodeID(c.peerID)
 	p.isRouter.Store(c.claimsRouter())
 	p.product = product.Of(c.transport.Engine.Remote())

@@ -181,13 +181,14 @@ func (p *peer) describeQueues(x *HopState, at int64) {
 
 func (hs *hopSet) entities() (list []admin.Entity) {
 	addresses := hs.addresses.Report()
+	assumed := hs.assumedQueues()
 	for _, h := range hs.node.Hops() {
 		e := admin.Entity{
 			"name": h.Hop, "identity": "hop/" + h.Hop, "state": h.State, "reason": h.Reason, "nodeId": h.NodeID,
 			"links": uint64(h.Links), "waiting": uint64(max(h.Waiting, 0)), "copies": h.Copies, "condition": h.Condition,
 			"blocked": h.Blocked, "passedLinks": uint64(max(h.PassedLinks, 0)), "passedConnections": uint64(max(h.PassedConnections, 0)),
 			"received": h.Received, "health": string(HealthOf(&h)),
-			"addresses": addressEntities(addresses[h.Hop]),
+			"addresses": addressEntities(addresses[h.Hop]), "assumedQueues": append([]any{}, assumed[h.Hop]...),
 		}
 		for _, name := range admin.TrafficAttributes() {
 			e[name] = h.Attribute(name)

@@ -90,7 +90,7 @@ func (d *delivery) hasBounced(hop *routetable.Hop) bool {
 // hasPassed reports whether a hop has routed the message by the name under which it would arrive there.
 func (d *delivery) hasPassed(to dialledHop) bool {
 	ids := to.peer.nodeIDs.Load()
-	if ids == nil {
+	if ids == nil || d.namesake(to.peer) != nil {
 		return false
 	}
 	return slices.ContainsFunc(*ids, func(id string) bool {
@@ -142,6 +142,10 @@ func (p *peer) stopEchoes() {
 // readEcho returns the cause of a copy that a dialled router has rejected as a loop, and learns the members of that
 // router's cluster. A loop that a later router has found is a failure. The caller holds the lock.
 func (q *sendQueue) readEcho(c *Copy, state *wire.State) cause.Cause {
+	if namesake := c.delivery.namesake(q.peer); namesake != nil {
+		q.node.noteSameID(q.peer.router.Load(), namesake)
+		return cause.NoRouteAhead
+	}
 	echo, ok := cause.EchoOf(state)
 	ids := q.peer.nodeIDs.Load()
 	switch {

@@ -35,8 +35,8 @@ import (
 // The routes outlive the connection, so that a short break loses nothing. member.go decides when
 // they go.
 
-// processProperty is the property of a member's open frame that changes at each start of its
-// process, so that a restart can be detected.
+// processProperty is the property of a router's open frame that changes at each start of its
+// process. It shows that a member has restarted, and tells two routers with one id apart.
 const processProperty = "fingerpost-process"
 
 func processOf(c *conn) string {

@@ -16,6 +16,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/base/dedup"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/base/store/spool"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/refusedlinks"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -60,6 +61,7 @@ type Node struct {
 	edits       editQueue
 	stats       statistics
 	observer    routeObserver
+	refusals    refusedlinks.Watch
 	clock       nodeClock
 	follower    follower
 	spool       spool.Store
@@ -84,12 +86,13 @@ type Node struct {
 
 	mu        sync.Mutex // guards the fields below, and those of the parts that say so; a leaf lock
 	stopping  bool
-	conns     map[uint64]*conn          // open, by id
-	receivers map[uint64]*receiver      // keyed by id
-	cursors   map[string]*cursor        // keyed by cursor.key
-	watched   map[*inboundLink]uint64   // links that hold messages, or whose target has no route
-	watches   uint64                    // numbers the links as they enter watched
-	blocked   map[*inboundLink]struct{} // links without credit for lack of capacity
+	conns     map[uint64]*conn             // open, by id
+	namesakes map[uint64][2]*routerProcess // by the id of the first one's connection: see noteSameID
+	receivers map[uint64]*receiver         // keyed by id
+	cursors   map[string]*cursor           // keyed by cursor.key
+	watched   map[*inboundLink]uint64      // links that hold messages, or whose target has no route
+	watches   uint64                       // numbers the links as they enter watched
+	blocked   map[*inboundLink]struct{}    // links without credit for lack of capacity
 	streams   map[*stream]struct{}
 }
 
@@ -100,7 +103,7 @@ func New(core *admin.Core, o Options) *Node {
 	n := &Node{
 		options: o, name: o.Name, id: o.ID, marker: markerOf(o.ID), log: o.Log, budget: memory.New(o.Memory),
 		table: core.Table(), core: core, traces: core.Traces(), schemes: map[string]Scheme{},
-		conns: map[uint64]*conn{}, receivers: map[uint64]*receiver{}, cursors: map[string]*cursor{},
+		conns: map[uint64]*conn{}, namesakes: map[uint64][2]*routerProcess{}, receivers: map[uint64]*receiver{}, cursors: map[string]*cursor{},
 		watched: map[*inboundLink]uint64{}, blocked: map[*inboundLink]struct{}{}, streams: map[*stream]struct{}{},
 	}
 	admin.SetAuditLog(core, n.log)
@@ -168,10 +171,8 @@ func (n *Node) engineConfig() engine.Config {
 			{Key: wire.Symbol("product"), Value: "fingerpost"},
 			{Key: wire.Symbol("version"), Value: n.options.Version},
 			{Key: wire.Symbol(nodeIDProperty), Value: n.id},
+			{Key: wire.Symbol(processProperty), Value: n.cluster.process},
 		},
-	}
-	if n.cluster.fastPathUntil.Load() != notInCluster {
-		cfg.Properties = append(cfg.Properties, wire.KV{Key: wire.Symbol(processProperty), Value: n.cluster.process})
 	}
 	if x := n.cluster.streams; x != nil {
 		cfg.Properties = append(cfg.Properties, wire.KV{Key: wire.Symbol(protocolsProperty), Value: strings.Join(x.Protocols(), " ")})

@@ -226,7 +226,7 @@ func (s *source) terminus() *wire.Source {
 		from.Capabilities = append(from.Capabilities, wire.Symbol(name))
 	}
 	if s.impliesQueue() {
-		from.Capabilities = kindCapability(false)
+		from.Capabilities = product.KindCapability(false)
 	}
 	if s.selector != nil {
 		from.Filter = wire.Map{{

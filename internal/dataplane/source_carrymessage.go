@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
@@ -71,7 +72,7 @@ const (
 // routingTypeKey is the message annotation by which Artemis chooses among the queues of an address.
 // Without it, Artemis uses the type of the message's original JMS destination, and drops the
 // message if there is no queue of that type.
-const routingTypeKey = "x-opt-routing-type"
+const routingTypeKey = product.RoutingTypeKey
 
 // These are the values of routingTypeKey, encoded as an AMQP byte.
 const (

@@ -164,6 +164,7 @@ func (n *Node) leave(c *conn) {
 	n.mu.Lock()
 	_, there := n.conns[c.id]
 	delete(n.conns, c.id)
+	delete(n.namesakes, c.id)
 	n.mu.Unlock()
 	if there && c.client.front == nil {
 		n.stats.count.by.connections[c.class].Add(-1)

@@ -36,7 +36,7 @@ type counters struct {
 	handshakesFailed    atomic.Uint64 // TLS handshakes
 	othersRefused       atomic.Uint64 // connections of other protocols that could not be relayed
 	loginsFailed        atomic.Uint64
-	linksRefused        atomic.Uint64 // links beyond a connection's limit
+	linksRefused        atomic.Uint64 // see conn.NoteRefusal
 	tooLarge            atomic.Uint64 // links that were ended by an oversized message
 
 	replayed atomic.Uint64 // events that were replayed to receivers

@@ -170,7 +170,7 @@ func (f *Finder) find(memberEntities []admin.Entity) []*cause {
 	others := slices.Concat(
 		judgeAll(problem.TypeFile, files, judgeFile), judgeAll(problem.TypeFile, files, judgeDrift), f.unwellHops(), f.passed.Problems(), f.waiting.Load().problems, *f.split.Load(),
 		judgeAll(problem.TypeSource, sources, judgeSource), f.judge(problem.TypeUnrouted, f.unroutedJudge()), f.unwellRoutes(), stalled(f.core.Table().Snapshot(), links),
-		f.routes.AbsentWorkers())
+		f.routes.AbsentWorkers(), f.node.SameIDs(), f.node.RefusedReceivers())
 	f.locateReceivers(others, links)
 	others = withoutUnroutedOfDown(f.explainUnrouted(others))
 	members := foldMembers(judgeAll(problem.TypeMember, memberEntities, judgeMember))

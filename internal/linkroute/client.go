@@ -33,6 +33,9 @@ type Host interface {
 	// RejectsFailures reports whether a sender with this source must get a rejection in place of a
 	// release that the router itself decides on.
 	RejectsFailures(*wire.Source) bool
+
+	// NoteRefusal counts and logs a link that the router itself has refused, and not a broker.
+	NoteRefusal(asked *wire.Attach, condition wire.Symbol, text string)
 }
 
 type clientPhase uint8

@@ -97,6 +97,9 @@ func (l *link) connectFirst() {
 		l.move.routeBy(l.session.unit.earlier.view)
 	}
 	if err != nil {
+		if !l.isAnswered {
+			c.host.NoteRefusal(l.asked, err.Condition, err.Description)
+		}
 		l.handleRefusal(err)
 		return
 	}

@@ -569,7 +569,7 @@ var (
 		"handshakesFailed":      {"handshakes_failed_total", "Connections that failed in the TLS handshake.", prometheus.CounterValue, nil},
 		"loginsFailed":          {"logins_failed_total", "Logins refused: a wrong password, an unknown user, or too many failed attempts.", prometheus.CounterValue, nil},
 		"unauthorized":          {"unauthorized_total", "Messages and links refused because the client may not use the address.", prometheus.CounterValue, nil},
-		"linksRefused":          {"links_refused_total", "Links refused at limits.links.", prometheus.CounterValue, nil},
+		"linksRefused":          {"links_refused_total", "Links that the router has refused, for any reason. The log gives it.", prometheus.CounterValue, nil},
 		"tooLarge":              {"too_large_total", "Links closed because a message was over the size limit.", prometheus.CounterValue, nil},
 		"expired":               {"expired_total", "Messages and copies whose time to live ended before they were sent.", prometheus.CounterValue, nil},
 		"overdue":               {"overdue_total", "Copies of a fan-out left unsettled for 5 minutes, and unsettled copies beyond the hard limit that are optional or whose sender is gone.", prometheus.CounterValue, nil},

@@ -344,21 +344,25 @@ func (l *Link) Resume() {
 }
 
 // Refuse answers a peer's attach with a null terminus, and a detach that gives the reason (2.6.3).
+// The handler's Detached can still read that attach by Remote.
 func (l *Link) Refuse(err *LinkError) {
 	if l.gone {
 		return
 	}
 	if !l.decided {
-		source := l.peer.Source
-		target := l.peer.Target
+		asked := l.peer
+		source := asked.Source
+		target := asked.Target
 		if l.role == RoleSender {
 			source = nil
 		} else {
 			target = nil
 		}
 		l.answerAttach(source, target, AttachOptions{})
+		l.peer = asked
 	}
 	l.Detach(err)
+	l.peer = nil
 }
 
 // Detach closes the link from this end; err (which may be nil) goes to the peer and to the handler.

@@ -56,7 +56,7 @@ var packagesByLayer = [][]string{
 	6: {
 		"internal/dataplane/internal/downroute", "internal/dataplane/internal/standby",
 		"internal/dataplane/internal/hopconfig", "internal/dataplane/internal/pull",
-		"internal/dataplane/internal/missedroute", "internal/dataplane/internal/absentworkers",
+		"internal/dataplane/internal/missedroute", "internal/dataplane/internal/absentworkers", "internal/dataplane/internal/refusedlinks",
 		"internal/admin/backup", "internal/access/tokenlogin", "internal/access/users", "internal/amqp/oauthclient",
 		"internal/cluster", "internal/ctl/load", "internal/linkroute", "internal/move", "internal/move/backlog", "messenger",
 		"messenger/component", "messenger/event", "messenger/relay",

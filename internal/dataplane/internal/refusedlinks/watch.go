@@ -1,0 +1,96 @@
+package refusedlinks
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/problem"
+)
+
+const (
+	// window is the least time between two lines for one kind, and how long a kind is remembered.
+	window = time.Minute
+	// maxKinds bounds the memory, and so the lines in a window. A client chooses the addresses.
+	maxKinds = 100
+	// tolerated is how often a receiver may be refused without a problem, as one that is tried by hand is.
+	tolerated = 2
+)
+
+// Kind is what repeated refusals have in common.
+type Kind struct {
+	IsReceiver         bool // the client wanted to receive
+	Address, Condition string
+}
+
+// Refusal is one refused link.
+type Refusal struct {
+	Kind
+	Client, Text string
+}
+
+type history struct {
+	latest                Refusal
+	count                 int
+	first, last, loggedAt time.Time
+}
+
+// Watch remembers refusals. The zero value is ready for use.
+type Watch struct {
+	mu    sync.Mutex // a leaf
+	kinds map[Kind]*history
+}
+
+// Note records a refusal, and reports whether it should be logged.
+func (w *Watch) Note(r Refusal, now time.Time) (isDue bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.forgetOld(now)
+	h := w.kinds[r.Kind]
+	if h == nil {
+		if len(w.kinds) >= maxKinds {
+			return false
+		}
+		h = &history{first: now}
+		w.kinds[r.Kind] = h
+	}
+	h.latest = r
+	h.count++
+	h.last = now
+	isDue = now.Sub(h.loggedAt) >= window
+	if isDue {
+		h.loggedAt = now
+	}
+	return isDue
+}
+
+func (w *Watch) forgetOld(now time.Time) {
+	if w.kinds == nil {
+		w.kinds = map[Kind]*history{}
+	}
+	maps.DeleteFunc(w.kinds, func(_ Kind, h *history) bool { return now.Sub(h.last) > window })
+}
+
+// Problems lists the addresses whose receivers keep being refused. A sender is told, and a receiver's
+// application may only fall silent.
+func (w *Watch) Problems(now time.Time) (all []problem.Problem) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.forgetOld(now)
+	for kind, h := range w.kinds {
+		if kind.IsReceiver && h.count > tolerated {
+			all = append(all, problem.Problem{
+				Severity: problem.SeverityWarning, Type: problem.TypeReceiver, Name: cmp.Or(kind.Address, "(no address)"), State: "refused", Since: h.first,
+				Reason: fmt.Sprintf("its link was refused %d times", h.count),
+				Error:  kind.Condition + ": " + h.latest.Text, Client: h.latest.Client,
+			})
+		}
+	}
+	slices.SortFunc(all, func(a, b problem.Problem) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Error, b.Error))
+	})
+	return all
+}
