@@ -4,6 +4,7 @@ package interop
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/Azure/go-amqp"
@@ -157,4 +158,17 @@ func leaveUntakenJobs(t *testing.T, r *router, queueURL string) {
 	r.ctl(t, "add", "JOBS", second.url())
 	r.awaitSource(t, "waiting", "a receiver of \"JOBS\" at")
 	r.stop()
+}
+
+func TestHopsNamesTheQueueThatGrowsBesideAWildcardSubscriber(t *testing.T) {
+	t.Parallel()
+	b := startArtemis(t)
+	subscriber := b.consumer(t, "topic", "sensors.#")
+	r := b.router(t, "READINGS", b.url("sensors.hall"))
+	r.ctl(t, "send", "READINGS", "21")
+	acceptNext(t, subscriber)
+	if out := r.ctl(t, "hops"); !strings.Contains(out, "no route names their kind: sensors.hall") {
+		t.Errorf("hops says:\n%s", out)
+	}
+	eventually(t, "the log names the address", func() bool { return strings.Contains(r.log.String(), "address=sensors.hall") })
 }

@@ -90,6 +90,20 @@ func TestAnEstateMovesByOneCommand(t *testing.T) {
 	app.wantEachOnce(t)
 }
 
+func TestATopicDoesNotLeaveUnseenClientsOfOtherProtocols(t *testing.T) {
+	t.Parallel()
+	first, second := startArtemis(t), startArtemis(t)
+	r := startFronting(t, first.addr, second.addr)
+	r.clients().consume(t, "queue", "jobs")
+	r.clients().consume(t, "topic", "news")
+	move := func(address string, more ...string) []string {
+		return append([]string{"move", address, "amqp://" + second.addr, "--observed", "0s", "--quiet", "1s"}, more...)
+	}
+	r.move(t, move("jobs"))
+	r.wantRefusal(t, move("news", "--accept", "outsiders"), "--accept other-protocols")
+	r.move(t, move("news", "--accept", "other-protocols"))
+}
+
 // Classic gives no count, and tells JMS clients to write prefixes.
 func TestAQueueMovesFromClassicToArtemis(t *testing.T) {
 	t.Parallel()

@@ -50,8 +50,7 @@ func TestAnArtemisIsRetired(t *testing.T) {
 
 	retire := []string{"retire", "amqp://" + first.addr, "amqp://" + second.addr, "--observed", "0s", "--quiet", "2s"}
 	r.wantRefusal(t, retire, "--accept topics", "app.monthly", "a temporary queue", "order is not kept")
-	r.wantRefusal(t, []string{"move", "app.news", "amqp://" + second.addr, "--observed", "0s"}, "--accept other-protocols")
-	r.ctl(t, "move", "app.news", "amqp://"+second.addr, "--observed", "0s", "--accept", "other-protocols")
+	r.ctl(t, "move", "app.news", "amqp://"+second.addr, "--observed", "0s")
 	app.fallBehind(t)
 	r.retire(t, retire)
 	queue := first.queue(t, "DLQ")

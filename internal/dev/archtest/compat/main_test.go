@@ -61,10 +61,11 @@ func (r release) copyStored(t *testing.T) string {
 		}
 		return os.Chmod(path, 0o700)
 	}))
-	// The configuration has users, and Rembus components without keys. Upgrading gives this step for that.
+	// The configuration has users, and Rembus and HTTP clients without a login. Upgrading gives these steps for that.
 	file := filepath.Join(dir, "router.yaml")
 	config, err := os.ReadFile(file)
 	must(t, err)
+	config = bytes.Replace(config, []byte("\nhttp: {"), []byte("\nhttp: {sasl: [ANONYMOUS, SCRAM-SHA-256, PLAIN], "), 1)
 	must(t, os.WriteFile(file, bytes.Replace(config, []byte("\nmesh:\n"), []byte("\nmesh:\n  authenticated: false\n"), 1), 0o600))
 	return dir
 }
