@@ -82,6 +82,9 @@ type Access struct {
 	// DistrustLoopback makes no client local. Otherwise a client is local if it connects from loopback and
 	// shows no sign of a proxy. A local ANONYMOUS client is admin.
 	DistrustLoopback bool
+	// TakesCertificates says that clients log in by a certificate at some listener. That closes the other
+	// listeners too, as Users and Tokens do.
+	TakesCertificates bool
 	// Hosts are the DNS names under which a WebSocket listener on loopback answers clients that do not log
 	// in. IP addresses and localhost need no entry; "*" matches every name.
 	Hosts []string
@@ -89,12 +92,13 @@ type Access struct {
 
 func (a Access) forCore() dataplane.Access {
 	return dataplane.Access{
-		Users:            a.Users,
-		Tokens:           a.Tokens,
-		AnonymousRole:    a.AnonymousRole,
-		Limits:           dataplane.Limits(a.Limits),
-		DistrustLoopback: a.DistrustLoopback,
-		HTTP:             &dataplane.HTTPAccess{Hosts: a.Hosts},
+		Users:             a.Users,
+		Tokens:            a.Tokens,
+		AnonymousRole:     a.AnonymousRole,
+		Limits:            dataplane.Limits(a.Limits),
+		DistrustLoopback:  a.DistrustLoopback,
+		TakesCertificates: a.TakesCertificates,
+		HTTP:              &dataplane.HTTPAccess{Hosts: a.Hosts},
 	}
 }
 

@@ -20,10 +20,7 @@ type Access struct {
 	AnonymousRole access.Role
 	Limits        Limits
 
-	DistrustLoopback bool
-
-	// TakesCertificates says that a client can log in by a certificate at some listener. That closes
-	// the others too, as Users and Tokens do.
+	DistrustLoopback  bool
 	TakesCertificates bool
 
 	// HTTP holds the rules for HTTP clients. Nil means the zero value. The node keeps the pointer,
