@@ -166,8 +166,14 @@ func TestHopsNamesTheQueueThatGrowsBesideAWildcardSubscriber(t *testing.T) {
 	subscriber := b.consumer(t, "topic", "sensors.#")
 	r := b.router(t, "READINGS", b.url("sensors.hall"))
 	r.ctl(t, "send", "READINGS", "21")
+	if n := b.queue(t, "sensors.hall").length(t); n != 1 {
+		t.Errorf("the queue has %d messages", n)
+	}
+	r.ctl(t, "add", "CURED", b.url("sensors.roof"), "--capabilities", "topic")
+	r.ctl(t, "send", "CURED", "7")
 	acceptNext(t, subscriber)
-	if out := r.ctl(t, "hops"); !strings.Contains(out, "no route names their kind: sensors.hall") {
+	b.wantKinds(t, "sensors.roof", "MULTICAST")
+	if out := r.ctl(t, "hops"); !strings.Contains(out, "no route names their kind: sensors.hall\n") {
 		t.Errorf("hops says:\n%s", out)
 	}
 	eventually(t, "the log names the address", func() bool { return strings.Contains(r.log.String(), "address=sensors.hall") })
