@@ -4,9 +4,11 @@ package interop
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"uuid"
 
 	"github.com/Azure/go-amqp"
 
@@ -19,7 +21,7 @@ type replySite struct {
 	addr        string
 	session     func(*testing.T) *amqp.Session
 	newQueue    func(*testing.T) (address string)
-	countQueues func(*testing.T) int
+	countQueues func(*testing.T) int // the temporary ones
 }
 
 var replySites = map[string]func(*testing.T) replySite{
@@ -37,7 +39,10 @@ var replySites = map[string]func(*testing.T) replySite{
 			},
 			countQueues: func(t *testing.T) int {
 				names := artemisAttribute[[]string](t, management, "broker", "queueNames")
-				return len(names) - strings.Count(strings.Join(names, " "), "service")
+				return len(slices.DeleteFunc(names, func(name string) bool {
+					_, err := uuid.Parse(name)
+					return err != nil
+				}))
 			},
 		}
 	},
@@ -147,13 +152,7 @@ func TestWaitingLinksOfABrokerConnectionStopNoOther(t *testing.T) {
 	r.ctl(t, "add", "app.dead*", "amqp://"+steadyAddr()+"/q")
 	healthy := attachReceiver(t, dialGo(t, r.url()), "app.good")
 	for i := range waiting {
-		for range each / 10 {
-			var batch []*amqp.Message
-			for range 10 {
-				batch = append(batch, amqp.NewMessage(make([]byte, size)))
-			}
-			b.put(t, fmt.Sprint("app.dead", i), batch...)
-		}
+		b.put(t, fmt.Sprint("app.dead", i), slices.Repeat([]*amqp.Message{amqp.NewMessage(make([]byte, size))}, each)...)
 		b.put(t, "app.good", amqp.NewMessage(make([]byte, size)))
 		acceptNext(t, healthy)
 	}
@@ -163,7 +162,11 @@ func TestWaitingLinksOfABrokerConnectionStopNoOther(t *testing.T) {
 	for range waiting * each {
 		acceptNext(t, mended)
 	}
-	if status := r.ctl(t, "status"); !strings.Contains(status, "released 0") && strings.Contains(status, "released") {
-		t.Errorf("the broker was told of failures:\n%s", status)
+	var links []inboundCounts
+	r.ctlJSON(t, &links, "links")
+	for _, l := range links {
+		if strings.HasPrefix(l.Address, "app.dead") && l.Messages != each {
+			t.Errorf("the broker has made %d transfers for the %d messages of %s", l.Messages, each, l.Address)
+		}
 	}
 }
