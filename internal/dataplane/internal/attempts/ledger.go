@@ -133,8 +133,7 @@ func (l *Ledger) Clear() {
 	}
 }
 
-// SetAside records that a job gets no attempt until TakeUp. It then casts no doubt on any pool. A job that is
-// spent stays so, and its next failure is its last again.
+// SetAside records that a job gets no attempt until TakeUp. It then casts no doubt on any pool.
 func (l *Ledger) SetAside(job uint64) {
 	l.edit(job, func(r *record) {
 		r.drop((*entry).isInDoubt)
@@ -142,11 +141,17 @@ func (l *Ledger) SetAside(job uint64) {
 	})
 }
 
-// TakeUp undoes SetAside, if that was called.
+// TakeUp undoes SetAside, if that was called. A job that was spent gets one more attempt.
 func (l *Ledger) TakeUp(job uint64) {
-	if l.jobs[job].isAside {
-		l.edit(job, func(r *record) { r.isAside = false })
+	if !l.jobs[job].isAside {
+		return
 	}
+	l.edit(job, func(r *record) {
+		r.isAside = false
+		for _, e := range r.entries {
+			e.counted = min(e.counted, Limit-1)
+		}
+	})
 }
 
 // IsSpent reports whether a job has used up its attempts at a pool that works.

@@ -77,7 +77,8 @@ func TestWhenAJobIsSpent(t *testing.T) {
 		"another source shows an outage":             {"fail 1, done 2, other fail 3, fail 1 x99", false, None},
 		"until its link ends":                        {"fail 1, done 2, other fail 3, other clear 0, fail 1 x9", true, None},
 		"a job that is set aside casts no doubt":     {"fail 1, done 2, fail 3, aside 3, fail 1 x9", true, None},
-		"a spent job stays so when it is resumed":    {"fail 1, done 2, fail 1 x9, aside 1, resume 1, fail 1", true, None},
+		"a resumed job has one more attempt":         {"fail 1, done 2, fail 1 x9, aside 1, resume 1", false, None},
+		"a resumed job is spent at its next failure": {"fail 1, done 2, fail 1 x9, aside 1, resume 1, fail 1", true, None},
 		"a crash alone is no failure":                {"fail 1, done 2, crash 1 x99", false, None},
 	} {
 		t.Run(name, func(t *testing.T) {
