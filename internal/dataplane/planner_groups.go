@@ -156,7 +156,7 @@ func newTarget(m *routetable.Match, outer *planTarget, picksOne bool) planTarget
 		inPickOneGroup: picksOne || outer.inPickOneGroup,
 		timeout:        m.Route.Timeout,
 		retry:          m.Route.Retry,
-		deadLetter:     cmp.Or(outer.deadLetter, m.Route.DeadLetter),
+		deadLetter:     m.Route.DeadLetter,
 	}
 	if outer.timeout != 0 {
 		t.timeout = outer.timeout
@@ -167,6 +167,9 @@ func newTarget(m *routetable.Match, outer *planTarget, picksOne bool) planTarget
 	}
 	if !m.Route.Optional { // A tap's failures are not those of the routes that lead to its name.
 		t.names = outer.names
+	}
+	if t.optional == outer.optional { // Nor is the dead letter of a required route for an optional copy.
+		t.deadLetter = cmp.Or(outer.deadLetter, t.deadLetter)
 	}
 	return t
 }
