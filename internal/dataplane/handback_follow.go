@@ -17,10 +17,11 @@ import (
 // slow receiver.
 const comeBackTime = 2 * time.Second
 
-// standsInForReceiver reports whether the copy has taken a default route to a router, for lack of a receiver.
+// standsInForReceiver reports whether the copy is for a router, and would go to a receiver that attaches here if it
+// came back. It has taken a default route, or the previous router would offer its message again.
 func (c *Copy) standsInForReceiver() bool {
 	p := c.plan()
-	return (p.hasFallback || p.hasDefaultHop) && !p.hasOwnReceivers && c.leadsToRouter()
+	return !p.hasOwnReceivers && c.leadsToRouter() && (p.hasFallback || p.hasDefaultHop || c.mayGoBack())
 }
 
 // isAwaitedHere reports whether a receiver has attached at this router, while the next one has none for the copy, or

@@ -102,6 +102,13 @@ func (c *Copy) sequel() sequel {
 // mayAwaitReceiver reports whether the copy's receiver has left without seeing it, and the message may wait
 // for another. A consumer that restarts should cost its senders nothing.
 func (c *Copy) mayAwaitReceiver() bool {
+	// Only workers are awaited beside other hops: see unrouted_workers.go.
+	d := c.delivery
+	return c.isOrphaned() && (d.isOnlyRequired(c) || (c.plannedTarget().consumersPattern() != "" && d.stream == nil))
+}
+
+// isOrphaned is mayAwaitReceiver without regard to the message's other copies.
+func (c *Copy) isOrphaned() bool {
 	d := c.delivery
 	l := d.link
 	switch q := c.plannedTarget().queue; {
@@ -113,8 +120,6 @@ func (c *Copy) mayAwaitReceiver() bool {
 		return false
 	case !c.counts(), d.answered, !c.isWhole():
 		return false
-	case !d.isOnlyRequired(c) && (c.plannedTarget().consumersPattern() == "" || d.stream != nil):
-		return false // Only workers are awaited beside other hops: see unrouted_workers.go.
 	case d.isAcceptedReply():
 		return l.isForTemporaryQueue(d) // Only a queue keeps it for another receiver.
 	case !d.senderWaits(), l.link == nil, l.link.Gone():

@@ -48,7 +48,7 @@ func (l *inboundLink) withoutEchoes(d *delivery, p *plan) *plan {
 	for _, to := range p.dialledHops {
 		if d.hasBounced(to.hop) || d.hasPassed(to) {
 			echoes = append(echoes, to.hop.Key)
-		} else if !p.hasOwnReceivers && to.peer.isBeingDialled() {
+		} else if !p.hasOwnReceivers && (l.handBack.takesBack || to.peer.isBeingDialled()) {
 			l.plans.mayFollowReceiver = true // See isAwaitedHere.
 		}
 	}
@@ -184,7 +184,8 @@ func (c *Copy) isExcused() bool {
 	entersHere := d.link != nil && !d.link.handBack.readsReasons
 	// The excuse goes round a ring, but a router that fans out means each of its routes.
 	isPassedOn := d.extras().loop.isExcused && p.whole == nil && !p.fansOut()
-	return p.hasOwnReceivers || (p.hasOwnSelectors && entersHere) || isPassedOn
+	isDeclined := cmp.Or(c.outlook().plan, p).hasOwnSelectors // Its receiver may have attached while it waited.
+	return p.hasOwnReceivers || (isDeclined && entersHere) || isPassedOn
 }
 
 // endIfExcused ends a message that only leads back, if receivers have taken it: here before a bounce, or at the

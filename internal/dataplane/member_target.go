@@ -288,7 +288,7 @@ func (d *delivery) handleMemberOutcome(c *Copy) {
 	if t.member != nil && t.inPickOneGroup && c.cause == cause.Accepted {
 		t.member.first.noteAccepted(d.conn.clock())
 	}
-	if c.cause == cause.Accepted && d.link != nil && d.link.held.backlog.noteAccepted(c) {
+	if c.cause == cause.Accepted && d.link != nil && d.link.held.backlog.endRecall(c) {
 		d.conn.node.clock.scheduleRecheck()
 	}
 	isHandedBack := t.member != nil && c.cause.Rule().Member != "" && c.outcome.Kind == wire.Released

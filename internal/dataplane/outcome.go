@@ -36,6 +36,7 @@ func (d *delivery) finish() {
 		d.accept()
 		return
 	}
+	d.endRecalls()
 	switch why, state := d.combineOutcomes(); {
 	case why == cause.Accepted:
 		d.accept()

@@ -190,7 +190,7 @@ func (q *sendQueue) withdrawIf(out []*Copy, mustLeave func(*Copy) bool) []*Copy 
 	q.unlock()
 	eachLive(recalled, func(d *delivery, c *Copy) {
 		if !c.ended {
-			d.link.awaitRecall(c)
+			d.link.awaitRecall(c, recallTime)
 		}
 	})
 	return out

@@ -8,6 +8,8 @@ import "time"
 //
 // Receivers come and go much more often than operators edit. Such a change holds a message only if the link's
 // copies may leave for a new receiver: they have taken a fallback, or their route is gone.
+//
+// Later messages also wait for one whose receiver has left, and that is routed again when its other copies have ended.
 
 // recallTime bounds how long a link's later messages wait for the copies that are recalled from a member.
 // The member does not say which of them a receiver has already.
@@ -22,18 +24,39 @@ type linkBacklog struct {
 	recallUntil int64
 }
 
-func (l *inboundLink) awaitRecall(c *Copy) {
+// awaitRecall holds the link's later messages for a copy that may be routed again, but no longer than limit.
+func (l *inboundLink) awaitRecall(c *Copy, limit time.Duration) {
 	x := &l.held.backlog
 	if x.recalled == nil {
 		x.recalled = map[*Copy]bool{}
 	}
 	x.recalled[c] = true
-	x.recallUntil = now() + int64(recallTime)
+	x.recallUntil = max(x.recallUntil, now()+int64(limit))
 	l.watch()
 }
 
-// noteAccepted ends the wait for a copy that a receiver has taken in spite of its recall.
-func (x *linkBacklog) noteAccepted(c *Copy) (wasLast bool) {
+// keepPlace holds the link's later messages if a copy's receiver has left, and the message may be routed again once its
+// other copies have ended. The copy of a default route may turn out only to lead back. The caller holds the lock.
+func (d *delivery) keepPlace(c *Copy) {
+	if d.counting > 1 && (c.mayAwaitReceiver() || (d.plan.hasDefaultHop && c.isOrphaned())) {
+		d.link.awaitRecall(c, comeBackTime)
+	}
+}
+
+// endRecalls ends the wait for a message whose copies have ended. The caller holds the lock.
+func (d *delivery) endRecalls() {
+	if d.link == nil || len(d.link.held.backlog.recalled) == 0 {
+		return
+	}
+	for i := range d.copies {
+		if wasLast := d.link.held.backlog.endRecall(&d.copies[i]); wasLast {
+			d.conn.node.clock.scheduleRecheck()
+		}
+	}
+}
+
+// endRecall ends the wait for a copy.
+func (x *linkBacklog) endRecall(c *Copy) (wasLast bool) {
 	wasAwaited := x.recalled[c]
 	delete(x.recalled, c)
 	return wasAwaited && len(x.recalled) == 0

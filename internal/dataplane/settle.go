@@ -177,6 +177,7 @@ func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 	if s := c.ownSource(); s != nil {
 		s.rejectIfSpent(c)
 	}
+	d.keepPlace(c)
 	if !c.sequel().routesAgain() {
 		return d.deadLetterCopy(c)
 	}

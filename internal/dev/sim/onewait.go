@@ -95,7 +95,7 @@ func (w *world) onlyAwaitsReceivers(a *attempt, f fate, during span) bool {
 		isRefusal := func(x *arrival) bool { return x.consumer == p.last.second && x.answer != accept && x.overlaps(lately) }
 		return !exists || end.mayHoldUp(lately) || w.isInterrupted(paths{p}, lately) || slices.ContainsFunc(w.arrivals, isRefusal)
 	}
-	return !slices.ContainsFunc(w.routes, isEdited) && !slices.ContainsFunc(f.countingPaths(), isSlow)
+	return !slices.ContainsFunc(w.routes, isEdited) && !slices.ContainsFunc(f.countingPaths(), isSlow) && !w.mayExceedShare(a, during)
 }
 
 // hasNetworkFault reports whether any node may have been unable to reach another during a period.
@@ -124,19 +124,48 @@ func (h *history) shortestLimit() time.Duration {
 	return limit
 }
 
-// keepsItsPlace reports whether a copy must arrive in order, although receivers have come and gone. Two causes of
-// one router remain: a message is tried again after its wait, and a fan-out is routed again after its other copies.
+// keepsItsPlace reports whether a copy must arrive in order, although receivers have come and gone. The causes of
+// one router remain: a message is tried again after its wait or a failure, and a fan-out is routed again after its
+// other copies.
 func (w *world) keepsItsPlace(x *arrival, f fate, during span) bool {
 	a := x.message.attempts[0]
 	if !w.onlyAwaitsReceivers(a, f, during) || (a.message.isTriedAgain() && during.to-during.from >= w.shortestLimit()) {
 		return false
 	}
 	ways := f.countingPaths()
+	if w.mayBeRetriedInDoubt(x, ways) {
+		return false
+	}
 	return !slices.ContainsFunc(ways, func(left path) bool {
 		isBeside := func(p path) bool {
 			return p.place != left.place && p.place != x.place && p.leaves(left.last.first)
 		}
 		return w.hasLeft(left.place, during) && slices.ContainsFunc(ways, isBeside)
+	})
+}
+
+// mayBeRetriedInDoubt reports whether a receiver may have left while a copy was on its way to it. Such a copy is
+// in doubt, and its retry comes behind later messages, as at one router.
+func (w *world) mayBeRetriedInDoubt(x *arrival, ways paths) bool {
+	m := x.message
+	sentAt := m.attempts[0].from
+	hasLeftHere := func(p path) bool { return !p.isRemote() && w.hasLeft(p.place, span{sentAt, sentAt}) }
+	hasLeftThere := func(c crossing) bool { return c.outcome == wire.Modified && c.to <= x.from }
+	return m.isTriedAgain() && (slices.ContainsFunc(ways, hasLeftHere) || slices.ContainsFunc(w.net.crossingsOf(m), hasLeftThere))
+}
+
+// mayExceedShare reports whether the waiting messages may have used a quarter of the credit of a link whose other
+// messages a selector takes. Further ones are then released, so that the link keeps flowing.
+func (w *world) mayExceedShare(a *attempt, during span) bool {
+	waiting := 0
+	for _, m := range w.messages {
+		if slices.ContainsFunc(m.attempts, func(b *attempt) bool { return b.to-b.from >= stuckAfter && b.overlaps(during) }) {
+			waiting++
+		}
+	}
+	return slices.ContainsFunc(w.routes, func(r *route) bool {
+		credit := w.settings[r.node].credit
+		return len(r.colours) > 0 && captures(r.pattern, a.target) != nil && credit > 0 && waiting > credit/4
 	})
 }
 

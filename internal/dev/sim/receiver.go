@@ -29,14 +29,21 @@ func (w *world) addReceiver(s Step) {
 	}
 }
 
-// expectShare checks that the receiver has had at "least" and at "most" so many copies.
+// expectShare checks that the receiver has had at "least" and at "most" so many copies. If they have to be
+// "ordered", no excuse applies.
 func (x *receiver) expectShare(s Step) {
 	w := x.client.world
 	got := 0
+	var latest *message
 	for _, a := range w.arrivals {
-		if a.consumer == x.name {
-			got++
+		if a.consumer != x.name {
+			continue
 		}
+		if s.has("ordered") && latest != nil && latest.serial > a.message.serial {
+			w.violate(nothingMadeUp, "order", a.message, "arrived at %s after %s", a.place, latest.id)
+		}
+		latest = a.message
+		got++
 	}
 	if got < s.number("least", 0) || got > s.number("most", got) {
 		w.violate(workIsShared, "expected", nil, "%s has got %d copies", x.name, got)

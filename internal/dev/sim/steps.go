@@ -33,7 +33,7 @@ func init() {
 		"compare": {"", "", func(*world, Step) {}},
 
 		"accepted": {"", "", (*world).expectAccepted},
-		"got":      {"CLIENT", "least most", on((*receiver).expectShare)},
+		"got":      {"CLIENT", "least most ordered", on((*receiver).expectShare)},
 
 		// Who takes part.
 		"node":     {"NODE", "delay credit queue memory frame timeout routeWait routeBy deadLetter lenient", (*world).addNode},
