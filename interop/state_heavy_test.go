@@ -178,3 +178,24 @@ func TestTermWithEditsInFlight(t *testing.T) {
 	}
 	c.finish()
 }
+
+func TestARouterThatHasStoredNothingStartsOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	m := mountSmall(t, 256)
+	begin := func() *router {
+		p := m.start(t, keptArgs(filepath.Join(m.dir, "state"))...)
+		return &router{process: p, addr: strings.TrimPrefix(p.line(), "ready amqp://")}
+	}
+	fillDisk(t, m.outside("filler"))
+	for range 2 {
+		r := begin()
+		if _, stderr, status := r.tryCtl(t, "add", "REFUSED", "null"); status != 1 || !strings.Contains(stderr, "free some space") {
+			t.Errorf("an edit exits with %d: %s", status, stderr)
+		}
+		r.stop()
+	}
+	if err := os.Remove(m.outside("filler")); err != nil {
+		t.Fatal(err)
+	}
+	begin().ctl(t, "add", "TAKEN", "null")
+}

@@ -1,11 +1,13 @@
 package app
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/base/store/journal"
 	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -63,10 +65,19 @@ func (d *stateDisk) takesTestFile() bool {
 }
 
 func (d *stateDisk) problems() []problem.Problem {
-	if _, err := os.Stat(d.dir); err != nil && d.dir != "" {
+	if _, err := os.Stat(d.dir); err != nil || d.loss.Load() != nil {
 		d.checkLoss() // An operator who asks before a restart must not have to wait for the next check.
 	}
-	if loss := d.loss.Load(); loss != nil {
+	loss := d.loss.Load()
+	if loss != nil && errors.Is(*loss, journal.ErrMoved) {
+		return []problem.Problem{{
+			Severity: problem.SeverityError, Type: problem.TypeDisk, Name: "state", State: "failing",
+			Reason: "edits are refused, and a restart in the old place would lose the table",
+			Error:  oneLine(*loss),
+			Advice: "move the folder back, or restart the router in its new place",
+		}}
+	}
+	if loss != nil {
 		return []problem.Problem{{
 			Severity: problem.SeverityError, Type: problem.TypeDisk, Name: "state", State: "failing",
 			Reason: "a restart would lose the table: its state directory is gone, and cannot be written again",

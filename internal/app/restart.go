@@ -17,7 +17,7 @@ func needRestart(old, now *Config) (keys []string) {
 	}
 	add("name", old.Name, now.Name)
 	if old.stateChoice.byDefault == "" || now.stateChoice.byDefault == "" {
-		add("state", cmp.Or(old.State, old.stateChoice.byDefault), now.State)
+		add("state", cmp.Or(old.State, old.stateChoice.unmade), now.State)
 	}
 	add("listeners", withoutFiles(old.Listeners), withoutFiles(now.Listeners))
 	add("http", fixedHTTP(old.HTTP), fixedHTTP(now.HTTP))

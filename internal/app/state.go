@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/store/journal"
 	"github.com/fingerpost/fingerpost/internal/cluster"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/problem"
@@ -23,6 +24,7 @@ type stateChoice struct {
 	isOff     bool
 	byDefault string    // the directory, if no key or flag names one; it is set even if it cannot be made
 	user      stateUser // who uses that directory
+	unmade    string    // the directory, default or named, that the router goes without
 }
 
 // SetState sets the state directory, or StateOff.
@@ -64,7 +66,6 @@ func (a *App) openTable() (id string, err error) {
 	}
 	a.markDefaultState()
 	s := a.table.Snapshot()
-	a.isStartedEmpty = s.Revision() == 0
 	a.log.Info("table persistence enabled", "directory", a.config.State, "rows", s.Len(), "revision", s.Revision())
 	return id, nil
 }
@@ -101,7 +102,7 @@ func (a *App) openState() (err error) {
 	return nil
 }
 
-// goWithoutState makes the router refuse edits, because its default directory cannot be made.
+// goWithoutState makes the router refuse edits, because its state directory cannot be made.
 func (a *App) goWithoutState(err error) {
 	c := &a.config
 	if cause, ok := errors.AsType[syscall.Errno](err); ok {
@@ -113,8 +114,49 @@ func (a *App) goWithoutState(err error) {
 		Error:  err.Error(),
 		Advice: "start the router with --state DIR, or with --state off to keep edits only until it stops",
 	}
+	if isDiskFull(err) {
+		a.unstored.Advice = "free some space on its disk and restart the router, or start it with --state DIR"
+	}
 	a.log.Warn(a.unstored.Reason, "error", a.unstored.Error, "do", a.unstored.Advice)
+	c.stateChoice.unmade = c.State
 	c.State = ""
+}
+
+// storedFiles lists the files of a state directory, except those that a router makes at its start.
+func storedFiles(dir string) (names []string, err error) {
+	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	err = fs.WalkDir(os.DirFS(dir), ".", func(name string, e fs.DirEntry, err error) error {
+		if err != nil || e.IsDir() {
+			return err
+		}
+		info, err := e.Info()
+		if err == nil && !journal.IsBlank(info) {
+			names = append(names, filepath.Join(dir, name))
+		}
+		return err
+	})
+	return names, err
+}
+
+// hasStoredNothing reports whether the router would lose nothing if it went without its state directory.
+// A member needs the directory itself.
+func (c *Config) hasStoredNothing() bool {
+	if c.State == "" || c.inCluster() {
+		return false
+	}
+	stored, err := storedFiles(c.State)
+	return len(stored) == 0 && err == nil
+}
+
+// discardFailedStart removes what a start has stored in a directory that held nothing. It would look
+// like edits at the next start.
+func discardFailedStart(dir string) {
+	stored, _ := storedFiles(dir)
+	for _, name := range stored {
+		_ = os.Remove(name)
+	}
 }
 
 func isDiskFull(err error) bool {
@@ -123,7 +165,10 @@ func isDiskFull(err error) bool {
 
 // rewriteLostState stores the tables again if somebody has deleted the state directory.
 func (a *App) rewriteLostState() error {
-	if a.config.State != "" && a.config.stateChoice.byDefault != "" {
+	if a.config.State == "" {
+		return nil
+	}
+	if a.config.stateChoice.byDefault != "" {
 		makeStateRoot(filepath.Dir(a.config.State))
 	}
 	if err := a.table.RewriteIfLost(); err != nil {
@@ -132,6 +177,7 @@ func (a *App) rewriteLostState() error {
 	a.markDefaultState()
 	var ofMesh, ofCluster error
 	if a.grants != nil {
+		_ = os.Mkdir(filepath.Join(a.config.State, "mesh"), 0o700) // The next line reports a failure.
 		ofMesh = a.grants.RewriteIfLost()
 	}
 	if a.member != nil {

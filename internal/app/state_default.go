@@ -1,7 +1,6 @@
 package app
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -35,6 +34,8 @@ type stateUser struct {
 	// file does not decide the port, and so may serve several routers.
 	File string `json:"file,omitempty"`
 	Port string `json:"port"` // see portName
+	// IsUnedited says that the table has only what table files have put into it.
+	IsUnedited bool `json:"unedited,omitempty"`
 }
 
 const (
@@ -100,35 +101,83 @@ func hasVariablePort(doc *yaml.Node) bool {
 	return strings.Contains(first, "${")
 }
 
+// stateClaim is a reason for a router to use a directory. A greater one wins.
+type stateClaim int
+
+const (
+	noClaim        stateClaim = iota
+	ofLaterPort               // 0.12.0 has made it, and a listener was put in front in the restart that upgrades
+	ofAnotherFile             // another file with the same port has it, and keeps it
+	ofPort                    // it was last used at this port, by no file that still exists
+	ownUnedited               // the file has used it, and would lose no edit with it
+	ownUneditedNow            // the same, and last at this port
+	ofOldRelease              // 0.12.0 has made it for this port
+	ownState                  // the router has used it, and it may have edits
+)
+
 // findState returns the directory of a user under root, which need not exist yet, and the record for it.
-func (c *Config) findState(root string, user stateUser) (string, stateUser) {
-	var ofPort, ofLaterPort string
-	record := user
-	for _, dir := range stateDirectories(root) {
-		last, isRecorded := readStateUser(dir)
-		_, err := os.Stat(filepath.Join(filepath.Dir(root), last.File))
-		hasFile := last.File != "" && !errors.Is(err, fs.ErrNotExist)
-		switch {
-		case last == user, last.File != "" && last.File == user.File:
-			return dir, user
-		case last.Port == user.Port && !hasFile:
-			ofPort = dir
-			record = user
-		case last.Port == user.Port && user.File == "": // A router that is started by hand in a file's place.
-			ofPort = dir
-			record = last
-		case !isRecorded && user.File != "" && slices.ContainsFunc(c.Listeners, func(l Listener) bool { return portName(l) == last.Port }):
-			ofLaterPort = dir // A listener was put in front, in the restart that upgrades from 0.12.0.
-		}
-	}
-	if found := cmp.Or(ofPort, ofLaterPort); found != "" {
-		return found, record
-	}
-	dir := filepath.Join(root, user.Port)
-	for i := 2; slices.Contains(stateDirectories(root), dir); i++ {
+func (c *Config) findState(root string, user stateUser) (dir string, record stateUser) {
+	all := stateDirectories(root)
+	dir = filepath.Join(root, user.Port)
+	for i := 2; slices.Contains(all, dir); i++ {
 		dir = filepath.Join(root, fmt.Sprintf("%s.%d", user.Port, i))
 	}
-	return dir, user
+	record = user
+	best := noClaim
+	for _, candidate := range all {
+		last, isRecorded := readStateUser(candidate)
+		if claim := c.claim(filepath.Dir(root), user, last, isRecorded); claim > best {
+			best = claim
+			dir = candidate
+			record = user
+			if claim == ofAnotherFile {
+				record.File = last.File
+			}
+		}
+	}
+	return dir, record
+}
+
+// claim returns the claim of user to a directory that last has used. Their files are relative to parent.
+func (c *Config) claim(parent string, user, last stateUser, isRecorded bool) stateClaim {
+	hasPort := last.Port == user.Port
+	isOwn := last.File == user.File && (user.File != "" || hasPort)
+	switch {
+	case !isRecorded && hasPort:
+		return ofOldRelease
+	case !isRecorded && user.File != "" && slices.ContainsFunc(c.Listeners, func(l Listener) bool { return portName(l) == last.Port }):
+		return ofLaterPort
+	case isOwn && !last.IsUnedited:
+		return ownState
+	case isOwn && hasPort:
+		return ownUneditedNow
+	case isOwn:
+		return ownUnedited
+	}
+	port, hasFile := last.presentPort(parent)
+	switch {
+	case port != user.Port:
+		return noClaim
+	case hasFile:
+		return ofAnotherFile
+	}
+	return ofPort
+}
+
+// presentPort returns the port that the user's file gives now, or else the recorded one.
+func (u stateUser) presentPort(parent string) (port string, hasFile bool) {
+	if u.File == "" {
+		return u.Port, false
+	}
+	parent, _ = filepath.Abs(parent)
+	c, err := ReadConfig(filepath.Join(parent, u.File))
+	if err != nil {
+		return u.Port, !errors.Is(err, fs.ErrNotExist)
+	}
+	if len(c.Listeners) == 0 {
+		c.ListenByDefault()
+	}
+	return portName(c.Listeners[0]), true
 }
 
 // stateDirectories lists the directories under root. A link may lead to one.
@@ -168,8 +217,10 @@ func (a *App) markDefaultState() {
 	if c.stateChoice.byDefault == "" || c.State == "" {
 		return
 	}
-	if last, isRecorded := readStateUser(c.State); !isRecorded || last != c.stateChoice.user {
-		text, _ := json.Marshal(c.stateChoice.user)
+	user := c.stateChoice.user
+	user.IsUnedited = a.isTableUnedited()
+	if last, isRecorded := readStateUser(c.State); !isRecorded || last != user {
+		text, _ := json.Marshal(user)
 		if statefile.Write(c.State+userSuffix, append(text, '\n')) == nil {
 			_ = os.Chmod(c.State+userSuffix, 0o644)
 		}
@@ -179,38 +230,35 @@ func (a *App) markDefaultState() {
 	}
 }
 
+// isTableUnedited reports whether every revision of the table is the load of a table file.
+func (a *App) isTableUnedited() bool {
+	revision := a.table.Revision()
+	for _, r := range a.table.History(revision+1, 0) {
+		if r.Revision == revision && strings.HasPrefix(r.From, fileOrigin) {
+			revision--
+		}
+	}
+	return revision == 0
+}
+
 // isStateACopy reports whether a default directory was made in another place.
 func (a *App) isStateACopy() bool {
 	place, err := a.table.ReadValue(placeValue)
 	return a.config.stateChoice.byDefault != "" && err == nil && string(place) != fileIdentity(a.config.State)
 }
 
-// isBlankState reports whether a state directory is missing, or has only what a router makes at its start.
-func isBlankState(dir string) bool {
-	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
-		return true
-	}
-	err := fs.WalkDir(os.DirFS(dir), ".", func(_ string, e fs.DirEntry, err error) error {
-		if err != nil || e.IsDir() {
-			return err
-		}
-		if info, err := e.Info(); err != nil || !journal.IsBlank(info) {
-			return fs.ErrExist
-		}
-		return nil
-	})
-	return err == nil
-}
-
-// unusedTables warns of the stored tables beside a default directory that was empty at the start, since
-// the operator may expect one of them. The first change of the table ends that.
+// unusedTables warns of the edited tables beside a default directory that has no edits, since the operator
+// may expect one of them.
 func (a *App) unusedTables() (all []problem.Problem) {
 	own := a.config.stateChoice.byDefault
-	if own == "" || !a.isStartedEmpty || a.table.Revision() != a.firstRevision {
+	if own == "" || !a.isTableUnedited() {
 		return nil
 	}
 	for _, dir := range stateDirectories(filepath.Dir(own)) {
-		if _, err := os.ReadDir(dir); err != nil || dir == own || isBlankState(dir) {
+		if last, _ := readStateUser(dir); dir == own || last.IsUnedited {
+			continue
+		}
+		if stored, _ := storedFiles(dir); len(stored) == 0 {
 			continue
 		}
 		if _, isInUse := journal.Holder(dir); !isInUse {

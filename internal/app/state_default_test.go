@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -155,6 +156,34 @@ func TestARouterFindsItsTableAgain(t *testing.T) {
 			os.Remove(f.path("a.yaml"))
 			f.run("b.yaml", atP2).has("A")
 		},
+		"by a copy of its file, as each deployment may make": func(f *folder) {
+			f.run("a.yaml", atP1).add("A").stop()
+			f.run("b.yaml", atP1).has("A").stop()
+			f.run("b.yaml", atP2).has("").says("--state " + f.stateOf(1))
+			f.run("a.yaml", "listeners: [{url: 'P3'}]").has("A")
+		},
+		"by a link to its file": func(f *folder) {
+			f.run("a.yaml", atP1).add("A").stop()
+			os.Symlink("a.yaml", f.path("link.yaml"))
+			f.write("a.yaml", f.expand(atP2))
+			f.run("link.yaml", "").has("A")
+		},
+		"although a new file has started first at the port that it leaves": func(f *folder) {
+			f.run("a.yaml", atP1).add("A").stop()
+			f.write("a.yaml", f.expand(atP2))
+			f.run("b.yaml", atP1).has("")
+			f.run("a.yaml", "").has("A")
+		},
+		"in a directory of 0.12.0, after a start at another port": func(f *folder) {
+			const tables = "\ntables: [t.routes]"
+			f.write("t.routes", "B --> null\n")
+			f.run("old.yaml", atP1+tables+"\nstate: "+f.stateOf(1)).add("A").stop()
+			for range 2 {
+				f.run("a.yaml", atP2+tables).has("B").says("--state " + f.stateOf(1)).stop()
+			}
+			f.run("a.yaml", atP1+tables).has("AB").says("").stop()
+			f.run("a.yaml", atP2+tables).has("AB").says("")
+		},
 		"by its port, with --listen": func(f *folder) {
 			f.run("a.yaml", atP1).add("A").stop()
 			f.run("a.yaml", "", "P2").has("").add("B")
@@ -188,6 +217,8 @@ func TestARouterThatStartsEmptyNamesTheUnusedTables(t *testing.T) {
 	t.Parallel()
 	f := newFolder(t)
 	f.run("", "", "P3").stop() // It has stored nothing.
+	f.write("t.routes", "C --> null\n")
+	f.run("a.yaml", "listeners: [{url: 'P3'}]\ntables: [t.routes]").has("C").stop() // It has no edits.
 	first := f.run("", "", "P1").says("").add("A")
 	second := f.run("", "", "P2").says("")
 	first.stop()
@@ -264,4 +295,26 @@ func TestADirectoryThatCannotBeWrittenAgainIsAnErrorAtOnce(t *testing.T) {
 	link(t.TempDir())
 	r.says("").stop()
 	f.run("a.yaml", "").has("A")
+}
+
+func TestAFolderThatWasRenamedIsNotMadeAgain(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows does not rename a folder with open files")
+	}
+	t.Parallel()
+	f := newFolder(t)
+	r := f.run("a.yaml", atP1).add("A")
+	renamed := filepath.Join(t.TempDir(), "site")
+	if err := os.Rename(f.dir, renamed); err != nil {
+		t.Fatal(err)
+	}
+	if r.tryAdd("B") == nil {
+		t.Error("an edit was taken that a start in the renamed folder would miss")
+	}
+	r.says("move the folder back")
+	if err := os.Rename(renamed, f.dir); err != nil {
+		t.Fatal(err)
+	}
+	r.add("C").says("").stop()
+	f.run("a.yaml", "").has("AC")
 }

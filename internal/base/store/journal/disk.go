@@ -34,6 +34,7 @@ type held interface {
 
 type file interface {
 	held
+	hasName() bool // reports whether any name still refers to this file
 	io.ReaderAt
 	io.WriterAt
 	Truncate(size int64) error

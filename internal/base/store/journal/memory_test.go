@@ -190,6 +190,8 @@ func (f *memoryFile) Sync() error {
 	return nil
 }
 
+func (f *memoryFile) hasName() bool { return false }
+
 func (f *memoryFile) named(name string) bool { return f.memory.names[name] == f }
 
 func (f *memoryFile) Datasync() error      { return f.Sync() }

@@ -6,7 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 )
+
+// ErrMoved says that the directory still exists, in a folder that has another name now.
+var ErrMoved = errors.New("moved while in use")
 
 // Reclaim reports whether somebody has deleted the directory, its lock, or a file that a recovery needs. If so,
 // it takes the directory again, and stores the values that were read or written. The journal is then
@@ -29,6 +33,10 @@ func (j *Journal) Reclaim() (isLost bool, err error) {
 }
 
 func (j *Journal) lockAgain() error {
+	// The next start would be in the renamed folder, and miss all that is written in its old place.
+	if _, err := j.disk.list(filepath.Dir(j.dir)); errors.Is(err, os.ErrNotExist) && j.file.hasName() {
+		return fmt.Errorf("a folder above %s was %w", j.dir, ErrMoved)
+	}
 	if err := j.disk.mkdir(j.dir); err != nil {
 		return fmt.Errorf("make directory %s: %w", j.dir, err)
 	}
