@@ -12,8 +12,10 @@ import (
 )
 
 const (
-	// window is the least time between two lines for one kind, and how long a kind is remembered.
+	// window is the least time between two lines for one kind.
 	window = time.Minute
+	// retention is how long a kind is remembered. Kubernetes restarts a failing program every five minutes.
+	retention = 10 * time.Minute
 	// maxKinds bounds the memory, and so the lines in a window. A client chooses the addresses.
 	maxKinds = 100
 	// tolerated is how often a receiver may be refused without a problem, as one that is tried by hand is.
@@ -36,6 +38,12 @@ type history struct {
 	latest                Refusal
 	count                 int
 	first, last, loggedAt time.Time
+	pause                 time.Duration // between the last two refusals
+}
+
+// isOngoing reports whether a receiver keeps being refused. That ends when it has missed two tries.
+func (h *history) isOngoing(now time.Time) bool {
+	return h.latest.IsReceiver && h.count > tolerated && now.Sub(h.last) <= max(window, 2*h.pause)
 }
 
 // Watch remembers refusals. The zero value is ready for use.
@@ -51,14 +59,20 @@ func (w *Watch) Note(r Refusal, now time.Time) (isDue bool) {
 	w.forgetOld(now)
 	h := w.kinds[r.Kind]
 	if h == nil {
+		h = &history{first: now, last: now}
 		if len(w.kinds) >= maxKinds {
-			return false
+			old := w.oldestWithoutProblem(now)
+			if old == nil {
+				return false
+			}
+			delete(w.kinds, old.latest.Kind)
+			h.loggedAt = old.loggedAt // Each place has one line in a window, whichever kind holds it.
 		}
-		h = &history{first: now}
 		w.kinds[r.Kind] = h
 	}
 	h.latest = r
 	h.count++
+	h.pause = now.Sub(h.last)
 	h.last = now
 	isDue = now.Sub(h.loggedAt) >= window
 	if isDue {
@@ -67,11 +81,20 @@ func (w *Watch) Note(r Refusal, now time.Time) (isDue bool) {
 	return isDue
 }
 
+func (w *Watch) oldestWithoutProblem(now time.Time) (oldest *history) {
+	for _, h := range w.kinds {
+		if !h.isOngoing(now) && (oldest == nil || h.last.Before(oldest.last)) {
+			oldest = h
+		}
+	}
+	return oldest
+}
+
 func (w *Watch) forgetOld(now time.Time) {
 	if w.kinds == nil {
 		w.kinds = map[Kind]*history{}
 	}
-	maps.DeleteFunc(w.kinds, func(_ Kind, h *history) bool { return now.Sub(h.last) > window })
+	maps.DeleteFunc(w.kinds, func(_ Kind, h *history) bool { return now.Sub(h.last) > retention })
 }
 
 // Problems lists the addresses whose receivers keep being refused. A sender is told, and a receiver's
@@ -81,7 +104,7 @@ func (w *Watch) Problems(now time.Time) (all []problem.Problem) {
 	defer w.mu.Unlock()
 	w.forgetOld(now)
 	for kind, h := range w.kinds {
-		if kind.IsReceiver && h.count > tolerated {
+		if h.isOngoing(now) {
 			all = append(all, problem.Problem{
 				Severity: problem.SeverityWarning, Type: problem.TypeReceiver, Name: cmp.Or(kind.Address, "(no address)"), State: "refused", Since: h.first,
 				Reason: fmt.Sprintf("its link was refused %d times", h.count),
