@@ -129,6 +129,9 @@ func (c *conn) Flow(l *engine.Link) {
 		if x.refused.Load() && l.Credit() > 0 {
 			x.refused.Store(false)
 		}
+		if properties := l.FlowProperties(); properties != nil {
+			x.readOutage(properties)
+		}
 		x.sendWaiting()
 	}
 }

@@ -330,6 +330,36 @@ func TestOtherNamesFlowWhileOneWaitsAndEachRouterShowsIt(t *testing.T) {
 	})
 }
 
+func TestEachRouterOnTheWayShowsAHopThatIsDown(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		tables := map[string][]string{"east": {upToHub}, "hub": {toWest}, "west": {jobAddress + " --> " + deadHop}}
+		n := startNetwork(t, networkShape{tables: tables}, 0, dataplane.Options{})
+		lackAt := func(name string) string {
+			for _, l := range n.routers[name].node.Links() {
+				if l.AwaitsRoute > 0 && l.Address == jobAddress {
+					return l.Lack
+				}
+			}
+			return ""
+		}
+		n.enterAt("east", sameToSender)
+		n.send(0)
+		pass(8 * time.Second)
+		if lack := lackAt("east"); lack != "" {
+			t.Errorf("east shows %q during what may be a restart", lack)
+		}
+		pass(5 * time.Second)
+		wantText(t, lackAt("hub"), deadHop+" is down (at west)")
+		wantText(t, lackAt("east"), deadHop+" is down (at west, by way of hub)")
+		n.subscribeAt("west")
+		n.loadAt("west")
+		n.wantAllAt(5*time.Second, "west")
+		if lack := lackAt("east") + lackAt("hub"); lack != "" {
+			t.Errorf("%q is shown after the message has arrived", lack)
+		}
+	})
+}
+
 func TestAMessageMayReturnToTheHubUnderAnotherName(t *testing.T) {
 	eachHub(t, []string{toWest}, func(t *testing.T, n *network) {
 		n.loadAt("west", jobAddress+" --> @hub/renamed")

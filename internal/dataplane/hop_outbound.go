@@ -37,7 +37,8 @@ type outboundLink struct {
 	session    *engine.Session // the link's own session, if the peer needs one for each link
 	attachment attachment
 	intake     linkIntake
-	offers     *offers // nil unless the queue is health.HandedBack
+	offers     *offers      // nil unless the queue is health.HandedBack
+	outage     *outageAhead // nil unless a hop has been down
 
 	resend   []*Copy                    // the copies that were in flight on a link that is just ending
 	released []releasedCopy             // the copies that a broker has just released

@@ -79,7 +79,7 @@ type Link struct {
 	Limited bool
 	// AwaitsRoute is how long a sender's oldest message has waited for a route. It is zero until that
 	// time exceeds 10 seconds, or the delivery timeout if that is shorter.
-	// A link between two routers has it while the later one hands messages back.
+	// A link between two routers has it while the later one hands messages back, or says that their hop is down.
 	AwaitsRoute time.Duration
 	// Lack is the later router's reason for that, at the earlier one.
 	Lack string
@@ -222,6 +222,8 @@ func (c *conn) appendLinks(links []Link) []Link {
 			x.Messages = own.sent
 			if own.is(health.HandedBack) {
 				x.showLack(c.node, &own.offers.lack, own.offers.reason)
+			} else if own.outage != nil && x.InFlight > 0 {
+				x.showLack(c.node, &own.outage.lack, own.outage.reason)
 			}
 		default:
 			return

@@ -35,6 +35,7 @@ func (q *sendQueue) check(at int64, idle *idleConsumers) {
 	// The rest needs the locks of the copies' senders, or of other hops.
 	q.node.settle(found.over)
 	demoteQueued(found.toDemote, q, at)
+	found.outage.send()
 	eachLive(found.unanswered, func(d *delivery, c *Copy) {
 		if c.counts() {
 			d.releaseCredit()
@@ -59,6 +60,7 @@ type tickFindings struct {
 	over       []*Copy   // the copies that have left the queue with an outcome
 	toDemote   []copyRef // the copies to demote, because the hop is slow
 	unanswered []copyRef // the sent copies whose senders need their credit back
+	outage     outageNotice
 
 	awaitsDownHop bool // copies wait for a hop that cannot be reached
 	isRefused     bool // the hop has refused the link
@@ -97,6 +99,7 @@ func (q *sendQueue) inspect(at int64, idle *idleConsumers) (found tickFindings) 
 	if found.isRefused {
 		q.retryRefused(at)
 	}
+	found.outage = q.findOutage(at)
 	found.awaitsDownHop = q.waiting.count > 0 && q.peer != nil && q.peer.isUnreachable()
 	return found
 }

@@ -86,7 +86,7 @@ func stalled(table *routetable.Snapshot, links []dataplane.Link) (all []problem.
 // describeRouteWait names the service that a sender waits for, if its address leads to another name.
 func describeRouteWait(table *routetable.Snapshot, l dataplane.Link) string {
 	if l.Lack != "" {
-		return "a later router has no receiver for it"
+		return "a later router cannot deliver its messages"
 	}
 	for _, end := range endsOf(table, l.Address) {
 		if end.End == routetable.EndEmpty && end.Name != l.Address {

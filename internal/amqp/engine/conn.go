@@ -57,6 +57,7 @@ type Conn struct {
 	transfer  wire.Transfer
 	sendFrame wire.Transfer
 	flow      wire.Flow
+	flowFor   *Link // the link that is handling flow, or nil
 	tag       [4]byte
 
 	heard, spoke bool // whether there was input, and output, since the last Tick

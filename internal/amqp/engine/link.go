@@ -565,10 +565,21 @@ func (l *Link) handleFlow(f *wire.Flow) (answered bool) {
 	if !l.answered || l.isStalled {
 		return false // Link.Resume or Conn.resume serves it later
 	}
-	if l.out == nil {
-		l.session.conn.handler.Flow(l)
+	if c := l.session.conn; l.out == nil {
+		c.flowFor = l
+		c.handler.Flow(l)
+		c.flowFor = nil
 	}
 	return l.finishDrain()
+}
+
+// FlowProperties returns the properties of the flow frame for which Handler.Flow is being called on a sending link.
+// At any other time it returns nil.
+func (l *Link) FlowProperties() wire.Map {
+	if c := l.session.conn; c.flowFor == l {
+		return c.flow.Properties
+	}
+	return nil
 }
 
 // takeCredit takes the credit and the drain flag from a receiver's flow.

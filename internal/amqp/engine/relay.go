@@ -136,7 +136,7 @@ func (l *Link) HadCredit() bool { return int32(l.granted-l.deliveryCount) > 0 }
 // HasLostCredit reports whether the receiver has taken credit back, and not given it again.
 func (l *Link) HasLostCredit() bool { return int32(l.granted-l.deliveryCount-l.credit) > 0 }
 
-// SendFlow sends the state of a relayed link at once. It takes available, echo and the properties from extra.
+// SendFlow sends the state of a link at once. It takes available, echo and the properties from extra.
 func (l *Link) SendFlow(extra *wire.Flow) {
 	if !l.MayFlow() {
 		return

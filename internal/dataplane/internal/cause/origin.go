@@ -66,6 +66,27 @@ func (c Cause) IsLackAhead(s *wire.State) bool {
 	return isLack && s != nil && s.Error != nil && slices.ContainsFunc(s.Error.Info, isPlace)
 }
 
+// noticeKey is the property of a flow frame that says why a link's messages wait at a later router.
+const noticeKey = wire.Symbol("x-opt-fingerpost-waiting")
+
+// Notice returns the properties of a flow frame by which a router passes on a state's error, with its own name.
+func Notice(s *wire.State, router string) wire.Map {
+	e := HandedBack.Locate(s, router).Error
+	return append(e.Info, wire.KV{Key: noticeKey, Value: e.Description})
+}
+
+// ReadNotice is the reverse of Notice. It returns nil for other properties.
+func ReadNotice(properties wire.Map) *wire.State {
+	value, _ := properties.Get(string(noticeKey))
+	description, ok := value.(string)
+	if !ok {
+		return nil
+	}
+	s := ReleasedFor(description)
+	s.Error.Info = PlaceOf(properties)
+	return s
+}
+
 // Echo says who has refused a message that it has routed before.
 type Echo struct {
 	Router string // a node id
