@@ -47,8 +47,14 @@ type offers struct {
 	roundTrip int64 // from the latest offer to its hand-back
 
 	lack   lackShown
-	latest *wire.State // why the next router has handed back a copy for that address in this round, or nil
-	reason string      // the latest description of that
+	reason *wire.State // why the next router has last handed back a copy for that address
+	proof  lackProof   // zero unless it has done so in this round
+}
+
+// lackProof says for which copies a hand-back speaks.
+type lackProof struct {
+	sentAfter int64 // a message that has arrived later may have come after its receiver
+	isExcused bool  // otherwise an excused copy may get another answer: see Copy.isExcused
 }
 
 // waitsForReceivers reports whether the queue's copies wait here if the next router has no receiver. The copies of
@@ -91,8 +97,9 @@ func (q *sendQueue) noteAnswer(c *Copy, why cause.Cause, state *wire.State) (isK
 	c.state = copyQueued
 	c.ensureExtras().wasHandedBack = true
 	if why == cause.HandedBack {
-		x.latest = state
-		x.reason = peerText(state.Error.Description)
+		x.reason = state
+		x.proof.sentAfter = max(x.proof.sentAfter, x.offeredAt, c.delivery.receivedAt)
+		x.proof.isExcused = x.proof.isExcused || c.isExcused()
 		x.lack.note(c.delivery.plan.addressOf(&c.delivery.Message), at)
 	}
 	q.setAlarm(at)
@@ -138,7 +145,7 @@ func (q *sendQueue) collect(at int64, over []*Copy) []*Copy {
 	x.stepEnds = at + int64(min(firstBackOff<<min(x.rounds, 10), lastBackOff, q.node.options.DeliveryTimeout/2))
 	x.rounds++
 	over = q.removeIf(over, func(c *Copy) bool { return q.mustLeave(c, at) })
-	x.latest = nil
+	x.proof = lackProof{}
 	if q.waiting.count > 0 {
 		x.stepEnds = min(x.stepEnds, q.waitEnds(q.waiting.front()))
 	}
@@ -148,10 +155,12 @@ func (q *sendQueue) collect(at int64, over []*Copy) []*Copy {
 // lackOf returns why a copy would be handed back, or nil if it is only behind one that was. A router hands back only
 // what it has routed by the address alone.
 func (x *offers) lackOf(c *Copy) *wire.State {
-	if c.delivery.plan.addressOf(&c.delivery.Message) != x.lack.address {
+	d := c.delivery
+	isProven := d.receivedAt <= x.proof.sentAfter && (x.proof.isExcused || !c.isExcused())
+	if !isProven || d.plan.addressOf(&d.Message) != x.lack.address {
 		return nil
 	}
-	return x.latest
+	return x.reason
 }
 
 // mustLeave ends a copy that does not go on waiting for the next router's receiver, and reports whether it did. It

@@ -38,7 +38,7 @@ type outboundLink struct {
 	attachment attachment
 	intake     linkIntake
 	offers     *offers      // nil unless the queue is health.HandedBack
-	outage     *outageAhead // nil unless a hop has been down
+	outage     *outageAhead // nil until copies have waited: see handback_outage.go
 
 	resend   []*Copy                    // the copies that were in flight on a link that is just ending
 	released []releasedCopy             // the copies that a broker has just released

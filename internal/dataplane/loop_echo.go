@@ -20,7 +20,7 @@ import (
 //
 // The message's marks (loop.go) show most echoes, and the message then gets a plan without those hops. They
 // do not if the hop's node id is not known yet, or if the hop chooses between two names. Such a copy bounces,
-// and its message is routed again without that hop, so it bounces at most once at each.
+// and its message goes on without that hop, so it bounces at most once at each.
 
 // excusedKey is the delivery annotation of a copy that need not wait for a receiver if it only leads back.
 const excusedKey = "x-opt-fingerpost-excused"
@@ -171,6 +171,21 @@ func (c *Copy) isBounce() bool {
 	isReadable := d.stream == nil || (c.isWhole() && d.isOnlyRequired(c))
 	canBeRoutedAgain := d.followsTable() && d.link.rules().hasLetters && isReadable && d.senderWaits()
 	return canBeRoutedAgain && !c.isExcused() && !d.hasBounced(c.Hop())
+}
+
+// leaveOutBounces spares a message a new lookup if that would only leave out the hops at which it has bounced. A
+// subscriber that has restarted meanwhile would get it twice. The caller holds the lock.
+func (d *delivery) leaveOutBounces() {
+	hasOtherCopy := false
+	for c := range d.countedCopies {
+		hasOtherCopy = hasOtherCopy || (c.cause != cause.Bounced && c.cause != cause.LoopAhead)
+	}
+	for c := range d.countedCopies {
+		t := c.plannedTarget()
+		if hasOtherCopy && c.cause == cause.Bounced && !t.inPickOneGroup && len(t.names) == 0 {
+			c.end(cause.LoopAhead, nil)
+		}
+	}
 }
 
 // isExcused reports whether the copy does not count if it only leads back. Without that, a site with the route

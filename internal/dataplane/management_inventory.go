@@ -79,7 +79,7 @@ type Link struct {
 	Limited bool
 	// AwaitsRoute is how long a sender's oldest message has waited for a route. It is zero until that
 	// time exceeds 10 seconds, or the delivery timeout if that is shorter.
-	// A link between two routers has it while the later one hands messages back, or says that their hop is down.
+	// A link between two routers has it while the later one hands messages back, or says why they wait there.
 	AwaitsRoute time.Duration
 	// Lack is the later router's reason for that, at the earlier one.
 	Lack string
@@ -199,7 +199,7 @@ func (c *conn) appendLinks(links []Link) []Link {
 			x.Messages = own.messages
 			x.Limited = own.credit.limited
 			x.AwaitsRoute = own.awaitsRouteFor(now())
-			x.showLack(c.node, &own.handBack.lack, "")
+			x.showLack(c.node, &own.handBack.lack, nil)
 			x.PausesSession = own.pausesSessionFor(now())
 			if own.isDynamic {
 				x.UnreadReplies = c.node.dynamic.countIfRefusing(own.target)
@@ -247,11 +247,13 @@ func (c *conn) appendLinks(links []Link) []Link {
 	return links
 }
 
-func (x *Link) showLack(n *Node, lack *lackShown, reason string) {
+func (x *Link) showLack(n *Node, lack *lackShown, reason *wire.State) {
 	if age := lack.age(n, now()); age > 0 {
 		x.AwaitsRoute = age
 		x.Address = lack.address
-		x.Lack = reason
+		if reason != nil {
+			x.Lack = peerText(reason.Error.Description)
+		}
 	}
 }
 

@@ -37,6 +37,7 @@ func (d *delivery) finish() {
 		return
 	}
 	d.endRecalls()
+	d.leaveOutBounces()
 	switch why, state := d.combineOutcomes(); {
 	case why == cause.Accepted:
 		d.accept()

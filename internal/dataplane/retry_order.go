@@ -9,7 +9,7 @@ import "time"
 // Receivers come and go much more often than operators edit. Such a change holds a message only if the link's
 // copies may leave for a new receiver: they have taken a fallback, or their route is gone.
 //
-// Later messages also wait for one whose receiver has left, and that is routed again when its other copies have ended.
+// Later messages also wait for one whose receiver has left, and that may be routed again: see keepPlace.
 
 // recallTime bounds how long a link's later messages wait for the copies that are recalled from a member.
 // The member does not say which of them a receiver has already.
@@ -35,11 +35,11 @@ func (l *inboundLink) awaitRecall(c *Copy, limit time.Duration) {
 	l.watch()
 }
 
-// keepPlace holds the link's later messages if a copy's receiver has left, and the message may be routed again once its
-// other copies have ended. The copy of a default route may turn out only to lead back. The caller holds the lock.
+// keepPlace holds the link's later messages if a copy's receiver has left, while the copy of a default route has no
+// answer. That one may only lead back, and the message is then routed again. The caller holds the lock.
 func (d *delivery) keepPlace(c *Copy) {
-	if d.counting > 1 && (c.mayAwaitReceiver() || (d.plan.hasDefaultHop && c.isOrphaned())) {
-		d.link.awaitRecall(c, comeBackTime)
+	if d.counting > 1 && d.plan.hasDefaultHop && c.isOrphaned() {
+		d.link.awaitRecall(c, d.conn.node.restartTime())
 	}
 }
 

@@ -89,6 +89,9 @@ func (q *sendQueue) describeWork(at int64) patience.Hop {
 	if q.sending != nil {
 		unsettled-- // A message that is half sent is no job yet.
 	}
+	if q.peer != nil && q.outage.isKnown(at) {
+		unsettled = 0 // The next router holds them, and no worker.
+	}
 	// A receiver of pre-settled copies shows its work only by its next credit, perhaps after its whole prefetch.
 	answersNothing := q.sent > 0 && q.link != nil && q.waiting.count > 0 && q.sendsSettled(&q.waiting.front().delivery.Message)
 	return patience.Hop{

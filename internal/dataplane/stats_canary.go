@@ -43,6 +43,10 @@ func (x canaryNode) Unanswered(route uint64) time.Duration {
 func (q *sendQueue) eachCopy(f func(*Copy)) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.eachCopyLocked(f)
+}
+
+func (q *sendQueue) eachCopyLocked(f func(*Copy)) {
 	if q.backlog == nil {
 		return
 	}

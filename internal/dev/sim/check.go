@@ -275,7 +275,7 @@ func (w *world) mayBeOvertaken(x *arrival) bool {
 	ways := f.paths.to(x.place)
 	isRetry := slices.ContainsFunc(x.message.arrivals, func(e *arrival) bool { return e != x && (e.answer != accept || e.place == x.place) })
 	switch {
-	case x.isLetter(), len(ways) > 1, isRetry, len(x.message.attempts) > 1, w.mayHaveBounced(x.message, f, since):
+	case x.isLetter(), len(ways) > 1, isRetry, len(x.message.attempts) > 1, w.mayHaveBounced(x.message, f, since), w.mayComeBackLate(x):
 		return true
 	case w.keepsItsPlace(x, f, since):
 		return false

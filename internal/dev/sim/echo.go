@@ -86,3 +86,11 @@ func (w *world) mayHaveBounced(m *message, f fate, during span) bool {
 	hasFailed := slices.ContainsFunc(w.net.crossingsOf(m), func(c crossing) bool { return c.outcome == wire.Modified })
 	return f.leadsBack && (slices.ContainsFunc(w.bounces, during.overlaps) || (isOpening && (f.hasChoice || hasFailed)))
 }
+
+// mayBeExcusedLater reports whether a receiver with a selector has attached where a message has entered, while its copy
+// for a default route may have been handed back. If that receiver declines it, no arrival shows that it has followed.
+func (w *world) mayBeExcusedLater(a *attempt, f fate) bool {
+	return f.leadsBack && slices.ContainsFunc(w.routes, func(r *route) bool {
+		return isOwnReceiver(r) && len(r.colours) > 0 && w.hasRoute(a.node, r) && r.added.overlaps(a.span)
+	})
+}

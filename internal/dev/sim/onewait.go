@@ -37,11 +37,12 @@ func (c crossing) sharesLink(other crossing) bool {
 	return c.between == other.between && c.link == other.link
 }
 
-// firstCrossings returns when a message first went on each link between nodes. Its wait for that hop ends then.
+// firstCrossings returns when a message first went on each link between nodes. Its wait for that hop ends then. A
+// transfer that was refused at once does not count as the first.
 func (w *world) firstCrossings(m *message) (times []span) {
 	all := w.net.crossingsOf(m)
 	for i, c := range all {
-		if !slices.ContainsFunc(all[:i], c.sharesLink) {
+		if !slices.ContainsFunc(all[:i], func(earlier crossing) bool { return c.sharesLink(earlier) && !earlier.isRefused }) {
 			times = append(times, span{c.from, c.from})
 		}
 	}
@@ -129,7 +130,8 @@ func (h *history) shortestLimit() time.Duration {
 // other copies.
 func (w *world) keepsItsPlace(x *arrival, f fate, during span) bool {
 	a := x.message.attempts[0]
-	if !w.onlyAwaitsReceivers(a, f, during) || (a.message.isTriedAgain() && during.to-during.from >= w.shortestLimit()) {
+	outlastsWait := a.message.isTriedAgain() || a.message.countAcceptedLetters() > 0
+	if !w.onlyAwaitsReceivers(a, f, during) || (outlastsWait && during.to-during.from >= w.shortestLimit()) {
 		return false
 	}
 	ways := f.countingPaths()
@@ -152,6 +154,21 @@ func (w *world) mayBeRetriedInDoubt(x *arrival, ways paths) bool {
 	hasLeftHere := func(p path) bool { return !p.isRemote() && w.hasLeft(p.place, span{sentAt, sentAt}) }
 	hasLeftThere := func(c crossing) bool { return c.outcome == wire.Modified && c.to <= x.from }
 	return m.isTriedAgain() && (slices.ContainsFunc(ways, hasLeftHere) || slices.ContainsFunc(w.net.crossingsOf(m), hasLeftThere))
+}
+
+// comeBackTime is how long later messages wait for an earlier one that a later router may yet hand back.
+const comeBackTime = 2 * time.Second
+
+// mayComeBackLate reports whether a later router has kept a message for longer than that, after the receiver of the
+// arrival had attached at an earlier one.
+func (w *world) mayComeBackLate(x *arrival) bool {
+	r := w.routeOf(x.place)
+	if r == nil || x.message.attempts[0].from > r.added.to {
+		return false
+	}
+	return slices.ContainsFunc(w.net.crossingsOf(x.message), func(c crossing) bool {
+		return c.outcome == wire.Released && w.hasRoute(c.first, r) && c.to-max(c.from, r.added.from) >= comeBackTime && c.to <= x.from
+	})
 }
 
 // mayExceedShare reports whether the waiting messages may have used a quarter of the credit of a link whose other

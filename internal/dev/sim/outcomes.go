@@ -33,7 +33,7 @@ func (w *world) checkAccepted(a *attempt) {
 	f := w.fateOf(a, a.to)
 	isRoutedOnce := !m.isTriedAgain()
 	routedBy := never
-	if isRoutedOnce && f.changed {
+	if isRoutedOnce && f.changed && !w.mayBeExcusedLater(a, f) {
 		routedBy = w.lastRouting(a, f)
 	}
 	if !f.done || (f.changed && !w.fateIfRoutedBy(a, routedBy, a.to).done) {

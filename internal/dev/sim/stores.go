@@ -66,7 +66,7 @@ func (w *world) dismissStores() {
 		return
 	}
 	isStuck := func(a *attempt) bool {
-		return !w.isSafe(message{to: a.message.to, colour: a.message.colour}, attempt{node: a.node, target: a.target})
+		return w.waitsBehindFanOut(a) || !w.isSafe(message{to: a.message.to, colour: a.message.colour}, attempt{node: a.node, target: a.target})
 	}
 	if !slices.ContainsFunc(first, isStuck) { // One that is may fill a link between nodes for the others.
 		w.violate(storesWait, "stuck", first[0].message, "still waits, although the table leads it to healthy receivers")
@@ -84,4 +84,12 @@ func (x *sender) firstUnanswered() *attempt {
 		}
 	}
 	return nil
+}
+
+// waitsBehindFanOut reports whether a later router has delivered one copy of a message, and may lack a receiver for
+// another. That copy waits there, and follows no change at the earlier routers.
+func (w *world) waitsBehindFanOut(a *attempt) bool {
+	f := w.fateOf(a, a.from)
+	isDeliveredAhead := func(x *arrival) bool { return x.answer == accept && f.paths.to(x.place).areRemote() }
+	return f.mayMiss && w.fateOf(a, w.now()).changed && slices.ContainsFunc(a.message.arrivals, isDeliveredAhead)
 }

@@ -19,6 +19,7 @@ type crossing struct {
 	outcome wire.StateKind // a pre-settled transfer counts as accepted
 
 	hasTimedOut bool // a later node has waited and retried in vain
+	isRefused   bool // a later node has released it without a wait, as it does beyond a stuck hop's share of the credit
 }
 
 // mayHaveFailedBy reports whether the sending node may have considered the transfer failed by time
@@ -179,6 +180,7 @@ func (t *wiretap) readDisposition(channel uint16, d *wire.Disposition) {
 			outcome, why := readAnswer(d.State)
 			c.outcome = outcome
 			c.hasTimedOut = why == "released" || why == "no-route" || why == "no-receiver"
+			c.isRefused = outcome == wire.Released && why == ""
 			if why == "echo" {
 				t.net.bounces = append(t.net.bounces, c.span)
 			}
