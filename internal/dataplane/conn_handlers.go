@@ -125,6 +125,8 @@ func (c *conn) Flow(l *engine.Link) {
 		x.publishCredit()
 	case announcer:
 		signal(x)
+	case *callerWatch:
+		x.handleFlow(l)
 	case *sendQueue:
 		if x.refused.Load() && l.Credit() > 0 {
 			x.refused.Store(false)
@@ -140,7 +142,11 @@ func (c *conn) Flow(l *engine.Link) {
 func (c *conn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 	l, ok := d.Link().Context.(*inboundLink)
 	if !ok {
-		d.Link().Context.(*memberConn).handleTransfer(payload, last)
+		if member, ok := d.Link().Context.(*memberConn); ok {
+			member.handleTransfer(payload, last)
+		} else {
+			d.Link().Detach(&engine.LinkError{Condition: wire.CondNotAllowed, Text: "a watch carries no messages"})
+		}
 		return
 	}
 	if c.memory.throttled {

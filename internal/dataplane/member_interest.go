@@ -166,7 +166,7 @@ func (c *conn) announce(l *engine.Link, wake announcer) {
 		if hasCredit && unsent == nil {
 			x.with(func(*interestSet) {
 				if feed.NoteApplied() { // A member gives credit when it has applied an announcement.
-					c.node.clock.schedule(c.node.replyQueues.resumeRequests)
+					c.node.replyQueues.scheduleResume()
 				}
 				unsent = feed.NextNumbered()
 			})

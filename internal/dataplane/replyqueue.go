@@ -23,16 +23,18 @@ import (
 //	replyqueue_head.go     the request gets the queue's name, and a source gives it the caller's back
 //	replyqueue_alias.go    a reply that is sent to the queue's name at a router goes straight to the caller
 //	replyqueue_set.go      the queue ends when its caller has gone
-//	replyqueue_watch.go    an earlier router says when that is
+//	replyqueue_watch.go    an earlier router learns the name, and says when the caller has gone
 
 // replyQueue is one caller's temporary queue at a broker. It owns the link from that queue. The lock of the
 // broker's connection guards it.
 type replyQueue struct {
-	caller  string // the reply address; it never changes
-	conn    *conn  // never changes
+	caller  string       // the reply address; it never changes
+	conn    *conn        // never changes
+	watch   *callerWatch // never changes
 	link    *inboundLink
 	name    string // its address at the broker; empty until the broker has answered
-	alias   uint64 // the number of its alias until all members know that, and then 0
+	alias   uint64 // the number of its alias
+	isKnown bool   // the other routers know that alias, or have been awaited for long enough
 	askedAt int64
 	usedAt  int64 // when a request last named it
 }
@@ -106,12 +108,12 @@ func (q *sendQueue) askForWaitingCallers() {
 	}
 }
 
-// isReady reports whether a reply to the queue's name would reach the caller, at the broker and at each member.
+// isReady reports whether a reply to the queue's name would reach the caller, at the broker and at each router.
 func (x *replyQueue) isReady() bool {
-	if x.alias != 0 && x.conn.node.replyQueues.aliases.hasSpread(x.alias, x.askedAt) {
-		x.alias = 0
+	if x.name != "" && !x.isKnown {
+		x.isKnown = x.conn.node.replyQueues.isNameKnown(x.alias, x.watch, x.askedAt)
 	}
-	return x.name != "" && x.alias == 0
+	return x.isKnown
 }
 
 // askForReplyQueue attaches the link of a new queue. It returns nil if the caller is to have none.
@@ -123,6 +125,7 @@ func (q *sendQueue) askForReplyQueue(cp *Copy, caller string) *replyQueue {
 		return nil
 	}
 	x := &replyQueue{caller: strings.Clone(caller), conn: c, askedAt: c.clock(), usedAt: c.clock()}
+	x.watch = n.newCallerWatch(x.caller)
 	x.link = &inboundLink{conn: c, kind: replyQueueLink, owner: x, target: x.caller, hasTarget: true, hasStore: true}
 	kind := capTemporaryQueue
 	if cp.delivery.repliesToTopic() && q.peer.product != product.RabbitMQ {
@@ -196,6 +199,7 @@ func (x *replyQueue) handleAttached(l *engine.Link) {
 	}
 	x.name = name
 	x.alias = alias
+	x.watch.start(name)
 	x.link.scheduleCredit()
 	c.dialled.replyRefusal = replyQueueRefusal{}
 	c.dialled.recovery.attachDue = true
@@ -206,6 +210,7 @@ func (x *replyQueue) handleDetached(err error) {
 	c := x.conn
 	delete(c.replies.broker.byCaller, x.caller)
 	c.node.replyQueues.remove(x)
+	x.watch.stop()
 	c.dialled.recovery.attachDue = true
 	switch {
 	case x.name != "":

@@ -13,8 +13,8 @@ import (
 )
 
 // A service may read its queue at the broker, and send everything through a router. So the name of a reply queue
-// is an alias of its caller's address, at every member. It is replaced before anything else looks at it, so it
-// needs no route and no permission, and no wildcard copies the reply.
+// is an alias of its caller's address, at each router that the request has passed, and at their members. It is replaced
+// before anything else looks at it, so it needs no route and no permission, and no wildcard copies the reply.
 //
 // An alias outlasts its queue. A late reply then still reaches its caller, or is refused at once if that has left.
 
@@ -103,10 +103,10 @@ func (x *replyAliases) delete(name any) {
 	}
 }
 
-// hasSpread reports whether all members know an alias. A member that is slow to answer is not awaited for long.
-func (x *replyAliases) hasSpread(change uint64, since int64) (has bool) {
+// hasSpread reports whether all members know an alias. Outside a cluster, its number is 0.
+func (x *replyAliases) hasSpread(change uint64) (has bool) {
 	x.node.cluster.local.with(func(s *interestSet) { has = s.HasSpread(change) })
-	return has || now()-since >= int64(maxCatchUp)
+	return has || change == 0
 }
 
 // retire notes that the queue of an alias has ended.

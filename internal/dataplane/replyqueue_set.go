@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -24,10 +25,12 @@ import (
 type replyQueueSet struct {
 	node    *Node
 	aliases replyAliases
-	watches callerWatches
+	watches watchedCallers
 
-	mu  sync.Mutex // guards all; a leaf lock
-	all map[*replyQueue]struct{}
+	isResumeDue atomic.Bool // see scheduleResume
+
+	mu  sync.Mutex                         // guards all; a leaf lock
+	all map[*conn]map[*replyQueue]struct{} // has no empty set
 }
 
 // replyAwaiter is a Scheme whose requests have reply addresses of their own, of the form $reply/<node id>/<adapter>/….
@@ -39,20 +42,26 @@ type replyAwaiter interface {
 func (x *replyQueueSet) init(n *Node) {
 	x.node = n
 	x.aliases.node = n
-	x.all = map[*replyQueue]struct{}{}
-	x.watches.init(n)
+	x.all = map[*conn]map[*replyQueue]struct{}{}
+	x.watches.init()
 }
 
 func (x *replyQueueSet) add(q *replyQueue) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.all[q] = struct{}{}
+	if x.all[q.conn] == nil {
+		x.all[q.conn] = map[*replyQueue]struct{}{}
+	}
+	x.all[q.conn][q] = struct{}{}
 }
 
 func (x *replyQueueSet) remove(q *replyQueue) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	delete(x.all, q)
+	delete(x.all[q.conn], q)
+	if len(x.all[q.conn]) == 0 {
+		delete(x.all, q.conn)
+	}
 }
 
 // byConn returns all queues by their connections.
@@ -60,8 +69,8 @@ func (x *replyQueueSet) byConn() map[*conn][]*replyQueue {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	queues := map[*conn][]*replyQueue{}
-	for q := range x.all {
-		queues[q.conn] = append(queues[q.conn], q)
+	for c, set := range x.all {
+		queues[c] = slices.Collect(maps.Keys(set))
 	}
 	return queues
 }
@@ -77,12 +86,17 @@ func (x *replyQueueSet) mayHaveCaller(address string) bool {
 
 func isAdaptersReplyAddress(address string) bool { return strings.Count(address, "/") > 2 }
 
+// isNameKnown reports whether the members and the earlier routers know an alias. A slow one is not awaited for long.
+func (x *replyQueueSet) isNameKnown(alias uint64, w *callerWatch, since int64) bool {
+	return (w.isAnswered() && x.aliases.hasSpread(alias)) || now()-since >= int64(maxCatchUp)
+}
+
 // hasCallerGone reports whether an address is known to have ended. Only the node's clock calls it.
-func (x *replyQueueSet) hasCallerGone(address string) bool {
+func (x *replyQueueSet) hasCallerGone(address string, w *callerWatch) bool {
 	n := x.node
 	switch {
-	case !n.isOwnReplyAddress(address):
-		return x.watches.hasGone(address)
+	case w != nil:
+		return w.check()
 	case !isAdaptersReplyAddress(address):
 		return n.dynamic.find(address) == nil
 	}
@@ -97,7 +111,7 @@ func (x *replyQueueSet) tick(at int64) {
 	for c, queues := range x.byConn() {
 		hasGone := make([]bool, len(queues))
 		for i, q := range queues {
-			hasGone[i] = x.hasCallerGone(q.caller)
+			hasGone[i] = x.hasCallerGone(q.caller, q.watch)
 		}
 		c.lock()
 		for i, q := range queues {
@@ -115,21 +129,33 @@ const replyQueueTimeout = 20 * time.Second
 
 // check ends the queue if that is due. The caller holds the lock.
 func (q *replyQueue) check(at int64, hasCallerGone bool) {
-	isForgotten := at-q.usedAt >= int64(pathLife) && !q.conn.node.isOwnReplyAddress(q.caller)
+	isForgotten := at-q.usedAt >= int64(pathLife) && q.watch != nil
 	switch l := q.link.link; {
 	case l == nil:
 	case hasCallerGone, isForgotten:
 		l.Detach(nil)
 	case q.name == "" && at-q.askedAt >= int64(replyQueueTimeout):
 		l.Detach(&engine.LinkError{Condition: wire.CondDetachForced, Text: "the attach was not answered in time"})
-	case q.alias != 0:
-		q.conn.dialled.recovery.attachDue = true // A member may have been awaited for long enough.
+	case !q.isKnown && q.isReady():
+		q.conn.dialled.recovery.attachDue = true // A router may have been awaited for long enough.
 	}
 }
 
-// resumeRequests sends the requests that have waited for the members to learn an alias. The caller holds no lock.
+// scheduleResume has the clock call resumeRequests soon, once for all the calls until then.
+func (x *replyQueueSet) scheduleResume() {
+	if !x.isResumeDue.Swap(true) {
+		x.node.clock.schedule(x.resumeRequests)
+	}
+}
+
+// resumeRequests sends the requests that have waited for other routers to learn an alias, here and at later routers.
 func (x *replyQueueSet) resumeRequests() {
-	for c := range x.byConn() {
+	x.isResumeDue.Store(false)
+	x.watches.answer()
+	x.mu.Lock()
+	conns := slices.Collect(maps.Keys(x.all))
+	x.mu.Unlock()
+	for _, c := range conns {
 		c.transport.Do(func() { c.dialled.recovery.attachDue = true })
 	}
 }

@@ -110,6 +110,25 @@ func TestAReplyReturnsThroughABroker(t *testing.T) {
 	}
 }
 
+func TestAServiceMayReplyAtEachRouterThatItsRequestHasPassed(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		b := startReplyBroker(t, replyBrokerScript{})
+		hub := start(t, dataplane.Options{}, "SVC --> "+b.url+"/svc")
+		region := start(t, dataplane.Options{}, "SVC --> "+hub.hop, "0000* --> null")
+		site := startCluster(t, 2, dataplane.Options{})
+		pass(time.Second)
+		site[0].addRoute("SVC", region.hop)
+		caller := site[0].recv("", asDynamic).accepts()
+		s := site[0].send("")
+		s.wantAcceptedAtOnce(s.put(requestFrom(caller.source.Address, 1), false))
+		queue := b.consume("svc")[0].Properties.ReplyTo
+		for i, r := range []*router{site[0], site[1], region, hub} {
+			r.send("").mustSend(withNumber(queue, i), "accepted")
+		}
+		caller.wantReplies(4)
+	})
+}
+
 func TestAReplyQueueLastsAsLongAsItsCaller(t *testing.T) {
 	throughABroker(t, dataplane.Options{}, func(t *testing.T, b *replyBroker, callers, services *router) {
 		stays, leaves, s := callers.recv("", asDynamic), callers.recv("", asDynamic), callers.send("")

@@ -13,74 +13,89 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// A router that keeps a reply queue for a caller at an earlier router must learn when that caller leaves. So it
-// attaches a watch at the router to which it sends the replies: a sender to the caller's address, which gets no
-// credit. That router ends the watch when the caller has gone, and has a watch of its own if the caller is further back.
+// If the caller of a reply queue is at an earlier router, that router must learn the queue's name, since the service
+// may reply there. And the queue's router must learn when the caller leaves. So it attaches a watch at the router to
+// which it sends the replies. That is a sender from the queue's name to the caller's address, and it sends nothing.
 //
 //	caller ──▶ A ──▶ B ──▶ C ──▶ broker
 //	           A ◀── B ◀── C               the watches
+//
+// The earlier router has a watch of its own if the caller is further back. It gives credit when the name is known
+// all the way, and ends the watch when the caller has gone.
 
 // capWatchesCaller is the link capability that makes a sender a watch.
 const capWatchesCaller = wire.Symbol("fingerpost:watches-caller")
 
-// callerWatches has both ends of the watches.
-type callerWatches struct {
-	node *Node
-	own  map[string]*callerWatch // by address; the node's clock owns it
-
-	mu     sync.Mutex // guards others; a leaf lock
-	others map[*watchedCaller]struct{}
-}
-
-// callerWatch is the Context of a watch that this node has attached.
+// callerWatch is the Context of a watch that this node attaches. It is nil for a caller at this node.
 type callerWatch struct {
-	hasGone atomic.Bool  // the other router has said so
-	endedAt atomic.Int64 // when the link ended, or 0
+	node    *Node
+	address string
+
+	hasCredit atomic.Bool
+	hasGone   atomic.Bool  // the other router has said so
+	endedAt   atomic.Int64 // when the link ended, or 0
 
 	// The node's clock owns these.
-	conn     *conn
-	link     *engine.Link
-	isNeeded bool // hasGone was called since the last tick
-}
-
-// watchedCaller is the Context of a watch that another router has attached. It never changes.
-type watchedCaller struct {
-	conn    *conn
-	link    *engine.Link
-	address string
+	name      string // the queue's; empty before the start
+	conn      *conn
+	link      *engine.Link
+	isStopped bool
 }
 
 // watchAgainAfter is the pause before a watch that was refused, or lost with its connection, is attached again.
 const watchAgainAfter = 5 * time.Second
 
-func (x *callerWatches) init(n *Node) {
-	x.node = n
-	x.own = map[string]*callerWatch{}
-	x.others = map[*watchedCaller]struct{}{}
+// newCallerWatch returns a watch that has yet to be started, or nil if the address is one of this node.
+func (n *Node) newCallerWatch(address string) *callerWatch {
+	if n.isOwnReplyAddress(address) {
+		return nil
+	}
+	return &callerWatch{node: n, address: address}
 }
 
-// hasGone reports whether the caller at another router is known to have left. It keeps a watch for as long as it
-// is called at each tick.
-func (x *callerWatches) hasGone(address string) bool {
-	w := x.own[address]
-	if w == nil || w.isToBeReplaced() {
-		w = x.attach(address)
-		x.own[address] = w
+// start attaches the watch soon. It may be called under a connection's lock, and so may stop.
+func (w *callerWatch) start(name string) {
+	if w == nil {
+		return
 	}
-	w.isNeeded = true
+	w.node.clock.schedule(func() {
+		w.name = name
+		w.attach()
+	})
+}
+
+func (w *callerWatch) stop() {
+	if w == nil {
+		return
+	}
+	w.node.clock.schedule(func() {
+		w.isStopped = true
+		if w.link != nil {
+			w.conn.transport.Do(func() { w.link.Detach(nil) })
+		}
+	})
+}
+
+// isAnswered reports whether the earlier routers know the queue's name, or cannot be told.
+func (w *callerWatch) isAnswered() bool {
+	return w == nil || w.hasCredit.Load() || w.endedAt.Load() != 0
+}
+
+// check reports whether the caller is known to have left, and replaces a lost link. The node's clock calls it.
+func (w *callerWatch) check() (hasGone bool) {
+	endedAt := w.endedAt.Load()
+	if endedAt != 0 && !w.hasGone.Load() && !w.isStopped && now()-endedAt >= int64(watchAgainAfter) {
+		w.attach()
+	}
 	return w.hasGone.Load()
 }
 
-func (w *callerWatch) isToBeReplaced() bool {
-	endedAt := w.endedAt.Load()
-	return endedAt != 0 && !w.hasGone.Load() && now()-endedAt >= int64(watchAgainAfter)
-}
-
-// attach returns a new watch, which has ended already if no connection leads toward the caller.
-func (x *callerWatches) attach(address string) *callerWatch {
-	n := x.node
-	w := &callerWatch{}
-	if r := n.replies.linkTo(address); r != nil {
+// attach ends the watch at once if no connection leads toward the caller.
+func (w *callerWatch) attach() {
+	n := w.node
+	w.link = nil
+	w.endedAt.Store(0)
+	if r := n.replies.linkTo(w.address); r != nil {
 		w.conn = r.conn
 		w.conn.transport.Do(func() {
 			if r.link == nil {
@@ -88,27 +103,59 @@ func (x *callerWatches) attach(address string) *callerWatch {
 			}
 			w.link, _ = r.link.Session().Attach(engine.AttachOptions{
 				Name: fmt.Sprintf("%s/watch/%d", n.name, n.nextID.Add(1)), Role: engine.RoleSender,
-				Source: wire.SendersSource("", false), Target: &wire.Target{Address: address, HasAddress: true},
+				Source: wire.SendersSource(w.name, true), Target: &wire.Target{Address: w.address, HasAddress: true},
 				Desired: []wire.Symbol{capWatchesCaller}, Context: w,
 			})
 		})
 	}
 	if w.link == nil {
-		w.endedAt.Store(now())
+		w.handleDetached(nil)
 	}
-	return w
+}
+
+func (w *callerWatch) handleFlow(l *engine.Link) {
+	if l.Credit() > 0 && !w.hasCredit.Swap(true) {
+		w.node.replyQueues.scheduleResume()
+	}
 }
 
 func (w *callerWatch) handleDetached(err error) {
 	e, ok := errors.AsType[*engine.LinkError](err)
 	w.hasGone.Store(ok && e.Condition == wire.CondResourceDeleted)
 	w.endedAt.Store(now())
+	if !w.hasCredit.Load() {
+		w.node.replyQueues.scheduleResume()
+	}
+}
+
+// watchedCallers has the watches that other routers have attached.
+type watchedCallers struct {
+	mu         sync.Mutex // guards the maps; a leaf lock
+	all        map[*watchedCaller]struct{}
+	unanswered map[*watchedCaller]struct{} // those that have no credit yet
+}
+
+// watchedCaller is the Context of a watch that another router has attached. It never changes.
+type watchedCaller struct {
+	conn    *conn
+	link    *engine.Link
+	address string
+	name    string       // the alias that the watch has added, or ""
+	alias   uint64       // its number
+	next    *callerWatch // toward the caller
+	beganAt int64
+}
+
+func (x *watchedCallers) init() {
+	x.all = map[*watchedCaller]struct{}{}
+	x.unanswered = map[*watchedCaller]struct{}{}
 }
 
 // isWatch reports whether a link that the other end attaches is a watch.
 func (c *conn) isWatch(l *engine.Link) bool {
 	a := l.Remote()
-	if !c.claimsRouter() || l.IsSender() || a.Target == nil || !slices.Contains(a.DesiredCapabilities, capWatchesCaller) {
+	isComplete := a.Source != nil && a.Target != nil
+	if !c.claimsRouter() || l.IsSender() || !isComplete || !slices.Contains(a.DesiredCapabilities, capWatchesCaller) {
 		return false
 	}
 	_, ok := replyNode(bytesOf(a.Target.Address))
@@ -116,41 +163,74 @@ func (c *conn) isWatch(l *engine.Link) bool {
 }
 
 // accept answers the attach of a watch. The caller holds the lock of c.
-func (x *callerWatches) accept(c *conn, l *engine.Link) {
-	w := &watchedCaller{c, l, l.Remote().Target.Address}
+func (x *watchedCallers) accept(c *conn, l *engine.Link) {
+	n := c.node
+	name := l.Remote().Source.Address
+	w := &watchedCaller{conn: c, link: l, address: l.Remote().Target.Address, beganAt: c.clock()}
+	w.next = n.newCallerWatch(w.address)
+	switch {
+	case c.dialled == nil: // The node has not chosen that router, so it takes no name from it.
+		name = ""
+	case c.dialled.member == nil: // A member announces its aliases.
+		if alias, err := n.replyQueues.aliases.add(c, name, w.address); err == nil {
+			w.name = name
+			w.alias = alias
+		} else if caller, _ := n.replyQueues.aliases.resolve(name); caller != w.address {
+			name = ""
+		}
+	}
+	w.next.start(name)
 	l.Context = w
 	l.Accept(l.Remote().Source, l.Remote().Target, 0, engine.AttachOptions{})
 	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.others[w] = struct{}{}
-}
-
-func (x *callerWatches) forget(w *watchedCaller) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	delete(x.others, w)
-}
-
-// tick ends the watches of other routers whose callers have gone, and its own that nobody needs.
-func (x *callerWatches) tick() {
-	x.mu.Lock()
-	others := slices.Collect(maps.Keys(x.others))
+	x.all[w] = struct{}{}
+	x.unanswered[w] = struct{}{}
 	x.mu.Unlock()
-	for _, w := range others {
-		if x.node.replyQueues.hasCallerGone(w.address) {
+	n.replyQueues.scheduleResume()
+}
+
+func (x *watchedCallers) forget(w *watchedCaller) {
+	w.next.stop()
+	if w.name != "" {
+		w.conn.node.replyQueues.aliases.retire(w.name)
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	delete(x.all, w)
+	delete(x.unanswered, w)
+}
+
+func (x *watchedCallers) list(watches map[*watchedCaller]struct{}) []*watchedCaller {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return slices.Collect(maps.Keys(watches))
+}
+
+// answer gives credit to the watches whose names have become known. The node's clock calls it.
+func (x *watchedCallers) answer() {
+	for _, w := range x.list(x.unanswered) {
+		if !w.conn.node.replyQueues.isNameKnown(w.alias, w.next, w.beganAt) {
+			continue
+		}
+		w.conn.transport.Do(func() {
+			if !w.link.Gone() {
+				w.link.Grant(1)
+			}
+		})
+		x.mu.Lock()
+		delete(x.unanswered, w)
+		x.mu.Unlock()
+	}
+}
+
+// tick ends the watches whose callers have gone.
+func (x *watchedCallers) tick() {
+	x.answer()
+	for _, w := range x.list(x.all) {
+		if w.conn.node.replyQueues.hasCallerGone(w.address, w.next) {
 			w.conn.transport.Do(func() {
 				w.link.Detach(&engine.LinkError{Condition: wire.CondResourceDeleted, Text: "the caller has left"})
 			})
-		}
-	}
-	for address, w := range x.own {
-		if w.isNeeded {
-			w.isNeeded = false
-			continue
-		}
-		delete(x.own, address)
-		if w.link != nil {
-			w.conn.transport.Do(func() { w.link.Detach(nil) })
 		}
 	}
 }
