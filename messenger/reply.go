@@ -87,7 +87,7 @@ func (ep *endpoint) anonymousDestination() destination {
 	return destination{hop: hop, endpoint: ep.key, text: ep.text, retry: -1}
 }
 
-func dynamicSource() *wire.Source { return wire.TemporarySource("temporary-queue") }
+func dynamicSource() *wire.Source { return wire.TemporarySource() }
 
 // replyAddress returns the address that replaces "~" on this connection, and asks the peer for it
 // on first use. It is empty until the peer answers, and the send queues are pumped again then. The

@@ -58,6 +58,8 @@ func (c *conn) handleAttachReply(l *engine.Link) {
 		x.sendWaiting()
 	case *inboundLink:
 		x.owner.handleAttached(l)
+	case *replyTopic:
+		x.handleAttached(l)
 	case *kindAnswer:
 		l.Detach(nil)
 	case gapReport:
@@ -92,6 +94,8 @@ func (c *conn) Detached(l *engine.Link, err error) {
 			c.dialled.noteAssumedQueue(x)
 		}
 		c.dialled.recovery.attachDue = true
+	case *replyTopic:
+		x.handleDetached(err)
 	case *callerWatch:
 		x.handleDetached(err)
 	case *watchedCaller:

@@ -20,6 +20,7 @@ import (
 //	caller ◀───────────────────────── A ◀── the link from tmp-7 ◀── broker ◀── service
 //
 //	replyqueue.go          a request waits for its queue, whose link brings the replies
+//	replyqueue_topic.go    for a JMS caller with a temporary topic, it is a topic too
 //	replyqueue_head.go     the request gets the queue's name, and a source gives it the caller's back
 //	replyqueue_alias.go    a reply that is sent to the queue's name at a router goes straight to the caller
 //	replyqueue_set.go      the queue ends when its caller has gone
@@ -28,15 +29,17 @@ import (
 // replyQueue is one caller's temporary queue at a broker. It owns the link from that queue. The lock of the
 // broker's connection guards it.
 type replyQueue struct {
-	caller  string       // the reply address; it never changes
-	conn    *conn        // never changes
-	watch   *callerWatch // never changes
-	link    *inboundLink
-	name    string // its address at the broker; empty until the broker has answered
-	alias   uint64 // the number of its alias
-	isKnown bool   // the other routers know that alias, or have been awaited for long enough
-	askedAt int64
-	usedAt  int64 // when a request last named it
+	caller   string       // the reply address; it never changes
+	conn     *conn        // never changes
+	watch    *callerWatch // never changes
+	link     *inboundLink
+	topic    *replyTopic // nil unless the caller has a temporary topic
+	hasEnded bool
+	name     string // its address at the broker; empty until the broker has answered
+	alias    uint64 // the number of its alias
+	isKnown  bool   // the other routers know that alias, or have been awaited for long enough
+	askedAt  int64
+	usedAt   int64 // when a request last named it
 }
 
 // brokerReplies has the reply queues of one connection to a broker.
@@ -127,28 +130,47 @@ func (q *sendQueue) askForReplyQueue(cp *Copy, caller string) *replyQueue {
 	x := &replyQueue{caller: strings.Clone(caller), conn: c, askedAt: c.clock(), usedAt: c.clock()}
 	x.watch = n.newCallerWatch(x.caller)
 	x.link = &inboundLink{conn: c, kind: replyQueueLink, owner: x, target: x.caller, hasTarget: true, hasStore: true}
-	kind := capTemporaryQueue
-	if cp.delivery.repliesToTopic() && q.peer.product != product.RabbitMQ {
-		kind = capTemporaryTopic
-	}
 	s, err := c.replies.broker.sessionFor(q)
-	if err == nil {
-		x.link.link, err = s.Attach(engine.AttachOptions{
-			Name: fmt.Sprintf("%s/reply-queue/%d", n.name, n.nextID.Add(1)), Role: engine.RoleReceiver,
-			Source: wire.TemporarySource(kind), Target: &wire.Target{},
-			SenderMode: engine.SenderUnsettled, ReceiverMode: engine.ReceiverFirst, Context: x.link,
-		})
+	switch {
+	case err != nil:
+	case cp.delivery.repliesToTopic() && q.peer.product != product.RabbitMQ:
+		err = x.askForTopic(s)
+	default:
+		err = x.attach(s, wire.TemporarySource())
 	}
 	if err != nil {
 		q.peer.noteReplyRefusal(err)
 		return nil
 	}
-	x.link.joinSession()
-	c.links++
-	n.stats.count.by.links[x.link.class()].Add(1)
 	c.replies.broker.byCaller[x.caller] = x
 	n.replyQueues.add(x)
 	return x
+}
+
+// attach attaches the link that brings the replies.
+func (x *replyQueue) attach(s *engine.Session, source *wire.Source) (err error) {
+	n := x.conn.node
+	x.link.link, err = s.Attach(engine.AttachOptions{
+		Name: fmt.Sprintf("%s/reply-queue/%d", n.name, n.nextID.Add(1)), Role: engine.RoleReceiver,
+		Source: source, Target: &wire.Target{},
+		SenderMode: engine.SenderUnsettled, ReceiverMode: engine.ReceiverFirst, Context: x.link,
+	})
+	if err != nil {
+		return err
+	}
+	x.link.joinSession()
+	x.conn.links++
+	n.stats.count.by.links[x.link.class()].Add(1)
+	return nil
+}
+
+// end detaches the queue's links.
+func (x *replyQueue) end(why *engine.LinkError) {
+	if x.link.link != nil {
+		x.link.link.Detach(why)
+	} else {
+		x.topic.link.Detach(why)
+	}
 }
 
 // sessionFor returns a session with a free handle. A new session has the limit of q's, which has begun.
@@ -208,6 +230,10 @@ func (x *replyQueue) handleAttached(l *engine.Link) {
 // handleDetached forgets the queue, which the broker deletes with its link. The caller's next request gets a new one.
 func (x *replyQueue) handleDetached(err error) {
 	c := x.conn
+	x.hasEnded = true
+	if x.topic != nil && !x.topic.link.Session().Ended() {
+		x.topic.link.Detach(nil)
+	}
 	delete(c.replies.broker.byCaller, x.caller)
 	c.node.replyQueues.remove(x)
 	x.watch.stop()

@@ -16,6 +16,9 @@ import (
 // is an alias of its caller's address, at each router that the request has passed, and at their members. It is replaced
 // before anything else looks at it, so it needs no route and no permission, and no wildcard copies the reply.
 //
+// Other members have no way to a caller at an earlier router. For them the name stands for $reply/<node id>/<name>,
+// which leads to the member that has.
+//
 // An alias outlasts its queue. A late reply then still reaches its caller, or is refused at once if that has left.
 
 // maxRetiredAliases bounds the aliases whose queues have ended. Each is kept for at most pathLife.
@@ -46,6 +49,12 @@ func (x *replyAliases) resolve(address string) (_ string, isAlias bool) {
 	if a, ok := x.byName.Load(address); ok {
 		return a.(replyAlias).caller, true
 	}
+	if x.node.isOwnReplyAddress(address) {
+		name := address[len(replyPrefix)+nodeIDLen+1:]
+		if a, ok := x.byName.Load(name); ok && a.(replyAlias).member == "" {
+			return a.(replyAlias).caller, true
+		}
+	}
 	return address, false
 }
 
@@ -68,7 +77,11 @@ func (x *replyAliases) add(c *conn, name, caller string) (change uint64, err err
 	case x.isInUse(name) || !x.store(name, replyAlias{caller: caller}):
 		return 0, fmt.Errorf("the address %.100q is in use at this router", name)
 	}
-	x.node.cluster.local.with(func(s *interestSet) { change = s.SetAlias(name, caller) })
+	announced := caller
+	if !x.node.isOwnReplyAddress(caller) {
+		announced = replyPrefix + x.node.id + "/" + name
+	}
+	x.node.cluster.local.with(func(s *interestSet) { change = s.SetAlias(name, announced) })
 	return change, nil
 }
 

@@ -130,12 +130,12 @@ const replyQueueTimeout = 20 * time.Second
 // check ends the queue if that is due. The caller holds the lock.
 func (q *replyQueue) check(at int64, hasCallerGone bool) {
 	isForgotten := at-q.usedAt >= int64(pathLife) && q.watch != nil
-	switch l := q.link.link; {
-	case l == nil:
+	switch {
+	case q.hasEnded:
 	case hasCallerGone, isForgotten:
-		l.Detach(nil)
+		q.end(nil)
 	case q.name == "" && at-q.askedAt >= int64(replyQueueTimeout):
-		l.Detach(&engine.LinkError{Condition: wire.CondDetachForced, Text: "the attach was not answered in time"})
+		q.end(&engine.LinkError{Condition: wire.CondDetachForced, Text: "the attach was not answered in time"})
 	case !q.isKnown && q.isReady():
 		q.conn.dialled.recovery.attachDue = true // A router may have been awaited for long enough.
 	}

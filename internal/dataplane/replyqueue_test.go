@@ -36,6 +36,11 @@ var brokerSites = map[string]func(t *testing.T, o dataplane.Options) (callers, h
 		pass(time.Second)
 		return c[0], c[0], c[2]
 	},
+	"a site before three members": func(t *testing.T, o dataplane.Options) (_, _, _ *router) {
+		c := startCluster(t, 3, o)
+		pass(time.Second)
+		return start(t, o, "SVC --> "+c[0].hop), c[0], c[2]
+	},
 }
 
 // throughABroker runs a test for each place of a caller, with SVC led to the queue svc of a broker.
@@ -93,7 +98,8 @@ func TestAReplyReturnsThroughABroker(t *testing.T) {
 						sent := requestFrom(address, size)
 						s.mustSend(sent, "accepted")
 						got := answer(i)
-						if way != "behind a source" {
+						hasWayBack := services == callers || len(rowsOf(services, "$reply/"+callers.node.ID()+"/*")) > 0
+						if way != "behind a source" || !hasWayBack {
 							got.Properties.ReplyTo = address
 						}
 						if !reflect.DeepEqual(got.Properties, sent.Properties) || sum(got) != sum(sent) {

@@ -106,10 +106,9 @@ func SendersSource(address string, hasAddress bool) *Source {
 	return &Source{Address: address, HasAddress: hasAddress, Outcomes: outcomes}
 }
 
-// TemporarySource returns the request for a temporary queue or topic, in the form that RabbitMQ insists on.
-// capability says which of the two.
-func TemporarySource(capability Symbol) *Source {
-	return &Source{Dynamic: true, ExpiryPolicy: ExpireLinkDetach, Capabilities: []Symbol{capability}}
+// TemporarySource returns the request for a temporary queue, in the form that RabbitMQ insists on.
+func TemporarySource() *Source {
+	return &Source{Dynamic: true, ExpiryPolicy: ExpireLinkDetach, Capabilities: []Symbol{"temporary-queue"}}
 }
 
 // Target is where a link puts messages (AMQP 1.0 part 3, 3.5.4).
