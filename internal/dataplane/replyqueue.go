@@ -39,6 +39,7 @@ type replyQueue struct {
 	alias    uint64 // the number of its alias
 	isKnown  bool   // the other routers know that alias, or have been awaited for long enough
 	askedAt  int64
+	namedAt  int64 // when the broker answered
 	usedAt   int64 // when a request last named it
 }
 
@@ -114,7 +115,7 @@ func (q *sendQueue) askForWaitingCallers() {
 // isReady reports whether a reply to the queue's name would reach the caller, at the broker and at each router.
 func (x *replyQueue) isReady() bool {
 	if x.name != "" && !x.isKnown {
-		x.isKnown = x.conn.node.replyQueues.isNameKnown(x.alias, x.watch, x.askedAt)
+		x.isKnown = x.conn.node.replyQueues.isNameKnown(x.alias, x.watch, x.namedAt)
 	}
 	return x.isKnown
 }
@@ -221,6 +222,7 @@ func (x *replyQueue) handleAttached(l *engine.Link) {
 	}
 	x.name = name
 	x.alias = alias
+	x.namedAt = now()
 	x.watch.start(name)
 	x.link.scheduleCredit()
 	c.dialled.replyRefusal = replyQueueRefusal{}

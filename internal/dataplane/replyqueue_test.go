@@ -10,6 +10,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/memnet"
 )
 
 func requestFrom(caller string, size int) *wire.Message {
@@ -132,6 +133,25 @@ func TestAServiceMayReplyAtEachRouterThatItsRequestHasPassed(t *testing.T) {
 			r.send("").mustSend(withNumber(queue, i), "accepted")
 		}
 		caller.wantReplies(4)
+	})
+}
+
+func TestARequestAwaitsItsCallersRouterAlsoAfterASlowBroker(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		b := startReplyBroker(t, replyBrokerScript{isSlow: true})
+		hub := start(t, dataplane.Options{}, "SVC --> "+b.url+"/svc")
+		site := start(t, dataplane.Options{}, "SVC --> "+hub.hop)
+		s := site.send("")
+		sent := s.put(requestFrom(site.recv("", asDynamic).source.Address, 1), false)
+		pass(3 * time.Second)
+		resume := networkOf(t).(*memnet.Network).Freeze(strings.TrimPrefix(hub.url, "amqp://"))
+		b.grantAll()
+		pass(time.Second)
+		if len(b.consume("svc")) > 0 {
+			t.Error("the request has gone before the site knew the queue's name")
+		}
+		resume()
+		s.wantAccepted(sent)
 	})
 }
 
