@@ -342,11 +342,13 @@ func (c *Copy) needsAllLegs() bool {
 }
 
 // canDoWithout reports whether another required copy stands for one whose subscribers have left. In a
-// fan-out, that must be a copy for other receivers of the same name.
+// fan-out, that must be a copy for other receivers of the same name. A source's job needs a taker, and a router
+// may accept it although its subscribers decline it.
 func (d *delivery) canDoWithout(c *Copy) bool {
 	for i := range d.copies {
 		other := &d.copies[i]
-		if other != c && other.counts() && (!c.needsAllLegs() || other.plannedTarget().standsFor(c.plannedTarget())) {
+		isTaker := other != c && other.counts() && !(d.isPulled() && other.leadsToRouter())
+		if isTaker && (!c.needsAllLegs() || other.plannedTarget().standsFor(c.plannedTarget())) {
 			return true
 		}
 	}
