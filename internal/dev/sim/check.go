@@ -277,6 +277,8 @@ func (w *world) mayBeOvertaken(x *arrival) bool {
 	switch {
 	case x.isLetter(), len(ways) > 1, isRetry, len(x.message.attempts) > 1, w.mayHaveBounced(x.message, f, since), w.mayComeBackLate(x):
 		return true
+	case slices.ContainsFunc(w.net.crossingsOf(x.message), func(c crossing) bool { return c.isRefused }) && w.mayExceedShare(a, since):
+		return true
 	case w.keepsItsPlace(x, f, since):
 		return false
 	case len(w.breaksOn(ways, since)) > 0, (a.pull != nil || a.message.stored) && f.mayFail(), w.mayFailOver(x, f, since), w.mayBeRoutedAgain(x, f, since):
