@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -92,7 +93,7 @@ func TestAPlanIsKeptUntilItsRoutesChange(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			r := start(t, dataplane.Options{}, "A --> route:B")
+			r := start(t, dataplane.Options{RouteWait: time.Millisecond}, "A --> route:B")
 			r.judged()
 			r.taker("H", nil)
 			r.rows(row{"B", "route:H", nil}, row{"F", "null", []routetable.Column{routetable.WithFallback(true)}})

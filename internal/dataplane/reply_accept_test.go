@@ -107,7 +107,7 @@ func TestAnAcceptedReplyWaitsForALateCaller(t *testing.T) {
 					s.wantAcceptedAtOnce(s.put(withNumber(address, i), false))
 					s.close()
 				}
-				pass(40 * time.Minute)
+				pass(31 * time.Minute)
 				receive().accepts().wantReplies(replies)
 				callers.wantRepliesLost(0)
 			})
