@@ -149,6 +149,11 @@ func (q *sendQueue) collect(at int64, over []*Copy) []*Copy {
 	if q.waiting.count > 0 {
 		x.stepEnds = min(x.stepEnds, q.waitEnds(q.waiting.front()))
 	}
+	for i := 1; i < q.waiting.count; i++ { // A copy behind one of a sender with a store has the earlier end.
+		if ends := q.waitEnds(q.waiting.at(i)); ends > at {
+			x.stepEnds = min(x.stepEnds, ends)
+		}
+	}
 	return over
 }
 
