@@ -23,6 +23,8 @@ type neighbours struct {
 	ctx   context.Context
 	stuck *amqp.Session
 	body  []byte
+
+	sources []dataplane.Source
 }
 
 // stuckWays make the messages to a name wait. Each returns the address to flood, or "" if it has a flood of its own.
@@ -49,7 +51,8 @@ var stuckWays = []struct {
 	}},
 	{"source in an outage", func(x *neighbours, name string) string {
 		jobs := slices.Repeat([]*wire.Message{{Data: [][]byte{x.body}}}, min(200, 12*mib/len(x.body)))
-		x.pull(dataplane.Source{Name: name, URL: startQueueBroker(x.t, jobs...).url, To: name})
+		x.sources = append(x.sources, dataplane.Source{Name: name, URL: startQueueBroker(x.t, jobs...).url, To: name})
+		x.check(x.node.SetSources(x.sources))
 		worker := x.attachReceiver(x.stuck, name, &amqp.ReceiverOptions{SourceCapabilities: []string{"queue"}})
 		go func() {
 			for m, err := worker.Receive(x.ctx, nil); err == nil; m, err = worker.Receive(x.ctx, nil) {
