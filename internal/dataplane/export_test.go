@@ -301,3 +301,8 @@ func (n *Node) Recheck() { n.recheckWatched(now()) }
 
 // ResumeSource is routectl source resume. It reports whether the source tries a message again.
 func (n *Node) ResumeSource(name string) bool { return n.sources.resumeHere(name).WasPaused }
+
+// EmptySeconds returns the attribute emptySeconds of the node's only source.
+func (n *Node) EmptySeconds() uint64 {
+	return sourceEntity{set: &n.sources}.List()[0]["emptySeconds"].(uint64)
+}

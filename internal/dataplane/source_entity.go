@@ -41,6 +41,7 @@ func (sourceEntity) Attributes() []string {
 }
 
 func (e sourceEntity) List() (list []admin.Entity) {
+	sinceLastEnded := e.set.sinceLastEnded()
 	for _, s := range e.set.node.Sources() {
 		at := ""
 		if !s.LastErrorAt.IsZero() {
@@ -60,7 +61,7 @@ func (e sourceEntity) List() (list []admin.Entity) {
 			"silentSeconds": uint64(s.Silent.Seconds()), "waitingForName": s.lack.name, "waitingForHop": s.lack.hop,
 			"failure": string(s.lack.failure), "waitingSeconds": uint64(waited.Seconds()), "mayBeRestart": mayBeRestart,
 			"runsAt": strings.Join(s.RunsAt, ","), "findings": admin.FindingsAttribute(s.findings()...),
-			"setAside": uint64(s.SetAside), "setAsideFor": s.SetAsideFor, "stuck": uint64(s.stuck), "emptySeconds": uint64(s.emptyFor.Seconds()),
+			"setAside": uint64(s.SetAside), "setAsideFor": s.SetAsideFor, "stuck": uint64(s.stuck), "emptySeconds": uint64(min(s.emptyFor, sinceLastEnded).Seconds()),
 		})
 	}
 	return list

@@ -108,3 +108,27 @@ func TestAPauseSaysWhyNoDeadLetterTookTheMessage(t *testing.T) {
 		})
 	}
 }
+
+func TestAQueueIsNotEmptyWhileADeletedSourceHoldsItsJobs(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		r, b := start(t, dataplane.Options{}), startQueueBroker(t, numberedTexts("", 1)...)
+		r.recv("WORK", asQueue).credit(10)
+		r.pull(dataplane.Source{URL: b.url, To: "WORK"})
+		pass(time.Second)
+		r.pull(dataplane.Source{URL: b.url, To: "WORK", Prefetch: 5})
+		replacedAt := time.Now()
+		for r.source().Received == 0 {
+			if got := r.node.EmptySeconds(); got > 0 {
+				t.Fatalf("the queue is said to be empty for %d s, before its job has returned", got)
+			}
+			pass(tick)
+		}
+		if time.Since(replacedAt) < 3*time.Second {
+			t.Fatal("the first source has not held its job")
+		}
+		pass(3 * time.Second)
+		if got := r.node.EmptySeconds(); got < 2 {
+			t.Errorf("the queue is said to be empty for %d s, want at least 2", got)
+		}
+	})
+}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/attempts"
@@ -32,6 +33,7 @@ type sourceSet struct {
 	changes atomic.Uint32 // incremented for each source that is started; begins at a random value
 	// running lists every source that has a goroutine, even if retired. It is written under mu.
 	running atomic.Pointer[[]*source]
+	endedAt atomic.Int64 // when a source last left that list
 
 	hasPlacements atomic.Bool                     // placements is not empty
 	claims        atomic.Pointer[interest.Claims] // those of placements; not nil
@@ -280,7 +282,17 @@ func (x *sourceSet) start(config Source) *source {
 func (x *sourceSet) forget(s *source) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	x.endedAt.Store(now())
 	x.running.Store(new(slices.DeleteFunc(slices.Clone(x.all()), func(o *source) bool { return o == s })))
+}
+
+// sinceLastEnded returns how long ago the last deleted source gave its messages back to their broker. It is 0 while
+// one has yet to do so. A queue that such a source has read only seems to be empty.
+func (x *sourceSet) sinceLastEnded() time.Duration {
+	if slices.ContainsFunc(x.all(), (*source).isRetired) {
+		return 0
+	}
+	return time.Duration(now() - x.endedAt.Load())
 }
 
 func (x *sourceSet) all() []*source {
