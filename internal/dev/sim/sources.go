@@ -231,12 +231,29 @@ func (w *world) checkNewReceivers(p *pull) {
 		if last.answer != reject || f.mayFail() || f.remote || len(f.copies)-1 != f.copies[inAll] {
 			continue
 		}
+		if w.awaitsLaterFanOut(m, cmp.Or(p.source.To, m.to)) {
+			continue
+		}
 		for _, r := range w.routes {
 			if r.receiver != "" && r.added.from > last.to && f.requires(r.address) {
 				w.violate(noTrace, "pause", m, "was never offered to %s", r.address)
 			}
 		}
 	}
+}
+
+// awaitsLaterFanOut reports whether a source's message is at a later router that has several routes for its name.
+// The source no longer holds it, and its copies wait there without a limit.
+func (w *world) awaitsLaterFanOut(m *message, name string) bool {
+	return slices.ContainsFunc(w.net.crossingsOf(m), func(c crossing) bool {
+		routes := 0
+		for _, r := range w.routes {
+			if w.hasRoute(c.second, r) && captures(r.pattern, name) != nil {
+				routes++
+			}
+		}
+		return c.to == never && routes > 1
+	})
 }
 
 // checkPrefetch checks that a source fetches only what its receivers can take: their credit, and a
