@@ -35,11 +35,16 @@ func (l *inboundLink) awaitRecall(c *Copy, limit time.Duration) {
 	l.watch()
 }
 
-// keepPlace holds the link's later messages if a copy's receiver has left, while the copy of a default route has no
-// answer. That one may only lead back, and the message is then routed again. The caller holds the lock.
+// keepPlace holds the link's later messages if a copy's receiver has left, while the required copy of a default route
+// has no answer. That one may only lead back, and the message is then routed again. The caller holds the lock.
 func (d *delivery) keepPlace(c *Copy) {
-	if d.counting > 1 && d.plan.hasDefaultHop && c.isOrphaned() {
-		d.link.awaitRecall(c, d.conn.node.restartTime())
+	if d.counting <= 1 || !d.plan.hasDefaultHop || !c.isOrphaned() {
+		return
+	}
+	for i := range d.copies {
+		if other := &d.copies[i]; other.counts() && other.plannedTarget().isDefaultHop {
+			d.link.awaitRecall(c, d.conn.node.restartTime())
+		}
 	}
 }
 
