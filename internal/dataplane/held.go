@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -30,6 +31,8 @@ type heldList struct {
 	resuming   bool   // some messages are being delivered to their outlets
 	watched    bool   // the link is in Node.watched
 	generation uint64 // the table's generation at the latest recheck
+
+	judgedAt time.Time // see timeForWaits
 
 	backlog linkBacklog
 }
@@ -104,7 +107,17 @@ func (x *heldList) beginRecheck(generation uint64) (all []heldMessage, tableChan
 	tableChanged = generation != x.generation
 	x.generation = generation
 	x.blocks = false
+	x.judgedAt = time.Time{}
 	return x.takeAll(), tableChanged
+}
+
+// timeForWaits returns the time by which to judge whether a wait has ended. While messages are held, it stands
+// still until the next recheck, so that a new message does not pass them at the end of their wait.
+func (x *heldList) timeForWaits() time.Time {
+	if len(x.messages) == 0 || x.judgedAt.IsZero() {
+		x.judgedAt = time.Now()
+	}
+	return x.judgedAt
 }
 
 // block holds up the link's new messages until the next recheck.

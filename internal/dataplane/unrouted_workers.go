@@ -59,9 +59,10 @@ func (l *inboundLink) awaitsWorkers(d *delivery, p *plan) bool {
 	if wait == forever {
 		wait = n.options.RouteWait
 	}
+	at := l.held.timeForWaits()
 	lacksWorkers := func(p *plan) bool {
 		return slices.ContainsFunc(p.appendNames(make([]string, 0, 8), &d.Message), func(name string) bool {
-			return n.observer.absentWorkers.IsAwaited(name, wait) && !p.hasConsumerOf(name) && !p.onlyStandsBy(name)
+			return n.observer.absentWorkers.IsAwaited(name, wait, at) && !p.hasConsumerOf(name) && !p.onlyStandsBy(name)
 		})
 	}
 	return lacksWorkers(p) && (!p.hasOptional || lacksWorkers(l.requiredPlan(d, p)))

@@ -159,10 +159,10 @@ func since(at *atomic.Int64) time.Duration { return time.Since(time.Unix(0, at.L
 func (w *Watch) HasAbsences() bool { return w.absentSize.Load() > 0 }
 
 // IsAwaited reports whether the last consumer of a name, or the last with some selector, has left less than wait
-// ago. It takes no lock.
-func (w *Watch) IsAwaited(name string, wait time.Duration) bool {
+// before the time at. It takes no lock.
+func (w *Watch) IsAwaited(name string, wait time.Duration, at time.Time) bool {
 	x, ok := w.absent.Load(name)
-	return ok && since(&x.(*absence).leftAt) < wait
+	return ok && at.Sub(time.Unix(0, x.(*absence).leftAt.Load())) < wait
 }
 
 // NoteAccepted counts an accepted message for a name, if its consumers have missed it. It takes no lock.
