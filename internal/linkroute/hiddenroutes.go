@@ -79,7 +79,11 @@ func (r *Router) NoteChange(c routetable.Change) {
 	for route := range lists.Before.All() {
 		wasLink[route.ID] = route.Mode.Passes(true)
 	}
+	replaced := map[string]uint64{} // A link route that replaces another continues its claim.
 	for route := range lists.Removed.All() {
+		if route.Mode.Passes(true) {
+			replaced[route.Pattern] = r.claimed.at[route.ID]
+		}
 		delete(r.claimed.at, route.ID)
 	}
 	if r.claimed.at == nil {
@@ -87,9 +91,14 @@ func (r *Router) NoteChange(c routetable.Change) {
 	}
 	for _, list := range []routetable.RouteList{lists.Added, lists.Updated} {
 		for route := range list.All() {
-			if route.Mode.Passes(true) && !wasLink[route.ID] {
-				r.claimed.at[route.ID] = c.Revision
+			if !route.Mode.Passes(true) || wasLink[route.ID] {
+				continue
 			}
+			since, continues := replaced[route.Pattern]
+			if !continues {
+				since = c.Revision
+			}
+			r.claimed.at[route.ID] = since
 		}
 	}
 }
@@ -104,10 +113,17 @@ type claimTimes struct {
 // predatesClaim reports whether the node served an anonymous sender before link routes claimed an
 // address.
 func (l *link) predatesClaim(address string) bool {
-	g, _ := l.client.view.LookupLink(address, true)
+	view := l.client.view
+	winner, _ := view.LookupLink(address, true)
 	x := &l.client.router.claimed
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	isOlder := func(m routetable.Match) bool { return x.at[m.Route.ID] <= l.anonymous.attachedAt }
-	return len(g.Matches) > 0 && !slices.ContainsFunc(g.Matches, isOlder)
+	if len(winner.Matches) == 0 || slices.ContainsFunc(winner.Matches, isOlder) {
+		return false
+	}
+	// The new route may have taken the address from an older link route with a wider pattern.
+	isOther := func(pattern string) bool { return pattern != winner.Matches[0].Route.Pattern }
+	former, claim := view.LookupLinkAmong(address, true, isOther)
+	return claim != routetable.ClaimLink || !slices.ContainsFunc(former.Matches, isOlder)
 }
