@@ -17,8 +17,9 @@ import (
 // broker is a scripted hop with RabbitMQ's habits: it stores a message at once and confirms it
 // later, confirms nothing when it fails, and takes an aborted message for a whole one.
 type broker struct {
-	t   *testing.T
-	url string
+	t    *testing.T
+	url  string
+	stop func() // closes its port and its connections
 
 	frozen atomic.Pointer[chan struct{}] // closed when the broker goes on; nil before whileFrozen
 
@@ -93,7 +94,11 @@ func startBroker(t *testing.T, script brokerScript) *broker {
 	serving.Go(func() {
 		ln.Serve(b.take, func(*amqp.Conn, error) { b.do(func() { b.open-- }) })
 	})
-	t.Cleanup(func() { ln.Close(context.Background()); serving.Wait() })
+	b.stop = sync.OnceFunc(func() {
+		ln.Close(context.Background())
+		serving.Wait()
+	})
+	t.Cleanup(b.stop)
 	return b
 }
 

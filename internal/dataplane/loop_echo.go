@@ -133,10 +133,19 @@ func (p *peer) stopEchoes() {
 			continue
 		}
 		for _, c := range q.removeIf(nil, func(c *Copy) bool { return c.delivery.annotated && q.wouldLoop(c) }) {
-			c.end(cause.LoopAhead, nil)
+			c.end(cause.LoopAhead, p.echoState())
 			p.conn.deferSettle(c)
 		}
 	}
+}
+
+// echoState returns the state of a copy that is stopped before it reaches the peer. It names the peer, as the peer's
+// own rejection would, so that an earlier router does not take the loop for an echo of its own. The caller holds the lock.
+func (p *peer) echoState() *wire.State {
+	if p.neighbour != nil {
+		return nil
+	}
+	return cause.Echo{Router: p.nodeID, Member: p.nodeID}.Rejection(cause.LoopAhead.Rule().State.Error.Description)
 }
 
 // readEcho returns the cause of a copy that a dialled router has rejected as a loop, and learns the members of that

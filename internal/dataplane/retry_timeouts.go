@@ -129,6 +129,9 @@ func (q *sendQueue) sweepWaiting(at int64, idle *idleConsumers, over []*Copy) []
 	if q.sending != nil {
 		freeSince = math.MaxInt64
 	}
+	if state.Is(health.HandedBack) { // As at one router, the wait begins anew when the receiver has left.
+		freeSince = max(freeSince, q.offers.since)
+	}
 	work := q.describeWork(at)
 	return q.removeIf(over, func(cp *Copy) bool {
 		if cp.isDue(at, freeSince) {

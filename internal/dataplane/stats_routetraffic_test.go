@@ -206,13 +206,12 @@ func TestAHopThatClosesAfterTakingACopyCountsItAsModified(t *testing.T) {
 	if rerunSimulated(t, TestAHopThatClosesAfterTakingACopyCountsItAsModified) {
 		return
 	}
-	next := start(t, dataplane.Options{})
-	next.recv("pay").credit(10)
-	hop := "amqp://" + next.hop
+	next := startBroker(t, brokerScript{mute: true})
+	hop := next.url
 	r := start(t, dataplane.Options{}, "pay --> "+hop)
 	r.send("pay").put(body("", 1), false)
 	pass(time.Second)
-	next.stopAtOnce()
+	next.stop()
 	pass(35 * time.Second)
 	for _, x := range []admin.Traffic{r.traffic("pay", hop), r.hopNamed(hop).Traffic} {
 		if x.Outcomes != (admin.Outcomes{Modified: 1}) || x.LastError != "modified: the link to the hop broke before the outcome" {

@@ -85,7 +85,7 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 		q.finish(cp, cause.Behind, nil)
 		return true
 	case l != nil && cp.delivery.annotated && q.peer != nil && q.wouldLoop(cp):
-		q.finish(cp, cause.LoopAhead, nil) // It must not wait for credit, which may depend on this very message.
+		q.finish(cp, cause.LoopAhead, q.peer.echoState()) // It must not wait for credit, which may depend on this very message.
 		return true
 	case l == nil || !l.CanSend():
 		return false

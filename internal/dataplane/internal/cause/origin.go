@@ -56,7 +56,7 @@ func isPlace(entry wire.KV) bool { return entry.Key == routersKey || entry.Key =
 
 // PlaceOf returns the entries of an error's info that say where it arose.
 func PlaceOf(info wire.Map) wire.Map {
-	return slices.DeleteFunc(slices.Clone(info), func(entry wire.KV) bool { return !isPlace(entry) })
+	return slices.DeleteFunc(slices.Clone(info), func(entry wire.KV) bool { return !isPlace(entry) && entry.Key != echoKey })
 }
 
 // IsLackAhead reports whether a later router has said that a name lacks a receiver, or that its hop takes nothing.
