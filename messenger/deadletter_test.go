@@ -13,7 +13,8 @@ import (
 func (w *world) rejectBad(name string, condition wire.Symbol) {
 	w.at(name, func(b *broker) {
 		b.rejects = func(message []byte) *wire.State {
-			if !bytes.Contains(message, []byte("bad")) {
+			// The subject is sought with its encoding, since a random id in hexadecimal may contain the word.
+			if !bytes.Contains(message, wire.AppendString(nil, []byte("bad"))) {
 				return nil
 			}
 			return &wire.State{Kind: wire.Rejected, Error: &wire.Error{Condition: condition, Description: "no"}}
