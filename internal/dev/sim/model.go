@@ -29,6 +29,10 @@ type fate struct {
 	isEcho    bool // on some way, the node refuses the message, having routed it by that name: see echo.go
 	leadsBack bool // some way ends at a route that is left out as an echo
 
+	// isExcusedAhead is set if, on some way, a copy is skipped only once a later router has answered it. Until
+	// then it counts, and may be released like any other.
+	isExcusedAhead bool
+
 	hasChoice bool // one table gives it several ways
 	changed   bool // a table that it may have met has changed during its flight
 
@@ -110,8 +114,8 @@ func (a fate) join(b fate, combine func(x, y int) int) fate {
 		mayDecline:        a.mayDecline || b.mayDecline, dropsLetters: a.dropsLetters || b.dropsLetters,
 		copies: merge(a.copies, b.copies, combine), optional: merge(a.optional, b.optional, combine), paths: a.paths.with(b.paths),
 		ends: combine(a.ends, b.ends), discards: a.discards || b.discards, nulls: a.nulls.with(b.nulls),
-		mayBeUnwanted: a.mayBeUnwanted || b.mayBeUnwanted,
-		mayBeHeld:     a.mayBeHeld || b.mayBeHeld, missing: combine(a.missing, b.missing),
+		mayBeUnwanted: a.mayBeUnwanted || b.mayBeUnwanted, isExcusedAhead: a.isExcusedAhead || b.isExcusedAhead,
+		mayBeHeld: a.mayBeHeld || b.mayBeHeld, missing: combine(a.missing, b.missing),
 	}
 }
 
@@ -767,6 +771,7 @@ func (f *flight) dial(at position, name, host, target string) fate {
 	result.relayed = true
 	result.void = result.excused // The next router's "no route" or loop is a failed copy.
 	result.waived = result.excused
+	result.isExcusedAhead = result.isExcusedAhead || result.excused
 	result.missing = 0
 	if target != "" && target != at.name && len(f.pulls) > 0 {
 		next.name = target

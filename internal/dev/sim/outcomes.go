@@ -159,7 +159,7 @@ func (w *world) checkModified(a *attempt) {
 	hasLeft := func(p path) bool { return w.hasLeft(p.place, a.span) }
 	isInDoubt := slices.ContainsFunc(m.arrivals, isLost) || slices.ContainsFunc(ways, hasLeft) || w.isInterrupted(ways, a.span)
 	isOpen := func(p path) bool { return p.isRemote() || m.countAcceptedAt(p.place) < len(ways.to(p.place)) }
-	mayBeMixed := f.copies[inAll] > 1 || f.discards || (f.remote && f.mayFail())
+	mayBeMixed := f.copies[inAll] > 1 || f.discards || f.isExcusedAhead || (f.remote && f.mayFail())
 	open := slices.DeleteFunc(slices.Clone(ways), func(p path) bool { return !isOpen(p) })
 	if !isInDoubt && !m.isStreamed() && !(mayBeMixed && w.mayBeReleased(a, f, open)) {
 		w.violate(failuresHaveCauses, "modified", m, "was modified, but no copy has failed or is in doubt")
@@ -210,7 +210,7 @@ func (w *world) mayBeReleased(a *attempt, f fate, ps paths) bool {
 		w.noteCheck("the cause of a release, of released copies", a.message, false)
 		return true
 	}
-	isOff := ps.areRemote() || w.hasLargeMessages(a.span)
+	isOff := ps.areRemote() || f.isExcusedAhead || w.hasLargeMessages(a.span)
 	w.noteCheck("the cause of a release, of released copies", a.message, isOff)
 	return isOff
 }
