@@ -9,6 +9,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/base/recent"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -69,9 +70,9 @@ type Options struct {
 	// RowCounters returns the counters of a route. It may be nil.
 	RowCounters func(r *routetable.Route) RowCounters
 
-	// Choose marks in an explanation the hops that the node would choose now (Explained.Chosen). It
-	// may be nil.
-	Choose func(x *routetable.Explanation)
+	// Choose predicts the fate of an explanation's message, and marks the routes that it would take
+	// (Explained.Chosen). It may be nil.
+	Choose func(x *routetable.Explanation) pick.Prediction
 }
 
 // RowCounters are the counters of one route.

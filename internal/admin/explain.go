@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/internal/route/predicate"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -29,10 +30,14 @@ func (c *Core) handleExplain(caller Caller, a args) (answer, error) {
 	}
 	properties, _ := a["properties"].(map[string]any)
 	x := c.table.Snapshot().Explain(address, target, predicate.PropertiesOf(properties))
+	var prediction pick.Prediction
 	if c.options.Choose != nil {
-		c.options.Choose(x)
+		prediction = c.options.Choose(x)
 	}
 	body := explanationMap(x, caller.masksLogins())
+	if prediction.Fate != "" {
+		body["prediction"] = predictionMap(prediction)
+	}
 	c.addStandings(body["matches"].([]any), x, GatherRoutes(c, Gathering{IsLocal: !coversCluster, MaxAge: ConsolePause}))
 	return answer{status: StatusOK, body: body}, nil
 }
@@ -142,6 +147,23 @@ func explanationMap(x *routetable.Explanation, masked bool) map[string]any {
 	}
 	if x.Links != nil {
 		body["links"] = linksMap(x.Links)
+	}
+	return body
+}
+
+// predictionMap has the keys of the prediction's JSON, and its sentence as text.
+func predictionMap(p pick.Prediction) map[string]any {
+	body := map[string]any{"fate": string(p.Fate), "text": validText(p.String())}
+	for key, text := range map[string]string{"reason": p.Reason, "awaits": p.Awaits, "then": string(p.Then), "deadLetter": p.DeadLetter} {
+		if text != "" {
+			body[key] = validText(text)
+		}
+	}
+	if len(p.Hops) > 0 {
+		body["hops"] = listOf(p.Hops)
+	}
+	if p.Fate == pick.Waits {
+		body["waitMillis"] = p.WaitMillis
 	}
 	return body
 }

@@ -20,7 +20,7 @@ type hopCounter struct {
 func (x *hopCounter) Observe(*routetable.Snapshot) RouteView { return x }
 
 func (x *hopCounter) Roles() *pick.Roles {
-	return pick.NewRoles(x.table.Snapshot(), func(*routetable.Match) string { x.asked++; return "" })
+	return pick.NewRoles(x.table.Snapshot(), func(*routetable.Group, *routetable.Match) string { x.asked++; return "" })
 }
 
 func TestThePagesOfAListingReadALargePatternOnce(t *testing.T) {

@@ -33,6 +33,9 @@ type explanation struct {
 	Next    []string `json:"next,omitempty"`    // the hops that the next message takes through other names
 	Drained []string `json:"drained,omitempty"` // the hops that get no new copies
 
+	// what becomes of the next message; only a running router says that
+	Prediction *pick.Prediction `json:"prediction,omitempty"`
+
 	// the names under which the bare hosts behind other names get their copies
 	Arrivals []routetable.Arrival `json:"arrivals,omitempty"`
 	// where link routes or a home send links
@@ -172,6 +175,7 @@ func drawExplanation(p *printer, x explanation, q question) {
 		defer drawHomes(p, x.Links)
 	}
 	defer drawLinks(p, x.Links)
+	defer drawPrediction(p, x)
 	if len(x.Matches) == 0 {
 		text := strconv.Quote(x.Address) + ": no route matches"
 		if x.Routed != "" && x.Routed == q.target {
@@ -263,7 +267,15 @@ func drawExplanation(p *printer, x explanation, q question) {
 	for _, a := range x.Arrivals {
 		p.line(fmt.Sprintf("arrives: at %s as %q", cell(a.Hop), a.Name))
 	}
-	if len(x.Next) > 0 {
+}
+
+// drawPrediction says what becomes of the next message, unless the routes or the links show that.
+func drawPrediction(p *printer, x explanation) {
+	switch {
+	case x.Prediction != nil && x.Prediction.Fate == pick.Passed, len(x.Matches) == 0:
+	case x.Prediction != nil && x.Prediction.Fate != pick.Delivered:
+		p.line("next message: " + cell(x.Prediction.String()))
+	case len(x.Next) > 0:
 		p.line("next message: " + strings.Join(x.Next, " "))
 	}
 }

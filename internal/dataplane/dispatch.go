@@ -136,15 +136,24 @@ func (d *delivery) copyToGroup(gi int32, b *batch, at int64) {
 
 // pickTarget returns the target that a group picks for a new message. The batch may be nil.
 func (d *delivery) pickTarget(g *planGroup, b *batch) int32 {
-	ti := d.chooseFirst(d.plan, g, b, d.served())
-	// A group picks a name with only taps when all its targets are down. The message then waits for
-	// the first target that has a required hop.
+	return int32(g.passOverTaps(d.chooseFirst(d.plan, g, b, d.served())))
+}
+
+// passOverTaps corrects a group's pick. It picks a name with only taps when all its targets are down.
+// The message then waits for the first target that has a required hop.
+func (g *planGroup) passOverTaps(ti int) int {
 	if t := &g.targets[ti]; t.outlet == nil && t.onlyTaps {
-		if first := slices.IndexFunc(g.targets, func(t planTarget) bool { return !t.onlyTaps }); first >= 0 {
-			return int32(first)
-		}
+		return g.firstWithHop(ti)
 	}
-	return int32(ti)
+	return ti
+}
+
+// firstWithHop returns the first target that leads to more than taps, or else the given one.
+func (g *planGroup) firstWithHop(otherwise int) int {
+	if first := slices.IndexFunc(g.targets, func(t planTarget) bool { return !t.onlyTaps }); first >= 0 {
+		return first
+	}
+	return otherwise
 }
 
 // chooseFirst is choose for an attempt that has tried no target of the group yet. It repeats a pick in

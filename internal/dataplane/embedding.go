@@ -10,6 +10,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -37,7 +38,7 @@ func NewNode(table *routetable.Table, o Options) (*Node, error) {
 	core := admin.New(table, admin.Options{
 		Name: o.Name, NodeID: o.ID, Version: o.Version,
 		Counters:    func() map[string]uint64 { return n.Counters() },
-		Choose:      func(x *routetable.Explanation) { n.Choose(x) },
+		Choose:      func(x *routetable.Explanation) pick.Prediction { return n.Choose(x) },
 		RowCounters: func(r *routetable.Route) admin.RowCounters { return n.RowCounters(r) },
 	})
 	n = New(core, o)

@@ -246,8 +246,11 @@ func (x *memberConn) Busy() int                           { return int(x.peer.bu
 
 func (in *remoteInterest) Deliver(copies []*Copy) (int, error) { return in.conn.Deliver(copies) }
 func (in *remoteInterest) Present() bool {
-	return !in.gone.Load() && in.conn.Present() && !in.isDrained()
+	return in.isConnected() && !in.isDrained()
 }
+
+func (in *remoteInterest) isConnected() bool { return !in.gone.Load() && in.conn.Present() }
+
 func (in *remoteInterest) Busy() int { return int(in.busy.Load()) }
 
 // noteMemberCopies counts the new copies of a plan that leads to members, or comes from one. The

@@ -72,7 +72,8 @@ type branch struct {
 type inquiry struct {
 	snapshot *routetable.Snapshot
 	message  *Message
-	from     *conn // the connection that the message arrived on
+	from     *conn      // the connection that the message arrived on
+	view     *routeView // nil unless the message is only supposed: see predict.go
 
 	matcher    routetable.Matcher
 	properties wire.PropertyReader

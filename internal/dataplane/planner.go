@@ -24,7 +24,8 @@ type planner struct {
 	node  *Node
 	plan  *plan
 	from  *inboundLink
-	hasTo bool // the message has an address of its own
+	hasTo bool       // the message has an address of its own
+	view  *routeView // nil unless the plan is for a prediction: see predict.go
 
 	omissions
 
@@ -62,7 +63,8 @@ func (ps *planSet) makePlan(x *inquiry, l *inboundLink, to string, hasTo bool) (
 // planRoutes is makePlan. With skipsOptional, the plan has no optional routes and serves only its own
 // address.
 func (ps *planSet) planRoutes(x *inquiry, l *inboundLink, to string, hasTo bool, omitted omissions) (*plan, dependence) {
-	p := ps.newPlan(to, x.snapshot)
+	b := ps.newPlanner(x, l, to, hasTo, omitted)
+	p := b.plan
 	if ps.planForSchemeOutlet(x, p, l, to, hasTo) { // An adapter takes the address without a lookup.
 		return p, dependence{plan: p}
 	}
@@ -79,17 +81,6 @@ func (ps *planSet) planRoutes(x *inquiry, l *inboundLink, to string, hasTo bool,
 		address = ""
 	}
 	p.address = address
-
-	b := planner{
-		node:      ps.node,
-		plan:      p,
-		from:      l,
-		table:     x.snapshot,
-		hasTo:     hasTo,
-		omissions: omitted,
-		all:       map[Outlet]*planTarget{},
-		depends:   dependence{inquiry: x, plan: p},
-	}
 	b.under = b.depends.first(l, to, hasTo, groups, found)
 	switch {
 	case len(groups) > 0:
@@ -108,16 +99,43 @@ func (ps *planSet) planRoutes(x *inquiry, l *inboundLink, to string, hasTo bool,
 	return p, b.depends
 }
 
-// newPlan returns an unmatched plan that is valid for the table s.
-func (ps *planSet) newPlan(to string, s *routetable.Snapshot) *plan {
-	ps.node.stats.count.plans.Add(1)
+// newPlanner returns a planner with an unmatched plan that is valid for the inquiry's table.
+func (ps *planSet) newPlanner(x *inquiry, l *inboundLink, to string, hasTo bool, omitted omissions) planner {
+	if x.view == nil {
+		ps.node.stats.count.plans.Add(1)
+	}
 	p := &plan{
 		name:    to,
 		problem: planProblem{condition: wire.CondNotFound},
 		deps:    planDeps{pruned: ps.node.hops.pruned.Load()},
 	}
-	p.generation.Store(s.Generation())
-	return p
+	p.generation.Store(x.snapshot.Generation())
+	return planner{
+		node:      ps.node,
+		plan:      p,
+		from:      l,
+		table:     x.snapshot,
+		view:      x.view,
+		hasTo:     hasTo,
+		omissions: omitted,
+		all:       map[Outlet]*planTarget{},
+		depends:   dependence{inquiry: x, plan: p},
+	}
+}
+
+// countersOf returns the counters of some routes. Those of a prediction have only their rotation.
+func (b *planner) countersOf(matches []routetable.Match) []*routeCount {
+	if b.view == nil {
+		return b.node.stats.routes.find(matches)
+	}
+	counters := make([]*routeCount, len(matches))
+	for i, m := range matches {
+		counters[i] = &routeCount{id: m.Route.ID}
+	}
+	if first, _ := b.node.stats.routes.counts(matches[0].Route.ID); first != nil {
+		counters[0].cursor.CopyFrom(&first.cursor)
+	}
+	return counters
 }
 
 // planGroups completes the plan, given the groups of its first lookup.
@@ -126,7 +144,7 @@ func (b *planner) planGroups(groups []routetable.Group) {
 	if err := b.limitLookups(groups); err != nil {
 		p.refuseTooManyNames(err.Error())
 		for i := range groups {
-			p.lookup.routes = append(p.lookup.routes, b.node.stats.routes.find(groups[i].Matches)...)
+			p.lookup.routes = append(p.lookup.routes, b.countersOf(groups[i].Matches)...)
 		}
 		return
 	}

@@ -63,7 +63,7 @@ func (b *planner) fillGroup(place int32, g *routetable.Group, siblings []routeta
 	if picksOne {
 		members = slices.Grow(members, len(g.Matches))
 	}
-	counts := b.node.stats.routes.find(g.Matches)
+	counts := b.countersOf(g.Matches)
 	var choices reach
 	for i := range g.Matches {
 		m := &g.Matches[i]

@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/problem"
@@ -27,6 +28,8 @@ func (b *planner) resolve(t *planTarget, m *routetable.Match, from *lookupContex
 	switch scheme := m.Hop.Scheme; {
 	case scheme == "null":
 		return atHop, b.resolveNull(t, &from.outer, picksOne)
+	case b.view != nil && !m.Hop.IsName():
+		b.resolveInView(t, m)
 	case scheme == "link":
 		if r := b.node.receiver(m.Hop.Name); r != nil {
 			b.resolveReceiver(t, r, m)
@@ -98,6 +101,17 @@ func (b *planner) resolveNull(t, outer *planTarget, picksOne bool) (canBePicked 
 		b.tally(t)
 	}
 	return canBePicked
+}
+
+// resolveInView gives the target of a prediction the state of its hop in place of an outlet.
+func (b *planner) resolveInView(t *planTarget, m *routetable.Match) {
+	name := b.under.text
+	if isDialledHop(m.Hop) {
+		name = cmp.Or(b.nameHost(t, m).Hop.Name, b.plan.address)
+	}
+	if h := b.view.hopAt(m.Hop, name); !h.isMissing {
+		t.outlet = h
+	}
 }
 
 func (b *planner) resolveReceiver(t *planTarget, r *receiver, m *routetable.Match) {

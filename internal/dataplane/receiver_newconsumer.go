@@ -165,6 +165,9 @@ func (t *planTarget) consumersPattern() string {
 	case t.member != nil && t.member.first.Pick == routetable.PickAny:
 		return t.member.first.Pattern
 	}
+	if h, isSupposed := t.outlet.(*hopView); isSupposed {
+		return h.consumes
+	}
 	return ""
 }
 

@@ -62,7 +62,9 @@ func (o *routeObserver) loop() {
 }
 
 func (o *routeObserver) newView(table *routetable.Snapshot) *routeView {
-	v := &routeView{observer: o, table: table, peers: map[routetable.Hop]*peerView{}}
+	v := &routeView{observer: o, table: table, drains: pick.DrainsOf(table)}
+	v.peers = map[routetable.Hop]*peerView{}
+	v.hops = map[hopAndName]*hopView{}
 	v.roles = pick.NewRoles(table, v.downReason)
 	v.roles.Consumers = v.consumers
 	return v

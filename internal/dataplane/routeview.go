@@ -1,13 +1,13 @@
 package dataplane
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/internal/pick/failshare"
-	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -17,6 +17,7 @@ import (
 type routeView struct {
 	observer *routeObserver
 	table    *routetable.Snapshot
+	drains   pick.Drains // those of table
 	roles    *pick.Roles
 
 	// ignoresChecks leaves out what the checks of standbys have found, as the routing does.
@@ -24,6 +25,7 @@ type routeView struct {
 
 	// These are filled on demand.
 	peers    map[routetable.Hop]*peerView // by the hop without its target
+	hops     map[hopAndName]*hopView
 	failures *failshare.Look
 }
 
@@ -31,7 +33,52 @@ type routeView struct {
 type peerView struct {
 	isUnreachable bool
 	refusing      map[string]bool // the targets whose links take nothing
+	busy          map[string]int  // the unsettled copies, by target
 	outcomeTime   time.Duration
+}
+
+// hopView is the state of a hop. In the plan of a prediction it is the hop's outlet.
+type hopView struct {
+	text       string
+	downReason string       // empty if the hop is up
+	drain      pick.Drained // the drain that would cover it, or zero
+	isMissing  bool         // there is no such hop, so its route counts as absent
+	isAsked    bool
+	busy       int
+
+	// These are set for attached receivers, at this router or at a member.
+	receivers string // their name, as route:NAME
+	consumes  string // their pattern, if they compete
+}
+
+// hopAndName identifies a hopView. The name is that of a dialled target or an adapter's name space.
+type hopAndName struct{ key, name string }
+
+func (h *hopView) Deliver([]*Copy) (int, error) { return 0, ErrGone }
+func (h *hopView) Present() bool                { return h.downReason == "" }
+func (h *hopView) Busy() int                    { return h.busy }
+func (h *hopView) IsAsked() bool                { return h.isAsked }
+
+// viewOfTarget returns the state of a target's hop in the plan of a prediction. Only null and the
+// adapters that own whole schemes have their real outlets there.
+func viewOfTarget(t *planTarget) *hopView {
+	if h, ok := t.outlet.(*hopView); ok {
+		return h
+	}
+	h := &hopView{text: t.hop.Text}
+	h.readOutlet(t.outlet)
+	return h
+}
+
+func (h *hopView) readOutlet(o Outlet) {
+	if o == nil || !o.Present() {
+		h.downReason = pick.DownNoReceiver
+	}
+	h.isMissing = o == nil
+	if o != nil {
+		h.busy = o.Busy()
+		h.isAsked = prefersFirst(o)
+	}
 }
 
 func (v *routeView) Roles() *pick.Roles { return v.roles }
@@ -80,28 +127,128 @@ func (v *routeView) OutcomeTime(hop *routetable.Hop) time.Duration {
 
 func isDialledHop(hop *routetable.Hop) bool { return hop.Scheme == "amqp" || hop.Scheme == "amqps" }
 
-// downReason says why the hop of a match takes nothing now, or returns "".
-func (v *routeView) downReason(m *routetable.Match) string {
+// downReason says why the route of a match takes nothing now, or returns "". g is its group.
+func (v *routeView) downReason(g *routetable.Group, m *routetable.Match) string {
 	name, _ := pattern.LiteralOf(m.Route.Pattern)
-	if !isDialledHop(m.Hop) {
-		space, _ := address.ReservedScheme(name)
-		if status := v.observer.node.describe(m.Hop, space, name).Status; status == pick.Missing || status == pick.Down {
-			return pick.DownNoReceiver
-		}
+	if !m.Hop.IsName() {
+		return v.readHop(m.Hop, name).downReason
+	}
+	one := *g // The group knows which routes are spent.
+	one.Matches = []routetable.Match{*m}
+	one.Pick = routetable.PickFirst
+	var static pick.Static
+	_, p := v.planFor(supposedMessage{name: cmp.Or(name, m.Route.Pattern), property: static.Property, group: &one}, omissions{})
+	_, reason := v.describeAbsence(m.Hop.LookupName())
+	switch {
+	case static.IsTested(): // An address that depends on the message counts as up.
+		return ""
+	case len(p.roots) == 0 && pick.All(g) && m.Hop.Scheme != "route": // A topic needs no subscriber.
+		return ""
+	case len(p.roots) == 0:
+		return reason
+	}
+	t := &p.groups[p.roots[0]].targets[0]
+	if p.isUp(t) {
 		return ""
 	}
-	if m.Hop.HasName {
-		name = m.Hop.Name
+	p.eachHop(t, func(hop *planTarget) bool {
+		if hop.outlet != nil && hop.optional == t.optional {
+			reason = viewOfTarget(hop).downReason
+		}
+		return true
+	})
+	return reason
+}
+
+// describeAbsence returns a name without a receiver as route:NAME, and the reason why it is down.
+// The workers of a drained name may be stopped for the pause.
+func (v *routeView) describeAbsence(name string) (hop, downReason string) {
+	hop = "route:" + masked(name)
+	if v.drains[pick.Drained{Endpoint: "route:" + name}] {
+		return hop, pick.DownDrained
 	}
-	switch p := v.peerAt(m.Hop); {
-	case v.observer.node.hops.settings.Load().RefusesLogin(m.Hop):
-		return pick.DownUnusable
+	return hop, pick.DownNoReceiver
+}
+
+// hopAt is readHop, but returns the same value for all the ways to one hop.
+func (v *routeView) hopAt(hop *routetable.Hop, name string) *hopView {
+	key := hopAndName{key: hop.Key}
+	if isDialledHop(hop) {
+		key = hopAndName{peerKey(hop), cmp.Or(hop.Name, name)}
+	} else if hop.Scheme != "link" {
+		key.name = name
+	}
+	if v.hops[key] == nil {
+		v.hops[key] = new(v.readHop(hop, name))
+	}
+	return v.hops[key]
+}
+
+// readHop returns the state that routing finds at a hop which is not a name, but with the drains of
+// the view's table. name is the name that has led there, which is the target at a bare host.
+func (v *routeView) readHop(hop *routetable.Hop, name string) hopView {
+	n := v.observer.node
+	h := hopView{text: hop.Text}
+	switch {
+	case hop.Scheme == routetable.NullAddress:
+	case isDialledHop(hop):
+		v.readDialled(&h, hop, cmp.Or(hop.Name, name))
+	case hop.Scheme == "link":
+		v.readReceivers(&h, hop.Name)
+	case n.schemes[hop.Scheme] != nil:
+		h.readOutlet(comparableOutlet(n.schemes[hop.Scheme].Outlet(hop, nil, name), hop, nil))
+	default:
+		h.readOutlet(nil)
+	}
+	if v.drains.Covers(h.drain) {
+		h.downReason = pick.DownDrained
+	}
+	return h
+}
+
+func (v *routeView) readDialled(h *hopView, hop *routetable.Hop, target string) {
+	p := v.peerAt(hop)
+	h.drain, _ = pick.EndpointOf(hop)
+	h.drain.Target = target
+	h.busy = p.busy[target]
+	if !hop.HasName && target != "" {
+		h.busy += p.busy[""]
+	}
+	switch {
+	case v.observer.node.hops.settings.Load().RefusesLogin(hop):
+		h.downReason = pick.DownUnusable
 	case p.isUnreachable:
-		return pick.DownUnreachable
-	case p.refusing[name] || (!m.Hop.HasName && p.refusing[""]):
-		return pick.DownNotTaking
+		h.downReason = pick.DownUnreachable
+	case p.refusing[target] || (!hop.HasName && p.refusing[""]):
+		h.downReason = pick.DownNotTaking
 	}
-	return ""
+}
+
+// readReceivers reads the hop link:id, which is a receiver, or some receivers at a member.
+func (v *routeView) readReceivers(h *hopView, id string) {
+	n := v.observer.node
+	isPresent := false
+	if r := n.receiver(id); r != nil {
+		isPresent = r.isPresent(true)
+		h.drain = r.drain()
+		h.busy = r.Busy()
+		if r.competes {
+			h.consumes = r.pattern()
+		}
+	} else if in := n.cluster.remoteInterest(id); in != nil {
+		isPresent = in.isConnected()
+		h.drain = in.drain
+		h.busy = in.roughLoad()
+		if in.Pick == routetable.PickAny {
+			h.consumes = in.Pattern
+		}
+	} else {
+		h.isMissing = true
+	}
+	h.receivers = h.drain.String()
+	if !isPresent {
+		h.downReason = pick.DownNoReceiver
+	}
 }
 
 func (v *routeView) peerAt(hop *routetable.Hop) *peerView {
@@ -128,8 +275,10 @@ func (v *routeView) peerAt(hop *routetable.Hop) *peerView {
 	if p != nil {
 		x.isUnreachable = x.isUnreachable || p.down.Load()
 		x.refusing = map[string]bool{}
+		x.busy = map[string]int{}
 		for _, q := range p.allQueues() {
-			if !q.Present() && !q.isDrained() {
+			x.busy[q.target] += q.Busy()
+			if !q.isPresent(true) {
 				x.refusing[q.target] = true // An anonymous link has the empty target.
 			}
 		}

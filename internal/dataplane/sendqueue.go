@@ -100,13 +100,16 @@ func (q *sendQueue) ensureBacklog() {
 }
 
 // Present reports whether the hop can be expected to take copies.
-func (q *sendQueue) Present() bool {
+func (q *sendQueue) Present() bool { return q.isPresent(false) }
+
+// isPresent is Present. With despiteDrain, it says whether the hop would take copies without its drain.
+func (q *sendQueue) isPresent(despiteDrain bool) bool {
 	switch p := q.peer; {
-	case q.gone.Load(), q.is(health.Replaced | health.Drained):
+	case q.gone.Load(), q.is(health.Replaced), q.isDrained() && !despiteDrain:
 		return false
 	case p == nil:
 		return true
-	case q.isDrained(), q.is(health.Blocked):
+	case q.is(health.Blocked):
 		return false
 	case q.isShard():
 		return !p.down.Load() && !p.refusesShards()

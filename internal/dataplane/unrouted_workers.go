@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"slices"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/route/pattern"
 )
@@ -61,11 +62,22 @@ func (l *inboundLink) awaitsWorkers(d *delivery, p *plan) bool {
 	}
 	at := l.held.timeForWaits()
 	lacksWorkers := func(p *plan) bool {
-		return slices.ContainsFunc(p.appendNames(make([]string, 0, 8), &d.Message), func(name string) bool {
-			return n.observer.absentWorkers.IsAwaited(name, wait, at) && !p.hasConsumerOf(name) && !p.onlyStandsBy(name)
-		})
+		_, left := n.awaitedWorkers(p, &d.Message, wait, at)
+		return left > 0
 	}
 	return lacksWorkers(p) && (!p.hasOptional || lacksWorkers(l.requiredPlan(d, p)))
+}
+
+// awaitedWorkers returns the name whose workers a message of the plan awaits longest, and how long it
+// still does so. m may be nil if the plan serves only one address.
+func (n *Node) awaitedWorkers(p *plan, m *Message, wait time.Duration, at time.Time) (awaited string, left time.Duration) {
+	for _, name := range p.appendNames(make([]string, 0, 8), m) {
+		if x := n.observer.absentWorkers.WaitLeft(name, wait, at); x > left && !p.hasConsumerOf(name) && !p.onlyStandsBy(name) {
+			awaited = name
+			left = x
+		}
+	}
+	return awaited, left
 }
 
 // hasConsumerOf reports whether a competing consumer of a name takes the plan's messages.

@@ -102,6 +102,14 @@ func ParseDrains(addresses []string) Drains {
 // Covers reports whether h, or its whole endpoint, is drained.
 func (s Drains) Covers(h Drained) bool { return s[h] || s[Drained{Endpoint: h.Endpoint}] }
 
+// downReason says why a match is down, for a table without a router.
+func (s Drains) downReason(_ *routetable.Group, m *routetable.Match) string {
+	if h, _ := ParseDrained(m.Hop.Text); s.Covers(h) {
+		return DownDrained
+	}
+	return ""
+}
+
 // CoversTarget is Covers for a target at a hop's endpoint.
 func (s Drains) CoversTarget(hop *routetable.Hop, target string) bool {
 	if len(s) == 0 {

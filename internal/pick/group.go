@@ -42,6 +42,12 @@ type Cursor struct {
 	schedule atomic.Pointer[schedule] // saves New from computing the same schedule again
 }
 
+// CopyFrom moves the cursor to the position of another.
+func (c *Cursor) CopyFrom(other *Cursor) {
+	c.turn.Store(other.turn.Load())
+	c.schedule.Store(other.schedule.Load())
+}
+
 // All reports whether every route of g gets a copy. Otherwise one route does.
 func All(g *routetable.Group) bool { return g.Pick == routetable.PickAll }
 

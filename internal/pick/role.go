@@ -107,16 +107,15 @@ type Roles struct {
 	// cluster can. If it is nil, each route counts as one.
 	Consumers func(*routetable.Route) int
 
-	table  *routetable.Snapshot
-	drains Drains
-	down   func(*routetable.Match) string
+	table *routetable.Snapshot
+	down  func(*routetable.Group, *routetable.Match) string
 
 	reasons map[uint64]string // the results of downReason, by Route.ID
 	roles   map[uint64]Role   // the routes of the patterns that Of has seen
 
 	// Many routes may lead to one name, and a pool has many routes. So each name is looked at once.
 	isServed    map[string]bool    // the results of leadsStraightToAHopThatIsUp
-	nameReasons map[nameUse]string // the results of downReasonOfName
+	nameReasons map[nameUse]string // the results of down for names
 
 	outer, inner []routetable.Group // reused for the lookups of a route's own name, and of the next
 }
@@ -127,12 +126,15 @@ type nameUse struct {
 	isOptional bool
 }
 
-// NewRoles returns the roles in a table. down says why the hop of a match takes nothing now, or
+// NewRoles returns the roles in a table. down says why a match of a group takes nothing now, or
 // returns "" if it is up. If down is nil, only the table is known, and every hop counts as up unless it
 // is drained.
-func NewRoles(table *routetable.Snapshot, down func(*routetable.Match) string) *Roles {
+func NewRoles(table *routetable.Snapshot, down func(*routetable.Group, *routetable.Match) string) *Roles {
+	if down == nil {
+		down = DrainsOf(table).downReason
+	}
 	return &Roles{
-		table: table, drains: DrainsOf(table), down: down,
+		table: table, down: down,
 		reasons: map[uint64]string{}, roles: map[uint64]Role{}, isServed: map[string]bool{}, nameReasons: map[nameUse]string{},
 	}
 }
@@ -314,16 +316,16 @@ func (x *Roles) findDownReason(g *routetable.Group, m *routetable.Match) string 
 	case m.Hop == nil:
 		return ""
 	case m.Hop.Scheme != "route": // An adapter answers for the names of its scheme.
-		return x.downReasonOfHop(m)
+		return x.down(g, m)
 	case x.leadsStraightToAHopThatIsUp(m.Hop.LookupName()):
 		return ""
 	case x.table.Behind(m.Route, m.Hop.LookupName()) != x.table: // The answer depends on the route.
-		return x.downReasonOfName(g, m)
+		return x.down(g, m)
 	}
 	use := nameUse{m.Hop.Text, m.Route.Optional}
 	reason, isKnown := x.nameReasons[use]
 	if !isKnown {
-		reason = x.downReasonOfName(g, m)
+		reason = x.down(g, m)
 		x.nameReasons[use] = reason
 	}
 	return reason
@@ -338,40 +340,9 @@ func (x *Roles) leadsStraightToAHopThatIsUp(name string) bool {
 	x.inner = x.table.LookupUncached(x.inner[:0], name, nil)
 	isServed := slices.ContainsFunc(x.inner, func(g routetable.Group) bool {
 		return slices.ContainsFunc(g.Matches, func(m routetable.Match) bool {
-			return m.Hop != nil && !m.Hop.IsName() && !m.Route.Optional && x.downReasonOfHop(&m) == ""
+			return m.Hop != nil && !m.Hop.IsName() && !m.Route.Optional && x.down(&g, &m) == ""
 		})
 	})
 	x.isServed[name] = isServed
 	return isServed
-}
-
-func (x *Roles) downReasonOfHop(m *routetable.Match) string {
-	switch {
-	case x.drains.CoversTarget(m.Hop, m.Hop.Name), m.Hop.Scheme == "link" && x.drains[ReceiversOf(m.Route.Pattern, m.Route.Optional)]:
-		return DownDrained
-	case x.down == nil:
-		return ""
-	}
-	return x.down(m)
-}
-
-// downReasonOfName returns "" if some hop behind the name is up, and otherwise the reason of the last.
-func (x *Roles) downReasonOfName(g *routetable.Group, name *routetable.Match) string {
-	var static Static
-	r := Resolver{Table: x.table, Property: static.Property, Hop: func(*routetable.Match) Hop { return Hop{Status: Up} }}
-	ends := r.hopsOf(g, name)
-	mayHaveReceivers := len(ends) == 0 && x.down == nil // A table file does not know them.
-	if static.IsTested() || mayHaveReceivers {
-		return ""
-	}
-	reason := DownNoReceiver
-	if drain, _ := ParseDrained(name.Hop.Text); x.drains[drain] { // Its workers may be stopped for the pause.
-		reason = DownDrained
-	}
-	for _, end := range ends {
-		if end.Optional == name.Route.Optional && reason != "" {
-			reason = x.downReasonOfHop(&routetable.Match{Route: end.Route, Hop: end.Hop})
-		}
-	}
-	return reason
 }

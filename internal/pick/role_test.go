@@ -26,7 +26,7 @@ func tableOfLines(t *testing.T, lines ...string) *routetable.Table {
 }
 
 // deadHosts reports the hosts whose name begins with "dead" as down.
-func deadHosts(m *routetable.Match) string {
+func deadHosts(_ *routetable.Group, m *routetable.Match) string {
 	if strings.HasPrefix(m.Hop.Host, "dead") {
 		return pick.DownUnreachable
 	}
@@ -52,8 +52,6 @@ func TestRolesOfRoutes(t *testing.T) {
 		"a fallback with standby": {[]string{"* --> a ; pick=first ; fallback", "* --> b ; pick=first ; fallback"}, "fallback standby"},
 		"a link route":            {[]string{"q --> a ; mode=link", "q --> b", "q --> c ; mode=link-standby"}, "active 0% standby"},
 		"a selector comes first":  {[]string{"q --> a ; pick=first ; selector=x=1", "q --> b ; pick=first", "q --> c ; pick=first ; selector=x=2"}, "active active standby"},
-		"names":                   {[]string{"q --> route:none ; pick=first", "q --> route:x ; pick=first", "q --> route:y ; pick=first", "x --> dead", "y --> a"}, "down down active down copy"},
-		"a name with a selector":  {[]string{"q --> route:x", "x --> a ; selector=x=1"}, "copy copy"},
 		"captures":                {[]string{"q/* --> amqp://dead/$1", "q/* --> amqp://dead$1.example", "q/* --> route:$1"}, "down copy copy"},
 	} {
 		table := tableOfLines(t, c.routes...).Snapshot()
@@ -119,18 +117,13 @@ func TestSharesAreWhatChooseGives(t *testing.T) {
 // A route that alone serves a name takes a shorter way to its role.
 func TestRolesOfSingleRoutes(t *testing.T) {
 	for lines, want := range map[string]string{
-		"q --> a":                                       "copy",
-		"q --> dead":                                    "down",
-		"q --> a ; optional":                            "optional",
-		"q --> a ; fallback":                            "fallback",
-		"q --> a ; mode=link":                           "active",
-		"q --> a ; mode=link-standby":                   "standby",
-		"q --> a\nq* --> b ; mode=link":                 "0%",
-		"q --> route:x\nx --> dead\nx --> a":            "copy",
-		"q --> route:x\nx --> route:y\ny --> a":         "copy",
-		"q --> route:x\nx --> a ; optional":             "down",
-		"q --> route:x ; optional\nx --> a":             "optional",
-		"q --> route:x\nx --> dead\n* --> a ; fallback": "down",
+		"q --> a":                       "copy",
+		"q --> dead":                    "down",
+		"q --> a ; optional":            "optional",
+		"q --> a ; fallback":            "fallback",
+		"q --> a ; mode=link":           "active",
+		"q --> a ; mode=link-standby":   "standby",
+		"q --> a\nq* --> b ; mode=link": "0%",
 	} {
 		table := tableOfLines(t, lines).Snapshot()
 		routes, _ := table.RowsOf("q", 1)
@@ -152,7 +145,13 @@ func TestAPoolIsLookedAtOnceForAllNamesBeforeIt(t *testing.T) {
 		}
 		table := tableOfLines(t, lines...).Snapshot()
 		asked := 0
-		roles := pick.NewRoles(table, func(m *routetable.Match) string { asked++; return deadHosts(m) })
+		roles := pick.NewRoles(table, func(_ *routetable.Group, m *routetable.Match) string {
+			asked++
+			if m.Hop.IsName() && host == "dead" {
+				return pick.DownUnreachable
+			}
+			return deadHosts(nil, m)
+		})
 		for r := range table.Routes() {
 			if got := roles.Of(r).Kind; r.Pattern != "pool" && got != want {
 				t.Errorf("%s with hosts that are %s: got %s, want %s", r.Pattern, host, got, want)

@@ -58,7 +58,7 @@ func (s *scene) step(d time.Duration, copies ...Counts) *Look {
 		s.counters.present[r.ID] = Counts{Accepted: old.Accepted + copies[i].Accepted, Failed: old.Failed + copies[i].Failed, Faults: old.Faults + copies[i].Faults}
 	}
 	table := s.table.Snapshot()
-	roles := pick.NewRoles(table, func(m *routetable.Match) string {
+	roles := pick.NewRoles(table, func(_ *routetable.Group, m *routetable.Match) string {
 		if strings.HasSuffix(m.Route.Address, "//h0") {
 			return s.lastDown
 		}

@@ -625,6 +625,19 @@ components:
         revision: *count
         hops: *texts
         warnings: *texts
+        prediction:
+          description: What becomes of the next message to the address, if nothing changes meanwhile.
+          type: object
+          required: [fate, text]
+          properties:
+            fate: {type: string, enum: [delivered, waits, fails, discarded, passed]}
+            text: {type: string, description: The prediction in words.}
+            hops: {type: array, items: {type: string}, description: The hops that are up and get a required copy.}
+            reason: {type: string, description: Why the message is not delivered.}
+            awaits: {type: string, description: "The hop for which it waits, or the receivers of a name as route:NAME."}
+            waitMillis: {type: integer, description: How long it waits.}
+            then: {type: string, enum: [delivered, fails, discarded], description: Its fate after the wait.}
+            deadLetter: {type: string, description: The name that gets the message when it fails.}
         matches:
           type: array
           items:

@@ -73,7 +73,7 @@ func TestEachNameOfAWildcardHasItsOwnRole(t *testing.T) {
 		t.Fatal(err)
 	}
 	table := loaded.Snapshot()
-	roles := pick.NewRoles(table, func(*routetable.Match) string { return "" })
+	roles := rolesWithHopsUp(table)
 	steps, _ := Follow(table, roles, Query{Names: []string{"old.aaa", "old.blue", "old.gone"}})
 	var got []string
 	for _, s := range steps {
@@ -98,7 +98,7 @@ func TestARouteThatIsDownIsDrawnBehindManyOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	table := loaded.Snapshot()
-	roles := pick.NewRoles(table, func(*routetable.Match) string { return "" })
+	roles := rolesWithHopsUp(table)
 	steps, _ := Follow(table, roles, Query{Names: append(names, "orders")})
 	if last := steps[len(steps)-1].Route.Pattern; last != "orders" {
 		t.Errorf("got %d steps up to %s, want them up to orders", len(steps), last)
@@ -120,4 +120,14 @@ func TestALoopDisplacesNoRoute(t *testing.T) {
 			t.Errorf("got %d steps up to %s, want at most %d up to pay", len(steps), last, most)
 		}
 	}
+}
+
+// rolesWithHopsUp returns the roles at a router whose hops are all up. A name without routes is down.
+func rolesWithHopsUp(table *routetable.Snapshot) *pick.Roles {
+	return pick.NewRoles(table, func(_ *routetable.Group, m *routetable.Match) string {
+		if m.Hop.IsName() && len(table.Inner(nil, m.Hop, nil)) == 0 {
+			return pick.DownNoReceiver
+		}
+		return ""
+	})
 }

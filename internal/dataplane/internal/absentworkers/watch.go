@@ -158,11 +158,14 @@ func since(at *atomic.Int64) time.Duration { return time.Since(time.Unix(0, at.L
 // HasAbsences reports whether any name's consumers have lately left. It takes no lock.
 func (w *Watch) HasAbsences() bool { return w.absentSize.Load() > 0 }
 
-// IsAwaited reports whether the last consumer of a name, or the last with some selector, has left less than wait
-// before the time at. It takes no lock.
-func (w *Watch) IsAwaited(name string, wait time.Duration, at time.Time) bool {
+// WaitLeft returns how much of wait is left at the time at, since the last consumer of a name has
+// left, or the last with some selector. It takes no lock.
+func (w *Watch) WaitLeft(name string, wait time.Duration, at time.Time) time.Duration {
 	x, ok := w.absent.Load(name)
-	return ok && at.Sub(time.Unix(0, x.(*absence).leftAt.Load())) < wait
+	if !ok {
+		return 0
+	}
+	return max(0, time.Unix(0, x.(*absence).leftAt.Load()).Add(wait).Sub(at))
 }
 
 // NoteAccepted counts an accepted message for a name, if its consumers have missed it. It takes no lock.

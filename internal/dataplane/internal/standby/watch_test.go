@@ -49,7 +49,7 @@ func TestWhichHopIsTheNextStandby(t *testing.T) {
 				used[r.ID] = !x.isUnused
 			}
 			w := NewWatch(log, dialled, func(h *routetable.Hop) failover.Hop { return failover.Hop{Name: h.Text} })
-			w.Follow(s, pick.NewRoles(s, func(m *routetable.Match) string { return x.down[m.Route.Address] }), used)
+			w.Follow(s, pick.NewRoles(s, func(_ *routetable.Group, m *routetable.Match) string { return x.down[m.Route.Address] }), used)
 
 			var got []string
 			for _, p := range w.Problems() {
