@@ -53,7 +53,7 @@ func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
 			required++
 		}
 	}
-	if here > passes*f.mostAt(x.place) {
+	if here > passes*max(f.mostAt(x.place), countHopsInTurn(m, f, ways)) {
 		w.violate(nothingMadeUp, "duplicate", m, "arrived at %s %d times", x.place, here)
 		return
 	}
@@ -62,6 +62,19 @@ func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
 	if isRoutedOnce && f.requires(x.place) && required > (w.countPasses(m, f.paths, since)+retries)*f.copies[inAll] {
 		w.violate(nothingMadeUp, "too many", m, "arrived at %d places, but the tables make %d copies", required, f.copies[inAll])
 	}
+}
+
+// countHopsInTurn returns by how many hops the retries of a message may have reached one place, as the table changed.
+// A bare host and that host with the message's address are two hops, and the second is not known to have the message.
+func countHopsInTurn(m *message, f fate, ways paths) int {
+	if !f.changed || !m.isTriedAgain() {
+		return 0
+	}
+	hops := map[*leg]bool{}
+	for _, way := range ways {
+		hops[way.first()] = true
+	}
+	return len(hops)
 }
 
 // countPasses returns how often a message may have been sent along some paths: once for each

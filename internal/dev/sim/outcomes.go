@@ -60,8 +60,11 @@ func (w *world) lastRouting(a *attempt, f fate) time.Duration {
 	}
 	original := w.fateIfRoutedBy(a, routedBy, a.to)
 	unanswered := slices.DeleteFunc(original.countingPaths(), func(p path) bool { return m.isAcceptedAt(p.place) })
+	copies := map[string]int{}
 	for _, x := range accepted {
-		if !original.requires(x.place) && len(unanswered) > 0 {
+		copies[x.place]++ // The new hop may lead to a place that another copy has reached by way of a router.
+		isForNewHop := !original.requires(x.place) || copies[x.place] > original.copies[x.place]
+		if isForNewHop && len(unanswered) > 0 {
 			routedBy = max(routedBy, x.from)
 		}
 	}
