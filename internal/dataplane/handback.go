@@ -108,7 +108,7 @@ func (d *delivery) mayGoBack() bool {
 	}
 	x := d.extras()
 	hasHadCopies := x.reroute.hasOptionalCopies || x.fanOut.hasLetters() || d.mayBeDelivered() || (d.served() != nil && len(d.served().hops) > 0)
-	return !hasHadCopies && !x.letter.isLetter && !d.isAcceptedReply()
+	return !hasHadCopies && !x.unrouted.hasWaitedInTurn && !x.letter.isLetter && !d.isAcceptedReply()
 }
 
 // isKeptForRetries reports whether the copy gets keptKey. The caller holds the lock of its queue.

@@ -57,6 +57,8 @@ type workload struct {
 	isOver      bool
 	done        int // counts the jobs that workers have accepted
 
+	idleCrashes []time.Duration // when workers have crashed that held no job
+
 	outage   poolOutage
 	pausedAt map[string]time.Duration // has the names that are paused now
 }

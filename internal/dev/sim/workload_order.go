@@ -6,7 +6,15 @@ import "slices"
 const passAfter = 3
 
 // keepsItsPlace reports whether the job still has a place in the order of its key.
-func (j *job) keepsItsPlace() bool { return !j.hasFailed && j.blames < passAfter }
+func (l *workload) keepsItsPlace(j *job) bool {
+	blames := j.blames
+	for _, at := range l.idleCrashes { // A job that is sent in that instant is lost on its way to the worker.
+		if slices.ContainsFunc(j.attempts, func(a *attempt) bool { return a.from == at }) {
+			blames++
+		}
+	}
+	return !j.hasFailed && blames < passAfter
+}
 
 // noteStart is called before a worker's process starts.
 func (l *workload) noteStart(x *poolWorker) {
@@ -18,13 +26,13 @@ func (l *workload) noteStart(x *poolWorker) {
 
 // checkOrder checks that the jobs ahead of one have ended, or in a hash group those with its key.
 func (l *workload) checkOrder(p *process, j *job) {
-	isOff := l.wasShared || !j.keepsItsPlace() || (!l.isUndisturbed() && !l.keepsKeys())
+	isOff := l.wasShared || !l.keepsItsPlace(j) || (!l.isUndisturbed() && !l.keepsKeys())
 	l.world.tally.note("the queue's order, of jobs that workers began", isOff)
 	if isOff {
 		return
 	}
 	for _, ahead := range l.jobs[:j.serial] {
-		if ahead.queue == j.queue && !l.work[ahead].isEnded && ahead.keepsItsPlace() && (l.step.number("pools", 1) == 1 || ahead.colour == j.colour) {
+		if ahead.queue == j.queue && !l.work[ahead].isEnded && l.keepsItsPlace(ahead) && (l.step.number("pools", 1) == 1 || ahead.colour == j.colour) {
 			l.violate("order", ahead, "is overtaken by %s at %s", j.id, p.name)
 			return
 		}

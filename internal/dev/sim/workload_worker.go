@@ -337,9 +337,13 @@ func (p *process) die() {
 			delete(p.ledger, h.job)
 		}
 	}
-	if len(p.held) > 0 && !p.worker.isAudit() {
+	switch l := p.worker.workload; {
+	case p.worker.isAudit():
+	case len(p.held) > 0:
 		p.held[0].blames++
 		p.held[0].isInDoubt = true
+	default:
+		l.idleCrashes = append(l.idleCrashes, p.world.now())
 	}
 	p.worker.workload.hasFault = true
 	p.exit("crashes")
