@@ -13,9 +13,18 @@ type Absence string
 
 // These are the kinds of absence.
 const (
-	AbsenceSilent Absence = "silent"
-	AbsenceOlder  Absence = "older" // its release does not know the question
+	AbsenceSilent   Absence = "silent"
+	AbsenceShutDown Absence = "shut-down" // it has announced its shutdown
+	AbsenceOlder    Absence = "older"     // its release does not know the question
 )
+
+// Phrase returns what people read after the member's name.
+func (a Absence) Phrase() string {
+	if a == AbsenceShutDown {
+		return "was shut down"
+	}
+	return "is " + string(a)
+}
 
 // MemberAnswer is one member's answer to a question, or its absence.
 type MemberAnswer[A any] struct {

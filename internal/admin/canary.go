@@ -112,7 +112,7 @@ func (c *Core) readCanary(q canaryQuestion) ([]CanaryMember, error) {
 		x.Answer.Name = x.Member
 		x.Answer.Absence = x.Absence
 		members = append(members, x.Answer)
-		if x.Absence == AbsenceSilent {
+		if x.Absence == AbsenceSilent || x.Absence == AbsenceShutDown {
 			silent++
 		}
 	}

@@ -137,7 +137,7 @@ func GatherRoutes(c *Core, g Gathering) *GatheredRoutes {
 		patterns := map[string]bool{}
 		for _, x := range AskMembers[Gathering, []routeFigures](c, subjectRoutes, g) {
 			if x.Absence != "" {
-				gathered.Missing = append(gathered.Missing, x.Member+" is "+string(x.Absence))
+				gathered.Missing = append(gathered.Missing, x.Member+" "+x.Absence.Phrase())
 				gathered.Absent[x.Member] = x.Absence
 			}
 			for _, f := range x.Answer {

@@ -87,11 +87,11 @@ func TestEachMemberDrawsTheWholeCluster(t *testing.T) {
 		return fmt.Sprint(names), len(names) == 2 && names[0].Rate > 3 && names[1].Rate > 0.7*names[0].Rate && names[1].Rate < 1.4*names[0].Rate
 	})
 
-	t.Log("A silent member is named.")
+	t.Log("A member that was shut down is named.")
 	c.app.Stop()
-	a.await("c is silent", func() (string, bool) {
+	a.await("c was shut down", func() (string, bool) {
 		got := decoded[picture](t, a.get("/api/v1/picture")).String()
-		return got, strings.Contains(got, "member c silent") && !strings.Contains(got, "at c")
+		return got, strings.Contains(got, "member c shut-down") && !strings.Contains(got, "at c")
 	})
 }
 

@@ -269,10 +269,11 @@ func TestEachMemberAnswersForAll(t *testing.T) {
 		s.awaitOutput(" 75% ", "list", "pool")
 	}
 
-	t.Log("A silent member is named.")
+	t.Log("A member that was shut down is named.")
 	c.app.Stop()
-	a.awaitOutput("the member c is silent", "list", "pay")
+	a.awaitOutput("the member c was shut down", "list", "pay")
 	a.awaitOutput("member c (shut-down)", "status")
+	a.awaitOutput("the member c was shut down", "status", "--since", "1h")
 }
 
 func TestAMemberWithoutFiguresKeepsItsProblems(t *testing.T) {

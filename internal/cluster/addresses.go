@@ -52,7 +52,7 @@ func (m *Member) Surveys(q survey.Query, own *survey.Report) []*survey.Report {
 		err := gob.NewDecoder(bytes.NewReader(answers[p.NodeID])).Decode(part)
 		if err != nil || len(part.Members) != 1 {
 			revision, _ := m.lastKnownRevision(p)
-			part = &survey.Report{Members: []survey.Member{{Revision: revision}}}
+			part = &survey.Report{Members: []survey.Member{{Revision: revision, ShutDown: m.sawShutdown(p.Name)}}}
 		}
 		part.Members[0].Name = p.Name
 		parts = append(parts, part)

@@ -56,7 +56,18 @@ func (m *Member) others() []Peer {
 
 // AskOthers implements admin.QuestionLog.
 func (m *Member) AskOthers(subject string, data []byte) []admin.MemberAnswer[[]byte] {
-	return m.ask(m.others(), subject, data, surveyTimeout)
+	answers := m.ask(m.others(), subject, data, surveyTimeout)
+	for i, x := range answers {
+		if x.Absence == admin.AbsenceSilent && m.sawShutdown(x.Member) {
+			answers[i].Absence = admin.AbsenceShutDown
+		}
+	}
+	return answers
+}
+
+// sawShutdown reports whether a member has announced its shutdown to this one, and has not returned.
+func (m *Member) sawShutdown(member string) bool {
+	return m.options.Routing != nil && new(m.options.Routing()).sawShutdown(member)
 }
 
 func (m *Member) ask(others []Peer, subject string, data []byte, timeout time.Duration) []admin.MemberAnswer[[]byte] {

@@ -112,7 +112,9 @@ func drawSurvey(p *printer, report *survey.Report, withBacklog bool) {
 		p.line(fmt.Sprintf("warning: the survey is full; addresses dropped: %d", report.Dropped))
 	}
 	for _, m := range report.Members {
-		if !m.Answered {
+		if m.ShutDown {
+			p.line("warning: the member " + cell(m.Name) + " was shut down, so its clients are missing")
+		} else if !m.Answered {
 			p.line("warning: the member " + cell(m.Name) + " has not answered, so its clients are missing")
 		}
 	}

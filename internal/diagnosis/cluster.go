@@ -185,6 +185,8 @@ func absenceOf(member string, absence admin.Absence) problem.ClusterProblem {
 	case absenceLate:
 		p.State = string(admin.AbsenceSilent)
 		p.Reason = "its figures have not come in time, so the sums here lack them; its own problems are listed"
+	case admin.AbsenceShutDown:
+		p.Reason = problem.ReasonShutDown
 	case admin.AbsenceOlder:
 		p.Reason = "it runs an older release, so its problems and figures are missing here"
 		p.Advice = "ask it directly, or upgrade it"

@@ -51,6 +51,7 @@ func (r *Report) Silent() (names []string) {
 type Member struct {
 	Name     string `json:"name"`
 	Answered bool   `json:"answered"`
+	ShutDown bool   `json:"shutDown,omitempty"` // it has not answered, because it was shut down
 	// Revision is the revision of the member's table, or the last known one if it has not answered.
 	Revision uint64 `json:"revision"`
 }
