@@ -47,7 +47,7 @@ func causesOf(now time.Time, table *routetable.Snapshot, problems []problem.Clus
 	for _, c := range roots {
 		worst := c.harm()
 		slices.SortStableFunc(c.problems, func(a, b problem.ClusterProblem) int {
-			return cmp.Or(compareMildLast(worst, a.Problem, b.Problem), cmp.Compare(speakingOrder(a.Problem), speakingOrder(b.Problem)))
+			return cmp.Compare(speakingRank(worst, a.Problem), speakingRank(worst, b.Problem))
 		})
 		c.dropOutranked()
 		c.describe(table)

@@ -94,7 +94,7 @@ func joinEpisodes(all []episode) (joined []episode) {
 	}
 	return slices.DeleteFunc(slices.Clone(joined), func(e episode) bool {
 		return slices.ContainsFunc(joined, func(x episode) bool {
-			return e.Origin.suspects(x.Origin) && x.covers(e.Line.Since) && x.covers(e.Ended)
+			return e.Origin.suspects(x.Origin) && x.covers(e.Line.Since) && x.covers(e.Ended) && e.lastsUntil(x.Line.Since)
 		})
 	})
 }
@@ -104,11 +104,16 @@ func (e *episode) covers(at time.Time) bool {
 	return e.Line.Since.Sub(at) < returnsWithin && (e.Ended.IsZero() || at.Sub(e.Ended) < returnsWithin)
 }
 
+// lastsUntil reports whether the episode had not ended before a time, as far as periodic checks can tell.
+func (e *episode) lastsUntil(at time.Time) bool {
+	return e.Ended.IsZero() || at.Sub(e.Ended) < recordEvery
+}
+
 // merge adds an episode that has begun no earlier.
 func (e *episode) merge(other episode) {
 	members := slices.Concat(e.Line.Members, other.Line.Members)
 	slices.Sort(members)
-	e.describe(other.Line, other.Order)
+	e.describe(&other)
 	e.Line.Members = slices.Compact(members)
 	e.Harm = min(e.Harm, other.Harm)
 	if !e.Ended.IsZero() && (other.Ended.IsZero() || other.Ended.After(e.Ended)) {
@@ -125,6 +130,8 @@ func describeGap(x admin.MemberAnswer[memberRecord], from time.Time) string {
 	switch {
 	case x.Absence == admin.AbsenceOlder:
 		return who + " runs an older release, which keeps no record of problems"
+	case x.Absence == admin.AbsenceShutDown:
+		return who + " was shut down, so only its log has its problems"
 	case x.Absence != "":
 		return who + " has not answered, so its record is missing"
 	case x.Answer.Forgotten.After(from):

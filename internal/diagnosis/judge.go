@@ -299,7 +299,7 @@ func judgeUnrouted(table *routetable.Snapshot, e admin.Entity) problem.Problem {
 	return problem.Problem{
 		Severity: problem.SeverityWarning,
 		State:    "unrouted",
-		Reason:   fmt.Sprintf("%s (%d so far)", reason, e["count"]),
+		Reason:   fmt.Sprintf("%s (%d in all)", reason, e["count"]),
 
 		NameParts: problem.NameParts{HasRoute: isRouted},
 	}

@@ -17,10 +17,11 @@ import (
 // Each cause has an episode, which is kept in memory only:
 //
 //	open --no longer found--> ended --after returnsWithin--> past
-//	  ^--------found again------'
+//	  ^--found again, as it was-'
 //
-// The log gets the end only at the last step, so a worker that keeps crashing causes two lines. An episode
-// also ends when its cause does another kind of harm: see harm.go.
+// The log gets the end only at the last step, so a worker that keeps crashing causes two lines. What has ended
+// is never told differently: a cause that returns in another state, or by an operator's act, gets a new
+// episode. An episode also ends when its cause does another kind of harm: see harm.go.
 
 const (
 	recordEvery   = 5 * time.Second
@@ -52,31 +53,39 @@ type episode struct {
 	Harm   harm
 
 	harmedAt   time.Time // when its cause was last found to do that harm
+	hasEnded   bool      // it has ended at some time, so its state stays as it is
 	loggedAs   string    // the id of the cause in both log lines; empty until the first is written
 	reportedAt time.Time // when the log named or counted it
 }
 
 func newEpisode(c *cause, since time.Time) *episode {
-	e := &episode{Origin: c.origin, Line: c.line(), Order: speakingOrder(c.problems[0].Problem)}
+	e := &episode{Origin: c.origin, Line: c.line(), Order: speakingOrder(c.problems[0].Problem), Harm: c.harm()}
 	e.Line.Since = since
 	return e
 }
 
 func (e *episode) isLogged() bool { return e.loggedAs != "" }
 
-// describe takes a newer description, unless that says less, as the last traces of a fault do. A recent
-// share or count always falls to its threshold before the end, so the highest one is kept.
-func (e *episode) describe(line problem.ClusterProblem, order int) {
+// yieldsTo reports whether a newer description says no less than the episode's own. The last traces of a
+// fault say less. A recent share or count always falls to its threshold before the end, so the highest wins.
+func (e *episode) yieldsTo(other *episode) bool {
+	return cmp.Or(
+		compareOutageFirst(other.Harm, e.Harm), cmp.Compare(other.Order, e.Order),
+		cmp.Compare(e.Line.Names, other.Line.Names), cmp.Compare(e.Line.Extent, other.Line.Extent),
+	) <= 0
+}
+
+// describe takes the description of a newer view of the same cause, if it yields to that.
+func (e *episode) describe(other *episode) {
 	old := e.Line
-	worst := min(harmOf(line.Problem), harmOf(old.Problem))
-	if cmp.Or(compareMildLast(worst, line.Problem, old.Problem), cmp.Compare(order, e.Order), cmp.Compare(old.Names, line.Names), cmp.Compare(old.Extent, line.Extent)) <= 0 {
-		e.Order = order
-		e.Line = line
+	if e.yieldsTo(other) {
+		e.Order = other.Order
+		e.Line = other.Line
 		e.Line.Since = old.Since
-	} else if order == e.Order && line.Name == old.Name {
-		e.Line.Also = line.Also
+	} else if other.Order == e.Order && other.Line.Name == old.Name {
+		e.Line.Also = other.Line.Also
 	}
-	e.Line.Severity = min(old.Severity, line.Severity)
+	e.Line.Severity = min(old.Severity, other.Line.Severity)
 }
 
 func (e *episode) log(log *slog.Logger) {
@@ -104,7 +113,7 @@ type record struct {
 	mu        sync.Mutex          // a leaf
 	current   map[string]*episode // the open and the ended ones, by origin.Key
 	past      []episode
-	replaced  []episode // the logged ones among past that a change of harm has ended, until their end is logged
+	replaced  []episode // the logged ones among past that another has followed, until their end is logged
 	forgotten time.Time // the latest end among the episodes that maxPast has pushed out
 	noted     time.Time // the latest call of note
 	resumed   time.Time // the latest one that came late, because the process had stood still
@@ -139,21 +148,22 @@ func (r *record) note(now time.Time, causes []*cause) []*cause {
 			delete(r.current, key)
 		} else if e.Ended.IsZero() {
 			e.Ended = now
+			e.hasEnded = true
 		}
 	}
 	for _, c := range causes {
 		e := r.current[c.Key]
 		if e == nil {
 			e = r.begin(c, absent)
-		} else if changedAt, hasChanged := e.harmChangedAt(now, c); hasChanged {
-			e = r.replace(e, c, changedAt)
+		} else if at, isOver := e.givesWayAt(now, c); isOver {
+			e = r.replace(e, c, at)
 		}
+		e.describe(newEpisode(c, now))
 		if c.harm() <= e.Harm || e.harmedAt.IsZero() {
 			e.Harm = c.harm()
 			e.harmedAt = now
 		}
 		e.Ended = time.Time{}
-		e.describe(c.line(), speakingOrder(c.problems[0].Problem))
 		c.setSince(e.Line.Since)
 	}
 	return causes
@@ -161,7 +171,7 @@ func (r *record) note(now time.Time, causes []*cause) []*cause {
 
 // replace ends an episode, and returns the one that follows it.
 func (r *record) replace(old *episode, c *cause, at time.Time) *episode {
-	old.Ended = earlier(old.Ended, at)
+	old.Ended = cmp.Or(old.Ended, at)
 	r.past = append(r.past, *old)
 	if old.isLogged() {
 		r.replaced = append(r.replaced, *old)
@@ -223,7 +233,7 @@ func (r *record) begin(c *cause, absent map[string]*episode) *episode {
 		}
 	}
 	for key, old := range absent {
-		if old.Origin.suspects(c.origin) && e.Line.Since.Sub(old.Line.Since) <= effectLeadsBy {
+		if old.Origin.suspects(c.origin) && e.Line.Since.Sub(old.Line.Since) <= effectLeadsBy && old.lastsUntil(e.Line.Since) {
 			e.Line.Since = earlier(e.Line.Since, old.Line.Since)
 			e.loggedAs = cmp.Or(e.loggedAs, old.loggedAs)
 			delete(r.current, key)

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"sync"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // sightings remembers since when callers have seen each cause in the cluster's list. No member has a
@@ -16,6 +18,7 @@ type sightings struct {
 type sightingKey struct {
 	origin string
 	harm   harm
+	state  string
 }
 
 type sighting struct{ since, last time.Time }
@@ -33,8 +36,9 @@ func (s *sightings) note(now time.Time, causes []*cause) {
 		if began := c.began(now); began.After(since) { // Its effects have done more harm since then.
 			since = began
 		}
-		key := sightingKey{c.Key, c.harm()}
-		if x, wasSeen := s.byKey[key]; wasSeen {
+		line := c.line()
+		key := sightingKey{c.Key, c.harm(), problem.StateWord(line.Type, line.State)}
+		if x, wasSeen := s.byKey[key]; wasSeen && !isDeliberate(line.Problem) { // The members know when that was done.
 			since = earlier(since, x.since)
 		}
 		s.byKey[key] = sighting{since, now}

@@ -76,7 +76,7 @@ func (r *Router) degradedHops() (all []problem.Problem) {
 func (h *hopState) describeOutage() problem.Finding {
 	f := problem.Finding{Reason: "the broker cannot be reached, and clients wait for it"}
 	if n := h.turnedAway.Load(); n > 0 {
-		f.Reason = fmt.Sprintf("the broker cannot be reached, and clients are turned away (%d so far)", n)
+		f.Reason = fmt.Sprintf("the broker cannot be reached, and clients are turned away (%d in all)", n)
 	}
 	if h.failure != nil {
 		f.Error = h.failure.Error()
@@ -118,7 +118,7 @@ func (r *Router) isLeftSinceSplit(hop string) bool {
 func (s *splitTransactions) describe() problem.Problem {
 	return problem.Problem{
 		Severity: problem.SeverityError, Type: problem.TypeTransaction, State: "split",
-		Reason: fmt.Sprintf("a transaction was rolled back; it spanned two brokers, %s (%d so far)",
+		Reason: fmt.Sprintf("a transaction was rolled back; it spanned two brokers, %s (%d in all)",
 			strings.Join(s.brokers, " and "), s.count),
 	}.NamedAfter(s.addresses)
 }

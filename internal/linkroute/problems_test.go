@@ -86,7 +86,7 @@ func TestAnUnreachableBrokerIsOneProblem(t *testing.T) {
 		w.wantContains("the reason", w.hasProblems("hop "+w.new.url+" failed"), "clients wait")
 		w.stall(30 * time.Second)
 		second.closed()
-		w.wantContains("the reason", w.hasProblems("hop "+w.new.url+" failed"), "turned away (1 so far)")
+		w.wantContains("the reason", w.hasProblems("hop "+w.new.url+" failed"), "turned away (1 in all)")
 		h := w.countsAt(w.new)
 		w.wantEqual("the metrics", []any{h.IsUnreachable, h.Refusals["unreachable"]}, []any{true, uint64(1)})
 
@@ -104,7 +104,7 @@ func TestConnectionsToAHomeThatIsDownAreCounted(t *testing.T) {
 			w.dial(w.home)
 			pass(time.Second)
 		}
-		w.wantContains("the reason", w.hasProblems("hop "+w.old.url+" failed"), "turned away (3 so far)")
+		w.wantContains("the reason", w.hasProblems("hop "+w.old.url+" failed"), "turned away (3 in all)")
 
 		back := w.brokerAt(w.old.port.Addr().String())
 		client := w.dial(w.home)
