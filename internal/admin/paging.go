@@ -114,6 +114,9 @@ func (c *Core) storeText(h *heldSnapshot, form storeForm) (storedTable, error) {
 	if err := f.WriteArrow(&b); err != nil {
 		return stored, err
 	}
+	if f.Len() == 0 { // A load refuses a file without routes, unless it says that it has none.
+		b.WriteString("routes: []\n")
+	}
 	stored.text = b.String()
 	if form.masked { // Offsets count the text as it is shown.
 		stored.text = routetable.MaskSecrets(stored.text)

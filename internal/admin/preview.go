@@ -23,6 +23,7 @@ type SeenAddress struct {
 
 // These bound the lists in the answer to a dry run.
 const (
+	maxPreviewRows  = 1000 // of the removed routes, of the updated ones and of the added ones
 	maxRerouted     = 1000
 	maxDestinations = 20 // per address
 )
@@ -34,6 +35,7 @@ const (
 //	summaries      the change of the first patterns in roles: pattern and text
 //	match          the match mode before and after, if it would change
 //	shares         for weighted patterns whose shares would change: pattern, address, before and after, in percent
+//	moreShares     whether shares may lack some
 //	seenBy         in a cluster, the name of this member: it knows only its own recent addresses
 //	seen           the number of recent addresses that were examined
 //	rerouted       addresses that would go elsewhere, latest first: address, lastSeen, before and after
@@ -72,6 +74,7 @@ func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer
 	}
 	a := warnings.answer(caller.asViewer(), change)
 	body := a.body.(map[string]any)
+	addWarnings(body, warnOfObjects(cmd, change.Objects)...)
 	body["diff"] = c.differences(caller, r.Change.Lists())
 	body["summaries"] = summaryMaps(c.summariesOf(r.Before, r.After, changedPatterns(r.Change.Lists()), maxSummaries))
 	if before, after := r.Before.Match(), r.After.Match(); before != after {
@@ -82,8 +85,9 @@ func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer
 	}
 	before := c.viewOf(local.Before)
 	after := c.viewOf(local.After)
-	if shares := changedShares(before, after, r.Change.Lists()); len(shares) > 0 {
+	if shares, isCut := changedShares(before, after, r.Change.Lists()); len(shares) > 0 {
 		body["shares"] = shares
+		body["moreShares"] = isCut
 	}
 	c.addRerouted(body, before, after)
 	c.warnOfHops(a, r.Change)
@@ -116,12 +120,12 @@ func revisionSeen(cmd Command) *uint64 {
 	return nil
 }
 
-// differences returns the first routes of a change, as many as changeAnswer names.
+// differences returns the first routes of a change.
 func (c *Core) differences(caller Caller, l routetable.ChangeLists) []any {
 	first := func(list routetable.RouteList) (routes []*routetable.Route) {
 		for r := range list.All() {
 			routes = append(routes, new(*r))
-			if len(routes) == maxChangeRows {
+			if len(routes) == maxPreviewRows {
 				break
 			}
 		}

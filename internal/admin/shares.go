@@ -83,15 +83,16 @@ func routeShares(routes []*routetable.Route, isDrained func(address string) bool
 }
 
 // changedShares lists pattern, address, before and after, in percent, for each weighted pattern whose
-// shares a change alters. It needs no recent message. Like the diff, it covers the first routes.
-func changedShares(before, after tableView, l routetable.ChangeLists) []any {
-	rows := []any{}
+// shares a change alters. It needs no recent message. Like the diff, it covers the first routes, and
+// isCut reports whether it may lack some.
+func changedShares(before, after tableView, l routetable.ChangeLists) (rows []any, isCut bool) {
 	seen := map[string]bool{}
 	for _, routes := range []routetable.RouteList{l.Updated, l.Added, l.Removed} {
 		n := 0
 		for r := range routes.All() {
 			n++
-			if n > maxChangeRows || len(rows) >= maxChangeRows {
+			if n > maxPreviewRows || len(rows) > maxChangeRows {
+				isCut = true
 				break
 			}
 			if !seen[r.Pattern] {
@@ -100,7 +101,7 @@ func changedShares(before, after tableView, l routetable.ChangeLists) []any {
 			}
 		}
 	}
-	return rows[:min(len(rows), maxChangeRows)]
+	return rows[:min(len(rows), maxChangeRows)], isCut || len(rows) > maxChangeRows
 }
 
 func appendShares(rows []any, pattern string, before, after tableView) []any {

@@ -230,6 +230,9 @@ func (c *Core) addStandings(matches []any, x *routetable.Explanation, gathered *
 		if t.Rate > 0 {
 			one["rate"] = t.Rate
 		}
+		if t.ReceiveRate > 0 {
+			one["receiveRate"] = t.ReceiveRate
+		}
 		if t.LastError != "" {
 			one["lastError"] = t.LastError
 			one["lastErrorAt"] = t.Attribute("lastErrorAt")

@@ -21,7 +21,7 @@ import (
 
 // These bound the summaries of one change.
 const (
-	maxSummaries     = 10  // patterns, in a dry run
+	maxSummaries     = 100 // patterns, in a dry run
 	maxSummaryParts  = 6   // routes that one summary names
 	maxSummaryRoutes = 100 // routes of one pattern; a larger one gets no summary
 )
@@ -83,6 +83,11 @@ func (c *Core) summaryOf(before, after *routetable.Snapshot, pattern string) str
 	hasVerb := false
 	for _, x := range changes {
 		text, isRole := x.describe()
+		if columns := x.describeColumns(); columns != "" && text != "" {
+			text += " and " + columns
+		} else if columns != "" {
+			text = columns
+		}
 		if x.old == nil && c.isUnusable(x.new) {
 			text = "added, but its address is unusable"
 		}
@@ -129,7 +134,7 @@ func pairRoutes(before, after *routetable.Snapshot, pattern string) (changes []r
 	return changes, isReordered
 }
 
-// describe returns what has become of the route, or "" if nothing has. If isRole is set, the text
+// describe returns what has become of the route's role, or "" if nothing has. If isRole is set, the text
 // is only the route's new role, and needs a verb.
 func (c routeChange) describe() (text string, isRole bool) {
 	switch role := c.newRole; {
@@ -142,7 +147,7 @@ func (c routeChange) describe() (text string, isRole bool) {
 	case c.old == nil:
 		return "added as " + rolePhrase(role), false
 	case role.String() == c.oldRole.String():
-		return describeColumns(c.old, c.new), false
+		return "", false
 	case role.Kind == pick.RoleShare && c.oldRole.Kind != pick.RoleOptional && c.oldRole.Kind != pick.RoleFallback:
 		return pick.PercentText(c.oldRole.Share) + " → " + role.String(), false
 	case role.Kind == pick.RoleShare:
@@ -160,13 +165,20 @@ func rolePhrase(role pick.Role) string {
 }
 
 // describeColumns names the columns that differ. Those that only serve to give a role are left out.
-func describeColumns(old, new *routetable.Route) string {
-	was := routetable.FormatColumns(old)
-	is := routetable.FormatColumns(new)
+func (c routeChange) describeColumns() string {
+	if c.old == nil || c.new == nil {
+		return ""
+	}
+	ofRole := []string{"pick", "weight", "order"}
+	if c.newRole.String() != c.oldRole.String() {
+		ofRole = append(ofRole, "balance", "optional", "fallback")
+	}
+	was := routetable.FormatColumns(c.old)
+	is := routetable.FormatColumns(c.new)
 	var names []string
 	for _, column := range slices.Concat(was, is) {
 		isSame := slices.Contains(was, column) && slices.Contains(is, column)
-		if !isSame && !slices.Contains([]string{"pick", "weight", "order"}, column.Key) && !slices.Contains(names, column.Key) {
+		if !isSame && !slices.Contains(ofRole, column.Key) && !slices.Contains(names, column.Key) {
 			names = append(names, column.Key)
 		}
 	}
@@ -212,7 +224,7 @@ func joinSome(parts []string) string {
 func changedPatterns(l routetable.ChangeLists) (patterns []string) {
 	for _, routes := range []routetable.RouteList{l.Added, l.Updated, l.Removed} {
 		for r := range routes.All() {
-			if len(patterns) == maxChangeRows {
+			if len(patterns) == maxPreviewRows {
 				return patterns
 			}
 			patterns = append(patterns, r.Pattern)

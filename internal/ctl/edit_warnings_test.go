@@ -128,6 +128,8 @@ func TestStoreWritesWhatTheNameSays(t *testing.T) {
 			wantParts(t, c.to, runOn(nil, "", "--file", c.from, "diff", c.to), "no difference")
 		}
 	}
+	routectl(t, "--file", empty, "store", in("empty.routes"))
+	wantParts(t, "the load of an empty table", runOn(nil, "", "--file", from, "load", "--dry-run", in("empty.routes")), "2 removed")
 	arrows := writeTemporary(t, "arrows.json", "q --> null\n")
 	routectl(t, "--file", from, "store", arrows)
 	if text, _ := os.ReadFile(arrows); !strings.Contains(string(text), "p --> a") {

@@ -13,6 +13,8 @@ type preview struct {
 	Diff   []differenceRow `json:"diff"`            // the first routes that would change
 	Match  []string        `json:"match,omitempty"` // before and after, if the match mode would change
 	Shares []shareChange   `json:"shares,omitempty"`
+	// MoreShares is set if Shares may lack some.
+	MoreShares bool `json:"moreShares,omitempty"`
 	// SeenBy names, in a cluster, the member whose addresses were examined.
 	SeenBy        string    `json:"seenBy,omitempty"`
 	Seen          int       `json:"seen"` // the recent addresses that were examined
@@ -51,6 +53,7 @@ func readPreview(answer map[string]any) (*preview, error) {
 		return list
 	}
 	x.Match = texts(answer["match"])
+	x.MoreShares = answer["moreShares"] == true
 	x.SeenBy = stringOf(answer, "seenBy")
 	x.MovingLinks = int(wholeOr(answer["movingLinks"], 0))
 	for _, v := range plainList(answer["rerouted"]) {
@@ -84,6 +87,9 @@ func (x *preview) draw(p *printer, changed int) {
 	percent := func(n float64) string { return strconv.FormatFloat(n, 'f', -1, 64) + "%" }
 	for _, s := range x.Shares {
 		p.columns(patternCell(s.Pattern), s.Address, percent(s.Before), percent(s.After))
+	}
+	if x.MoreShares {
+		p.line("these are only the first shares")
 	}
 	if x.MovingLinks > 0 && x.SeenBy != "" {
 		p.line(plural(x.MovingLinks, "link") + " would move at the member " + cell(x.SeenBy))

@@ -74,7 +74,7 @@ func (r *run) writeTable(name string, f *routetable.File, replaces bool) (err er
 		}
 	}
 	write := f.WriteArrow
-	if name == "-" || isYAML(name) {
+	if name == "-" || isYAML(name) || (f.Len() == 0 && !isJSON(name)) { // Only YAML can say that a table has no route.
 		var text bytes.Buffer
 		if err := writeForm(&text, f, true); err != nil {
 			return failure("store: %v", err)

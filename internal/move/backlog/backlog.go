@@ -43,6 +43,9 @@ func Ask(ctx context.Context, ways []amqp.DialOptions, addresses []string) []Cou
 	case survey.RabbitMQ:
 		return askRabbitMQ(ctx, c, addresses)
 	}
+	if c.productName == "" {
+		return failAll(addresses, fmt.Errorf("%w, and this broker does not name its product", errOtherProduct))
+	}
 	return failAll(addresses, fmt.Errorf("%w, and this broker's product is %.50q", errOtherProduct, c.productName))
 }
 

@@ -41,6 +41,7 @@ func list(kind string) func(*call) error {
 		if err != nil {
 			return err
 		}
+		c.setETag(c.revision())
 		all, err := c.entities(kind)
 		if err != nil {
 			return err

@@ -78,8 +78,9 @@ func (c *call) sendMessage() error {
 	case result = <-results:
 	case <-time.After(outcomeTimeout):
 		result = map[string]any{
-			"outcome":     "unknown",
-			"description": "no receiver has settled the message within " + outcomeTimeout.String(),
+			"outcome": "unknown",
+			"description": "no receiver has settled the message within " + outcomeTimeout.String() +
+				", its time to live: it expires, unless a receiver holds it already",
 		}
 	case <-c.request.Context().Done():
 		return nil

@@ -77,6 +77,7 @@ func TestAChangeIsToldInRoles(t *testing.T) {
 		"the order is now B, A":                                           {"n --> route:A\nn --> route:B\n", "n --> route:B\nn --> route:A\n"},
 		"v2 gets all messages, v1 removed":                                {"n --> amqp://h:1/v1\n", "n --> amqp://h:1/v2\n"},
 		"h:2/q gets all messages, h:1/q removed":                          {"n --> amqp://h:1/q\n", "n --> amqp://h:2/q\n"},
+		"A is now active and changes its timeout":                         {"n --> route:A\nn --> null ; optional\n", "n --> route:A ; pick=first ; timeout=9s\nn --> null ; optional\n"},
 		"B added as a copy":                                               {"n --> route:A\n", "n --> route:A\nn --> route:B\n"},
 		"canary gets all messages, stable removed":                        {fmt.Sprintf(shares, 95, 5), "n --> route:canary\n"},
 		"A changes its timeout":                                           {"n --> route:A\n", "n --> route:A ; timeout=9s\n"},
@@ -146,4 +147,38 @@ func TestTheHistoryTellsAChangeWholeOrNotAtAll(t *testing.T) {
 	r.want(200, "GET history?pattern=n10", "").wantContains("null gets all messages")
 	r.want(200, "PUT table", table[:strings.Index(table, "n86 ")], "Content-Type: text/vnd.fingerpost.routes")
 	r.want(200, "GET history?summaries", "").wantContains(`"removed":15`, `{"pattern":"n86","text":"null removed"}`, `"pattern":"n100"`)
+}
+
+func TestADryRunSaysWhatItLeavesOut(t *testing.T) {
+	r := newRouter(t)
+	preview := func(names int) (x struct {
+		Diff, Summaries, Shares []struct{}
+		Added                   int
+		MoreShares              bool
+	}) {
+		var table strings.Builder
+		for i := range names {
+			fmt.Fprintf(&table, "n%d --> route:a ; pick=any ; balance=weighted ; weight=95\nn%[1]d --> route:b ; pick=any ; balance=weighted ; weight=5\n", i)
+		}
+		r.check(json.Unmarshal([]byte(r.want(200, "PUT table?dryRun", table.String(), "Content-Type: text/vnd.fingerpost.routes").body), &x))
+		return x
+	}
+	for names, want := range map[int]string{13: "26 26 13 26 false", 50: "100 100 50 100 false", 51: "102 102 51 100 true", 501: "1002 1000 100 100 true"} {
+		x := preview(names)
+		if got := fmt.Sprint(x.Added, len(x.Diff), len(x.Summaries), len(x.Shares), x.MoreShares); got != want {
+			t.Errorf("%d names: got %s routes, lines, summaries, shares and more shares, want %s", names, got, want)
+		}
+	}
+}
+
+func TestTheDryRunOfARollbackTellsOfDrainsAndSources(t *testing.T) {
+	r := newRouter(t)
+	r.want(201, "POST routes", `[{"pattern": "a", "address": "route:jobs"}, {"pattern": "b", "address": "amqp://127.0.0.1:1"}]`)
+	r.want(200, "POST hops/drain", `{"hop": "route:jobs"}`)
+	r.want(200, "POST hops/drain", `{"hop": "amqp://127.0.0.1:1"}`)
+	r.want(200, "POST sources", `{"name": "pull", "url": "amqp://127.0.0.1:1/q"}`)
+	r.want(200, "POST rollback?revision=1&dryRun", "").
+		wantContains("ends the pause of jobs", "ends the drain of amqp://127.0.0.1:1", "deletes the source pull")
+	r.want(200, "POST rollback?revision=1", "")
+	r.want(200, "POST rollback?revision=4&dryRun", "").wantContains("pauses jobs", "drains amqp://127.0.0.1:1", "adds the source pull")
 }

@@ -27,6 +27,7 @@ func (c *call) listNames() (err error) {
 		return err
 	}
 	c.waitForMembers(func() { q.Gathered = admin.GatherRoutes(c.core, gathering) })
+	c.setETag(c.revision())
 	page, total, err := admin.Names(c.core, c.caller, q)
 	if err != nil {
 		return err

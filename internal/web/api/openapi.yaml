@@ -543,7 +543,7 @@ components:
             downReason: *text
             unanswered: {type: boolean, description: "It has made copies, and none has had an outcome."}
             missing: {type: array, items: *text, description: 'The members that are not covered, as in "c is silent" or "c is older".'}
-            absent: {type: object, additionalProperties: {type: string}, description: "The same members by name, each silent or older."}
+            absent: {type: object, additionalProperties: {type: string}, description: "The same members by name, each silent, shut-down or older."}
     Command:
       description: A command of $management, with the columns of a route as further members.
       type: object
@@ -575,13 +575,14 @@ components:
         diff: *differences
         summaries: &summaries
           type: array
-          description: The change of each of the first 10 patterns, in a sentence for people.
+          description: The change of each of the first 100 patterns, in a sentence for people.
           items: {type: object, required: [pattern, text], properties: {pattern: *text, text: *text}}
         match: {type: array, items: *text, description: "The match mode before and after, if it would change."}
         shares:
           type: array
           description: The routes of each weighted pattern whose shares would change. before and after are in percent.
           items: {type: object, properties: {pattern: *text, address: *text, before: {type: number}, after: {type: number}}}
+        moreShares: {type: boolean, description: Whether shares may lack some.}
         seenBy: {type: string, description: "In a cluster, the member whose recently seen addresses were examined."}
         seen: {type: integer, description: The recently seen addresses that were examined.}
         reroutedTotal: {type: integer, description: Those that would go elsewhere.}
@@ -726,7 +727,7 @@ components:
         dropped: {type: integer, description: How often an address was left out because the survey was full.}
         members:
           type: array
-          items: {type: object, required: [name, answered, revision], properties: {name: *text, answered: *flag, revision: *count}}
+          items: {type: object, required: [name, answered, revision], properties: {name: *text, answered: *flag, shutDown: *flag, revision: *count}}
         addresses: {type: array, items: {$ref: "#/components/schemas/SurveyedAddress"}}
     AddressMap:
       type: object

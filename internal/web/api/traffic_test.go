@@ -59,6 +59,7 @@ func TestRoutesHaveTheirReceiveRateOnlyOnRequest(t *testing.T) {
 	r.want(200, "GET routes?pattern=a", "").wantContains(`"rate":9`).wantAbsent("receiveRate")
 	r.want(200, "GET routes?pattern=a&receiveRate", "").wantContains(`"rate":9`, `"receiveRate":4`)
 	r.want(400, "GET routes?receiveRate=soon", "")
+	r.want(200, "GET explain?address=a", "").wantContains(`"rate":9`, `"receiveRate":4`)
 }
 
 func TestSamplesEndWithThePresent(t *testing.T) {

@@ -30,6 +30,9 @@ func TestAFileWithoutARouteIsRefused(t *testing.T) {
 		r.want(400, "PUT table", text, arrow).wantContains("the file has no route").wantAbsent("LOAD")
 	}
 	r.want(200, "PUT table", "match: all\nroutes: []\n", arrow).wantContains(`"removed":1`)
+	stored := r.want(200, "GET table?format=arrow", "").body
+	r.want(201, "POST routes", oneRoute)
+	r.want(200, "PUT table", stored, arrow).wantContains(`"removed":1`)
 }
 
 func TestARouteThatIsNeverUsedIsDown(t *testing.T) {
