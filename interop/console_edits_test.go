@@ -33,6 +33,19 @@ func TestTheConsoleSaysWhatBecameOfAnEdit(t *testing.T) {
 	b.reach("done")
 }
 
+func TestTheConsoleHidesNoChange(t *testing.T) {
+	needsACore(t)
+	if ranWithoutRace(t) {
+		return
+	}
+	r := &fortress{dir: t.TempDir()}
+	url := startConsole(t, r, routerProgram, "old --> null\n", consoleOnLoopback)
+	_, port, _ := net.SplitHostPort(r.addr)
+	b := browser{start(t, "chromium", nodeProgram, "console/unseen.mjs", url, port, t.TempDir())}
+	b.pass("conflicts")
+	b.reach("done")
+}
+
 func TestAFormOfTheConsoleChangesOnlyWhatWasTouched(t *testing.T) {
 	needsACore(t)
 	if ranWithoutRace(t) {
@@ -91,8 +104,17 @@ func TestTheConsoleEditsAndRollsBackInACluster(t *testing.T) {
 	awaitTable("route:green", "route:blue")
 	awaitTable("meanwhile", "route:blue")
 	b.resume("")
-	b.reach("done")
+	b.reach("looking at the history")
+	other.ctl(t, "add", "unseen", "null")
+	b.resume("")
+	b.reach("warned")
+	awaitTable("unseen", "route:blue")
+	b.resume("")
+	b.reach("rolled back")
 	awaitTable("route:blue", "meanwhile")
+	other.stop()
+	b.resume("")
+	b.reach("done")
 }
 
 // The queue does not exist before the source does. It must be a queue, and so outlast the source.

@@ -100,6 +100,22 @@ await withConsole(url, async (page) => {
   await field("URL").fill("amqp://127.0.0.1:1/jobs");
   await submitWithoutAnswer("sources", "Add");
 
+  // An empty table that was stored can be loaded.
+  await write("POST", "apply", { ops: [{ operation: "clear" }] });
+  await visit(page, "Routes");
+  const [stored] = await Promise.all([page.waitForEvent("download"), button("Store").click()]);
+  await write("POST", "routes", { pattern: "after-the-store", address: "null" });
+  await sees("after-the-store");
+  await page.locator("input[type=file]").setInputFiles(await stored.path());
+  await apply();
+  assert.ok(!(await has("after-the-store")));
+
+  // A trace outlasts the freeze below.
+  const tracing = await page.context().newPage();
+  await tracing.goto(`${url}/#/address?name=frozen`);
+  await partsOf(tracing).button("Start").click();
+  await partsOf(tracing).sees("Waiting for a message");
+
   // A frozen router is offline. An edit that waits for it stays in view until the history has it.
   await previewRoute(page, "frozen");
   await turn("freeze");
@@ -111,8 +127,12 @@ await withConsole(url, async (page) => {
   await page.locator("#state").getByText("offline").waitFor();
   await sees(/What you see is from .*, \d+ s ago/);
   if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/offline.png` });
+  await partsOf(tracing).sees("The trace goes on when it does");
   await turn("thaw");
   await sees("Your change was applied");
   await page.locator("#state").getByText("live").waitFor();
   assert.ok(await has("frozen"));
+  await tracing.getByText("The trace goes on when it does").waitFor({ state: "detached" });
+  await write("POST", "messages", { address: "frozen" });
+  await partsOf(tracing).sees("1 traced, with a gap");
 });

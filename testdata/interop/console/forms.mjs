@@ -76,6 +76,35 @@ await withConsole(url, async (page) => {
   });
   assert.deepEqual(await columnsOf("tiny"), ["route:a weighted 99999", "route:b weighted 1"]);
 
+  // A new destination takes its share from the largest, and one that replaces another leaves the rest alone.
+  await shares("small-first", "weighted", 5, 95);
+  await edit("small-first", () => field("New destination").fill("route:c"));
+  assert.deepEqual(await columnsOf("small-first"), ["route:a weighted 5", "route:b weighted 90", "route:c weighted 5"]);
+  for (const [a, b, c] of [
+    [50, 30, 20],
+    [30, 25, 45],
+  ]) {
+    await shares(`replaced/${a}`, "weighted", a, b, c);
+    await edit(`replaced/${a}`, async () => {
+      await button("Remove destination 3").click();
+      await field("New destination").fill("route:d");
+      await field("Share of destination 3").clear();
+      await field("Share of destination 3").pressSequentially(String(c));
+    });
+    assert.deepEqual(await columnsOf(`replaced/${a}`), [`route:a weighted ${a}`, `route:b weighted ${b}`, `route:d weighted ${c}`]);
+  }
+
+  // A typed share stays, and no share goes to 0 while the sum leaves room for it.
+  const shown = () => Promise.all([1, 2, 3].map((i) => field(`Share of destination ${i}`).inputValue()));
+  await open("replaced/50");
+  await field("Share of destination 3").fill("80");
+  assert.deepEqual(await shown(), ["12.5", "7.5", "80"]);
+  await field("Share of destination 3").fill("10");
+  await field("Share of destination 1").fill("20");
+  assert.deepEqual(await shown(), ["20", "70", "10"]);
+  await inspect(page, "typed-shares");
+  await button("Cancel").click();
+
   // The focus follows a destination to the first place.
   await open("pool");
   await page.getByRole("radio", { name: "The first that is up" }).click();

@@ -111,7 +111,16 @@ export function withClusterFigures(route) {
   return { ...route, ...(figures.role && { downReason: undefined }), ...figures };
 }
 
-/** @template T @typedef {{ data?: T, total: number, at: number, error?: string, status?: number }} Polled status is that of a refusal */
+/** The revision of a page that has shown none. No change is later, so its user goes by the preview alone. */
+const NO_REVISION = Number.POSITIVE_INFINITY;
+
+/** Returns the revision of the table that an answer shows. @param {Headers} headers */
+export const revisionOf = (headers) => Number(headers.get("ETag")?.match(/\d+/)?.[0] ?? NO_REVISION);
+
+/**
+ * @template T
+ * @typedef {{ data?: T, total: number, revision: number, at: number, error?: string, status?: number }} Polled status is that of a refusal
+ */
 
 /**
  * Fetches a URL again and again while the page is visible, and at once after a write.
@@ -119,7 +128,7 @@ export function withClusterFigures(route) {
  * @template T @param {string | null} target @param {number} [pauseFactor] @param {number} [leastPause] in ms @returns {Polled<T>}
  */
 export function usePoll(target, pauseFactor = PAUSE_FACTOR, leastPause = POLL_MS) {
-  const [state, setState] = useState(/** @type {Polled<T>} */ ({ total: 0, at: 0 }));
+  const [state, setState] = useState(/** @type {Polled<T>} */ ({ total: 0, revision: NO_REVISION, at: 0 }));
   useEffect(() => {
     if (target === null) return;
     let controller = new AbortController();
@@ -141,7 +150,7 @@ export function usePoll(target, pauseFactor = PAUSE_FACTOR, leastPause = POLL_MS
         // A single slow response may be an outlier, so the faster of the last two responses sets the pause.
         pause = Math.min(Math.max(leastPause, Math.min(cost, previous) * pauseFactor), SLOWEST_POLL_MS);
         const shown = target.startsWith(url("routes")) ? data.map(withClusterFigures) : data;
-        setState({ data: shown, total: Number(headers.get("X-Total-Count")), at: Date.now() / 1000 });
+        setState({ data: shown, total: Number(headers.get("X-Total-Count")), revision: revisionOf(headers), at: Date.now() / 1000 });
       } catch (error) {
         if (signal.aborted) return;
         const status = error instanceof Refusal ? error.status : undefined;

@@ -1,12 +1,14 @@
-// Every change of the table is shown as a dry run first, and then applied to the revision that was shown.
+// Every change of the table is shown as a dry run first, and then applied as it was shown. unseen.js says which
+// changes by others are in its way.
 import { useEffect, useRef, useState } from "preact/hooks";
 import { LONG_MS, messageOf, NoAnswer, Refusal, request, url, usePoll } from "./api.js";
 import { useDirectory } from "./directory.js";
-import { leaveInDoubt, MAY_BE_APPLIED, useFate } from "./doubts.js";
+import { leaveInDoubt, linesOf, MAY_BE_APPLIED, useFate } from "./doubts.js";
 import { ago, count, noteOf, plural, settings, visible } from "./format.js";
 import { useAction } from "./hooks.js";
 import { literalOf } from "./places.js";
-import { announce, code, Dialog, destinationLink, Field, failure, html, soft, table, waitingNote } from "./ui.js";
+import { announce, code, Dialog, Field, failure, html, soft, table, waitingNote } from "./ui.js";
+import { diffOf, findUnseen, patternOfRow } from "./unseen.js";
 
 /** The routes that a form was opened with have changed, so its input cannot be applied. */
 export class Outdated extends Error {}
@@ -23,41 +25,46 @@ function routeText(route) {
 
 /** Joins the removal and the addition of one route, which is how an undo changes its place. @param {Difference[]} rows @returns {Difference[]} */
 function withMoves(rows) {
-  const isSame = (/** @type {Route | undefined} */ a, /** @type {Route | undefined} */ b) =>
-    a && b && a.pattern === b.pattern && a.address === b.address;
-  const [removed, added] = ["removed", "added"].map((change) => rows.filter((row) => row.change === change));
+  const keyOf = (/** @type {Difference} */ row) => JSON.stringify([patternOfRow(row), (row.after ?? row.before)?.address]);
+  const [removed, added] = ["removed", "added"].map((x) => new Map(rows.filter((row) => row.change === x).map((row) => [keyOf(row), row])));
   return rows.flatMap((row) => {
-    if (removed.includes(row) && added.some(({ after }) => isSame(after, row.before))) return [];
-    const { before } = (added.includes(row) && removed.find((other) => isSame(other.before, row.after))) || {};
+    if (row.change === "removed" && added.has(keyOf(row))) return [];
+    const before = row.change === "added" && removed.get(keyOf(row))?.before;
     if (!before || !row.after) return row;
     return { change: String(settings(before)) === String(settings(row.after)) ? "moved" : "changed", before, after: row.after };
   });
 }
 
 /** @param {Diff} diff */
-export function diffView({ rows, total, match, objects = [] }) {
+export function diffView({ rows, total, match, objects = [], unknown }) {
+  if (unknown) return failure(`The changes cannot be shown: ${unknown}`);
   if (total + objects.length === 0 && !match) return html`<p class="soft">No route differs.</p>`;
   return html`
     <ul class="diff" tabindex=${rows.length > 1 ? 0 : undefined}>
       ${match && line("~", "changed", `match: ${match[0]} → ${match[1]}`)}
+      ${objects.map(({ name, change }) => line({ added: "+", removed: "−" }[change] ?? "~", change, code(name)))}
       ${withMoves(rows).map(({ change, before, after }) =>
         change === "moved" && after
           ? line("↕", "moved", routeText(after))
           : [before && line("−", "removed", routeText(before)), after && line("+", "added", routeText(after))],
       )}
-      ${objects.map(({ name, change }) => line({ added: "+", removed: "−" }[change] ?? "~", change, code(name)))}
-      ${total > rows.length && html`<li class="soft">and ${count(total - rows.length)} more</li>`}
-    </ul>`;
+    </ul>
+    ${total > rows.length && html`<p class="soft">and ${count(total - rows.length)} more, which are too many to list here. <code>routectl diff</code> lists all.</p>`}`;
 }
 
 const SHOWN_SUMMARIES = 10;
 
+/** @param {Summary} summary */
+const summaryView = ({ pattern, text }) => html`<div class="summary">${code(literalOf(pattern) ?? pattern)} ${visible(text)}</div>`;
+
 /** Tells a change in the roles of its routes. @param {Summary[]} summaries */
 export const summariesView = (summaries) => [
-  summaries
-    .slice(0, SHOWN_SUMMARIES)
-    .map(({ pattern, text }) => html`<div class="summary">${code(literalOf(pattern) ?? pattern)} ${visible(text)}</div>`),
-  summaries.length > SHOWN_SUMMARIES && html`<div class="soft">and ${plural(summaries.length - SHOWN_SUMMARIES, "more name")}</div>`,
+  summaries.slice(0, SHOWN_SUMMARIES).map(summaryView),
+  summaries.length > SHOWN_SUMMARIES &&
+    html`<details class="more">
+      <summary>and ${plural(summaries.length - SHOWN_SUMMARIES, "more name")}</summary>
+      ${summaries.slice(SHOWN_SUMMARIES).map(summaryView)}
+    </details>`,
 ];
 
 /** @param {Change} change @returns {string} how much it changes, or "" if nothing */
@@ -72,17 +79,19 @@ function totalsOf({ added, removed, updated, diff, objects = [], match }) {
 
 /** Shows a change in roles. The table's lines are folded if that tells all. @param {Change} change */
 function changeView(change) {
-  const { summaries, diff, added, removed, updated, objects, match } = change;
-  const total = added + removed + updated;
-  const isTold = (/** @type {Difference} */ row) => summaries.some(({ pattern }) => pattern === (row.after ?? row.before)?.pattern);
-  const isAllTold = total > 0 && total === diff.length && diff.every(isTold) && !objects?.length && !match;
+  const { summaries, objects, match } = change;
+  const diff = diffOf(change);
+  const untold = new Set(diff.rows.map(patternOfRow)).difference(new Set(summaries.map(({ pattern }) => pattern))).size;
+  const isCut = diff.total > diff.rows.length;
+  const isAllTold = diff.total > 0 && !isCut && untold === 0 && !objects?.length && !match;
   const wildcards = summaries.filter(({ pattern }) => literalOf(pattern) === undefined);
   return html`
     ${summariesView(summaries)}
+    ${summaries.length > 0 && untold > 0 && html`<p class="soft">This leaves out ${isCut && "at least "}${plural(untold, "other name")}. See the table's lines.</p>`}
     ${wildcards.map(({ pattern }) => html`<p class="note">${code(pattern)} is a wildcard, so this applies to every name that it matches.</p>`)}
     <details open=${!isAllTold}>
-      <summary>The table's lines${total ? `: ${totalsOf(change)}` : ""}</summary>
-      ${diffView({ ...change, rows: diff, total })}
+      <summary>The table's lines${diff.total ? `: ${totalsOf(change)}` : ""}</summary>
+      ${diffView(diff)}
     </details>`;
 }
 
@@ -110,7 +119,12 @@ function Rerouted({ change: { seen, rerouted, reroutedTotal, receivers } }) {
   if (!reroutedTotal) return html`<p class="soft">No recently routed name would go elsewhere.</p>`;
   const hopView = (/** @type {string} */ hop) => {
     const route = receivers && Object.hasOwn(receivers, hop) && receivers[hop];
-    return route ? [destinationLink(route.address, directory.labelOf(route)), " ", soft(visible(route.conditions))] : code(hop);
+    if (!route) return code(hop);
+    return [
+      code(literalOf(route.pattern) ?? route.pattern),
+      " ",
+      soft([directory.labelOf(route), route.conditions].filter(Boolean).join(", ")),
+    ];
   };
   const hops = (/** @type {string[]} */ list) =>
     list.length ? list.map((hop) => html`<div>${hopView(hop)}</div>`) : html`<span class="chip warning">unrouted</span>`;
@@ -125,17 +139,13 @@ function Rerouted({ change: { seen, rerouted, reroutedTotal, receivers } }) {
     ${reroutedTotal > rerouted.length && html`<p class="soft">and ${count(reroutedTotal - rerouted.length)} more</p>`}`;
 }
 
-/**
- * Says who has changed what since a revision.
- * @param {{ from: number, to: number }} props
- */
-function ChangesMeanwhile({ from, to }) {
+/** Says who has changed what since a revision. @param {{ unseen: import("./unseen.js").Unseen }} props */
+function ChangesMeanwhile({ unseen }) {
+  const { from, to } = unseen;
   /** @type {import("./api.js").Polled<Revision[]>} */
   const { data: entries = [] } = usePoll(url("history", { before: to + 1, limit: Math.min(Math.max(to - from, 1), 1000) }));
-  /** @type {import("./api.js").Polled<Diff>} */
-  const { data: diff, error } = usePoll(url("diff", { from, to, limit: 500 }));
   const people = [...new Set(entries.map((entry) => visible(entry.user || entry.from)))].join(", ");
-  return html`<p>${people ? `By ${people}:` : "Loading…"}</p>${failure(error)}${diff && diffView(diff)}`;
+  return html`<p>${people ? `By ${people}:` : "Loading…"}</p>${diffView(unseen)}`;
 }
 
 /** @typedef {Change & { body: object, target: Record<string, Scalar> }} Preview */
@@ -150,34 +160,54 @@ const previewView = (preview, warnings) => html`
   <${Rerouted} change=${preview} />
   ${preview.seenBy && html`<p class="soft">This covers only the member ${preview.seenBy}, and not the rest of the cluster.</p>`}`;
 
+/** Reports whether a new preview tells the user nothing new. @param {Change} shown @param {Change} next */
+function isAsShown(shown, next) {
+  const effectOf = (/** @type {Change} */ x) =>
+    JSON.stringify([totalsOf(x), linesOf(x.diff), x.objects, x.summaries, x.warnings.length, Boolean(x.movingLinks)]);
+  return effectOf(shown) === effectOf(next);
+}
+
+/** One click on Apply sends an edit at most this often, if changes that are not in its way keep coming first. */
+const MAX_ATTEMPTS = 20;
+
 /** @param {{ proposal: Proposal, onCancel: () => void, onDone: () => void }} props onCancel returns to the form, and onDone closes it too */
 export function Review({ proposal, onCancel, onDone }) {
-  const { title, method, path, query, warnings = [] } = proposal;
+  const { title, method, path, query, seen, warnings = [] } = proposal;
   const [preview, setPreview] = useState(/** @type {Preview | undefined} */ (undefined));
   const { busy, error, run } = useAction();
   const [undoneMove, setUndoneMove] = useState(""); // the router's refusal of a change that undoes a move
   const [outdated, setOutdated] = useState(""); // why the form cannot be used any more
-  const [conflict, setConflict] = useState(/** @type {{ from: number, to: number, isSeen?: boolean } | undefined} */ (undefined));
+  const [conflict, setConflict] = useState(
+    /** @type {{ unseen?: import("./unseen.js").Unseen, isSeen?: boolean } | undefined} */ (undefined),
+  );
   const [isSending, setSending] = useState(false);
   const [isInDoubt, setInDoubt] = useState(false);
   const isOpen = useRef(true);
 
-  const rehearse = async (force = false) => {
+  /**
+   * Shows a new preview, with the changes since a revision that are in its way. Returns the preview if there are none.
+   * @param {number} from @returns {Promise<Preview | undefined>}
+   */
+  const rehearse = async (from, force = false) => {
     const target = { ...query, force: force || "" };
     if (!force) setUndoneMove("");
     try {
       const body = typeof proposal.body === "function" ? await proposal.body() : proposal.body;
       const { data } = await request(method, url(path, { ...target, dryRun: true }), { body, timeout: LONG_MS });
-      setPreview({ ...data, body, target });
-      setConflict((old) => old && { from: old.from, to: data.revision });
+      const unseen = await findUnseen(diffOf(data), from, data.revision);
+      const next = { ...data, body, target };
+      if (unseen) setConflict({ unseen });
+      setPreview(next);
+      return unseen ? undefined : next;
     } catch (refusal) {
+      setPreview(undefined);
       if (refusal instanceof Outdated) setOutdated(messageOf(refusal));
       else if (refusal instanceof Refusal && refusal.undoesMove) setUndoneMove(refusal.message);
       else throw refusal;
     }
   };
   useEffect(() => {
-    run(rehearse);
+    run(() => rehearse(seen));
     return () => {
       isOpen.current = false;
     };
@@ -190,8 +220,8 @@ export function Review({ proposal, onCancel, onDone }) {
   const rehearseAgain = async (/** @type {Preview} */ { revision }) => {
     setInDoubt(false);
     setPreview(undefined);
-    setConflict({ from: revision, to: revision + 1 });
-    await rehearse();
+    setConflict({});
+    await rehearse(revision);
   };
   const isApplied = useFate(isInDoubt ? preview : undefined);
   useEffect(() => {
@@ -200,8 +230,8 @@ export function Review({ proposal, onCancel, onDone }) {
     else run(() => rehearseAgain(preview));
   }, [isApplied, busy]);
 
-  const apply = async (/** @type {Preview} */ shown) => {
-    const { body, target, revision } = shown;
+  /** Returns false if another change has come first. @param {Preview} shown */
+  const send = async ({ body, target, revision }) => {
     setSending(true);
     try {
       const timeout = body instanceof Blob ? LONG_MS : undefined;
@@ -210,8 +240,19 @@ export function Review({ proposal, onCancel, onDone }) {
       setSending(false);
       if (refusal instanceof NoAnswer) setInDoubt(true);
       else if (!(refusal instanceof Refusal && refusal.status === 412)) throw refusal;
-      else if (!isInDoubt) await rehearseAgain(shown); // In doubt, the other change may be the first attempt.
+      else return isInDoubt; // In doubt, the other change may be the first attempt.
     }
+    return true;
+  };
+  const apply = async (/** @type {Preview} */ shown) => {
+    for (let attempt = 0, latest = shown; attempt < MAX_ATTEMPTS; attempt++) {
+      if (await send(latest)) return;
+      const next = await rehearse(latest.revision, Boolean(shown.target.force));
+      if (!next || !isOpen.current) return;
+      if (!isAsShown(shown, next)) return setConflict({});
+      latest = next;
+    }
+    throw new Error("The table changes all the time, so your change was not applied. Apply it again.");
   };
   const mayBeApplied = isSending || isInDoubt;
   const leave = () => {
@@ -228,8 +269,8 @@ export function Review({ proposal, onCancel, onDone }) {
       ${
         conflict &&
         html`
-          ${failure("Somebody has changed the table meanwhile, so your change was not applied.")}
-          <${ChangesMeanwhile} from=${conflict.from} to=${conflict.to} />
+          ${failure("Somebody has changed the table since you looked at it, so your change was not applied.")}
+          ${conflict.unseen && html`<${ChangesMeanwhile} unseen=${conflict.unseen} />`}
           ${preview && html`<h3>What your change would do now</h3>`}`
       }
       ${undoneMove && html`<pre class="notice error" role="alert">${undoneMove}</pre>`}
@@ -244,7 +285,7 @@ export function Review({ proposal, onCancel, onDone }) {
             onChange=${() => setConflict({ ...conflict, isSeen: !conflict.isSeen })} />`
         }
         <button type="button" onClick=${leave}>${mayBeApplied || outdated ? "Close" : "Back"}</button>
-        ${undoneMove && !preview && html`<button type="button" aria-disabled=${busy} onClick=${() => run(() => rehearse(true))}>Undo the move anyway</button>`}
+        ${undoneMove && !preview && html`<button type="button" aria-disabled=${busy} onClick=${() => run(() => rehearse(seen, true))}>Undo the move anyway</button>`}
         ${canApply && html`<button type="button" class="primary" aria-disabled=${isHeld} onClick=${() => isHeld || run(() => apply(preview))}>Apply</button>`}
       </footer>
     <//>`;

@@ -4,7 +4,9 @@ import { sameRoute } from "./nameedit.js";
 
 /**
  * @typedef {"all" | "any" | "first"} Choice the column pick of every destination
- * @typedef {{ key: number, address: string, percent: string, old?: Route }} Destination old is the route that it was read from
+ * @typedef {{ key: number, address: string, percent: string, base: number, typed: number, old?: Route }} Destination
+ *   old is the route that it was read from. base is the share that it keeps unless the sum needs another. typed orders the shares
+ *   that the user has set, and is 0 for the others.
  */
 
 /** The share of a new destination, in per cent. A new one among shares is usually a canary. */
@@ -39,24 +41,43 @@ export const addressOf = ({ address, old }) => trimmed(address, old?.address);
 export const totalOf = (list) => rounded(list.reduce((sum, d) => sum + Number(d.percent), 0));
 
 /**
- * Makes the shares add up to 100, by changing the first one. If the user has just typed that one, the second changes.
- * @param {Destination[]} list @param {number} [typedKey]
+ * Makes the shares add up to 100, by changing the largest one that the user has not typed, or else the one that was typed first.
+ * The result follows from the bases, so neither a half-typed number nor a removal and an addition leave a trace.
+ * @param {Destination[]} list
  */
-export function balanced(list, typedKey) {
-  const giver = list.find((d) => d.key !== typedKey);
-  const percent = rounded(Number(giver?.percent) + 100 - totalOf(list));
-  return list.map((d) => (d === giver ? { ...d, percent: String(Math.max(0, percent)) } : d));
+function balanced(list) {
+  const [giver] = list.toSorted((a, b) => a.typed - b.typed || b.base - a.base);
+  const latest = Math.max(...list.map((d) => d.typed));
+  const isFree = (/** @type {Destination} */ d) => d.typed === 0 || (d === giver && d.typed < latest);
+  const sumOf = (/** @type {Destination[]} */ some) => some.reduce((sum, d) => sum + d.base, 0);
+  const free = list.filter(isFree);
+  const rest = rounded(100 - sumOf(list.filter((d) => !isFree(d))));
+  const others = free.filter((d) => d !== giver);
+  // If the largest share alone would have to give all that it has, the others shrink too, so that no route is lost.
+  const factor = rest > 0 && rounded(sumOf(others)) >= rest ? rest / sumOf(free) : 1;
+  const shareOf = (/** @type {Destination} */ d) => rounded(d.base * factor);
+  const left = Math.max(0, rounded(rest - others.reduce((sum, d) => sum + shareOf(d), 0)));
+  return list.map((d) => (isFree(d) ? { ...d, percent: String(d === giver ? left : shareOf(d)) } : d));
+}
+
+/** @param {Destination[]} list @param {Destination} changed @param {string} percent as the user has typed it */
+export function withShare(list, changed, percent) {
+  const typed = 1 + Math.max(...list.map((d) => d.typed));
+  return balanced(list.map((d) => (d === changed ? { ...d, percent, base: Number(percent), typed } : d)));
 }
 
 /** @param {Route | undefined} route */
 const hasWeight = (route) => route?.pick === "any" && ["weighted", "hash"].includes(String(route.balance));
+
+/** @param {Destination} d @param {number} base @returns {Destination} */
+const withBase = (d, base) => ({ ...d, percent: String(base), base, typed: 0 });
 
 /** Gives the destinations the shares that follow from the weights of their routes. @param {Destination[]} list */
 function withOwnShares(list) {
   const weightOf = (/** @type {Destination} */ { old }) => (hasWeight(old) && Number(old?.weight)) || 1;
   const sum = list.reduce((total, d) => total + weightOf(d), 0);
   const scale = list.some((d) => weightOf(d) < sum / 1000) ? 10_000 : 100;
-  return list.map((d) => ({ ...d, percent: String(Math.max(rounded((100 * weightOf(d)) / sum, scale), 1 / scale)) }));
+  return list.map((d) => withBase(d, Math.max(rounded((100 * weightOf(d)) / sum, scale), 1 / scale)));
 }
 
 /** Reports whether the user has set shares. Until then, the routes keep their balance and their weights. @param {Destination[]} list */
@@ -64,21 +85,26 @@ export const hasSetShares = (list) => withOwnShares(list).some((d, i) => Number(
 
 /** @param {Route[]} routes @returns {Destination[]} */
 export const destinationsOf = (routes) =>
-  withOwnShares(routes.filter(isDestination).map((old, key) => ({ key, old, address: old.address, percent: "" })));
+  withOwnShares(routes.filter(isDestination).map((old, key) => ({ key, old, address: old.address, percent: "", base: 0, typed: 0 })));
 
 /** @param {Destination[]} list @returns {Destination} the row in which the user types a further destination */
-export const emptyRowOf = (list) => ({ key: Math.max(0, ...list.map((d) => d.key + 1)), address: "", percent: String(NEW_PERCENT) });
+export const emptyRowOf = (list) => ({ key: Math.max(0, ...list.map((d) => d.key + 1)), address: "", percent: "", base: 0, typed: 0 });
 
 /** A new destination is one more equal among hops that take turns, and otherwise a canary. @param {Destination[]} list @param {Destination} added */
 export function withAdded(list, added) {
   const takeTurns = list.some(({ old }) => old?.pick === "any" && !hasWeight(old)) && !hasSetShares(list);
-  return (takeTurns ? withOwnShares : balanced)([...list, added]);
+  if (takeTurns || list.length === 0) return withOwnShares([...list, added]);
+  // What has been typed so far becomes the base, so that the new share comes from the largest one that the form shows.
+  const shown = list.some((d) => d.typed) ? list.map((d) => withBase(d, Number(d.percent))) : list;
+  return withShare([...shown, added], added, String(NEW_PERCENT));
 }
 
-/** @param {Destination[]} list @param {Destination} removed */
+/** Equal shares stay equal. @param {Destination[]} list @param {Destination} removed */
 export function without(list, removed) {
   const rest = list.filter((d) => d !== removed);
-  return hasSetShares(list) ? balanced(rest) : withOwnShares(rest);
+  const areEqual = !hasSetShares(list) && list.every((d) => d.percent === removed.percent);
+  if (rest.length === 1) return [withBase(rest[0], 100)];
+  return areEqual ? withOwnShares(rest).map((d, i) => ({ ...d, base: rest[i].base })) : balanced(rest);
 }
 
 /**

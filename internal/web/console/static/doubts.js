@@ -5,7 +5,7 @@ import { columnsOf } from "./format.js";
 import { html } from "./ui.js";
 
 /** Returns the lines that a change adds or removes, in a fixed order. Those that only move are left out. @param {Difference[]} rows */
-function linesOf(rows) {
+export function linesOf(rows) {
   const lineOf = (/** @type {Route} */ r) => JSON.stringify([r.pattern, r.address, Object.entries(columnsOf(r)).sort()]);
   const side = (/** @type {"before" | "after"} */ key) => new Set(rows.flatMap((row) => row[key] ?? []).map(lineOf));
   const before = side("before");

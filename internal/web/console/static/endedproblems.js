@@ -1,6 +1,7 @@
 // The problems that have ended, as rows of the History between the edits.
 import { duration, visible } from "./format.js";
 import { membersOf, problemName, reasonView } from "./problems.js";
+import { problemWord } from "./states.js";
 import { html, problemChip, soft } from "./ui.js";
 
 /** A problem's time is cut to the second. One that ended in the second of an edit has followed that edit. */
@@ -29,6 +30,6 @@ export function endedView(p) {
   const lasted = duration((Date.parse(p.ended) - Date.parse(p.since)) / 1000);
   return html`
     ${p.summary && html`<p><b>${visible(p.summary)}</b></p>`}
-    <p>${p.type} ${problemName(p)} ${problemChip(p)} for ${lasted}, ended ${new Date(p.ended).toLocaleString()} ${soft(membersOf(p) || "")}</p>
+    <p>${p.type !== problemWord(p) && p.type} ${problemName(p)} ${problemChip(p)} for ${lasted}, ended ${new Date(p.ended).toLocaleString()} ${soft(membersOf(p) || "")}</p>
     ${reasonView(p)}`;
 }

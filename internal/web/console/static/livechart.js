@@ -52,23 +52,27 @@ export const backlogCard = ({ times, backlog }) =>
 
 const COLOURS = ["accent", "blue", "violet", "warning"];
 
+/** @typedef {{ key: string, label: string, rate: number }} Rate a line keeps its key when its label becomes known */
+
 /**
  * Charts the rates that the router reports. A route that is gone keeps its line, so that the chart shows what an edit did.
- * @param {{ at: number, rates: [label: string, perSecond: number][], failed: number }} props at is the time of the latest poll
+ * @param {{ at: number, rates: Rate[], failed: number }} props at is the time of the latest poll
  */
 export function RatesChart({ at, rates, failed }) {
   const all = useRef(/** @type {{ at: number, rates: Map<string, number>, failed: number }[]} */ ([]));
   const times = useMemo(() => {
-    all.current = [...all.current.slice(1 - MAX_READINGS), { at, rates: new Map(rates), failed }];
+    all.current = [...all.current.slice(1 - MAX_READINGS), { at, rates: new Map(rates.map((x) => [x.key, x.rate])), failed }];
     return all.current.map((reading) => reading.at);
   }, [at]);
-  const present = rates.map(([label]) => label);
-  const labels = [...new Set(all.current.flatMap((reading) => [...reading.rates.keys()]))];
-  const gone = labels.filter((label) => !present.includes(label));
-  const dropped = gone.slice(0, Math.max(0, labels.length - COLOURS.length));
-  const series = labels
-    .filter((label) => !dropped.includes(label))
-    .map((label, i) => ({ label, colour: COLOURS[i], values: all.current.map((reading) => reading.rates.get(label) ?? 0) }));
+  const labels = useRef(/** @type {Map<string, string>} */ (new Map())).current;
+  for (const { key, label } of rates) labels.set(key, label);
+  const gone = [...labels.keys()].filter((key) => !rates.some((x) => x.key === key));
+  for (const key of gone.slice(0, Math.max(0, labels.size - COLOURS.length))) labels.delete(key);
+  const series = [...labels].map(([key, label], i) => ({
+    label,
+    colour: COLOURS[i],
+    values: all.current.map((x) => x.rates.get(key) ?? 0),
+  }));
   const failures = { label: "failed", colour: "error", values: all.current.map((reading) => reading.failed) };
   return chartCard("Copies", "per second, since this page was opened", times, [...series, failures]);
 }

@@ -7,20 +7,20 @@ import { literalOf } from "./places.js";
 import { Card, chip, failure, html, rowButton } from "./ui.js";
 
 const SHOWN_CHANGES = 20; // A canary alone has several steps.
-const SHOWN_ROWS = 6;
 
 /** @param {string} pattern @param {number} limit @returns {Promise<NameRevision[]>} */
 const readChanges = async (pattern, limit) => (await request("GET", url("history", { pattern, limit }))).data;
 
 /**
  * Undo is a new edit of this name. A rollback would also undo later changes of other names.
- * @param {string} pattern @param {number} revision @returns {Proposal}
+ * @param {string} pattern @param {number} revision @param {number} seen @returns {Proposal}
  */
-const proposeUndo = (pattern, revision) => ({
+const proposeUndo = (pattern, revision, seen) => ({
   title: `Undo revision ${revision} for ${visible(literalOf(pattern) ?? pattern)}?`,
   method: "POST",
   path: "undo",
   body: { pattern, revision },
+  seen,
 });
 
 /** Only routectl move can undo a move, since the messages have to follow. @param {NameRevision} change */
@@ -34,12 +34,14 @@ export function causeOf({ command }) {
 
 /** @param {{ pattern: string, revision?: number, review?: (proposal: Proposal) => void }} props review is absent for a user who cannot edit */
 export function NameChanges({ pattern, revision, review }) {
-  const [{ changes, error }, setState] = useState(/** @type {{ changes?: NameRevision[], error?: string }} */ ({}));
+  const [{ changes, seen = 0, error }, setState] = useState(
+    /** @type {{ changes?: NameRevision[], seen?: number, error?: string }} */ ({}),
+  );
   useEffect(() => {
     if (revision === undefined) return;
     let isLatest = true;
     readChanges(pattern, SHOWN_CHANGES).then(
-      (read) => isLatest && setState({ changes: read }),
+      (read) => isLatest && setState({ changes: read, seen: revision }),
       (refusal) => isLatest && setState({ error: messageOf(refusal) }),
     );
     return () => {
@@ -50,11 +52,11 @@ export function NameChanges({ pattern, revision, review }) {
     <li key=${change.revision}>
       <div>
         <span><b>${visible(change.summaries[0]?.text ?? change.command)}</b> ${causeOf(change)}</span>
-        ${review && canUndo(change) && rowButton("Undo", `revision ${change.revision}`, () => review(proposeUndo(pattern, change.revision)))}
+        ${review && canUndo(change) && rowButton("Undo", `revision ${change.revision}`, () => review(proposeUndo(pattern, change.revision, Math.max(seen, change.revision))))}
       </div>
       <details>
         <summary>Revision ${change.revision}, ${ago(change.at)}, by ${visible(change.user || change.from)}</summary>
-        ${diffView({ rows: change.rows.slice(0, SHOWN_ROWS), total: change.total })}
+        ${diffView({ rows: change.rows, total: change.total })}
       </details>
     </li>`;
   return html`

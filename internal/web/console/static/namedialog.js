@@ -4,7 +4,6 @@ import { request, url, usePoll } from "./api.js";
 import { Outdated, Review } from "./change.js";
 import {
   addressOf,
-  balanced,
   destinationsOf,
   emptyRowOf,
   hasSetShares,
@@ -14,6 +13,7 @@ import {
   totalOf,
   withAdded,
   without,
+  withShare,
 } from "./destinations.js";
 import { visible } from "./format.js";
 import { proposeRoutes } from "./nameedit.js";
@@ -23,8 +23,9 @@ import { actions, code, Dialog, failure, html, patternLink, rowButton, submitted
 
 /** @typedef {import("./destinations.js").Choice} Choice @typedef {import("./destinations.js").Destination} Destination */
 /**
- * @typedef {{ pattern: string, routes: Route[], patterns: string[], onClose: () => void }} Props
- *   routes are the name's configured routes, and patterns the other patterns that route its messages
+ * @typedef {{ pattern: string, routes: Route[], attached: Route[], revision: number, patterns: string[], onClose: () => void }} Props
+ *   routes are the name's configured routes at the revision, attached are those of its receivers, and patterns the other patterns
+ *   that route its messages
  */
 
 /** @type {[Choice, string, string][]} */
@@ -57,7 +58,7 @@ function DestinationList({ pattern, choice, list, onChange }) {
     const label = `destination ${i + 1}`;
     const setAddress = (/** @type {string} */ address) =>
       onChange(isNew ? withAdded(list, { ...d, address }) : list.with(i, { ...d, address }));
-    const setPercent = (/** @type {string} */ percent) => onChange(balanced(list.with(i, { ...d, percent }), d.key));
+    const setPercent = (/** @type {string} */ percent) => onChange(withShare(list, d, percent));
     const moveUp = () => {
       onChange(list.with(i - 1, d).with(i, list[i - 1]));
       setFocused({ row: i - 1, selector: i > 1 ? "button" : "input" }); // The first row has no such button.
@@ -115,8 +116,19 @@ const otherPatternNotice = (pattern) => html`
     The pattern ${patternLink(pattern)} also routes this name. The choice and the shares here do not cover its routes, which stay as they are.
   </p>`;
 
+/** Says that the name has receivers of its own, which the dialog does not list. @param {Route[]} attached */
+function attachedNotice(attached) {
+  const required = attached.filter((r) => !r.optional);
+  if (required.some((r) => r.pick === "any"))
+    return html`<p class="notice warning">
+      Workers are attached to this name, and share its messages. The router refuses a split, a copy or a failover beside them. For
+      those, attach the workers to another name, and give ${code("route:THAT-NAME")} as a destination.
+    </p>`;
+  return required.length > 0 && html`<p class="note">The receivers that are attached to this name go on getting its messages.</p>`;
+}
+
 /** @param {Props} props */
-function ChoiceDialog({ pattern, routes, patterns, onClose }) {
+function ChoiceDialog({ pattern, routes, attached, revision, patterns, onClose }) {
   const first = routes.find(isDestination);
   const [choice, setChoice] = useState(/** @type {Choice} */ (first?.pick ?? "all"));
   const [list, setList] = useState(() => destinationsOf(routes));
@@ -129,7 +141,7 @@ function ChoiceDialog({ pattern, routes, patterns, onClose }) {
   const review = () => {
     const found = mistakeOf(choice, list, routes);
     setMistake(found);
-    if (!found) setProposal(proposeRoutes("Review the change", pattern, wanted));
+    if (!found) setProposal(proposeRoutes("Review the change", pattern, revision, wanted));
   };
   const option = (/** @type {typeof CHOICES[number]} */ [value, label, use]) => html`
     <label>
@@ -140,11 +152,11 @@ function ChoiceDialog({ pattern, routes, patterns, onClose }) {
   return html`
     <${Dialog} title="Where does ${visible(literalOf(pattern) ?? pattern)} go?" onClose=${onClose}>
       <form onSubmit=${submitted(review)}>
-        ${patterns.map(otherPatternNotice)}
+        ${attachedNotice(attached)}${patterns.map(otherPatternNotice)}
         <div class="choices" role="radiogroup" aria-label="Who gets a message">${CHOICES.map(option)}</div>
         <h3>Destinations</h3>
         <${DestinationList} pattern=${pattern} choice=${choice} list=${list} onChange=${setList} />
-        ${choice === "any" && html`<p class="note">The first share takes up the rest. A share of 0 removes its destination.</p>`}
+        ${choice === "any" && html`<p class="note">The largest share that you have not typed takes up the rest. A share of 0 removes its destination.</p>`}
         ${isLeastBusy && html`<p class="note">Now the least busy hop gets each message. If you change a share, all shares become fixed.</p>`}
         ${routes.map((r) => !isDestination(r) && html`<p class="note">The ${r.fallback ? "fallback" : "optional"} route to ${code(r.address)} stays as it is.</p>`)}
         ${failure(mistake)}
@@ -158,9 +170,9 @@ function ChoiceDialog({ pattern, routes, patterns, onClose }) {
 }
 
 /** Offers the form of a single route. @param {Props & { obstacle: string }} props */
-function RouteChooser({ pattern, routes, obstacle, onClose }) {
+function RouteChooser({ pattern, routes, revision, obstacle, onClose }) {
   const [form, setForm] = useState(/** @type {{ route?: Route } | undefined} */ (undefined));
-  if (form) return html`<${RouteForm} route=${form.route} pattern=${pattern} onClose=${onClose} />`;
+  if (form) return html`<${RouteForm} route=${form.route} pattern=${pattern} seen=${revision} onClose=${onClose} />`;
   return html`
     <${Dialog} title="Where does ${visible(literalOf(pattern) ?? pattern)} go?" onClose=${onClose}>
       <p>This name is more than a fan-out, shares or a failover. ${obstacle} Edit its routes one by one.</p>

@@ -1,5 +1,5 @@
 // Edits of one name: the commands that turn its routes into other routes, and leave all other names alone.
-import { request, url } from "./api.js";
+import { request, revisionOf, url } from "./api.js";
 import { columnsOf } from "./format.js";
 
 /** The largest page of routes that the API gives. */
@@ -11,11 +11,15 @@ export const isConfigured = (route) => /^(operator$|cluster$|file:)/.test(route.
 /** A standby link route may have the address of another route. @param {Route} a @returns {(b: Route) => boolean} */
 export const sameRoute = (a) => (b) => a.address === b.address && (a.mode === "link-standby") === (b.mode === "link-standby");
 
-/** @param {string} pattern @returns {Promise<Route[]>} the configured routes of a name, as the table has them now */
+/**
+ * Reads a name's routes, as the table has them now.
+ * @param {string} pattern @returns {Promise<{ routes: Route[], attached: Route[], revision: number }>} routes are the configured ones
+ */
 export async function readRoutes(pattern) {
   const { data, headers } = await request("GET", url("routes", { pattern, limit: MAX_ROUTES, local: true }));
   if (Number(headers.get("X-Total-Count")) > data.length) throw new Error("This name has too many routes. Edit them in Routes.");
-  return data.filter(isConfigured);
+  const attached = data.filter((/** @type {Route} */ route) => !isConfigured(route) && route.address.startsWith("link:"));
+  return { routes: data.filter(isConfigured), attached, revision: revisionOf(headers) };
 }
 
 /** @param {Route} route @returns {Record<string, unknown>} what identifies the route in a command */
@@ -68,18 +72,18 @@ function commandsFor(current, wanted) {
 
 /**
  * Returns the proposal to give a name other routes, as one revision.
- * @param {string} title @param {string} pattern
+ * @param {string} title @param {string} pattern @param {number} seen
  * @param {(current: Route[]) => Route[] | Promise<Route[]>} routesFor is called for each preview, with the routes of that moment
  * @returns {Proposal}
  */
-export function proposeRoutes(title, pattern, routesFor) {
+export function proposeRoutes(title, pattern, seen, routesFor) {
   const body = async () => {
-    const current = await readRoutes(pattern);
+    const { routes: current } = await readRoutes(pattern);
     return { ops: commandsFor(current, await routesFor(current)) };
   };
-  return { title, method: "POST", path: "apply", body };
+  return { title, method: "POST", path: "apply", body, seen };
 }
 
-/** @param {Route} route */
-export const proposeTakingOut = (route) =>
-  proposeRoutes("Take this route out?", route.pattern, (current) => current.filter((other) => !sameRoute(route)(other)));
+/** @param {Route} route @param {number} seen */
+export const proposeTakingOut = (route, seen) =>
+  proposeRoutes("Take this route out?", route.pattern, seen, (current) => current.filter((other) => !sameRoute(route)(other)));

@@ -92,8 +92,11 @@ function commandsFor(old, edits) {
   return changed.length ? [{ operation: "set", pattern, address, ...standby, ...columns }] : [];
 }
 
-/** @param {{ route?: Route, pattern?: string, onClose: () => void }} props without a route, the form adds one, to the pattern if given */
-export function RouteForm({ route, pattern = "", onClose }) {
+/**
+ * Without a route, the form adds one, to the pattern if given.
+ * @param {{ route?: Route, pattern?: string, seen: number, onClose: () => void }} props seen is the revision that the page showed
+ */
+export function RouteForm({ route, pattern = "", seen, onClose }) {
   const [proposal, setProposal] = useState(/** @type {Proposal | undefined} */ (undefined));
   const [values, setValues] = useState(() => (route ? valuesOf(route) : { ...valuesOf(route), pattern }));
   const review = () => {
@@ -104,7 +107,7 @@ export function RouteForm({ route, pattern = "", onClose }) {
     const warnings = typed
       .filter(([name, value]) => ["pattern", "address"].includes(name) && value !== edits[name])
       .map(([name]) => `The ${name} begins or ends with a space, and is read without it.`);
-    setProposal({ title: "Review the change", method: "POST", path: "apply", body, warnings });
+    setProposal({ title: "Review the change", method: "POST", path: "apply", body, warnings, seen });
   };
   const field = (/** @type {Input} */ input) => {
     const isFlag = input.type === "checkbox";

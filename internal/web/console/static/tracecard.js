@@ -1,13 +1,14 @@
 // A trace of messages, with its filters.
 import { useEffect, useState } from "preact/hooks";
-import { follow, messageOf, url } from "./api.js";
+import { follow, messageOf, NoAnswer, url } from "./api.js";
 import { membersNote } from "./directory.js";
 import { clock, count, millis, trimmed, visible } from "./format.js";
 import { Card, chip, code, destinationLink, Field, failure, html, soft, submitted, table } from "./ui.js";
 
-/** @typedef {{ messages: (Traced & { number: number })[], seen: number, skipped: number, begun?: boolean, error?: string }} TraceState */
+/** @typedef {{ messages: (Traced & { number: number })[], seen: number, skipped: number, begun?: boolean, hasGap?: boolean, error?: string }} TraceState */
 
 const SHOWN_MESSAGES = 100;
+const RECONNECT_MS = 2000;
 
 /** @param {{ deadLetter?: TracedLetter }} traced a message or a copy */
 const letterView = ({ deadLetter: letter }) =>
@@ -23,8 +24,9 @@ function outcomeView(message) {
 /** @param {Traced} message @param {import("./directory.js").Directory} directory */
 function copiesOf(message, directory) {
   const hopView = (/** @type {string} */ address) => {
-    const route = { pattern: "", address };
-    return directory.receiversOf(route).length > 0 ? destinationLink(address, directory.labelOf(route)) : code(address);
+    const route = { pattern: message.routes?.find((r) => r.address === address)?.pattern ?? "", address };
+    const hasLabel = directory.receiversOf(route).length > 0 || /^link:.+\//.test(address); // Another member's receivers have one too.
+    return hasLabel ? destinationLink(address, directory.labelOf(route)) : code(address);
   };
   return message.copies.map(
     (copy) => html`<div>${hopView(copy.hop)} ${chip(copy.outcome)} ${soft(copy.error ?? millis(copy.ms))}${letterView(copy)}</div>`,
@@ -45,15 +47,22 @@ function useTrace(target, onEnd) {
     const add = (/** @type {string} */ _, /** @type {{ messages?: Traced[], skipped?: number }} */ { messages = [], skipped = 0 }) =>
       setState((old) => ({
         begun: true,
+        hasGap: old.hasGap,
         messages: [...messages.map((m, i) => ({ ...m, number: old.seen + i })).reverse(), ...old.messages].slice(0, SHOWN_MESSAGES),
         seen: old.seen + messages.length,
         skipped: old.skipped + skipped,
       }));
     setState({ messages: [], seen: 0, skipped: 0 });
-    follow(target, controller.signal, add).then(
-      () => end("The router has ended the trace."),
-      (error) => end(messageOf(error)),
-    );
+    const resume = (/** @type {NoAnswer} */ error) => {
+      setState((old) => ({ ...old, hasGap: old.begun, error: `${error.message} The trace goes on when it does.` }));
+      setTimeout(() => controller.signal.aborted || connect(), RECONNECT_MS);
+    };
+    const connect = () =>
+      follow(target, controller.signal, add).then(
+        () => end("The router has ended the trace."),
+        (error) => (error instanceof NoAnswer && !controller.signal.aborted ? resume(error) : end(messageOf(error))),
+      );
+    connect();
     return () => controller.abort();
   }, [target]);
   return state;
@@ -76,7 +85,7 @@ export function TraceCard({ pattern, name, directory }) {
         <${Field} label="Message id" name="id" placeholder="any" readonly=${isRunning} />
         <${Field} label="Only failures" type="checkbox" checked=${failures} onChange=${() => setFailures(!failures)} />
         <button type="submit">${isRunning ? "Stop" : "Start"}</button>
-        <span class="soft">${state.begun && summary}</span>
+        <span class="soft">${state.begun && summary}${state.hasGap && ", with a gap while the router did not answer"}</span>
       </form>
       ${elsewhere.length > 0 && html`<p class="notice soft">It has senders ${visible(membersNote(elsewhere))}. To see all their messages, trace there.</p>`}
       ${failure(state.error)}

@@ -65,5 +65,5 @@ export const routeColumns = (directory) => [
 export const missingMembers = (routes) =>
   Object.entries(routes?.[0]?.cluster?.absent ?? {}).map(
     ([member, absence]) =>
-      html`<p class="notice warning" role="status">The member ${visible(member)} ${absence === "silent" ? "does not answer" : `is ${absence}`}, so its figures are missing.</p>`,
+      html`<p class="notice warning" role="status">The member ${visible(member)} ${{ silent: "does not answer", "shut-down": "was shut down" }[absence] ?? `is ${absence}`}, so its figures are missing.</p>`,
   );

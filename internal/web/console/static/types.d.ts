@@ -53,7 +53,8 @@ interface ListedName { pattern: string; rate: number; routes: Route[]; hasMore: 
 interface Summary { pattern: string; text: string }
 interface Difference { change: string; before?: Route; after?: Route }
 interface ObjectChange { name: string; change: string }
-interface Diff { rows: Difference[]; total: number; match?: string[]; objects?: ObjectChange[] }
+/** unknown says why two tables cannot be compared. */
+interface Diff { rows: Difference[]; total: number; match?: string[]; objects?: ObjectChange[]; unknown?: string }
 
 interface Change {
   revision: number; added: number; removed: number; updated: number; note: string; warnings: string[]; objects?: ObjectChange[];
@@ -66,6 +67,8 @@ interface Change {
 /** A request that changes the table, which the user has not yet confirmed. */
 interface Proposal {
   title: string; method: string; path: string; query?: Record<string, string>;
+  /** The revision that the user was looking at. */
+  seen: number;
   /** If the body is a function, it is called again for each preview. */
   body: object | (() => Promise<object>);
   /** The form's warnings about its input. */
@@ -97,7 +100,7 @@ interface Outcome { outcome: string; condition?: string; description?: string; m
 
 interface TracedLetter { name: string; reason: string; accepted: boolean }
 interface Traced {
-  id?: string; deadLetter?: TracedLetter;
+  id?: string; deadLetter?: TracedLetter; routes?: { pattern: string; address: string }[];
   time: string; sender: string; address: string; outcome: string; error?: string; ms: number;
   copies: { hop: string; outcome: string; error?: string; ms: number; deadLetter?: TracedLetter }[];
 }
@@ -137,7 +140,7 @@ interface DrawnAddress {
   move?: MoveStatus; joined?: number; holdup?: string; refused?: boolean;
 }
 interface AddressMap {
-  since: string; dropped: number; members: { name: string; answered: boolean }[]; surveyed: number; moves: MoveSummary[];
+  since: string; dropped: number; members: { name: string; answered: boolean; shutDown?: boolean }[]; surveyed: number; moves: MoveSummary[];
   retirements: Retirement[];
   hops: { hop: string; addresses: number; senders: number; receivers: number; sent: number; received: number }[];
   addresses: DrawnAddress[];

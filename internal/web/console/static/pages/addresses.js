@@ -12,8 +12,9 @@ const NONE_YET = html`No link has been passed to a broker yet. An address appear
 
 /** Returns warnings about data that is missing from the survey. @param {AddressMap} map */
 export function gapsOf({ members, dropped }) {
-  const silent = members.filter((m) => !m.answered).map((m) => visible(m.name));
+  const silent = members.filter((m) => !m.answered && !m.shutDown).map((m) => visible(m.name));
   return [
+    ...members.map((m) => m.shutDown && `The member ${visible(m.name)} was shut down, so it has no links.`),
     silent.length > 0 &&
       `The links at ${silent.join(", ")} are missing: ${silent.length > 1 ? "those members do" : "that member does"} not answer.`,
     dropped > 0 && `The survey is full, and has left an address out ${plural(dropped, "time")}.`,

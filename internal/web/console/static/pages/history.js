@@ -18,7 +18,7 @@ const ASKED_REVISIONS = 500;
 function RevisionDiff({ entry, onClose }) {
   const [diff, setDiff] = useState(/** @type {Diff | undefined} */ (undefined));
   const { error, run } = useAction();
-  const target = url("diff", { from: entry.revision - 1, to: entry.revision, limit: 500 });
+  const target = url("diff", { from: entry.revision - 1, to: entry.revision, limit: 1000 });
   useEffect(() => void run(async () => setDiff((await request("GET", target)).data)), []);
   return html`
     <${Dialog} title="Revision ${entry.revision}" onClose=${onClose}>
@@ -49,7 +49,11 @@ export function History(props) {
   const { can, session, status } = props;
   const [pages, setPages] = useState(/** @type {{ before: number, until?: string }[]} */ ([])); // where each older page begins
   /** @type {import("../api.js").Polled<Revision[]>} */
-  const { data, error } = usePoll(url("history", { limit: ASKED_REVISIONS, before: pages.at(-1)?.before ?? "", summaries: true }));
+  const {
+    data,
+    error,
+    revision: seen,
+  } = usePoll(url("history", { limit: ASKED_REVISIONS, before: pages.at(-1)?.before ?? "", summaries: true }));
   /** @type {import("../api.js").Polled<EndedProblems>} */
   const { data: ended } = usePoll(url("ended-problems"));
   const [dialog, setDialog] = useState(/** @type {Markup} */ (null));
@@ -67,7 +71,7 @@ export function History(props) {
   const mayRestore = (/** @type {number} */ revision) =>
     can("operator") && (!session.edit || (pages.length === 0 && data?.every((entry) => entry.revision <= revision || isOwn(entry))));
   const rollBack = (/** @type {number} */ revision) => {
-    const proposal = { title: `Roll back to revision ${revision}?`, method: "POST", path: "rollback", body: { revision } };
+    const proposal = { title: `Roll back to revision ${revision}?`, method: "POST", path: "rollback", body: { revision }, seen };
     setDialog(html`<${Review} proposal=${proposal} onCancel=${close} onDone=${close} />`);
   };
   const { groups, oldest } = groupMoves(data ?? []);

@@ -54,11 +54,11 @@ function useRoutesOf(pattern, name) {
   const matches = explanation?.matches.filter((m) => m.pattern !== pattern && m.role) ?? [];
   const others = matches.map((m) => withClusterFigures({ rate: 0, origin: "", ...m, result: m.hop }));
   const routes = own.data && /** @type {Route[]} */ ([...own.data, ...others]);
-  return { routes, isDrained: Boolean(explanation?.drained?.includes(`route:${name}`)), at: own.at, error: own.error };
+  return { routes, isDrained: Boolean(explanation?.drained?.includes(`route:${name}`)), at: own.at, seen: own.revision, error: own.error };
 }
 
-/** @param {{ pattern: string, routes?: Route[], directory: Directory, review?: (proposal: Proposal) => void }} props */
-function RoutesCard({ pattern, routes, directory, review }) {
+/** @param {{ pattern: string, routes?: Route[], seen: number, directory: Directory, review?: (proposal: Proposal) => void }} props */
+function RoutesCard({ pattern, routes, seen, directory, review }) {
   const canTakeOut = (/** @type {Route} */ r) => isConfigured(r) && (r.role === "down" || Boolean(directory.problemOfRoute(r)));
   const destination = (/** @type {Route} */ r) => html`
     <div class="address">${destinationLink(r.result ?? r.address, directory.labelOf(r))}</div>
@@ -73,7 +73,7 @@ function RoutesCard({ pattern, routes, directory, review }) {
         ...routeColumns(directory),
         ...actions(
           Boolean(review && routes?.some(canTakeOut)),
-          (/** @type {Route} */ r) => canTakeOut(r) && rowButton("Take out", r.address, () => review?.(proposeTakingOut(r))),
+          (/** @type {Route} */ r) => canTakeOut(r) && rowButton("Take out", r.address, () => review?.(proposeTakingOut(r, seen))),
         ),
       ])}
     <//>`;
@@ -85,13 +85,13 @@ const carriedBy = (r) => (r.role === "down" ? 0 : sendRateOf(r));
 /** What a route misses while it is down counts as failed. @param {Route} r */
 const failedBy = (r) => r.failureRate || r.rate * (r.role === "down" && !r.optional ? 1 : (r.failedShare ?? 0));
 
-/** @param {Route[]} routes @param {Directory} directory @returns {[string, number][]} */
+/** @param {Route[]} routes @param {Directory} directory @returns {import("../livechart.js").Rate[]} */
 function chartedRates(routes, directory) {
   const addressOf = (/** @type {Route} */ r) => (r.result ?? r.address).replace(/^(amqps?:\/\/|route:)/, "");
   const labelOf = (/** @type {Route} */ r) =>
     visible(r.address.startsWith("link:") ? `${directory.labelOf(r)} (${r.address})` : addressOf(r));
-  if (routes.length > CHARTED_ROUTES) return [["all routes", routes.reduce((sum, r) => sum + carriedBy(r), 0)]];
-  return routes.map((r) => [labelOf(r), carriedBy(r)]);
+  if (routes.length > CHARTED_ROUTES) return [{ key: "", label: "all routes", rate: routes.reduce((sum, r) => sum + carriedBy(r), 0) }];
+  return routes.map((r) => ({ key: `${r.pattern} ${r.address} ${r.mode}`, label: labelOf(r), rate: carriedBy(r) }));
 }
 
 /** Optional and fallback routes do not compete with a name's own. @param {string} pattern @param {Route[]} routes */
@@ -104,7 +104,7 @@ export function Name(props) {
   const { status, query } = props;
   const { pattern, name, mayBeWildcard } = useSubject(query);
   const { mayEdit, maySend } = useRights(props, [pattern || "*"]);
-  const { routes, isDrained, at, error } = useRoutesOf(pattern, name);
+  const { routes, isDrained, at, seen, error } = useRoutesOf(pattern, name);
   const survey = useAddressMap({ address: name ?? pattern, limit: PAGE_SIZE });
   const queue = survey.data?.addresses.find((a) => a.address === name);
   const { directory, problems = [] } = useDirectory({ name, pattern });
@@ -122,9 +122,7 @@ export function Name(props) {
   const edit = () =>
     opening.run(async () => {
       const current = await readRoutes(pattern); // The polled routes may be from before the last edit.
-      setDialog(
-        html`<${NameDialog} pattern=${pattern} routes=${current} patterns=${otherPatterns(pattern, routes ?? [])} onClose=${close} />`,
-      );
+      setDialog(html`<${NameDialog} pattern=${pattern} ...${current} patterns=${otherPatterns(pattern, routes ?? [])} onClose=${close} />`);
     });
   const show = (/** @type {Proposal} */ proposal) => setDialog(html`<${Review} proposal=${proposal} onCancel=${close} onDone=${close} />`);
   const review = mayEdit(pattern || "*") ? show : undefined;
@@ -157,7 +155,7 @@ export function Name(props) {
     ${toolsAt(true)}
     ${ours.length > 0 && html`<${Problems} problems=${ours} directory=${directory} />`}
     ${Boolean(graph?.edges.length) && html`<${Card}><div class="scroll"><${Network} graph=${graph} routes=${graph?.edges.length} /></div><//>`}
-    ${!isOnlyPassed && html`<${RoutesCard} pattern=${pattern} routes=${routes} directory=${directory} review=${review} />`}
+    ${!isOnlyPassed && html`<${RoutesCard} pattern=${pattern} routes=${routes} seen=${seen} directory=${directory} review=${review} />`}
     ${queue && html`<${PassedQueue} queue=${queue} map=${survey.data} at=${survey.at} problems=${problems} />`}
     <div class="grid two">
       ${!queue && Boolean(routes?.length) && html`<${RatesChart} at=${at} rates=${chartedRates(routes ?? [], directory)} failed=${failed} />`}

@@ -65,18 +65,25 @@ export function Routes(props) {
   const mayEditAny = can("operator") && props.session.edit?.length !== 0;
   const [dialog, setDialog] = useState(/** @type {Markup} */ (null));
   const picker = useRef(/** @type {HTMLInputElement | null} */ (null));
+  const seen = listed.revision;
+  const seenAtPicking = useRef(/** @type {number | undefined} */ (undefined)); // The page goes on polling behind the file picker.
+  const pick = () => {
+    seenAtPicking.current = seen;
+    picker.current?.click();
+  };
   const close = () => setDialog(null);
-  const edit = (/** @type {Route | undefined} */ route) => setDialog(html`<${RouteForm} route=${route} onClose=${close} />`);
+  const edit = (/** @type {Route | undefined} */ route) => setDialog(html`<${RouteForm} route=${route} seen=${seen} onClose=${close} />`);
   const review = (/** @type {Proposal} */ proposal) =>
     setDialog(html`<${Review} proposal=${proposal} onCancel=${close} onDone=${close} />`);
   const remove = (/** @type {Route} */ { pattern, address, mode }) =>
-    review({ title: "Delete this route?", method: "DELETE", path: "routes", body: { pattern, address, mode } });
+    review({ title: "Delete this route?", method: "DELETE", path: "routes", body: { pattern, address, mode }, seen });
   const load = (/** @type {{ currentTarget: HTMLInputElement }} */ { currentTarget }) => {
     const file = currentTarget.files?.[0];
     if (file) {
       const query = { source: file.name, strict: "true" };
       const content = file.arrayBuffer().then((bytes) => new Blob([bytes])); // The file may change before Apply.
-      review({ title: `Replace the table with ${file.name}?`, method: "PUT", path: "table", query, body: () => content });
+      const title = `Replace the table with ${file.name}?`;
+      review({ title, method: "PUT", path: "table", query, body: () => content, seen: seenAtPicking.current ?? seen });
     }
     currentTarget.value = "";
   };
@@ -119,7 +126,7 @@ export function Routes(props) {
         mayEditAny &&
         html`
           <input type="file" hidden ref=${picker} onChange=${load} />
-          <button type="button" onClick=${() => picker.current?.click()}>Load a file</button>
+          <button type="button" onClick=${pick}>Load a file</button>
           <button type="button" class="primary" onClick=${() => edit(undefined)}>Add route</button>`
       }
     <//>

@@ -4,12 +4,19 @@ import { count, rate } from "../format.js";
 import { useListing, useRates } from "../hooks.js";
 import { mayAffectAll } from "../rights.js";
 import { actions, chip, code, Field, Heading, html, Listing, rowButton, soft, table, useQuestion } from "../ui.js";
+import { findUnseen } from "../unseen.js";
 
-/** @param {string} name @param {"added" | "removed"} change @param {() => Promise<unknown>} send */
-async function editSource(name, change, send) {
-  const { data: status } = await request("GET", url("status"));
-  await awaitObjectEdit({ revision: status.revision, object: { name: `source/${name}`, change } }, send());
+/** @param {string} name @param {"added" | "removed"} change @param {number} seen @param {() => Promise<unknown>} send */
+async function editSource(name, change, seen, send) {
+  const { revision } = (await request("GET", url("status"))).data;
+  const object = { name: `source/${name}`, change };
+  if (await findUnseen({ rows: [], total: 0, objects: [object] }, seen, revision))
+    throw new Error("Somebody has changed this source since you looked at it. Close this dialog, and look again.");
+  await awaitObjectEdit({ revision, object }, send());
 }
+
+/** Only the member that runs a source has its counters. @param {(s: Source) => number} read */
+const counter = (read) => (/** @type {Source} */ s) => s.state !== "elsewhere" && count(read(s));
 
 /** @param {PageProps} props */
 export function Sources(props) {
@@ -28,7 +35,7 @@ export function Sources(props) {
           <${Field} label="To" name="to" hint="The name that its messages are routed by" />
           <${Field} label="Selector" name="selector" />
         </div>`,
-      action: (body) => editSource(body.name.trim(), "added", () => request("POST", url("sources"), { body })),
+      action: (body) => editSource(body.name.trim(), "added", sources.revision, () => request("POST", url("sources"), { body })),
     });
   const buttons = (/** @type {Source} */ { name, state, origin, setAside }) => {
     const path = `sources/${encodeURIComponent(name)}`;
@@ -40,7 +47,7 @@ export function Sources(props) {
         button("Resume", "The held messages are tried again.", () => request("POST", url(`${path}/resume`), { body: {} })),
       origin === "operator" &&
         button("Delete", "The router stops pulling. What it has not settled stays in the queue.", () =>
-          editSource(name, "removed", () => request("DELETE", url(path))),
+          editSource(name, "removed", sources.revision, () => request("DELETE", url(path))),
         ),
     ];
   };
@@ -55,11 +62,11 @@ export function Sources(props) {
         ["State", (s) => html`${chip(s.state)}${(s.runsAt || s.member) && html` ${soft(`at ${s.runsAt || s.member}`)}`}`],
         ["Reason", (s) => soft(s.state === "running" ? s.setAsideFor || s.warning : s.waitingFor || s.lastError), "wide"],
         ["Rate", (s) => rate(rates.get(s.identity)), "number"],
-        ["Received", (s) => count(s.received), "number"],
-        ["In flight", (s) => count(s.inFlight), "number"],
-        ["Held", (s) => count(s.held), "number"],
-        ["Set aside", (s) => count(s.setAside), "number"],
-        ["Dead letters", (s) => count(s.deadLettered), "number"],
+        ["Received", counter((s) => s.received), "number"],
+        ["In flight", counter((s) => s.inFlight), "number"],
+        ["Held", counter((s) => s.held), "number"],
+        ["Set aside", counter((s) => s.setAside), "number"],
+        ["Dead letters", counter((s) => s.deadLettered), "number"],
         ...actions(mayAffectAll(props), buttons),
       ])}
     <//>
