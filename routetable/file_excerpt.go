@@ -241,8 +241,7 @@ func (x *excerpt) cutText() string {
 	}
 }
 
-// markerLine returns the line that replaces a run in the excerpt. It is indented like the run, so that
-// a simple YAML list stays simple.
+// markerLine returns the line that replaces a run in the excerpt. It is indented like the run.
 func (x *excerpt) markerLine(run hiddenRun) string {
 	indent := run.text[:len(run.text)-len(strings.TrimLeft(run.text, " "))]
 	return indent + x.marker + tabletext.LineBreak(run.text)

@@ -108,9 +108,6 @@ func (p yamlPieces) eachRoute(do func(*yaml.Node) error) error {
 
 // parsePiece returns the items of a piece.
 func parsePiece(text string) (items []*yaml.Node, ok bool) {
-	if items, ok := parseSimpleList(text); ok {
-		return items, true
-	}
 	var doc yaml.Node
 	if yaml.Unmarshal([]byte(text), &doc) != nil || len(doc.Content) != 1 || doc.Content[0].Kind != yaml.SequenceNode {
 		return nil, false
