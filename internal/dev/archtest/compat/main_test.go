@@ -26,11 +26,7 @@ const (
 	v0_3_0  release = "0.3.0"
 	v0_4_0  release = "0.4.0"
 	v0_5_0  release = "0.5.0"
-	v0_6_0  release = "0.6.0"
 	v0_7_0  release = "0.7.0"
-	v0_8_0  release = "0.8.0"
-	v0_9_0  release = "0.9.0"
-	v0_10_0 release = "0.10.0"
 	v0_11_0 release = "0.11.0"
 	v0_12_0 release = "0.12.0"
 )
