@@ -44,8 +44,6 @@ func (s loginOnly) Token(ctx context.Context, expiresAfter time.Time) (Token, er
 }
 
 // KeepsLinks reports whether links stay on the token's connection when the token is due.
-//
-// It serves the router itself.
 func (t Token) KeepsLinks() bool { return t.keepsLinks }
 
 // maxClockSkew is how far a broker's clock may be ahead of ours.
@@ -53,8 +51,6 @@ const maxClockSkew = 30 * time.Second
 
 // HasExpired reports whether a broker may consider the token expired. It allows for clock skew of a
 // tenth of the token's life, or maxClockSkew if that is less.
-//
-// It serves the router itself.
 func (t Token) HasExpired() bool {
 	return !t.Expiry.IsZero() && time.Until(t.Expiry) <= min(t.Expiry.Sub(t.RenewAt)/5, maxClockSkew)
 }
@@ -67,8 +63,6 @@ func (t Token) withoutPassword() Token {
 
 // RetryDelay returns how long to wait after a failed attempt to replace a connection that uses this
 // token. The delay shrinks as the expiry approaches, and grows again after the expiry.
-//
-// It serves the router itself.
 func (t Token) RetryDelay() time.Duration {
 	return max(time.Until(t.Expiry).Abs()/4, 250*time.Millisecond)
 }

@@ -161,16 +161,16 @@ func (in *Inlet) send(address string, payload []byte, onOutcome func(Outcome), r
 	d.Settled = onOutcome == nil
 	x := d.ensureExtras()
 	x.onOutcome.set(onOutcome)
-	x.origin.setSource(l.inlet.source)
-	x.origin.setTag(in.Tag)
-	x.naming.lookUpAs(address)
-	x.mesh.setPublish(publish)
+	x.origin.source = l.inlet.source
+	x.origin.tag = in.Tag
+	x.naming.lookupAs = address
+	x.mesh.Publish = publish
 	if err := wire.ScanHead(payload, &d.scan); err != nil {
 		d.recycle()
 		return err
 	}
 	x.durable.set(role)
-	x.identity.setStamp(id)
+	x.identity.stamp = id
 	if role.receipt != nil {
 		x.onOutcome.set(role.receipt.endUnrouted)
 	}
@@ -236,7 +236,3 @@ type inletOrigin struct {
 	source any   // InletOptions.Source
 	tag    int64 // Inlet.Tag
 }
-
-func (x *inletOrigin) setSource(source any) { x.source = source }
-
-func (x *inletOrigin) setTag(tag int64) { x.tag = tag }

@@ -35,8 +35,6 @@ type meshIdentity struct {
 
 func (x *meshIdentity) hasStamp() bool { return x.stamp != stamp{} }
 
-func (x *meshIdentity) setStamp(s stamp) { x.stamp = s }
-
 func (x *meshIdentity) clearStamp() { x.stamp = stamp{} }
 
 // ensureStamp gives the message a new stamp of the node, unless it has a stamp.
@@ -45,8 +43,6 @@ func (x *meshIdentity) ensureStamp(n *Node) {
 		x.stamp = n.newStamp()
 	}
 }
-
-func (x *meshIdentity) noteArrival(key arrivalKey) { x.arrival = key }
 
 // firstStamp returns a random first number, since the node's id outlives the process and neighbours
 // remember the stamps that they have seen.
@@ -66,7 +62,7 @@ func (m *Message) readStamp() {
 	const bin8 = 0xa0
 	raw, ok, err := wire.LookupAnnotation(m.scan.MessageAnnotations.Of(m.Payload), stampKey)
 	if ok && err == nil && len(raw) == 2+len(stamp{}) && raw[0] == bin8 {
-		m.ensureExtras().identity.setStamp(stamp(raw[2:]))
+		m.ensureExtras().identity.stamp = stamp(raw[2:])
 	}
 }
 
@@ -104,7 +100,7 @@ func (c *conn) recordArrival(l *inboundLink, d *delivery) (isDuplicate bool) {
 		c.node.stats.count.repeats.Add(1)
 		return true
 	}
-	d.ensureExtras().identity.noteArrival(key)
+	d.ensureExtras().identity.arrival = key
 	return false
 }
 

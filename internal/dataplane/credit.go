@@ -211,7 +211,7 @@ func (l *inboundLink) limitCredit() {
 func (l *inboundLink) restoreCredit() {
 	if l.credit.limited || l.wait.timedOut {
 		l.credit.limited = false
-		l.wait.setTimedOut(false)
+		l.wait.timedOut = false
 		l.scheduleCredit()
 	}
 }

@@ -40,10 +40,6 @@ type letterState struct {
 	isLetter bool        // the message is a dead letter that this node has made
 }
 
-func (x *letterState) noteSent(letter *deadLetter) { x.sent = letter }
-
-func (x *letterState) makeLetter() { x.isLetter = true }
-
 // connDeadLetters is what a connection needs to send dead letters. The connection's lock guards it.
 type connDeadLetters struct {
 	lookups map[string]*inboundLink // a dummy link for each name, which only caches its plan
@@ -75,7 +71,7 @@ func (d *delivery) deadLetterMessage(why cause.Cause, o Outcome) bool {
 	if x == nil {
 		return false
 	}
-	d.ensureExtras().letter.noteSent(x)
+	d.ensureExtras().letter.sent = x
 	d.awaitCopy(roleRequired) // The sender waits for the letter as for a copy.
 	d.sendDeadLetter(x, func() {
 		d.releaseCopy(roleRequired)
@@ -169,7 +165,7 @@ func (d *delivery) newLetter(x *deadLetter) *delivery {
 	letter.seq = d.seq
 	letter.receivedAt = c.clock()
 	letter.uncredited = true
-	letter.ensureExtras().letter.makeLetter()
+	letter.ensureExtras().letter.isLetter = true
 	l.credit.inFlight++
 	l.credit.uncredited++
 	letter.charge(deliveryBytes + letter.bufferBytes())

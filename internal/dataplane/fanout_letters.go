@@ -36,7 +36,7 @@ func (d *delivery) deadLetterMissing(awaited []missingRoute, why cause.Cause, o 
 			continue
 		}
 		pending++
-		d.extra.letter.noteSent(x)
+		d.extra.letter.sent = x
 		d.sendDeadLetter(x, func() {
 			if x.accepted {
 				accepted++

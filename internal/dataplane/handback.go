@@ -72,8 +72,6 @@ func (x *lackShown) note(address string, at int64) (isNew bool) {
 	return isNew
 }
 
-func (x *lackShown) end() { x.since = 0 }
-
 // age returns how long the lack has lasted. It is 0 if the lack is over, or may be a restart.
 func (x *lackShown) age(n *Node, at int64) time.Duration {
 	if age := time.Duration(at - x.since); x.since != 0 && at-x.lastAt <= int64(lackShownFor) && age > n.restartTime() {

@@ -123,13 +123,9 @@ func (x *heldList) timeForWaits() time.Time {
 // block holds up the link's new messages until the next recheck.
 func (x *heldList) block() { x.blocks = true }
 
-func (x *heldList) setResuming(is bool) { x.resuming = is }
-
 func (x *heldList) isIdle() bool {
 	return len(x.messages) == 0 && !x.resuming && len(x.backlog.recalled) == 0
 }
-
-func (x *heldList) beginWatch() { x.watched = true }
 
 func (x *heldList) endWatch() {
 	x.watched = false
@@ -205,7 +201,7 @@ func (l *inboundLink) recheck(at int64) {
 		sent := l.routeHeld(&b, at)
 		b.followsSweep = false
 		b.table = readTable{}
-		l.held.setResuming(sent)
+		l.held.resuming = sent
 		l.recheckTarget()
 		l.unwatchIfIdle()
 		l.scheduleCredit()
@@ -260,7 +256,7 @@ func (h *heldMessage) mayHaveNewRoutes(n *Node, table *routetable.Snapshot) bool
 // watch makes the clock recheck the link at each tick, and when the table changes.
 func (l *inboundLink) watch() {
 	if n := l.conn.node; !l.held.watched {
-		l.held.beginWatch()
+		l.held.watched = true
 		n.mu.Lock()
 		n.watches++
 		n.watched[l] = n.watches

@@ -40,8 +40,6 @@ type hopIntake struct {
 
 func (x *hopIntake) isBlocked() bool { return x.blockedAt != 0 }
 
-func (x *hopIntake) noteProgress(at int64) { x.tookAt = at }
-
 // update records whether the hop is blocked, given whether any of its links is.
 func (x *hopIntake) update(hasBlockedLink bool, at int64) {
 	switch isIdle := at-x.tookAt >= int64(health.BlockedAfter); {
@@ -90,7 +88,7 @@ func (q *sendQueue) observeIntake(at int64) {
 	x.sent = q.sent
 	x.unsettled = unsettled
 	if took {
-		q.peer.intake.noteProgress(at)
+		q.peer.intake.tookAt = at
 		q.facts.HeldUpSince = 0
 	}
 	switch {

@@ -58,7 +58,7 @@ func (q *sendQueue) handleDetached(err error) {
 		q.peer.giveUpRelay()
 	case detachMalformed:
 		q.markRefused(end.why)
-		q.attachment.noteProblem(malformedTarget)
+		q.attachment.problem = malformedTarget
 		q.setAlarm(at) // The alarm ends the waiting copies.
 	case detachBroken:
 		q.handleBreak(end.why, at)
@@ -83,7 +83,7 @@ func (q *sendQueue) forgetLink(err error) linkEnd {
 	q.link = nil
 	q.attachment.noteDetached(end.session)
 	if isLimit(err) && !end.hasCarried {
-		q.attachment.noteProblem(tooManyLinks)
+		q.attachment.problem = tooManyLinks
 	}
 	if q.anonymous && end.hasCarried {
 		q.peer.relayed = true
@@ -136,7 +136,7 @@ func (q *sendQueue) classifyDetach(end linkEnd, isOpen bool) detachKind {
 
 // reattachAtOnce has the link replaced before the next flush.
 func (q *sendQueue) reattachAtOnce() {
-	q.attachment.retryAtOnce()
+	q.attachment.retryAt = 0
 	q.peer.recovery.attachDue = true
 }
 
@@ -174,7 +174,7 @@ func (q *sendQueue) markRefused(why quarantine.Refusal) {
 	if why.Reason == "" {
 		why.Reason = "link detached by peer, without an error"
 	}
-	q.attachment.noteRefusal(why)
+	q.attachment.refusal = why
 	q.refused.Store(true)
 	q.noteRefusal()
 	q.node.log.Warn("link to hop refused or closed", "hop", q.hop.Text, "error", why.Reason)

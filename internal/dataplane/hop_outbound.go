@@ -83,14 +83,6 @@ func (a *attachment) begin(sent uint64) {
 	a.problem = noAttachProblem
 }
 
-func (a *attachment) noteAsked(s *engine.Session) { a.askedIn = s }
-
-func (a *attachment) noteAnswered() { a.askedIn = nil }
-
-func (a *attachment) noteProblem(p attachProblem) { a.problem = p }
-
-func (a *attachment) noteRefusal(why quarantine.Refusal) { a.refusal = why }
-
 // noteBreak records that a link has broken, and reports whether the one before did so just now.
 func (a *attachment) noteBreak(at int64) (isRepeated bool) {
 	isRepeated = at-a.brokeAt < int64(reattachAfter)
@@ -106,15 +98,13 @@ func (a *attachment) isBeingReplaced() bool { return a.replacingSince != 0 }
 // noteDetached records the end of the link, which was in the given session.
 func (a *attachment) noteDetached(s *engine.Session) {
 	if !s.Ended() {
-		a.noteAnswered()
+		a.askedIn = nil
 	}
 	a.replacingSince = 0
 	a.problem = noAttachProblem
 }
 
 func (a *attachment) retryAfter(at int64, pause time.Duration) { a.retryAt = at + int64(pause) }
-
-func (a *attachment) retryAtOnce() { a.retryAt = 0 }
 
 // hasCarried reports whether the queue's latest link has sent a copy. The caller holds the lock.
 func (q *sendQueue) hasCarried() bool { return q.sent != q.attachment.sentBefore }
@@ -199,7 +189,7 @@ func (q *sendQueue) sendAttach(s *engine.Session) {
 	q.attachment.begin(q.sent)
 	l, err := s.Attach(q.attachOptions())
 	if isLimit(err) {
-		q.attachment.noteProblem(tooManyLinks)
+		q.attachment.problem = tooManyLinks
 		if s, err = q.conn.transport.Engine.Begin(); err == nil {
 			q.peer.session = s
 			l, err = s.Attach(q.attachOptions())
@@ -208,7 +198,7 @@ func (q *sendQueue) sendAttach(s *engine.Session) {
 	if err != nil {
 		q.node.log.Warn("link to hop cannot be attached", "hop", fmt.Sprintf("%.200s", q.hop.Text), "error", err)
 		q.refused.Store(true)
-		q.attachment.noteRefusal(quarantine.RefusalOf(err))
+		q.attachment.refusal = quarantine.RefusalOf(err)
 		q.attachment.retryAfter(now(), reattachAfter)
 		return
 	}
@@ -216,7 +206,7 @@ func (q *sendQueue) sendAttach(s *engine.Session) {
 		l.NeverAbort()
 	}
 	q.link = l
-	q.attachment.noteAsked(s)
+	q.attachment.askedIn = s
 }
 
 func (q *sendQueue) attachOptions() engine.AttachOptions {
@@ -273,7 +263,7 @@ func (p *peer) attachLost(c *conn) {
 
 // handleAttached starts sending when the peer has accepted the link.
 func (q *sendQueue) handleAttached(l *engine.Link) {
-	q.attachment.noteAnswered()
+	q.attachment.askedIn = nil
 	q.sendWaiting()
 	q.peer.attachHeld()
 }

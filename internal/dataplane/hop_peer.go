@@ -183,7 +183,7 @@ func (p *peer) reinstate(q *sendQueue) *sendQueue {
 		switch listed := p.queues[q.queueKey]; {
 		case listed == nil:
 			q.retired = false
-			q.attachment.retryAtOnce()
+			q.attachment.retryAt = 0
 			p.queues[q.queueKey] = q
 			p.node.hops.addQueue(q)
 		case listed != q:
@@ -294,7 +294,7 @@ func (p *peer) forgetConnection() {
 	for _, q := range p.allQueues() {
 		q.conn = nil
 		q.session = nil
-		q.attachment.retryAtOnce()
+		q.attachment.retryAt = 0
 		q.refused.Store(false)
 	}
 }

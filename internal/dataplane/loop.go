@@ -39,12 +39,6 @@ type loopState struct {
 	isExcused     bool // see Copy.isExcused
 }
 
-func (x *loopState) noteExcused() { x.isExcused = true }
-
-func (x *loopState) noteReturn() { x.returned = true }
-
-func (x *loopState) forgetPasses() { x.forgetsPasses = true }
-
 // annotation returns the encoded value of viaKey or passesKey, or nil.
 func (m *Message) annotation(key string) []byte {
 	section := m.scan.MessageAnnotations.Of(m.Payload)
@@ -152,7 +146,7 @@ func (d *delivery) appendPasses(dst, encoded []byte, node *marker) []byte {
 // It reports whether the message should be routed. The caller holds the lock.
 func (c *conn) checkReturn(l *inboundLink, d *delivery, via []byte) bool {
 	if s := l.source(); s != nil && s.wasPulledBeforeChange(&d.Message) {
-		d.ensureExtras().loop.forgetPasses()
+		d.ensureExtras().loop.forgetsPasses = true
 	}
 	if d.extras().loop.forgetsPasses {
 		return true
@@ -174,7 +168,7 @@ func (c *conn) checkReturn(l *inboundLink, d *delivery, via []byte) bool {
 		return false
 	}
 	x := d.ensureExtras()
-	x.loop.noteReturn()
+	x.loop.returned = true
 	if !x.naming.byTarget && c.targetWins(l, d) {
 		_, hasOwnAddress := d.ownAddress()
 		x.naming.preferTarget(l.target, hasOwnAddress)

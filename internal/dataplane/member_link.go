@@ -122,7 +122,7 @@ func (l *inboundLink) applySenderFlags(d *delivery, flags byte) {
 		d.ensureExtras().keeper = keptByMemberSource
 	}
 	if flags&memberwire.FlagAlone != 0 {
-		d.ensureExtras().pull.setGoesAlone(true)
+		d.ensureExtras().pull.goesAlone = true
 	}
 	if flags&memberwire.FlagMeshID != 0 {
 		d.readMeshID()

@@ -62,10 +62,6 @@ func (x *meshPassage) unshare() {
 	x.mark = slices.Clone(x.mark)
 }
 
-func (x *meshPassage) setPublish(p Publish) { x.Publish = p }
-
-func (x *meshPassage) setID(id stamp) { x.ID = id }
-
 func (x *meshPassage) setMark(node string, s stamp, address string) {
 	x.mark = appendClusterMark(x.mark[:0], node, s, address)
 }
@@ -97,7 +93,7 @@ func (m *Message) appendAnnotationsForMember(dst []byte) []byte {
 func (m *Message) readMeshID() {
 	m.readStamp()
 	x := m.ensureExtras()
-	x.mesh.setID(x.identity.stamp)
+	x.mesh.ID = x.identity.stamp
 	x.identity.clearStamp()
 }
 

@@ -23,10 +23,6 @@ import (
 // hasTurn reports whether the session may finish its partial message whatever the pressure.
 func (f *inboundSession) hasTurn() bool { return f.finishBy != 0 }
 
-func (f *inboundSession) beginTurn(until int64) { f.finishBy = until }
-
-func (f *inboundSession) endTurn() { f.finishBy = 0 }
-
 // pausedPart is a session that waits only for the memory to finish a partial message.
 type pausedPart struct {
 	conn    *conn
@@ -74,7 +70,7 @@ func (x *partialMessages) survey(c *conn, at int64) {
 		x.bytes += f.partialBytes
 		switch {
 		case f.partialBytes == 0:
-			f.endTurn()
+			f.finishBy = 0
 		case f.hasTurn() && at >= f.finishBy:
 			c.endUnfinished(f)
 		case f.hasTurn():
@@ -102,7 +98,7 @@ func (x *partialMessages) giveTurns(budget *memory.Budget, until int64) {
 		}
 		x.turns++
 		w.conn.lock()
-		w.session.beginTurn(until)
+		w.session.finishBy = until
 		w.conn.release()
 	}
 }
@@ -130,7 +126,7 @@ func (l *inboundLink) wouldQueue() bool {
 // endUnfinished detaches the links of a session that was allowed to finish a partial message and
 // missed its deadline. The caller holds the lock.
 func (c *conn) endUnfinished(f *inboundSession) {
-	f.endTurn()
+	f.finishBy = 0
 	c.transport.Engine.Links(func(l *engine.Link) {
 		if in, ok := l.Context.(*inboundLink); ok && in.session == f && in.reassembly.parts != nil && in.rules().isTraffic {
 			l.Detach(&engine.LinkError{

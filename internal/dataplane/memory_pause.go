@@ -77,7 +77,7 @@ func (l *inboundLink) isOverdrawn() bool {
 // charged. The caller holds the lock, and the connection is throttled.
 func (l *inboundLink) noteComplete() {
 	f := l.session
-	f.endTurn()
+	f.finishBy = 0
 	if f.held == 0 { // The outcome of its only message may arrive on this very connection.
 		l.conn.memory.excuseOverrun()
 	}
@@ -116,7 +116,7 @@ func (f *inboundSession) update(level pressure) {
 		f.progress = pauseProgress{}
 	}
 	if level < full {
-		f.endTurn()
+		f.finishBy = 0
 	}
 }
 

@@ -48,7 +48,7 @@ func (d *delivery) splitDurable(b *batch) (removed int) {
 	}
 	clear(d.copies[kept:])
 	d.copies = d.copies[:kept]
-	d.extra.onOutcome.clear() // The receipt does not wait for the other subscribers.
+	d.extra.onOutcome.f = nil // The receipt does not wait for the other subscribers.
 	r.endRouting(hasOthers)
 	return before - kept
 }
@@ -62,9 +62,9 @@ func (d *delivery) beginAttempt(c *Copy) *Copy {
 	a.plan = p
 	a.seq = d.seq
 	x := a.extra
-	x.origin.setTag(d.extra.origin.tag)
-	x.identity.setStamp(d.extra.identity.stamp)
-	x.mesh.setPublish(d.extra.mesh.Publish)
+	x.origin.tag = d.extra.origin.tag
+	x.identity.stamp = d.extra.identity.stamp
+	x.mesh.Publish = d.extra.mesh.Publish
 	x.keeper = keptByOutbox
 	x.durable.makeAttempt(!c.mayGoTo((*planTarget).isBroker))
 	if p.hops.neighbour {
@@ -123,9 +123,9 @@ func (r *Receipt) newDelivery(l *inboundLink) *delivery {
 	d.setPayload(r.payload)
 	d.readHeader()
 	x := d.ensureExtras()
-	x.durable.setReceipt(r)
-	x.origin.setSource(l.inlet.source)
-	x.naming.lookUpAs(r.address)
+	x.durable.receipt = r
+	x.origin.source = l.inlet.source
+	x.naming.lookupAs = r.address
 	l.credit.inFlight++
 	d.charge(deliveryBytes)
 	return d
@@ -149,7 +149,7 @@ func (in *Inlet) resend(r *Receipt) {
 	l.seq++
 	d.seq = l.seq
 	d.Settled = true
-	d.extra.durable.makeResend()
+	d.extra.durable.step = laterRouting
 	if picks := r.picks.Load(); picks != nil {
 		d.ensureHistory().add(picks)
 	}

@@ -86,12 +86,6 @@ func (x *durableRole) isHandover() bool { return x.step == handoverAttempt }
 
 func (x *durableRole) set(role durableRole) { *x = role }
 
-func (x *durableRole) setReceipt(r *Receipt) { x.receipt = r }
-
-func (x *durableRole) setPlan(p *plan) { x.plan = p }
-
-func (x *durableRole) makeResend() { x.step = laterRouting }
-
 func (x *durableRole) makeAttempt(isHandover bool) {
 	x.step = brokerAttempt
 	if isHandover {
@@ -119,12 +113,12 @@ func (in *Inlet) sendDurable(address string, payload []byte, retry Retry, isRese
 	p, table := in.planOf(address, payload)
 	var role durableRole
 	if isResend {
-		role.makeResend()
+		role.step = laterRouting
 	}
 	if p != nil {
 		if names := in.link.retainedNames(address, p); len(names) > 0 {
 			id, deposits = in.logForMesh(names, payload, retry, table)
-			role.setPlan(p)
+			role.plan = p
 		}
 	}
 	hasAttempts := p != nil && p.hasTarget((*planTarget).isDurable)
@@ -133,7 +127,7 @@ func (in *Inlet) sendDurable(address string, payload []byte, retry Retry, isRese
 		r.await(deposits)
 	}
 	if hasAttempts {
-		role.setReceipt(r)
+		role.receipt = r
 		return r, in.send(address, payload, nil, role, id)
 	}
 	if r != nil { // The receipt waits only for its deposits.
@@ -172,8 +166,8 @@ func (in *Inlet) planOf(address string, payload []byte) (*plan, *routetable.Snap
 	defer d.recycle()
 	x := d.ensureExtras()
 	d.Payload = payload
-	x.origin.setSource(in.link.inlet.source)
-	x.naming.lookUpAs(address)
+	x.origin.source = in.link.inlet.source
+	x.naming.lookupAs = address
 	if len(payload) > in.most || wire.ScanHead(payload, &d.scan) != nil {
 		return nil, nil
 	}

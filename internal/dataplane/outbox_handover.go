@@ -68,7 +68,7 @@ func (l *inboundLink) storeForNeighbour(d *delivery) {
 	placeholder := d.passSenderOn()
 	d.Settled = true
 	l.credit.inFlight++
-	d.extra.durable.setReceipt(r)
+	d.extra.durable.receipt = r
 	d.extra.onOutcome.set(r.endUnrouted)
 	c := l.conn
 	r.thenLater(func(Outcome) {
@@ -99,7 +99,7 @@ func (l *inboundLink) addHandover(d *delivery) *Receipt {
 			retry = RetryBackPressure // Such deposits are not persisted either.
 		}
 		deposits, _ = n.logForMesh(l.retainedNames(l.target, p), identity.stamp, &d.Message, retry, table)
-		d.extra.durable.setPlan(p)
+		d.extra.durable.plan = p
 	}
 	mayStore := isAllowed && p.hasTarget((*planTarget).isBroker) && !isFull
 	r := n.outbox.add(l.target, d.Payload, RetryAll, mayStore)

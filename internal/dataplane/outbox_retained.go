@@ -120,7 +120,7 @@ func (in *Inlet) logForMesh(names []string, payload []byte, retry Retry, table *
 	id := n.newStamp()
 	m := &Message{}
 	m.setPayload(payload)
-	m.ensureExtras().origin.setSource(in.link.inlet.source)
+	m.ensureExtras().origin.source = in.link.inlet.source
 	deposits, isStored := n.logForMesh(names, id, m, retry, table)
 	if !isStored {
 		return stamp{}, nil
@@ -137,7 +137,7 @@ func (l *inboundLink) logForMeshAgain(d *delivery) {
 		return
 	}
 	p, table := l.planAndTable(&d.Message)
-	x.durable.setPlan(p)
+	x.durable.plan = p
 	r := x.durable.receipt
 	if r == nil || !l.conn.mayUse(l, d, p) {
 		return

@@ -151,7 +151,7 @@ func (x *inquiry) readProperty(name string) (string, bool) {
 		return x.from.readSentOn(name), true
 	}
 	if x.message.isOpaque() || x.properties.IsMalformed() {
-		x.message.ensureExtras().unrouted.noteUnreadable()
+		x.message.ensureExtras().unrouted.isUnreadable = true
 	}
 	if source, has := x.message.extras().origin.source.(PropertySource); has {
 		return source.MessageProperty(x.message, name)

@@ -74,10 +74,6 @@ type planProblem struct {
 	echo          string // a route that only leads back: see loop_echo.go
 }
 
-func (p *plan) noteEcho(route string) { p.problem.echo = route }
-
-func (p *plan) noteAbsentHop(text string) { p.problem.absentHop = text }
-
 // noteUnmatchedName keeps the first such name.
 func (p *plan) noteUnmatchedName(name string) {
 	p.problem.unmatchedName = cmp.Or(p.problem.unmatchedName, name)
@@ -105,12 +101,6 @@ func (n *targetCount) noteMadeRequired() {
 	n.optional--
 	n.required++
 }
-
-func (n *targetCount) noteNull() { n.nulls++ }
-
-func (n *targetCount) noteEmptyTopic() { n.emptyTopics++ }
-
-func (n *targetCount) noteTooDeep() { n.isTooDeep = true }
 
 // endings counts the required routes that end at a hop or at null.
 func (n *targetCount) endings() int { return n.required + n.nulls }

@@ -56,7 +56,7 @@ func (b *planner) resolve(t *planTarget, m *routetable.Match, from *lookupContex
 		// Nothing signals when the hop appears, so the plan must not outlive this generation of the
 		// table.
 		b.plan.deps.volatile = true
-		b.plan.noteAbsentHop(m.Hop.Text)
+		b.plan.problem.absentHop = m.Hop.Text
 		return reach{}, false
 	}
 	t.ensureTimeout(b.node.options.DeliveryTimeout)
@@ -72,7 +72,7 @@ func (b *planner) resolveEcho(t *planTarget, r *routetable.Route) reach {
 	if t.optional {
 		return reach{}
 	}
-	b.plan.noteEcho(problem.OfRoute(r.Pattern, r.Address).Name)
+	b.plan.problem.echo = problem.OfRoute(r.Pattern, r.Address).Name
 	declined := b.under.selective & ownSelectors
 	if b.table.Match() == routetable.MatchFirst && !r.Fallback { // The route may hide a receiver that wants the message.
 		declined = 0
@@ -96,7 +96,7 @@ func (b *planner) resolveNull(t, outer *planTarget, picksOne bool) (canBePicked 
 	canBePicked = picksOne || (outer.inPickOneGroup && t.optional == outer.optional)
 	switch {
 	case !t.optional:
-		b.count.noteNull()
+		b.count.nulls++
 	case canBePicked:
 		b.tally(t)
 	}

@@ -86,7 +86,7 @@ func (b *planner) noteTooDeep(t *planTarget) {
 	slices.Sort(names)
 	isCircle := len(slices.Compact(names)) <= len(b.path)
 	b.isCutShort = b.isCutShort || (!t.optional && !isCircle)
-	b.count.noteTooDeep()
+	b.count.isTooDeep = true
 }
 
 // seesWholeTable reports whether no route is hidden from the present lookup. Some routes, such as a
@@ -125,6 +125,6 @@ func (b *planner) noteDeadEnd(t *planTarget, from *lookupContext) {
 	case !address.AllowsNoSubscriber(t.hop.Scheme):
 		b.plan.noteUnmatchedName(t.hop.LookupName())
 	case !t.optional:
-		b.count.noteEmptyTopic()
+		b.count.emptyTopics++
 	}
 }

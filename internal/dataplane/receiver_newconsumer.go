@@ -121,9 +121,9 @@ func (d *delivery) tryNewConsumers(c *Copy) bool {
 		}
 		c.changePlan(p, to)
 		if wasSeen {
-			c.extra.countLateOffer()
+			c.extra.lateOffers++
 		}
-		c.extra.noteMove()
+		c.extra.hasMoved = true
 		d.move(c, to, others)
 		return true
 	}

@@ -59,7 +59,7 @@ func (d *delivery) routeAgain() bool {
 	h.delivery = d.leaveCopies()
 	h.delivery.extra.pull.history = history
 	if isOrphaned {
-		h.delivery.extra.unrouted.noteOrphaned(now())
+		h.delivery.extra.unrouted.orphanedAt = now()
 	}
 	h.delivery.link.hold(h)
 	return true

@@ -32,10 +32,6 @@ func (x *resendDelay) setNextDue(at int64) {
 	x.due = at + int64(min(firstBackOff<<min(x.releases, 10), lastBackOff))
 }
 
-func (x *resendDelay) countResend() { x.releases++ }
-
-func (x *resendDelay) clearDelay() { x.due = 0 }
-
 // retry prepares a released copy to go to the same hop again, and reports whether it may. The caller
 // holds the lock of d.conn.
 func (d *delivery) retry(c *Copy) bool {
@@ -55,7 +51,7 @@ func (d *delivery) retry(c *Copy) bool {
 	if x.due >= c.expires && !endsByTTL {
 		return false
 	}
-	x.countResend()
+	x.releases++
 	x.acquired = true
 	c.state = copyQueued
 	return true
@@ -78,7 +74,7 @@ func (q *sendQueue) queueDue(at int64) {
 	i := 0
 	for ; i < len(q.delayed) && q.delayed[i].extras().due <= at; i++ {
 		cp := q.delayed[i]
-		cp.extra.clearDelay()
+		cp.extra.due = 0
 		q.push(cp)
 	}
 	q.delayed = slices.Delete(q.delayed, 0, i)

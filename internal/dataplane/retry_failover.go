@@ -48,14 +48,6 @@ type triedGroup struct {
 	tried pick.Tried
 }
 
-func (x *failoverState) noteMove() { x.hasMoved = true }
-
-func (x *failoverState) countRenewal() { x.renewals++ }
-
-func (x *failoverState) countLateOffer() { x.lateOffers++ }
-
-func (x *failoverState) setTried(tried pick.Tried) { x.tried = tried }
-
 // forgetTried is for a copy whose plan has changed, since the tried targets are known by their positions.
 func (x *failoverState) forgetTried() {
 	x.tried = pick.Tried{}
@@ -67,10 +59,6 @@ func (x *failoverState) inheritTried(from *failoverState) {
 	x.triedAround = from.triedAround
 	x.hasMoved = from.hasMoved
 }
-
-func (x *failoverState) setStandIn(c *Copy) { x.standIn = c }
-
-func (x *failoverState) setMadeFor(t *planTarget) { x.madeFor = t }
 
 // triedIn returns the tried targets of an outer group.
 func (x *failoverState) triedIn(group int32) pick.Tried {
@@ -134,7 +122,7 @@ func (d *delivery) tryNextRoute(c *Copy, from targetRef, tried pick.Tried, more 
 	if ti < 0 {
 		return retryEnded
 	}
-	c.ensureExtras().noteMove()
+	c.ensureExtras().hasMoved = true
 	if !c.plan().isUp(from.in(c.plan())) {
 		tried = tried.Without(from.target)
 	}
@@ -169,9 +157,9 @@ func (d *delivery) move(c *Copy, to targetRef, tried pick.Tried) {
 	d.conn.countMoveForNames(c, t)
 	c.setTarget(to)
 	c.route = t.route
-	c.ensureExtras().setTried(tried)
-	c.extra.setMadeFor(nil)
-	c.extra.clearDelay()
+	c.ensureExtras().tried = tried
+	c.extra.madeFor = nil
+	c.extra.due = 0
 	if c.state == copySent {
 		c.extra.acquired = true
 		d.renewTimeout(c)
@@ -185,7 +173,7 @@ func (d *delivery) move(c *Copy, to targetRef, tried pick.Tried) {
 // crashes its hops in turn must not go round for ever, so there is one renewal for each route at most.
 func (d *delivery) renewTimeout(c *Copy) {
 	if int(c.extra.renewals) < c.plan().countTargets() {
-		c.extra.countRenewal()
+		c.extra.renewals++
 		c.expires = d.expiry(now(), c.plannedTarget())
 	}
 }

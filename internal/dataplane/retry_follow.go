@@ -204,7 +204,7 @@ func (d *delivery) followTable(c *Copy) bool {
 	if to, ok := d.findSuccessor(c); ok && isWhole {
 		others := d.servedByOthers(c)
 		c.changePlan(x.plan, to)
-		c.extra.noteMove()
+		c.extra.hasMoved = true
 		d.move(c, to, pick.Tried{})
 		c.leaveOutServed(others)
 		c.expires = d.expiry(now(), c.plannedTarget())

@@ -39,7 +39,7 @@ func (d *delivery) mergeCopy(c, other *Copy, to targetRef) retryStep {
 	if t := to.in(c.plan()); wasOptional && t.member == nil {
 		// The optional copy has the options of its own route. If it comes back, failOverAs gives it
 		// those of c, including this timeout.
-		c.ensureExtras().setStandIn(other)
+		c.ensureExtras().standIn = other
 		if c.state == copySent {
 			c.expires = d.expiry(now(), t)
 		}
@@ -56,7 +56,7 @@ func (d *delivery) relyOn(other, c *Copy) {
 	}
 	// Two copies now rely on other, so failOverAs must not replace it.
 	if merged := other.standsInFor(); merged != nil {
-		merged.extra.setStandIn(nil)
+		merged.extra.standIn = nil
 	}
 	d.setRole(other, roleSharedAfterFailover)
 }
@@ -82,7 +82,7 @@ func (c *Copy) failOverAs(required *Copy, more *[]*Copy) retryStep {
 	if c.cause == cause.Released {
 		for i, t := range c.plan().groups[c.group].targets {
 			if t.outlet == hop {
-				c.extra.setTried(c.extra.tried.With(int32(i)))
+				c.extra.tried = c.extra.tried.With(int32(i))
 			}
 		}
 	}
@@ -100,7 +100,7 @@ func (c *Copy) takePlaceOf(required *Copy) {
 	x := c.ensureExtras()
 	x.inheritTried(&required.extras().failoverState)
 	x.acquired = x.acquired || required.state == copySent
-	x.setMadeFor(c.plannedTarget())
+	x.madeFor = c.plannedTarget()
 	c.setPlan(required.plan())
 	c.setTarget(targetRef{required.group, required.target})
 	c.expires = required.expires

@@ -30,8 +30,6 @@ func (x *messageNaming) give(name string, isTarget bool) {
 	x.byTarget = isTarget
 }
 
-func (x *messageNaming) lookUpAs(address string) { x.lookupAs = address }
-
 // preferTarget lets the link's target outrank the message's own address. With isPassedOn, the target
 // also replaces that address at the next router.
 func (x *messageNaming) preferTarget(target string, isPassedOn bool) {

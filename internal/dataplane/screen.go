@@ -36,7 +36,7 @@ func (l *inboundLink) screen(d *delivery) bool {
 		return false
 	}
 	if l.kind == neighbourLink {
-		d.ensureExtras().naming.lookUpAs(l.target)
+		d.ensureExtras().naming.lookupAs = l.target
 	}
 	if hasFields {
 		d.readHeader()
@@ -98,7 +98,7 @@ func (l *inboundLink) readFlags(d *delivery) {
 		l.handBack.isFenced.Store(false)
 	}
 	if l.handBack.readsReasons && hasAnnotation(section, excusedKey) {
-		d.ensureExtras().loop.noteExcused()
+		d.ensureExtras().loop.isExcused = true
 	}
 	if l.handBack.takesBack && hasAnnotation(section, keptKey) {
 		d.ensureExtras().keeper = keptByEarlierStore

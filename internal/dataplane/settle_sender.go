@@ -124,9 +124,7 @@ func (x *outcomeCallback) isSet() bool { return x.f != nil }
 
 func (x *outcomeCallback) set(f func(Outcome)) { x.f = f }
 
-func (x *outcomeCallback) clear() { x.f = nil }
-
 func (x *outcomeCallback) callOnce(o Outcome) {
 	x.f(o)
-	x.clear()
+	x.f = nil
 }

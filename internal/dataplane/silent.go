@@ -45,10 +45,6 @@ func (x *peerSilence) record(v silence.Verdict, at int64) (hadStandby bool) {
 	return hadStandby
 }
 
-func (x *peerSilence) noteStandby() { x.hasStandby = true }
-
-func (x *peerSilence) setReplacing(is bool) { x.isReplacing = is }
-
 // checkSilence judges a hop or the broker of a source. The caller holds the lock.
 func (p *peer) checkSilence(at int64) {
 	x := &p.silence
@@ -63,7 +59,7 @@ func (p *peer) checkSilence(at int64) {
 	}
 	hasStandby := x.record(v, at)
 	if v.IsSilent() && !x.isReplacing && c.MayCloseEarly(v, p.isBroker()) {
-		x.setReplacing(p.node.start(func() { p.replace(c, address, v, hasStandby) }))
+		x.isReplacing = p.node.start(func() { p.replace(c, address, v, hasStandby) })
 	}
 }
 
@@ -103,7 +99,7 @@ func (p *peer) replace(c *amqp.Conn, address string, v silence.Verdict, hasStand
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.silence.setReplacing(false)
+	p.silence.isReplacing = false
 }
 
 // watchAfterWork is how long a competing consumer is watched after its last copy. A pre-settled copy
@@ -115,10 +111,6 @@ type queueSilence struct {
 	standby  *planTarget // the route that has answered in place of the silent peer, or nil
 	workedAt int64       // the latest tick at which a receiver had work
 }
-
-func (x *queueSilence) setStandby(t *planTarget) { x.standby = t }
-
-func (x *queueSilence) noteWork(at int64) { x.workedAt = at }
 
 func (x *queueSilence) hasWorkedLately(at int64) bool { return at-x.workedAt <= int64(watchAfterWork) }
 
@@ -134,7 +126,7 @@ func (q *sendQueue) judge(at int64) (v silence.Verdict, needsStandby bool) {
 		needsStandby = v.State != silence.Answering
 	}
 	if !v.IsSilent() || q.conn == nil {
-		q.silence.setStandby(nil)
+		q.silence.standby = nil
 		q.setAvoidance(0)
 	}
 	return v, needsStandby
@@ -146,7 +138,7 @@ func (q *sendQueue) judgeReceiver(at int64) (v silence.Verdict) {
 	isClient := !q.gone.Load() && q.conn.client.accepted && q.conn.member == nil
 	isWaitedFor := q.Busy() > 0 && q.is(health.SlowToSettle|health.Stuck)
 	if isWaitedFor || (q.competes && q.sent != q.sentAtTick) {
-		q.silence.noteWork(at)
+		q.silence.workedAt = at
 	}
 	if !isClient || !q.silence.hasWorkedLately(at) {
 		q.setState(health.Watched, 0)
@@ -155,7 +147,7 @@ func (q *sendQueue) judgeReceiver(at int64) (v silence.Verdict) {
 	q.setState(health.Watched, health.Watched)
 	v = q.conn.transport.Judge()
 	if v.State != silence.Answering {
-		q.silence.noteWork(at)
+		q.silence.workedAt = at
 	}
 	return v
 }

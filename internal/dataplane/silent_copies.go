@@ -112,12 +112,12 @@ func (q *sendQueue) takeLeaving(stranded map[*Copy]*strandedCopy) []*Copy {
 
 // noteSearch decides what becomes of new copies until the next tick. The caller holds the lock.
 func (q *sendQueue) noteSearch(search *standbySearch, hadCopies bool) {
-	q.silence.setStandby(search.standby)
+	q.silence.standby = search.standby
 	switch {
 	case search.standby != nil && q.conn != nil: // Groups pick other routes from now on.
 		q.setAvoidance(health.Doubted | health.Replaced)
 		if q.peer != nil {
-			q.peer.silence.noteStandby()
+			q.peer.silence.hasStandby = true
 		}
 	case search.isPending || !hadCopies: // Copies that have an alternative stay unsent, in case it answers.
 		q.setAvoidance(health.Doubted)

@@ -200,8 +200,8 @@ func (q *sendQueue) reportTaken(cp *Copy) {
 // lock.
 func (s *source) noteTaken(d *delivery) {
 	if x := &d.extra.pull; !x.isTaken {
-		x.noteTaken()
-		s.window.noteTaken()
+		x.isTaken = true
+		s.window.taken++
 		d.link.scheduleCredit()
 	}
 }

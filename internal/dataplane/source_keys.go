@@ -28,7 +28,7 @@ func (s *source) holdForKey(d *delivery, p *plan) bool {
 		s.hold(heldMessage{delivery: d, why: heldForKey})
 		return true
 	}
-	d.extra.pull.keepPicks(picks)
+	d.extra.pull.attempt.keyPicks = picks
 	return false
 }
 

@@ -148,8 +148,8 @@ func (d *delivery) cloneForRetry(history *pullHistory) *delivery {
 	x := next.ensureExtras()
 	x.pull.continueHistory(history)
 	if d.extra.loop.forgetsPasses {
-		x.loop.forgetPasses()
+		x.loop.forgetsPasses = true
 	}
-	x.unrouted.noteCounted()
+	x.unrouted.isCounted = true
 	return next
 }

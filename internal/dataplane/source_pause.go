@@ -67,8 +67,6 @@ func (p *sourcePause) retryAfter(delay time.Duration) {
 // lastAtLeast keeps any change from beginning the trial sooner.
 func (p *sourcePause) lastAtLeast(delay time.Duration) { p.notBefore = now() + int64(delay) }
 
-func (p *sourcePause) requireOperator() { p.state = pausedUntilResumed }
-
 func (p *sourcePause) beginTrial() {
 	p.state = pausedForTrial
 	p.plans = nil
@@ -109,7 +107,7 @@ func (s *source) pauseFor(d *delivery, reason problem.Finding) *sourcePause {
 // pauseUntilResumed replaces any pause by one that only an operator ends. The caller holds the lock.
 func (s *source) pauseUntilResumed(reason problem.Finding) {
 	s.pause = nil
-	s.pauseFor(nil, reason).requireOperator()
+	s.pauseFor(nil, reason).state = pausedUntilResumed
 }
 
 // retryDeadLetterAfter is how soon a dead letter that was not accepted is sent again. Nothing signals
@@ -219,7 +217,7 @@ func (s *source) retryRefused(mended bool) {
 // its link is the same.
 func (d *delivery) forgetObstacles() {
 	history := d.ensureHistory()
-	d.extra.loop.forgetPasses()
+	d.extra.loop.forgetsPasses = true
 	history.hasLetter = false
 	history.barred = slices.DeleteFunc(slices.Clone(history.barred), func(o Outlet) bool {
 		q, ok := o.(*sendQueue)

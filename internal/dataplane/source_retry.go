@@ -50,10 +50,6 @@ type pullState struct {
 	releasedBy wire.List // at a member: the links here that have released it
 }
 
-func (x *pullState) setGoesAlone(is bool) { x.goesAlone = is }
-
-func (x *pullState) noteDisplaced() { x.isDisplaced = true }
-
 func (x *pullState) noteReleaseForMember(link string) { x.releasedBy = append(x.releasedBy, link) }
 
 func (x *pullState) ensureHistory() *pullHistory {
@@ -73,10 +69,6 @@ func (x *pullState) begin(a pullAttempt) {
 		x.attempt.barred = x.history.barred
 	}
 }
-
-func (x *pullState) keepPicks(picks []targetRef) { x.attempt.keyPicks = picks }
-
-func (x *pullState) noteTaken() { x.isTaken = true }
 
 // pullAttempt describes one attempt. Unlike the history, it does not change while outlets have copies.
 type pullAttempt struct {
@@ -154,7 +146,7 @@ func (s *source) beginAttempt(d *delivery) {
 		x.keeper = keptByCarrier
 	}
 	s.attempts.TakeUp(d.seq)
-	x.pull.setGoesAlone(s.attempts.GoesAlone(d.seq))
+	x.pull.goesAlone = s.attempts.GoesAlone(d.seq)
 	if isJob || isOwed {
 		x.need.set(needDelivery)
 	} else {

@@ -86,8 +86,6 @@ func (w *pullWindow) emptyFor() time.Duration {
 	return time.Duration(now() - max(w.askedAt, w.arrivedAt))
 }
 
-func (w *pullWindow) noteTaken() { w.taken++ }
-
 // endAttempt undoes noteTaken and noteDisplaced, if they were called for the message.
 func (w *pullWindow) endAttempt(d *delivery) {
 	if d.extras().pull.isTaken {
@@ -241,7 +239,7 @@ func (s *source) creditBound(unsettled int) int {
 // caller holds the lock.
 func (s *source) noteDisplaced(d *delivery) {
 	if x := &d.extra.pull; !x.isDisplaced {
-		x.noteDisplaced()
+		x.isDisplaced = true
 		s.window.displaced++
 		d.link.scheduleCredit()
 	}

@@ -162,7 +162,7 @@ func (d *delivery) countUnrouted() (isFirst bool) {
 	x := &d.ensureExtras().unrouted
 	isFirst = !x.isCounted
 	if isFirst {
-		x.noteCounted()
+		x.isCounted = true
 		d.conn.node.stats.count.unrouted.Add(1)
 	}
 	return isFirst

@@ -43,14 +43,6 @@ type unroutedState struct {
 // wasOrphaned reports whether the message was queued for a receiver that has left.
 func (x *unroutedState) wasOrphaned() bool { return x.orphanedAt != 0 }
 
-func (x *unroutedState) noteOrphaned(at int64) { x.orphanedAt = at }
-
-func (x *unroutedState) noteCounted() { x.isCounted = true }
-
-func (x *unroutedState) noteAwaitedWorkers() { x.hasAwaitedWorkers = true }
-
-func (x *unroutedState) noteUnreadable() { x.isUnreadable = true }
-
 // routeWait is a link's state while its target has no route.
 type routeWait struct {
 	// timedOut is set once a message has timed out waiting for a receiver that left. Later messages
@@ -58,10 +50,6 @@ type routeWait struct {
 	timedOut  bool
 	unmatched uint64 // the latest table generation in which no route is known to match the target
 }
-
-func (x *routeWait) setTimedOut(is bool) { x.timedOut = is }
-
-func (x *routeWait) noteUnmatched(generation uint64) { x.unmatched = generation }
 
 // holdForReceiver holds a message that has no receiver, if the message may wait, and reports
 // whether it did. A held message comes here again at each recheck.
@@ -157,7 +145,7 @@ func (c *conn) endUnrouted(l *inboundLink, d *delivery, p *plan) {
 	case accepted:
 		d.accept()
 	case !d.Settled && l.isOrphaned(d):
-		l.wait.setTimedOut(true)
+		l.wait.timedOut = true
 		l.failOrphan(d, p)
 	case len(l.wholeAddress(d)) > routetable.MaxTextBytes: // No receiver can have such a long address.
 		d.reject(cause.Unroutable, wire.CondNotFound, l.noRouteText(d, p))
@@ -228,7 +216,7 @@ func (l *inboundLink) recheckTarget() {
 		// The target's route may lead to a name that has no route.
 		unserved := l.targetPlan() == nil && l.wait.timedOut
 		l.restoreCredit()
-		l.wait.setTimedOut(unserved)
+		l.wait.timedOut = unserved
 	}
 }
 
@@ -289,7 +277,7 @@ func (l *inboundLink) targetHasRoute() bool {
 		ok = l.conn.inquire(s, &Message{}).askFirst(l, "", false).Selective != 0
 	}
 	if !ok {
-		l.wait.noteUnmatched(s.Generation())
+		l.wait.unmatched = s.Generation()
 	}
 	return ok
 }

@@ -31,7 +31,7 @@ func (l *inboundLink) holdForWorkers(d *delivery, p *plan) bool {
 	if !watch.HasAbsences() || !l.awaitsWorkers(d, p) {
 		return false
 	}
-	d.ensureExtras().unrouted.noteAwaitedWorkers()
+	d.ensureExtras().unrouted.hasAwaitedWorkers = true
 	switch {
 	case l.kind == sourceLink:
 		l.source().holdForReceiver(d)
@@ -51,7 +51,7 @@ func (l *inboundLink) holdInOrder(d *delivery) {
 	switch held := l.held.messages; {
 	case len(held) == 0:
 	case held[0].why == heldForWorkers:
-		d.ensureExtras().unrouted.noteAwaitedWorkers()
+		d.ensureExtras().unrouted.hasAwaitedWorkers = true
 	case held[0].why == heldForRoute && l.handBack.takesBack && !l.handBack.isFenced.Load():
 		d.ensureExtras().unrouted.hasWaitedInTurn = true
 	}

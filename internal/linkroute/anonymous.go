@@ -61,7 +61,7 @@ func (l *link) endForMessage(p *part) *farEnd {
 		p.delivery.reject(refusal)
 		return nil
 	case far.isAttached:
-		t.serveBy(far)
+		t.served = far
 	}
 	return far
 }

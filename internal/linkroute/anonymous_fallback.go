@@ -30,8 +30,6 @@ type fallback struct {
 // isRecent reports whether the link still counts as moving.
 func (f *fallback) isRecent() bool { return time.Since(f.at) < patience }
 
-func (f *fallback) noteAnswer(refusal *wire.Error) { f.refusal = refusal }
-
 func (f *fallback) noteMessage(t *target, wanted *farEnd) {
 	f.at = time.Now()
 	f.wanted = ""
@@ -68,7 +66,7 @@ func (l *link) fallBack(d *delivery, t *target, wanted *farEnd, refusal *wire.Er
 		former.connect()
 		c.wakeAt(former.usedAt.Add(idleEnd))
 	}
-	t.serveBy(former)
+	t.served = former
 	former.chosenBy = c.view
 	l.anonymous.fallback.noteMessage(t, wanted)
 	if former.isDisowned() {
@@ -83,7 +81,7 @@ func (l *link) needsFormer(t *target, wanted *farEnd, refusal *wire.Error) bool 
 	f := &l.anonymous.fallback
 	switch {
 	case refusal != nil:
-		f.noteAnswer(refusal)
+		f.refusal = refusal
 		return true
 	case !wanted.isAttached:
 		answerBy := t.foundAt.Add(patienceInTransaction) // This wait too blocks the client.
@@ -91,7 +89,7 @@ func (l *link) needsFormer(t *target, wanted *farEnd, refusal *wire.Error) bool 
 		if !isPast(answerBy) {
 			return false
 		}
-		f.noteAnswer(nil)
+		f.refusal = nil
 		return true
 	}
 	// The new broker is ready, but a transaction may have begun at the former one in the meantime.

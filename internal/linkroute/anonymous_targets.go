@@ -139,8 +139,6 @@ func (t *target) setLead(found lead) {
 	t.foundAt = time.Now()
 }
 
-func (t *target) serveBy(far *farEnd) { t.served = far }
-
 // needsLookup reports whether the address must be looked up again.
 func (t *target) needsLookup() bool {
 	return t.foundAt.IsZero() || (t.far != nil && t.far.isSpent())

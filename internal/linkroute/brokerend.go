@@ -147,7 +147,7 @@ func (b *broker) endClient(err error) {
 	c := b.client
 	if !c.farewell.isDue() {
 		_, wasClosed := errors.AsType[*engine.ConnectionError](err)
-		c.farewell.setHangUp(!wasClosed && b.hop != nil)
+		c.farewell.hangsUp = !wasClosed && b.hop != nil
 		c.closeFor(b.lossOf(err))
 	}
 }

@@ -34,9 +34,6 @@ func (f *farewell) schedule(e *wire.Error) {
 	f.sendBy = time.Now().Add(windDown)
 }
 
-func (f *farewell) setDeadline(at time.Time) { f.sendBy = at }
-func (f *farewell) setHangUp(hangsUp bool)   { f.hangsUp = hangsUp }
-
 // closeFor schedules closing the client's connection with the error e, after the frames that the
 // brokers have already sent.
 func (c *Client) closeFor(e *wire.Error) {

@@ -46,7 +46,7 @@ func (l *link) updateCredit() {
 	isStopped := l.move.withholdsCredit() || l.client.IsLeaving() || l.client.router.stopped.Err() != nil
 	if to.Draining() && l.drainIsComplete(from, to, isStopped) {
 		to.FinishDrain(l.owedFlow.flow)
-		l.owedFlow.clear()
+		l.owedFlow.flow = nil
 	}
 	l.passOwedFlow()
 	switch {
@@ -91,7 +91,7 @@ func (l *link) passOwedFlow() {
 	}
 	if _, to := l.sides(); to != nil && !to.Draining() {
 		to.SendFlow(l.owedFlow.flow)
-		l.owedFlow.clear()
+		l.owedFlow.flow = nil
 	}
 }
 
@@ -148,7 +148,7 @@ func (far *farEnd) HandleFlow(f *wire.Flow) {
 		l.handleReceiverFlow(f)
 	case l.move.withholdsCredit(): // This flow answers the router's own echo request.
 		if f.HasLinkCredit && f.LinkCredit == 0 {
-			l.move.confirmStopped()
+			l.move.step = stopped
 		}
 		l.pump()
 	default:
@@ -168,5 +168,3 @@ func (o *owedFlow) set(f *wire.Flow, q *queue) {
 }
 
 func (o *owedFlow) isDue(q *queue) bool { return o.flow != nil && q.popped >= o.after }
-
-func (o *owedFlow) clear() { o.flow = nil }

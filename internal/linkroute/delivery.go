@@ -211,9 +211,9 @@ func (d *delivery) finishIfOver() {
 		d.setAwaited(false)
 		d.endUsage()
 		if l.isSender && !l.move.holdsMessages() { // The move does not wait for this sender yet.
-			l.session.unit.move.noteSending()
+			l.session.unit.move.sending.count++
 		} else {
-			l.session.unit.move.noteProgress()
+			l.session.unit.move.progress.count++
 		}
 		switch tally := c.tallyOf(far); d.outcome {
 		case wire.Accepted:

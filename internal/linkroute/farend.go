@@ -88,7 +88,7 @@ func (l *link) newFarEnd(candidates []destination) *farEnd {
 // connectNext connects a new far end, which is to become the link's current one.
 func (l *link) connectNext(candidates []destination) *farEnd {
 	next := l.newFarEnd(candidates)
-	l.setNext(next)
+	l.farEnds.next = next
 	next.connect()
 	return next
 }

@@ -32,10 +32,8 @@ func (r *routing) markStale() { r.isStale = true }
 func (r *routing) switchTo(v *view) {
 	r.view = v
 	r.isStale = false
-	r.forgetClaims()
+	r.claims = nil
 }
-
-func (r *routing) forgetClaims() { r.claims = nil }
 
 func (r *routing) rememberClaim(address string, isClaimed bool) {
 	if r.claims == nil || len(r.claims) >= maxTargets {
@@ -91,9 +89,9 @@ func (l *link) follow() {
 	l.followStandby()
 	switch {
 	case l.hasDueStandby(): // The standby decides when the link moves.
-		l.move.routeBy(c.view)
+		l.move.view = c.view
 	case l.staysAtBroker():
-		l.move.routeBy(c.view) // The move must not keep an old table in memory.
+		l.move.view = c.view // The move must not keep an old table in memory.
 		l.stay(l.needsRenewal())
 	default:
 		l.followRoute()
@@ -106,7 +104,7 @@ func (l *link) followRoute() {
 	if l.move.view != c.view && l.isAnonymous() && len(l.ends) > 1 {
 		c.wakeAt(time.Now().Add(retryTarget)) // Far ends that get no message from now on are detached.
 	}
-	l.move.routeBy(c.view)
+	l.move.view = c.view
 	ch, refusal := c.choiceFor(c.view, &c.home, &l.subject)
 	p, stays := l.far.within(ch.all)
 	switch {
@@ -116,7 +114,7 @@ func (l *link) followRoute() {
 	case refusal != nil && l.needsRenewal(): // The link has nowhere to go, and its token expires.
 		l.stay(true)
 	default:
-		l.move.setRenewal(false)
+		l.move.isRenewal = false
 		l.wantMove()
 		l.attachNext(ch, refusal)
 	}
@@ -124,7 +122,7 @@ func (l *link) followRoute() {
 
 // stay keeps the link at its broker. For a renewal, it moves to another connection there.
 func (l *link) stay(isRenewal bool) {
-	l.move.setRenewal(isRenewal)
+	l.move.isRenewal = isRenewal
 	if isRenewal {
 		l.wantMove()
 		l.moveInPlace()

@@ -90,11 +90,11 @@ func (c *Client) take(el *engine.Link, a *wire.Attach, isAnswered bool, attached
 func (l *link) connectFirst() {
 	c := l.client
 	ch, err := c.choiceFor(c.view, &c.home, &l.subject)
-	l.move.routeBy(c.view)
+	l.move.view = c.view
 	if earlier := l.earlierChoice(ch); earlier.all != nil {
 		ch = earlier
 		err = nil
-		l.move.routeBy(l.session.unit.earlier.view)
+		l.move.view = l.session.unit.earlier.view
 	}
 	if err != nil {
 		if !l.isAnswered {
@@ -128,7 +128,7 @@ func (l *link) checkAdoption() {
 	answerBy := first.usedAt.Add(AdoptionWait)
 	l.client.wakeAt(answerBy)
 	if isPast(answerBy) {
-		l.clearNext()
+		l.farEnds.next = nil
 		first.abandon()
 		l.handleRefusal(newError(wire.CondDetachForced, "the broker has not answered"))
 	}

@@ -95,7 +95,7 @@ func (l *link) attachNext(ch choice, refusal *wire.Error) {
 		l.dropNext()
 	}
 	if refusal != nil {
-		l.move.headFor("")
+		l.move.to = ""
 		l.noteRefusal(refusal, nil)
 		return
 	}
@@ -104,7 +104,7 @@ func (l *link) attachNext(ch choice, refusal *wire.Error) {
 	if i := indexOf(ch.all, l.far.place); i >= 0 {
 		candidates = slices.DeleteFunc(slices.Clone(candidates), func(d destination) bool { return d.tier >= ch.all[i].tier })
 	}
-	l.move.headFor(candidates[0].broker.Name)
+	l.move.to = candidates[0].broker.Name
 	l.connectNext(candidates)
 }
 
@@ -120,7 +120,7 @@ func (l *link) dropNext() {
 
 // forgetNext keeps the link from switching to its next far end, but does not detach that.
 func (l *link) forgetNext() {
-	l.clearNext()
+	l.farEnds.next = nil
 	l.move.setCoordinator(nil)
 }
 
@@ -177,7 +177,7 @@ func (l *link) refuseNext(e *wire.Error) {
 // handleMoveRefused deals with a next far end that has ended before the switch.
 func (l *link) handleMoveRefused(next *farEnd) {
 	l.forgetNext()
-	l.move.headFor(next.destination.broker.Name)
+	l.move.to = next.destination.broker.Name
 	if next.failure != nil {
 		l.noteRefusal(next.failure, next.detail)
 	}

@@ -58,17 +58,14 @@ func (m *linkMove) isQuiet() bool { return m.step != stopping || isPast(m.quietA
 // been routed since. No table leads it there.
 func (m *linkMove) hasFailedAdoption() bool { return m.view == nil }
 
-func (m *linkMove) noteFailedAdoption()       { m.view = nil }
-func (m *linkMove) routeBy(v *view)           { m.view = v }
-func (m *linkMove) setRenewal(isRenewal bool) { m.isRenewal = isRenewal }
-func (m *linkMove) headFor(broker string)     { m.to = broker }
+func (m *linkMove) noteFailedAdoption() { m.view = nil }
 
 // setCoordinator makes step 1 wait for a coordinator link, or for none if co is nil.
 func (m *linkMove) setCoordinator(co *brokerCoordinator) { m.coordinator = co }
 
 func (m *linkMove) begin() {
 	m.step = working
-	m.retry.resetPause()
+	m.retry.pause = 0
 }
 
 func (m *linkMove) beginStopping() {
@@ -83,10 +80,7 @@ func (m *linkMove) noteDelivery() {
 	}
 }
 
-func (m *linkMove) confirmStopped() { m.step = stopped }
-func (m *linkMove) hold()           { m.step = holding }
-func (m *linkMove) resume()         { m.step = working }
-func (m *linkMove) beginRetiring()  { m.retireBy = time.Now().Add(retireTimeout) }
+func (m *linkMove) beginRetiring() { m.retireBy = time.Now().Add(retireTimeout) }
 
 func (m *linkMove) reset() {
 	m.step = staying
@@ -113,7 +107,6 @@ func (r *retry) noteFailure(problem string, condition wire.Symbol) {
 }
 
 func (r *retry) clearProblem() { r.problem = "" }
-func (r *retry) resetPause()   { r.pause = 0 }
 
 // unitMove is the state of a unit's moving links.
 type unitMove struct {
@@ -135,7 +128,7 @@ func (m *unitMove) merge(other *unitMove) {
 	m.links = append(m.links, other.links...)
 	m.retiring = append(m.retiring, other.retiring...)
 	m.isStopping = m.isStopping || other.isStopping
-	m.noteProgress()
+	m.progress.count++
 	if other.sendersRetireBy.After(m.sendersRetireBy) {
 		m.sendersRetireBy = other.sendersRetireBy
 	}
@@ -151,16 +144,11 @@ func (m *unitMove) remove(l *link)         { m.links = except(m.links, l) }
 func (m *unitMove) addRetiring(l *link)    { m.retiring = append(m.retiring, l) }
 func (m *unitMove) removeRetiring(l *link) { m.retiring = except(m.retiring, l) }
 
-func (m *unitMove) noteProgress() { m.progress.count++ }
-func (m *unitMove) noteSending()  { m.sending.count++ }
-
 func (m *unitMove) beginStopping() {
 	m.isStopping = true
 	m.progress.restart()
 	m.sending.restart()
 }
-
-func (m *unitMove) endStopping() { m.isStopping = false }
 
 func (m *unitMove) postpone() { m.notBefore = time.Now().Add(patience) }
 

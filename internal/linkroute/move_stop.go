@@ -126,7 +126,7 @@ func (u *moveUnit) resumeIfStuck() {
 
 // resumeLinks undoes steps 2 and 3.
 func (u *moveUnit) resumeLinks() {
-	u.move.endStopping()
+	u.move.isStopping = false
 	for _, l := range slices.Clone(u.move.links) {
 		l.resume()
 	}
@@ -135,7 +135,7 @@ func (u *moveUnit) resumeLinks() {
 // resume lets a moving link work at its old broker again.
 func (l *link) resume() {
 	if l.move.withholdsCredit() || l.move.holdsMessages() {
-		l.move.resume()
+		l.move.step = working
 		l.pump()
 	}
 }
@@ -143,7 +143,7 @@ func (l *link) resume() {
 // hold makes a moving sender's new messages wait.
 func (l *link) hold() {
 	if l.move.step == working {
-		l.move.hold()
+		l.move.step = holding
 		l.pump()
 	}
 }

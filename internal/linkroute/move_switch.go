@@ -71,7 +71,7 @@ func (l *link) switchOver() {
 	l.detachVacating(old)
 	l.surveyArrival()
 	c.router.Log.Log(c.ctx, level, "link moved", "address", clip(l.address), "from", old.destination.broker.Name, "to", l.far.destination.broker.Name)
-	l.owedFlow.clear()
+	l.owedFlow.flow = nil
 	l.move.setCoordinator(nil)
 	if !l.isSender {
 		l.beginRetiring(old, !wasDurable && !l.isDurable()) // Only the client ends a subscription.
@@ -85,7 +85,7 @@ func (l *link) switchOver() {
 
 // beginRetiring detaches a receiver's old far end, which may deliver until its broker has answered.
 func (l *link) beginRetiring(old *farEnd, closed bool) {
-	l.setRetiring(old)
+	l.farEnds.retiring = old
 	l.move.beginRetiring()
 	l.session.unit.move.addRetiring(l)
 	l.client.wakeAt(l.move.retireBy)
@@ -96,7 +96,7 @@ func (l *link) beginRetiring(old *farEnd, closed bool) {
 // credit. A delivery that the old broker has not finished is aborted.
 func (l *link) endRetiring() {
 	old := l.retiring
-	l.clearRetiring()
+	l.farEnds.retiring = nil
 	l.session.unit.move.removeRetiring(l)
 	if d := old.arriving; d != nil {
 		old.arriving = nil

@@ -61,7 +61,7 @@ func (l *link) moveInPlace() {
 		return
 	}
 	l.dropNext()
-	l.move.headFor(l.far.destination.broker.Name)
+	l.move.to = l.far.destination.broker.Name
 	next := l.connectNext([]destination{l.far.destination})
 	next.passedOver = l.far.passedOver
 }

@@ -97,9 +97,6 @@ func (e *farEnds) removeEnd(far *farEnd)  { e.ends = except(e.ends, far) }
 func (e *farEnds) addLeft(far *farEnd)    { e.left = append(e.left, far) }
 func (e *farEnds) removeLeft(far *farEnd) { e.left = except(e.left, far) }
 
-func (e *farEnds) setNext(far *farEnd) { e.next = far }
-func (e *farEnds) clearNext()          { e.next = nil }
-
 // noteDown replaces the firstEnd by the record that its brokers are down.
 func (e *farEnds) noteDown(first *farEnd) {
 	e.next = nil
@@ -114,9 +111,6 @@ func (e *farEnds) promoteNext() (old *farEnd) {
 	e.down = nil
 	return old
 }
-
-func (e *farEnds) setRetiring(old *farEnd) { e.retiring = old }
-func (e *farEnds) clearRetiring()          { e.retiring = nil }
 
 // except deletes x from a list, in place.
 func except[T comparable](list []T, x T) []T {

@@ -133,7 +133,7 @@ func (c *Client) closeIfDone() {
 	}
 	c.closeFor(newError(wire.CondConnectionForced, "the router is shutting down"))
 	if isBusy {
-		c.farewell.setDeadline(c.departure.deadline)
+		c.farewell.sendBy = c.departure.deadline
 		c.router.Log.Warn("shutdown grace period expired with messages in flight: a passed client is closed",
 			"from", c.conn.RemoteAddr().String())
 	}

@@ -61,7 +61,7 @@ func (x *standby) prepareMove(p placement) {
 	if !x.far.isDisowned() {
 		x.far.setPlacement(p)
 	}
-	l.move.headFor(p.broker.Name)
+	l.move.to = p.broker.Name
 	if l.needsTransactions() { // The session's other links have to wait for it.
 		l.wantMove()
 	}
@@ -74,7 +74,7 @@ func (x *standby) watchOldSubscription() {
 	old := l.far
 	now := time.Now()
 	if l.inFlight() == 0 && l.queue.isEmpty() && l.session.transactions == 0 {
-		x.idle.noteSettled()
+		x.idle.isSettled = true
 	}
 	hasCredit := old.engine != nil && old.engine.Credit() > 0
 	isHeldUp := l.client.toClient.isFull.Load() || (old.session != nil && old.session.backlog.isLarge)
@@ -97,7 +97,7 @@ func (x *standby) joinMove() {
 		return
 	}
 	l.wantMove()
-	l.setNext(x.far)
+	l.farEnds.next = x.far
 	l.move.setCoordinator(l.coordinatorFor(x.far))
 }
 
@@ -136,8 +136,7 @@ type idleClock struct {
 // polls grants credit only briefly, and would otherwise never switch.
 const pollCounts = emptyAfter / 10
 
-func (k *idleClock) reset()       { *k = idleClock{} }
-func (k *idleClock) noteSettled() { k.isSettled = true }
+func (k *idleClock) reset() { *k = idleClock{} }
 
 // read starts or stops the clock, and returns the total idle time.
 func (k *idleClock) read(now time.Time, isRunning bool) time.Duration {

@@ -257,7 +257,7 @@ func (r *Router) announcedAt(member, text string) *temporary {
 
 // followTemporaries routes again any addresses that the client used before they were announced.
 func (c *Client) followTemporaries(added map[string]*temporary) {
-	c.forgetClaims()
+	c.routing.claims = nil
 	for l := range c.allLinks() {
 		if added[l.address] != nil || added[l.name] != nil {
 			c.markStale()

@@ -259,7 +259,7 @@ func (t *transaction) finish(state []byte) {
 	for _, s := range t.sessions {
 		s.transactions--
 		s.unit.transactions--
-		s.unit.move.noteProgress()
+		s.unit.move.progress.count++
 		s.unit.releaseTable()
 		// Do this now, since a consuming client begins its next transaction before it sends again.
 		for l := range s.unit.allLinks() {
