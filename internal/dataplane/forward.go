@@ -58,7 +58,7 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 	}
 	isExpired := d.expiresAt != 0 && d.isExpired(c.clock())
 	switch {
-	case l.held.blocks && !isExpired && l.mayHold(d): // It must wait whatever its plan is.
+	case l.held.blocks && !isExpired && l.mayHold(d) && !l.mayGoBackPastHeld(d): // It must wait whatever its plan is.
 		l.holdInOrder(d)
 		return false
 	case l.kind == managementLink:
@@ -84,6 +84,8 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 			c.node.stats.countNotFound(l, d, p, false) // The message expired because it had no route.
 		}
 		d.fail(cause.Expired, nil)
+	case l.held.blocks && !p.hasReceiver() && l.mayGoBackPastHeld(d) && l.holdForReceiver(d, p):
+		// The message waits at an earlier router, although those before it have to wait here.
 	case l.held.watched && l.wouldOvertake(b) && l.mayHold(d):
 		l.holdInOrder(d)
 	case (isTableNew || l.held.watched) && l.holdBehindBacklog(d, whole, b):

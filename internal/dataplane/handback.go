@@ -106,7 +106,14 @@ func (d *delivery) mayGoBack() bool {
 	}
 	x := d.extras()
 	hasHadCopies := x.reroute.hasOptionalCopies || x.fanOut.hasLetters() || d.mayBeDelivered() || (d.served() != nil && len(d.served().hops) > 0)
-	return !hasHadCopies && !x.unrouted.hasWaitedInTurn && !x.letter.isLetter && !d.isAcceptedReply()
+	return !hasHadCopies && !x.letter.isLetter && !d.isAcceptedReply()
+}
+
+// mayGoBackPastHeld reports whether the link's held messages wait here for a route, and this one need not. If it
+// waited for its turn, it would then begin a second wait at the previous router. The caller holds the lock.
+func (l *inboundLink) mayGoBackPastHeld(d *delivery) bool {
+	held := l.held.messages
+	return d.mayGoBack() && len(held) > 0 && held[0].why == heldForRoute && !held[len(held)-1].delivery.mayGoBack()
 }
 
 // isKeptForRetries reports whether the copy gets keptKey. The caller holds the lock of its queue.

@@ -20,7 +20,8 @@ import (
 //	offering      nothing            that copy has an answer, or seems to be at a slow receiver
 //	trusting      all                a copy has an answer
 //
-// A hand-back leads to the first step from any other. Another answer to an offer ends the steps.
+// A hand-back leads to the first step from any other. Another answer to an offer ends the steps, unless it says
+// that the copy has waited for a receiver in vain: the wait of the others must not begin anew then.
 
 type offerStep uint8
 
@@ -70,7 +71,7 @@ func (q *sendQueue) noteAnswer(c *Copy, why cause.Cause, state *wire.State) (isK
 	x := q.offers
 	switch {
 	case why.IsHandBack():
-	case x.step >= offering:
+	case x.step >= offering && !why.IsLackAhead(state):
 		q.offers = nil
 		q.setState(health.HandedBack, 0)
 		q.setAlarm(at)

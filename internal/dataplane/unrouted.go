@@ -36,7 +36,6 @@ type unroutedState struct {
 	orphanedAt        int64 // when the receiver that it was queued for left, or 0
 	isCounted         bool  // the statistics have counted it as unrouted
 	hasAwaitedWorkers bool  // see unrouted_workers.go
-	hasWaitedInTurn   bool  // it was held behind a message that waits here for a route, so its own wait is here too
 	isUnreadable      bool  // a predicate has needed a property that cannot be read
 }
 

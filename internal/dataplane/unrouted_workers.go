@@ -48,12 +48,8 @@ func (l *inboundLink) holdForWorkers(d *delivery, p *plan) bool {
 
 // holdInOrder holds a message behind the link's earlier ones. It shares their wait for workers.
 func (l *inboundLink) holdInOrder(d *delivery) {
-	switch held := l.held.messages; {
-	case len(held) == 0:
-	case held[0].why == heldForWorkers:
+	if held := l.held.messages; len(held) > 0 && held[0].why == heldForWorkers {
 		d.ensureExtras().unrouted.hasAwaitedWorkers = true
-	case held[0].why == heldForRoute && l.handBack.takesBack && !l.handBack.isFenced.Load():
-		d.ensureExtras().unrouted.hasWaitedInTurn = true
 	}
 	l.hold(heldMessage{delivery: d, why: heldInOrder})
 }
