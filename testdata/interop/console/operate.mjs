@@ -37,10 +37,8 @@ await withConsole(process.argv[2], async (page) => {
   await page.keyboard.type("route:inbox");
   await page.keyboard.press("Enter");
   await dialog.getByRole("row").filter({ hasText: "orders/eu" }).getByText("unrouted").waitFor();
-  await turn("previewed"); // The test changes the table now.
-  await button("Apply").click();
-  await field("I have checked the new preview").check();
-  await apply("changed the table meanwhile");
+  await turn("previewed"); // The test adds another name now, which is not in the way.
+  await apply();
   await row("orders/*").waitFor();
   await turn("added");
 

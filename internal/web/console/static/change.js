@@ -269,7 +269,7 @@ export function Review({ proposal, onCancel, onDone }) {
       ${
         conflict &&
         html`
-          ${failure("Somebody has changed the table since you looked at it, so your change was not applied.")}
+          ${failure("Somebody has changed the table meanwhile, so your change was not applied.")}
           ${conflict.unseen && html`<${ChangesMeanwhile} unseen=${conflict.unseen} />`}
           ${preview && html`<h3>What your change would do now</h3>`}`
       }
