@@ -72,7 +72,8 @@ type copyExtras struct {
 	acquired   bool   // a receiver has had it before
 	isReported bool   // see reportTaken
 
-	wasHandedBack bool // see handback_queue.go
+	wasHandedBack    bool // see handback_queue.go
+	servesNamedRoute bool // it was made for a default route, and another route shares it: see isExcused
 
 	plan         *plan         // a later plan, with consumers that the message's plan lacks: see receiver_newconsumer.go
 	outlook      *outlook      // where the table leads it now; read it by Copy.outlook

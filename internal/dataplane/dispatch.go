@@ -189,6 +189,9 @@ func (d *delivery) shareCopy(c *Copy, to targetRef, at int64) {
 	t := to.in(d.plan)
 	if c.counts() || t.optional {
 		c.isShared = c.isShared || (!t.optional && t.member == nil)
+		if !t.optional && !t.isDefaultHop && c.plannedTarget().isDefaultHop {
+			c.ensureExtras().servesNamedRoute = true
+		}
 		return
 	}
 	c.role = roleRequired

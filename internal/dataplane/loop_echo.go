@@ -201,7 +201,7 @@ func (d *delivery) leaveOutBounces() {
 // * --> amqp://hub could not send to its own receivers. Any holder of the copy may call it.
 func (c *Copy) isExcused() bool {
 	p := c.plan()
-	if !p.hasDefaultHop || !c.plannedTarget().isDefaultHop {
+	if !p.hasDefaultHop || !c.plannedTarget().isDefaultHop || c.extras().servesNamedRoute {
 		return false
 	}
 	d := c.delivery

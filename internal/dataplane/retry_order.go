@@ -42,7 +42,7 @@ func (d *delivery) keepPlace(c *Copy) {
 		return
 	}
 	for i := range d.copies {
-		if other := &d.copies[i]; other.counts() && other.plannedTarget().isDefaultHop {
+		if other := &d.copies[i]; other.role == roleRequired && other.plannedTarget().isDefaultHop {
 			d.link.awaitRecall(c, d.conn.node.restartTime())
 		}
 	}

@@ -267,6 +267,19 @@ func (w *world) mayBeWithdrawn(x *arrival, f fate, during span) bool {
 	})
 }
 
+// mayJoinLate reports whether the receiver of an arrival has attached beside the route that its message had, which an
+// operator has deleted only later. The message then follows that edit, but the receiver already has later ones.
+func (w *world) mayJoinLate(x *arrival, during span) bool {
+	here := w.routeOf(x.place)
+	if here == nil || here.added.to < during.from {
+		return false
+	}
+	return slices.ContainsFunc(w.routes, func(r *route) bool {
+		wasBeside := r.receiver == "" && !r.optional && !r.fallback && r.node == here.node && r.added.from <= during.from
+		return wasBeside && r.removed.from > here.added.to && r.removed.from <= during.to
+	})
+}
+
 // mayBeOvertaken reports whether a copy may have been tried again or moved, or has several ways to go.
 func (w *world) mayBeOvertaken(x *arrival) bool {
 	a := x.message.attempts[0]
@@ -283,7 +296,7 @@ func (w *world) mayBeOvertaken(x *arrival) bool {
 		return false
 	case len(w.breaksOn(ways, since)) > 0, (a.pull != nil || a.message.stored) && f.mayFail(), w.mayFailOver(x, f, since), w.mayBeRoutedAgain(x, f, since):
 		return true
-	case w.mayHaveWaitedAgain(x, f, since), w.mayBeWithdrawn(x, f, since):
+	case w.mayHaveWaitedAgain(x, f, since), w.mayBeWithdrawn(x, f, since), w.mayJoinLate(x, since):
 		return true
 	case f.mayBeHeld && (f.dropsLetters || x.message.countAcceptedLetters() > 0): // It has waited for a missing route's letter.
 		return true
