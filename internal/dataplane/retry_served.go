@@ -26,7 +26,7 @@ import (
 type served struct {
 	hops  []string
 	picks []groupPick
-	taken bool // one of the hops has the message for certain: see isAcceptanceCertain
+	taken bool // a required hop has the message for certain: see isAcceptanceCertain
 }
 
 // groupID identifies a group among the groups of all plans of a message.
@@ -72,7 +72,13 @@ func (h *pullHistory) noteCopies(d *delivery) {
 	for i := range d.copies {
 		if c := &d.copies[i]; c.ended && c.outcome.Kind == wire.Accepted {
 			h.noteServed(c)
-			h.taken = h.taken || c.isAcceptanceCertain()
+			switch {
+			case !c.isAcceptanceCertain():
+			case c.counts():
+				h.taken = true
+			default:
+				h.mirrors.hops = append(h.mirrors.hops, c.plannedTarget().servedHops()...)
+			}
 		}
 	}
 	for i := range d.copies {
@@ -241,18 +247,18 @@ func (t *planTarget) servedHops() (hops []string) {
 	return hops
 }
 
-// isAcceptanceCertain reports whether the acceptance of a copy shows that a required receiver has
-// the message.
+// isAcceptanceCertain reports whether the acceptance of a copy shows that a receiver has the message.
 func (c *Copy) isAcceptanceCertain() bool {
 	switch {
-	case !c.counts():
-		return false
-	case c.isDeadLettered() || !c.leadsToRouter():
+	case c.isDeadLettered():
+		return c.counts()
+	case !c.leadsToRouter():
 		return true
 	}
 	// A router also accepts what no selector matches, unless it was told that the message is owed. A
 	// sender with a store asks for no more than that.
-	return c.delivery.extras().need != needReceiver
+	need := c.delivery.extras().need
+	return need == needNothing || (need == needDelivery && c.counts())
 }
 
 // dropServedCopies removes the new copies that an earlier attempt has made needless. If no hop has the
@@ -263,6 +269,11 @@ func (d *delivery) dropServedCopies() {
 	before := len(d.copies)
 	isNeedless := func(c *Copy) bool {
 		return history.hasHop(c.plannedTarget()) || (history.isBehindDone(d.plan, c.place()) && c.othersAll(history.isDone))
+	}
+	for i := range d.copies {
+		if c := &d.copies[i]; c.counts() && history.mirrors.hasHop(c.plannedTarget()) {
+			history.taken = true // An edit has made the mirror required.
+		}
 	}
 	mayDrop := history.taken || !history.owed
 	for i := range d.copies {

@@ -34,6 +34,8 @@ type pullHistory struct {
 
 	releasedBy map[string]bool // the links that have released it
 	releases   int             // its releases by receivers of copies that had released it before
+
+	mirrors served // the optional hops that have the message for certain
 }
 
 func (d *delivery) ensureHistory() *pullHistory { return d.ensureExtras().pull.ensureHistory() }
