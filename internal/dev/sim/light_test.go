@@ -1,6 +1,6 @@
-//go:build !heavy
+//go:build !heavy && !race
 
 package sim
 
-// defaultSeeds is the count of "make test". heavy_test.go has that of "make interop".
-const defaultSeeds = 12
+// defaultSeeds is the count of "make test", which plays them without the race detector.
+const defaultSeeds = 200
