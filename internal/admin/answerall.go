@@ -21,7 +21,7 @@ func (c *Core) AnswerAll(caller Caller, messages [][]byte, answered func(Reply))
 				// This snapshot may include later edits of the batch, whose warnings are then
 				// reported early.
 				after := c.table.Snapshot()
-				addWarnings(a.body.(map[string]any), c.editWarnings(commands[i], ch, after)...)
+				addWarnings(a.body.(map[string]any), c.editWarnings(commands[i], ch, before, after)...)
 				c.addNewWarnings(a, before, after)
 				before = after
 			}

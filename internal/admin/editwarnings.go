@@ -55,10 +55,11 @@ func EditWarnings(cmd Command, ch routetable.Change, after *routetable.Snapshot)
 	return texts
 }
 
-// editWarnings is EditWarnings, with the warnings that depend on the node's receivers.
-func (c *Core) editWarnings(cmd Command, ch routetable.Change, after *routetable.Snapshot) []string {
+// editWarnings is EditWarnings, with the warnings that depend on the node's receivers and hops.
+func (c *Core) editWarnings(cmd Command, ch routetable.Change, before, after *routetable.Snapshot) []string {
 	texts := EditWarnings(cmd, ch, after)
 	l := ch.Lists()
+	texts = append(texts, c.node().WarnOfEdit(before, after, changedPatterns(l))...)
 	if c.node().Observer == nil || l.Added.Len()+l.Updated.Len() > maxComparedChange {
 		return texts
 	}

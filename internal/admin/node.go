@@ -22,10 +22,10 @@ type Node struct {
 
 	// Edits and their dry runs call these.
 	PreviewLinks  func(LinkEdit) (moving int, warnings []string)
-	PreviewDrains func(*routetable.Snapshot) (isDrained func(address string) bool)
-	CheckTable    func(*routetable.Snapshot) []string // how the table does not fit the configuration
-	WarnOfLinkHop func(*routetable.Hop) string        // "" if a link route may lead there
-	RefusesLogin  func(*routetable.Hop) bool          // whether the hop is never dialled, because of the login in its URL
+	WarnOfEdit    func(before, after *routetable.Snapshot, patterns []string) []string // whose messages now wait
+	CheckTable    func(*routetable.Snapshot) []string                                  // how the table does not fit the configuration
+	WarnOfLinkHop func(*routetable.Hop) string                                         // "" if a link route may lead there
+	RefusesLogin  func(*routetable.Hop) bool                                           // whether the hop is never dialled, because of the login in its URL
 }
 
 func noNode() Node {
@@ -35,7 +35,7 @@ func noNode() Node {
 		FeaturesAt:    func(survey.Node) survey.Features { return survey.Features{} },
 		ClientsAt:     func(string, survey.Closing) survey.Clients { return survey.Clients{} },
 		PreviewLinks:  func(LinkEdit) (int, []string) { return 0, nil },
-		PreviewDrains: func(*routetable.Snapshot) func(string) bool { return func(string) bool { return false } },
+		WarnOfEdit:    func(_, _ *routetable.Snapshot, _ []string) []string { return nil },
 		CheckTable:    func(*routetable.Snapshot) []string { return nil },
 		WarnOfLinkHop: func(*routetable.Hop) string { return "" },
 		RefusesLogin:  func(*routetable.Hop) bool { return false },

@@ -93,7 +93,7 @@ func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer
 	c.warnOfHops(a, r.Change)
 	if local.Before != local.After {
 		c.newLinkReview(local.Before).rehearse(a, r.Change, local.After)
-		addWarnings(body, c.editWarnings(cmd, change, local.After)...)
+		addWarnings(body, c.editWarnings(cmd, change, local.Before, local.After)...)
 		c.addNewWarnings(a, local.Before, local.After)
 	}
 	return a, nil
@@ -250,30 +250,39 @@ type reach struct {
 
 func (w *destinationWalk) follow(name, target string, outer reach) {
 	groups := map[int][]routetable.Explained{}
-	for _, m := range outer.table.Explain(name, target, nil).Matches {
-		if m.StandsIn {
+	x := outer.table.Explain(name, target, nil)
+	roles := map[uint64]pick.Role{}
+	for i, role := range w.view.roles.OfExplanation(x) {
+		switch m := x.Matches[i]; {
+		case m.StandsIn && role.Kind == pick.RoleStandby:
 			w.arrive(m, reach{outer.table, 1, append(slices.Clone(outer.conditions), "standby"), outer.depth})
-		} else if m.Problem == "" && (m.Used || m.Route.When != "" || m.Selector != "") {
+		case m.Problem == "" && m.Used:
+			roles[m.Route.ID] = role
+			groups[m.Group] = append(groups[m.Group], m)
+		case m.Problem == "" && m.Route.Predicate() != nil:
+			roles[m.Route.ID] = w.view.roles.Of(m.Route)
 			groups[m.Group] = append(groups[m.Group], m)
 		}
 	}
 	for _, number := range slices.Sorted(maps.Keys(groups)) {
-		w.followGroup(groups[number], outer)
+		w.followGroup(groups[number], roles, outer)
 	}
 }
 
-func (w *destinationWalk) followGroup(matches []routetable.Explained, outer reach) {
+func (w *destinationWalk) followGroup(matches []routetable.Explained, roles map[uint64]pick.Role, outer reach) {
 	group := make([]member, len(matches))
 	for i, m := range matches {
-		group[i] = member{m.Route, w.view.isDrained(m.Hop)}
+		group[i] = member{m.Route, roles[m.Route.ID].Kind == pick.RoleDown}
 	}
 	for i, share := range sharesOf(group) {
 		m := matches[i]
 		r := reach{outer.table, outer.share, slices.Clone(outer.conditions), outer.depth}
 		switch {
-		case group[i].drained:
+		case group[i].isDown:
 			r.share = 1
-			r.conditions = append(r.conditions, "drained")
+			if reason := pick.DownText(roles[m.Route.ID].DownReason); !slices.Contains(r.conditions, reason) {
+				r.conditions = append(r.conditions, reason)
+			}
 		case share == 0:
 			r.share = 1
 			r.conditions = append(r.conditions, "standby")

@@ -11,17 +11,23 @@ import (
 // tableView is a table as a dry run looks at it.
 type tableView struct {
 	*routetable.Snapshot
-	isDrained func(address string) bool
+	drains pick.Drains
+	roles  *pick.Roles // as they would be with this table, and the present state of the hops
 }
 
 func (c *Core) viewOf(s *routetable.Snapshot) tableView {
-	return tableView{s, c.node().PreviewDrains(s)}
+	return tableView{s, pick.DrainsOf(s), c.standingsIn(s).roles}
 }
 
-// member is a route of a group, and whether its hop is drained.
+func (v tableView) isDrained(address string) bool {
+	h, ok := pick.ParseDrained(address)
+	return ok && v.drains.Covers(h)
+}
+
+// member is a route of a group, and whether it takes nothing.
 type member struct {
-	route   *routetable.Route
-	drained bool
+	route  *routetable.Route
+	isDown bool
 }
 
 // isWeighted reports whether a group shares its messages by weight. Its first route decides.
@@ -32,8 +38,8 @@ func isWeighted(group []member) bool {
 	return first.Pick == routetable.PickAny && (first.Balance == routetable.Weighted || isWeightedHash)
 }
 
-// sharesOf returns the part of a group's messages that each member gets while all hops are up, from 0
-// to 1. Members that are not weighted count as equals.
+// sharesOf returns the part of a group's messages that each member gets, from 0 to 1.
+// Members that are not weighted count as equals.
 func sharesOf(group []member) []float64 {
 	var g routetable.Group
 	for _, m := range group {
@@ -41,7 +47,7 @@ func sharesOf(group []member) []float64 {
 		g.Balance = group[0].route.Balance
 		g.Matches = append(g.Matches, routetable.Match{Route: m.route})
 	}
-	return pick.Shares(&g, func(i int) bool { return !group[i].drained })
+	return pick.Shares(&g, func(i int) bool { return !group[i].isDown })
 }
 
 // routeShare is the part of a pattern's messages that goes to an address.
@@ -51,7 +57,8 @@ type routeShare struct {
 }
 
 // patternShares returns the shares of the required routes of a pattern, and whether any is by weight.
-// The fallback routes count if there are no others.
+// The fallback routes count if there are no others. These are the shares that the operator has set, so
+// they reflect drains, but no outages.
 func (v tableView) patternShares(pattern string) (list []routeShare, weighted bool) {
 	routes, _ := v.RowsOf(pattern, maxRerouted)
 	if name, ok := routepattern.LiteralOf(pattern); ok {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -128,7 +129,8 @@ type RouteView interface {
 	Roles() *pick.Roles
 	Failures(*routetable.Route) (share float64, isOutlier bool)
 	Sample(*routetable.Route) failshare.Sample
-	IsMatched(*routetable.Route) bool // whether messages have come for it in the last few seconds
+	IsMatched(*routetable.Route) bool                         // whether messages have come for it in the last few seconds
+	IsLastFailureOf(r *routetable.Route, address string) bool // false if that may be of another address
 	Caused(*routetable.Route) Caused
 	OutcomeTime(*routetable.Hop) time.Duration // 0 if it is not known
 }
@@ -233,7 +235,7 @@ func (c *Core) addStandings(matches []any, x *routetable.Explanation, gathered *
 		if t.ReceiveRate > 0 {
 			one["receiveRate"] = t.ReceiveRate
 		}
-		if t.LastError != "" {
+		if t.LastError != "" && (all.view == nil || all.view.IsLastFailureOf(m.Route, cmp.Or(x.Routed, x.Address))) {
 			one["lastError"] = t.LastError
 			one["lastErrorAt"] = t.Attribute("lastErrorAt")
 		}

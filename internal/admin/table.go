@@ -97,7 +97,7 @@ func (c *Core) change(caller Caller, cmd Command, dryRun bool, warnings fileWarn
 	}
 	a := warnings.answer(caller, ch)
 	after := c.table.Snapshot()
-	addWarnings(a.body.(map[string]any), c.editWarnings(cmd, ch, after)...)
+	addWarnings(a.body.(map[string]any), c.editWarnings(cmd, ch, before, after)...)
 	c.addNewWarnings(a, before, after)
 	c.warnOfHops(a, ch)
 	c.newLinkReview(before).warn(a, ch)

@@ -148,7 +148,7 @@ func TestMessagesThatFailBecauseOfADrainAreAnError(t *testing.T) {
 	for _, words := range [][]string{{"drain", hop, "--dry-run"}, {"drain", hop}} {
 		if out := s.ctl(words...); !strings.Contains(out, "the drain leaves pay without a route") {
 			t.Errorf("%q does not warn of pay alone:\n%s", words, out)
-		} else if !strings.Contains(out, "fail after their route's timeout, by default 1s") {
+		} else if !strings.Contains(out, "fail after 1s") {
 			t.Errorf("%q does not say how long the messages wait:\n%s", words, out)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/pull"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -305,4 +306,20 @@ func (n *Node) ResumeSource(name string) bool { return n.sources.resumeHere(name
 // EmptySeconds returns the attribute emptySeconds of the node's only source.
 func (n *Node) EmptySeconds() uint64 {
 	return sourceEntity{set: &n.sources}.List()[0]["emptySeconds"].(uint64)
+}
+
+// TestPredict predicts the next message to a name with a table that need not be the node's. It also
+// returns the places that get a required copy.
+func (n *Node) TestPredict(table *routetable.Snapshot, name string, property func(string) (string, bool)) (pick.Prediction, []string) {
+	f := n.observer.newView(table).predict(supposedMessage{name: name, property: property})
+	f.hops = slices.DeleteFunc(f.hops, func(t *planTarget) bool {
+		return t.optional || !t.present() || !slices.Contains(f.Hops, viewOfTarget(t).text)
+	})
+	return f.Prediction, f.places()
+}
+
+// TestWarnOfDrain returns the warnings of a drain that is only supposed.
+func (n *Node) TestWarnOfDrain(address string) []string {
+	hop, _ := pick.ParseDrained(address)
+	return n.hops.warnOfDrain(hop, true)
 }

@@ -12,6 +12,7 @@ const (
 	streamScripts     = 8
 	whimConnections   = 4
 	shiftSeeds        = 20
+	predictionSeeds   = 500
 	releasedJobs      = 100
 	vanishingMessages = 2000
 	floodedMessages   = 1_500

@@ -181,7 +181,7 @@ func (hs *hopSet) drainStates() (all []drainState) {
 		}
 		all = append(all, s)
 	}
-	slices.SortFunc(all, func(a, b drainState) int { return cmp.Compare(a.hop.String(), b.hop.String()) })
+	slices.SortFunc(all, func(a, b drainState) int { return a.hop.Compare(b.hop) })
 	return all
 }
 

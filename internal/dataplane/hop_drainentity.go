@@ -133,18 +133,6 @@ func (e drainEntity) dryRun(caller admin.Caller, command admin.SetObject, hop pi
 	return body, nil
 }
 
-// previewDrains returns a function that reports whether a table drains the hop with an address.
-func previewDrains(s *routetable.Snapshot) func(address string) bool {
-	drains := pick.DrainsOf(s)
-	return func(address string) bool {
-		if len(drains) == 0 {
-			return false
-		}
-		h, ok := pick.ParseDrained(address)
-		return ok && drains.Covers(h)
-	}
-}
-
 // isKnownAsWritten reports whether a drain, a route or a receiver has exactly this address. White space
 // at its end then belongs to it.
 func isKnownAsWritten(s *routetable.Snapshot, address string) bool {
@@ -219,8 +207,7 @@ func drainOfRoute(r *routetable.Route) pick.Drained {
 }
 
 func hasReceivers(s *routetable.Snapshot, name string) bool {
-	pattern, _ := routetable.QuotePattern(name)
-	routes, _ := s.RowsOf(pattern, math.MaxInt)
+	routes, _ := s.RowsOf(literalPattern(name), math.MaxInt)
 	return slices.ContainsFunc(routes, func(r *routetable.Route) bool { return drainOfRoute(r) != pick.Drained{} })
 }
 

@@ -11,6 +11,7 @@ const (
 	returnRoutes      = 3000
 	streamScripts     = 2
 	shiftSeeds        = 3
+	predictionSeeds   = 40
 	releasedJobs      = 25
 	vanishingMessages = 600
 	floodedMessages   = 600 // more than a queue and the credit hold

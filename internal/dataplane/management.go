@@ -203,7 +203,7 @@ func (n *Node) registerEntities() {
 		ClientsAt: func(hop string, closing survey.Closing) survey.Clients {
 			return n.passing.links.ClientsAt(hop, closing, n.passing.others.Server)
 		},
-		PreviewLinks: n.passing.previewLinks, PreviewDrains: previewDrains,
+		PreviewLinks: n.passing.previewLinks, WarnOfEdit: n.observer.warnOfEdit,
 		RefusesLogin: func(hop *routetable.Hop) bool { return n.hops.settings.Load().RefusesLogin(hop) },
 		CheckTable:   n.passing.checkOtherProtocols, WarnOfLinkHop: n.passing.warnOfLinkHop,
 	})

@@ -24,8 +24,11 @@ type planner struct {
 	node  *Node
 	plan  *plan
 	from  *inboundLink
-	hasTo bool       // the message has an address of its own
-	view  *routeView // nil unless the plan is for a prediction: see predict.go
+	hasTo bool // the message has an address of its own
+
+	// These are nil unless the plan is for a prediction: see predict.go.
+	view     *routeView
+	supposed map[uint64]*routeCount // by Route.ID
 
 	omissions
 
@@ -123,14 +126,20 @@ func (ps *planSet) newPlanner(x *inquiry, l *inboundLink, to string, hasTo bool,
 	}
 }
 
-// countersOf returns the counters of some routes. Those of a prediction have only their rotation.
+// countersOf returns the counters of some routes. A prediction has its own, with only their rotation.
 func (b *planner) countersOf(matches []routetable.Match) []*routeCount {
 	if b.view == nil {
 		return b.node.stats.routes.find(matches)
 	}
+	if b.supposed == nil {
+		b.supposed = map[uint64]*routeCount{}
+	}
 	counters := make([]*routeCount, len(matches))
 	for i, m := range matches {
-		counters[i] = &routeCount{id: m.Route.ID}
+		if b.supposed[m.Route.ID] == nil {
+			b.supposed[m.Route.ID] = &routeCount{id: m.Route.ID}
+		}
+		counters[i] = b.supposed[m.Route.ID]
 	}
 	if first, _ := b.node.stats.routes.counts(matches[0].Route.ID); first != nil {
 		counters[0].cursor.CopyFrom(&first.cursor)

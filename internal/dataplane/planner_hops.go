@@ -108,6 +108,7 @@ func (b *planner) resolveInView(t *planTarget, m *routetable.Match) {
 	name := b.under.text
 	if isDialledHop(m.Hop) {
 		name = cmp.Or(b.nameHost(t, m).Hop.Name, b.plan.address)
+		b.plan.hops.dialled = true
 	}
 	if h := b.view.hopAt(m.Hop, name); !h.isMissing {
 		t.outlet = h

@@ -59,10 +59,7 @@ func (v *routeView) predict(m supposedMessage) *forecast {
 
 	d := &delivery{conn: l.conn, link: l}
 	d.ensureExtras().fanOut = fanOutState{plan: p, missing: f.missing, isStrict: l.isStrict()}
-	if awaited := d.extra.fanOut.awaited(); len(awaited) > 0 {
-		p = p.alone(awaited[0])
-		clear(f.taken)
-	}
+	awaited := d.extra.fanOut.awaited()
 	link := pick.Link{Address: m.name, Name: m.name, IsSender: true}
 	switch lead := (pick.Links{Snapshot: v.table, Drains: v.drains}).Lead(link); {
 	case lead.Way == pick.ByLinkRoute && len(lead.Places) > 0 && m.group == nil:
@@ -70,6 +67,9 @@ func (v *routeView) predict(m supposedMessage) *forecast {
 		for _, place := range lead.Places {
 			f.Hops = append(f.Hops, place.Hop.Text)
 		}
+	case len(awaited) > 0:
+		clear(f.taken)
+		f.Prediction = v.predictFanOut(d, f, awaited)
 	case p.isRefused():
 		clear(f.taken)
 		f.Prediction = n.predictFailure(cause.Unroutable, p.deadLetter, p.problem.text)
@@ -128,7 +128,7 @@ func (f *forecast) followGroup(gi int32, m supposedMessage, copied map[Outlet]in
 		chosen = int(g.reusable[reused])
 	case !g.rule.All():
 		busy := func(i int) (int, bool) { return g.targets[i].busy(), isUp(i) }
-		chosen = g.passOverTaps(g.rule.Choose(&pick.Input{Up: isUp, Busy: busy, Property: m.readProperty, DryRun: true}))
+		chosen = g.passOverTaps(g.rule.Choose(&pick.Input{Up: isUp, Busy: busy, Property: m.readProperty}))
 	}
 	for i := range g.targets {
 		if g.rule.All() || i == chosen || (m.isAny && reused < 0 && g.rule.SameTier(i, chosen) && isUp(i)) {
@@ -167,18 +167,40 @@ func (v *routeView) predictCopies(hops []*planTarget) pick.Prediction {
 		case t.optional, t.isNull:
 		case h.Present():
 			x.Hops = append(x.Hops, h.text)
-		case x.Fate != pick.Waits || t.timeout > x.Wait():
+		default:
+			letter := v.observer.node.deadLetterName(t.deadLetter)
+			if x.Fate != pick.Waits || letter == "" { // One failure without a letter reaches the sender.
+				x.DeadLetter = letter
+			}
+			if t.timeout > x.Wait() {
+				x.Awaits = h.place()
+				x.Reason = h.downReason
+				x.WaitMillis = t.timeout.Milliseconds()
+			}
 			x.Fate = pick.Waits
-			x.Awaits = cmp.Or(h.receivers, h.text)
-			x.Reason = h.downReason
-			x.WaitMillis = t.timeout.Milliseconds()
 			x.Then = pick.Fails
-			x.DeadLetter = v.observer.node.deadLetterName(t.deadLetter)
 		}
 	}
 	if x.Fate == pick.Delivered && x.Hops == nil {
 		return pick.Prediction{Fate: pick.Discarded, Reason: "its route leads to null"}
 	}
+	return x
+}
+
+// predictFanOut returns the fate of a message that awaits missing routes. Its other routes get their
+// copies only after each of those has had a dead letter: see fanout_letters.go.
+func (v *routeView) predictFanOut(d *delivery, f *forecast, awaited []missingRoute) pick.Prediction {
+	x := v.predictWithoutReceiver(d, f.plan.alone(awaited[0]))
+	if slices.ContainsFunc(awaited, func(m missingRoute) bool { return v.observer.node.deadLetterName(m.deadLetter) == "" }) {
+		x.DeadLetter = ""
+		return x
+	}
+	rest := v.predictCopies(f.hops)
+	if rest.Fate == pick.Waits {
+		rest.WaitMillis += x.WaitMillis
+		return rest
+	}
+	x.Hops = rest.Hops
 	return x
 }
 

@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"cmp"
+	"hash/maphash"
 	"strings"
 	"time"
 
@@ -45,10 +46,7 @@ type hopView struct {
 	isMissing  bool         // there is no such hop, so its route counts as absent
 	isAsked    bool
 	busy       int
-
-	// These are set for attached receivers, at this router or at a member.
-	receivers string // their name, as route:NAME
-	consumes  string // their pattern, if they compete
+	consumes   string // the pattern of competing consumers, at this router or at a member
 }
 
 // hopAndName identifies a hopView. The name is that of a dialled target or an adapter's name space.
@@ -58,6 +56,14 @@ func (h *hopView) Deliver([]*Copy) (int, error) { return 0, ErrGone }
 func (h *hopView) Present() bool                { return h.downReason == "" }
 func (h *hopView) Busy() int                    { return h.busy }
 func (h *hopView) IsAsked() bool                { return h.isAsked }
+
+// place returns the hop as operators know it. Attached receivers are route:NAME, if they have a plain name.
+func (h *hopView) place() string {
+	if _, isName := h.drain.Name(); isName {
+		return h.drain.String()
+	}
+	return h.text
+}
 
 // viewOfTarget returns the state of a target's hop in the plan of a prediction. Only null and the
 // adapters that own whole schemes have their real outlets there.
@@ -102,6 +108,12 @@ func (v *routeView) Sample(r *routetable.Route) failshare.Sample { return v.look
 
 func (v *routeView) IsMatched(r *routetable.Route) bool {
 	return v.observer.node.stats.routes.isMatched(r.ID)
+}
+
+func (v *routeView) IsLastFailureOf(r *routetable.Route, address string) bool {
+	own, caused := v.observer.node.stats.routes.counts(r.ID)
+	_, isLiteral := pattern.LiteralOf(r.Pattern)
+	return isLiteral || (own != nil && failuresOf(own, caused).address == maphash.String(planSeed, address))
 }
 
 func (v *routeView) Caused(r *routetable.Route) admin.Caused {
@@ -245,7 +257,6 @@ func (v *routeView) readReceivers(h *hopView, id string) {
 	} else {
 		h.isMissing = true
 	}
-	h.receivers = h.drain.String()
 	if !isPresent {
 		h.downReason = pick.DownNoReceiver
 	}

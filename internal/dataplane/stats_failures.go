@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"hash/maphash"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -28,9 +29,10 @@ type failures struct {
 
 	faults uint64 // see failshare.Counts.Faults
 
-	why   cause.Cause
-	state *wire.State // never written
-	at    int64
+	why     cause.Cause
+	state   *wire.State // never written
+	at      int64
+	address uint64 // the hash of the address by which its message was routed, or 0 if that is not known
 }
 
 // note counts n copies that have failed with a state.
@@ -57,6 +59,7 @@ func (f *failures) note(why cause.Cause, state *wire.State, isRefused bool, n ui
 		f.refused += n
 	}
 	f.why = why
+	f.address = 0
 	f.state = state
 }
 
@@ -71,6 +74,7 @@ func (f *failures) takeLatest(other failures) {
 		f.why = other.why
 		f.state = other.state
 		f.at = other.at
+		f.address = other.address
 	}
 }
 
@@ -121,6 +125,7 @@ func (l *failureLog) add(f *failures) {
 		x.why = f.why
 		x.state = f.state
 		x.at = f.at
+		x.address = f.address
 	}
 }
 
@@ -132,6 +137,15 @@ func (l *failureLog) read() failures {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.failures
+}
+
+// failuresOf returns the failures of a route, with the latest one that it has caused. caused may be nil.
+func failuresOf(own, caused *routeCount) failures {
+	f := own.failures.read()
+	if caused != nil {
+		f.takeLatest(caused.failures.read())
+	}
+	return f
 }
 
 // failureRuns collects a connection's failures under its lock. Consecutive failures of the same
@@ -174,6 +188,10 @@ func (c *conn) countFailedCopy(r *routeCount, cp *Copy) {
 	mayHaveStopped := state.Kind == wire.Released || (why == cause.Lost && cp.isJob())
 	isRefused := isRefusal(why, state, cp.state == copySent || cp.extras().acquired)
 	c.countRouteFailure(r, why, state, isRefused && !(mayHaveStopped && cp.queue != nil && cp.queue.leadsToMember()), 1)
+	// A pre-settled message may have lost its payload, which has its address.
+	if d := cp.delivery; r != nil && c.counters.failures.ofRoute.state == state && !(d.Settled && cp.plan().byOwnName) {
+		c.counters.failures.ofRoute.address = maphash.String(planSeed, cp.plan().addressOf(&d.Message))
+	}
 	isOptional := cp.role == roleOptional || cp.role == roleFailed
 	if r != nil && !isOptional && (isFault(state) || cp.isReleasedForGood()) {
 		c.counters.failures.ofRoute.faults++

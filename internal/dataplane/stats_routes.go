@@ -596,10 +596,7 @@ func (c *routeCounts) traffic(id uint64) admin.Traffic {
 	if r == nil {
 		return admin.Traffic{}
 	}
-	f := r.failures.read()
-	if caused != nil {
-		f.takeLatest(caused.failures.read())
-	}
+	f := failuresOf(r, caused)
 	t := f.report(r.delivered.Load())
 	c.active.lock()
 	defer c.active.mu.Unlock()

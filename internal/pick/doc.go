@@ -15,6 +15,7 @@
 // drain.go.
 //
 // [Roles] tells operators what each route does: a copy, a share, a standby. See role.go.
+// A [Prediction] tells them what becomes of a message; the data plane makes it.
 //
 // A new route column that affects the choice is read in [New] and used in Choose and [Shares].
 //

@@ -67,6 +67,9 @@ func (h Drained) String() string {
 	return h.Endpoint + "/" + h.Target
 }
 
+// Compare orders drains by their text.
+func (h Drained) Compare(other Drained) int { return strings.Compare(h.String(), other.String()) }
+
 // Covers reports whether draining h drains x.
 func (h Drained) Covers(x Drained) bool {
 	return h.Endpoint == x.Endpoint && (h.Target == "" || h.Target == x.Target)
