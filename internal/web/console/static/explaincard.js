@@ -102,6 +102,12 @@ function homeBranches(explanation, directory) {
     </ul>`;
 }
 
+/** Says what becomes of the next message, unless the tree or the links show that. @param {Explanation} explanation */
+function predictionView({ prediction, matches }) {
+  if (!prediction || matches.length === 0 || ["delivered", "passed"].includes(prediction.fate)) return null;
+  return html`<p class="notice ${prediction.fate === "discarded" ? "" : "warning"}">The next message ${visible(prediction.text)}.</p>`;
+}
+
 /** @param {string[]} hops the alternatives, of which a link uses one */
 const alternatives = (hops) => hops.map((hop, i) => html`${i > 0 && " or "}${code(hop)}`);
 
@@ -134,7 +140,7 @@ export function ExplainCard({ name, directory, canSend, status, query }) {
   const address = trimmed(addressText, name);
   const [propertyText, setPropertyText] = useState(query.get("properties") ?? "");
   const { properties, unread } = readProperties(propertyText);
-  const { explanation, error } = useExplanation(address, JSON.stringify(properties), status);
+  const { explanation, error } = useExplanation(address, JSON.stringify(properties), status, directory.problems);
   return html`
     <${Card} title=${canSend ? "Explain, or send a test message" : "Explain"}>
       <div class="padded fields">
@@ -144,6 +150,7 @@ export function ExplainCard({ name, directory, canSend, status, query }) {
       </div>
       ${canSend && html`<${TestMessage} address=${address} properties=${properties} />`}
       ${failure(error)}
+      ${explanation && predictionView(explanation)}
       ${explanation?.warnings?.map((warning) => html`<p class="notice warning">${warning}</p>`)}
       ${
         explanation &&

@@ -19,7 +19,7 @@ import { problemTone, problemWord, reasonText, stateWord } from "./states.js";
  * @property {string} [href] the node's page
  * @property {Problem} [problem] what makes the node red or amber
  *
- * @typedef {{ from: GraphNode, to: GraphNode, rate: number, role?: string, failedShare?: number, pattern?: string, problem?: Problem, worksInPart?: boolean }} Edge
+ * @typedef {{ from: GraphNode, to: GraphNode, rate: number, role?: string, downReason?: string, failedShare?: number, pattern?: string, problem?: Problem, worksInPart?: boolean }} Edge
  * @typedef {{ columns: GraphNode[][], edges: Edge[] }} Graph
  */
 
@@ -216,7 +216,8 @@ class Builder {
       const name = this.name(l.address || "(no address)");
       node.rate = this.rateOf(group) / (isWorker(l) ? 1 : group.length); // Each receiver of copies gets the same messages.
       const role = l.role?.endsWith("%") ? undefined : l.role; // The pool has all the shares.
-      Object.assign(this.connect(name, node, node.rate), { role, problem: problems[0], worksInPart: problems.length < group.length });
+      const worksInPart = problems.length < group.length;
+      Object.assign(this.connect(name, node, node.rate), { role, downReason: l.downReason, problem: problems[0], worksInPart });
       this.mark(node, problems[0]);
       if (group.some(({ inFlight }) => inFlight > 0)) name.tone = "ok"; // Long jobs have no rate for most of the time.
       if (!l.state) name.rate = Math.max(name.rate, node.rate);
@@ -278,7 +279,8 @@ class Builder {
     const inflow = () => [...this.edges.values()].reduce((sum, e) => sum + (e.to === from ? e.rate : 0), 0);
     edge.rate = Math.max(edge.rate, route.isShared ? Math.min(rate, inflow()) : rate);
     edge.problem ??= this.directory.problemOfRoute(route);
-    if (edge.role !== "active") Object.assign(edge, { role: route.role, failedShare: route.failedShare, pattern: route.pattern }); // A standby link route may lead to the same broker.
+    const { role, downReason, failedShare, pattern } = route;
+    if (edge.role !== "active") Object.assign(edge, { role, downReason, failedShare, pattern }); // A standby link route may lead to the same broker.
     const key = `${route.pattern}\n${route.address}\n${route.mode}`;
     const isKnown = !route.isShared || !/\$\d/.test(route.address);
     if (edge.to.column === HOPS && isKnown && !counted.has(key) && route.role !== "down") edge.to.rate += rate;

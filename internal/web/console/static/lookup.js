@@ -26,10 +26,11 @@ async function explain(address, properties, signal, asked) {
 }
 
 /**
- * Explains the typed address, and updates the explanation when the input or the table changes.
- * @param {string} typedAddress @param {string} typedProperties @param {Status | undefined} status
+ * Explains the typed address, and updates the explanation when the input, the table or the problems change.
+ * @param {string} typedAddress @param {string} typedProperties @param {Status | undefined} status @param {Problem[]} problems
  */
-export function useExplanation(typedAddress, typedProperties, status) {
+export function useExplanation(typedAddress, typedProperties, status, problems) {
+  const trouble = problems.map((p) => `${p.name} ${p.state}`).join();
   const [address, properties] = [useSettled(typedAddress), useSettled(typedProperties)];
   const [state, setState] = useState(/** @type {{ explanation?: Explanation, error?: string }} */ ({}));
   useEffect(() => {
@@ -40,6 +41,6 @@ export function useExplanation(typedAddress, typedProperties, status) {
       (error) => controller.signal.aborted || setState({ error: messageOf(error) }),
     );
     return () => controller.abort();
-  }, [address, properties, status?.revision, status?.rows]);
+  }, [address, properties, status?.revision, status?.rows, trouble]);
   return state;
 }

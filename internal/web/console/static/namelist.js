@@ -2,7 +2,7 @@
 import { url, usePoll, withClusterFigures } from "./api.js";
 import { count, rate, visible } from "./format.js";
 import { literalOf, namePlace } from "./places.js";
-import { problemTone } from "./states.js";
+import { problemTone, roleWord } from "./states.js";
 import { Card, chip, destinationLink, html, patternLink, problemChip, soft, table } from "./ui.js";
 
 /** @typedef {import("./directory.js").Directory} Directory */
@@ -17,7 +17,7 @@ const isToReceivers = (route) => /^(link|member):/.test(route.origin);
 function destinationsView({ pattern, routes, hasMore }, directory) {
   const others = routes.filter((route) => !isToReceivers(route)).map(withClusterFigures);
   const more = others.length - SHOWN_DESTINATIONS;
-  const line = (/** @type {Route} */ r) => html`<div>${destinationLink(r.address, directory.labelOf(r))} ${soft(r.role)}</div>`;
+  const line = (/** @type {Route} */ r) => html`<div>${destinationLink(r.address, directory.labelOf(r))} ${soft(roleWord(r))}</div>`;
   return [
     others.slice(0, SHOWN_DESTINATIONS).map(line),
     more > 0 && html`<div class="note">and ${hasMore ? "many" : count(more)} more</div>`,
@@ -34,7 +34,9 @@ function stateView({ pattern, routes }, directory) {
     ...own,
   ];
   const worst = problems.find((p) => p && problemTone(p) === "error") ?? problems.find(Boolean);
-  return problemChip(worst) ?? (routes.map(withClusterFigures).some((r) => r.role === "down") ? chip("down", "neutral") : chip("ok"));
+  const words = routes.map(withClusterFigures).map(roleWord);
+  const word = ["down", "drained"].find((w) => words.includes(w));
+  return problemChip(worst) ?? (word ? chip(word, "neutral") : chip("ok"));
 }
 
 /** @param {ListedName[] | undefined} names @param {Directory} directory @param {string} empty @param {(route: Route) => Markup} badgeOf */

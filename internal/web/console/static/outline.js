@@ -1,5 +1,6 @@
 // The topology as lists, for a screen that is too narrow for the picture.
 import { percent, rate } from "./format.js";
+import { roleWord } from "./states.js";
 import { roleChips } from "./traffic.js";
 import { code, html, soft } from "./ui.js";
 
@@ -16,7 +17,7 @@ const outlineItem = ({ label, notes, tone, rate: perSecond, href }, relation, ed
       ${soft(relation)} ${href ? html`<a href=${href}>${code(label)}</a>` : code(label)}
       <small class="soft"><b>${rate(perSecond)}</b> ${notes.join(" · ")} ${edge?.failedShare ? html`<b>${percent(edge.failedShare)} fail</b>` : null}</small>
     </span>
-    ${edge && html`<span class="chips">${roleChips({ role: edge.role }, edge.problem)}</span>`}
+    ${edge && html`<span class="chips">${roleChips({ role: roleWord(edge) }, edge.problem)}</span>`}
   </div>`;
 
 /**

@@ -5,7 +5,7 @@ import { busiestPart, partOf, reachOf } from "./graphparts.js";
 import { useNarrowScreen } from "./hooks.js";
 import { layOut } from "./layout.js";
 import { Outline } from "./outline.js";
-import { problemTone, problemWord } from "./states.js";
+import { problemTone, problemWord, roleWord } from "./states.js";
 import { html } from "./ui.js";
 import { wrap } from "./wrap.js";
 
@@ -90,9 +90,10 @@ function edgeView({ edge: { from, rate: perSecond, role, problem }, points, ligh
 }
 
 /** Returns an edge's role, and what is wrong with it. @param {Edge} edge @param {boolean} isOnly no other edge leaves its name */
-function labelOf({ role, failedShare = 0, problem }, isOnly) {
+function labelOf(edge, isOnly) {
+  const { role, failedShare = 0, problem } = edge;
   const word = problem && problemWord(problem);
-  if (role === "down") return word && word !== role ? `${role} · ${word}` : role;
+  if (role === "down") return word && word !== roleWord(edge) ? `${roleWord(edge)} · ${word}` : roleWord(edge);
   return [isOnly && role === "copy" ? "" : role, failedShare >= 0.01 ? `${percent(failedShare)} fail` : word].filter(Boolean).join(" · ");
 }
 

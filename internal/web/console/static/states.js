@@ -9,6 +9,9 @@ export function stateWord(kind, state) {
   return state === "away" || (kind === "hop" && DOWN_STATES.includes(state)) ? "down" : state;
 }
 
+/** Tells a route that an operator has taken down from one that has failed, as routectl does. @param {Standing} route */
+export const roleWord = ({ role, downReason }) => (downReason === "drained" ? downReason : role);
+
 /** @type {[Tone, string[]][]} */
 const TONES = [
   ["ok", ["ok", "up", "connected", "running", "accepted", "attached"]],

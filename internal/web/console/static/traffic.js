@@ -1,7 +1,7 @@
 // Table cells for the rates, outcomes and errors of a route or a hop.
 import { ago, count, millis, percent, rate, sendRateOf, visible } from "./format.js";
 import { useRates } from "./hooks.js";
-import { problemWord, reasonText } from "./states.js";
+import { problemWord, reasonText, roleWord } from "./states.js";
 import { chip, html, problemChip, soft } from "./ui.js";
 
 /** @param {number} sent @param {number | undefined} received the rate to passed receivers; both are per second */
@@ -42,10 +42,12 @@ export const lastError = ({ lastError: text, lastErrorAt }) =>
  * Shows a route's role, and its problem if it has one. A route that is down without a problem is grey.
  * @param {Standing} route @param {Problem | undefined} problem
  */
-export function roleChips({ role, downReason }, problem) {
-  const isAside = problem || ["standby", "fallback", "optional", "0%", "down"].includes(role ?? "");
+export function roleChips(route, problem) {
+  const { downReason } = route;
+  const role = roleWord(route);
+  const isAside = problem || ["standby", "fallback", "optional", "0%", "down", "drained"].includes(role ?? "");
   const isRepeat = (/** @type {string} */ word) => problem && word === problemWord(problem);
-  const reason = downReason && !isRepeat(downReason) && html`<div class="note">${reasonText(downReason)}</div>`;
+  const reason = downReason && downReason !== role && !isRepeat(downReason) && html`<div class="note">${reasonText(downReason)}</div>`;
   return [role && !isRepeat(role) && [chip(role, isAside ? "neutral" : "ok"), " "], problemChip(problem), reason];
 }
 

@@ -93,7 +93,7 @@ interface LinkFate { claim: "none" | "messages" | "link" | "fallback"; hops?: st
 interface LinkExplanation { senders: LinkFate; receivers: LinkFate; standby?: string[]; homes?: { listener: string; name: string; hops: string[] }[] }
 interface Explanation {
   address: string; matches: Match[]; hops: string[]; near?: string[]; drained?: string[]; emptied?: { pattern: string; revision: number };
-  links?: LinkExplanation; warnings?: string[];
+  links?: LinkExplanation; warnings?: string[]; prediction?: { fate: string; text: string };
 }
 
 interface Outcome { outcome: string; condition?: string; description?: string; ms: number }
