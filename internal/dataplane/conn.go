@@ -65,6 +65,8 @@ type conn struct {
 	needCredit []*inboundLink
 	work       *deferredWork
 
+	judged *tickVerdict // nil until one of its receivers has been waited for
+
 	reader connReader
 }
 

@@ -145,11 +145,26 @@ func (q *sendQueue) judgeReceiver(at int64) (v silence.Verdict) {
 		return v
 	}
 	q.setState(health.Watched, health.Watched)
-	v = q.conn.transport.Judge()
+	v = q.conn.judgeOnce(at)
 	if v.State != silence.Answering {
 		q.silence.workedAt = at
 	}
 	return v
+}
+
+// tickVerdict is the verdict on a client's connection at one tick.
+type tickVerdict struct {
+	at      int64
+	verdict silence.Verdict
+}
+
+// judgeOnce returns the verdict on the connection at a tick. That costs a system call, which the connection's
+// receivers share. The caller holds the lock.
+func (c *conn) judgeOnce(at int64) silence.Verdict {
+	if c.judged == nil || c.judged.at != at {
+		c.judged = &tickVerdict{at, c.transport.Judge()}
+	}
+	return c.judged.verdict
 }
 
 // watchConsumer puts a competing consumer that gets a copy on the clock. The caller holds the lock.
