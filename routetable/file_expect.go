@@ -2,7 +2,6 @@ package routetable
 
 import (
 	"bufio"
-	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -47,9 +46,19 @@ type ExpectFailure struct {
 //
 // It serves the router itself.
 func CheckExpect(s *Snapshot, expects []Expect) []ExpectFailure {
+	return CheckExpectWith(expects, func(e *Expect, want []string) []string {
+		return s.Explain(e.Address, e.Target, e.Property()).hopsUpTo(want)
+	})
+}
+
+// CheckExpectWith is [CheckExpect] for the hops that reach returns. want has the canonical texts of the
+// expected hops.
+//
+// It serves the router itself.
+func CheckExpectWith(expects []Expect, reach func(e *Expect, want []string) []string) []ExpectFailure {
 	var failures []ExpectFailure
 	for _, e := range expects {
-		properties, bad := e.typedProperties()
+		_, bad := e.typedProperties()
 		want := make([]string, 0, len(e.Hops))
 		msg := ""
 		for _, text := range e.Hops {
@@ -60,7 +69,7 @@ func CheckExpect(s *Snapshot, expects []Expect) []ExpectFailure {
 			}
 			want = append(want, h.Text)
 		}
-		got := s.Explain(e.Address, e.Target, predicate.PropertiesOf(properties)).hopsUpTo(want)
+		got := reach(&e, want)
 		if msg == "" && !sameHops(got, want) {
 			msg = "got " + hopList(got) + ", want " + hopList(want) + bad
 		}
@@ -73,24 +82,21 @@ func CheckExpect(s *Snapshot, expects []Expect) []ExpectFailure {
 
 // hopsUpTo is like x.Hops, but each of the given names that the search reaches counts as a hop.
 func (x *Explanation) hopsUpTo(names []string) []string {
-	barriers := barred{cmp.Or(x.Routed, x.Address)}
 	var reached []string
-	isGiven := func(m Match) bool { return m.Hop != nil && m.Hop.IsName() && slices.Contains(names, m.Hop.Text) }
-	choose := func(g *Group) (followed []Match) {
-		for _, m := range barriers.choose(g) {
-			if isGiven(m) {
-				reached = append(reached, m.Hop.Text)
-			} else {
-				followed = append(followed, m)
-			}
-		}
-		return followed
-	}
+	choose := x.chooseUpTo(names, func(m Match) { reached = append(reached, m.Hop.Text) })
 	hops := x.table.hops([]string{}, x.groups, choose, x.property)
 	if len(reached) > 0 {
 		hops = slices.DeleteFunc(hops, address.IsNull)
 	}
 	return append(hops, set(reached)...)
+}
+
+// Property returns the properties of the test's message, as [Snapshot.LookupInto] takes them.
+//
+// It serves the router itself.
+func (e *Expect) Property() func(string) (string, bool) {
+	properties, _ := e.typedProperties()
+	return withTo(predicate.PropertiesOf(properties), e.Address)
 }
 
 // typedProperties returns the properties of the test's message, and a remark about each property

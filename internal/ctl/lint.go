@@ -13,10 +13,12 @@ import (
 
 func lintCommand(r *run) *cobra.Command {
 	return &cobra.Command{
-		Use:   "lint [FILE]",
+		Use:   "lint [FILE | FILE=URL...]",
 		Short: "warn of likely mistakes in a table",
-		Args:  arguments(cobra.MaximumNArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
+			if namesNetwork(argv) {
+				return r.lintNetwork(c.Context(), argv)
+			}
 			found, err := r.lint(c.Context(), argv)
 			if err != nil {
 				return err

@@ -65,7 +65,7 @@ var packagesByLayer = [][]string{
 		"internal/dataplane/internal/interest", "internal/dataplane/internal/quarantine", "internal/admin", "internal/amqp",
 		"internal/cluster/nats",
 	},
-	4: {"internal/move/guard", "internal/move/survey", "internal/pick/failshare"},
+	4: {"internal/move/guard", "internal/move/survey", "internal/pick/failshare", "internal/ctl/way"},
 	3: {"internal/access", "internal/problem", "internal/dataplane/internal/cause", "internal/amqp/product", "internal/net/websocket", "internal/pick"},
 	2: {
 		"internal/dataplane/internal/memberlogin", "internal/amqp/brokername/inframe",

@@ -1,0 +1,204 @@
+package way
+
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/loopmark"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Network is a set of routers. R identifies one of them, and a cluster is one router.
+type Network[R comparable] interface {
+	// Ask says what a router does with a name. It is called repeatedly with the same arguments.
+	Ask(router R, name string) Answer
+	// Follow returns the router behind an exit. It reports false if the way ends at the exit's hop.
+	// If the hop is a source of that router, pulledAs is the name that the source gives the message.
+	Follow(from *Step[R], exit routetable.Exit) (router R, pulledAs string, ok bool)
+}
+
+// Answer is what a router does with a name.
+type Answer struct {
+	Exits []routetable.Exit
+	// Decides reports whether the name, as a link's target, outranks the message's own address.
+	Decides bool
+}
+
+// Step is one pass of a copy through a router.
+type Step[R comparable] struct {
+	Router R
+	// Arrives is the name under which the copy arrives. A receiver of that name gets it.
+	Arrives string
+	// Name is the name by which the router routes it. That is Arrives, or the message's own address.
+	Name     string
+	Branches []Branch[R]
+
+	Previous *Step[R] // nil at the first router
+	own      string   // the message's own address
+	taken    routetable.Exit
+	isPulled bool // a source brings the copy, even if its router has had the message
+}
+
+// Kind says how a branch goes on.
+type Kind string
+
+// The kinds of branches.
+const (
+	Ends     Kind = "ends"     // the hop is not a router that can be asked
+	Onward   Kind = "onward"   // Next is the following step
+	Echo     Kind = "echo"     // Next is an earlier step of this way, so the router makes no copy
+	Repeated Kind = "repeated" // Next is a step of another way, which the copy takes too
+	Endless  Kind = "endless"  // the hop rejects the copy, which keeps returning under new names
+	Cut      Kind = "cut"      // the walk has MaxSteps steps already
+)
+
+// Branch is the way of one exit.
+type Branch[R comparable] struct {
+	routetable.Exit
+	Kind Kind
+	Next *Step[R]
+}
+
+// MaxSteps bounds a walk. Only routers that both rename and fan out in a circle come near it.
+const MaxSteps = 1000
+
+// Walk returns the way of a message that enters at a router. Each router is followed once for each
+// name, so ways that part and meet again cost no more than one.
+func Walk[R comparable](network Network[R], router R, name string) *Step[R] {
+	w := walker[R]{network: network, steps: map[stepKey[R]]*Step[R]{}}
+	first := &Step[R]{Router: router, Arrives: name, Name: name, own: name}
+	w.visit(first)
+	return first
+}
+
+type walker[R comparable] struct {
+	network Network[R]
+	steps   map[stepKey[R]]*Step[R]
+}
+
+type stepKey[R comparable] struct {
+	router       R
+	arrives, own string
+	isPulled     bool
+}
+
+func (s *Step[R]) key() stepKey[R] { return stepKey[R]{s.Router, s.Arrives, s.own, s.isPulled} }
+
+func (w *walker[R]) visit(s *Step[R]) {
+	w.steps[s.key()] = s
+	exits := w.network.Ask(s.Router, s.Name).Exits
+	s.Branches = make([]Branch[R], len(exits))
+	for i, exit := range exits {
+		kind, next := w.take(s, exit)
+		s.Branches[i] = Branch[R]{exit, kind, next}
+	}
+}
+
+// take follows one exit of a step.
+func (w *walker[R]) take(from *Step[R], exit routetable.Exit) (Kind, *Step[R]) {
+	router, pulledAs, ok := w.network.Follow(from, exit)
+	if !ok {
+		return Ends, nil
+	}
+	next := Step[R]{Router: router, Arrives: from.Name, Previous: from, own: from.own, taken: exit}
+	if exit.Name != "" {
+		next.Arrives = exit.Name
+	}
+	if exit.ReplacesAddress {
+		next.own = next.Arrives
+	}
+	if pulledAs != "" {
+		next.Arrives = pulledAs
+		next.own = pulledAs
+		next.isPulled = true
+	}
+	passes := from.countPasses(router)
+	next.Name = w.decidingName(&next, passes > 0)
+	if earlier := from.findPass(router, next.Name); earlier != nil && !next.isPulled {
+		return Echo, earlier
+	}
+	switch other := w.steps[next.key()]; {
+	case passes >= loopmark.MaxPasses:
+		return Endless, nil
+	case other != nil:
+		return Repeated, other
+	case len(w.steps) >= MaxSteps:
+		return Cut, nil
+	}
+	s := new(next)
+	w.visit(s)
+	return Onward, s
+}
+
+// decidingName chooses between the target of a copy's link and the message's own address, as a router
+// does on a link from another router.
+func (w *walker[R]) decidingName(s *Step[R], hasReturned bool) string {
+	if s.Arrives == s.own {
+		return s.own
+	}
+	target := w.network.Ask(s.Router, s.Arrives)
+	if target.Decides || (hasReturned && (target.hasRoute() || s.Previous.findPass(s.Router, s.own) != nil)) {
+		return s.Arrives
+	}
+	if w.network.Ask(s.Router, s.own).hasRoute() {
+		return s.own
+	}
+	return s.Arrives
+}
+
+func (a Answer) hasRoute() bool {
+	return slices.ContainsFunc(a.Exits, func(x routetable.Exit) bool { return !x.Optional })
+}
+
+// countPasses returns how often the way up to s passes a router.
+func (s *Step[R]) countPasses(router R) (n int) {
+	for ; s != nil; s = s.Previous {
+		if s.Router == router {
+			n++
+		}
+	}
+	return n
+}
+
+// findPass returns the step on the way up to s in which a router has routed by a name, or nil.
+func (s *Step[R]) findPass(router R, name string) *Step[R] {
+	for s != nil && (s.Router != router || s.Name != name) {
+		s = s.Previous
+	}
+	return s
+}
+
+// All yields s and the steps that follow it, each once.
+func (s *Step[R]) All(yield func(*Step[R]) bool) { s.all(yield) }
+
+func (s *Step[R]) all(yield func(*Step[R]) bool) bool {
+	if !yield(s) {
+		return false
+	}
+	for _, b := range s.Branches {
+		if b.Kind == Onward && !b.Next.all(yield) {
+			return false
+		}
+	}
+	return true
+}
+
+// Taken returns the exit of the previous router that has led to s.
+func (s *Step[R]) Taken() routetable.Exit { return s.taken }
+
+// IsLast reports whether no required copy leaves the router, so that it needs a receiver of its own.
+func (s *Step[R]) IsLast() bool {
+	return !slices.ContainsFunc(s.Branches, func(b Branch[R]) bool { return !b.Optional && b.Kind != Echo })
+}
+
+// Circle returns the steps that an echo of s closes to a circle, in the message's order. It returns nil if
+// one of their routes is a fallback, which only stands in for a receiver, or is optional.
+func (s *Step[R]) Circle(echo Branch[R]) (steps []*Step[R]) {
+	for exit := echo.Exit; !exit.Fallback && !exit.Optional; exit, s = s.taken, s.Previous {
+		steps = append(steps, s)
+		if s == echo.Next {
+			slices.Reverse(steps)
+			return steps
+		}
+	}
+	return nil
+}

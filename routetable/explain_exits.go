@@ -1,0 +1,98 @@
+package routetable
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
+)
+
+// Exit is one way on which a copy may leave a table.
+//
+// It serves the router itself.
+type Exit struct {
+	// Pattern and Address are those of the last route, with its login masked.
+	Pattern string `json:"pattern"`
+	Address string `json:"address"`
+	// Hop is the canonical text of the hop. It is route:NAME for a name that no route matches.
+	Hop string `json:"hop"`
+	// Name is the name under which the copy arrives at a host. It is empty if that is the name by
+	// which the message was routed.
+	Name string `json:"-"`
+	// ReplacesAddress reports whether Name also takes the place of the message's own address.
+	ReplacesAddress bool `json:"-"`
+	// Optional and Fallback report whether the first or the last route is such a route.
+	Optional bool `json:"optional,omitempty"`
+	Fallback bool `json:"fallback,omitempty"`
+}
+
+// Exits returns the ways on which the message may leave the table, without duplicates. Each of the
+// given names, such as route:workers, counts as a hop and is not looked up.
+//
+// It serves the router itself.
+func (x *Explanation) Exits(names []string) (exits []Exit) {
+	isListed := map[Exit]bool{}
+	add := func(e Exit) {
+		key := Exit{Hop: e.Hop, Name: e.Name, Optional: e.Optional}
+		if !isListed[key] {
+			isListed[key] = true
+			exits = append(exits, e)
+		}
+	}
+	choose := x.chooseUpTo(names, func(m Match) { add(exitOf(m.Route, m.Hop.Text)) })
+	for _, c := range x.table.Resolve(nil, x.groups, choose, x.property) {
+		e := exitOf(c.Route, "route:"+c.Name)
+		e.Optional = c.Optional
+		e.Fallback = e.Fallback || c.Outer.Fallback
+		switch {
+		case c.End == EndEmpty && !strings.HasPrefix(c.Name, pattern.TopicPrefix):
+			add(e)
+		case c.End != EndHop:
+		case c.Hop.Host != "" && !c.Hop.HasName && c.Depth > 0:
+			e.Hop = c.Hop.Text
+			for _, a := range x.Arrivals {
+				if a.Hop == e.Hop {
+					add(e.ArrivingAs(a.Name, cmp.Or(x.Routed, x.Address)))
+				}
+			}
+		default:
+			e.Hop = c.Hop.Text
+			if c.Hop.Host != "" {
+				e.Name = c.Hop.Name
+			}
+			add(e)
+		}
+	}
+	return exits
+}
+
+func exitOf(r *Route, hop string) Exit {
+	return Exit{Pattern: r.Pattern, Address: MaskUserinfo(r.Address), Hop: hop, Optional: r.Optional, Fallback: r.Fallback}
+}
+
+// ArrivingAs returns the exit to a bare host with the name of its [Arrival]. routed is the name by which
+// the message was routed.
+func (e Exit) ArrivingAs(name, routed string) Exit {
+	if name != routed {
+		e.Name = name
+		e.ReplacesAddress = true
+	}
+	return e
+}
+
+// chooseUpTo returns a choice function for Snapshot.Resolve that follows all routes, except those to
+// the given names. It passes these to reach.
+func (x *Explanation) chooseUpTo(names []string, reach func(Match)) func(*Group) []Match {
+	barriers := barred{cmp.Or(x.Routed, x.Address)}
+	return func(g *Group) (followed []Match) {
+		for _, m := range barriers.choose(g) {
+			if m.Hop != nil && m.Hop.IsName() && slices.Contains(names, m.Hop.Text) {
+				reach(m)
+			} else {
+				followed = append(followed, m)
+			}
+		}
+		return followed
+	}
+}
