@@ -44,6 +44,10 @@ type Explanation struct {
 	// listener has a home.
 	Links *LinkExplanation `json:"links,omitempty"`
 
+	// Echoes lists the hops that have routed the message already. A running router leaves them out
+	// of its prediction.
+	Echoes []string `json:"-"`
+
 	table    *Snapshot
 	groups   []Group
 	property func(string) (string, bool)

@@ -15,16 +15,20 @@ type Exit struct {
 	// Pattern and Address are those of the last route, with its login masked.
 	Pattern string `json:"pattern"`
 	Address string `json:"address"`
+	// After is the first route in the arrow form, if that has led to the last through other names.
+	After string `json:"after,omitempty"`
 	// Hop is the canonical text of the hop. It is route:NAME for a name that no route matches.
 	Hop string `json:"hop"`
 	// Name is the name under which the copy arrives at a host. It is empty if that is the name by
 	// which the message was routed.
-	Name string `json:"-"`
+	Name string `json:"name,omitempty"`
 	// ReplacesAddress reports whether Name also takes the place of the message's own address.
-	ReplacesAddress bool `json:"-"`
+	ReplacesAddress bool `json:"replacesAddress,omitempty"`
 	// Optional and Fallback report whether the first or the last route is such a route.
 	Optional bool `json:"optional,omitempty"`
 	Fallback bool `json:"fallback,omitempty"`
+	// PicksOne reports whether the group of the first or the last route gives a message to only one route.
+	PicksOne bool `json:"picksOne,omitempty"`
 }
 
 // Exits returns the ways on which the message may leave the table, without duplicates. Each of the
@@ -43,8 +47,12 @@ func (x *Explanation) Exits(names []string) (exits []Exit) {
 	choose := x.chooseUpTo(names, func(m Match) { add(exitOf(m.Route, m.Hop.Text)) })
 	for _, c := range x.table.Resolve(nil, x.groups, choose, x.property) {
 		e := exitOf(c.Route, "route:"+c.Name)
+		if c.Outer.ID != c.Route.ID {
+			e.After = routeText(c.Outer)
+		}
 		e.Optional = c.Optional
 		e.Fallback = e.Fallback || c.Outer.Fallback
+		e.PicksOne = e.PicksOne || c.Outer.Pick != PickAll
 		switch {
 		case c.End == EndEmpty && !strings.HasPrefix(c.Name, pattern.TopicPrefix):
 			add(e)
@@ -53,7 +61,7 @@ func (x *Explanation) Exits(names []string) (exits []Exit) {
 			e.Hop = c.Hop.Text
 			for _, a := range x.Arrivals {
 				if a.Hop == e.Hop {
-					add(e.ArrivingAs(a.Name, cmp.Or(x.Routed, x.Address)))
+					add(e.arrivingAs(a.Name, cmp.Or(x.Routed, x.Address)))
 				}
 			}
 		default:
@@ -68,12 +76,14 @@ func (x *Explanation) Exits(names []string) (exits []Exit) {
 }
 
 func exitOf(r *Route, hop string) Exit {
-	return Exit{Pattern: r.Pattern, Address: MaskUserinfo(r.Address), Hop: hop, Optional: r.Optional, Fallback: r.Fallback}
+	return Exit{
+		Pattern: r.Pattern, Address: MaskUserinfo(r.Address), Hop: hop, Optional: r.Optional, Fallback: r.Fallback, PicksOne: r.Pick != PickAll,
+	}
 }
 
-// ArrivingAs returns the exit to a bare host with the name of its [Arrival]. routed is the name by which
+// arrivingAs returns the exit to a bare host with the name of its [Arrival]. routed is the name by which
 // the message was routed.
-func (e Exit) ArrivingAs(name, routed string) Exit {
+func (e Exit) arrivingAs(name, routed string) Exit {
 	if name != routed {
 		e.Name = name
 		e.ReplacesAddress = true

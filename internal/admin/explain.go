@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -28,8 +29,15 @@ func (c *Core) handleExplain(caller Caller, a args) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	wantsExits, err := a.flag("exits")
+	if err != nil {
+		return answer{}, err
+	}
 	properties, _ := a["properties"].(map[string]any)
 	x := c.table.Snapshot().Explain(address, target, predicate.PropertiesOf(properties))
+	if x.Echoes, err = a.Texts("echoes"); err != nil {
+		return answer{}, err
+	}
 	var prediction pick.Prediction
 	if c.options.Choose != nil {
 		prediction = c.options.Choose(x)
@@ -38,8 +46,25 @@ func (c *Core) handleExplain(caller Caller, a args) (answer, error) {
 	if prediction.Fate != "" {
 		body["prediction"] = predictionMap(prediction)
 	}
+	if wantsExits {
+		addExits(body, x)
+	}
 	c.addStandings(body["matches"].([]any), x, GatherRoutes(c, Gathering{IsLocal: !coversCluster, MaxAge: ConsolePause}))
 	return answer{status: StatusOK, body: body}, nil
+}
+
+// addExits adds what routectl needs to follow the message to the next routers.
+func addExits(body map[string]any, x *routetable.Explanation) {
+	exits := []any{}
+	for _, e := range x.Exits(nil) {
+		exits = append(exits, map[string]any{
+			"pattern": e.Pattern, "address": e.Address, "after": validText(e.After), "hop": e.Hop, "name": e.Name,
+			"replacesAddress": e.ReplacesAddress, "optional": e.Optional, "fallback": e.Fallback, "picksOne": e.PicksOne,
+		})
+	}
+	table, _, _ := x.Lookup()
+	body["exits"] = exits
+	body["decides"] = table.TargetDecides(cmp.Or(x.Routed, x.Address))
 }
 
 // properties reads a map of scalars, and returns the canonical text of each value.

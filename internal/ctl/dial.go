@@ -61,6 +61,11 @@ type tlsFiles struct {
 }
 
 func parseEndpoint(raw string, files tlsFiles) (endpoint, error) {
+	return parseEndpointOf("--url", raw, files)
+}
+
+// parseEndpointOf is parseEndpoint for the value of any flag.
+func parseEndpointOf(flag, raw string, files tlsFiles) (endpoint, error) {
 	if !strings.Contains(raw, "://") {
 		raw = "amqp://" + raw
 	}
@@ -68,7 +73,7 @@ func parseEndpoint(raw string, files tlsFiles) (endpoint, error) {
 	u, err := url.Parse(raw)
 	if err != nil {
 		// Do not include err, which would show the password.
-		return endpoint{}, usage("--url: not a URL: give amqp://host:port or amqps://host:port")
+		return endpoint{}, usage("%s: not a URL: give amqp://host:port or amqps://host:port", flag)
 	}
 	port := "5672"
 	switch u.Scheme {
@@ -83,19 +88,19 @@ func parseEndpoint(raw string, files tlsFiles) (endpoint, error) {
 			path = "/amqp"
 		}
 	default:
-		return endpoint{}, usage("--url: scheme %q: routectl speaks amqp, amqps, ws and wss", u.Scheme)
+		return endpoint{}, usage("%s: scheme %q: routectl speaks amqp, amqps, ws and wss", flag, u.Scheme)
 	}
 	if u.Hostname() == "" {
-		return endpoint{}, usage("--url: no host: give %s://host:port", u.Scheme)
+		return endpoint{}, usage("%s: no host: give %s://host:port", flag, u.Scheme)
 	}
 	if path == "" && strings.Trim(u.Path, "/") != "" {
-		return endpoint{}, usage("--url: an %s URL names a router, and has no path: give %s://host:port", u.Scheme, u.Scheme)
+		return endpoint{}, usage("%s: an %s URL names a router, and has no path: give %s://host:port", flag, u.Scheme, u.Scheme)
 	}
 	if u.Port() != "" {
 		port = u.Port()
 	}
 	if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
-		return endpoint{}, usage("--url: port %q is out of range", port)
+		return endpoint{}, usage("%s: port %q is out of range", flag, port)
 	}
 	e := endpoint{addr: u.Scheme + "://" + net.JoinHostPort(u.Hostname(), port), path: path}
 	if u.User != nil {
@@ -198,12 +203,12 @@ func (e endpoint) dial(ctx context.Context) (*amqp.Conn, *amqp.Session, error) {
 	}
 	conn, err := e.connect(ctx, &o)
 	if err != nil {
-		return nil, nil, e.explain(ctx, err)
+		return nil, nil, becauseOf(err, e.explain(ctx, err))
 	}
 	session, err := conn.NewSession(ctx, nil)
 	if err != nil {
 		conn.Close()
-		return nil, nil, e.explain(ctx, err)
+		return nil, nil, becauseOf(err, e.explain(ctx, err))
 	}
 	return conn, session, nil
 }

@@ -35,6 +35,11 @@ func failure(format string, args ...any) error {
 // failureOf is failure for an error whose fields the callers still need.
 func failureOf(err error) error { return &fault{status: exitNo, text: err.Error(), err: err} }
 
+// becauseOf returns the text and the exit status of explained as an error that wraps its cause.
+func becauseOf(cause, explained error) error {
+	return &fault{status: statusOf(explained), text: explained.Error(), err: cause}
+}
+
 func usage(format string, args ...any) error {
 	return &fault{status: exitUsage, text: fmt.Sprintf(format, args...)}
 }

@@ -118,7 +118,8 @@ func (q *question) ofRequest() {
 }
 
 func explainCommand(r *run) *cobra.Command {
-	var properties []string
+	var properties, routers []string
+	var follows bool
 	var q question
 	c := &cobra.Command{
 		Use:   "explain ADDRESS",
@@ -134,6 +135,12 @@ func explainCommand(r *run) *cobra.Command {
 				return err
 			}
 			q.ofRequest()
+			if follows {
+				return r.follow(c.Context(), q, routers)
+			}
+			if len(routers) > 0 {
+				return usage("explain: --router needs --follow: to ask one router, give --url")
+			}
 			ed, err := r.editor(c.Context(), true)
 			if err != nil {
 				return err
@@ -155,6 +162,8 @@ func explainCommand(r *run) *cobra.Command {
 	c.Flags().StringArrayVar(&properties, "property", nil,
 		"message property `K=V` for the routes' --selector, --when and --hash-key; K:int, K:float or K:bool gives it a type; may be repeated")
 	c.Flags().StringVar(&q.target, "target", "", "the sending link's `TARGET`, which decides in place of ADDRESS")
+	c.Flags().BoolVar(&follows, "follow", false, "ask the later routers too, and print the message's whole way")
+	c.Flags().StringArrayVar(&routers, "router", nil, "with --follow, the `URL` of a further router that gets your login; may be repeated")
 	return c
 }
 

@@ -84,7 +84,7 @@ func openManager(ctx context.Context, at endpoint) (*manager, error) {
 	}
 	if err != nil {
 		conn.Close()
-		return nil, m.failed(err, callTimeout)
+		return nil, becauseOf(err, m.failed(err, callTimeout))
 	}
 	m.sender = sender
 	m.maxRequest = sender.MaxMessageSize()

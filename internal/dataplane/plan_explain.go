@@ -15,7 +15,7 @@ import (
 func (n *Node) Choose(x *routetable.Explanation) pick.Prediction {
 	table, _, property := x.Lookup()
 	v := n.observer.newView(table)
-	f := v.predict(supposedMessage{name: cmp.Or(x.Routed, x.Address), property: property})
+	f := v.predict(supposedMessage{name: cmp.Or(x.Routed, x.Address), property: property, echoes: x.Echoes})
 	for i, role := range v.roles.OfExplanation(x) {
 		m := &x.Matches[i]
 		m.Chosen = new(m.Used && f.taken[m.Route.ID] && role.Kind != pick.RoleDown)

@@ -54,7 +54,7 @@ type planner struct {
 // omissions says which routes a plan leaves out.
 type omissions struct {
 	skipsOptional bool     // see optional.go
-	echoes        []string // the keys of hops: see loop_echo.go
+	echoes        []string // the keys of hops, or their texts in a view: see loop_echo.go
 }
 
 // makePlan makes the plan for the address to or, failing that, for the link's target. It also returns

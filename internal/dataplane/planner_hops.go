@@ -28,6 +28,8 @@ func (b *planner) resolve(t *planTarget, m *routetable.Match, from *lookupContex
 	switch scheme := m.Hop.Scheme; {
 	case scheme == "null":
 		return atHop, b.resolveNull(t, &from.outer, picksOne)
+	case b.view != nil && isDialledHop(m.Hop) && slices.Contains(b.echoes, b.nameHost(t, m).Hop.Text):
+		return b.resolveEcho(t, m.Route), false
 	case b.view != nil && !m.Hop.IsName():
 		b.resolveInView(t, m)
 	case scheme == "link":

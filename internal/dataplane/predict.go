@@ -23,6 +23,7 @@ import (
 type supposedMessage struct {
 	name     string
 	property func(string) (string, bool) // nil if it has no properties
+	echoes   []string                    // the texts of the hops that have routed it already: see loop_echo.go
 
 	// group, if not nil, is the result of the first lookup. It serves for a route whose wildcard or
 	// predicate does not tell which message would take it.
@@ -46,7 +47,7 @@ type forecast struct {
 // predict is the only function that says what becomes of a message without sending it.
 func (v *routeView) predict(m supposedMessage) *forecast {
 	n := v.observer.node
-	l, p := v.planFor(m, omissions{skipsOptional: m.isAny})
+	l, p := v.planFor(m, omissions{skipsOptional: m.isAny, echoes: m.echoes})
 	f := &forecast{plan: p, taken: map[uint64]bool{}}
 	f.noteLookup(&p.lookup)
 	copied := map[Outlet]int{}
@@ -210,7 +211,7 @@ func (v *routeView) addWaitForWorkers(f *forecast, m supposedMessage) {
 	at := time.Now()
 	name, left := n.awaitedWorkers(f.plan, nil, n.options.RouteWait, at)
 	if left > 0 && f.plan.hasOptional {
-		_, required := v.planFor(m, omissions{skipsOptional: true})
+		_, required := v.planFor(m, omissions{skipsOptional: true, echoes: m.echoes})
 		name, left = n.awaitedWorkers(required, nil, n.options.RouteWait, at)
 	}
 	if left <= 0 {

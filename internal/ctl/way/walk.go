@@ -35,7 +35,9 @@ type Step[R comparable] struct {
 	Previous *Step[R] // nil at the first router
 	own      string   // the message's own address
 	taken    routetable.Exit
-	isPulled bool // a source brings the copy, even if its router has had the message
+	isPulled bool      // a source brings the copy, even if its router has had the message
+	before   routerSet // the routers on the way to this step
+	after    routerSet // its own router, and those that its branches come to
 }
 
 // Kind says how a branch goes on.
@@ -61,10 +63,14 @@ type Branch[R comparable] struct {
 // MaxSteps bounds a walk. Only routers that both rename and fan out in a circle come near it.
 const MaxSteps = 1000
 
-// Walk returns the way of a message that enters at a router. Each router is followed once for each
-// name, so ways that part and meet again cost no more than one.
+// exactSteps is the number of steps after which a step is repeated, even if its echoes may differ. The
+// ways through a mesh of routers are too many to list.
+const exactSteps = 100
+
+// Walk returns the way of a message that enters at a router. Where two ways meet, and go on alike, they
+// share their steps.
 func Walk[R comparable](network Network[R], router R, name string) *Step[R] {
-	w := walker[R]{network: network, steps: map[stepKey[R]]*Step[R]{}}
+	w := walker[R]{network: network, steps: map[stepKey[R]]*Step[R]{}, sets: map[R]routerSet{}}
 	first := &Step[R]{Router: router, Arrives: name, Name: name, own: name}
 	w.visit(first)
 	return first
@@ -73,18 +79,32 @@ func Walk[R comparable](network Network[R], router R, name string) *Step[R] {
 type walker[R comparable] struct {
 	network Network[R]
 	steps   map[stepKey[R]]*Step[R]
+	count   int
+	sets    map[R]routerSet
+}
+
+// routerSet has a bit for each router of a walk. Beyond 64 routers, some share one.
+type routerSet uint64
+
+func (w *walker[R]) setOf(router R) routerSet {
+	if w.sets[router] == 0 {
+		w.sets[router] = 1 << (len(w.sets) % 64)
+	}
+	return w.sets[router]
 }
 
 type stepKey[R comparable] struct {
-	router       R
-	arrives, own string
-	isPulled     bool
+	router             R
+	arrives, name, own string
+	isPulled           bool
 }
 
-func (s *Step[R]) key() stepKey[R] { return stepKey[R]{s.Router, s.Arrives, s.own, s.isPulled} }
+func (s *Step[R]) key() stepKey[R] { return stepKey[R]{s.Router, s.Arrives, s.Name, s.own, s.isPulled} }
 
 func (w *walker[R]) visit(s *Step[R]) {
 	w.steps[s.key()] = s
+	w.count++
+	s.after = w.setOf(s.Router)
 	exits := w.network.Ask(s.Router, s.Name).Exits
 	s.Branches = make([]Branch[R], len(exits))
 	for i, exit := range exits {
@@ -111,38 +131,41 @@ func (w *walker[R]) take(from *Step[R], exit routetable.Exit) (Kind, *Step[R]) {
 		next.own = pulledAs
 		next.isPulled = true
 	}
+	next.before = from.before | w.setOf(from.Router)
+	from.after |= w.setOf(router)
 	passes := from.countPasses(router)
-	next.Name = w.decidingName(&next, passes > 0)
-	if earlier := from.findPass(router, next.Name); earlier != nil && !next.isPulled {
+	w.chooseName(&next, passes > 0)
+	if earlier := from.findPass(router, next.Name); earlier != nil && (!next.isPulled || earlier.isPulled) {
 		return Echo, earlier
 	}
 	switch other := w.steps[next.key()]; {
 	case passes >= loopmark.MaxPasses:
 		return Endless, nil
-	case other != nil:
+	case other != nil && (other.after&(other.before|next.before) == 0 || w.count >= exactSteps): // Neither way has echoes.
+		from.after |= other.after
 		return Repeated, other
-	case len(w.steps) >= MaxSteps:
+	case w.count >= MaxSteps:
 		return Cut, nil
 	}
 	s := new(next)
 	w.visit(s)
+	from.after |= s.after
 	return Onward, s
 }
 
-// decidingName chooses between the target of a copy's link and the message's own address, as a router
+// chooseName chooses between the target of a copy's link and the message's own address, as a router
 // does on a link from another router.
-func (w *walker[R]) decidingName(s *Step[R], hasReturned bool) string {
+func (w *walker[R]) chooseName(s *Step[R], hasReturned bool) {
+	s.Name = s.Arrives
 	if s.Arrives == s.own {
-		return s.own
+		return
 	}
-	target := w.network.Ask(s.Router, s.Arrives)
-	if target.Decides || (hasReturned && (target.hasRoute() || s.Previous.findPass(s.Router, s.own) != nil)) {
-		return s.Arrives
+	switch target := w.network.Ask(s.Router, s.Arrives); {
+	case hasReturned && (target.hasRoute() || s.Previous.findPass(s.Router, s.own) != nil):
+		s.own = s.Arrives // The own address has led away from here, so later routers forget it too.
+	case !target.Decides && w.network.Ask(s.Router, s.own).hasRoute():
+		s.Name = s.own
 	}
-	if w.network.Ask(s.Router, s.own).hasRoute() {
-		return s.own
-	}
-	return s.Arrives
 }
 
 func (a Answer) hasRoute() bool {
