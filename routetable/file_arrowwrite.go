@@ -68,7 +68,7 @@ func needsQuotes(s string) bool {
 
 // WriteRows writes the parts of f that a load uses, in the arrow form. It writes the match mode, if
 // f has one, and then one route on each line. A learned route has a "# from" comment. Other
-// comments and expectations are omitted, so a line number identifies a route (see [File.RowAt]).
+// comments and expectations are omitted.
 //
 // It serves the router itself.
 func (f *File) WriteRows(w io.Writer) error {
@@ -86,24 +86,6 @@ func (f *File) WriteRows(w io.Writer) error {
 		b.WriteByte('\n')
 	}
 	return b.Flush()
-}
-
-// RowAt maps a line of the output of [File.WriteRows] to the line and column of that route in f's
-// original text. All numbers count from 1. ok is false if the line holds no route or the position
-// is unknown.
-//
-// It serves the router itself.
-func (f *File) RowAt(line int) (at, column int, ok bool) {
-	i := line - 1
-	if f.HasMatch {
-		i--
-	}
-	if i < 0 || i >= f.Len() {
-		return 0, 0, false
-	}
-	var r Route
-	f.at(i, &r)
-	return r.line, r.column, r.line != 0
 }
 
 // WriteArrow writes the arrow form.

@@ -233,8 +233,8 @@ func TestFilesRoundTrip(t *testing.T) {
 	})
 }
 
-// The line of what WriteRows writes leads back to the route of the file, whatever else is in the file.
-func TestRouteAt(t *testing.T) {
+// WriteRows writes the routes of a file, whatever else is in it.
+func TestWriteRows(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		f := drawFile(t)
 		var text strings.Builder
@@ -258,15 +258,6 @@ func TestRouteAt(t *testing.T) {
 			t.Fatalf("%v in\n%s", err, routes.String())
 		}
 		sameFile(t, sent, &File{Match: f.Match, Routes: f.Routes}, routes.String())
-		for i, r := range sent.Routes {
-			want := f.Routes[i]
-			if line, column, ok := f.RowAt(r.line); !ok || line != want.line || column != want.column {
-				t.Fatalf("row %d at line %d, column %d (%v), want %d, %d in\n%s", i, line, column, ok, want.line, want.column, text.String())
-			}
-		}
-		if _, _, ok := f.RowAt(len(f.Routes) + 2); ok {
-			t.Fatal("a row behind the last")
-		}
 	})
 }
 

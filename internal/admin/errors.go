@@ -31,6 +31,8 @@ type Error struct {
 	Status int
 	Text   string
 	Err    error // the cause, for errors.As; may be nil
+
+	fields map[string]any // the body of the reply; may be nil
 }
 
 func (e *Error) Error() string { return e.Text }

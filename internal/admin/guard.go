@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/move/guard"
@@ -41,7 +42,10 @@ func (c *Core) checkMoves(cmd Command, s *routetable.Snapshot, ops []routetable.
 		return err
 	}
 	if err := g.Check(after, c.homeNames()); err != nil {
-		return &Error{Status: StatusConflict, Text: err.Error(), Err: err}
+		if refusal, ok := errors.AsType[*guard.Refusal](err); ok {
+			return refuseUndoneMove(refusal, err)
+		}
+		return err
 	}
 	return nil
 }
@@ -68,4 +72,10 @@ func (c *Core) rehearse(cmd Command, s *routetable.Snapshot, ops []routetable.Op
 func (c *Core) guardProposal(p *Proposal) {
 	p.Err = c.Sync()
 	p.ReadsTable = p.ReadsTable || guard.Of(c.table.Snapshot()) != nil
+}
+
+func refuseUndoneMove(x *guard.Refusal, cause error) error {
+	return &Error{Status: StatusConflict, Text: x.Error(), Err: cause, fields: map[string]any{
+		"undoesMove": true, "reason": validText(x.Reason), "advice": validText(x.Advice), "commands": listOf(x.Commands),
+	}}
 }

@@ -94,6 +94,9 @@ func replyWith(q request, a answer, err error) Reply {
 // a refused change still reports the revision.
 func answerError(err error, a answer) answer {
 	a.body = nil
+	if refusal, ok := errors.AsType[*Error](err); ok && refusal.fields != nil {
+		a.body = refusal.fields
+	}
 	a.status, a.text = statusOf(err)
 	if number, reason := RefusedOp(err); number > 0 && a.status != StatusInternal {
 		properties := map[string]any{"op": uint64(number), "opError": validText(reason)}

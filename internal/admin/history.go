@@ -59,7 +59,7 @@ func (c *Core) handleHistory(caller Caller, a args) (answer, error) {
 	list := []any{}
 	room := maxPageBytes
 	for _, r := range c.shared.History(before, int(limit)) {
-		room -= 200 + len(r.User) + len(r.From) + len(r.Command)
+		room -= 200 + len(r.User) + len(r.From) + 3*len(r.Command)
 		if room < 0 && len(list) > 0 {
 			answered = answered.with("next", list[len(list)-1].(map[string]any)["revision"])
 			break
@@ -78,6 +78,12 @@ func revisionMap(r routetable.Revision) map[string]any {
 	one := map[string]any{
 		"revision": r.Revision, "at": wire.Timestamp(r.At.UnixMilli()), "user": r.User, "from": r.From, "command": r.Command,
 		"added": uint64(r.Added), "removed": uint64(r.Removed), "updated": uint64(r.Updated),
+	}
+	purpose := r.Purpose()
+	one["kind"] = string(purpose.Kind)
+	if purpose.Move != "" {
+		one["move"] = purpose.Move
+		one["subject"] = purpose.Subject
 	}
 	if r.Objects > 0 {
 		one["objects"] = uint64(r.Objects)

@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/fingerpost/fingerpost/routetable"
@@ -118,7 +117,4 @@ func (c *Core) recentSummaries(below uint64) map[uint64][]summary {
 	return all
 }
 
-func isStepOfMove(r routetable.Revision) bool {
-	verb, _, _ := strings.Cut(r.Command, " ")
-	return verb == "move" || verb == "retire"
-}
+func isStepOfMove(r routetable.Revision) bool { return r.Purpose().Move != "" }

@@ -273,7 +273,7 @@ func (c *Core) handleLoadCommit(caller Caller, a args) (answer, error) {
 		return answer{}, refuse(StatusBadRequest, "LOAD-COMMIT: the load was begun for a DIFF")
 	}
 	defer x.limitGarbage(c.table.Snapshot())()
-	f, err := x.parse("load")
+	f, err := x.parse("") // The client knows the file's name.
 	if err != nil {
 		return answer{}, err
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/move/guard"
@@ -53,8 +52,8 @@ func (c *Core) handleUndo(caller Caller, a args) (answer, error) {
 		cmd.ifRevision = &ifRevision
 	}
 	done, err := c.change(caller, cmd, dryRun, fileWarnings{})
-	if _, undoesMove := errors.AsType[*guard.Refusal](err); undoesMove {
-		return answer{}, refuse(StatusConflict, "%s", AsError(err).Text) // Without its cause, since no force overrides it.
+	if refusal, undoesMove := errors.AsType[*guard.Refusal](err); undoesMove {
+		return answer{}, refuseUndoneMove(refusal, nil) // Without its cause, since no force overrides it.
 	} else if err != nil {
 		return answer{}, err
 	}
@@ -93,10 +92,9 @@ func (c *Core) findUndo(pattern string) (undo, error) {
 			break
 		}
 		// The guard knows a move by its notes, and a move back to the home leaves none.
-		verb, _, _ := strings.Cut(last.Command, " ")
 		if isStepOfMove(last) {
 			return undo{}, refuse(StatusConflict, "revision %d is a step of routectl %s, and only a move undoes a move, "+
-				"since the messages must follow: to go back, use routectl %[2]s again", last.Revision, verb)
+				"since the messages must follow: to go back, use routectl %[2]s again", last.Revision, last.Purpose().Kind)
 		}
 		past, err := c.shared.Rehearse(Rollback{To: last.Revision - 1}.plan)
 		if err != nil {

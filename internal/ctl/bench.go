@@ -8,13 +8,13 @@ import (
 	"net/url"
 	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/ctl/load"
+	"github.com/fingerpost/fingerpost/internal/net/socket"
 )
 
 // benchOptions are the flags of bench.
@@ -183,7 +183,7 @@ func (r *run) benchFailed(err error) error {
 	if bad, ok := errors.AsType[*load.OptionError](err); ok {
 		return usage("bench: %v", bad)
 	}
-	if _, ok := err.(*net.OpError); ok || strings.Contains(err.Error(), "connection refused") {
+	if _, ok := err.(*net.OpError); ok || errors.Is(err, socket.ErrRefused) {
 		at, e := parseEndpoint(r.url, r.tls)
 		if e != nil {
 			return e

@@ -60,7 +60,7 @@ func (o *canaryFlags) complete(argv []string) error {
 	o.Name = argv[0]
 	o.Address = argv[1]
 	if err := (edit{operation: "ADD", arguments: rowArguments(argv, nil)}).check(); err != nil {
-		return usage("canary: %s", strings.TrimPrefix(err.Error(), "add: "))
+		return usage("canary: %v", errors.Unwrap(err))
 	}
 	previous := 0.0
 	for word := range strings.SplitSeq(o.steps, ",") {

@@ -9,6 +9,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
+	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
 func componentCommand(r *run) *cobra.Command {
@@ -98,7 +99,7 @@ func (x *objectResult) draw(p *printer) {
 
 // withoutBroker rewords the error of a router whose component broker is off.
 func withoutBroker(err error) error {
-	if f, ok := err.(*fault); ok && strings.Contains(f.text, "EDIT-OBJECTS: n") {
+	if hasStatus(err, admin.StatusNotImplemented) {
 		return failure("the component broker is not enabled: set components.file in the router's configuration")
 	}
 	return err

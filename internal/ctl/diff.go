@@ -88,12 +88,18 @@ func (r *run) diff(ctx context.Context, argv []string) error {
 		return usage("diff: give one file, or one or two revisions")
 	}
 	var f *routetable.File
+	var text []byte
 	if len(revisions) == 0 {
 		err := r.checkLoadSize("diff", argv[0])
 		if err != nil {
 			return err
 		}
-		if f, err = r.readTable(argv[0]); err != nil {
+		in, size, err := r.openInput(argv[0])
+		if err != nil {
+			return err
+		}
+		defer in.Close()
+		if f, text, err = r.scanForRouter(argv[0], in, size); err != nil {
 			if _, ok := errors.AsType[*routetable.FileError](err); ok {
 				return usage("%v", err)
 			}
@@ -111,7 +117,7 @@ func (r *run) diff(ctx context.Context, argv []string) error {
 		if err := keepMatchMode(ctx, ed, f); err != nil {
 			return err
 		}
-		x, err = ed.diffFile(ctx, argv[0], f)
+		x, err = ed.diffFile(ctx, argv[0], f, text)
 	} else {
 		x, err = ed.diff(ctx, revisions)
 	}
@@ -172,15 +178,15 @@ func (t *remote) diff(ctx context.Context, revisions []uint64) (difference, erro
 	return t.readDiff(ctx, arguments)
 }
 
-func (t *remote) diffFile(ctx context.Context, name string, f *routetable.File) (difference, error) {
-	session, err := t.upload(ctx, f, loadOptions{mode: "diff", source: name})
+func (t *remote) diffFile(ctx context.Context, name string, f *routetable.File, text []byte) (difference, error) {
+	session, err := t.upload(ctx, f, loadOptions{mode: "diff", source: name, text: text})
 	if err != nil {
 		return difference{}, err
 	}
 	x, err := t.readDiff(ctx, map[string]any{"session": session})
 	if err != nil {
 		t.abort(ctx, session)
-		return x, ofFile("diff", inFile(err, f), inputName(name))
+		return x, ofFile("diff", err, inputName(name))
 	}
 	return x, nil
 }
@@ -257,7 +263,7 @@ func (t *local) diff(context.Context, []uint64) (difference, error) {
 	return difference{}, usage("diff: a file has no revisions: use --url")
 }
 
-func (t *local) diffFile(_ context.Context, name string, f *routetable.File) (difference, error) {
+func (t *local) diffFile(_ context.Context, name string, f *routetable.File, _ []byte) (difference, error) {
 	s := t.table.Snapshot()
 	empty := routetable.New().Snapshot()
 	// Treat the file's marked lines as learned routes.

@@ -260,7 +260,7 @@ func (e edit) check() error {
 }
 
 func (e edit) wrong(err error) error {
-	return usage("%s: %v", verbOf(e.operation), err)
+	return becauseOf(err, usage("%s: %v", verbOf(e.operation), err))
 }
 
 // edit applies one edit and prints what it did.

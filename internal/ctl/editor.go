@@ -26,7 +26,7 @@ type editor interface {
 
 	// diff compares a revision with another, or with the table now; diffFile compares the table with a file.
 	diff(ctx context.Context, revisions []uint64) (difference, error)
-	diffFile(ctx context.Context, name string, f *routetable.File) (difference, error)
+	diffFile(ctx context.Context, name string, f *routetable.File, text []byte) (difference, error)
 
 	// lint returns the likely mistakes in the table.
 	lint(ctx context.Context) (findings, error)
@@ -58,6 +58,7 @@ type applyOptions struct {
 
 // loadOptions say how a load is done.
 type loadOptions struct {
+	text       []byte // the content of the file, if a router is to get it
 	merge      bool
 	strict     bool // refuse a file whose expect tests fail
 	force      bool // the load may undo a move

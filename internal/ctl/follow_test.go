@@ -362,4 +362,3 @@ func TestTheWalkIsTheWayOfARealMessage(t *testing.T) {
 		})
 	}
 }
-

@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,14 +17,13 @@ const forceUsage = "go on even if that undoes a move or a retirement; messages m
 // it is.
 func explainUndoneMove(c *cobra.Command, err error) error {
 	refusal, ok := errors.AsType[*statusError](err)
-	if !ok || !strings.HasPrefix(refusal.text, guard.Headline) {
+	if !ok || refusal.body["undoesMove"] != true {
 		return err
 	}
 	flags := repeatedFlags(c, func(name string) bool { return c.InheritedFlags().Lookup(name) != nil })
-	headline, rest, _ := strings.Cut(refusal.text, "\n")
-	f := &fault{status: exitNo, text: c.Name() + ": " + headline, err: err}
-	for line := range strings.SplitSeq(rest, "\n") {
-		if strings.HasPrefix(line, "  routectl ") && !strings.Contains(line, " --> ") {
+	f := &fault{status: exitNo, text: c.Name() + ": " + stringOf(refusal.body, "reason"), err: err}
+	for line := range strings.SplitSeq(stringOf(refusal.body, "advice"), "\n") {
+		if slices.Contains(plainList(refusal.body["commands"]), any(strings.TrimSpace(line))) {
 			line += strings.TrimPrefix(guard.Command(flags...), "routectl")
 		}
 		f.details = append(f.details, cell(line))

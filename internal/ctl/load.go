@@ -1,9 +1,11 @@
 package ctl
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -60,7 +62,8 @@ func (r *run) load(ctx context.Context, name string, o loadOptions) error {
 			}
 		}
 	}
-	f, err := r.scanInput(name, in, size)
+	f, text, err := r.scanForRouter(name, in, size)
+	o.text = text
 	if _, ok := errors.AsType[*routetable.FileError](err); ok {
 		return failure("load: %v", err)
 	}
@@ -84,6 +87,17 @@ func (r *run) load(ctx context.Context, name string, o loadOptions) error {
 		return ofFile("load", err, inputName(name))
 	}
 	return r.printResult(x)
+}
+
+// scanForRouter is scanInput, and also returns the text if a router is to get it.
+func (r *run) scanForRouter(name string, in io.Reader, size int64) (*routetable.File, []byte, error) {
+	var text bytes.Buffer
+	if r.file == "" {
+		text.Grow(int(size))
+		in = io.TeeReader(in, &text)
+	}
+	f, err := r.scanInput(name, in, size)
+	return f, text.Bytes(), err
 }
 
 // keepMatchMode gives a listing the table's match mode, which list does not print.

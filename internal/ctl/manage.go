@@ -13,6 +13,7 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/fingerpost/fingerpost/internal/base/version"
+	"github.com/fingerpost/fingerpost/internal/linkroute"
 )
 
 // caller makes AMQP Management calls. Tests use a fake implementation.
@@ -54,13 +55,10 @@ const managementNode = "$management"
 // properties, and without this one.
 const nodeIDProperty = "fingerpost-node-id"
 
-// homeWithoutRoute is in the refusal of a listener whose home has no link route.
-const homeWithoutRoute = "the home of this listener"
-
 func openManager(ctx context.Context, at endpoint) (*manager, error) {
 	at.manages = true
 	conn, session, err := at.dial(ctx)
-	if err != nil && strings.Contains(err.Error(), homeWithoutRoute) {
+	if refusal, ok := errors.AsType[*amqp.Error](err); ok && refusal.Info[linkroute.HomeKey] != nil {
 		return nil, failure("%s: this listener has a home, so give --url of one without, and add the home's link route there", at.addr)
 	}
 	if err != nil {
@@ -275,7 +273,8 @@ func readReply(msg *amqp.Message) (reply, error) {
 	r := reply{status: int(status), properties: msg.ApplicationProperties, body: received(msg.Value)}
 	if status >= 300 {
 		text, _ := msg.ApplicationProperties["statusDescription"].(string)
-		return r, &statusError{status: int(status), text: text, properties: r.properties}
+		body, _ := r.body.(map[string]any)
+		return r, &statusError{status: int(status), text: text, properties: r.properties, body: body}
 	}
 	return r, nil
 }
@@ -285,6 +284,7 @@ type statusError struct {
 	status     int
 	text       string
 	properties map[string]any
+	body       map[string]any // the fields of the refusal, or nil
 }
 
 func (e *statusError) Error() string {

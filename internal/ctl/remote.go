@@ -9,9 +9,7 @@ import (
 	"maps"
 	"net"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -129,13 +127,10 @@ func (t *remote) load(ctx context.Context, f *routetable.File, o loadOptions) (r
 	o.tell("the router checks and loads %s", plural(f.Len(), "route"))
 	x, err := t.commit(ctx, session, o)
 	if err != nil {
-		return result{}, inFile(err, f)
-	}
-	for i, text := range x.Warnings {
-		x.Warnings[i] = lineOfFile(text, f)
+		return result{}, err
 	}
 	told := x.Warnings
-	// The router got rewritten routes, so it cannot give all of these warnings.
+	// The router may have got rewritten routes, and then cannot give all of these warnings.
 	for _, w := range f.Notices() {
 		if text := w.String(); !slices.Contains(told, text) {
 			x.Warnings = append(x.Warnings, text)
@@ -184,54 +179,6 @@ func (t *remote) matchMode(ctx context.Context) (routetable.MatchMode, error) {
 	return routetable.ParseMatchMode(stringOf(a.body, "match"))
 }
 
-// sentLine matches the position with which the router begins a message about the text of a load.
-var sentLine = regexp.MustCompile(`^line (\d+)(, column \d+)?: `)
-
-// lineOfFile replaces a line number of the uploaded text with the corresponding line of the user's
-// file.
-func lineOfFile(text string, f *routetable.File) string {
-	if sentExpect.MatchString(text) {
-		return sentExpect.ReplaceAllStringFunc(text, func(found string) string { return lineOfExpect(found, f) })
-	}
-	m := sentLine.FindStringSubmatch(text)
-	if m == nil {
-		return text
-	}
-	sent, _ := strconv.Atoi(m[1])
-	line, column, ok := f.RowAt(sent)
-	switch {
-	case !ok:
-		return text
-	case m[2] == "":
-		return fmt.Sprintf("line %d: %s", line, text[len(m[0]):])
-	}
-	return fmt.Sprintf("line %d, column %d: %s", line, column, text[len(m[0]):])
-}
-
-// sentExpect matches the start of the router's message about a failed expect test.
-var sentExpect = regexp.MustCompile(`line (\d+)(: expect test failed)`)
-
-// lineOfExpect is lineOfFile for a match of sentExpect. The tests were sent after the routes.
-func lineOfExpect(found string, f *routetable.File) string {
-	m := sentExpect.FindStringSubmatch(found)
-	sent, _ := strconv.Atoi(m[1])
-	i := sent - 1 - f.Len()
-	if f.HasMatch {
-		i--
-	}
-	if i < 0 || i >= len(f.Expect) {
-		return found
-	}
-	return fmt.Sprintf("line %d%s", f.Expect[i].Line, m[2])
-}
-
-func inFile(err error, f *routetable.File) error {
-	if x, ok := errors.AsType[*fault](err); ok {
-		x.text = lineOfFile(x.text, f)
-	}
-	return err
-}
-
 func (o loadOptions) tell(format string, args ...any) {
 	if o.progress != nil {
 		o.progress(fmt.Sprintf(format, args...))
@@ -241,8 +188,13 @@ func (o loadOptions) tell(format string, args ...any) {
 // upload sends the routes of f to the router as an uncommitted load, and returns its session. After
 // an error or an interrupt the session has ended.
 func (t *remote) upload(ctx context.Context, f *routetable.File, o loadOptions) (session string, err error) {
-	if session, _, err = t.begin(ctx, o); err != nil {
+	session, maxFile, err := t.begin(ctx, o)
+	if err != nil {
 		return "", err
+	}
+	// With the file's own text, the router names the file's lines. A listing lacks the match mode for a diff.
+	if size := int64(len(o.text)); size > 0 && size <= maxFile && (!f.Listing() || o.mode != "diff") {
+		return session, t.sendFile(ctx, session, bytes.NewReader(o.text), size, o)
 	}
 	write := func(w io.Writer) error {
 		if f.Len() == 0 && !f.Empty() { // Only YAML can say that a table is meant to have no route.

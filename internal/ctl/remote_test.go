@@ -312,7 +312,7 @@ func TestDiffComesInPages(t *testing.T) {
 	for i := range 10_500 {
 		f.Routes = append(f.Routes, routetable.NewRoute(fmt.Sprintf("N%05d", i), "amqp://h"))
 	}
-	x, err := (&remote{caller: d}).diffFile(context.Background(), "many", f)
+	x, err := (&remote{caller: d}).diffFile(context.Background(), "many", f, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

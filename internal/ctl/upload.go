@@ -7,7 +7,6 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"strings"
 )
 
 // errNeedsRows means that a router cannot accept a file as it is. routectl then parses the file,
@@ -26,6 +25,18 @@ func (t *remote) loadText(ctx context.Context, in io.Reader, size int64, o loadO
 		return result{}, errNeedsRows
 	}
 	name := inputName(o.source)
+	err = t.sendFile(ctx, session, in, size, o)
+	if err != nil {
+		return result{}, err
+	}
+	o.tell("the router checks and loads %s", name)
+	x, err := t.commit(ctx, session, o)
+	return x, ofFile("load", err, name)
+}
+
+// sendFile sends the text of a file as it is.
+func (t *remote) sendFile(ctx context.Context, session string, in io.Reader, size int64, o loadOptions) error {
+	name := inputName(o.source)
 	sent := int64(0)
 	write := func(w io.Writer) error {
 		_, err := io.Copy(w, in)
@@ -34,7 +45,7 @@ func (t *remote) loadText(ctx context.Context, in io.Reader, size int64, o loadO
 		}
 		return err
 	}
-	err = t.send(ctx, session, write, func(chunk []byte) {
+	return t.send(ctx, session, write, func(chunk []byte) {
 		sent += int64(len(chunk))
 		if sent <= size && o.source != "-" {
 			o.tell("sent %d%% of %s", sent*100/size, name)
@@ -42,15 +53,6 @@ func (t *remote) loadText(ctx context.Context, in io.Reader, size int64, o loadO
 			o.tell("sent %d MiB", sent>>20)
 		}
 	})
-	if err != nil {
-		return result{}, err
-	}
-	o.tell("the router checks and loads %s", name)
-	x, err := t.commit(ctx, session, o)
-	if f, ok := errors.AsType[*fault](err); ok {
-		f.text = strings.TrimPrefix(f.text, "load: ") // The router calls every file "load".
-	}
-	return x, ofFile("load", err, name)
 }
 
 // begin begins a load. maxFile is the size of the largest file that the router accepts unparsed. It

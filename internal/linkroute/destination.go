@@ -272,6 +272,7 @@ func (c *Client) homeIn(v *view, choose func(choice) []destination) home {
 	if len(lead.Group.Matches) == 0 {
 		h.problem = newError(wire.CondNotFound,
 			"the home of this listener, %q, has no link route: add one with routectl add NAME amqp://BROKER --mode link", h.name)
+		h.problem.Info = wire.Map{{Key: wire.Symbol(HomeKey), Value: h.name}}
 		return h
 	}
 	ch, problem := c.choiceOf(&lead, nil)

@@ -13,6 +13,10 @@ import (
 // messages.
 const condLoop = wire.Symbol("fingerpost:loop")
 
+// HomeKey is in the info of the error with which a listener refuses a client, because its home has no link
+// route. Its value is the home's name.
+const HomeKey = "fingerpost-home"
+
 func newError(condition wire.Symbol, format string, a ...any) *wire.Error {
 	return &wire.Error{Condition: condition, Description: fmt.Sprintf(format, a...)}
 }

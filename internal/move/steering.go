@@ -106,7 +106,7 @@ func (m pastMove) selects(a *Address) bool {
 func readPastMoves(history []routetable.Revision) (all []pastMove) {
 	isRead := map[string]bool{}
 	for _, r := range history {
-		if !strings.HasPrefix(r.Command, "move ") || isRead[r.Command] || !shellword.IsJoined(r.Command) {
+		if r.Purpose().Kind != routetable.RevisionMove || isRead[r.Command] || !shellword.IsJoined(r.Command) {
 			continue
 		}
 		isRead[r.Command] = true

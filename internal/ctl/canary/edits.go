@@ -32,9 +32,9 @@ func (r *Run) commandFor(share float64) string {
 	command := shellword.Join("canary", r.Name, routetable.MaskUserinfo(r.Address)) + " # " + percent(share)
 	switch share {
 	case 0:
-		return command + ", " + admin.CanaryTakenBack
+		return command + ", " + routetable.CanaryTakenBack
 	case 100:
-		return command + ", " + admin.CanaryPromoted
+		return command + ", " + routetable.CanaryPromoted
 	}
 	return command
 }

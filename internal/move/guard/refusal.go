@@ -12,15 +12,14 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Headline begins the text of a Refusal.
-const Headline = "only a move undoes a move"
-
 // Refusal is the error of a change that undoes a move. Its first line names the addresses. In the
 // others, table lines and commands are indented by two spaces. It has no password, since it ends up
 // in logs and in the status.
 type Refusal struct {
 	Reason string // the first line
 	Advice string // the others
+
+	Commands []string // the lines of Advice that are commands, without their indent
 }
 
 func (r *Refusal) Error() string { return r.Reason + "\n" + r.Advice }
@@ -48,18 +47,20 @@ func (g *Guard) refuse(found []finding, after *routetable.Snapshot) *Refusal {
 	if more := len(names) - maxNamed; more > 0 {
 		names = append(names[:maxNamed], fmt.Sprintf("and %d more", more+untold))
 	}
-	reason := fmt.Sprintf("%s, so nothing was changed: this would undo the move of %s", Headline, strings.Join(names, ", "))
+	reason := fmt.Sprintf("only a move undoes a move, so nothing was changed: this would undo the move of %s", strings.Join(names, ", "))
 	text := strings.Join(distinct(reasons), "")
 	if untold > 0 {
 		text += fmt.Sprintf("%d more are not shown: routectl store writes all their lines.\n", untold)
 	}
 	text += section("To keep the move, the file needs these lines, in place of its own for their patterns:", lines)
-	text += section("To go back:", g.commandsToGoBack(found))
+	back := g.commandsToGoBack(found)
+	commands := strings.FieldsFunc(strings.Join(slices.Concat(back, deletions), ""), func(r rune) bool { return r == '\n' })
+	text += section("To go back:", back)
 	text += section("To delete a carrier whose old queue is empty:", deletions)
 	if strings.Contains(text, "***@") {
 		text += "Write the login in place of ***.\n"
 	}
-	return &Refusal{reason, strings.TrimSuffix(text, "\n")}
+	return &Refusal{reason, strings.TrimSuffix(text, "\n"), commands}
 }
 
 func section(title string, lines []string) string {

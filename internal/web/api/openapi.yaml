@@ -608,6 +608,9 @@ components:
         user: *text
         from: *text
         command: *text
+        kind: {type: string, enum: [edit, canary, clear, load, move, retire, rollback, undo]}
+        move: {type: string, description: "The command that all steps of a move or a retirement share."}
+        subject: {type: string, description: "That command without its destination."}
         added: *count
         removed: *count
         updated: *count

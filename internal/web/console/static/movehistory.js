@@ -5,9 +5,6 @@ import { count, visible } from "./format.js";
 import { PAGE_SIZE } from "./hooks.js";
 import { failure, html } from "./ui.js";
 
-/** Returns a revision's command without the suffix that the edit of a carrier has. @param {Revision} entry */
-export const moveCommandOf = ({ command }) => command.replace(/^((?:move|retire) .*?): source (?:add|delete) .*$/s, "$1");
-
 /**
  * Returns one page of entries, newest first, and the oldest revision in them. The revisions of a move have the same command, and
  * form one entry even if other edits lie between them. A repeated command counts as a separate move if an edit in between may
@@ -21,17 +18,16 @@ export function groupMoves(revisions) {
   const moves = new Map();
   let oldest = 0;
   for (const entry of revisions) {
-    const command = moveCommandOf(entry);
-    const subject = command.match(/^((?:move|retire) .*) \S+$/)?.[1] ?? "";
+    const subject = entry.subject ?? "";
     const move = moves.get(subject);
-    if (move && moveCommandOf(move[0]) === command) {
+    if (move && move[0].move === entry.move) {
       move.push(entry);
     } else if (groups.length === PAGE_SIZE) {
       break;
     } else {
       groups.push([entry]);
       if (subject) moves.set(subject, groups[groups.length - 1]);
-      if (/^(rollback|load|clear)\b/.test(entry.command)) moves.clear();
+      if (["rollback", "load", "clear"].includes(entry.kind)) moves.clear();
     }
     oldest = entry.revision;
   }

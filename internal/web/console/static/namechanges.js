@@ -24,13 +24,11 @@ const proposeUndo = (pattern, revision, seen) => ({
 });
 
 /** Only routectl move can undo a move, since the messages have to follow. @param {NameRevision} change */
-const canUndo = ({ before, command }) => before && !/^(move|retire) /.test(command);
+const canUndo = ({ before, move }) => before && !move;
 
 /** Names the larger command that a change is a part of, if there is one. @param {Revision} change */
-export function causeOf({ command }) {
-  const verb = command.match(/^(canary|undo|rollback|load|move|retire)\b/)?.[1];
-  return verb && html`<span title=${command}>${chip(verb, "neutral")}</span>`;
-}
+export const causeOf = ({ command, kind }) =>
+  !["edit", "clear"].includes(kind) && html`<span title=${command}>${chip(kind, "neutral")}</span>`;
 
 /** @param {{ pattern: string, revision?: number, review?: (proposal: Proposal) => void }} props review is absent for a user who cannot edit */
 export function NameChanges({ pattern, revision, review }) {

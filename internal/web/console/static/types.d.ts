@@ -76,7 +76,7 @@ interface Proposal {
 }
 
 interface Revision {
-  revision: number; at: string; user: string; from: string; command: string;
+  revision: number; at: string; user: string; from: string; command: string; kind: string; move?: string; subject?: string;
   added: number; removed: number; updated: number; objects?: number; gone?: boolean; summaries?: Summary[];
 }
 

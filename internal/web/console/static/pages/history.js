@@ -4,7 +4,7 @@ import { diffView, Review, summariesView } from "../change.js";
 import { endedView, withEndedProblems } from "../endedproblems.js";
 import { ago, plural, visible } from "../format.js";
 import { PAGE_SIZE, useAction } from "../hooks.js";
-import { groupMoves, moveCommandOf, StepSummary } from "../movehistory.js";
+import { groupMoves, StepSummary } from "../movehistory.js";
 import { causeOf } from "../namechanges.js";
 import { useRights } from "../rights.js";
 import { Card, chip, code, Dialog, failure, Heading, html, rowButton, soft, table } from "../ui.js";
@@ -81,7 +81,7 @@ export function History(props) {
   const rows = groups.flatMap((steps) => {
     if (steps.length === 1) return steps;
     return [
-      { ...steps[0], command: moveCommandOf(steps[0]), steps },
+      { ...steps[0], command: steps[0].move ?? steps[0].command, steps },
       ...(opened.includes(firstOf(steps)) ? steps.map((step) => ({ ...step, isStep: true })) : []),
     ];
   });
