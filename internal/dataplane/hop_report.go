@@ -55,9 +55,18 @@ type HopState struct {
 	// include these messages.
 	Received uint64
 
+	router string    // the hop's name, if it is a router
+	waits  []hopWait // the names whose messages wait at that router, or behind it
+
 	finding      problem.Finding // the parts of Reason
 	isConnecting bool            // State is "away" only because a dial is under way
 }
+
+// hopWait is a later router's reason why the messages of a name wait.
+type hopWait struct{ name, reason string }
+
+// maxHopWaits bounds the names that are listed for one hop. The problems have all.
+const maxHopWaits = 10
 
 // FindingOf returns the parts of a hop's Reason.
 func FindingOf(h *HopState) problem.Finding { return h.finding }
@@ -117,6 +126,9 @@ func (p *peer) state() HopState {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	x.NodeID = p.nodeID
+	if r := p.router.Load(); r != nil {
+		x.router = r.name
+	}
 	x.setReason(problem.Finding{Error: p.failure.Reason})
 	x.Condition = string(p.failure.Condition)
 	switch {
@@ -154,6 +166,10 @@ func (p *peer) describeQueues(x *HopState, at int64) {
 			x.Links++
 		}
 		x.add(q.describeBacklog())
+		var link Link
+		if link.showLackAhead(q); link.Lack != "" {
+			x.waits = append(x.waits, hopWait{masked(link.Address), link.Lack})
+		}
 		switch {
 		case !q.refused.Load():
 			hasLink = hasLink || (q.link != nil && q.attachment.askedIn == nil)
@@ -188,12 +204,23 @@ func (hs *hopSet) entities() (list []admin.Entity) {
 			"links": uint64(h.Links), "waiting": uint64(max(h.Waiting, 0)), "copies": h.Copies, "condition": h.Condition,
 			"blocked": h.Blocked, "passedLinks": uint64(max(h.PassedLinks, 0)), "passedConnections": uint64(max(h.PassedConnections, 0)),
 			"received": h.Received, "health": string(HealthOf(&h)),
+			"router": h.router, "waits": waitEntities(h.waits),
 			"addresses": addressEntities(addresses[h.Hop]), "assumedQueues": append([]any{}, assumed[h.Hop]...),
 		}
 		for _, name := range admin.TrafficAttributes() {
 			e[name] = h.Attribute(name)
 		}
 		list = append(list, e)
+	}
+	return list
+}
+
+func waitEntities(waits []hopWait) []any {
+	slices.SortFunc(waits, func(a, b hopWait) int { return cmp.Or(cmp.Compare(a.name, b.name), cmp.Compare(a.reason, b.reason)) })
+	waits = slices.CompactFunc(waits, func(a, b hopWait) bool { return a.name == b.name })
+	list := []any{}
+	for _, w := range waits[:min(len(waits), maxHopWaits)] {
+		list = append(list, map[string]any{"name": w.name, "reason": w.reason})
 	}
 	return list
 }

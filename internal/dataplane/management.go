@@ -215,7 +215,7 @@ func (n *Node) registerEntities() {
 		"state", "hop", "remote", "movingTo", "reason", "virtualHost", "standby", "origin"))
 	n.core.Register(admin.Listing("hop", n.hops.entities, append([]string{
 		"state", "health", "reason", "nodeId", "links", "waiting", "copies", "condition", "blocked", "passedLinks", "passedConnections", "received", "addresses",
-		"assumedQueues",
+		"assumedQueues", "router", "waits",
 	}, admin.TrafficAttributes()...)...))
 }
 

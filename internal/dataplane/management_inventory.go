@@ -220,11 +220,7 @@ func (c *conn) appendLinks(links []Link) []Link {
 			x.Address = own.target
 			x.InFlight = own.Busy()
 			x.Messages = own.sent
-			if own.is(health.HandedBack) {
-				x.showLack(c.node, &own.offers.lack, own.offers.reason)
-			} else if own.outage != nil && x.InFlight > 0 {
-				x.showLack(c.node, &own.outage.lack, own.outage.reason)
-			}
+			x.showLackAhead(own)
 		default:
 			return
 		}
@@ -245,6 +241,15 @@ func (c *conn) appendLinks(links []Link) []Link {
 	}
 	slices.SortFunc(links[first:], func(a, b Link) int { return cmp.Compare(a.Name, b.Name) })
 	return links
+}
+
+// showLackAhead shows why a later router cannot deliver the copies of a queue. The caller holds the lock.
+func (x *Link) showLackAhead(q *sendQueue) {
+	if q.is(health.HandedBack) {
+		x.showLack(q.node, &q.offers.lack, q.offers.reason)
+	} else if q.outage != nil && q.Busy() > 0 {
+		x.showLack(q.node, &q.outage.lack, q.outage.reason)
+	}
 }
 
 func (x *Link) showLack(n *Node, lack *lackShown, reason *wire.State) {

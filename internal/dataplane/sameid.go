@@ -13,7 +13,7 @@ import (
 type routerProcess struct {
 	nodeID, process string
 	conn            *conn
-	address         string
+	address, name   string
 }
 
 // sharesID reports whether another process has the same node id.
@@ -23,7 +23,7 @@ func (r *routerProcess) sharesID(nodeID, process string) bool {
 
 // identifyRouter records which router the other end is. The caller holds the lock.
 func (c *conn) identifyRouter() {
-	r := &routerProcess{c.peerID, processOf(c), c, c.transport.RemoteAddr().String()}
+	r := &routerProcess{c.peerID, processOf(c), c, c.transport.RemoteAddr().String(), c.container()}
 	c.router.Store(r)
 	if r.sharesID(c.node.id, c.node.cluster.process) {
 		c.node.noteSameID(r, r)

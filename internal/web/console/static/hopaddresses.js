@@ -1,7 +1,7 @@
 // Shows the addresses of a hop, and its state and connections over all of them.
 import { plural, visible } from "./format.js";
 import { stateWord } from "./states.js";
-import { chip, code, html, problemChip, soft } from "./ui.js";
+import { addressLink, chip, code, html, problemChip, soft } from "./ui.js";
 
 /** @param {HopAddress} a @returns {boolean} false also for the passive backup of a pair */
 const isMissed = (a) => a.state === "failing" || (a.expected && (a.state === "down" || a.state === "silent"));
@@ -28,3 +28,7 @@ const addressView = (a) => html`
 
 /** @param {Hop} hop */
 export const addressesView = ({ addresses = [] }) => addresses.length > 1 && addresses.map(addressView);
+
+/** Lists the names that wait at a hop which is a router, each with that router's reason. @param {Hop} hop */
+export const waitsView = ({ waits = [] }) =>
+  waits.map(({ name, reason }) => html`<div class="note">${addressLink(name)} waits: ${visible(reason)}</div>`);

@@ -107,7 +107,7 @@ interface Traced {
 
 interface Entity { name: string; identity: string }
 interface HopAddress { address: string; state: string; reason: string; connections: number; expected: boolean }
-interface Hop extends Entity, Traffic { addresses?: HopAddress[]; state: string; health: string; blocked: boolean; reason: string; links: number; passedLinks?: number; passedConnections?: number; waiting: number; copies: number; received?: number }
+interface Hop extends Entity, Traffic { router?: string; waits?: { name: string; reason: string }[]; addresses?: HopAddress[]; state: string; health: string; blocked: boolean; reason: string; links: number; passedLinks?: number; passedConnections?: number; waiting: number; copies: number; received?: number }
 interface Source extends Entity {
   url: string; to: string; origin: string; state: string; waitingFor: string; lastError: string; warning: string;
   setAside: number; setAsideFor: string; deadLettered: number;

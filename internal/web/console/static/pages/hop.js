@@ -4,7 +4,7 @@ import { useDirectory } from "../directory.js";
 import { drainQuestionOf } from "../drain.js";
 import { count, plural, visible } from "../format.js";
 import { PAGE_SIZE } from "../hooks.js";
-import { addressesView, healthChip } from "../hopaddresses.js";
+import { addressesView, healthChip, waitsView } from "../hopaddresses.js";
 import { peerOf } from "../hopnames.js";
 import { latestRate, RatesChart, ratesCard, useReadings } from "../livechart.js";
 import { MAX_ROUTES } from "../nameedit.js";
@@ -22,7 +22,7 @@ const ownCard = (entries, hopRate, problem) => html`
       [
         "State",
         (h) =>
-          html`${healthChip(h, problem)}${h.reason ? html`<div class="note">${visible(h.reason)}</div>` : lastError(h)}${addressesView(h)}`,
+          html`${healthChip(h, problem)}${h.reason ? html`<div class="note">${visible(h.reason)}</div>` : lastError(h)}${waitsView(h)}${addressesView(h)}`,
         "wide",
       ],
       ["Passed connections", (h) => count(h.passedConnections ?? 0), "number"],
@@ -58,12 +58,13 @@ export function HopDetails(props) {
   const hops = usePoll(url("hops", { search: name }));
   const hopRate = useHopRate(hops);
   const { directory, problems = [] } = useDirectory();
-  const label = directory.peerName(name);
   const problem = directory.problemOfHop(name);
   const ours = problems.filter((p) => p.name === name || (p.address && peerOf(p.address) === name));
   const use = list.data?.hops.find((h) => h.hop === name);
   const readings = useReadings(use && { at: list.at, sent: use.sent, received: use.received });
   const entries = hops.data?.filter((h) => h.name === name);
+  const router = entries?.find((h) => h.router)?.router;
+  const label = router ?? directory.peerName(name);
   const { ask, dialog } = useQuestion();
   const drain = entries && mayAffectAll(props) && drainQuestionOf(entries[0] ?? { name, state: "idle" });
   const sumOf = (/** @type {"rate" | "failureRate"} */ field) => entries?.reduce((sum, h) => sum + h[field], 0) ?? 0;
@@ -72,7 +73,7 @@ export function HopDetails(props) {
       .filter((m) => m[side] === name)
       .reduce((sum, { steps }) => sum + Object.values(steps).reduce((a, b) => a + b) - (steps.done ?? 0), 0) ?? 0;
   return html`
-    <${Heading} title=${visible(label ?? name)} about="A hop that the router dials${label ? `, at ${name}` : ""}.">
+    <${Heading} title=${visible(label ?? name)} about="${router ? "A router that this one dials" : "A hop that the router dials"}${label ? `, at ${name}` : ""}.">
       ${entries?.length ? healthChip(entries[0], problem) : null}<a class="button" href="#/hops">All hops</a>
       ${drain && html`<button type="button" onClick=${() => ask(drain)}>${drain.verb}</button>`}
     <//>

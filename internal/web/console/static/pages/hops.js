@@ -2,7 +2,7 @@ import { useDirectory } from "../directory.js";
 import { drainQuestion, drainQuestionOf } from "../drain.js";
 import { ago, count, visible } from "../format.js";
 import { useListing } from "../hooks.js";
-import { addressesView, connectionsOf, healthChip } from "../hopaddresses.js";
+import { addressesView, connectionsOf, healthChip, waitsView } from "../hopaddresses.js";
 import { mayAffectAll } from "../rights.js";
 import { problemWord, reasonText } from "../states.js";
 import { failures, lastError, useHopRate } from "../traffic.js";
@@ -10,12 +10,12 @@ import { actions, addressLink, code, Heading, hopLink, html, Listing, rowButton,
 
 /** @param {Hop} hop @param {import("../directory.js").Directory} directory */
 function hopView(hop, directory) {
-  const label = directory.peerName(hop.name);
+  const label = hop.router || directory.peerName(hop.name);
   const problem = directory.problemOfHop(hop.name);
   return html`
-    <div class="address">${label && html`<b>${visible(label)}</b> `}${hopLink(hop.name)}</div>
+    <div class="address">${label && html`<b>${visible(label)}</b> `}${hopLink(hop.name)} ${hop.router && soft("router")}</div>
     ${problem?.pattern && html`<div class="note">The route ${code(problem.name)} is ${problemWord(problem)}.</div>`}
-    ${hop.reason ? html`<div class="note">${visible(hop.reason)}</div>` : lastError(hop)}${addressesView(hop)}`;
+    ${hop.reason ? html`<div class="note">${visible(hop.reason)}</div>` : lastError(hop)}${waitsView(hop)}${addressesView(hop)}`;
 }
 
 /** The connection between two members is not one of a hop's own. @param {Hop} hop */
