@@ -29,13 +29,16 @@ var ownerMark = regexp.MustCompile(`[ \t]*` + fromPrefix + `(peer:[^\s/]+(?:/[^\
 // router's id.
 var advertisedOrigin = regexp.MustCompile(`^peer:.*/[0-9a-f]{16}$`)
 
+// responderOrigin is the origin of the mesh's route for the replies to its own calls.
+const responderOrigin = peerPrefix + "./n"
+
 // isStored reports whether a stored table has the routes of an origin. Other routers advertise their
-// routes anew on each connection.
+// routes anew on each connection, and the mesh adds its reply route when it needs it.
 func (s *Snapshot) isStored(origin string) bool {
 	if !strings.HasPrefix(origin, peerPrefix) {
 		return durable(origin)
 	}
-	return durable(origin) && !advertisedOrigin.MatchString(origin) && !s.isOfMember(origin)
+	return durable(origin) && origin != responderOrigin && !advertisedOrigin.MatchString(origin) && !s.isOfMember(origin)
 }
 
 // isOfMember reports whether an origin or an address refers to another member of the cluster.

@@ -136,6 +136,9 @@ func TestABacklogFailsAtOnceAndIsListedUnderItsName(t *testing.T) {
 		if hop := n.near.node.Hops()[0]; hop.Failing || n.near.traffic("*", n.routers["hub"].url).Failing {
 			t.Errorf("the hub is blamed: %+v", hop)
 		}
+		if hop := n.routers["east"].node.Hops()[0]; hop.router != "hub" || len(hop.waits) == 0 || hop.waits[0].name != jobAddress || !strings.Contains(hop.waits[0].reason, "at west") {
+			t.Errorf("east shows the router %q with the waits %v", hop.router, hop.waits)
+		}
 	})
 }
 

@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/Azure/go-amqp"
 
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // A client of AMQP asks a method of Rembus by one route of an operator, at its own router and at another's.
@@ -170,5 +172,8 @@ func TestRembusAsksAMQP(t *testing.T) {
 		if f := r.component(fmt.Sprintf("late%d", i)).ask(&wire.Frame{Type: wire.Request, Name: []byte("sum"), Data: []byte{0x80}}); f.Status != wire.StatusMethodUnavailable {
 			t.Errorf("status %d", f.Status)
 		}
+	}
+	if stored := routers[1].table.Snapshot().File(false); slices.ContainsFunc(stored.Routes, func(r routetable.Route) bool { return r.Address == hopOf(responderName) }) {
+		t.Errorf("a stored table has the route of the replies: %v", stored.Routes)
 	}
 }
