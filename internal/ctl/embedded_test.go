@@ -40,6 +40,8 @@ func TestCommandsWorkAgainstAnEmbeddedNode(t *testing.T) {
 			t.Errorf("routectl %s: status %d, want %q in:\n%s%s", step[0], status, step[1], out, errs)
 		}
 	}
+	_, errs, _ := routectl(t, "component", "delete", "environment", "x", "--url", "amqp://"+addr.String())
+	wantParts(t, "a node without components", errs, "the component broker is not enabled")
 	if len(table.Lookup("GUARDIAN")) != 1 {
 		t.Error("the route that routectl added is not in the caller's table")
 	}
