@@ -136,9 +136,6 @@ func TestABacklogFailsAtOnceAndIsListedUnderItsName(t *testing.T) {
 		if hop := n.near.node.Hops()[0]; hop.Failing || n.near.traffic("*", n.routers["hub"].url).Failing {
 			t.Errorf("the hub is blamed: %+v", hop)
 		}
-		if hop := n.routers["east"].node.Hops()[0]; hop.router != "hub" || len(hop.waits) == 0 || hop.waits[0].name != jobAddress || !strings.Contains(hop.waits[0].reason, "at west") {
-			t.Errorf("east shows the router %q with the waits %v", hop.router, hop.waits)
-		}
 	})
 }
 
@@ -329,6 +326,10 @@ func TestOtherNamesFlowWhileOneWaitsAndEachRouterShowsIt(t *testing.T) {
 		}
 		if hop := n.near.node.Hops()[0]; hop.Failing || hop.LastError != "" {
 			t.Errorf("the hub is blamed: %+v", hop)
+		}
+		hop := n.near.node.Core().Provider("hop").List()[0]
+		if waits := fmt.Sprint(hop["waits"]); hop["router"] != "hub" || !strings.Contains(waits, "name:"+jobAddress) || !strings.Contains(waits, "at west") {
+			t.Errorf("east shows the router %q with the waits %s", hop["router"], waits)
 		}
 	})
 }
