@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 )
 
 // A route that is added in the page carries a message, a rollback undoes it, a pattern with markup stays
@@ -89,9 +91,9 @@ func TestTheConsoleCopesWithFaultsAndALargeTable(t *testing.T) {
 			c.Close()
 		}
 	}()
-	stuck := startRouter(t, "stuck", "") // It gives no credit for a name without a route.
-	table := fmt.Sprintf("broker/down --> %s/q\nbroker/stuck --> %s/q ; timeout=10m\n", down.Addr(), stuck.url())
-	table += fmt.Sprintf("broker/login --> amqp://u:pw@%s/q\n", stuck.addr) // This is another hop, which gets no message.
+	stuck := ports.Reserve(t) // The script listens there, and gives no credit.
+	table := fmt.Sprintf("broker/down --> %s/q\nbroker/stuck --> amqp://%s/q ; timeout=10m\n", down.Addr(), stuck)
+	table += fmt.Sprintf("broker/login --> amqp://u:pw@%s/q\n", stuck) // This is another hop, which gets no message.
 	for i := range 400 {
 		table += fmt.Sprintf("tenant/%d --> route:shard\n", i)
 	}
@@ -101,7 +103,7 @@ func TestTheConsoleCopesWithFaultsAndALargeTable(t *testing.T) {
 	for _, address := range []string{"broker/down", "broker/stuck"} {
 		defer start(t, "sender", routectlProgram, "--url", r.url(), "send", address, "x", "--count", "1000").kill()
 	}
-	b := browser{start(t, "chromium", nodeProgram, "console/details.mjs", url)}
+	b := browser{start(t, "chromium", nodeProgram, "console/details.mjs", url, stuck)}
 	for _, step := range []string{"logged in", "edited", "faults shown", "topology shown"} {
 		b.reach(step)
 		b.resume("")

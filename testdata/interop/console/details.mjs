@@ -1,8 +1,16 @@
-// Checks the console's less common paths on a router with a large table file: node details.mjs URL
+// Checks the console's less common paths on a router with a large table file: node details.mjs URL STUCK-HOP
 import assert from "node:assert/strict";
+import rhea from "rhea";
 import { turn, visit, visitName, visitTable, withConsole } from "./browser.mjs";
 
-const url = process.argv[2];
+const [url, stuck] = process.argv.slice(2);
+
+// This hop takes each link, and gives it no credit.
+const [host, port] = stuck.split(":");
+const hop = rhea.create_container({ credit_window: 0 });
+hop.on("receiver_open", ({ receiver }) => receiver.set_target(receiver.remote.attach.target));
+hop.on("disconnected", () => {});
+hop.listen({ host, port });
 
 async function write(method, path, body) {
   const response = await fetch(`${url}/api/v1/${path}`, {
@@ -127,3 +135,4 @@ await withConsole(url, async (page) => {
   await sees("Unknown. The router does not answer");
   await sees("What you see is from");
 });
+process.exit(0); // The router stays connected to the hop.
