@@ -28,7 +28,8 @@ func isOwnReceiver(r *route) bool { return r.receiver != "" && !r.optional }
 // to which the message's name leads.
 func (f *flight) passesExcuse(at position, r *route) bool {
 	hasAccepted := func(own *route) bool {
-		return isOwnReceiver(own) && f.hasRoute(at.node, own) && strings.Contains(f.accepted, ","+own.address+",")
+		isOfEarlierPass := strings.Contains(at.passes, at.node+"="+own.pattern+" ")
+		return isOwnReceiver(own) && !isOfEarlierPass && f.hasRoute(at.node, own) && strings.Contains(f.accepted, ","+own.address+",")
 	}
 	return r.pattern == "*" && (at.excuse.isGiven && !at.excuse.fansOut || at.excuse.hasOwnReceivers || slices.ContainsFunc(f.routes, hasAccepted))
 }

@@ -213,3 +213,9 @@ func (w *world) checkWaited(a *attempt) {
 		w.violate(likeOneRouter, "no wait", m, "was %v after %v, although it may wait for %v", a.outcome, a.to-a.from, wait)
 	}
 }
+
+// hasSlowHandshake reports whether a connection between two routers has taken so long to open that its hop was stuck.
+func (h *history) hasSlowHandshake(during span) bool {
+	lately := span{during.from - stuckAfter, during.to}
+	return slices.ContainsFunc(h.handshakes, func(x linkBreak) bool { return x.to-x.from >= stuckAfter && x.overlaps(lately) })
+}
