@@ -47,7 +47,7 @@ func TestADrainPausesTheWorkersOfAName(t *testing.T) {
 	if err := worker.AcceptMessage(within(t), job); err != nil || x.outcome(inFlight) != "accepted" {
 		t.Fatalf("the job in flight is not accepted: %v", err)
 	}
-	wantContainsAll(t, "drain", r.ctl(t, "drain", "route:workers"), "the share of route:workers goes to route:canary", "route:workers is drained")
+	wantContainsAll(t, "drain", r.ctl(t, "drain", "route:workers"), "the drain leaves SPLIT, WORK, workers without a route", "route:workers is drained")
 
 	r.ctl(t, "load", table)
 	r.ctl(t, "source", "add", "jobs", broker.url()+"/jobs", "--to", "WORK")

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -87,6 +88,8 @@ func (v *routeView) predict(m supposedMessage) *forecast {
 func (v *routeView) planFor(m supposedMessage, omitted omissions) (*inboundLink, *plan) {
 	n := v.observer.node
 	l := &inboundLink{conn: n.self, target: m.name, hasTarget: true}
+	// An adapter that owns the name's scheme routes the message from inside it.
+	l.inlet.inside, _ = address.ReservedScheme(m.name)
 	x := &inquiry{snapshot: v.table, property: m.readProperty, view: v}
 	if m.group == nil {
 		p, _ := n.plans.planRoutes(x, l, "", false, omitted)
