@@ -382,6 +382,9 @@ func (f *flight) lookUp(at position, fallback bool, names ...string) fate {
 			sets := f.byMatchMode(at.node, name, taking)
 			result.hasChoice = result.hasChoice || len(sets) > 1
 			for _, used := range sets {
+				at := at
+				isUnhidden := func(r *route) bool { return isOwn(r) && (!f.holds(r) || slices.Contains(used, r)) } // by the mode "first"
+				at.excuse.hasOwnReceivers = hadOwnReceivers || slices.ContainsFunc(routes, isUnhidden)
 				followed := f.follow(at, name, used)
 				result = result.or(followed)
 				if required := slices.DeleteFunc(slices.Clone(used), func(r *route) bool { return r.optional }); at.excuse.isGiven && len(required) > 1 {
