@@ -152,3 +152,27 @@ func TestAHeldCopyMovesToARouteThatBecomesUsable(t *testing.T) {
 		t.Errorf("got %v, want accepted", got)
 	}
 }
+
+func TestADrainOfATargetHoldsTheMessagesOfABareHost(t *testing.T) {
+	if rerunSimulated(t, TestADrainOfATargetHoldsTheMessagesOfABareHost) {
+		return
+	}
+	next := start(t, dataplane.Options{})
+	solo, other := next.quick("solo"), next.quick("other")
+	hop := "amqp://" + next.hop
+	r := start(t, dataplane.Options{}, "* --> "+hop)
+	s := r.send("")
+	s.mustSend(text("solo", "before"), "accepted") // Its plan is cached from now on.
+	r.setDrain(hop+"/solo", true)
+	s.mustSend(text("other", "passes"), "accepted")
+	held := s.put(text("solo", "held"), false)
+	s.mustSend(text("other", "passes too"), "accepted")
+	pass(5 * time.Second)
+	if solo.Load() != 1 || other.Load() != 2 {
+		t.Fatalf("during the drain, solo has %d messages and other has %d, want 1 and 2", solo.Load(), other.Load())
+	}
+	r.setDrain(hop+"/solo", false)
+	if got := s.outcome(held); got != "accepted" || solo.Load() != 2 {
+		t.Errorf("after the drain, the message is %s, and solo has %d", got, solo.Load())
+	}
+}

@@ -200,6 +200,12 @@ type hopTarget struct {
 // the first sets the terminus, so that the target gets only one copy.
 func (b *planner) dialled(m *routetable.Match, wasBare bool) *sendQueue {
 	key := b.from.queueKeyFor(m.Hop, b.plan, b.hasTo)
+	if drains := b.node.hops.drains(); key.anonymous && drains.HasTargetAt(m.Hop) {
+		b.depends.bind()
+		if name := targetFor(b.plan.name, b.plan.address); drains.CoversTarget(m.Hop, name) {
+			key = b.from.targetKey(name) // An anonymous link has other addresses too, so no drain could hold it.
+		}
+	}
 	target := hopTarget{b.node.hops.peerFor(m.Hop), key}
 	if !m.Hop.HasName && !key.anonymous { // The address is the target.
 		b.depends.bind()
