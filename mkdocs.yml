@@ -71,6 +71,7 @@ nav:
       - guides/table-in-git.md
       - guides/security.md
       - guides/three-routers.md
+      - guides/several-sites.md
       - guides/load-balancer.md
       - guides/upgrading.md
       - guides/monitoring.md

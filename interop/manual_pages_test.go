@@ -57,6 +57,18 @@ func TestTheCommandsOfTheReadme(t *testing.T) {
 	}
 }
 
+func TestTheSecondRouterOfTheReadme(t *testing.T) {
+	t.Parallel()
+	blocks := scripts(t, "../README.md", "## A second router")
+	script := "router --listen $ROUTECTL_URL --http off &\nsleep 1\nroutectl add COLOSSUS route:blue\nroutectl add COLOSSUS route:green\n"
+	for line := range strings.Lines(blocks[0]) {
+		script += strings.TrimSpace(line) + " &\nsleep 1\n"
+	}
+	if out := newStage(t).follow(script + blocks[1]); !strings.Contains(out, "attached to red\nfive\n") {
+		t.Errorf("the receiver at the second router has not printed the message:\n%s", out)
+	}
+}
+
 func TestGettingStartedShowsItsTableFiles(t *testing.T) {
 	for _, m := range regexp.MustCompile("(?s)```yaml\n# (tables/\\S+)\n(.*?)```").FindAllStringSubmatch(readManual(t, "getting-started.md"), -1) {
 		if !strings.Contains(readManual(t, "../"+m[1]), m[2]) {
