@@ -83,7 +83,7 @@ func (r Reading) describeAbsent() string {
 		if m.Absence == admin.AbsenceOlder {
 			all = append(all, "the member "+m.Name+" runs an older release")
 		} else if m.Absence != "" {
-			all = append(all, "the member "+m.Name+" is silent")
+			all = append(all, "the member "+m.Name+" "+m.Absence.Phrase())
 		}
 	}
 	return strings.Join(all, ", and ")

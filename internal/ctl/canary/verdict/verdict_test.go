@@ -115,6 +115,8 @@ func TestJudge(t *testing.T) {
 		{name: "any member may have the hung copy", first: three, last: beside(member{}, member{New: hung(30)}), want: TakeBack},
 		{name: "a silent member is named", seconds: 60, first: three,
 			last: beside(member{New: good}, member{Absence: admin.AbsenceSilent}), want: Wait, reason: "c is silent"},
+		{name: "so is one that was shut down", seconds: 60, first: three,
+			last: beside(member{New: good}, member{Absence: admin.AbsenceShutDown}), want: Wait, reason: "c was shut down"},
 		{name: "so is an older one", seconds: 60, first: three,
 			last: beside(member{Absence: admin.AbsenceOlder}, member{New: good}), want: Wait, reason: "b runs an older release"},
 		{name: "a silent member does not save a bad version", first: three,
