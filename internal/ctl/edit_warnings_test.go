@@ -130,6 +130,12 @@ func TestStoreWritesWhatTheNameSays(t *testing.T) {
 	}
 	routectl(t, "--file", empty, "store", in("empty.routes"))
 	wantParts(t, "the load of an empty table", runOn(nil, "", "--file", from, "load", "--dry-run", in("empty.routes")), "2 removed")
+	kept := writeTemporary(t, "kept.routes", "# ours\n\nq --> null\nexpect: x -->\n")
+	routectl(t, "--file", empty, "store", kept)
+	wantParts(t, "the load of an emptied file", runOn(nil, "", "--file", from, "load", "--dry-run", kept), "2 removed")
+	routectl(t, "--file", from, "store", kept)
+	text, _ := os.ReadFile(kept)
+	wantParts(t, "the file with routes again", string(text), "# ours | q --> null | expect: x -->")
 	arrows := writeTemporary(t, "arrows.json", "q --> null\n")
 	routectl(t, "--file", from, "store", arrows)
 	if text, _ := os.ReadFile(arrows); !strings.Contains(string(text), "p --> a") {

@@ -48,7 +48,7 @@ func (r *run) openLocal(name string, mustExist bool) (editor, error) {
 	}
 	r.printNotices(name, f)
 	r.progress.set("working on " + plural(f.Len(), "route"))
-	return &local{name: name, file: f, csv: f.InCSV(), yaml: f.InYAML(isYAML(name)), json: f.Listing() && isJSON(name), table: t}, nil
+	return &local{name: name, file: f, csv: f.InCSV(), yaml: staysYAML(name, f), json: f.Listing() && isJSON(name), table: t}, nil
 }
 
 // limitGarbage keeps the heap small while a table file is read or written, until stop is called. It

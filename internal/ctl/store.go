@@ -113,6 +113,16 @@ func isYAML(name string) bool {
 	return false
 }
 
+// staysYAML reports whether an edit writes a file as YAML. A table without routes is stored as YAML, so
+// a file that is named for the arrow form returns to that with its first route.
+func staysYAML(name string, f *routetable.File) bool {
+	switch strings.ToLower(filepath.Ext(name)) {
+	case ".routes", ".arrow":
+		return f.Len() > 0 && f.InYAML(false)
+	}
+	return f.InYAML(isYAML(name))
+}
+
 func isJSON(name string) bool { return strings.EqualFold(filepath.Ext(name), ".json") }
 
 // writeListing writes a table as list -o json does. It refuses what that form cannot hold.

@@ -83,7 +83,8 @@ func foreignKey(name string) string {
 // updateFile gives the file old the routes of f, as an edit with --file does. It warns of the tests
 // that then fail.
 func (r *run) updateFile(name string, old, f *routetable.File) error {
-	t := &local{name: name, csv: old.InCSV(), yaml: old.InYAML(isYAML(name)), table: routetable.New()}
+	asYAML := staysYAML(name, old) || f.Len() == 0 // Only YAML can say that a table has no route.
+	t := &local{name: name, csv: old.InCSV(), yaml: asYAML, table: routetable.New()}
 	if _, err := t.table.LoadFile(f, routetable.LoadReplace); err != nil {
 		return failure("store: %v", err)
 	}
