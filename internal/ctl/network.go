@@ -45,6 +45,20 @@ func namesNetwork(argv []string) bool {
 	return err != nil && strings.Contains(argv[0], "=")
 }
 
+// cutFileAndURLs splits an argument FILE=URL. A file's name may contain "=", and so may a URL's password.
+// It returns no URLs for an argument that is a file's whole name.
+func cutFileAndURLs(argument string) (name, urls string) {
+	if isRegular(argument) {
+		return argument, ""
+	}
+	head, _, _ := strings.Cut(argument, "://")
+	name, _, hasURLs := strings.CutLast(head, "=")
+	if !hasURLs {
+		return argument, ""
+	}
+	return name, argument[len(name)+1:]
+}
+
 // hostOf returns the host and port of a hop, or "" if it has none.
 func hostOf(hop string) string {
 	h, err := routetable.ParseHop(hop)
@@ -61,7 +75,7 @@ func (r *run) openNetwork(verb string, argv []string) (*network, error) {
 	}
 	n := &network{byHost: map[string]*fileRouter{}, byHop: map[string]*fileRouter{}}
 	for _, argument := range argv {
-		name, urls, _ := strings.CutLast(argument, "=")
+		name, urls := cutFileAndURLs(argument)
 		if name == "" || urls == "" {
 			return nil, usage("%s: %q: give each file with its router, as FILE=amqp://host:port", verb, routetable.MaskUserinfo(argument))
 		}
