@@ -185,9 +185,12 @@ func (f *follower) describe(s *liveStep) *followedRouter {
 		return x
 	}
 	x.Prediction = a.Prediction
+	if s.IsExcused() {
+		x.Prediction = &pick.Prediction{Fate: pick.Discarded, Reason: "this copy only leads back, and a receiver has the message"}
+	}
 	x.isStuck = s.IsLast()
-	if a.Prediction != nil {
-		x.isStuck = a.Prediction.Fate == pick.Waits || a.Prediction.Fate == pick.Fails
+	if x.Prediction != nil {
+		x.isStuck = x.Prediction.Fate == pick.Waits || x.Prediction.Fate == pick.Fails
 	}
 	choices, stuckChoices := 0, 0
 	for _, b := range s.Branches {

@@ -155,6 +155,25 @@ func TestFollowPrintsTheWholeWay(t *testing.T) {
 	wantWay(t, exitUsage, "--router: no host", "--url", east.url, "--router", "amqp://", "NEWS")
 }
 
+func TestFollowKnowsThatADefaultRoutesCopyMayOnlyLeadBack(t *testing.T) {
+	t.Parallel()
+	west, hub, east := startSite(t, dataplane.Options{Name: "west"}), startSite(t, dataplane.Options{Name: "hub"}), startSite(t, dataplane.Options{Name: "east"})
+	west.load("* --> " + hub.url)
+	hub.load("* --> "+east.url+" ; fallback", "OWN --> "+west.url, "FAN --> "+west.url, "FAN --> "+east.url)
+	east.load("* --> " + west.url)
+	named := []string{"--url", west.url, "--router", hub.url, "--router", east.url}
+	wantWay(t, exitNo, `"OWN" waits`, append(named, "OWN")...)
+	for _, name := range []string{"OWN", "RING"} {
+		west.receive(name)
+		wantWay(t, exitDone, "this copy only leads back", append(named, name)...)
+		if out, errs, status := routectl(t, "--url", west.url, "send", name, "x", "--link", name); status != exitDone {
+			t.Errorf("send %s: exit status %d: %s%s", name, status, out, errs)
+		}
+	}
+	west.receive("FAN")
+	wantWay(t, exitNo, `"FAN" waits`, append(named, "FAN")...)
+}
+
 func TestFollowEntersARouterThatOnlyDialsOutByItsSource(t *testing.T) {
 	t.Parallel()
 	hub, west := startSite(t, dataplane.Options{Name: "hub"}), startSite(t, dataplane.Options{Name: "west\x1b[2J\n"})

@@ -2,6 +2,7 @@ package way
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/loopmark"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -211,6 +212,25 @@ func (s *Step[R]) Taken() routetable.Exit { return s.taken }
 // IsLast reports whether no required copy leaves the router, so that it needs a receiver of its own.
 func (s *Step[R]) IsLast() bool {
 	return !slices.ContainsFunc(s.Branches, func(b Branch[R]) bool { return !b.Optional && b.Kind != Echo })
+}
+
+// IsExcused reports whether the copy of s only leads back, and does not count. That is so if routes with
+// the pattern * have brought it from a router whose own receivers have the message.
+func (s *Step[R]) IsExcused() bool {
+	isEcho := func(b Branch[R]) bool { return b.Kind == Echo && !b.Optional }
+	if !s.IsLast() || !slices.ContainsFunc(s.Branches, isEcho) {
+		return false
+	}
+	for ; s.Previous != nil && s.taken.Pattern == "*"; s = s.Previous {
+		required := slices.DeleteFunc(slices.Clone(s.Previous.Branches), func(b Branch[R]) bool { return b.Optional })
+		if slices.ContainsFunc(required, func(b Branch[R]) bool { return strings.HasPrefix(b.Hop, "link:") }) {
+			return true
+		}
+		if len(required) > 1 { // A router that fans out means each of its routes.
+			break
+		}
+	}
+	return false
 }
 
 // Circle returns the steps that an echo of s closes to a circle, in the message's order. It returns nil if
