@@ -65,6 +65,11 @@ func TestPreviewsOfAnEdit(t *testing.T) {
 			"[after this edit, messages to q wait, and fail after 30s: $B is down (no connection)]", "[$B (no connection)]",
 		},
 		{"a route that is down is deleted", failover, "delete", "$B", "[]", "[$A]"},
+		{
+			"a wildcard is left with a route that is down", "q* --> $A ; pick=first\nq* --> $B ; pick=first", "delete", "$A",
+			"[after this edit, messages to q* wait, and fail after 30s: $B is down (no connection)]", "[$B (no connection)]",
+		},
+		{"a wildcard keeps a route that is up", "q* --> $A ; pick=first\nq* --> $B ; pick=first", "delete", "$B", "[]", "[$A]"},
 		{"the last route is deleted", "q --> $A", "delete", "$A", "[]", "[]"},
 		{
 			"a fan-out gets a name without a receiver", "q --> $A", "add", "route:audit",
@@ -80,7 +85,7 @@ func TestPreviewsOfAnEdit(t *testing.T) {
 			address := strings.NewReplacer("$A", a.url, "$B", b.url).Replace(c.address)
 			var edit admin.Command = admin.Add{Route: routetable.NewRoute("q", address)}
 			if c.verb == "delete" {
-				edit = admin.Delete{Pattern: "q", Address: address}
+				edit = admin.Delete{Pattern: strings.Fields(c.routes)[0], Address: address}
 			}
 			body, err := admin.DryRun(r.node.TestCore(), admin.Caller{Role: access.RoleOperator}, edit)
 			if err != nil {

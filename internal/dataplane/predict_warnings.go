@@ -77,14 +77,31 @@ func (o *routeObserver) warnOfEdit(before, after *routetable.Snapshot, patterns 
 	is := o.newView(after)
 	found := sentences{}
 	for _, m := range messagesOf(after, patterns) {
-		if m.group != nil { // The earlier table has no group to compare it with.
+		f := is.predict(m)
+		if f.Fate != pick.Waits || !f.plan.hasConfiguredRoute() {
 			continue
 		}
-		if f := is.predict(m); f.Fate == pick.Waits && f.plan.hasConfiguredRoute() && was.predict(m).Fate == pick.Delivered {
+		if earlier, ok := m.inEarlierTable(before, after); ok && was.predict(earlier).Fate == pick.Delivered {
 			found.add("after this edit, messages to ", m.name, " "+describeWait(f.Prediction)+": "+describeObstacle(f.Prediction))
 		}
 	}
 	return found.list()
+}
+
+// inEarlierTable returns the message that stands for m before an edit. A group has a counterpart only
+// if it is the only one of a wildcard in both tables.
+func (m supposedMessage) inEarlierTable(before, after *routetable.Snapshot) (supposedMessage, bool) {
+	if m.group == nil {
+		return m, true
+	}
+	_, isLiteral := pattern.LiteralOf(m.name)
+	if isLiteral || len(pick.GroupsOf(before, m.name)) != 1 || len(pick.GroupsOf(after, m.name)) != 1 {
+		return m, false
+	}
+	if earlier := messagesOf(before, []string{m.name}); len(earlier) == 1 {
+		return earlier[0], true
+	}
+	return m, false
 }
 
 func describeWait(p pick.Prediction) string {
