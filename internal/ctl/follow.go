@@ -185,6 +185,10 @@ func (f *follower) describe(s *liveStep) *followedRouter {
 		return x
 	}
 	x.Prediction = a.Prediction
+	if p := a.Prediction; p != nil && p.Awaits == "route:"+s.Name { // The message's own address only stands in for a receiver.
+		x.Prediction = new(*p)
+		x.Prediction.Awaits = "route:" + s.Arrives
+	}
 	if s.IsExcused() {
 		x.Prediction = &pick.Prediction{Fate: pick.Discarded, Reason: "this copy only leads back, and a receiver has the message"}
 	}

@@ -152,6 +152,8 @@ func TestFollowPrintsTheWholeWay(t *testing.T) {
 	wantWay(t, exitNo, `old.* --> route:new.$1, then new.* --> | "new.x" waits`, append(named, "old.x")...)
 	wantWay(t, exitDone, `(active) | "FAILOVER" waits | (standby) | IN --> link: | the receiver routectl-`, append(named, "FAILOVER")...)
 	wantWay(t, exitNo, `"BOTH" waits | IN --> link:`, append(named, "BOTH")...)
+	hub.load("RENAMED --> " + west.url + "/renamed.here")
+	wantWay(t, exitNo, `"renamed.here", routed by its own address "RENAMED", waits for route:renamed.here`, append(named, "RENAMED")...)
 	wantWay(t, exitUsage, "--router: no host", "--url", east.url, "--router", "amqp://", "NEWS")
 }
 
