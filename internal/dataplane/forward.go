@@ -1,8 +1,6 @@
 package dataplane
 
 import (
-	"cmp"
-
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
 )
@@ -84,15 +82,8 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 			c.node.stats.countNotFound(l, d, p, false) // The message expired because it had no route.
 		}
 		d.fail(cause.Expired, nil)
-	case l.held.blocks && !p.hasReceiver() && l.mayGoBackPastHeld(d) && l.holdForReceiver(d, p):
-		// The message waits at an earlier router, although those before it have to wait here.
-	case l.held.watched && l.wouldOvertake(b) && l.mayHold(d):
-		l.holdInOrder(d)
-	case (isTableNew || l.held.watched) && l.holdBehindBacklog(d, whole, b):
-		// The link's earlier messages follow an edit first.
-	case l.held.watched && d.extras().unrouted.wasOrphaned() && whole.hasLostReceiver():
-		// A receiver of the plan has detached, and its route is about to be removed.
-		l.hold(heldMessage{delivery: d, why: heldForRoute})
+	case (isTableNew || l.held.watched) && l.holdForEarlier(d, p, whole, b):
+		// The link's earlier messages go first.
 	case !c.mayUse(l, d, whole):
 		d.fail(cause.Unauthorized, c.refusalOf(d, whole))
 	case !c.node.cluster.hasFastPath(c) && l.holdForMembers(d, p):
@@ -101,9 +92,11 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 		// A source keeps a message that cannot be delivered now.
 	case (isTableNew || c.node.observer.absentWorkers.HasAbsences()) && l.holdForWorkers(d, p):
 		// The message waits for workers that restart.
-	case p.hasReceiver() && l.handBack.isFenced.Load() && d.mayGoBack():
-		d.giveUp(cause.Behind, outcomeOf(cause.Behind, nil))
 	case p.hasReceiver():
+		if l.handBack.isFenced.Load() && d.mayGoBack() {
+			d.giveUp(cause.Behind, outcomeOf(cause.Behind, nil))
+			return false
+		}
 		return c.dispatch(l, d, p, b)
 
 	// No required receiver would get the message now.
@@ -121,10 +114,32 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 	return false
 }
 
+// holdForEarlier keeps a message from passing its link's earlier ones, and reports whether it has held the message or
+// handed it back. p is its plan, and whole is that plan before the rule for fan-outs.
+func (l *inboundLink) holdForEarlier(d *delivery, p, whole *plan, b *batch) bool {
+	switch {
+	case l.held.blocks && !p.hasReceiver() && l.mayGoBackPastHeld(d) && l.holdForReceiver(d, p):
+		// The message waits at an earlier router, although those before it have to wait here.
+	case l.held.watched && l.wouldOvertake(b) && l.mayHold(d):
+		l.holdInOrder(d)
+	case l.holdBehindBacklog(d, whole, b):
+		// The link's earlier messages follow an edit first.
+	case l.held.watched && d.extras().unrouted.wasOrphaned() && whole.hasLostReceiver():
+		// A receiver of the plan has detached, and its route is about to be removed.
+		l.hold(heldMessage{delivery: d, why: heldForRoute})
+	default:
+		return false
+	}
+	return true
+}
+
 // findPlan returns the plan by which a message is routed.
 func (l *inboundLink) findPlan(d *delivery, b *batch) *plan {
 	c := l.conn
-	p := cmp.Or(d.extras().durable.plan, l.hiddenPlan(d))
+	p := d.extras().durable.plan
+	if p == nil {
+		p = l.hiddenPlan(d)
+	}
 	switch {
 	case p != nil: // The outbox or a link route has decided the plan.
 	case l.kind == senderLink && b != nil:

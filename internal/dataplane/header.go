@@ -157,7 +157,7 @@ func (q *sendQueue) appendHead(dst []byte, c *Copy, at int64) []byte {
 // needsNewHeader reports whether the copy's header differs from the one that arrived.
 func (c *Copy) needsNewHeader(at int64) bool {
 	m := &c.delivery.Message
-	if m.isOpaque() {
+	if (c.extra == nil && m.ttl == 0) || m.isOpaque() {
 		return false
 	}
 	countHasGrown := c.extras().attempts > 0

@@ -53,7 +53,8 @@ func (l *inboundLink) chooseOrder(link *engine.Link) {
 // putTargetFirst lets the link's target outrank the message's own address, if the target decides. It is
 // called before a message's plan is looked up. The caller holds the lock.
 func (l *inboundLink) putTargetFirst(d *delivery) {
-	if l.isTargetFirst(&d.Message) {
+	mayHaveAddress := d.scan.HasTo || d.extra != nil
+	if mayHaveAddress && l.isTargetFirst(&d.Message) {
 		d.ensureExtras().naming.preferTarget(l.target, l.lookup.order != targetFirst)
 	}
 }

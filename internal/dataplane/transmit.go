@@ -80,8 +80,9 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 	}
 
 	l := q.link
+	state := q.state()
 	switch {
-	case q.is(health.HandedBack) && cp.mayGoBack() && cp.delivery.isFenced():
+	case state.Is(health.HandedBack) && cp.mayGoBack() && cp.delivery.isFenced():
 		q.finish(cp, cause.Behind, nil)
 		return true
 	case l != nil && cp.delivery.annotated && q.peer != nil && q.wouldLoop(cp):
@@ -89,13 +90,13 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 		return true
 	case l == nil || !l.CanSend():
 		return false
-	case q.is(health.Drained):
+	case state.Is(health.Drained):
 		return false
-	case q.is(health.HandedBack) && !q.mayOffer(cp):
+	case state.Is(health.HandedBack) && !q.mayOffer(cp):
 		return false
 	case q.peer != nil && q.peer.isRenewing:
 		return false // The connection is about to be replaced.
-	case q.is(health.Doubted) && cp.hasAlternative():
+	case state.Is(health.Doubted) && cp.hasAlternative():
 		return false // The peer is silent, and an unsent copy can still take another route.
 	case q.isShard() && q.awaitsKind(cp.delivery):
 		return false

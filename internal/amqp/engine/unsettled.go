@@ -136,10 +136,14 @@ func (w *window[T]) remove(id uint32, c *chain) {
 	}
 	slot.value = nil
 	w.live--
-	for w.count > 0 && w.ring[w.base&w.mask()].value == nil {
-		w.base++
-		w.count--
+	ring := w.ring
+	base := w.base
+	end := base + w.count
+	for base != end && ring[base&uint32(len(ring)-1)].value == nil {
+		base++
 	}
+	w.base = base
+	w.count = end - base
 }
 
 // of calls f for every delivery of a link, the oldest first. f must not remove any.

@@ -11,13 +11,16 @@ import (
 
 // uintAt reads the uint at i. next is -1 if there is none.
 func uintAt(b []byte, i int) (v uint32, next int) {
-	if i+4 < len(b) && b[i] == fmtUint {
-		return binary.BigEndian.Uint32(b[i+1:]), i + 5
-	}
-	if i+1 < len(b) && b[i] == fmtSmallUint {
-		return uint32(b[i+1]), i + 2
-	}
-	if i < len(b) && b[i] == fmtUint0 {
+	switch codeAt(b, i) {
+	case fmtUint:
+		if i+4 < len(b) {
+			return binary.BigEndian.Uint32(b[i+1:]), i + 5
+		}
+	case fmtSmallUint:
+		if i+1 < len(b) {
+			return uint32(b[i+1]), i + 2
+		}
+	case fmtUint0:
 		return 0, i + 1
 	}
 	return 0, -1
@@ -25,14 +28,23 @@ func uintAt(b []byte, i int) (v uint32, next int) {
 
 // boolAt reads the one-byte boolean at i. next is -1 if there is none.
 func boolAt(b []byte, i int) (v bool, next int) {
-	if i < len(b) && (b[i] == fmtTrue || b[i] == fmtFalse) {
-		return b[i] == fmtTrue, i + 1
+	if code := codeAt(b, i); code == fmtTrue || code == fmtFalse {
+		return code == fmtTrue, i + 1
 	}
 	return false, -1
 }
 
 // nullAt reports whether there is a null at i.
-func nullAt(b []byte, i int) bool { return i < len(b) && b[i] == fmtNull }
+func nullAt(b []byte, i int) bool { return codeAt(b, i) == fmtNull }
+
+// codeAt returns the format code at i, or one of no primitive type if b ends before. The unsigned
+// comparison spares the compiler a second check of the bounds.
+func codeAt(b []byte, i int) byte {
+	if uint(i) < uint(len(b)) {
+		return b[i]
+	}
+	return fmtDescribed
+}
 
 // fastHead reads the head of a composite with a smallulong descriptor. count is 0 for any other
 // input.
