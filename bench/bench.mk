@@ -18,7 +18,7 @@ bench: ## benchmarks, all or BENCH=regexp
 bench-all: ## the suites of bench/ except bulk, brokers and haproxy-*; BENCHFLAGS='-update RESULTS.md' refreshes bench/RESULTS.md
 	@$(BUILD_RELEASE) && $(HARNESS) -against "$$release/router" $(BENCHFLAGS)
 
-bench-release: ## the CPU per copy of this tree's router and of commit RELEASE, in alternating turns
+bench-release: ## the instructions and the CPU per copy of this tree's router and of commit RELEASE; needs valgrind
 	@$(BUILD_RELEASE) && $(HARNESS) -against "$$release/router" -only release $(BENCHFLAGS)
 
 bench-bulk: ## routectl load and --file add with a million routes, beside commit RELEASE

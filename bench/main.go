@@ -32,6 +32,8 @@ type settings struct {
 
 	operations   *regexp.Regexp // selects the rows of the suite trouble
 	seed         uint64         // of their inputs
+	counted      *regexp.Regexp // selects the rows of the suite release-instructions
+	countsDir    string         // keeps Cachegrind's files; may be empty
 	idleRoutectl func() float64 // returns the peak memory of a routectl that does nothing
 }
 
@@ -66,6 +68,7 @@ var suites = []suite{
 	{"members", measureMembers},
 	{"clients", measureClients},
 	{"release", measureRelease},
+	{"release-instructions", measureInstructions},
 	{"release-colossus", measureReleaseColossus},
 	{"release-cluster", measureReleaseCluster},
 	{"release-sharing", measureReleaseSharing},
@@ -102,6 +105,9 @@ func main() {
 	})
 	s.operations = regexp.MustCompile("")
 	flag.TextVar(s.operations, "operation", s.operations, "of the suite trouble, run only the rows that match this `regexp`")
+	s.counted = regexp.MustCompile("")
+	flag.TextVar(s.counted, "counted", s.counted, "of the suite release-instructions, run only the rows whose names match this `regexp`")
+	flag.StringVar(&s.countsDir, "keep-counts", "", "`directory` in which release-instructions keeps its files, for cg_diff and cg_annotate")
 	flag.Uint64Var(&s.seed, "seed", 1, "seed of the inputs of the suite trouble")
 	router := flag.String("router", "", "`path` of the router to measure (default: build ../cmd/router)")
 	dir := flag.String("dir", "", "`directory` on the disk to measure (default: the temporary directory)")

@@ -17,6 +17,7 @@ const (
 	ns        unit = "ns"
 	memory    unit = "B"
 	allocs    unit = "allocs"
+	number    unit = "count"
 	perSecond unit = "/s"
 	percent   unit = "%"
 )
@@ -29,6 +30,7 @@ var scales = map[unit]struct {
 	ns:        {1000, []string{" ns", " µs", " ms", " s"}},
 	memory:    {1024, []string{" B", " KiB", " MiB"}},
 	allocs:    {1, []string{""}},
+	number:    {1, []string{""}},
 	perSecond: {1000, []string{"/s", " k/s", " M/s"}},
 	percent:   {1, []string{" %"}},
 }
