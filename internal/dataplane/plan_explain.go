@@ -19,7 +19,7 @@ func (n *Node) Choose(x *routetable.Explanation) pick.Prediction {
 	for i, role := range v.roles.OfExplanation(x) {
 		m := &x.Matches[i]
 		m.Chosen = new(m.Used && f.taken[m.Route.ID] && role.Kind != pick.RoleDown)
-		if m.Depth > 0 && f.Fate == pick.Delivered {
+		if m.Depth > 0 && f.Fate != pick.Passed { // These hops get their copies even if another one waits.
 			x.Next = f.Hops
 		}
 	}
