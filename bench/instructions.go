@@ -15,7 +15,7 @@ import (
 )
 
 // Times vary by a third on a shared machine, which hides small gains and losses. Cachegrind counts the
-// instructions that a router executes outside the kernel, and that count repeats within about 1 %.
+// instructions that a router executes outside the kernel, and that count varies by 1 to 3 %.
 
 const (
 	// A short run is subtracted from a long one, which removes the start, the clients' setup and the stop.
