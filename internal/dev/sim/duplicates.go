@@ -53,6 +53,9 @@ func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
 			required++
 		}
 	}
+	if w.mayMeetOpenMirror(x, earlier, f) {
+		here--
+	}
 	if here > passes*max(f.mostAt(x.place), countHopsInTurn(m, f, ways)) {
 		w.violate(nothingMadeUp, "duplicate", m, "arrived at %s %d times", x.place, here)
 		return
@@ -62,6 +65,15 @@ func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
 	if isRoutedOnce && f.requires(x.place) && required > (w.countPasses(m, f.paths, since)+retries)*f.copies[inAll] {
 		w.violate(nothingMadeUp, "too many", m, "arrived at %d places, but the tables make %d copies", required, f.copies[inAll])
 	}
+}
+
+// mayMeetOpenMirror reports whether a change of the table may have made a hop required while the message's optional
+// copy for it had no answer. The router cannot rely on that copy (docs/reference/delivery.md, "An edit re-routes what waits").
+func (w *world) mayMeetOpenMirror(x *arrival, earlier []*arrival, f fate) bool {
+	isOpen := func(e *arrival) bool {
+		return e.place == x.place && w.blur(e.to, e.consumer, e.link.node).to >= w.blur(x.from, x.consumer, x.link.node).from
+	}
+	return f.changed && f.optional[x.place] > 0 && f.copies[x.place] > 0 && slices.ContainsFunc(earlier, isOpen)
 }
 
 // countHopsInTurn returns by how many hops the retries of a message may have reached one place, as the table changed.
