@@ -56,7 +56,9 @@ func (l *appLink) hasOutlastedTimeout(address string, since time.Duration) bool 
 // mayBeUnreachable reports whether any table that was in force at or after since routes an address
 // only to unreachable brokers.
 func (l *appLink) mayBeUnreachable(address string, since time.Duration, during span) bool {
-	isReachable := func(to linkPlace) bool { return !l.visit.pathTo([]linkPlace{to}).mayBeDown(during) }
+	isReachable := func(to linkPlace) bool {
+		return !l.visit.pathTo([]linkPlace{to}).mayBeDown(during) && !l.visit.outlastsTokens(to, during)
+	}
 	return slices.ContainsFunc(append(l.world.editsSince(since), since), func(at time.Duration) bool {
 		places := l.leads(address, span{at, at}).places
 		return at <= during.to && len(places) > 0 && !slices.ContainsFunc(places, isReachable)

@@ -32,6 +32,16 @@ func (c *storeConn) noteExpiry() {
 	}
 }
 
+// outlastsTokens reports whether a broker lags so much that it has lately closed a connection for its token before
+// it could answer an attach. No link gets through to such a broker.
+func (v *visit) outlastsTokens(to linkPlace, during span) bool {
+	lately := span{during.from - newsTakes, during.to + newsTakes}
+	return slices.ContainsFunc(v.conns, func(c *storeConn) bool {
+		hasExpired := c.store.name == to.broker && c.token.hasExpired && c.rules.closes && lately.contains(c.acceptedAt)
+		return hasExpired && c.rules.issuer.life <= c.store.options.duration("lag", 0)
+	})
+}
+
 // refusesLogin reports whether the broker keeps the connection open after the token expires, but no
 // longer serves it. Artemis does this.
 func (c *storeConn) refusesLogin() bool { return c.token.hasExpired && c.rules.denies }
