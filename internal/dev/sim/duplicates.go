@@ -62,9 +62,28 @@ func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
 	}
 	isRoutedOnce := !m.isPulled() && !m.stored && !(m.durable && (f.changed || w.hasStop(m.attempts[0].node, since)))
 	isRoutedOnce = isRoutedOnce && !(f.changed && w.mayHaveBounced(m, f, since)) // It then follows the present table.
+	isRoutedOnce = isRoutedOnce && !w.mayFollowToSuccessor(x, earlier)
 	if isRoutedOnce && f.requires(x.place) && required > (w.countPasses(m, f.paths, since)+retries)*f.copies[inAll] {
 		w.violate(nothingMadeUp, "too many", m, "arrived at %d places, but the tables make %d copies", required, f.copies[inAll])
 	}
+}
+
+// mayFollowToSuccessor reports whether a waiting copy has left its fallback for a new receiver, while a receiver that
+// had the message has left. The whole message is then routed again, and that receiver's successor gets it too
+// (docs/reference/delivery.md, "An edit re-routes what waits").
+func (w *world) mayFollowToSuccessor(x *arrival, earlier []*arrival) bool {
+	since := span{x.message.attempts[0].from, x.from}
+	isAtNewReceiver := func(e *arrival) bool {
+		r := w.routeOf(e.place)
+		return r != nil && r.added.to >= since.from
+	}
+	endsFallback := func(e *arrival) bool {
+		return isAtNewReceiver(e) && slices.ContainsFunc(w.routes, func(r *route) bool {
+			return r.fallback && captures(r.pattern, w.routeOf(e.place).pattern) != nil
+		})
+	}
+	hasLeft := func(e *arrival) bool { return e.answer == accept && w.hasLeft(e.place, since) }
+	return isAtNewReceiver(x) && slices.ContainsFunc(earlier, hasLeft) && (endsFallback(x) || slices.ContainsFunc(earlier, endsFallback))
 }
 
 // mayMeetOpenMirror reports whether a change of the table may have made a hop required while the message's optional
