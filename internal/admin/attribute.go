@@ -68,6 +68,6 @@ func (t attributeTable[T]) set(x *T, name string, value any) {
 // countIn returns a count from an attribute that is a map, or 0 if it has none with that name.
 func countIn(value any, name string) uint64 {
 	m, _ := value.(map[string]any)
-	n, _, _ := args(m).count(name)
+	n, _, _ := args(m).Count(name)
 	return n
 }

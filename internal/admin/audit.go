@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -91,7 +92,7 @@ type Reader interface{ OnlyReads(Arguments) bool }
 // request.
 func (c *Core) classify(q request) (edits, completes bool) {
 	arguments, _ := q.arguments()
-	dryRun, _ := arguments.flag("dryRun")
+	dryRun, _ := arguments.Flag("dryRun")
 	switch o := c.operator(q); {
 	case q.operation == "CREATE", q.operation == "UPDATE", q.operation == "DELETE":
 		return true, true
@@ -115,7 +116,7 @@ func (q request) describe() string {
 		}
 		// An operation of a whole type has a placeholder for its name.
 		isOfOne := q.operation == "CREATE" || q.operation == "UPDATE" || q.operation == "DELETE"
-		if name := firstOf(q.name, q.identity); isOfOne || (name != q.kind && name != tableName) {
+		if name := cmp.Or(q.name, q.identity); isOfOne || (name != q.kind && name != tableName) {
 			words = append(words, name)
 		}
 	}
@@ -163,7 +164,7 @@ func (c *Core) describe(cmd Command) string {
 	if _, isBatch := cmd.(Apply); isBatch && len(ops) > 1 {
 		return describeBatch(ops)
 	}
-	return firstOf(routetable.Describe(ops), strings.ToLower(cmd.operation()))
+	return cmp.Or(routetable.Describe(ops), strings.ToLower(cmd.operation()))
 }
 
 // describeBatch lists as many ops as fit in a line. The history names only the first.
@@ -194,7 +195,7 @@ func (c *Core) writeAudit(level slog.Level, event string, caller Caller, what st
 	}
 	if log := c.audit.Load(); log != nil {
 		attrs := []slog.Attr{
-			slog.String("event", event), auditText("user", caller.User), auditText("from", firstOf(caller.Remote, caller.Via)),
+			slog.String("event", event), auditText("user", caller.User), auditText("from", cmp.Or(caller.Remote, caller.Via)),
 			auditText("what", what), slog.Uint64("revision", revision),
 		}
 		if caller.HasToken { // A token may have the same name as a user.

@@ -128,6 +128,6 @@ func RouteOf(m map[string]any) *routetable.Route {
 	if err != nil {
 		return nil
 	}
-	op.Route.Origin, _ = a.text("origin") // row has checked it.
+	op.Route.Origin, _ = a.Text("origin") // row has checked it.
 	return &op.Route
 }

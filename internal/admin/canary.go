@@ -68,11 +68,11 @@ func (c *Core) handleCanary(caller Caller, a args) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	wantsSync, err := a.flag("sync")
+	wantsSync, err := a.Flag("sync")
 	if err != nil {
 		return answer{}, err
 	}
-	wantsPlan, err := a.flag("plan")
+	wantsPlan, err := a.Flag("plan")
 	switch {
 	case err != nil:
 		return answer{}, err

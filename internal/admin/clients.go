@@ -23,7 +23,7 @@ func (c *Core) handleClients(caller Caller, a args) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	text, err := a.text("close")
+	text, err := a.Text("close")
 	if err != nil {
 		return answer{}, err
 	}

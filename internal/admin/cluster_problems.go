@@ -47,7 +47,7 @@ func (c *Core) handleProblems(caller Caller, a args) (answer, error) {
 	if c.problems == nil {
 		return answer{}, refuse(StatusNotImplemented, "PROBLEMS: this router lists no problems")
 	}
-	isLocal, err := a.flag("local")
+	isLocal, err := a.Flag("local")
 	if err != nil {
 		return answer{}, err
 	}

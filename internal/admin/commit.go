@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -152,7 +153,7 @@ func (c *Core) authorOf(caller Caller, cmd Command, now time.Time) routetable.Au
 	if apply, ok := cmd.(Apply); ok && apply.Words != "" {
 		text = apply.Words
 	}
-	return routetable.Author{User: caller.User, From: firstOf(caller.Remote, caller.Via), Command: text, At: now}
+	return routetable.Author{User: caller.User, From: cmp.Or(caller.Remote, caller.Via), Command: text, At: now}
 }
 
 // historyText returns the history entry of a command that its ops do not describe. For other

@@ -54,7 +54,7 @@ func ParsePeriod(text string) (time.Duration, error) {
 
 // handleEndedProblems is like handleProblems, but its report is the JSON of EndedProblems.
 func (c *Core) handleEndedProblems(caller Caller, a args) (answer, error) {
-	isLocal, err := a.flag("local")
+	isLocal, err := a.Flag("local")
 	if err != nil {
 		return answer{}, err
 	}

@@ -14,30 +14,18 @@ import (
 // handleExplain answers what the table does with an address. The map has the keys that
 // `routectl explain -o json` prints.
 func (c *Core) handleExplain(caller Caller, a args) (answer, error) {
-	address, err := a.text("address")
-	if err != nil {
-		return answer{}, err
-	}
-	target, err := a.text("target")
-	if err != nil {
-		return answer{}, err
-	}
-	if _, err := a.properties("properties"); err != nil {
-		return answer{}, err
-	}
-	coversCluster, err := a.flag("cluster")
-	if err != nil {
-		return answer{}, err
-	}
-	wantsExits, err := a.flag("exits")
-	if err != nil {
+	address, addressErr := a.Text("address")
+	target, targetErr := a.Text("target")
+	_, propertiesErr := a.properties("properties")
+	coversCluster, clusterErr := a.Flag("cluster")
+	wantsExits, exitsErr := a.Flag("exits")
+	echoes, echoesErr := a.Texts("echoes")
+	if err := cmp.Or(addressErr, targetErr, propertiesErr, clusterErr, exitsErr, echoesErr); err != nil {
 		return answer{}, err
 	}
 	properties, _ := a["properties"].(map[string]any)
 	x := c.table.Snapshot().Explain(address, target, predicate.PropertiesOf(properties))
-	if x.Echoes, err = a.Texts("echoes"); err != nil {
-		return answer{}, err
-	}
+	x.Echoes = echoes
 	var prediction pick.Prediction
 	if c.options.Choose != nil {
 		prediction = c.options.Choose(x)

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -187,7 +188,7 @@ func (q request) tableOperation(caller Caller) (tableOperation, error) {
 	if q.kind != "" && q.kind != tableType {
 		return op, refuse(StatusNotImplemented, "%s: not an operation of type %s but of %s", q.operation, q.kind, tableType)
 	}
-	if who := firstOf(q.name, q.identity); q.kind == tableType && who != "" && who != tableName && who != tableIdentity {
+	if who := cmp.Or(q.name, q.identity); q.kind == tableType && who != "" && who != tableName && who != tableIdentity {
 		return op, refuse(StatusNotFound, "no table %q: this node has %q", who, tableName)
 	}
 	return op, caller.may(op.role, q.operation)
@@ -266,13 +267,6 @@ func shortType(name string) string {
 	return name[strings.LastIndexByte(name, '.')+1:]
 }
 
-func firstOf(a, b string) string {
-	if a != "" {
-		return a
-	}
-	return b
-}
-
 // handleGet answers the questions about the node's types.
 func (c *Core) handleGet(caller Caller, q request) (answer, error) {
 	if err := caller.may(access.RoleViewer, q.operation); err != nil {
@@ -301,7 +295,7 @@ func (c *Core) handleGet(caller Caller, q request) (answer, error) {
 
 // selectKinds returns the kind that the request's entityType names, or all kinds if it names none.
 func (c *Core) selectKinds(q request) ([]kind, error) {
-	name, err := q.properties.text("entityType")
+	name, err := q.properties.Text("entityType")
 	if err != nil {
 		return nil, err
 	}
@@ -420,5 +414,5 @@ func unsupported(operation, kind string) error {
 
 // String names a request in logs.
 func (q request) String() string {
-	return strings.TrimSpace(fmt.Sprintf("%s %s %s", q.operation, q.kind, firstOf(q.name, q.identity)))
+	return strings.TrimSpace(fmt.Sprintf("%s %s %s", q.operation, q.kind, cmp.Or(q.name, q.identity)))
 }

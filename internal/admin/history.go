@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
@@ -23,11 +24,11 @@ const (
 // value of before that gets the rest. With the argument pattern, patternHistory makes the list.
 // With the argument summaries, the first small changes have that key; see summariesOf.
 func (c *Core) handleHistory(caller Caller, a args) (answer, error) {
-	before, _, err := a.count("before")
+	before, _, err := a.Count("before")
 	if err != nil {
 		return answer{}, err
 	}
-	limit, given, err := a.count("limit")
+	limit, given, err := a.Count("limit")
 	if err != nil {
 		return answer{}, err
 	}
@@ -43,7 +44,7 @@ func (c *Core) handleHistory(caller Caller, a args) (answer, error) {
 		if before != 0 {
 			return answer{}, refuse(StatusBadRequest, "pattern, before: give one of them")
 		}
-		pattern, err := a.text("pattern")
+		pattern, err := a.Text("pattern")
 		if err != nil {
 			return answer{}, err
 		}
@@ -51,7 +52,7 @@ func (c *Core) handleHistory(caller Caller, a args) (answer, error) {
 		return answered, nil
 	}
 	var summaries map[uint64][]summary
-	if isWanted, err := a.flag("summaries"); err != nil {
+	if isWanted, err := a.Flag("summaries"); err != nil {
 		return answer{}, err
 	} else if isWanted {
 		summaries = c.recentSummaries(before)
@@ -105,25 +106,17 @@ func AtRevision(s *routetable.Snapshot, want uint64) error {
 }
 
 func (c *Core) handleRollback(caller Caller, a args) (answer, error) {
-	revision, given, err := a.count("revision")
+	revision, given, err := a.Count("revision")
 	if err != nil {
 		return answer{}, err
 	}
 	if !given {
 		return answer{}, refuse(StatusBadRequest, "revision is missing: give a revision that the history lists")
 	}
-	var ifRevision *uint64
-	if n, given, err := a.count("ifRevision"); err != nil {
-		return answer{}, err
-	} else if given {
-		ifRevision = &n
-	}
-	dryRun, err := a.flag("dryRun")
-	if err != nil {
-		return answer{}, err
-	}
-	force, err := a.flag("force")
-	if err != nil {
+	ifRevision, ifRevisionErr := a.IfRevision()
+	dryRun, dryRunErr := a.Flag("dryRun")
+	force, forceErr := a.Flag("force")
+	if err := cmp.Or(ifRevisionErr, dryRunErr, forceErr); err != nil {
 		return answer{}, err
 	}
 	return c.change(caller, Rollback{To: revision, IfRevision: ifRevision, Force: force}, dryRun, fileWarnings{})
@@ -161,11 +154,11 @@ func (h *heldDiff) at(i int) routetable.Difference {
 //
 // A long answer comes in pages. The arguments diff and offset ask for the next page.
 func (c *Core) handleDiff(caller Caller, a args) (answer, error) {
-	offset, _, err := a.count("offset")
+	offset, _, err := a.Count("offset")
 	if err != nil {
 		return answer{}, err
 	}
-	token, err := a.text("diff")
+	token, err := a.Text("diff")
 	if err != nil {
 		return answer{}, err
 	}
@@ -209,21 +202,21 @@ func (c *Core) handleDiff(caller Caller, a args) (answer, error) {
 
 func (c *Core) makeDiff(caller Caller, a args) (*heldDiff, error) {
 	h := &heldDiff{user: caller.Identity()}
-	session, err := a.text("session")
+	session, err := a.Text("session")
 	if err != nil {
 		return nil, err
 	}
 	if session != "" {
 		return h, c.diffFile(caller, session, h)
 	}
-	from, given, err := a.count("a")
+	from, given, err := a.Count("a")
 	if err != nil {
 		return nil, err
 	}
 	if !given {
 		return nil, refuse(StatusBadRequest, "a: missing: give the revisions a and b, or the session of a load")
 	}
-	to, given, err := a.count("b")
+	to, given, err := a.Count("b")
 	if err != nil {
 		return nil, err
 	}
@@ -248,14 +241,14 @@ func (c *Core) diffFile(caller Caller, session string, h *heldDiff) error {
 		return err
 	}
 	defer x.limitGarbage(c.table.Snapshot())()
-	f, err := x.parse(firstOf(x.source, "load"))
+	f, err := x.parse(cmp.Or(x.source, "load"))
 	if err != nil {
 		return err
 	}
 	s := c.shared.Snapshot()
 	own := c.table.Snapshot()
 	h.from = s.Revision()
-	h.to = firstOf(x.source, "-")
+	h.to = cmp.Or(x.source, "-")
 	if caller.masksLogins() {
 		f = new(routetable.Scope).Unmask(f, own) // The empty scope knows no login.
 	}

@@ -53,7 +53,7 @@ func decodeRequest(message []byte) (request, error) {
 		name string
 		to   *string
 	}{{"operation", &q.operation}, {"type", &q.kind}, {"name", &q.name}, {"identity", &q.identity}} {
-		if *field.to, err = q.properties.text(field.name); err != nil {
+		if *field.to, err = q.properties.Text(field.name); err != nil {
 			return q, err
 		}
 	}

@@ -40,7 +40,7 @@ func (h *heldSnapshot) token() uint64 { return h.snapshot.Generation() }
 // hold returns the snapshot that the argument snapshot names, or the current one if there is no
 // such argument. It retains the snapshot for the next page.
 func (c *Core) hold(a args) (*heldSnapshot, error) {
-	token, given, err := a.count("snapshot")
+	token, given, err := a.Count("snapshot")
 	if err != nil {
 		return nil, err
 	}

@@ -71,18 +71,18 @@ func ParseCommand(operation string, arguments map[string]any) (Command, error) {
 	if err != nil {
 		return nil, err
 	}
-	ifRevision, given, err := a.count("ifRevision")
+	ifRevision, err := a.IfRevision()
 	if err != nil {
 		return nil, err
 	}
-	if !given {
+	if ifRevision == nil {
 		return cmd, nil
 	}
 	if batch, ok := cmd.(Apply); ok {
-		batch.IfRevision = &ifRevision
+		batch.IfRevision = ifRevision
 		return batch, nil
 	}
-	return Apply{Commands: []Command{cmd}, IfRevision: &ifRevision}, nil
+	return Apply{Commands: []Command{cmd}, IfRevision: ifRevision}, nil
 }
 
 // commandArguments are the arguments of commands that are not columns.
@@ -129,17 +129,17 @@ func parseCommand(operation string, a args) (Command, error) {
 		if err != nil {
 			return nil, err
 		}
-		origin, err := a.text("origin")
+		origin, err := a.Text("origin")
 		return Delete{Pattern: pattern, Address: address, Origin: origin, Mode: mode}, err
 	case "DELETE-PATTERN":
 		pattern, err := a.required("pattern")
 		if err != nil {
 			return nil, err
 		}
-		origin, err := a.text("origin")
+		origin, err := a.Text("origin")
 		return DeletePattern{Pattern: pattern, Origin: origin}, err
 	case "CLEAR":
-		origin, err := a.text("origin")
+		origin, err := a.Text("origin")
 		return Clear{Origin: origin}, err
 	case "WITHDRAW":
 		origin, err := a.required("origin")
@@ -155,7 +155,7 @@ func (a args) required(name string) (string, error) {
 	if a[name] == nil {
 		return "", refuse(StatusBadRequest, "%s: missing", name)
 	}
-	return a.text(name)
+	return a.Text(name)
 }
 
 func (a args) patternAndAddress() (pattern, address string, err error) {
@@ -177,13 +177,13 @@ func (a args) row(anyOrigin bool) (routetable.Op, error) {
 		return routetable.Op{}, err
 	}
 	op := routetable.Op{Route: routetable.NewRoute(pattern, address)}
-	if origin, err := a.text("origin"); err != nil {
+	if origin, err := a.Text("origin"); err != nil {
 		return op, err
 	} else if origin != "" && origin != routetable.OriginOperator && !anyOrigin {
 		return op, refuse(StatusBadRequest, "origin: routes that are added here have the origin operator; only the router sets %q", origin)
 	}
 	if a.has("name") {
-		if op.Route.Name, err = a.text("name"); err != nil {
+		if op.Route.Name, err = a.Text("name"); err != nil {
 			return op, err
 		}
 		op.Columns |= routetable.ColName
@@ -252,10 +252,10 @@ func (a args) insert() (Command, error) {
 	if c.Before {
 		side = "before"
 	}
-	if c.Anchor, err = a.text(side); err != nil {
+	if c.Anchor, err = a.Text(side); err != nil {
 		return nil, err
 	}
-	c.AnchorAddress, err = a.text("anchorAddress")
+	c.AnchorAddress, err = a.Text("anchorAddress")
 	return c, err
 }
 
@@ -267,7 +267,7 @@ func (a args) set() (Command, error) {
 	if op.Columns == 0 {
 		return nil, refuse(StatusBadRequest, "no column given: name the columns to change")
 	}
-	origin, err := a.text("origin")
+	origin, err := a.Text("origin")
 	return Set{Route: op.Route, Columns: op.Columns, Origin: origin}, err
 }
 
@@ -326,9 +326,9 @@ func (a args) batch() (Command, error) {
 		if !ok {
 			return nil, refuseOp(StatusBadRequest, i, "must be a map, got %s", kindOf(v))
 		}
-		word, err := args(m).text("operation")
+		word, err := args(m).Text("operation")
 		if err == nil && word == "" {
-			word, err = args(m).text("verb")
+			word, err = args(m).Text("verb")
 		}
 		if err != nil {
 			return nil, refuseOp(StatusBadRequest, i, "%v", err)

@@ -60,7 +60,7 @@ func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer
 		return answer{}, err
 	}
 	if !r.Change.Changed() {
-		r.Change.Note = firstOf(r.Change.Note, nothingToDo)
+		r.Change.Note = cmp.Or(r.Change.Note, nothingToDo)
 	}
 	change := r.Change
 	local := r

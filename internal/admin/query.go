@@ -51,11 +51,11 @@ func (c *Core) handleQuery(caller Caller, q request) (answer, error) {
 			q.properties[name] = body[name]
 		}
 	}
-	offset, _, err := q.properties.count("offset")
+	offset, _, err := q.properties.Count("offset")
 	if err != nil {
 		return answer{}, err
 	}
-	count, given, err := q.properties.count("count")
+	count, given, err := q.properties.Count("count")
 	if err != nil {
 		return answer{}, err
 	}
@@ -146,8 +146,8 @@ func routesAsked(s *routetable.Snapshot, properties args) (asked, error) {
 // are compared with what the caller may see, so that they reveal no reply address and no password.
 func routesSearched(caller Caller, s *routetable.Snapshot, properties args) (asked, error) {
 	f, filterErr := filterAsked(properties)
-	prefix, prefixErr := properties.text("prefix")
-	text, textErr := properties.text("search")
+	prefix, prefixErr := properties.Text("prefix")
+	text, textErr := properties.Text("search")
 	if err := cmp.Or(filterErr, prefixErr, textErr); err != nil {
 		return asked{}, err
 	}
@@ -167,7 +167,7 @@ func routesSearched(caller Caller, s *routetable.Snapshot, properties args) (ask
 func filterAsked(properties args) (RouteFilter, error) {
 	f := RouteFilter{OfPattern: properties.has("pattern")}
 	for name, field := range map[string]*string{"pattern": &f.Pattern, "origin": &f.Origin, "space": &f.Space} {
-		text, err := properties.text(name)
+		text, err := properties.Text(name)
 		if err != nil {
 			return RouteFilter{}, err
 		}

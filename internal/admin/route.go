@@ -213,7 +213,7 @@ func (k routeKind) create(caller Caller, name string, attributes args) (answer, 
 		return a, err
 	}
 	if name == "" {
-		if name, err = attributes.text("name"); err != nil {
+		if name, err = attributes.Text("name"); err != nil {
 			return a, err
 		}
 	}
@@ -270,7 +270,7 @@ func (k routeKind) update(caller Caller, name, identity string, changes args) (a
 		return a, err
 	}
 	if changes.has("name") {
-		if op.Route.Name, err = changes.text("name"); err != nil {
+		if op.Route.Name, err = changes.Text("name"); err != nil {
 			return a, err
 		}
 		op.Columns |= routetable.ColName

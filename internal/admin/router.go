@@ -1,6 +1,9 @@
 package admin
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // routerEntity is this node as an entity.
 type routerEntity struct {
@@ -21,7 +24,7 @@ func (e *routerEntity) Attributes() []string {
 func (e *routerEntity) List() []Entity {
 	s := e.core.table.Snapshot()
 	x := Entity{
-		"name": e.core.options.Name, "identity": "router/" + firstOf(e.core.options.NodeID, e.core.options.Name),
+		"name": e.core.options.Name, "identity": "router/" + cmp.Or(e.core.options.NodeID, e.core.options.Name),
 		"nodeId": e.core.options.NodeID, "version": e.core.options.Version,
 		"uptime":   uint64(max(e.core.options.Now().Sub(e.started), 0) / time.Second), // seconds
 		"started":  e.started.UTC().Format(time.RFC3339),

@@ -1,6 +1,8 @@
 package admin
 
 import (
+	"cmp"
+
 	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -157,7 +159,7 @@ func (c *Core) commitShared(caller Caller, commands []Command, done func(i int, 
 			_, p.Err = c.Do(caller.WithoutRights(), Renew{Withdraw: renew.Withdraw, Rows: renew.Rows})
 		}
 		if p.Err == nil && !p.Change.Changed() {
-			p.Change.Note = firstOf(p.Change.Note, nothingToDo) + c.localHint(commands[i])
+			p.Change.Note = cmp.Or(p.Change.Note, nothingToDo) + c.localHint(commands[i])
 		}
 		done(i, p.Change, p.Err)
 	}

@@ -77,13 +77,13 @@ func (c *Core) gatherSurvey(q survey.Query) (*survey.Report, error) {
 func (c *Core) handleSurvey(caller Caller, a args) (answer, error) {
 	var q survey.Query
 	var err error
-	if q.Pattern, err = a.text("pattern"); err != nil {
+	if q.Pattern, err = a.Text("pattern"); err != nil {
 		return answer{}, err
 	}
-	if q.After, err = a.text("after"); err != nil {
+	if q.After, err = a.Text("after"); err != nil {
 		return answer{}, err
 	}
-	wantsBacklog, err := a.flag("backlog")
+	wantsBacklog, err := a.Flag("backlog")
 	if err != nil {
 		return answer{}, err
 	}
@@ -113,7 +113,7 @@ const maxSteeringBytes = 1 << 20
 // noteSteering records that a move or a retirement is running, as the argument steering describes
 // it. The argument is the JSON of a survey.Steering. It is ignored if the caller is only a viewer.
 func (c *Core) noteSteering(caller Caller, a args) error {
-	text, err := a.text("steering")
+	text, err := a.Text("steering")
 	if err != nil || text == "" || caller.Role < access.RoleOperator {
 		return err
 	}

@@ -16,7 +16,7 @@ func (c *Core) handleForgetSurvey(caller Caller, a args) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	switch isDryRun, err := a.flag("dryRun"); {
+	switch isDryRun, err := a.Flag("dryRun"); {
 	case err != nil:
 		return answer{}, err
 	case isDryRun:

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -106,7 +107,7 @@ func (c *Core) change(caller Caller, cmd Command, dryRun bool, warnings fileWarn
 
 func parseEdit(operation string, a args) (cmd Command, dryRun bool, err error) {
 	if cmd, err = ParseCommand(operation, a); err == nil {
-		dryRun, err = a.flag("dryRun")
+		dryRun, err = a.Flag("dryRun")
 	}
 	return cmd, dryRun, err
 }
@@ -179,7 +180,7 @@ const modeDiff = "diff"
 const maxSource = 256
 
 func (c *Core) handleLoadBegin(caller Caller, a args) (answer, error) {
-	mode, err := a.text("mode")
+	mode, err := a.Text("mode")
 	if err != nil {
 		return answer{}, err
 	}
@@ -195,13 +196,11 @@ func (c *Core) handleLoadBegin(caller Caller, a args) (answer, error) {
 			return answer{}, err
 		}
 	}
-	var ifRevision *uint64
-	if n, given, err := a.count("ifRevision"); err != nil {
+	ifRevision, err := a.IfRevision()
+	if err != nil {
 		return answer{}, err
-	} else if given {
-		ifRevision = &n
 	}
-	source, err := a.text("source")
+	source, err := a.Text("source")
 	if err != nil {
 		return answer{}, err
 	}
@@ -247,20 +246,11 @@ func (c *Core) handleLoadChunk(caller Caller, a args) (answer, error) {
 // handleLoadCommit parses the uploaded text and loads it as one change. It ends the load, even if
 // that fails.
 func (c *Core) handleLoadCommit(caller Caller, a args) (answer, error) {
-	id, err := a.required("session")
-	if err != nil {
-		return answer{}, err
-	}
-	dryRun, err := a.flag("dryRun")
-	if err != nil {
-		return answer{}, err
-	}
-	force, err := a.flag("force")
-	if err != nil {
-		return answer{}, err
-	}
-	strict, err := a.flag("strict")
-	if err != nil {
+	id, idErr := a.required("session")
+	dryRun, dryRunErr := a.Flag("dryRun")
+	force, forceErr := a.Flag("force")
+	strict, strictErr := a.Flag("strict")
+	if err := cmp.Or(idErr, dryRunErr, forceErr, strictErr); err != nil {
 		return answer{}, err
 	}
 	c.mu.Lock()
@@ -313,11 +303,11 @@ const storePageBytes = 1 << 20
 // one. On the first page, omitted has a sentence for each kind of thing that the text lacks. In a
 // cluster the text has the routes of watched files only with the argument withFiles.
 func (c *Core) handleStore(caller Caller, a args) (answer, error) {
-	all, err := a.flag("all")
+	all, err := a.Flag("all")
 	if err != nil {
 		return answer{}, err
 	}
-	offset, _, err := a.count("offset")
+	offset, _, err := a.Count("offset")
 	if err != nil {
 		return answer{}, err
 	}
@@ -325,7 +315,7 @@ func (c *Core) handleStore(caller Caller, a args) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	withFiles, err := a.flag("withFiles")
+	withFiles, err := a.Flag("withFiles")
 	if err != nil {
 		return answer{}, err
 	}
@@ -442,7 +432,7 @@ func readExpect(m args) (routetable.Expect, error) {
 	if e.Address, err = m.required("address"); err != nil {
 		return e, err
 	}
-	if e.Target, err = m.text("target"); err != nil {
+	if e.Target, err = m.Text("target"); err != nil {
 		return e, err
 	}
 	if e.Properties, err = m.properties("properties"); err != nil {
@@ -475,12 +465,7 @@ func (*tableEntity) Attributes() []string {
 
 // Operations returns the table's operations, other than the standard ones of entities.
 func (*tableEntity) Operations() []string {
-	var names []string
-	for name := range tableOperations {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	return names
+	return slices.Sorted(maps.Keys(tableOperations))
 }
 
 func (t *tableEntity) List() []Entity {

@@ -38,7 +38,7 @@ func (c *Core) handleTrace(caller Caller, q request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	pattern, err := a.text("pattern")
+	pattern, err := a.Text("pattern")
 	switch {
 	case err != nil:
 		return answer{}, err
@@ -47,7 +47,7 @@ func (c *Core) handleTrace(caller Caller, q request) (answer, error) {
 	case q.replyTo == "":
 		return answer{}, refuse(StatusBadRequest, "reply-to: missing: give the address that the trace goes to")
 	}
-	failures, err := a.flag("failures")
+	failures, err := a.Flag("failures")
 	if err != nil {
 		return answer{}, err
 	}

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"slices"
@@ -30,13 +31,11 @@ func (undo) role() access.Role { return access.RoleOperator }
 // that must be the change. The answer is that of an edit, with the change's revision as undone.
 func (c *Core) handleUndo(caller Caller, a args) (answer, error) {
 	pattern, patternErr := a.required("pattern")
-	meant, hasMeant, meantErr := a.count("revision")
-	ifRevision, isConditional, conditionErr := a.count("ifRevision")
-	dryRun, dryRunErr := a.flag("dryRun")
-	for _, err := range []error{patternErr, meantErr, conditionErr, dryRunErr} {
-		if err != nil {
-			return answer{}, err
-		}
+	meant, hasMeant, meantErr := a.Count("revision")
+	ifRevision, conditionErr := a.IfRevision()
+	dryRun, dryRunErr := a.Flag("dryRun")
+	if err := cmp.Or(patternErr, meantErr, conditionErr, dryRunErr); err != nil {
+		return answer{}, err
 	}
 	if !caller.Scope.Covers(pattern) {
 		return answer{}, refuse(StatusForbidden, "the pattern %.200q can match names outside this user's edit list", pattern)
@@ -48,9 +47,7 @@ func (c *Core) handleUndo(caller Caller, a args) (answer, error) {
 	if hasMeant && meant != cmd.revision {
 		return answer{}, refuse(StatusConflict, "the last change of %.200q is revision %d, not %d: look at its history again", pattern, cmd.revision, meant)
 	}
-	if isConditional {
-		cmd.ifRevision = &ifRevision
-	}
+	cmd.ifRevision = ifRevision
 	done, err := c.change(caller, cmd, dryRun, fileWarnings{})
 	if refusal, undoesMove := errors.AsType[*guard.Refusal](err); undoesMove {
 		return answer{}, refuseUndoneMove(refusal, nil) // Without its cause, since no force overrides it.
@@ -59,10 +56,7 @@ func (c *Core) handleUndo(caller Caller, a args) (answer, error) {
 	}
 	body := done.body.(map[string]any)
 	body["undone"] = cmd.revision
-	if warning := cmd.warnOfCanary(); warning != "" {
-		warnings, _ := body["warnings"].([]any)
-		body["warnings"] = append(warnings, warning)
-	}
+	addWarnings(body, cmd.warnOfCanary())
 	return done, nil
 }
 

@@ -88,7 +88,8 @@ type args map[string]any
 
 func (a args) has(name string) bool { return a[name] != nil }
 
-func (a args) text(name string) (string, error) {
+// Text reads a string.
+func (a args) Text(name string) (string, error) {
 	v := a[name]
 	if v == nil {
 		return "", nil
@@ -99,7 +100,8 @@ func (a args) text(name string) (string, error) {
 	return "", refuse(StatusBadRequest, "%s: must be a string, got %s", name, kindOf(v))
 }
 
-func (a args) count(name string) (n uint64, given bool, err error) {
+// Count reads a non-negative integer, and reports whether the argument is present.
+func (a args) Count(name string) (n uint64, given bool, err error) {
 	v := a[name]
 	if v == nil {
 		return 0, false, nil
@@ -110,7 +112,17 @@ func (a args) count(name string) (n uint64, given bool, err error) {
 	return 0, false, refuse(StatusBadRequest, "%s: must be a whole number from 0 up, got %s", name, show(v))
 }
 
-func (a args) flag(name string) (bool, error) {
+// IfRevision reads the revision on which an edit is conditional. It returns nil if there is none.
+func (a args) IfRevision() (*uint64, error) {
+	n, given, err := a.Count("ifRevision")
+	if !given {
+		return nil, err
+	}
+	return &n, nil
+}
+
+// Flag reads a boolean.
+func (a args) Flag(name string) (bool, error) {
 	v := a[name]
 	if v == nil {
 		return false, nil
@@ -157,15 +169,6 @@ func show(v any) string {
 
 // Arguments are the named arguments of an operation of a provider.
 type Arguments = args
-
-// Text reads a string. It returns "" if the argument is absent.
-func (a args) Text(name string) (string, error) { return a.text(name) }
-
-// Count reads a non-negative integer, and reports whether the argument is present.
-func (a args) Count(name string) (n uint64, given bool, err error) { return a.count(name) }
-
-// Flag reads a boolean. It returns false if the argument is absent.
-func (a args) Flag(name string) (bool, error) { return a.flag(name) }
 
 // Texts reads a list of strings. It returns nil if the argument is absent.
 func (a args) Texts(name string) (list []string, err error) {

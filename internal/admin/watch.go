@@ -68,7 +68,7 @@ func (c *Core) handleWatch(caller Caller, q request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	snapshot, err := a.flag("snapshot")
+	snapshot, err := a.Flag("snapshot")
 	if err != nil {
 		return answer{}, err
 	}

@@ -54,10 +54,8 @@ func (x objectEntity) Operate(caller admin.Caller, operation string, a admin.Arg
 	if err != nil {
 		return nil, err
 	}
-	if n, given, err := a.Count("ifRevision"); err != nil {
+	if e.IfRevision, err = a.IfRevision(); err != nil {
 		return nil, err
-	} else if given {
-		e.IfRevision = &n
 	}
 	if e.Delete, err = a.Texts("delete"); err != nil {
 		return nil, err
