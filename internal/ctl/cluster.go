@@ -32,12 +32,7 @@ func clusterStatusCommand(r *run) *cobra.Command {
 	return &cobra.Command{
 		Use: "status", Short: "list the members, with the state, revision, checksum and connections of each", Args: arguments(cobra.NoArgs),
 		RunE: func(c *cobra.Command, _ []string) error {
-			m, err := r.caller(c.Context())
-			if err != nil {
-				return err
-			}
-			defer m.close()
-			members, err := queryEntities(c.Context(), m, "member")
+			members, err := r.queryOnce(c.Context(), "member")
 			if err != nil {
 				return explainNoCluster(err, admin.StatusNotFound)
 			}

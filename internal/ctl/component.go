@@ -48,35 +48,28 @@ type objectResult struct {
 
 func (r *run) editObjects(c *cobra.Command, x *objectEdit) error {
 	ctx := c.Context()
-	m, err := r.caller(ctx)
+	t, err := r.router(ctx)
 	if err != nil {
 		return err
 	}
-	defer m.close()
-	body := map[string]any{"put": x.put, "dryRun": x.dryRun}
-	var deletes []any
-	for _, name := range x.deletes {
-		deletes = append(deletes, name)
+	defer t.close()
+	body := map[string]any{"put": x.put, "delete": x.deletes, "dryRun": x.dryRun, "ifRevision": wantedRevision(c)}
+	a, err := t.do(ctx, call{operation: "EDIT-OBJECTS", kind: "object", name: "main", body: body})
+	if hasStatus(err, admin.StatusNotImplemented) {
+		return failure("the component broker is not enabled: set components.file in the router's configuration")
+	} else if err != nil {
+		return err
 	}
-	if deletes != nil {
-		body["delete"] = deletes
+	return r.printObjects(a.body, x.dryRun)
+}
+
+// printObjects prints the answer to an edit of objects.
+func (r *run) printObjects(answer any, isDryRun bool) error {
+	x := objectResult{DryRun: isDryRun, Warnings: []string{}}
+	if err := decode(answer, &x); err != nil {
+		return err
 	}
-	if revision := wantedRevision(c); revision != nil {
-		body["ifRevision"] = *revision
-	}
-	a, err := (&remote{caller: m}).do(ctx, call{operation: "EDIT-OBJECTS", kind: "object", name: "main", body: body})
-	if err != nil {
-		return withoutBroker(err)
-	}
-	done, _ := a.body.(map[string]any)
-	out := objectResult{
-		Revision: uint64(wholeOr(done["revision"], 0)), Objects: readObjectDifferences(done["objects"]), Note: stringOf(done, "note"), DryRun: x.dryRun,
-		Warnings: []string{},
-	}
-	for _, w := range plainList(done["warnings"]) {
-		out.Warnings = append(out.Warnings, fmt.Sprint(w))
-	}
-	return r.print(out, func(p *printer) { out.draw(p) })
+	return r.print(x, x.draw)
 }
 
 func (x *objectResult) draw(p *printer) {
@@ -95,14 +88,6 @@ func (x *objectResult) draw(p *printer) {
 	default:
 		p.line(fmt.Sprintf("revision %d", x.Revision))
 	}
-}
-
-// withoutBroker rewords the error of a router whose component broker is off.
-func withoutBroker(err error) error {
-	if hasStatus(err, admin.StatusNotImplemented) {
-		return failure("the component broker is not enabled: set components.file in the router's configuration")
-	}
-	return err
 }
 
 func componentPutCommand(r *run) *cobra.Command {
@@ -197,12 +182,7 @@ type heldObject struct {
 }
 
 func (r *run) objects(ctx context.Context) ([]heldObject, error) {
-	m, err := r.caller(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer m.close()
-	entities, err := queryEntities(ctx, m, "object")
+	entities, err := r.queryOnce(ctx, "object")
 	if err != nil {
 		return nil, err
 	}
@@ -282,9 +262,7 @@ func componentGetCommand(r *run) *cobra.Command {
 						return failure("%s: %v", full, err)
 					}
 					return r.print(o, func(p *printer) {
-						for line := range strings.Lines(part) {
-							p.line(strings.TrimSuffix(line, "\n"))
-						}
+						p.lines("", part)
 					})
 				}
 			}

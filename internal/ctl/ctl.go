@@ -104,8 +104,6 @@ type run struct {
 
 	progress *progress // nil if none is shown
 
-	// set by tests; if nil, the flags choose the editor
-	open       func(ctx context.Context) (editor, error)
 	management caller // set by tests; if nil, the flags choose the endpoint
 }
 
@@ -261,17 +259,20 @@ func (r *run) endpoint(ctx context.Context) (endpoint, error) {
 // editor opens the table that the flags name. With mustExist, a missing table file is an error.
 // Otherwise the first change creates the file.
 func (r *run) editor(ctx context.Context, mustExist bool) (editor, error) {
-	if r.open != nil {
-		return r.open(ctx)
-	}
 	if r.file != "" {
 		return r.openLocal(r.file, mustExist)
 	}
-	m, err := r.manager(ctx)
+	t, err := r.router(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return &remote{caller: m}, nil
+	return t, nil
+}
+
+// router connects to the running router. It refuses --file.
+func (r *run) router(ctx context.Context) (*remote, error) {
+	m, err := r.caller(ctx)
+	return &remote{caller: m}, err
 }
 
 func versionCommand(r *run) *cobra.Command {

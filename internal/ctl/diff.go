@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -119,15 +120,13 @@ func (r *run) diff(ctx context.Context, argv []string) error {
 		}
 		x, err = ed.diffFile(ctx, argv[0], f, text)
 	} else {
-		x, err = ed.diff(ctx, revisions)
+		x, err = ed.(*remote).diff(ctx, revisions) // Revisions were refused with --file.
 	}
 	if err != nil {
 		return err
 	}
 	err = r.print(x, func(p *printer) {
-		for line := range strings.Lines(x.text()) {
-			p.line(strings.TrimSuffix(line, "\n"))
-		}
+		p.lines("", x.text())
 		if x.empty() {
 			p.line("no difference")
 		}
@@ -202,10 +201,9 @@ func (t *remote) readDiff(ctx context.Context, arguments map[string]any) (differ
 		m, _ := a.body.(map[string]any)
 		x.From = plain(m["from"])
 		x.To = plain(m["to"])
-		if list := plainList(m["match"]); len(list) == 2 && x.Match == nil {
-			x.Match = []string{fmt.Sprint(list[0]), fmt.Sprint(list[1])}
+		if err := cmp.Or(decode(m["match"], &x.Match), decode(m["objects"], &x.Objects)); err != nil {
+			return x, err
 		}
-		x.Objects = readObjectDifferences(m["objects"])
 		if x.Rows, err = readDifferenceRows(x.Rows, m["rows"]); err != nil {
 			return x, err
 		}
@@ -232,14 +230,6 @@ func readDifferenceRows(rows []differenceRow, list any) (_ []differenceRow, err 
 	return rows, nil
 }
 
-func readObjectDifferences(v any) (list []objectDifference) {
-	for _, x := range plainList(v) {
-		m, _ := x.(map[string]any)
-		list = append(list, objectDifference{stringOf(m, "name"), stringOf(m, "change")})
-	}
-	return list
-}
-
 // readRow reads a route from the map of its attributes. It returns nil if v is not a map.
 func readRow(v any) (*routetable.Route, error) {
 	m, ok := v.(map[string]any)
@@ -257,10 +247,6 @@ func readRow(v any) (*routetable.Route, error) {
 		}
 	}
 	return &op.Route, nil
-}
-
-func (t *local) diff(context.Context, []uint64) (difference, error) {
-	return difference{}, usage("diff: a file has no revisions: use --url")
 }
 
 func (t *local) diffFile(_ context.Context, name string, f *routetable.File, _ []byte) (difference, error) {

@@ -111,7 +111,7 @@ func (r *run) previewDrain(ctx context.Context, operation, hop string) error {
 	if err != nil {
 		return refusalOf(err)
 	}
-	x, err := readResult(a)
+	x, err := readResult(a, true)
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,6 @@ func (r *run) previewDrain(ctx context.Context, operation, hop string) error {
 		r.announceBound(clients, false)
 	}
 	x.hasRevision = false // A drain has no --if-revision.
-	x.DryRun = true
 	if len(x.Objects) > 0 {
 		x.Note = cell(stringOf(a.body, "hop")) + " would be " + verbOf(operation) + "ed"
 	}
@@ -143,9 +142,9 @@ func (r *run) setDrain(ctx context.Context, operation, hop string, closes bool, 
 	if err != nil {
 		return x, err
 	}
-	x = drainResult{Hop: a.text("hop"), Changed: a["changed"] == true, Revision: wholeOr(a["revision"], 0), Warnings: []string{}}
-	for _, w := range plainList(a["warnings"]) {
-		x.Warnings = append(x.Warnings, fmt.Sprint(w))
+	x.Warnings = []string{}
+	if err := decode(a, &x); err != nil {
+		return x, err
 	}
 	if err := finish(m, &x); err != nil {
 		return x, err
@@ -223,6 +222,16 @@ func (x drainResult) members() string {
 		return ""
 	}
 	return "; not confirmed by " + oneLine(x.WaitingFor)
+}
+
+// callOnce is callForEntity on a connection of its own.
+func (r *run) callOnce(ctx context.Context, q call) (entity, error) {
+	m, err := r.caller(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer m.close()
+	return callForEntity(ctx, m, q)
 }
 
 // callForEntity makes a call whose answer is a map.

@@ -19,13 +19,7 @@ type editor interface {
 	// are included as comments.
 	store(ctx context.Context, all bool) (*routetable.File, error)
 
-	// history lists at most limit changes, newest first. rollback restores a revision. A file
-	// supports neither.
-	history(ctx context.Context, limit int) ([]revision, error)
-	rollback(ctx context.Context, to uint64, o applyOptions) (result, error)
-
-	// diff compares a revision with another, or with the table now; diffFile compares the table with a file.
-	diff(ctx context.Context, revisions []uint64) (difference, error)
+	// diffFile compares the table with a file.
 	diffFile(ctx context.Context, name string, f *routetable.File, text []byte) (difference, error)
 
 	// lint returns the likely mistakes in the table.
@@ -53,7 +47,6 @@ type applyOptions struct {
 	ifRevision *uint64 // if not nil, the revision that the table must be at
 	command    string  // what the history shows in place of the edits
 	dryRun     bool    // say what would change, and change nothing
-	force      bool    // a rollback may undo a move
 }
 
 // loadOptions say how a load is done.

@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"net/textproto"
@@ -215,16 +214,7 @@ func drawExplanation(p *printer, x explanation, q question) {
 	}
 	p.columns("USED", "GROUP", "PICK", "PATTERN", "ADDRESS", "CAPTURES", "HOP", "ROLE")
 	for _, m := range x.Matches {
-		pick := m.Pick
-		if m.Fallback {
-			pick += ",fallback"
-		}
-		if m.Optional {
-			pick += ",optional"
-		}
-		if m.Mode != routetable.ModeMessage {
-			pick += "," + m.Mode.String()
-		}
+		pick := pickCell(m.Pick, m.Fallback, m.Optional, m.Mode)
 		hop := ""
 		switch {
 		case m.Hop != nil:
@@ -395,20 +385,6 @@ func drawNear(p *printer, x explanation) {
 	for _, n := range x.Near {
 		p.line("near: " + cell(n))
 	}
-}
-
-// readExplanation reads the map that EXPLAIN answers; its lists are never nil.
-func readExplanation(body any) (explanation, error) {
-	var x explanation
-	text, err := json.Marshal(plain(body))
-	if err == nil {
-		err = json.Unmarshal(text, &x)
-	}
-	if err != nil {
-		return x, unreachable("malformed response to EXPLAIN: %v", err)
-	}
-	x.fill()
-	return x, nil
 }
 
 // explanationOf converts the explanation of a local table file.

@@ -34,8 +34,8 @@ func TestListWarnsOfFilesThatAreNotInForce(t *testing.T) {
 	for _, form := range []string{"table", "json"} {
 		var out, errs bytes.Buffer
 		r := &run{
-			env:  Env{Stdout: &out, Stderr: &errs, Getenv: func(string) string { return "" }},
-			open: func(context.Context) (editor, error) { return &remote{caller: d}, nil },
+			env:        Env{Stdout: &out, Stderr: &errs, Getenv: func(string) string { return "" }},
+			management: d,
 		}
 		if status := r.run(context.Background(), []string{"list", "-o", form}); status != 0 {
 			t.Fatalf("exit status %d: %s", status, &errs)

@@ -3,7 +3,6 @@ package ctl
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -97,11 +96,7 @@ func (f *follower) explain(router *liveRouter, name string, echoes []any) *liveA
 		if err != nil {
 			return err
 		}
-		text, err := json.Marshal(plain(reply.body))
-		if err != nil || json.Unmarshal(text, a) != nil {
-			return unreachable("%s: malformed response to EXPLAIN", router.url)
-		}
-		return nil
+		return decode(reply.body, a)
 	})
 	if a.err == nil && a.Exits == nil {
 		a.deriveExits(name)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -71,12 +70,12 @@ func historyCommand(r *run) *cobra.Command {
 			if len(argv) > 0 {
 				return r.patternHistory(c.Context(), argv[0], limit)
 			}
-			ed, err := r.editor(c.Context(), true)
+			t, err := r.router(c.Context())
 			if err != nil {
 				return err
 			}
-			defer ed.close()
-			list, err := ed.history(c.Context(), limit)
+			defer t.close()
+			list, err := t.history(c.Context(), limit)
 			if err != nil {
 				return err
 			}
@@ -103,13 +102,14 @@ func (r *run) patternHistory(ctx context.Context, pattern string, limit int) err
 	list := []revision{}
 	for _, v := range plainList(a.body) {
 		m, _ := v.(map[string]any)
-		x := readRevision(m)
-		x.Total = int(wholeOr(m["total"], 0))
-		for _, v := range plainList(m["summaries"]) {
-			summary, _ := v.(map[string]any)
+		var x revision
+		if x.Rows, err = readDifferenceRows(nil, m["rows"]); err != nil {
+			return err
+		}
+		for _, summary := range plainList(m["summaries"]) {
 			x.summary = stringOf(summary, "text")
 		}
-		if x.Rows, err = readDifferenceRows(nil, m["rows"]); err != nil {
+		if err := decode(without(m, "rows"), &x); err != nil {
 			return err
 		}
 		list = append(list, x)
@@ -126,9 +126,7 @@ func drawPatternHistory(p *printer, list []revision) {
 		if x.summary != "" {
 			p.line("  " + cell(x.summary))
 		}
-		for line := range strings.Lines(difference{Rows: x.Rows}.text()) {
-			p.line("  " + strings.TrimSuffix(line, "\n"))
-		}
+		p.lines("  ", difference{Rows: x.Rows}.text())
 		if more := x.Total - len(x.Rows); more > 0 {
 			p.line(fmt.Sprintf("  and %d more", more))
 		}
@@ -163,6 +161,7 @@ func drawHistory(p *printer, list []revision) {
 	}
 }
 
+// history lists at most limit changes, newest first.
 func (t *remote) history(ctx context.Context, limit int) ([]revision, error) {
 	list := []revision{}
 	arguments := map[string]any{"limit": int32(limit)}
@@ -171,11 +170,11 @@ func (t *remote) history(ctx context.Context, limit int) ([]revision, error) {
 		if err != nil {
 			return nil, err
 		}
-		page := plainList(a.body)
-		for _, v := range page {
-			m, _ := v.(map[string]any)
-			list = append(list, readRevision(m))
+		var page []revision
+		if err := decode(a.body, &page); err != nil {
+			return nil, err
 		}
+		list = append(list, page...)
 		next, more := whole(a.properties["next"])
 		limit -= len(page)
 		if !more || limit <= 0 || len(page) == 0 {
@@ -183,25 +182,6 @@ func (t *remote) history(ctx context.Context, limit int) ([]revision, error) {
 		}
 		arguments = map[string]any{"limit": int32(limit), "before": next}
 	}
-}
-
-func readRevision(m map[string]any) revision {
-	str := func(name string) string {
-		if m[name] == nil {
-			return ""
-		}
-		return fmt.Sprint(plain(m[name]))
-	}
-	gone, _ := m["gone"].(bool)
-	return revision{
-		Gone: gone, Revision: uint64(wholeOr(m["revision"], 0)), At: str("at"), User: str("user"), From: str("from"), Command: str("command"),
-		Added: int(wholeOr(m["added"], 0)), Removed: int(wholeOr(m["removed"], 0)), Updated: int(wholeOr(m["updated"], 0)),
-		Objects: int(wholeOr(m["objects"], 0)),
-	}
-}
-
-func (t *local) history(context.Context, int) ([]revision, error) {
-	return nil, errNeedsRouter()
 }
 
 func rollbackCommand(r *run) *cobra.Command {
@@ -215,15 +195,12 @@ func rollbackCommand(r *run) *cobra.Command {
 			if err != nil {
 				return usage("rollback %q: give the number of a revision: routectl history lists them", argv[0])
 			}
-			if r.file != "" {
-				return errNeedsRouter()
-			}
-			ed, err := r.editor(c.Context(), true)
+			t, err := r.router(c.Context())
 			if err != nil {
 				return err
 			}
-			defer ed.close()
-			x, err := ed.rollback(c.Context(), to, applyOptions{ifRevision: wantedRevision(c), dryRun: dryRun, force: force})
+			defer t.close()
+			x, err := t.change(c.Context(), "ROLLBACK", map[string]any{"revision": to, "force": force, "dryRun": dryRun, "ifRevision": wantedRevision(c)})
 			if err != nil {
 				return explainUndoneMove(c, err)
 			}
@@ -234,25 +211,4 @@ func rollbackCommand(r *run) *cobra.Command {
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would change, and change nothing")
 	c.Flags().BoolVar(&force, "force", false, forceUsage)
 	return c
-}
-
-func (t *remote) rollback(ctx context.Context, to uint64, o applyOptions) (result, error) {
-	arguments := map[string]any{"revision": to, "force": o.force}
-	if o.ifRevision != nil {
-		arguments["ifRevision"] = *o.ifRevision
-	}
-	if o.dryRun {
-		arguments["dryRun"] = true
-	}
-	a, err := t.ask(ctx, "ROLLBACK", arguments)
-	if err != nil {
-		return result{}, err
-	}
-	x, err := readResult(a)
-	x.DryRun = o.dryRun
-	return x, err
-}
-
-func (t *local) rollback(context.Context, uint64, applyOptions) (result, error) {
-	return result{}, errNeedsRouter()
 }

@@ -3,17 +3,20 @@ package ctl
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"testing"
 )
 
-// past is an editor with a history.
-type past struct {
-	editor
-	list []revision
-}
+// answering is a router that gives every call the same answer, with the fields that it has in JSON.
+type answering struct{ body any }
 
-func (p past) history(context.Context, int) ([]revision, error) { return p.list, nil }
-func (past) close()                                             {}
+func (a answering) call(context.Context, call) (r reply, err error) {
+	text, _ := json.Marshal(a.body)
+	err = json.Unmarshal(text, &r.body)
+	return r, err
+}
+func (answering) replyTo() string { return "back" }
+func (answering) close()          {}
 
 func TestHistoryMarksRevisionsThatThereIsNoWayBackTo(t *testing.T) {
 	list := []revision{
@@ -42,8 +45,8 @@ func TestHistoryMarksRevisionsThatThereIsNoWayBackTo(t *testing.T) {
 	} {
 		var out bytes.Buffer
 		r := &run{
-			open: func(context.Context) (editor, error) { return past{list: c.list}, nil },
-			env:  Env{Stdin: &bytes.Buffer{}, Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }},
+			management: answering{c.list},
+			env:        Env{Stdin: &bytes.Buffer{}, Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }},
 		}
 		if status := r.run(context.Background(), []string{"history"}); status != exitDone || out.String() != c.want {
 			t.Errorf("%s: exit %d, got\n%s\nwant\n%s", c.name, status, &out, c.want)
@@ -51,19 +54,11 @@ func TestHistoryMarksRevisionsThatThereIsNoWayBackTo(t *testing.T) {
 	}
 }
 
-// gone is an editor that explains an address whose rows are gone.
-type gone struct{ editor }
-
-func (gone) explain(context.Context, question) (explanation, error) {
-	return explanation{Address: "A", Revision: 9, Emptied: &emptied{"A*", 7, "2026-11-30T12:00:00Z"}}, nil
-}
-func (gone) close() {}
-
 func TestExplainTellsOfAHandlerThatIsGone(t *testing.T) {
 	var out bytes.Buffer
 	r := &run{
-		open: func(context.Context) (editor, error) { return gone{}, nil },
-		env:  Env{Stdin: &bytes.Buffer{}, Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }},
+		management: answering{explanation{Address: "A", Revision: 9, Emptied: &emptied{"A*", 7, "2026-11-30T12:00:00Z"}}},
+		env:        Env{Stdin: &bytes.Buffer{}, Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }},
 	}
 	want := "\"A\": no route matches (revision 9)\nroute removed: the last route of A* was removed in revision 7, at 2026-11-30T12:00:00Z\n"
 	if status := r.run(context.Background(), []string{"explain", "A"}); status != exitNo || out.String() != want {

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/access"
 )
 
 // TestKeep edits table files that people wrote. A case is a name behind "== ", the file, and commands behind "---- ", each with what
@@ -70,6 +72,9 @@ func keepEdit(t *testing.T, form, before, command string) string {
 		return string(after)
 	}
 	after := edit(before)
+	if form == "arrow" && strings.Contains(after, "routes: []") { // It has become YAML, and is written anew.
+		return after
+	}
 	crlf := func(s string) string { return strings.ReplaceAll(s, "\n", "\r\n") }
 	const mark = "\ufeff"
 	afterMarked := after // A file that is written loses its mark.
@@ -193,4 +198,20 @@ func TestReplaceFile(t *testing.T) {
 		t.Errorf(`replace a file in a read-only directory: got %v, want "write %s: permission denied"`, err, in("sub/real"))
 	}
 	holds("sub/real", "old", 0o644)
+}
+
+func TestAClearedArrowFileLoadsAndReturnsToItsForm(t *testing.T) {
+	t.Chdir(t.TempDir())
+	router := newCoreCaller(t, access.RoleOperator)
+	runLine(t, []string{"add", "old", "null"}, router)
+	runLine(t, []string{"--file", "t.routes", "add", "A", "amqp://h"}, nil)
+	runLine(t, []string{"--file", "t.routes", "clear"}, nil)
+	runLine(t, []string{"load", "t.routes"}, router)
+	if got := runLine(t, []string{"list"}, router); got != "no routes\n" {
+		t.Errorf("after the load, list prints %q", got)
+	}
+	runLine(t, []string{"--file", "t.routes", "add", "B", "amqp://h"}, nil)
+	if text, _ := os.ReadFile("t.routes"); !strings.Contains(string(text), "B --> amqp://h") {
+		t.Errorf("the file has %q", text)
+	}
 }

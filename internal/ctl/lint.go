@@ -23,22 +23,22 @@ func lintCommand(r *run) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			warnings := append(found.warnings, found.advice...)
+			warnings := append(found.Warnings, found.Advice...)
 			err = r.print(warnings, func(p *printer) {
-				for _, w := range found.warnings {
+				for _, w := range found.Warnings {
 					p.line(w.String())
 				}
-				for _, w := range found.advice {
+				for _, w := range found.Advice {
 					p.line(guard.WholeText(w))
 				}
 				if len(warnings) == 0 {
 					p.line("no warnings")
 				}
 			})
-			if found.more > 0 {
-				fmt.Fprintf(r.env.Stderr, "lint: and %d more: to see all, run routectl store FILE and then routectl lint FILE\n", found.more)
+			if found.More > 0 {
+				fmt.Fprintf(r.env.Stderr, "lint: and %d more: to see all, run routectl store FILE and then routectl lint FILE\n", found.More)
 			}
-			if err == nil && len(found.warnings) > 0 {
+			if err == nil && len(found.Warnings) > 0 {
 				return silentNo
 			}
 			return err
@@ -48,21 +48,21 @@ func lintCommand(r *run) *cobra.Command {
 
 // findings is the result of a lint.
 type findings struct {
-	warnings []routetable.Warning
-	more     int                  // how many more warnings the router has left out
-	advice   []routetable.Warning // warnings that leave the exit status as it is
+	Warnings []routetable.Warning
+	More     int                  // how many more warnings the router has left out
+	Advice   []routetable.Warning // warnings that leave the exit status as it is
 }
 
 // lintFile checks a table file. A file cannot know at which names receivers will attach, so a name
 // without a route is only advice.
 func lintFile(f *routetable.File, table *routetable.Snapshot) findings {
-	found := findings{warnings: []routetable.Warning{}, advice: append(guard.MissingStandbys(table, nil), admin.MixedPicks(table)...)}
+	found := findings{Warnings: []routetable.Warning{}, Advice: append(guard.MissingStandbys(table, nil), admin.MixedPicks(table)...)}
 	for _, w := range routetable.JoinWarnings(f.Warnings, table.Lint()) {
 		if w.IsUnroutedName() {
 			w.What += ": receivers must attach there"
-			found.advice = append(found.advice, w)
+			found.Advice = append(found.Advice, w)
 		} else {
-			found.warnings = append(found.warnings, w)
+			found.Warnings = append(found.Warnings, w)
 		}
 	}
 	return found
@@ -96,18 +96,7 @@ func (t *remote) lint(ctx context.Context) (findings, error) {
 	if err != nil {
 		return findings{}, err
 	}
-	body, _ := a.body.(map[string]any)
-	return findings{warnings: readWarnings(body["warnings"]), more: int(wholeOr(body["more"], 0)), advice: readWarnings(body["advice"])}, nil
-}
-
-// readWarnings decodes a list of an answer to LINT. The result is not nil.
-func readWarnings(list any) []routetable.Warning {
-	warnings := []routetable.Warning{}
-	for _, v := range plainList(list) {
-		m, _ := plain(v).(map[string]any)
-		warnings = append(warnings, routetable.Warning{
-			Pattern: fmt.Sprint(m["pattern"]), Address: fmt.Sprint(m["address"]), What: fmt.Sprint(m["what"]),
-		})
-	}
-	return warnings
+	found := findings{Warnings: []routetable.Warning{}}
+	err = decode(a.body, &found)
+	return found, err
 }

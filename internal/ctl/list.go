@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -86,12 +87,7 @@ func escapeControls(text []byte) []byte {
 	return escaped
 }
 
-func originOf(x *routetable.Route) string {
-	if x.Origin == "" {
-		return routetable.OriginOperator
-	}
-	return x.Origin
-}
+func originOf(x *routetable.Route) string { return cmp.Or(x.Origin, routetable.OriginOperator) }
 
 func listCommand(r *run) *cobra.Command {
 	var f filter
@@ -184,16 +180,7 @@ func drawRows(p *printer, rows []row) {
 	}
 	line("PATTERN", "ADDRESS", "PICK", "ORIGIN", "SELECTOR", "TARGET", "DEAD-LETTER", []string{"ROLE", "RATE", "FAILED%", "TIME"}, "NOTE")
 	for _, x := range rows {
-		pick := x.Pick.String()
-		if x.Fallback {
-			pick += ",fallback"
-		}
-		if x.Optional {
-			pick += ",optional"
-		}
-		if x.Mode != routetable.ModeMessage {
-			pick += "," + x.Mode.String()
-		}
+		pick := pickCell(x.Pick.String(), x.Fallback, x.Optional, x.Mode)
 		standing := []string{roleCell(x.figures().Role, x.figures().DownReason), x.rateCell(), x.failedShareCell(), timeCell(x.standing.OutcomeMillis)}
 		line(patternCell(x.Pattern), x.Address, pick, originOf(x.Route), x.Selector, x.TargetColumns(), x.DeadLetter, standing, x.Note)
 	}
@@ -203,6 +190,20 @@ func drawRows(p *printer, rows []row) {
 			drawTrouble(p, x.Pattern, x.Address, f.DownReason, f.LastError, f.LastErrorAt)
 		}
 	}
+}
+
+// pickCell returns a route's pick, with the columns that set its group apart.
+func pickCell(pick string, isFallback, isOptional bool, mode routetable.Mode) string {
+	if isFallback {
+		pick += ",fallback"
+	}
+	if isOptional {
+		pick += ",optional"
+	}
+	if mode != routetable.ModeMessage {
+		pick += "," + mode.String()
+	}
+	return pick
 }
 
 func (x row) hasTraffic() bool { return x.count != nil && x.count.Traffic != nil }

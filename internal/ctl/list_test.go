@@ -72,8 +72,8 @@ func TestListShowsWhatTheRouterCounted(t *testing.T) {
 	} {
 		var out, errs bytes.Buffer
 		r := &run{
-			env:  Env{Stdout: &out, Stderr: &errs, Getenv: func(string) string { return "" }},
-			open: func(context.Context) (editor, error) { return &remote{caller: d}, nil },
+			env:        Env{Stdout: &out, Stderr: &errs, Getenv: func(string) string { return "" }},
+			management: d,
 		}
 		if status := r.run(context.Background(), []string{"list", "-o", c.form}); status != 0 || out.String() != c.want {
 			t.Errorf("-o %s: exit status %d: %s\n got %s\nwant %s", c.form, status, &errs, &out, c.want)

@@ -139,13 +139,13 @@ func (t *local) save() error {
 	f.Keep(t.file)
 	write := f.WriteArrow
 	// The arrow form is written straight to the disk.
-	if t.json || t.yaml {
+	if t.json || t.yaml || f.Len() == 0 { // Only YAML can say that a table has no route.
 		var text bytes.Buffer
 		var err error
 		if t.json {
 			err = writeListing(&text, f)
 		} else {
-			err = writeForm(&text, f, t.yaml)
+			err = writeYAMLTable(&text, f)
 		}
 		if err != nil {
 			return failure("%s: %v", t.name, err)

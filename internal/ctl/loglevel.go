@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"context"
 	"slices"
 	"strings"
 
@@ -24,20 +23,11 @@ func logLevelCommand(r *run) *cobra.Command {
 				q.operation = "SET-LEVEL"
 				q.body = map[string]any{"level": argv[0]}
 			}
-			return r.logLevel(c.Context(), q)
+			log, err := r.callOnce(c.Context(), q)
+			if err != nil {
+				return err
+			}
+			return r.print(map[string]string{"level": log.text("level"), "format": log.text("format")}, func(p *printer) { p.line(log.text("level")) })
 		},
 	}
-}
-
-func (r *run) logLevel(ctx context.Context, q call) error {
-	m, err := r.caller(ctx)
-	if err != nil {
-		return err
-	}
-	defer m.close()
-	log, err := callForEntity(ctx, m, q)
-	if err != nil {
-		return err
-	}
-	return r.print(map[string]string{"level": log.text("level"), "format": log.text("format")}, func(p *printer) { p.line(log.text("level")) })
 }

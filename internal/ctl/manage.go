@@ -3,6 +3,7 @@ package ctl
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -32,7 +33,6 @@ type call struct {
 
 // reply is the answer to a successful call (a status below 300).
 type reply struct {
-	status     int
 	properties map[string]any
 	body       any
 }
@@ -227,6 +227,8 @@ func sendable(v any) any {
 	switch v := v.(type) {
 	case string:
 		return text(v)
+	case *uint64: // Null stands for an argument that is not given.
+		return plain(v)
 	case []any:
 		list := make([]any, len(v))
 		for i, x := range v {
@@ -270,7 +272,7 @@ func readReply(msg *amqp.Message) (reply, error) {
 	if !ok {
 		return reply{}, unreachable("the answer has no statusCode: is it a management node?")
 	}
-	r := reply{status: int(status), properties: msg.ApplicationProperties, body: received(msg.Value)}
+	r := reply{properties: msg.ApplicationProperties, body: received(msg.Value)}
 	if status >= 300 {
 		text, _ := msg.ApplicationProperties["statusDescription"].(string)
 		body, _ := r.body.(map[string]any)
@@ -304,4 +306,25 @@ func whole(v any) (int64, bool) {
 		return int64(rv.Uint()), true
 	}
 	return 0, false
+}
+
+// decode copies the fields of an answer into a struct, or a list of them, by their names in JSON.
+func decode(body, into any) error {
+	text, err := json.Marshal(plain(body))
+	if err == nil {
+		err = json.Unmarshal(text, into)
+	}
+	if err != nil {
+		return unreachable("the router's response is malformed: %v", err)
+	}
+	return nil
+}
+
+// without returns an answer without a field that decode cannot read. Routes are such fields, since
+// their texts need not be UTF-8.
+func without(body any, name string) map[string]any {
+	fields, _ := body.(map[string]any)
+	fields = maps.Clone(fields)
+	delete(fields, name)
+	return fields
 }

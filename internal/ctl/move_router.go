@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -105,7 +104,7 @@ func (t *moveRouter) sources(ctx context.Context) (all []move.Source, err error)
 func (t *moveRouter) answer(ctx context.Context, q move.Questions, facts *move.Facts) error {
 	for _, n := range q.Features {
 		features, err := askBrokers[survey.Features](ctx, &t.remote, "FEATURES", []survey.Node{n}, 1)
-		if status, ok := errors.AsType[*statusError](err); ok && status.status == admin.StatusForbidden && t.role == access.RoleViewer.String() {
+		if hasStatus(err, admin.StatusForbidden) && t.role == access.RoleViewer.String() {
 			warning := "a viewer's plan does not know what " + n.Hop + " lacks, nor whether its hop has a user"
 			features = []survey.Features{{HasUser: true, Warning: warning}}
 		} else if err != nil {
@@ -237,7 +236,7 @@ func (t *moveRouter) edit(ctx context.Context, change *move.Change) (isMade bool
 	}
 	// After an interrupt, the operator still has to be told where the move stands.
 	x, err := t.apply(context.WithoutCancel(ctx), edits, applyOptions{ifRevision: new(t.revision), command: t.command})
-	if status, ok := errors.AsType[*statusError](err); ok && status.status == admin.StatusConflict {
+	if hasStatus(err, admin.StatusConflict) {
 		known := t.revision
 		if t.refresh(ctx) == nil && t.revision != known {
 			return false, nil
@@ -278,7 +277,7 @@ func (t *moveRouter) editSources(ctx context.Context, change *move.Change) error
 	}
 	for _, name := range change.Delete {
 		err := ask("DELETE-SOURCE", map[string]any{"name": name})
-		if status, ok := errors.AsType[*statusError](err); err != nil && (!ok || status.status != admin.StatusNotFound) {
+		if err != nil && !hasStatus(err, admin.StatusNotFound) {
 			return err
 		}
 	}

@@ -254,8 +254,7 @@ func (x *mover) repeat(ctx context.Context, step func() (hasChanged, isOver bool
 
 // isTransient reports whether the router is unreachable, or cannot answer for the moment.
 func isTransient(err error) bool {
-	status, isStatus := errors.AsType[*statusError](err)
-	return statusOf(err) == exitUnreachable || (isStatus && (status.status == admin.StatusUnavailable || status.status == admin.StatusUnknown))
+	return statusOf(err) == exitUnreachable || hasStatus(err, admin.StatusUnavailable) || hasStatus(err, admin.StatusUnknown)
 }
 
 // isForPeople reports whether standard output is meant for people, and not JSON or YAML.

@@ -172,10 +172,10 @@ func (r *run) lintNetwork(ctx context.Context, argv []string) error {
 			ofFiles = append(ofFiles, f.file.Warnings...)
 		}
 		found := lintFile(&routetable.File{Warnings: ofFiles}, router.table.Snapshot())
-		for _, w := range found.warnings {
+		for _, w := range found.Warnings {
 			all = append(all, networkFinding{Router: router.url, Kind: findingOfTable, Warning: w})
 		}
-		for _, w := range found.advice {
+		for _, w := range found.Advice {
 			all = append(all, networkFinding{Router: router.url, Kind: findingOfAdvice, Warning: w})
 		}
 	}

@@ -24,12 +24,7 @@ func peersForgetCommand(r *run) *cobra.Command {
 		Short: "discard the messages that wait for an unreachable router",
 		Args:  arguments(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
-			m, err := r.caller(c.Context())
-			if err != nil {
-				return err
-			}
-			defer m.close()
-			result, err := callForEntity(c.Context(), m, call{
+			result, err := r.callOnce(c.Context(), call{
 				operation: "FORGET",
 				kind:      "peer",
 				name:      "peer",

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-	"time"
 )
 
 // preview is what a router adds to the result of a dry run.
@@ -39,44 +38,9 @@ type reroute struct {
 	After    []string `json:"after"`
 }
 
-// readPreview returns nil if the answer has no preview.
-func readPreview(answer map[string]any) (*preview, error) {
-	if answer["seen"] == nil {
-		return nil, nil
-	}
-	x := &preview{Rerouted: []reroute{}, Seen: int(wholeOr(answer["seen"], 0)), ReroutedTotal: int(wholeOr(answer["reroutedTotal"], 0))}
-	texts := func(v any) []string {
-		list := []string{}
-		for _, text := range plainList(v) {
-			list = append(list, fmt.Sprint(plain(text)))
-		}
-		return list
-	}
-	x.Match = texts(answer["match"])
-	x.MoreShares = answer["moreShares"] == true
-	x.SeenBy = stringOf(answer, "seenBy")
-	x.MovingLinks = int(wholeOr(answer["movingLinks"], 0))
-	for _, v := range plainList(answer["rerouted"]) {
-		m, _ := v.(map[string]any)
-		at, _ := m["lastSeen"].(time.Time)
-		x.Rerouted = append(x.Rerouted, reroute{stringOf(m, "address"), at.UTC().Format(time.RFC3339Nano), texts(m["before"]), texts(m["after"])})
-	}
-	for _, v := range plainList(answer["shares"]) {
-		m, _ := v.(map[string]any)
-		before, _ := m["before"].(float64)
-		after, _ := m["after"].(float64)
-		x.Shares = append(x.Shares, shareChange{stringOf(m, "pattern"), stringOf(m, "address"), before, after})
-	}
-	var err error
-	x.Diff, err = readDifferenceRows([]differenceRow{}, answer["diff"])
-	return x, err
-}
-
 // draw prints the diff and the rerouted addresses. changed is the number of all routes that would change.
 func (x *preview) draw(p *printer, changed int) {
-	for line := range strings.Lines(difference{Rows: x.Diff, Match: x.Match}.text()) {
-		p.line(strings.TrimSuffix(line, "\n"))
-	}
+	p.lines("", difference{Rows: x.Diff, Match: x.Match}.text())
 	if more := changed - len(x.Diff); more > 0 {
 		p.line(fmt.Sprintf("and %d more", more))
 	}

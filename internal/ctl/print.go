@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -54,7 +53,15 @@ func (p *printer) line(s string) {
 	p.out.WriteByte('\n')
 }
 
+// lines prints each line of a text after an indent.
+func (p *printer) lines(indent, text string) {
+	for line := range strings.Lines(text) {
+		p.line(indent + strings.TrimSuffix(line, "\n"))
+	}
+}
+
 func (p *printer) columns(cells ...string) {
+	cells = slices.Clone(cells)
 	for i, c := range cells {
 		cells[i] = cell(c)
 	}
@@ -88,28 +95,16 @@ func (p *printer) flush() {
 	}
 	for _, cells := range p.rows {
 		for i, c := range cells {
-			p.out.WriteString(c)
-			if i < len(cells)-1 {
-				p.out.WriteString(strings.Repeat(" ", 2+max(0, width[i]-utf8.RuneCountInString(c))))
-			}
+			cells[i] += strings.Repeat(" ", max(0, width[i]-utf8.RuneCountInString(c)))
 		}
-		p.out.WriteByte('\n')
+		p.out.WriteString(strings.TrimRight(strings.Join(cells, "  "), " ") + "\n")
 	}
 	p.rows = nil
 }
 
 func (p *printer) bytes() []byte {
 	p.flush()
-	lines := bytes.SplitAfter(p.out.Bytes(), []byte("\n"))
-	var out []byte
-	for _, l := range lines {
-		body, hadNewline := bytes.CutSuffix(l, []byte("\n"))
-		out = append(out, bytes.TrimRight(body, " ")...)
-		if hadNewline {
-			out = append(out, '\n')
-		}
-	}
-	return out
+	return p.out.Bytes()
 }
 
 // stream returns a writer of items as they arrive. Each item is a line of text, a line of JSON, or
@@ -176,8 +171,6 @@ func blockStyle(n *yaml.Node) {
 		blockStyle(c)
 	}
 }
-
-func sortedKeys(m map[string]any) []string { return slices.Sorted(maps.Keys(m)) }
 
 func plural(n int, what string) string {
 	if n == 1 {

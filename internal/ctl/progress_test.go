@@ -26,12 +26,23 @@ func TestSlowWorkShowsProgressOnATerminal(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var out, errs bytes.Buffer
 			r := &run{
-				env:  Env{Stdout: &out, Stderr: &errs, Terminal: x.terminal, Getenv: func(string) string { return "" }},
-				open: func(context.Context) (editor, error) { time.Sleep(x.takes); return nil, errors.New("no router") },
+				env:        Env{Stdout: &out, Stderr: &errs, Terminal: x.terminal, Getenv: func(string) string { return "" }},
+				management: slowRouter{failing{errors.New("no router")}, x.takes},
 			}
 			if r.run(t.Context(), []string{"list"}); errs.String() != x.want || out.Len() > 0 {
 				t.Errorf("%s: got %q and %q, want %q on standard error", x.name, &out, &errs, x.want)
 			}
 		})
 	}
+}
+
+// slowRouter takes some time for each call.
+type slowRouter struct {
+	caller
+	takes time.Duration
+}
+
+func (s slowRouter) call(ctx context.Context, q call) (reply, error) {
+	time.Sleep(s.takes)
+	return s.caller.call(ctx, q)
 }

@@ -4,16 +4,19 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/Azure/go-amqp"
+	"github.com/spf13/cobra"
+
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
-	"github.com/spf13/cobra"
 )
 
 // recvCredit is the most credit that recv grants at once.
@@ -283,7 +286,7 @@ func (v messageView) text(wide bool) string {
 	}
 	var head []string
 	for _, section := range []map[string]any{v.Properties, v.ApplicationProperties} {
-		for _, k := range sortedKeys(section) {
+		for _, k := range slices.Sorted(maps.Keys(section)) {
 			head = append(head, fmt.Sprintf("%s=%v", k, section[k]))
 		}
 	}

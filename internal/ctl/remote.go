@@ -61,11 +61,7 @@ func verbOf(operation string) string {
 
 func (t *remote) apply(ctx context.Context, edits []edit, o applyOptions) (result, error) {
 	if len(edits) == 1 && o == (applyOptions{}) {
-		a, err := t.ask(ctx, edits[0].operation, edits[0].arguments)
-		if err != nil {
-			return result{}, err
-		}
-		return readResult(a)
+		return t.change(ctx, edits[0].operation, edits[0].arguments)
 	}
 	ops := make([]any, len(edits))
 	for i, e := range edits {
@@ -73,42 +69,32 @@ func (t *remote) apply(ctx context.Context, edits []edit, o applyOptions) (resul
 		maps.Copy(op, e.arguments)
 		ops[i] = op
 	}
-	arguments := map[string]any{"ops": ops, "dryRun": o.dryRun}
-	if o.ifRevision != nil {
-		arguments["ifRevision"] = *o.ifRevision
-	}
-	if o.command != "" {
-		arguments["command"] = o.command
-	}
-	a, err := t.ask(ctx, "APPLY", arguments)
+	return t.change(ctx, "APPLY", map[string]any{"ops": ops, "dryRun": o.dryRun, "ifRevision": o.ifRevision, "command": o.command})
+}
+
+// change calls an operation that changes the table, or its dry run.
+func (t *remote) change(ctx context.Context, operation string, arguments map[string]any) (result, error) {
+	a, err := t.ask(ctx, operation, arguments)
 	if err != nil {
 		return result{}, err
 	}
-	x, err := readResult(a)
-	x.DryRun = o.dryRun
-	return x, err
+	return readResult(a, arguments["dryRun"] == true)
 }
 
-func readResult(a reply) (result, error) {
+func readResult(a reply, isDryRun bool) (x result, err error) {
 	m, ok := a.body.(map[string]any)
 	if !ok {
-		return result{}, unreachable("the router's response to a change is malformed: it is not a map")
+		return x, unreachable("the router's response to a change is malformed: it is not a map")
 	}
-	var x result
-	x.Revision = uint64(wholeOr(a.properties["revision"], wholeOr(m["revision"], 0)))
-	x.hasRevision = true
-	x.Undone = uint64(wholeOr(m["undone"], 0))
-	x.Added = int(wholeOr(m["added"], 0))
-	x.Removed = int(wholeOr(m["removed"], 0))
-	x.Updated = int(wholeOr(m["updated"], 0))
-	x.Objects = readObjectDifferences(m["objects"])
-	x.Note, _ = m["note"].(string)
-	list, _ := m["warnings"].([]any)
-	for _, w := range list {
-		x.Warnings = append(x.Warnings, fmt.Sprint(plain(w)))
+	x = result{DryRun: isDryRun, hasRevision: true}
+	if m["seen"] != nil {
+		x.preview = &preview{}
+		if x.Diff, err = readDifferenceRows([]differenceRow{}, m["diff"]); err != nil {
+			return x, err
+		}
 	}
-	var err error
-	x.preview, err = readPreview(m)
+	err = decode(without(m, "diff"), &x)
+	x.Revision = uint64(wholeOr(a.properties["revision"], int64(x.Revision)))
 	return x, err
 }
 
@@ -150,7 +136,7 @@ func (t *remote) commit(ctx context.Context, session string, o loadOptions) (res
 			o.say("interrupted, but the router already has the whole file: waiting for the result (a second interrupt does not wait)")
 		}
 	})
-	a, err := t.ask(context.WithoutCancel(ctx), "LOAD-COMMIT", map[string]any{
+	x, err := t.change(context.WithoutCancel(ctx), "LOAD-COMMIT", map[string]any{
 		"session": session,
 		"dryRun":  o.dryRun,
 		"strict":  o.strict,
@@ -164,10 +150,7 @@ func (t *remote) commit(ctx context.Context, session string, o loadOptions) (res
 		if f, ok := errors.AsType[*fault](err); ok && f.status == exitUnreachable {
 			f.text += ": the result of the load is unknown: check routectl history"
 		}
-		return result{}, err
 	}
-	x, err := readResult(a)
-	x.DryRun = o.dryRun
 	return x, err
 }
 
@@ -282,7 +265,10 @@ func (t *remote) explain(ctx context.Context, q question) (explanation, error) {
 	if err != nil {
 		return explanation{}, err
 	}
-	return readExplanation(a.body)
+	var x explanation
+	err = decode(a.body, &x)
+	x.fill()
+	return x, err
 }
 
 // withoutOwn drops the comment line that has the route of this connection's own reply address.

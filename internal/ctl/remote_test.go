@@ -60,17 +60,16 @@ func newCoreCaller(t *testing.T, role access.Role) *coreCaller {
 func TestAScopedOperatorSeesNoDifferenceToWhatItHasStored(t *testing.T) {
 	t.Chdir(t.TempDir())
 	c := newCoreCaller(t, access.RoleOperator)
-	open := func(context.Context) (editor, error) { return &remote{caller: c}, nil }
-	runLine(t, []string{"add", "b", "amqp://u:hunter2@h"}, open)
+	runLine(t, []string{"add", "b", "amqp://u:hunter2@h"}, c)
 	var err error
 	if c.as.Scope, err = routetable.NewScope([]string{"a/*"}, nil); err != nil {
 		t.Fatal(err)
 	}
-	runLine(t, []string{"store", "t.routes"}, open)
+	runLine(t, []string{"store", "t.routes"}, c)
 	if stored, _ := os.ReadFile("t.routes"); !strings.Contains(string(stored), "***") {
 		t.Fatalf("stored %q", stored)
 	}
-	if got := runLine(t, []string{"diff", "t.routes"}, open); got != "no difference\n" {
+	if got := runLine(t, []string{"diff", "t.routes"}, c); got != "no difference\n" {
 		t.Errorf("got %q, want %q", got, "no difference\n")
 	}
 }
@@ -106,7 +105,7 @@ func TestRouterSessions(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			got := runSession(t, string(want), func(context.Context) (editor, error) { return &remote{caller: d}, nil })
+			got := runSession(t, string(want), d)
 			if *rewrite {
 				if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
 					t.Fatal(err)

@@ -64,7 +64,7 @@ func firstDifference(got, want string) string {
 	return fmt.Sprintf("got %d lines, want %d", len(g), len(w))
 }
 
-func runSession(t *testing.T, script string, open func(context.Context) (editor, error)) string {
+func runSession(t *testing.T, script string, router caller) string {
 	t.Helper()
 	var out strings.Builder
 	lines := strings.Split(strings.TrimSuffix(script, "\n"), "\n")
@@ -105,7 +105,7 @@ func runSession(t *testing.T, script string, open func(context.Context) (editor,
 			}
 			out.WriteString(shown(string(content)))
 		case "routectl":
-			out.WriteString(runLine(t, words[1:], open))
+			out.WriteString(runLine(t, words[1:], router))
 		default:
 			t.Fatalf("%s: no such command", line)
 		}
@@ -127,7 +127,7 @@ func shown(s string) string {
 	return strings.Join(lines, "\n") + "\n"
 }
 
-func runLine(t *testing.T, argv []string, open func(context.Context) (editor, error)) string {
+func runLine(t *testing.T, argv []string, router caller) string {
 	t.Helper()
 	var stdin []byte
 	if n := len(argv); n >= 2 && argv[n-2] == "<" {
@@ -138,7 +138,7 @@ func runLine(t *testing.T, argv []string, open func(context.Context) (editor, er
 		argv = argv[:n-2]
 	}
 	var stdout, stderr bytes.Buffer
-	r := &run{open: open, env: Env{
+	r := &run{management: router, env: Env{
 		Stdin: bytes.NewReader(stdin), Stdout: &stdout, Stderr: &stderr,
 		Getenv: os.Getenv,
 	}}

@@ -40,15 +40,9 @@ func sourceAddCommand(r *run) *cobra.Command {
 			if prefetch < 0 {
 				return usage("source add: --prefetch is negative: give a number of messages, or leave the flag out")
 			}
-			body := map[string]any{"name": argv[0], "url": argv[1], "to": to, "selector": selector, "capabilities": names, "member": member}
-			if prefetch > 0 {
-				body["prefetch"] = uint64(prefetch)
-			}
-			if detachWhenIdle {
-				body["detachWhenIdle"] = true
-			}
-			if carry {
-				body["carry"] = true
+			body := map[string]any{
+				"name": argv[0], "url": argv[1], "to": to, "selector": selector, "capabilities": names, "member": member,
+				"prefetch": uint64(prefetch), "detachWhenIdle": detachWhenIdle, "carry": carry,
 			}
 			if once && member != "" {
 				return usage("source add: --once runs the source at the member that routectl talks to: leave out --member, and give that member's --url")
@@ -108,7 +102,7 @@ func sourceResumeCommand(r *run) *cobra.Command {
 		Short: "have a source try its refused messages, and the jobs that it has set aside, again",
 		Args:  arguments(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
-			done, err := r.askSources(c.Context(), "RESUME-SOURCE", map[string]any{"name": argv[0]})
+			done, err := r.callOnce(c.Context(), call{operation: "RESUME-SOURCE", kind: "source", name: "main", body: map[string]any{"name": argv[0]}})
 			if err != nil {
 				return err
 			}
@@ -123,22 +117,9 @@ func sourceResumeCommand(r *run) *cobra.Command {
 }
 
 func (r *run) editSource(ctx context.Context, operation string, body map[string]any) error {
-	done, err := r.askSources(ctx, operation, body)
+	done, err := r.callOnce(ctx, call{operation: operation, kind: "source", name: "main", body: body})
 	if err != nil {
 		return err
 	}
-	out := objectResult{
-		Revision: uint64(wholeOr(done["revision"], 0)), Objects: readObjectDifferences(done["objects"]), Note: stringOf(done, "note"), Warnings: []string{},
-	}
-	return r.print(out, out.draw)
-}
-
-// askSources runs an operation on the router's sources, and returns the body of the answer.
-func (r *run) askSources(ctx context.Context, operation string, body map[string]any) (map[string]any, error) {
-	m, err := r.caller(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer m.close()
-	return callForEntity(ctx, m, call{operation: operation, kind: "source", name: "main", body: body})
+	return r.printObjects(done, false)
 }

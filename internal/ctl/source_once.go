@@ -91,7 +91,7 @@ func (r *run) pullOnce(ctx context.Context, body map[string]any) error {
 		return err
 	}
 	x := onceResult{Name: strings.TrimSpace(stringOf(body, "name"))}
-	if len(readObjectDifferences(added["objects"])) == 0 {
+	if len(plainList(added["objects"])) == 0 {
 		return failure("the source %s exists already, and --once would delete it: delete it first, or choose another name", cell(x.Name))
 	}
 	if r.env.Terminal {
@@ -102,7 +102,7 @@ func (r *run) pullOnce(ctx context.Context, body map[string]any) error {
 	} else if err != nil {
 		x.Reason = errorText(err)
 	}
-	if _, err := r.askSources(calls, "DELETE-SOURCE", map[string]any{"name": x.Name}); err != nil { // It dials again.
+	if _, err := r.callOnce(calls, call{operation: "DELETE-SOURCE", kind: "source", name: "main", body: map[string]any{"name": x.Name}}); err != nil { // It dials again.
 		return &fault{status: statusOf(err), text: fmt.Sprintf("%v; the source may still run: routectl source delete %s", err, cell(x.Name))}
 	}
 	if err := r.print(x, x.draw); err != nil || (x.IsComplete && x.Left == 0) {

@@ -48,7 +48,7 @@ func (s *scriptedSource) call(_ context.Context, q call) (reply, error) {
 			body["results"] = []any{values}
 		}
 	}
-	return reply{status: 200, body: body}, nil
+	return reply{body: body}, nil
 }
 
 func TestHowAReplayEnds(t *testing.T) {

@@ -3,7 +3,6 @@ package ctl
 import (
 	"errors"
 	"io/fs"
-	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -79,9 +78,7 @@ func (r *run) state(dir stateDirectory) error {
 		})
 	}
 	err = r.print(v, func(p *printer) {
-		for line := range strings.Lines(x.String()) {
-			p.line(strings.TrimSuffix(line, "\n"))
-		}
+		p.lines("", x.String())
 	})
 	if failed != nil {
 		return failure("%v", failed)

@@ -76,7 +76,7 @@ func (r *run) writeTable(name string, f *routetable.File, replaces bool) (err er
 	write := f.WriteArrow
 	if name == "-" || isYAML(name) || (f.Len() == 0 && !isJSON(name)) { // Only YAML can say that a table has no route.
 		var text bytes.Buffer
-		if err := writeForm(&text, f, true); err != nil {
+		if err := writeYAMLTable(&text, f); err != nil {
 			return failure("store: %v", err)
 		}
 		write = writerOf(text.Bytes())
@@ -143,12 +143,8 @@ func writeListing(w *bytes.Buffer, f *routetable.File) error {
 	return nil
 }
 
-// writeForm writes a table as YAML or in arrow form. It refuses a table that is too large to be
-// read back.
-func writeForm(w *bytes.Buffer, f *routetable.File, yaml bool) error {
-	if !yaml {
-		return f.WriteArrow(w)
-	}
+// writeYAMLTable writes a table as YAML. It refuses a table that is too large to be read back.
+func writeYAMLTable(w *bytes.Buffer, f *routetable.File) error {
 	if f.Len() > routetable.MaxYAMLRows {
 		return fmt.Errorf("a YAML table has at most %d routes: use the arrow form", routetable.MaxYAMLRows)
 	}

@@ -83,8 +83,7 @@ func foreignKey(name string) string {
 // updateFile gives the file old the routes of f, as an edit with --file does. It warns of the tests
 // that then fail.
 func (r *run) updateFile(name string, old, f *routetable.File) error {
-	asYAML := staysYAML(name, old) || f.Len() == 0 // Only YAML can say that a table has no route.
-	t := &local{name: name, csv: old.InCSV(), yaml: asYAML, table: routetable.New()}
+	t := &local{name: name, csv: old.InCSV(), yaml: staysYAML(name, old), table: routetable.New()}
 	if _, err := t.table.LoadFile(f, routetable.LoadReplace); err != nil {
 		return failure("store: %v", err)
 	}
@@ -141,35 +140,20 @@ func (t *remote) checkWatched(ctx context.Context, name string) (warnings []stri
 	if err != nil {
 		return nil, nil // The router does not watch a file that is not there.
 	}
-	paths := t.watchedPaths(ctx)
-	isTarget := func(path string) bool {
-		watched, err := os.Stat(path)
+	files, _ := queryEntities(ctx, t.caller, "file") // A router without table files may refuse this.
+	isTarget := func(file entity) bool {
+		watched, err := os.Stat(file.text("path"))
 		return err == nil && os.SameFile(target, watched)
 	}
-	if !slices.ContainsFunc(paths, isTarget) {
+	if !slices.ContainsFunc(files, isTarget) {
 		return nil, nil
 	}
 	if a, err := t.ask(ctx, "CALLER", map[string]any{}); err == nil && stringOf(a.body, "member") != "" {
 		return nil, failure("store: this member of a cluster watches %s, which would lose its routes: store the table in another file", name)
 	}
-	if len(paths) > 1 {
+	if len(files) > 1 {
 		warnings = append(warnings, name+" also gets the routes of the router's other watched files: "+
 			"remove them from it, or they stay in force when those files change")
 	}
 	return warnings, nil
-}
-
-// watchedPaths returns the paths of the router's table files, or nil if it does not list them.
-func (t *remote) watchedPaths(ctx context.Context) (paths []string) {
-	a, _ := t.do(ctx, call{ // A router without table files may refuse this.
-		operation: "QUERY", name: "self", kind: "org.amqp.management", properties: map[string]any{"entityType": "file"},
-		body: map[string]any{"attributeNames": []any{"path"}},
-	})
-	m, _ := a.body.(map[string]any)
-	for _, values := range plainList(m["results"]) {
-		for _, path := range plainList(values) {
-			paths = append(paths, fmt.Sprint(path))
-		}
-	}
-	return paths
 }

@@ -23,18 +23,15 @@ func undoCommand(r *run) *cobra.Command {
 				return err
 			}
 			request["dryRun"] = dryRun
-			if revision := wantedRevision(c); revision != nil {
-				request["ifRevision"] = *revision
-			}
+			request["ifRevision"] = wantedRevision(c)
 			a, err := t.ask(c.Context(), "UNDO", request)
 			if err != nil {
 				return explainUndoneMove(c, err)
 			}
-			x, err := readResult(a)
+			x, err := readResult(a, dryRun)
 			if err != nil {
 				return err
 			}
-			x.DryRun = dryRun
 			x.moved = countMoved(a.body)
 			return r.printResult(x)
 		},

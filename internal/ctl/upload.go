@@ -62,10 +62,7 @@ func (t *remote) begin(ctx context.Context, o loadOptions) (session string, maxF
 	if o.merge {
 		mode = "merge"
 	}
-	arguments := map[string]any{"mode": mode, "source": sourceName(o.source)}
-	if o.ifRevision != nil {
-		arguments["ifRevision"] = *o.ifRevision
-	}
+	arguments := map[string]any{"mode": mode, "source": sourceName(o.source), "ifRevision": o.ifRevision}
 	a, err := t.ask(context.WithoutCancel(ctx), "LOAD-BEGIN", arguments)
 	m, _ := a.body.(map[string]any)
 	return stringOf(m, "session"), wholeOr(m["maxFile"], 0), err

@@ -40,7 +40,7 @@ func runOn(router caller, stdin string, argv ...string) string {
 	var out bytes.Buffer
 	r := &run{env: Env{Stdin: strings.NewReader(stdin), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }}}
 	if router != nil {
-		r.open = func(context.Context) (editor, error) { return &remote{caller: router}, nil }
+		r.management = router
 	}
 	r.run(context.Background(), argv)
 	return out.String()
@@ -88,7 +88,7 @@ func TestAFileOverTheLimitIsRefusedByItsSize(t *testing.T) {
 	for _, command := range []string{"load", "diff"} {
 		var out bytes.Buffer
 		r := &run{env: Env{Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }}}
-		r.open = func(context.Context) (editor, error) { return nil, errors.New("the router was asked") }
+		r.management = failing{errors.New("the router was asked")}
 		r.run(context.Background(), []string{command, name})
 		if want := command + ": " + name + " is over 256 MiB"; !strings.Contains(out.String(), want) {
 			t.Errorf("got %q, want %q", &out, want)

@@ -202,6 +202,16 @@ func attributeCell(e entity, attribute string) string {
 	return text
 }
 
+// queryOnce is queryEntities on a connection of its own.
+func (r *run) queryOnce(ctx context.Context, kind string) ([]entity, error) {
+	m, err := r.caller(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer m.close()
+	return queryEntities(ctx, m, kind)
+}
+
 // queryEntities asks for all entities of a type, page by page.
 func queryEntities(ctx context.Context, m caller, kind string) ([]entity, error) {
 	all := []entity{}
@@ -250,16 +260,7 @@ func readEntities(body any) ([]entity, error) {
 }
 
 func (r *run) closeConnection(ctx context.Context, id string) error {
-	m, err := r.caller(ctx)
-	if err != nil {
-		return err
-	}
-	defer m.close()
-	_, err = m.call(ctx, call{operation: "DELETE", kind: "connection", name: id})
-	if status, ok := errors.AsType[*statusError](err); ok {
-		return failure("%v", status)
-	}
-	if err != nil {
+	if _, err := r.callOnce(ctx, call{operation: "DELETE", kind: "connection", name: id}); err != nil {
 		return err
 	}
 	return r.print(map[string]string{"closed": id}, func(p *printer) { p.line("connection " + url.PathEscape(id) + " closed") })

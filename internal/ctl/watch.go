@@ -56,12 +56,9 @@ func (r *run) watch(ctx context.Context, snapshot bool) error {
 		return err
 	}
 	own, _ := routetable.QuotePattern(m.replyTo())
-	body, _ := a.body.(map[string]any)
-	first := event{
-		Event:      "watching",
-		Revision:   uint64(wholeOr(body["revision"], 0)),
-		Generation: uint64(wholeOr(body["generation"], 0)),
-		Match:      stringOf(body, "match"),
+	first := event{Event: "watching"}
+	if err := decode(without(a.body, "rows"), &first); err != nil {
+		return err
 	}
 	p := r.stream()
 	for x := first; ; {
@@ -153,18 +150,14 @@ func (d *differenceRow) isReply() bool { return isReply(d.Before) || isReply(d.A
 // snapshots.
 func readEvent(msg *amqp.Message, own string) (event, error) {
 	m, _ := msg.Value.(map[string]any)
-	x := event{
-		Event: stringOf(msg.Value, "event"), Revision: uint64(wholeOr(m["revision"], 0)), Generation: uint64(wholeOr(m["generation"], 0)),
-		Match: stringOf(msg.Value, "match"), Last: m["last"] == true,
+	var x event
+	if err := decode(without(m, "rows"), &x); err != nil {
+		return x, err
 	}
 	switch x.Event {
 	case "change", "missed", "snapshot":
 	default:
 		return x, unreachable("malformed watch message: event %q", x.Event)
-	}
-	if a, ok := m["author"].(map[string]any); ok {
-		who := readRevision(a)
-		x.Author = &author{User: who.User, From: who.From, Command: who.Command, At: who.At}
 	}
 	for _, part := range []struct{ list, change string }{{"removed", "removed"}, {"updated", "changed"}, {"added", "added"}} {
 		for _, v := range plainList(m[part.list]) {
@@ -190,7 +183,6 @@ func readEvent(msg *amqp.Message, own string) (event, error) {
 			x.Rows = append(x.Rows, row)
 		}
 	}
-	x.Objects = readObjectDifferences(m["objects"])
 	for _, v := range plainList(m["rows"]) {
 		row, err := readRow(v)
 		if err != nil {
