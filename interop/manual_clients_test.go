@@ -38,12 +38,9 @@ const readmeProgram = `package main
 import (
 	"context"
 	"fmt"
-	"log"
 
 	"github.com/fingerpost/fingerpost/messenger"
 )
-
-var _ = log.Fatal // Only the README's lines check errors.
 
 func main() {
 	ctx := context.Background()
