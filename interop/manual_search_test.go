@@ -35,6 +35,26 @@ func TestTheSiteFindsTasks(t *testing.T) {
 		"node not joining cluster":          "/guides/troubleshooting/#a-node-does-not-join-the-cluster",
 		"kubernets":                         "/reference/kubernetes/",
 		"troublesh":                         "/guides/troubleshooting/",
+
+		// These have RabbitMQ's or NATS's own term for the task.
+		"requeue messages from dead letter queue": "/guides/orders/#replay-dead-letters",
+		"queue group load balance consumers":      "/guides/work-queues/#load-balance-among-consumers-as-a-queue-group",
+		"alternate exchange unroutable messages":  "/reference/faq/#is-there-an-alternate-exchange-for-unroutable-messages",
+		"shovel messages to another broker":       "/guides/queues/#1-move-the-backlog",
+		"federation":                              "/guides/several-sites/",
+		"leaf node":                               "/guides/several-sites/",
+		"message ttl":                             "/reference/faq/#can-a-message-expire-with-a-ttl",
+		"prefetch count":                          "/reference/faq/#how-do-i-set-the-prefetch-count",
+		"consistent hash exchange":                "/guides/recipes/#shard-by-key",
+		"subject mapping":                         "/guides/recipes/#rename-with-a-wildcard",
+		"request reply":                           "/concepts/receivers/#request-and-reply",
+		"poison message":                          "/reference/faq/#is-there-a-dead-letter-queue-dlq-for-poison-messages",
+		"delayed retry":                           "/guides/orders/#retry-a-job-later-with-a-delay-or-backoff",
+		"mirror traffic":                          "/guides/recipes/#mirror-traffic",
+		"headers exchange":                        "/guides/recipes/#route-by-a-header",
+		"weighted subject mapping":                "/guides/recipes/#try-a-canary",
+		"firehose tracer":                         "/reference/faq/#how-do-i-tap-messages-for-debugging",
+		"lame duck mode":                          "/reference/operating/#shutdown",
 	}
 	queries := slices.Sorted(maps.Keys(answers))
 	b := browser{start(t, "chromium", nodeProgram, append([]string{"site/search.mjs", site.URL}, queries...)...)}

@@ -80,7 +80,7 @@ type Config struct {
 	// change. A change applies to new connections. If open connections use a different `dial`,
 	// `proxy`, `virtualHost`, `user` or `login`, the log and `routectl hops` report them.
 	Hops []Hop `yaml:"hops"`
-	// Sources are the queues of brokers that the router pulls messages from. A reload applies changes.
+	// Sources are the queues of brokers that the router pulls messages from.
 	Sources []Source `yaml:"sources"`
 	// Events configures the EDRI event router. Its components connect by WebSocket at
 	// `/router/manager` of the HTTP listener.

@@ -46,9 +46,8 @@ is a complete example, and ~router --config FILE --check~ validates a file.
 func TestConfigurationReferencePage(t *testing.T) {
 	t.Parallel()
 	comments, defaults, reloads, variables := fieldComments(t), runningDefaults(t), reloadColumn(), environmentVariables()
-	const head = "| key | type | default | reload | meaning |\n|---|---|---|---|---|\n"
-	general := "\n## General\n\n" + exampleBlock(t, "General") + head
-	sections := ""
+	general := &keySection{intro: "\n## General\n\n" + exampleBlock(t, "General")}
+	sections := []*keySection{general}
 	firstKeyOf := map[string]string{} // by field: a struct such as TLS serves several keys
 	for _, k := range configKeys(reflect.TypeFor[Config](), configKey{}) {
 		field := k.owner + "." + k.field.Name
@@ -57,11 +56,14 @@ func TestConfigurationReferencePage(t *testing.T) {
 			t.Errorf("%s needs a comment on %s.%s that begins with the field's name", k.path, k.owner, k.field.Name)
 			continue
 		}
+		section := sections[len(sections)-1]
 		if first, isDescribed := firstKeyOf[field]; isDescribed {
-			meaning = "See `" + first + "`."
-		} else {
-			firstKeyOf[field] = k.path
+			parent := &section.rows[len(section.rows)-1]
+			parent.repeated = append(parent.repeated, k.path)
+			parent.model = first[:strings.LastIndex(first, ".")]
+			continue
 		}
+		firstKeyOf[field] = k.path
 		if names := variables[k.path]; names != nil {
 			meaning += " Environment: `" + strings.Join(names, "`, `") + "`."
 		}
@@ -69,7 +71,7 @@ func TestConfigurationReferencePage(t *testing.T) {
 			if stated != "" {
 				meaning += " Default: " + stated + "."
 			}
-			sections += fmt.Sprintf("\n## %s\n\n%s%s\n\n%s", k.path, exampleBlock(t, k.path), meaning, head)
+			sections = append(sections, &keySection{intro: fmt.Sprintf("\n## %s\n\n%s%s\n\n", k.path, exampleBlock(t, k.path), meaning)})
 			continue
 		}
 		value := cmp.Or(stated, k.zeroDefault())
@@ -78,14 +80,50 @@ func TestConfigurationReferencePage(t *testing.T) {
 		} else if value == "" {
 			t.Errorf(`%s: no default was found: end its comment with "Default: ..."`, k.path)
 		}
-		row := fmt.Sprintf("| `%s` | %s | %s | %s | %s |\n", k.path, k.typeName(), value, reloads[k.path], meaning)
 		if len(k.index) == 1 {
-			general += row
-		} else {
-			sections += row
+			section = general
 		}
+		section.rows = append(section.rows, keyRow{path: k.path, typeName: k.typeName(), value: value, reload: reloads[k.path], meaning: meaning})
 	}
-	refpage.Check(t, "../../docs/reference/configuration.md", strings.ReplaceAll(configurationIntro, "~", "`")+general+sections)
+	page := strings.ReplaceAll(configurationIntro, "~", "`")
+	for _, section := range sections {
+		page += section.intro + section.table()
+	}
+	refpage.Check(t, "../../docs/reference/configuration.md", page)
+}
+
+// keySection is a section of the page.
+type keySection struct {
+	intro string
+	rows  []keyRow
+}
+
+// keyRow describes one key.
+type keyRow struct {
+	path, typeName, value, reload, meaning string
+	repeated                               []string // the keys below path, if the page has described them below model
+	model                                  string
+}
+
+// table has the column "reload" only if the section's keys differ in it.
+func (s *keySection) table() string {
+	text := "| key | type | default | reload | meaning |\n|---|---|---|---|---|\n"
+	differs := slices.ContainsFunc(s.rows, func(r keyRow) bool { return r.reload != s.rows[0].reload })
+	if !differs {
+		text = map[string]string{"yes": "A reload applies these keys.", "no": "These keys need a restart."}[s.rows[0].reload] +
+			"\n\n| key | type | default | meaning |\n|---|---|---|---|\n"
+	}
+	for _, r := range s.rows {
+		cells := []string{"`" + r.path + "`", r.typeName, r.value}
+		if differs {
+			cells = append(cells, r.reload)
+		}
+		if r.repeated != nil {
+			r.meaning += " For `" + strings.Join(r.repeated, "`, `") + "`, see `" + r.model + "`."
+		}
+		text += "| " + strings.Join(append(cells, r.meaning), " | ") + " |\n"
+	}
+	return text
 }
 
 func TestExampleConfigurationIsValidAndShowsEveryKey(t *testing.T) {

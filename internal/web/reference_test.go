@@ -31,11 +31,7 @@ To see the counters of every route, use [~routectl list -o wide~](commands.md#ro
 ~delivered~, ~released~, ~dropped~ and ~lastUsed~.
 
 Routes and hops also have ~outcomes~, ~rate~, ~failureRate~, ~failing~, ~lastError~ and ~lastErrorAt~, in
-~routectl~ and in the HTTP API. Rates are per second, over the last 5 to 10 s. A route or a hop is ~failing~ if it
-has refused at least 5 copies in that time, and more than it has accepted. With less traffic the time stretches
-to a minute or two. It ends 30 s after the last failure at the latest. Copies that never reached the hop do not count for this; the hop's ~state~ reports those.
-A hop is also ~failing~ while it has unsettled copies and has settled none for ~limits.deliveryTimeout~. If that is true of only
-some of its links, or of an attached receiver, the problems have a warning.
+~routectl~ and in the HTTP API. Rates are per second, over the last 5 to 10 s. The glossary explains [~failing~](glossary.md#states).
 [Roles](roles.md) describes the further values of a route, such as ~failedShare~.
 `
 

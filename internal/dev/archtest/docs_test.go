@@ -46,7 +46,7 @@ func anchors(page string) (names []string) {
 
 // Links of the pages lead to files that are there, and to headings that these have.
 func TestLinksOfTheDocsLeadSomewhere(t *testing.T) {
-	pages := pagesAt(t, "internal/dataplane/README.md", "*.md", "*/*.md", "clients/*/*.md", "docs/*/*.md", "examples/*/*.md")
+	pages := pagesAt(t, "internal/*/README.md", "internal/adapter/*/README.md", "*.md", "*/*.md", "clients/*/*.md", "docs/*/*.md", "examples/*/*.md")
 	anchorsOf := map[string][]string{}
 	for name, text := range pages {
 		anchorsOf[name] = anchors(text)
