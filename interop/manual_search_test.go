@@ -40,9 +40,9 @@ func TestTheSiteFindsTasks(t *testing.T) {
 		"requeue messages from dead letter queue": "/guides/orders/#replay-dead-letters",
 		"queue group load balance consumers":      "/guides/work-queues/#load-balance-among-consumers-as-a-queue-group",
 		"alternate exchange unroutable messages":  "/reference/faq/#is-there-an-alternate-exchange-for-unroutable-messages",
-		"shovel messages to another broker":       "/guides/queues/#1-move-the-backlog",
+		"shovel messages to another broker":       "/guides/queues/#move-the-queue-with-its-backlog",
 		"federation":                              "/guides/several-sites/",
-		"leaf node":                               "/guides/several-sites/",
+		"leaf node":                               "/reference/faq/#is-there-federation-or-are-there-leaf-nodes-or-gateways",
 		"message ttl":                             "/reference/faq/#can-a-message-expire-with-a-ttl",
 		"prefetch count":                          "/reference/faq/#how-do-i-set-the-prefetch-count",
 		"consistent hash exchange":                "/guides/recipes/#shard-by-key",
@@ -53,8 +53,11 @@ func TestTheSiteFindsTasks(t *testing.T) {
 		"mirror traffic":                          "/guides/recipes/#mirror-traffic",
 		"headers exchange":                        "/guides/recipes/#route-by-a-header",
 		"weighted subject mapping":                "/guides/recipes/#try-a-canary",
-		"firehose tracer":                         "/reference/faq/#how-do-i-tap-messages-for-debugging",
+		"firehose tracer":                         "/reference/operating/#traces",
 		"lame duck mode":                          "/reference/operating/#shutdown",
+		"dead letter exchange":                    "/guides/recipes/#keep-dead-letters",
+		"delivery limit":                          "/reference/faq/#is-there-a-delivery-limit-or-max-deliver",
+		"blue green deployment":                   "/guides/moving-a-queue/",
 	}
 	queries := slices.Sorted(maps.Keys(answers))
 	b := browser{start(t, "chromium", nodeProgram, append([]string{"site/search.mjs", site.URL}, queries...)...)}
