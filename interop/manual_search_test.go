@@ -40,7 +40,7 @@ func TestTheSiteFindsTasks(t *testing.T) {
 		"requeue messages from dead letter queue": "/guides/orders/#replay-dead-letters",
 		"queue group load balance consumers":      "/guides/work-queues/#load-balance-among-consumers-as-a-queue-group",
 		"alternate exchange unroutable messages":  "/reference/faq/#is-there-an-alternate-exchange-for-unroutable-messages",
-		"shovel messages to another broker":       "/guides/queues/#move-the-queue-with-its-backlog",
+		"shovel messages to another broker":       "/guides/queues/#1-shovel-the-messages-to-another-broker",
 		"federation":                              "/guides/several-sites/",
 		"leaf node":                               "/reference/faq/#is-there-federation-or-are-there-leaf-nodes-or-gateways",
 		"message ttl":                             "/reference/faq/#can-a-message-expire-with-a-ttl",
