@@ -51,7 +51,7 @@ func moveBacklogBySource(t *testing.T) {
 	sender := startNumbering(t, r.url(), "JOBS", backlog)
 	sender.awaitMore(t, backlog)
 
-	follow("### 1. Move the backlog")
+	follow("### 1. Shovel the messages to another broker")
 	eventually(t, "messages are moving", func() bool { return r.source(t).Accepted > 0 })
 	t.Logf("the first kill comes with %d messages in the old queue", from.length(t))
 	restart()
