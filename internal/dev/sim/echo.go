@@ -95,3 +95,15 @@ func (w *world) mayBeExcusedLater(a *attempt, f fate) bool {
 		return isOwnReceiver(r) && len(r.colours) > 0 && w.hasRoute(a.node, r) && r.added.overlaps(a.span)
 	})
 }
+
+// mayShareEcho reports whether a link on a message's way has carried another message that only leads back, and was
+// handed back during a period. The messages of that link then wait and fail with it (docs/reference/networks.md).
+func (w *world) mayShareEcho(f fate, during span) bool {
+	during.from -= offersTake
+	return slices.ContainsFunc(w.messages, func(m *message) bool {
+		isOnWay := func(c crossing) bool {
+			return c.outcome == wire.Released && c.overlaps(during) && slices.ContainsFunc(f.paths, c.isOn)
+		}
+		return slices.ContainsFunc(w.net.crossingsOf(m), isOnWay) && w.fateUntil(m, during.to).leadsBack
+	})
+}

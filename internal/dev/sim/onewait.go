@@ -37,6 +37,16 @@ func (c crossing) sharesLink(other crossing) bool {
 	return c.between == other.between && c.link == other.link
 }
 
+// isOn reports whether a path may use the link of the crossing.
+func (c crossing) isOn(p path) bool {
+	for l := range p.legs {
+		if l.between == c.between && (l.target == c.target || l.target == "") {
+			return true
+		}
+	}
+	return false
+}
+
 // firstCrossings returns when a message first went on each link between nodes. Its wait for that hop ends then. A
 // transfer that was refused at once does not count as the first.
 func (w *world) firstCrossings(m *message) (times []span) {

@@ -132,7 +132,7 @@ func (w *world) checkRejected(a *attempt) {
 	})
 	switch a.condition {
 	case wire.CondNotFound:
-		hasCause = hasCause || f.mayFail() || w.mayLackRoutes(a.node, a.span)
+		hasCause = hasCause || f.mayFail() || w.mayLackRoutes(a.node, a.span) || w.mayShareEcho(f, a.span)
 	case "fingerpost:loop":
 		hasCause = f.mayLoop
 	case "fingerpost:expired":

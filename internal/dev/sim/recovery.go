@@ -104,7 +104,8 @@ func (w *world) isSafe(m message, a attempt) bool {
 			return false
 		}
 	}
-	return (!f.mayFail() || f.onlySkipsRoutes()) && !(f.inTurn && slices.ContainsFunc(w.pulls, (*pull).mayHaveMessages))
+	isHeldUp := slices.ContainsFunc(w.pulls, (*pull).mayHaveMessages) && (f.inTurn || w.mayShareEcho(f, span{a.from, a.from}))
+	return (!f.mayFail() || f.onlySkipsRoutes()) && !isHeldUp
 }
 
 // mayHaveMessages reports whether a source may have messages that it tries again and again.

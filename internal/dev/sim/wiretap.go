@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -16,6 +17,7 @@ type crossing struct {
 	span    // until its outcome, or until the sending node gave up; it ends with never without either
 	id      string
 	link    numbered       // the channel and the handle
+	target  string         // of that link
 	outcome wire.StateKind // a pre-settled transfer counts as accepted
 
 	hasTimedOut bool // a later node has waited and retried in vain
@@ -35,7 +37,8 @@ type wiretap struct {
 	reverse *wiretap // reads the other direction
 	unread  []byte   // the start of a frame
 
-	peerChannels map[uint16]uint16 // each session's peer channel, keyed by this direction's channel
+	peerChannels map[uint16]uint16   // each session's peer channel, keyed by this direction's channel
+	targets      map[numbered]string // keyed by link handle
 	crossings    map[numbered]*crossing
 	partial      map[numbered]*partialTransfer // keyed by link handle
 }
@@ -56,7 +59,7 @@ type partialTransfer struct {
 func (n *network) newWiretaps(a, b string) (fromA, fromB *wiretap) {
 	newTap := func(x between) *wiretap {
 		return &wiretap{
-			net: n, between: x, peerChannels: map[uint16]uint16{},
+			net: n, between: x, peerChannels: map[uint16]uint16{}, targets: map[numbered]string{},
 			crossings: map[numbered]*crossing{}, partial: map[numbered]*partialTransfer{},
 		}
 	}
@@ -99,7 +102,9 @@ func (t *wiretap) readFrame(channel uint16, body []byte) {
 	case wire.CodeAttach: // An earlier link with this handle may have ended within a transfer.
 		var a wire.Attach
 		must(a.Parse(body))
-		delete(t.partial, numbered{channel, a.Handle})
+		link := numbered{channel, a.Handle}
+		delete(t.partial, link)
+		t.targets[link] = cmp.Or(a.Target, &wire.Target{}).Address
 	case wire.CodeTransfer:
 		var x wire.Transfer
 		payload := must(x.Parse(body))
@@ -115,7 +120,7 @@ func (t *wiretap) readTransfer(channel uint16, x *wire.Transfer, payload []byte)
 	link := numbered{channel, x.Handle}
 	p := t.partial[link]
 	if p == nil {
-		p = &partialTransfer{crossing: &crossing{between: t.between, span: span{t.net.now(), never}, link: link}}
+		p = &partialTransfer{crossing: &crossing{between: t.between, span: span{t.net.now(), never}, link: link, target: t.targets[link]}}
 		t.partial[link] = p
 		t.crossings[numbered{channel, x.DeliveryID}] = p.crossing
 	}
