@@ -34,7 +34,7 @@ func (l *inboundLink) holdForWorkers(d *delivery, p *plan) bool {
 	d.ensureExtras().unrouted.hasAwaitedWorkers = true
 	switch {
 	case l.kind == sourceLink:
-		l.source().holdForReceiver(d)
+		l.source().hold(heldMessage{delivery: d, why: heldForReceiver})
 	case l.hasTarget:
 		l.hold(heldMessage{delivery: d, why: heldForWorkers})
 	case !d.hasArrived(): // A held stream would close its session's window.
