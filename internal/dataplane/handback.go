@@ -136,7 +136,7 @@ func (c *Copy) isKeptForRetries() bool {
 func (c *Copy) outlastsOutages() bool {
 	d := c.delivery
 	keeper := c.keeper()
-	isKept := keeper == keptByEarlierSource || keeper == keptByEarlierStore
+	isKept := keeper == keptByEarlierStore || (keeper == keptByEarlierSource && !d.isRoutedAsDeadLetter())
 	if !isKept || c.isOnlyCopy() || !d.link.handBack.takesBack || d.senderIsGone() || !c.plannedTarget().hasNodesTimeout {
 		return false
 	}
