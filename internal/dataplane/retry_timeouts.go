@@ -236,7 +236,8 @@ func (c *Copy) isOverdue(at int64) bool {
 		return false
 	case !c.droppable && c.plannedTarget().consumersPattern() != "":
 		return false // Another consumer would do the job while this one is still at it.
-	case (c.isJob() || c.keeper() == keptByStore || c.outlastsOutages()) && !c.outlook().isDisplaced:
+	case c.outlook().isDisplaced:
+	case c.isJob(), c.keeper() == keptByStore, c.outlastsOutages(), c.keeper() > keptByStore && c.leadsToRouter():
 		return false
 	}
 	return c.extras().reader == nil || !c.extra.reader.sending()
