@@ -248,9 +248,9 @@ func (w *world) mayHaveWaitedAgain(x *arrival, f fate, during span) bool {
 	})
 }
 
-// mayBeWithdrawn reports whether a receiver of a source's message attached while the message waited for a competing
-// consumer. The source then routes it again (docs/reference/sources.md, "What becomes of a message"). That delays
-// only the copies for the competing consumer and for the new receiver.
+// mayBeWithdrawn reports whether a receiver of a source's message attached while the message waited for a worker,
+// which is a receiver that a group has picked. The source then routes it again (docs/reference/sources.md, "What becomes
+// of a message"). That delays only the copies for the worker and for the new receiver.
 func (w *world) mayBeWithdrawn(x *arrival, f fate, during span) bool {
 	here := w.routeOf(x.place)
 	if x.message.attempts[0].pull == nil || here == nil {
@@ -259,7 +259,8 @@ func (w *world) mayBeWithdrawn(x *arrival, f fate, during span) bool {
 	return slices.ContainsFunc(w.routes, func(later *route) bool {
 		wasWaitedFor := func(r *route) bool {
 			hadIt := func(e *arrival) bool { return e.place == r.address && e.from < later.added.from }
-			return competes(r) && r != later && (here == r || here == later) && f.reaches(r.address) &&
+			isWorker := competes(r) || (r.receiver != "" && f.picked[r.address] > 0)
+			return isWorker && r != later && (here == r || here == later) && f.reaches(r.address) &&
 				r.added.from <= later.added.to && !slices.ContainsFunc(x.message.arrivals, hadIt)
 		}
 		return later.receiver != "" && later.added.overlaps(during) && f.reaches(later.address) &&

@@ -12,6 +12,9 @@ type branch struct {
 
 // addToBranch adds a route and the fate of its copy to the branch of its group, or as a new branch.
 func addToBranch(branches []branch, r *route, one fate) []branch {
+	if r.pick != "all" && r.receiver == "" {
+		one.picked = one.copies
+	}
 	for i, b := range branches {
 		first := b.routes[0]
 		if r.pick != "all" && r.pick == first.pick && r.pattern == first.pattern && r.optional == first.optional {

@@ -58,6 +58,8 @@ type fate struct {
 	copies map[string]int
 	// optional is the same for the copies that do not count for the outcome.
 	optional map[string]int
+	// picked is the same for the required copies whose route a group has picked.
+	picked map[string]int
 	// ends is the maximum number of copies on one way, including copies that end at a node for lack
 	// of a route or in a loop.
 	ends int
@@ -115,7 +117,7 @@ func (a fate) join(b fate, combine func(x, y int) int) fate {
 		copies: merge(a.copies, b.copies, combine), optional: merge(a.optional, b.optional, combine), paths: a.paths.with(b.paths),
 		ends: combine(a.ends, b.ends), discards: a.discards || b.discards, nulls: a.nulls.with(b.nulls),
 		mayBeUnwanted: a.mayBeUnwanted || b.mayBeUnwanted, isExcusedAhead: a.isExcusedAhead || b.isExcusedAhead,
-		mayBeHeld: a.mayBeHeld || b.mayBeHeld, missing: combine(a.missing, b.missing),
+		mayBeHeld: a.mayBeHeld || b.mayBeHeld, missing: combine(a.missing, b.missing), picked: merge(a.picked, b.picked, combine),
 	}
 }
 

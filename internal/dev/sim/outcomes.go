@@ -48,7 +48,7 @@ func (w *world) checkAccepted(a *attempt) {
 
 // lastRouting returns the time after which the tables of a message's first node no longer count. A
 // sender's message is not routed again once a required copy has been accepted. Only a copy that still
-// waits follows a later edit (docs/reference/delivery.md), and a hop of that edit must then accept it.
+// waits follows a later edit (docs/reference/delivery.md), and a hop of that edit must then accept it, or have done so.
 func (w *world) lastRouting(a *attempt, f fate) time.Duration {
 	m := a.message
 	accepted := slices.DeleteFunc(slices.Clone(m.arrivals), func(x *arrival) bool {
@@ -66,6 +66,9 @@ func (w *world) lastRouting(a *attempt, f fate) time.Duration {
 		isForNewHop := !original.requires(x.place) || copies[x.place] > original.copies[x.place]
 		if isForNewHop && len(unanswered) > 0 {
 			routedBy = max(routedBy, x.from)
+		}
+		if hasNewRoute := f.copies[x.place] > original.copies[x.place]; hasNewRoute && !isForNewHop && len(unanswered) > 0 {
+			return never // That hop gets no second copy, so no arrival shows when the waiting one has followed.
 		}
 	}
 	return routedBy

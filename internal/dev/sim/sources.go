@@ -199,7 +199,10 @@ func (w *world) checkPulledLetter(x *arrival) {
 	case "no-route":
 		isRefused = mayBeOptional || f.mayDecline || f.mayLoop || cmp.Or(m.to, m.attempts[0].target) == ""
 	case "timeout":
-		isRefused = mayBeOptional || slices.ContainsFunc(m.arrivals, w.isReleased) || slices.ContainsFunc(w.routes, (*route).limitsRetries)
+		// A router gives up the copy of a deleted route. Nobody keeps the message for that copy any more.
+		isGivenUp := func(c crossing) bool { return f.changed && c.outcome == wire.StateNone && c.to <= x.from }
+		isRefused = mayBeOptional || slices.ContainsFunc(m.arrivals, w.isReleased) || slices.ContainsFunc(w.routes, (*route).limitsRetries) ||
+			slices.ContainsFunc(w.net.crossingsOf(m), isGivenUp)
 	}
 	if !isRefused {
 		w.violate(queuesAreSafe, "letter", m, "arrived at %s, although it only had to wait", x.place)
