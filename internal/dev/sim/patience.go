@@ -59,7 +59,11 @@ func (w *world) checkPatience(a *attempt, f fate) {
 		return
 	}
 	lately := span{a.to - timeout/2, a.to - 1}
-	if slices.ContainsFunc(w.arrivals, func(x *arrival) bool { return x.place == ways[0].place && lately.contains(x.from) }) {
+	// Another node may reach a broker while this one still waits to dial it again.
+	isTaken := func(x *arrival) bool {
+		return x.place == ways[0].place && x.link.node == a.node && lately.contains(x.from)
+	}
+	if slices.ContainsFunc(w.arrivals, isTaken) {
 		w.violate(failuresHaveCauses, "impatient", a.message, "has timed out, although %s took other messages", ways[0].place)
 	}
 }
