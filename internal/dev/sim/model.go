@@ -222,11 +222,11 @@ func (h *history) fateIfRoutedBy(a *attempt, routedBy, until time.Duration) fate
 		f.mayExpire = a.message.expires() && until-f.from >= a.message.ttl
 	}
 	for _, x := range a.message.arrivals {
-		if x.answer == accept && x.to <= until {
-			f.accepted += x.place + "," + h.laterConsumers(a, x) + h.laterSubscribers(a, x)
-		}
 		if h.isHandedBack(x) && x.to <= until {
 			f.released += x.place + ","
+		}
+		if x.answer == accept && x.to <= until {
+			f.accepted += x.place + "," + h.laterConsumers(a, x) + f.earlierConsumers(x) + h.laterSubscribers(a, x)
 		}
 	}
 	for _, r := range h.routes {
