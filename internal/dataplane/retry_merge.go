@@ -61,6 +61,16 @@ func (d *delivery) relyOn(other, c *Copy) {
 	d.setRole(other, roleSharedAfterFailover)
 }
 
+// areSharedCopiesAccepted reports whether the copies that count for merged ones have all been accepted.
+func (d *delivery) areSharedCopiesAccepted() bool {
+	for c := range d.countedCopies {
+		if c.role == roleSharedAfterFailover && c.outcome.Kind != wire.Accepted {
+			return false
+		}
+	}
+	return true
+}
+
 // standsInFor returns the required copy that c stands in for, or nil. That happens when a required
 // copy fails over to the hop of the optional copy c, whose outcome then counts for both.
 func (c *Copy) standsInFor() *Copy {

@@ -70,7 +70,11 @@ func (c *Copy) place() targetRef { return targetRef{c.group, c.target} }
 // noteCopies adds the outcomes of an attempt's copies.
 func (h *pullHistory) noteCopies(d *delivery) {
 	for i := range d.copies {
-		if c := &d.copies[i]; c.ended && c.outcome.Kind == wire.Accepted {
+		if c := &d.copies[i]; c.role == roleMerged && d.areSharedCopiesAccepted() {
+			for g, t := range c.plan().picksOnWay(c.place()) {
+				h.setPick(groupPick{group: g.id, hop: t.hop.Text, isDone: true})
+			}
+		} else if c.ended && c.outcome.Kind == wire.Accepted {
 			h.noteServed(c)
 			switch {
 			case !c.isAcceptanceCertain():
