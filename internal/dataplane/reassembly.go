@@ -152,6 +152,10 @@ func (c *conn) appendPart(l *inboundLink, in *engine.InDelivery, payload []byte,
 	case last:
 		parts := l.reassembly.parts
 		l.setParts(nil)
+		if large := parts; len(large) < cap(large)/4 { // The buffer was chosen for the link's larger messages.
+			parts = appendBig(nil, large)
+			putBig(large)
+		}
 		c.handleMessage(l, in, parts, true, nil)
 	case l.detachIfOverLimit(), c.startStream(l, in):
 	case len(l.reassembly.parts) > max(maxWhole, l.streamFrom()):
