@@ -2,6 +2,7 @@ package wire
 
 import (
 	"encoding/binary"
+	"math"
 	"slices"
 )
 
@@ -9,60 +10,62 @@ import (
 // send, and returns 0 for anything else, valid or not. parseSlow handles every encoding and reports
 // errors. A fuzz target checks that the two agree.
 
-// uintAt reads the uint at i. next is -1 if there is none.
-func uintAt(b []byte, i int) (v uint32, next int) {
-	switch codeAt(b, i) {
-	case fmtUint:
-		if i+4 < len(b) {
-			return binary.BigEndian.Uint32(b[i+1:]), i + 5
+// unread is the position after a field that parseFast cannot read. It is beyond any input, so all
+// later fields fail too, and one test at the end finds that.
+const unread = math.MaxUint
+
+// uintAt reads the uint or the null at i. Positions are unsigned, which spares the compiler its own
+// checks of the bounds.
+func uintAt(b []byte, i uint) (v uint32, has bool, next uint) {
+	if size := uint(len(b)); i < size {
+		switch code := b[i]; {
+		case code == fmtUint && i+4 < size:
+			return binary.BigEndian.Uint32(b[i+1 : i+5 : i+5]), true, i + 5
+		case code == fmtUint0:
+			return 0, true, i + 1
+		case code == fmtSmallUint && i+1 < size:
+			return uint32(b[i+1]), true, i + 2
+		case code == fmtNull:
+			return 0, false, i + 1
 		}
-	case fmtSmallUint:
-		if i+1 < len(b) {
-			return uint32(b[i+1]), i + 2
+	}
+	return 0, false, unread
+}
+
+// boolAt reads the one-byte boolean or the null at i.
+func boolAt(b []byte, i uint) (v, has bool, next uint) {
+	if i < uint(len(b)) {
+		switch code := b[i]; {
+		case code == fmtNull:
+			return false, false, i + 1
+		case code == fmtTrue || code == fmtFalse:
+			return code == fmtTrue, true, i + 1
 		}
-	case fmtUint0:
-		return 0, i + 1
 	}
-	return 0, -1
+	return false, false, unread
 }
 
-// boolAt reads the one-byte boolean at i. next is -1 if there is none.
-func boolAt(b []byte, i int) (v bool, next int) {
-	if code := codeAt(b, i); code == fmtTrue || code == fmtFalse {
-		return code == fmtTrue, i + 1
-	}
-	return false, -1
-}
-
-// nullAt reports whether there is a null at i.
-func nullAt(b []byte, i int) bool { return codeAt(b, i) == fmtNull }
-
-// codeAt returns the format code at i, or one of no primitive type if b ends before. The unsigned
-// comparison spares the compiler a second check of the bounds.
-func codeAt(b []byte, i int) byte {
-	if uint(i) < uint(len(b)) {
-		return b[i]
-	}
-	return fmtDescribed
-}
-
-// fastHead reads the head of a composite with a smallulong descriptor. count is 0 for any other
-// input.
-func fastHead(body []byte, code byte) (first, count, end int) {
+// fastHead reads the head of a composite with a smallulong descriptor. b is body up to the end of
+// that composite. count is 0 for any other input.
+func fastHead(body []byte, code byte) (b []byte, first, count uint) {
 	if len(body) < 6 || body[0] != fmtDescribed || body[1] != fmtSmallUlong || body[2] != code {
-		return 0, 0, 0
+		return nil, 0, 0
 	}
-	first, count, end, bad := listHead(body, 3)
-	if bad != "" {
-		return 0, 0, 0
+	if end := 5 + int(body[4]); body[3] == fmtList8 && end <= len(body) {
+		return body[:end], 6, uint(body[5])
 	}
-	return first, count, end
+	if len(body) >= 12 && body[3] == fmtList32 {
+		if end := 8 + uint64(binary.BigEndian.Uint32(body[4:])); end <= uint64(len(body)) {
+			return body[:end], 12, uint(binary.BigEndian.Uint32(body[8:]))
+		}
+	}
+	return nil, 0, 0
 }
 
 // Parse decodes the transfer at the start of body, and returns the payload as rest. Tag and State
 // alias body.
 //
-// Cost: about 40 ns on a loaded 2-core VM (BenchmarkHot), no allocation.
+// It does not allocate.
 func (t *Transfer) Parse(body []byte) (rest []byte, err error) {
 	*t = Transfer{}
 	if end := t.parseFast(body); end > 0 {
@@ -72,71 +75,53 @@ func (t *Transfer) Parse(body []byte) (rest []byte, err error) {
 }
 
 func (t *Transfer) parseFast(body []byte) int {
-	i, n, end := fastHead(body, CodeTransfer)
-	if n < 1 || n > 11 {
+	b, i, n := fastHead(body, CodeTransfer)
+	var hasHandle bool
+	t.Handle, hasHandle, i = uintAt(b, i)
+	if !hasHandle || n < 3 || n > 11 {
 		return 0
 	}
-	b := body[:end]
-	t.Handle, i = uintAt(b, i)
-	if i < 0 {
+	t.DeliveryID, t.HasDeliveryID, i = uintAt(b, i)
+	switch size := uint(len(b)); {
+	case i >= size:
 		return 0
-	}
-	if n > 1 && nullAt(b, i) {
-		i++
-	} else if n > 1 {
-		t.DeliveryID, i = uintAt(b, i)
-		if i < 0 {
+	case b[i] == fmtBin8 && i+1 < size:
+		start := i + 2
+		i = start + uint(b[i+1])
+		if i > size {
 			return 0
 		}
-		t.HasDeliveryID = true
-	}
-	if n > 2 && nullAt(b, i) {
-		i++
-	} else if n > 2 {
-		if i+1 >= end || b[i] != fmtBin8 || int(b[i+1]) > end-i-2 {
-			return 0
-		}
-		next := i + 2 + int(b[i+1])
-		t.Tag = b[i+2 : next : next]
+		t.Tag = b[start:i:i]
 		t.HasTag = true
-		i = next
-	}
-	if n > 3 && nullAt(b, i) {
+	case b[i] == fmtNull:
 		i++
-	} else if n > 3 {
-		t.MessageFormat, i = uintAt(b, i)
-		if i < 0 {
-			return 0
-		}
-		t.HasMessageFormat = true
-	}
-	if n > 4 && nullAt(b, i) {
-		i++
-	} else if n > 4 {
-		t.Settled, i = boolAt(b, i)
-		if i < 0 {
-			return 0
-		}
-		t.HasSettled = true
-	}
-	if n > 5 && nullAt(b, i) {
-		i++
-	} else if n > 5 {
-		t.More, i = boolAt(b, i)
-		if i < 0 {
-			return 0
-		}
-	}
-	for f := 6; f < n; f++ { // These fields are rare. Accept only null, or an equivalent false.
-		if i >= end || (b[i] != fmtNull && (b[i] != fmtFalse || f < 8)) {
-			return 0
-		}
-		i++
-	}
-	if i != end {
+	default:
 		return 0
 	}
-	return end
+	if n > 3 {
+		t.MessageFormat, t.HasMessageFormat, i = uintAt(b, i)
+	}
+	if n > 4 {
+		t.Settled, t.HasSettled, i = boolAt(b, i)
+	}
+	if n > 5 {
+		t.More, _, i = boolAt(b, i)
+	}
+	for f := uint(6); f < n; f++ { // These fields are rare. Accept only null, or an equivalent false.
+		if i >= uint(len(b)) || (b[i] != fmtNull && (b[i] != fmtFalse || f < 8)) {
+			return 0
+		}
+		i++
+	}
+	return endAt(b, i)
+}
+
+// endAt returns the length of a composite if its last field has ended at i, and otherwise 0.
+func endAt(b []byte, i uint) int {
+	if i != uint(len(b)) {
+		return 0
+	}
+	return len(b)
 }
 
 func (t *Transfer) parseSlow(body []byte) (rest []byte, err error) {
@@ -280,7 +265,7 @@ func AppendTransferFrame(dst []byte, channel uint16, t *Transfer, payload []byte
 
 // Parse decodes the flow at the start of body, and returns the remaining bytes as rest.
 //
-// Cost: about 55 ns, and no allocation if there are no properties.
+// It allocates only for properties.
 func (f *Flow) Parse(body []byte) (rest []byte, err error) {
 	*f = Flow{}
 	if end := f.parseFast(body); end > 0 {
@@ -290,88 +275,34 @@ func (f *Flow) Parse(body []byte) (rest []byte, err error) {
 }
 
 func (f *Flow) parseFast(body []byte) int {
-	i, n, end := fastHead(body, CodeFlow)
-	if n < 4 || n > 10 {
+	b, i, n := fastHead(body, CodeFlow)
+	var hasIncoming, hasNext, hasOutgoing bool
+	f.NextIncomingID, f.HasNextIncomingID, i = uintAt(b, i)
+	f.IncomingWindow, hasIncoming, i = uintAt(b, i)
+	f.NextOutgoingID, hasNext, i = uintAt(b, i)
+	f.OutgoingWindow, hasOutgoing, i = uintAt(b, i)
+	if !hasIncoming || !hasNext || !hasOutgoing || n < 4 || n > 10 {
 		return 0
 	}
-	b := body[:end]
-	if nullAt(b, i) {
-		i++
-	} else {
-		f.NextIncomingID, i = uintAt(b, i)
-		if i < 0 {
-			return 0
-		}
-		f.HasNextIncomingID = true
+	if n > 4 {
+		f.Handle, f.HasHandle, i = uintAt(b, i)
 	}
-	f.IncomingWindow, i = uintAt(b, i)
-	if i < 0 {
-		return 0
+	if n > 5 {
+		f.DeliveryCount, f.HasDeliveryCount, i = uintAt(b, i)
 	}
-	f.NextOutgoingID, i = uintAt(b, i)
-	if i < 0 {
-		return 0
+	if n > 6 {
+		f.LinkCredit, f.HasLinkCredit, i = uintAt(b, i)
 	}
-	f.OutgoingWindow, i = uintAt(b, i)
-	if i < 0 {
-		return 0
+	if n > 7 {
+		f.Available, f.HasAvailable, i = uintAt(b, i)
 	}
-	if n > 4 && nullAt(b, i) {
-		i++
-	} else if n > 4 {
-		f.Handle, i = uintAt(b, i)
-		if i < 0 {
-			return 0
-		}
-		f.HasHandle = true
+	if n > 8 {
+		f.Drain, _, i = boolAt(b, i)
 	}
-	if n > 5 && nullAt(b, i) {
-		i++
-	} else if n > 5 {
-		f.DeliveryCount, i = uintAt(b, i)
-		if i < 0 {
-			return 0
-		}
-		f.HasDeliveryCount = true
+	if n > 9 {
+		f.Echo, _, i = boolAt(b, i)
 	}
-	if n > 6 && nullAt(b, i) {
-		i++
-	} else if n > 6 {
-		f.LinkCredit, i = uintAt(b, i)
-		if i < 0 {
-			return 0
-		}
-		f.HasLinkCredit = true
-	}
-	if n > 7 && nullAt(b, i) {
-		i++
-	} else if n > 7 {
-		f.Available, i = uintAt(b, i)
-		if i < 0 {
-			return 0
-		}
-		f.HasAvailable = true
-	}
-	if n > 8 && nullAt(b, i) {
-		i++
-	} else if n > 8 {
-		f.Drain, i = boolAt(b, i)
-		if i < 0 {
-			return 0
-		}
-	}
-	if n > 9 && nullAt(b, i) {
-		i++
-	} else if n > 9 {
-		f.Echo, i = boolAt(b, i)
-		if i < 0 {
-			return 0
-		}
-	}
-	if i != end {
-		return 0
-	}
-	return end
+	return endAt(b, i)
 }
 
 func (f *Flow) parseSlow(body []byte) (rest []byte, err error) {
@@ -417,7 +348,7 @@ func (f *Flow) Append(dst []byte) []byte {
 // Parse decodes the disposition at the start of body, and returns the remaining bytes as rest.
 // State aliases body.
 //
-// Cost: about 45 ns, no allocation.
+// It does not allocate.
 func (d *Disposition) Parse(body []byte) (rest []byte, err error) {
 	*d = Disposition{}
 	if end := d.parseFast(body); end > 0 {
@@ -427,66 +358,48 @@ func (d *Disposition) Parse(body []byte) (rest []byte, err error) {
 }
 
 func (d *Disposition) parseFast(body []byte) int {
-	i, n, end := fastHead(body, CodeDisposition)
-	if n < 2 || n > 6 {
-		return 0
-	}
-	b := body[:end]
-	role, i := boolAt(b, i)
-	if i < 0 {
+	b, i, n := fastHead(body, CodeDisposition)
+	role, hasRole, i := boolAt(b, i)
+	first, hasFirst, i := uintAt(b, i)
+	if !hasRole || !hasFirst || n < 2 || n > 6 {
 		return 0
 	}
 	d.Role = Role(role)
-	d.First, i = uintAt(b, i)
-	if i < 0 {
-		return 0
+	d.First = first
+	hasLast := false
+	if n > 2 {
+		d.Last, hasLast, i = uintAt(b, i)
 	}
-	d.Last = d.First
-	if n > 2 && nullAt(b, i) {
-		i++
-	} else if n > 2 {
-		d.Last, i = uintAt(b, i)
-		if i < 0 {
-			return 0
+	if !hasLast {
+		d.Last = first
+	}
+	if n > 3 {
+		d.Settled, _, i = boolAt(b, i)
+	}
+	if n > 4 {
+		d.State, i = stateAt(b, i)
+	}
+	if n > 5 {
+		d.Batchable, _, i = boolAt(b, i)
+	}
+	return endAt(b, i)
+}
+
+// stateAt reads the delivery state or the null at i.
+func stateAt(b []byte, i uint) (state []byte, next uint) {
+	switch size := uint(len(b)); {
+	case i >= size:
+	case b[i] == fmtNull:
+		return nil, i + 1
+	case b[i] != fmtDescribed:
+	case i+3 < size && b[i+1] == fmtSmallUlong && b[i+3] == fmtList0:
+		return b[i : i+4 : i+4], i + 4
+	default:
+		if end, bad := skip(b, int(i)); bad == "" {
+			return b[i:end:end], uint(end)
 		}
 	}
-	if n > 3 && nullAt(b, i) {
-		i++
-	} else if n > 3 {
-		d.Settled, i = boolAt(b, i)
-		if i < 0 {
-			return 0
-		}
-	}
-	if n > 4 && nullAt(b, i) {
-		i++
-	} else if n > 4 {
-		if i >= end || b[i] != fmtDescribed {
-			return 0
-		}
-		next := i + 4
-		if next > end || b[i+1] != fmtSmallUlong || b[i+3] != fmtList0 {
-			var bad string
-			next, bad = skip(b, i)
-			if bad != "" {
-				return 0
-			}
-		}
-		d.State = b[i:next:next]
-		i = next
-	}
-	if n > 5 && nullAt(b, i) {
-		i++
-	} else if n > 5 {
-		d.Batchable, i = boolAt(b, i)
-		if i < 0 {
-			return 0
-		}
-	}
-	if i != end {
-		return 0
-	}
-	return end
+	return nil, unread
 }
 
 func (d *Disposition) parseSlow(body []byte) (rest []byte, err error) {

@@ -81,13 +81,13 @@ func scan(payload []byte, s *Sections, whole bool, rule textRule) error {
 	}
 	last := uint64(0)
 	for i := 0; i < len(payload); {
-		var code uint64
+		code, isSmall := smallDescriptor(payload, uint(i))
 		v := i + 3
 		bad := ""
-		if v < len(payload) && payload[i] == fmtDescribed && payload[i+1] == fmtSmallUlong {
-			code = uint64(payload[i+2])
-		} else if code, v, bad = descriptorSlow(payload, i); bad != "" {
-			return failed(v, bad)
+		if !isSmall {
+			if code, v, bad = descriptorSlow(payload, i); bad != "" {
+				return failed(v, bad)
+			}
 		}
 		if code < CodeHeader || code > CodeFooter {
 			return failed(i, "not a section of a message")

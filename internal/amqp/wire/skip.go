@@ -247,10 +247,18 @@ const noCode = 1<<64 - 1
 
 // descriptor reads the descriptor of the described value at i. next is where the value itself begins.
 func descriptor(b []byte, i int) (code uint64, next int, bad string) {
-	if len(b)-i >= 3 && b[i] == fmtDescribed && b[i+1] == fmtSmallUlong {
-		return uint64(b[i+2]), i + 3, ""
+	if code, ok := smallDescriptor(b, uint(i)); ok {
+		return code, i + 3, ""
 	}
 	return descriptorSlow(b, i)
+}
+
+// smallDescriptor reads the descriptor at i if it has the usual form, which takes three bytes.
+func smallDescriptor(b []byte, i uint) (code uint64, ok bool) {
+	if size := uint(len(b)); i < size && i+2 < size && b[i] == fmtDescribed && b[i+1] == fmtSmallUlong {
+		return uint64(b[i+2]), true
+	}
+	return 0, false
 }
 
 func descriptorSlow(b []byte, i int) (code uint64, next int, bad string) {
@@ -299,4 +307,13 @@ func PeekDescriptor(body []byte) (code uint64, rest []byte, err error) {
 		return 0, nil, failed(next, bad)
 	}
 	return code, body[next:], nil
+}
+
+// IsTransfer reports whether the body of a frame is a transfer.
+func IsTransfer(body []byte) bool {
+	code, ok := smallDescriptor(body, 0)
+	if !ok {
+		code, _, _ = descriptorSlow(body, 0)
+	}
+	return code == CodeTransfer
 }
