@@ -12,6 +12,7 @@ import (
 // locked once for each part of a read, and written to once for the whole read.
 type batch struct {
 	queues   buckets[*sync.Mutex] // keyed by lock, so the queues of one connection share a bucket
+	latest   *bucket[*sync.Mutex] // the bucket of queues that got the latest copy, or nil
 	others   buckets[Outlet]
 	chosen   []*sendQueue // has an entry for each copy that the batch counts in a queue's load.Coming
 	messages int          // counts the messages of this read
@@ -25,12 +26,18 @@ type batch struct {
 }
 
 func (b *batch) add(c *Copy) {
-	if q := c.queue; q != nil {
-		b.queues.add(q.mu, hashOf(q.mu), c)
-	} else {
+	q := c.queue
+	if q == nil {
 		t := c.plannedTarget()
 		b.others.add(t.outlet, t.hash, c)
+		return
 	}
+	p := b.latest
+	if p == nil || p.key != q.mu {
+		p = b.queues.ensure(q.mu, hashOf(q.mu))
+		b.latest = p
+	}
+	p.copies = append(p.copies, c)
 }
 
 // choose records that a target was picked as the least busy. The batch may be nil.
@@ -77,6 +84,7 @@ func (b *batch) deliver(n *Node, more bool) {
 		b.deliverTo(n, p.key, p.copies)
 	}
 	b.queues.reset()
+	b.latest = nil
 	b.others.reset()
 	if len(b.ended) > 0 {
 		n.settle(b.ended)
@@ -233,11 +241,16 @@ func hashOf[T any](p *T) uint32 {
 }
 
 func (x *buckets[K]) add(key K, hash uint32, c *Copy) {
-	p := x.find(key, hash)
-	if p == nil {
-		p = x.create(key, hash)
-	}
+	p := x.ensure(key, hash)
 	p.copies = append(p.copies, c)
+}
+
+// ensure returns the bucket of a key, which may be new. The next call may move it.
+func (x *buckets[K]) ensure(key K, hash uint32) *bucket[K] {
+	if p := x.find(key, hash); p != nil {
+		return p
+	}
+	return x.create(key, hash)
 }
 
 // find returns the bucket of a key, or nil.

@@ -214,7 +214,7 @@ func (c *conn) Sent(d *engine.OutDelivery) {
 	if f := cp.queue.cursor; f != nil && d.Link() == nil {
 		f.checkpoint(cp.delivery.Tag())
 	}
-	t := cp.extras().reader
+	t := cp.reader()
 	if t != nil && cp.queue.sending == t {
 		cp.queue.sending = nil
 		cp.queue.streamEndedAt = c.clock()
@@ -241,13 +241,12 @@ func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, raw []byte) {
 	if !ok {
 		return
 	}
-	if q := cp.queue; q.competes && q.isolation.isBlocking {
-		defer q.sendWaiting()
-	}
+	q := cp.queue
+	wasBlocking := q.competes && q.isolation.isBlocking
 	if c.dialled != nil && c.dialled.illNode.hasLeft {
 		c.dialled.illNode.hasLeft = false
 	}
-	isStream := cp.extras().reader != nil
+	isStream := cp.reader() != nil
 	if c.dialled != nil && kind == wire.Accepted && cp.queue.peer != nil {
 		c.dialled.noteAccepted(cp.queue)
 		if !isStream { // sendQueue.finish counts the streamed copies.
@@ -261,11 +260,20 @@ func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, raw []byte) {
 		c.passed.MarkRollbackOnly(raw)
 		kind = wire.Released
 	}
-	isOffering := cp.queue.is(health.HandedBack)
-	if kind == wire.Accepted && !isStream && !isOffering {
+	if kind == wire.Accepted && !isStream && !q.is(health.HandedBack) {
 		c.deferAccepted(cp)
-		return
+	} else {
+		c.handleAnswer(cp, kind, raw)
 	}
+	if wasBlocking {
+		q.sendWaiting()
+	}
+}
+
+// handleAnswer ends a copy with its receiver's outcome, unless its queue keeps it to send it again.
+func (c *conn) handleAnswer(cp *Copy, kind wire.StateKind, raw []byte) {
+	isStream := cp.reader() != nil
+	isOffering := cp.queue.is(health.HandedBack)
 	why, state := readOutcome(kind, raw, cp.queue.peerKind())
 	if said := cp.queue.defaultOutcome(); said != nil && (kind == wire.StateNone || kind == wire.Received) {
 		why, state = cause.Read(said, cause.Other)

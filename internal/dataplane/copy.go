@@ -104,6 +104,14 @@ func (c *Copy) ensureExtras() *copyExtras {
 	return c.extra
 }
 
+// reader returns the copy's position in a stream, or nil if its message is whole.
+func (c *Copy) reader() *streamReader {
+	if c.extra == nil {
+		return nil
+	}
+	return c.extra.reader
+}
+
 // copyState says how far a copy has got at its present hop. It keeps its value when the copy gets an
 // outcome.
 type copyState uint8

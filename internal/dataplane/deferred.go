@@ -13,14 +13,19 @@ import (
 type deferredWork struct {
 	node   *Node
 	copies []*Copy
-	// busy has an entry for each accepted copy: the queue whose busy count still includes the copy.
-	busy []*sendQueue
-	wake []*inboundLink
+	busy   []acceptedRun
+	wake   []*inboundLink
 
 	progress []progress
 	settled  map[*sendQueue]int // counts, by queue, the copies whose senders have settled
 	demoted  []copyRef          // copies of fan-outs that the sender will no longer wait for
 	streams  []*stream
+}
+
+// acceptedRun is a number of copies that were accepted one after another. Their queue still counts them as busy.
+type acceptedRun struct {
+	queue  *sendQueue
+	copies int32
 }
 
 // progress is a received state that a receiver reported for an unsettled copy.
@@ -34,10 +39,15 @@ var deferredWorkPool = sync.Pool{New: func() any { return &deferredWork{} }}
 // deferred returns the work that runs when the lock is released.
 func (c *conn) deferred() *deferredWork {
 	if c.work == nil {
-		c.work = deferredWorkPool.Get().(*deferredWork)
-		c.work.node = c.node
+		c.beginWork()
 	}
 	return c.work
+}
+
+// beginWork is a function of its own, so that the compiler inlines deferred.
+func (c *conn) beginWork() {
+	c.work = deferredWorkPool.Get().(*deferredWork)
+	c.work.node = c.node
 }
 
 // TakeWork hands the deferred work to the goroutine that releases the lock.
@@ -76,16 +86,11 @@ func (w *deferredWork) Run() {
 
 // flushBusy subtracts the accepted copies from their queues' busy counts.
 func (w *deferredWork) flushBusy() {
-	for rest := w.busy; len(rest) > 0; {
-		k := 1
-		for k < len(rest) && rest[k] == rest[0] {
-			k++
+	for _, run := range w.busy {
+		run.queue.addBusy(-run.copies)
+		if run.queue.competes {
+			run.queue.consumer.share.noteAccepted(uint32(run.copies))
 		}
-		rest[0].addBusy(int32(-k))
-		if rest[0].competes {
-			rest[0].consumer.share.noteAccepted(uint32(k))
-		}
-		rest = rest[k:]
 	}
 	clear(w.busy)
 	w.busy = w.busy[:0]
@@ -122,11 +127,16 @@ func (c *conn) deferSettle(cp *Copy) {
 // deferAccepted is the fast path of sendQueue.finish for an accepted copy that is not streamed. It
 // only prefetches the queue and the delivery, and leaves the rest to Run.
 func (c *conn) deferAccepted(cp *Copy) {
-	prefetch.Start(&cp.queue.load.Held)
-	prefetch.Start(cp.delivery)
 	cp.end(cause.Accepted, nil)
-	c.deferSettle(cp)
-	c.work.busy = append(c.work.busy, cp.queue)
+	w := c.deferred()
+	w.copies = append(w.copies, cp)
+	if last := len(w.busy) - 1; last >= 0 && w.busy[last].queue == cp.queue {
+		w.busy[last].copies++
+	} else {
+		w.busy = append(w.busy, acceptedRun{cp.queue, 1})
+		prefetch.Start(&cp.queue.load.Held)
+	}
+	prefetch.Start(cp.delivery)
 }
 
 // takeDone moves the finished copies to a list, for a caller that settles the copies of several

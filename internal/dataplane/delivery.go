@@ -70,13 +70,14 @@ func newDelivery(c *conn, l *inboundLink, in *engine.InDelivery) *delivery {
 	if d == nil {
 		d = deliveries.Get().(*delivery)
 	}
-	c.free = d.nextFree
+	next := d.nextFree
+	c.free = next
 	d.nextFree = nil
-	prefetch.Whole(c.free)
 	d.conn = c
 	d.link = l
 	d.incoming = in
 	d.seq = 0
+	prefetch.Whole(next)
 	return d
 }
 
@@ -137,7 +138,10 @@ func (d *delivery) recycle() {
 	if d.stream != nil && !d.extras().reroute.isSuperseded {
 		d.stream.discard()
 	}
-	clear(d.copies)
+	for i := range d.copies { // For a few copies, this is quicker than clear.
+		cp := &d.copies[i]
+		*cp = Copy{}
+	}
 	d.copies = d.copies[:0]
 	if cap(d.copies) > 64 {
 		d.copies = d.one[:0]
@@ -152,18 +156,19 @@ func (d *delivery) recycle() {
 	c.memory.uncounted -= int64(d.charged)
 	d.charged = 0
 	d.relieved = false
+	d.answered = false
+	d.uncredited = false
 	d.Message.reset()
+	next := c.free
 	d.conn = nil
 	d.link = nil
 	d.incoming = nil
 	d.plan = nil
-	d.answered = false
-	d.uncredited = false
-	d.chainLength = 0
-	d.nextFree = c.free
+	d.nextFree = next
 	c.free = d
-	if d.nextFree != nil {
-		d.chainLength = d.nextFree.chainLength + 1
+	d.chainLength = 0
+	if next != nil {
+		d.chainLength = next.chainLength + 1
 	}
 	if d.chainLength == maxChain {
 		c.releaseFreeList()

@@ -20,6 +20,8 @@ import (
 
 // makeCopies adds to b a copy for each hop that the plan picks, and returns the number of copies. The
 // caller holds the lock of d.conn, if there is one.
+//
+//go:noinline
 func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 	d.plan = p
 	b.messages++
@@ -55,10 +57,11 @@ func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 	}
 
 	// The set of copies is final. Outlets see none of them before the batch is delivered.
-	for i := range d.copies {
-		d.awaitCopy(d.copies[i].role)
+	copies := d.copies
+	for i := range copies {
+		d.awaitCopy(copies[i].role)
 	}
-	if d.pending > 0 && p.maxCopies > 1 {
+	if p.maxCopies > 1 && d.pending > 0 {
 		d.charge(int64(p.maxCopies) * copyBytes)
 	}
 	d.classifyCopies(at)
@@ -73,12 +76,12 @@ func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 	if d.stream != nil {
 		d.stream.makeReaders(d)
 	}
-	for i := range d.copies {
-		b.add(&d.copies[i])
-	}
-	made := len(d.copies) + moved
+	made := len(copies) + moved
 	b.fanOut = made
-	if made > 0 && d.counting == 0 {
+	for i := range copies {
+		b.add(&copies[i])
+	}
+	if d.counting == 0 && made > 0 {
 		d.finish() // All copies are optional, so the sender waits for none.
 	}
 	return made
@@ -224,15 +227,17 @@ func (d *delivery) addCopy(p *plan, group, target int32, at int64) {
 }
 
 func (d *delivery) makeCopy(t *planTarget, group, target int32, at int64) {
+	queue := d.queueFor(t)
+	route := t.route
 	n := len(d.copies)
 	d.copies = d.copies[:n+1] // makeCopies reserved the element, and recycle zeroed it.
 	c := &d.copies[n]
 	c.delivery = d
+	c.queue = queue
+	c.route = route
 	c.group = group
 	c.target = target
 	c.role = roleOf(t)
-	c.queue = d.queueFor(t)
-	c.route = t.route
 	c.expires = d.expiry(at, t)
 }
 

@@ -19,16 +19,14 @@ func (d *delivery) classifyCopies(at int64) {
 		return
 	case 1:
 		c := &d.copies[0]
-		q := c.queue
-		isRequiredAtQueue := q != nil && c.counts()
-		if isRequiredAtQueue && d.link != nil {
+		if q := c.queue; q != nil && c.counts() && d.link != nil {
 			d.link.recent.note(q, q, at)
+			if d.mayDemote() {
+				d.demoteIfSlow(c, q, at)
+			}
 		}
-		if isRequiredAtQueue && d.mayDemote() {
-			d.demoteIfSlow(c, q, at)
-		}
-		c.droppable = !c.counts() || d.isUnthrottled()
 		c.timed = !c.counts()
+		c.droppable = c.timed || d.isUnthrottled()
 		return
 	}
 	d.classifyFanOut(at)

@@ -97,7 +97,7 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 			d.giveUp(cause.Behind, outcomeOf(cause.Behind, nil))
 			return false
 		}
-		return c.dispatch(l, d, p, b)
+		return c.mayCopy(l, d, p) && c.copyToHops(l, d, p, b)
 
 	// No required receiver would get the message now.
 	case l.isEcho(d, p) && c.claimsRouter(): // It is not missed here: this router has served its routes before.
@@ -136,14 +136,15 @@ func (l *inboundLink) holdForEarlier(d *delivery, p, whole *plan, b *batch) bool
 // findPlan returns the plan by which a message is routed.
 func (l *inboundLink) findPlan(d *delivery, b *batch) *plan {
 	c := l.conn
+	table := c.node.table.Snapshot()
 	p := d.extras().durable.plan
-	if p == nil {
-		p = l.hiddenPlan(d)
+	if table.HasLinkRoutes() && p == nil {
+		p = l.hiddenPlan(table, d)
 	}
 	switch {
 	case p != nil: // The outbox or a link route has decided the plan.
 	case l.kind == senderLink && b != nil:
-		p = c.node.plans.findInRead(l, &d.Message, b)
+		p = c.node.plans.findInRead(table, l, &d.Message, b)
 	default:
 		p = c.node.plans.find(l, &d.Message)
 	}
@@ -167,6 +168,11 @@ func (l *inboundLink) isRouted(p *plan) bool {
 
 // dispatch carries out a plan that was found, and reports whether it added copies to b.
 func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
+	return c.mayCopy(l, d, p) && c.copyToHops(l, d, p, b)
+}
+
+// mayCopy reports whether a message gets the copies of a plan that was found. If not, it has ended or waits.
+func (c *conn) mayCopy(l *inboundLink, d *delivery, p *plan) bool {
 	if d.traced {
 		d.traceRoutes(p)
 	}
@@ -196,10 +202,7 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 		d.plan = p // See routeObserver.noteAccepted.
 		d.accept()
 	default:
-		if p.hops.dynamic && !l.admitIfReply(d, p) {
-			return false
-		}
-		return c.copyToHops(l, d, p, b)
+		return !p.hops.dynamic || l.admitIfReply(d, p)
 	}
 	return false
 }

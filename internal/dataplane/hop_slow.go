@@ -100,9 +100,6 @@ func (q *sendQueue) becomeSlow() (refs []copyRef) {
 // faster one. The caller holds the lock of d.conn.
 func (d *delivery) demoteIfSlow(c *Copy, q *sendQueue, at int64) {
 	l := d.link
-	if l == nil {
-		return
-	}
 	if !q.is(health.Slow) {
 		l.recent.noteFast(q, at)
 		return

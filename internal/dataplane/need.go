@@ -26,7 +26,7 @@ func (n *need) set(to need) { *n = to }
 func (n *need) raise(atLeast need) { *n = max(*n, atLeast) }
 
 // needsReceiver reports whether the message must fail if its topic has no subscriber.
-func (m *Message) needsReceiver() bool { return m.extras().need >= needReceiver }
+func (m *Message) needsReceiver() bool { return m.extra != nil && m.extra.need >= needReceiver }
 
 // readNeed applies the need that the router at the other end has given a message, if any.
 func (l *inboundLink) readNeed(d *delivery) {

@@ -71,7 +71,7 @@ func (c *conn) naming() linkroute.Naming {
 }
 
 // mayPassLinks reports whether any link of the connection could be passed. This check is the only
-// cost per message while there is neither a home nor a link route.
+// cost per read while there is neither a home nor a link route.
 func (c *conn) mayPassLinks() bool {
 	return (c.passed != nil || c.node.table.Snapshot().HasLinkRoutes()) && c.member == nil
 }

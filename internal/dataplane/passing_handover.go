@@ -6,6 +6,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/linkroute"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // An edit can give a link route to an address whose links the node is serving. Those links are then
@@ -21,13 +22,13 @@ import (
 
 // ClaimTransfer hands a sender over before a message that is to be passed, or that belongs to a
 // transaction.
-func (c *conn) ClaimTransfer(l *engine.Link, t *wire.Transfer, payload []byte) {
+func (c *conn) ClaimTransfer(l *engine.Link, t *wire.Transfer, payload []byte) (mayClaimNext bool) {
 	if !c.mayPassLinks() {
-		return
+		return false
 	}
 	in, ok := l.Context.(*inboundLink)
 	if !ok || in.asked == (askedAttach{}) {
-		return
+		return true
 	}
 	revision := c.node.table.Snapshot().Revision()
 	isClaimed := false
@@ -42,10 +43,11 @@ func (c *conn) ClaimTransfer(l *engine.Link, t *wire.Transfer, payload []byte) {
 	}
 	if !isClaimed {
 		in.noteUnclaimed(revision)
-		return
+		return true
 	}
 	c.forwardPending()
 	in.passToBroker()
+	return true
 }
 
 // askedAttach holds the encoded attach of a link, without its name and address, for a later
@@ -149,10 +151,9 @@ func (c *conn) passClaimedLinks() (isWaiting bool) {
 // hiddenPlan returns the plan for a message on a link that a link route now claims, but that has
 // not been handed over. The plan uses the message routes that the link route hides. It is nil if
 // there are none, and for any other link. The caller holds the lock.
-func (l *inboundLink) hiddenPlan(d *delivery) *plan {
+func (l *inboundLink) hiddenPlan(table *routetable.Snapshot, d *delivery) *plan {
 	c := l.conn
-	table := l.conn.node.table.Snapshot()
-	if !table.HasLinkRoutes() || l.isUnclaimedAt(table.Revision()) || !c.client.accepted || l.kind != senderLink {
+	if l.isUnclaimedAt(table.Revision()) || !c.client.accepted || l.kind != senderLink {
 		return nil
 	}
 	to, hasTo := d.lookupName()

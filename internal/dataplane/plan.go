@@ -51,6 +51,7 @@ type plan struct {
 
 	single         bool // every message gets one copy, for target, through one or two routes
 	isShared       bool // the plan is, or was, in planSet.shared
+	isInLink       bool // the plan is, or was, in the caches of links
 	tested         bool // the plan depends on the message's properties
 	anyName        bool // the plan serves every address with the same routes, so name is empty
 	byOwnName      bool // anyName is set and the message's own address matched, so address is empty

@@ -59,9 +59,9 @@ func (c *planCache) noteRouted(p *plan, m *Message) {
 		p = p.whole
 	}
 	c.changed = p != c.last
-	c.last = p
-	if c.changed && (p.hasFallback || p.hasDefaultHop) {
-		c.mayFollowReceiver = true
+	if c.changed {
+		c.last = p
+		c.mayFollowReceiver = c.mayFollowReceiver || p.hasFallback || p.hasDefaultHop
 	}
 	// If the plan is repeated and serves only one address, lastName already holds that address.
 	if !p.isByAnswers() || (!c.changed && !p.anyName && c.current) {
@@ -78,10 +78,22 @@ func (c *planCache) noteRouted(p *plan, m *Message) {
 	}
 }
 
-// repeatsLast reports whether a message has the same address as the last message, and that
-// message's plan tested no property.
-func (c *planCache) repeatsLast(to []byte) bool {
-	return !c.last.tested && c.current && string(to) == string(c.lastName)
+// repeatsLast reports whether a message has the same address as the link's previous one, whose plan was
+// cached and has tested no property.
+func (l *inboundLink) repeatsLast(to []byte, hasTo bool) bool {
+	c := &l.plans
+	switch p := c.last; {
+	case p == nil || p.tested:
+		return false
+	case !hasTo:
+		return p == c.noTo
+	case p.anyName:
+		return c.current && string(to) == string(c.lastName)
+	case p.isShared:
+		return p.key == string(to) && l.sharesByAddress()
+	default:
+		return p.isInLink && len(to) > 0 && p.name == string(to)
+	}
 }
 
 // latest returns the plan of the latest routed message if the same message would get it again, or

@@ -16,20 +16,19 @@ type readTable struct {
 }
 
 // findInRead is find for a message that the reader has just read, or for a held one: a recheck counts as a
-// read. b is the message's batch. The caller holds the lock.
-func (ps *planSet) findInRead(l *inboundLink, m *Message, b *batch) *plan {
+// read. s is the latest table, and b is the message's batch. The caller holds the lock.
+func (ps *planSet) findInRead(s *routetable.Snapshot, l *inboundLink, m *Message, b *batch) *plan {
 	c := l.conn
-	s := ps.node.table.Snapshot()
 	read := &b.table
 	// A message must see the earlier edits of its own connection, even those of the same read.
 	hasTable := read.snapshot != nil && read.edits == c.editsBegun
-	mayOvertake := l.held.watched && c.isReaderBatch(b) // wouldOvertake relies on the latest table.
-	if hasTable && read.snapshot != s && !mayOvertake {
+	// wouldOvertake relies on the latest table.
+	if hasTable && read.snapshot != s && !(l.held.watched && c.isReaderBatch(b)) {
 		if p := ps.findCached(read.snapshot, l, m); p != nil && p.isLarge {
 			return p
 		}
 	}
-	p := ps.find(l, m)
+	p := ps.findWithin(s, l, m, maxPlanAttempts)
 	if p.isLarge && !hasTable {
 		*read = readTable{s, c.editsBegun}
 	}

@@ -18,7 +18,7 @@ func TestAReadKeepsOnlyLargePlansAndOnlyUntilItsOwnEdit(t *testing.T) {
 	l := &inboundLink{conn: &conn{node: n}}
 	check := func(to string, wantsChange bool) {
 		t.Helper()
-		p := n.plans.findInRead(l, scanned(t, to, nil), &l.conn.reader.batch)
+		p := n.plans.findInRead(table.Snapshot(), l, scanned(t, to, nil), &l.conn.reader.batch)
 		if hasChange := p.hasQueue(func(x *planTarget) bool { return x.hop.Text == "link:2" }); hasChange != wantsChange {
 			t.Errorf("the plan of %s has the new route: %v, want %v", to, hasChange, wantsChange)
 		}

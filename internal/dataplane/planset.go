@@ -39,23 +39,26 @@ func (ps *planSet) init(n *Node) {
 // find returns the plan for a message's own address or, failing that, for its link's target. It
 // makes a new plan only if no cache has one. The caller holds the lock.
 func (ps *planSet) find(l *inboundLink, m *Message) *plan {
-	return ps.findWithin(l, m, maxPlanAttempts)
+	return ps.findWithin(ps.node.table.Snapshot(), l, m, maxPlanAttempts)
 }
 
 // maxPlanAttempts bounds how often a plan is made again because the table changed meanwhile.
 const maxPlanAttempts = 4
 
-// findWithin is find with a bound on the number of plans that it makes.
-func (ps *planSet) findWithin(l *inboundLink, m *Message, attempts int) *plan {
-	s := ps.node.table.Snapshot()
+// findWithin is find in the latest table, s, with a bound on the number of plans that it makes.
+func (ps *planSet) findWithin(s *routetable.Snapshot, l *inboundLink, m *Message, attempts int) *plan {
 	if p := ps.findCached(s, l, m); p != nil {
 		return p
 	}
+	return ps.makeAndCache(s, l, m, attempts)
+}
+
+func (ps *planSet) makeAndCache(s *routetable.Snapshot, l *inboundLink, m *Message, attempts int) *plan {
 	to, hasTo := m.lookupName()
 	x := l.conn.inquire(s, m)
 	p, depends := ps.makePlan(x, l, string(to), hasTo)
 	if attempts > 1 && p.mayHaveLostHop(ps.node, s) {
-		return ps.findWithin(l, m, attempts-1)
+		return ps.findWithin(ps.node.table.Snapshot(), l, m, attempts-1)
 	}
 	switch {
 	case p.temporary: // It has met a limit, which the next message may not meet.
@@ -66,6 +69,7 @@ func (ps *planSet) findWithin(l *inboundLink, m *Message, attempts int) *plan {
 		p.isShared = true
 		ps.shared.put(l.planScope(), p.name, p)
 	default:
+		p.isInLink = true
 		if p.isLarge {
 			ps.keepByAnswers(x, l, view(to), hasTo, depends.questions, p)
 		}
@@ -80,26 +84,32 @@ func (p *plan) mayHaveLostHop(n *Node, s *routetable.Snapshot) bool {
 }
 
 // findCached returns a cached plan that is valid in s or in a later table, or nil.
+//
+//go:noinline
 func (ps *planSet) findCached(s *routetable.Snapshot, l *inboundLink, m *Message) *plan {
 	if s.Generation() != l.plans.generation {
 		l.handleTableChange(s)
 	}
 	to, hasTo := m.lookupName()
-	shares := hasTo && l.sharesByAddress()
+	if l.repeatsLast(to, hasTo) && l.plans.last.isValid(ps.node, s) {
+		return l.plans.last
+	}
+	return ps.searchCaches(s, l, m, to, hasTo)
+}
+
+// searchCaches is findCached for a message that does not repeat the link's previous one.
+func (ps *planSet) searchCaches(s *routetable.Snapshot, l *inboundLink, m *Message, to []byte, hasTo bool) *plan {
 	if p := l.conn.reader.ahead.planFor(s, m, to, hasTo); p != nil && p.isValid(ps.node, s) {
 		return p // plan_prefetch.go has already found it.
 	}
 
 	// The next message of a link is usually found in the same way as the one before. So that way is
 	// tried first, and the other way second.
-	last := l.plans.last
-	answersFirst := last != nil && last.isByAnswers()
+	answersFirst := l.plans.last != nil && l.plans.last.isByAnswers()
 	if !answersFirst {
-		if p := ps.findByAddress(s, l, to, hasTo, shares); p != nil {
+		if p := ps.findByAddress(s, l, to, hasTo); p != nil {
 			return p
 		}
-	} else if hasTo && l.plans.repeatsLast(to) && last.isValid(ps.node, s) {
-		return last
 	}
 	if p := ps.findByAnswers(l.conn.inquire(s, m), l, view(to), hasTo); p != nil {
 		if !p.isByAnswers() { // It is a large plan that another link has made.
@@ -108,7 +118,7 @@ func (ps *planSet) findCached(s *routetable.Snapshot, l *inboundLink, m *Message
 		return p
 	}
 	if answersFirst {
-		return ps.findByAddress(s, l, to, hasTo, shares)
+		return ps.findByAddress(s, l, to, hasTo)
 	}
 	return nil
 }
@@ -126,13 +136,10 @@ func (l *inboundLink) planScope() string {
 	return l.inlet.own
 }
 
-// findByAddress returns a valid plan that is cached by the address, or nil. It tries the link's latest
-// plan, the shared cache and the link's cache.
-func (ps *planSet) findByAddress(s *routetable.Snapshot, l *inboundLink, to []byte, hasTo, shares bool) *plan {
-	if shares {
-		if p := l.plans.last; p != nil && p.isShared && p.key == string(to) && p.isValid(ps.node, s) {
-			return p
-		}
+// findByAddress returns a valid plan that is cached by the address, or nil. It tries the shared cache, and
+// then the link's.
+func (ps *planSet) findByAddress(s *routetable.Snapshot, l *inboundLink, to []byte, hasTo bool) *plan {
+	if hasTo && l.sharesByAddress() {
 		if p := ps.shared.get(ps.node, s, l.planScope(), to); p != nil {
 			return p
 		}
@@ -149,7 +156,10 @@ func (ps *planSet) findByAddress(s *routetable.Snapshot, l *inboundLink, to []by
 
 // lookupName returns the address by which a message is looked up before its link's target.
 func (m *Message) lookupName() (name []byte, ok bool) {
-	if as := m.extras().naming.lookupAs; as != "" {
+	if m.extra == nil {
+		return m.To()
+	}
+	if as := m.extra.naming.lookupAs; as != "" {
 		return bytesOf(as), true
 	}
 	return m.routedTo()

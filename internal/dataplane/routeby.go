@@ -91,12 +91,17 @@ func (m *Message) carriedNames() [2]string {
 func (q *sendQueue) takesGivenNames() bool { return q.peer != nil && q.peer.nodeID != "" }
 
 // queueFor returns the send queue for the message's copy to a target, or nil if the target has no
-// queue. A message with a given name never uses an anonymous link, since a broker would then route
-// it by its "to" property. The caller holds the lock of d.conn.
+// queue. The caller holds the lock of d.conn.
 func (d *delivery) queueFor(t *planTarget) *sendQueue {
-	if !t.isShard {
-		return t.queue
+	if t.isShard {
+		return d.queueAtHost(t)
 	}
+	return t.queue
+}
+
+// queueAtHost is queueFor for a hop without a name. A message with a given name never uses an anonymous
+// link, since a broker would then route it by its "to" property.
+func (d *delivery) queueAtHost(t *planTarget) *sendQueue {
 	if d.extras().naming.given != "" && t.member == nil {
 		key := d.link.targetKey(d.ownTarget())
 		key.terminus = t.queue.terminus

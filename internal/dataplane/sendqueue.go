@@ -186,7 +186,7 @@ func (q *sendQueue) add(copies, ended []*Copy) ([]*Copy, error) {
 // mustWait reports whether a copy has to be queued rather than offered to the link at once.
 func (q *sendQueue) mustWait(cp *Copy) bool {
 	othersGoFirst := q.waiting.count > 0 || (q.cursor != nil && q.replay != nil)
-	return othersGoFirst || cp.extras().due != 0 || q.behind
+	return othersGoFirst || (cp.extra != nil && cp.extra.due != 0) || q.behind
 }
 
 // commitAdded adds to busy the copies that the method add has queued or sent. An atomic write waits
@@ -266,7 +266,7 @@ func (q *sendQueue) refuseBusy(cp *Copy, ended []*Copy) []*Copy {
 }
 
 func (q *sendQueue) push(cp *Copy) {
-	if t := cp.extras().reader; t != nil {
+	if t := cp.reader(); t != nil {
 		t.setQueue(q)
 	}
 	// A copy that the drain holds must not overtake, and so block, the copies that are still to be

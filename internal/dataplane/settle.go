@@ -92,15 +92,15 @@ const settleAhead = 6
 // settleAt settles copies that arrived on one connection.
 func (x *settleScratch) settleAt(src *conn, copies []*Copy, many bool, again *[]*Copy) {
 	src.lock()
-	prefetched := 0
-	if len(x.from.all) == 0 { // One sender's deliveries are few enough to be in the cache.
-		prefetched = len(copies)
+	hasSeveralSenders := len(x.from.all) > 0 // One sender's deliveries are few enough to be in the cache.
+	if hasSeveralSenders {
+		for _, cp := range copies[:min(settleAhead, len(copies))] {
+			cp.delivery.prefetchEnd()
+		}
 	}
 	for i, cp := range copies {
-		for ; prefetched < min(i+settleAhead, len(copies)); prefetched++ {
-			next := copies[prefetched]
-			prefetch.Bytes(next.delivery, unsafe.Offsetof(next.delivery.scan))
-			prefetch.Whole(next.delivery.incoming)
+		if hasSeveralSenders && i+settleAhead < len(copies) {
+			copies[i+settleAhead].delivery.prefetchEnd()
 		}
 		cp.delivery.handleCopyOutcome(cp, again)
 	}
@@ -109,6 +109,12 @@ func (x *settleScratch) settleAt(src *conn, copies []*Copy, many bool, again *[]
 	} else {
 		src.release()
 	}
+}
+
+// prefetchEnd prefetches what the end of a delivery touches. The caller holds the lock of d.conn.
+func (d *delivery) prefetchEnd() {
+	prefetch.Bytes(d, unsafe.Offsetof(d.scan))
+	prefetch.Whole(d.incoming)
 }
 
 // handleCopyOutcome handles the outcome of one copy. Copies that are retried are appended to again.
@@ -123,7 +129,7 @@ func (d *delivery) handleCopyOutcome(c *Copy, again *[]*Copy) {
 	if c.outcome.Kind == wire.Accepted && !d.conn.node.sources.pools.IsEmpty() {
 		c.noteDone()
 	}
-	if d.extras().keeper >= keptBySource {
+	if d.extra != nil && d.extra.keeper >= keptBySource {
 		c.noteOutcomeAtSource()
 	}
 	d.conn.countEnded(c)
@@ -198,7 +204,7 @@ func (d *delivery) endCopy(c *Copy) {
 	if d.traced {
 		c.ensureExtras().endedAt = now()
 	}
-	if reader := c.extras().reader; reader != nil && reader.remove() {
+	if reader := c.reader(); reader != nil && reader.remove() {
 		d.conn.updateWindow(reader.stream.session)
 	}
 	d.releaseCopy(c.role)

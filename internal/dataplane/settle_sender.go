@@ -38,8 +38,8 @@ func (d *delivery) settle(o Outcome) {
 	case d.senderWaits():
 		d.conn.countOutcome(d.link, o.Kind)
 		keepsCredit = d.sendDisposition(o)
-		if key := d.extras().identity.arrival; o.Kind != wire.Accepted && key != (arrivalKey{}) {
-			d.conn.node.repeats.Remove(key) // The sender's next attempt is no duplicate.
+		if o.Kind != wire.Accepted && d.extras().identity.arrival != (arrivalKey{}) {
+			d.conn.node.repeats.Remove(d.extra.identity.arrival) // The sender's next attempt is no duplicate.
 		}
 		d.forgetSender()
 	case o.Kind == wire.Accepted && d.isFromAdapter():
@@ -48,8 +48,8 @@ func (d *delivery) settle(o Outcome) {
 	if o.Kind != wire.Accepted && !d.Settled {
 		d.forgetServed()
 	}
-	if x := &d.extras().onOutcome; x.isSet() {
-		x.callOnce(o)
+	if x := d.extra; x != nil && x.onOutcome.isSet() {
+		x.onOutcome.callOnce(o)
 	}
 
 	if d.uncredited {

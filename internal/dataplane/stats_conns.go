@@ -122,8 +122,9 @@ func addTo(to *atomic.Uint64, n uint32) {
 func (l *inboundLink) countMessages(n int) {
 	l.messages += uint64(n)
 	l.conn.counters.received += uint64(n)
-	l.conn.counters.pending.received[l.class()] += uint32(n)
-	if !l.rules().isTraffic {
+	class := l.class()
+	l.conn.counters.pending.received[class] += uint32(n)
+	if class == linkManagement {
 		l.conn.node.stats.count.management.Add(uint64(n))
 	}
 }

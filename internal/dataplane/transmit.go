@@ -85,7 +85,7 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 	case state.Is(health.HandedBack) && cp.mayGoBack() && cp.delivery.isFenced():
 		q.finish(cp, cause.Behind, nil)
 		return true
-	case l != nil && cp.delivery.annotated && q.peer != nil && q.wouldLoop(cp):
+	case cp.delivery.annotated && l != nil && q.peer != nil && q.wouldLoop(cp):
 		q.finish(cp, cause.LoopAhead, q.peer.echoState()) // It must not wait for credit, which may depend on this very message.
 		return true
 	case l == nil || !l.CanSend():
@@ -105,24 +105,23 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 	}
 
 	m := &cp.delivery.Message
-	id, isRemote := q.remoteNode()
 	if m.expiresAt != 0 && m.isExpired(q.conn.clock()) {
 		q.finish(cp, cause.Expired, nil)
 		return true
 	}
 
-	var replyQueue *replyQueue
-	if q.peer != nil && q.conn.replies.broker != nil {
-		var isReady bool
-		if replyQueue, isReady = q.replyQueueFor(cp); !isReady {
-			return false
-		}
-	}
-
 	head := []byte(nil)
 	body := m.Payload
-	mayChangeHeader := m.expiresAt != 0 || cp.extras().acquired
+	id, isRemote := q.remoteNode()
+	mayChangeHeader := m.expiresAt != 0 || (cp.extra != nil && cp.extra.acquired)
 	if isRemote || m.annotated || (mayChangeHeader && cp.needsNewHeader(q.conn.clock())) {
+		var replyQueue *replyQueue
+		if q.peer != nil && q.conn.replies.broker != nil {
+			var isReady bool
+			if replyQueue, isReady = q.replyQueueFor(cp); !isReady {
+				return false
+			}
+		}
 		body = m.Payload[m.scan.Bare:]
 		// The head is added to a message of another format only if the peer is a router, since no
 		// other peer could tell where the head ends.
@@ -168,7 +167,7 @@ func (q *sendQueue) sendsSettled(m *Message) bool {
 
 // trySendStream starts to send a streamed copy, from an offset in the message.
 func (q *sendQueue) trySendStream(cp *Copy, settled bool, head []byte, from int) bool {
-	t := cp.extras().reader
+	t := cp.reader()
 	if !t.begin(q, from) {
 		q.finish(cp, cause.Aborted, nil)
 		return true
@@ -252,7 +251,7 @@ func (q *sendQueue) finish(cp *Copy, why cause.Cause, state *wire.State) {
 	if cp.state == copyQueued {
 		cp.delivery.copyPayload() // The message may become a dead letter after the reader's buffer is reused.
 	}
-	if t := cp.extras().reader; t != nil {
+	if t := cp.reader(); t != nil {
 		if q.sending == t {
 			q.sending = nil
 			q.streamEndedAt = q.conn.clock()
@@ -274,7 +273,7 @@ func (q *sendQueue) finish(cp *Copy, why cause.Cause, state *wire.State) {
 // the peer has it. A dialled hop gets it again, as a copy in doubt, if the route's retry option and the
 // copy's timeout allow that. An attached receiver is gone, so its copy ends.
 func (q *sendQueue) handleLostCopy(cp *Copy) {
-	reader := cp.extras().reader
+	reader := cp.reader()
 	isDialledHop := q.peer != nil && q.peer.member == nil
 	if isDialledHop && (reader == nil || q.rewind(reader)) {
 		q.resendLater(cp)

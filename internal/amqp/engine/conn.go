@@ -38,6 +38,7 @@ type Conn struct {
 	steps    int // the number of SASL frames that the peer has sent
 
 	peerMaxFrame uint32
+	frameRoom    int // the most bytes of a message that go in one frame
 
 	// The sessions, keyed by the peer's channel and by ours. last caches the most recently used
 	// session.
@@ -52,6 +53,7 @@ type Conn struct {
 	freeIn    []*InDelivery
 	resuming  bool
 	gatherer  Gatherer // notified when a run of transfers ends; may be nil
+	unclaimed bool     // the Claimer wants no more of the present run of transfers
 
 	// Reused structs for the frequent frames, which are parsed in place.
 	transfer  wire.Transfer
@@ -70,8 +72,14 @@ type Conn struct {
 
 // NewConn makes one end of a connection. Where cfg.Client is set, call Start.
 func NewConn(cfg Config, h Handler) *Conn {
-	c := &Conn{cfg: cfg.withDefaults(), handler: h, peerMaxFrame: minMaxFrame}
+	c := &Conn{cfg: cfg.withDefaults(), handler: h}
+	c.setPeerMaxFrame(minMaxFrame)
 	return c
+}
+
+func (c *Conn) setPeerMaxFrame(size uint32) {
+	c.peerMaxFrame = size
+	c.frameRoom = int(min(size, 1<<30)) - frameOverhead
 }
 
 // Start begins a client's handshake: the protocol header, and with no SASL layer the open as well.
@@ -120,18 +128,11 @@ func (c *Conn) Input(p []byte) (used int, err error) { return c.InputSome(p, len
 // handled all whole frames.
 func (c *Conn) InputSome(p []byte, some int) (used int, err error) {
 	c.heard = true
-	for used < some {
-		n, err := c.step(p[used:])
-		if err != nil {
-			c.endTransfers()
-			return used, c.fail(err)
-		}
-		if n == 0 {
-			break
-		}
-		used += n
-	}
+	used, err = c.handleFrames(p, some)
 	c.endTransfers()
+	if err != nil {
+		return used, c.fail(err)
+	}
 	return used, nil
 }
 
@@ -144,6 +145,7 @@ type Gatherer interface{ TransfersEnded() }
 func (c *Conn) AfterTransfers(g Gatherer) { c.gatherer = g }
 
 func (c *Conn) endTransfers() {
+	c.unclaimed = false
 	if g := c.gatherer; g != nil {
 		c.gatherer = nil
 		g.TransfersEnded()
@@ -159,41 +161,58 @@ func (c *Conn) Need(p []byte) int {
 	return int(min(uint32(p[0])<<24|uint32(p[1])<<16|uint32(p[2])<<8|uint32(p[3]), c.frameLimit()))
 }
 
-// step handles one header or frame; 0 says that more bytes are needed.
-func (c *Conn) step(p []byte) (int, error) {
-	if len(p) < wire.FrameHeaderSize {
-		return 0, nil
-	}
-	if c.phase == phaseHeader || c.phase == phaseHeader2 {
-		return wire.FrameHeaderSize, c.handleHeader(string(p[:wire.FrameHeaderSize]))
-	}
-	if c.phase == phaseClosed {
-		return len(p), nil
-	}
-	fh, err := wire.ParseFrameHeader(p)
-	if err != nil {
-		return 0, connErr(wire.CondFramingError, "%v", err)
-	}
-	if fh.Size > c.frameLimit() {
-		return 0, connErr(wire.CondFramingError, "frame of %d bytes is larger than max-frame-size %d", fh.Size, c.frameLimit())
-	}
-	if uint32(len(p)) < fh.Size {
-		return 0, nil
-	}
-	body := p[int(fh.DataOffset)*4 : fh.Size]
-	if c.phase == phaseSASL {
-		if fh.Type != wire.FrameSASL {
-			return 0, connErr(wire.CondFramingError, "frame type %d during SASL", fh.Type)
+// handleFrames handles headers and frames until it has used some bytes, needs more, or meets an error.
+//
+//go:noinline
+func (c *Conn) handleFrames(p []byte, some int) (used int, err error) {
+	for used < some && len(p)-used >= wire.FrameHeaderSize {
+		rest := p[used:]
+		switch c.phase {
+		case phaseHeader, phaseHeader2:
+			if err := c.handleHeader(string(rest[:wire.FrameHeaderSize])); err != nil {
+				return used, err
+			}
+			used += wire.FrameHeaderSize
+			continue
+		case phaseClosed:
+			return len(p), nil
 		}
-		return int(fh.Size), c.handleSASL(body)
+
+		fh, err := wire.ParseFrameHeader(rest)
+		switch {
+		case err != nil:
+			return used, connErr(wire.CondFramingError, "%v", err)
+		case fh.Size > c.frameLimit():
+			return used, connErr(wire.CondFramingError, "frame of %d bytes is larger than max-frame-size %d", fh.Size, c.frameLimit())
+		case uint32(len(rest)) < fh.Size:
+			return used, nil
+		}
+
+		body := rest[int(fh.DataOffset)*4 : fh.Size]
+		if c.phase == phaseOpened && fh.Type == wire.FrameAMQP && wire.IsTransfer(body) {
+			err = c.handleTransfer(fh.Channel, body)
+		} else {
+			err = c.handleFrame(fh, body)
+		}
+		if err != nil && !c.confineToSession(fh.Channel, err) {
+			return used, err
+		}
+		used += int(fh.Size)
 	}
-	if fh.Type != wire.FrameAMQP {
-		return 0, connErr(wire.CondFramingError, "frame type %d on an AMQP connection", fh.Type)
+	return used, nil
+}
+
+// confineToSession ends the session of a channel if an error concerns only that, and reports whether it does.
+func (c *Conn) confineToSession(ch uint16, err error) bool {
+	se, ok := err.(*SessionError)
+	if !ok {
+		return false
 	}
-	if len(body) == 0 {
-		return int(fh.Size), nil // a heartbeat
+	c.endTransfers()
+	if s := c.session(ch); s != nil {
+		s.End(se)
 	}
-	return int(fh.Size), c.handleFrame(fh.Channel, body)
+	return true
 }
 
 // fail closes the connection for an error from handling a frame, and sends a close if the error is
@@ -259,8 +278,18 @@ func (c *Conn) handleHeaderClient(got string) error {
 	return ErrProtocolHeader
 }
 
-// handleFrame dispatches one AMQP frame.
-func (c *Conn) handleFrame(ch uint16, body []byte) error {
+// handleFrame dispatches any frame but a transfer on an open connection.
+func (c *Conn) handleFrame(fh wire.FrameHeader, body []byte) error {
+	switch {
+	case c.phase == phaseSASL && fh.Type == wire.FrameSASL:
+		return c.handleSASL(body)
+	case c.phase == phaseSASL:
+		return connErr(wire.CondFramingError, "frame type %d during SASL", fh.Type)
+	case fh.Type != wire.FrameAMQP:
+		return connErr(wire.CondFramingError, "frame type %d on an AMQP connection", fh.Type)
+	case len(body) == 0:
+		return nil // a heartbeat
+	}
 	code, _, err := wire.PeekDescriptor(body)
 	if err != nil {
 		return connErr(wire.CondDecodeError, "frame: %v", err)
@@ -271,39 +300,26 @@ func (c *Conn) handleFrame(ch uint16, body []byte) error {
 	if c.phase == phaseOpen && code != wire.CodeOpen && code != wire.CodeClose {
 		return connErr(wire.CondFramingError, "performative 0x%x before open", code)
 	}
-	if code != wire.CodeTransfer {
-		c.endTransfers()
-	}
-	switch code {
-	case wire.CodeTransfer:
-		err = c.handleTransfer(ch, body)
+	c.endTransfers()
+	switch ch := fh.Channel; code {
 	case wire.CodeDisposition:
-		err = c.handleDisposition(ch, body)
+		return c.handleDisposition(ch, body)
 	case wire.CodeFlow:
-		err = c.handleFlow(ch, body)
+		return c.handleFlow(ch, body)
 	case wire.CodeOpen:
-		err = c.handleOpen(body)
+		return c.handleOpen(body)
 	case wire.CodeBegin:
-		err = c.handleBegin(ch, body)
+		return c.handleBegin(ch, body)
 	case wire.CodeAttach:
-		err = c.handleAttach(ch, body)
+		return c.handleAttach(ch, body)
 	case wire.CodeDetach:
-		err = c.handleDetach(ch, body)
+		return c.handleDetach(ch, body)
 	case wire.CodeEnd:
-		err = c.handleEnd(ch, body)
+		return c.handleEnd(ch, body)
 	case wire.CodeClose:
 		return c.handleClose(body)
-	default:
-		return connErr(wire.CondFramingError, "unknown performative 0x%x", code)
 	}
-	if se, ok := err.(*SessionError); ok {
-		c.endTransfers()
-		if s := c.session(ch); s != nil {
-			s.End(se)
-		}
-		return nil
-	}
-	return err
+	return connErr(wire.CondFramingError, "unknown performative 0x%x", code)
 }
 
 // decodeErr returns the error for a performative that does not parse. Its link or session cannot be
@@ -333,7 +349,7 @@ func (c *Conn) handleOpen(body []byte) error {
 	if t := c.remote.IdleTimeout; t > 0 && t < minIdleTimeout {
 		return connErr(wire.CondResourceLimitExceeded, "open: idle-time-out %d ms is below %d ms", t, minIdleTimeout)
 	}
-	c.peerMaxFrame = c.remote.MaxFrameSize
+	c.setPeerMaxFrame(c.remote.MaxFrameSize)
 	if c.cfg.Refuse != nil && (c.mech == "" || c.mech != c.cfg.Exempt) {
 		return c.cfg.Refuse
 	}

@@ -116,7 +116,7 @@ func (c *Conn) handleDisposition(ch uint16, body []byte) error {
 			if l := out.link; l.relayed {
 				l.relayReceiverState(out, &d)
 			} else {
-				s.outcome(id, out, kind, d.State, d.Settled)
+				s.outcome(out, kind, &d)
 			}
 		})
 	case d.Role == RoleReceiver:
@@ -183,13 +183,12 @@ func terminal(k wire.StateKind) bool { return k != wire.StateNone && k != wire.R
 
 // outcome ends a delivery that we sent. If the receiver left it unsettled (mode second), we settle
 // it.
-func (s *Session) outcome(id uint32, d *OutDelivery, kind wire.StateKind, raw []byte, settled bool) {
-	l := d.link
-	l.forgetOut(d)
-	if !settled {
-		s.asSend.add(s, false, id, kind, withBody(kind, raw), true)
+func (s *Session) outcome(d *OutDelivery, kind wire.StateKind, said *wire.Disposition) {
+	d.link.forgetOut(d)
+	if !said.Settled {
+		s.asSend.add(s, false, d.id, kind, withBody(kind, said.State), true)
 	}
-	s.conn.handler.Settled(d, kind, raw)
+	s.conn.handler.Settled(d, kind, said.State)
 }
 
 // withBody returns raw, or nil for an outcome that can be encoded from its kind alone.

@@ -15,14 +15,14 @@ type output struct {
 func (o *output) append(s string) { o.buf = append(o.buf, s...) }
 func (o *output) pending() int    { return len(o.buf) + o.inFlight }
 
-// writeAhead is how far ahead of the frames their memory is prefetched, in bytes.
-const writeAhead = 1 << 10
+// writeBlock is the part of the buffer that is prefetched at a time, in bytes.
+const writeBlock = 512
 
-// prefetchAfter prefetches the buffer writeAhead bytes beyond the frame that begins at start, for that frame's
-// length. The buffers of a fan-out do not fit into the processor's cache, and a write that misses it stalls.
+// prefetchAfter prefetches a later block of the buffer if the frame that begins at start has entered a
+// new one. The buffers of a fan-out do not fit into the processor's cache, and a write that misses it stalls.
 func (o *output) prefetchAfter(start int) {
-	if at := start + writeAhead; at >= len(o.buf) && at < cap(o.buf) {
-		prefetch.Bytes(&o.buf[:at+1][at], uintptr(len(o.buf)-start))
+	if at := len(o.buf) + writeBlock; start^len(o.buf) >= writeBlock && at < cap(o.buf) {
+		prefetch.Bytes(&o.buf[:at+1][at], writeBlock)
 	}
 }
 

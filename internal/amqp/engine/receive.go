@@ -9,7 +9,6 @@ import (
 // answers it with Settle.
 type InDelivery struct {
 	Context any    // the handler's own
-	Tag     []byte // valid while First is true
 	ID      uint32 // delivery-id
 	Format  uint32 // message-format
 	Settled bool   // the sender has settled it: no answer is wanted
@@ -114,10 +113,9 @@ func (l *Link) handleTransfer(t *wire.Transfer, payload []byte) *LinkError {
 		return nil
 	}
 	c := l.session.conn
-	h := l.session.conn.handler
 	d := l.incoming
-	if d == nil && !l.relayed && c.cfg.Claimer != nil {
-		c.cfg.Claimer.ClaimTransfer(l, t, payload)
+	if !c.unclaimed && d == nil && !l.relayed && c.cfg.Claimer != nil {
+		c.unclaimed = !c.cfg.Claimer.ClaimTransfer(l, t, payload)
 		if l.gone {
 			l.discard(t)
 			return nil
@@ -142,7 +140,9 @@ func (l *Link) handleTransfer(t *wire.Transfer, payload []byte) *LinkError {
 			l.skip(t)
 			return nil
 		}
-		l.credit -= min(l.credit, 1)
+		if l.credit > 0 {
+			l.credit--
+		}
 		l.running().size = 0
 		d = l.begin(t)
 	} else if t.HasDeliveryID && t.DeliveryID != d.ID {
@@ -155,7 +155,7 @@ func (l *Link) handleTransfer(t *wire.Transfer, payload []byte) *LinkError {
 			l.endAnswered(d)
 			return nil
 		}
-		h.Aborted(d)
+		c.handler.Aborted(d)
 		l.overIn(d)
 		return nil
 	}
@@ -172,14 +172,12 @@ func (l *Link) handleTransfer(t *wire.Transfer, payload []byte) *LinkError {
 		}
 		return nil
 	}
-	h.Transfer(d, payload, !t.More)
+	c.handler.Transfer(d, payload, !t.More)
 	if l.gone {
 		l.discard(t)
 		return nil
 	}
-	// the tag would keep the reader's buffer alive
 	d.First = false
-	d.Tag = nil
 	if !t.More && d.Settled && d.link != nil {
 		l.overIn(d)
 	}
@@ -207,9 +205,8 @@ func (l *Link) begin(t *wire.Transfer) *InDelivery {
 	}
 	d.ID = t.DeliveryID
 	d.Format = t.MessageFormat
-	d.Tag = t.Tag
-	d.link = l
 	d.First = true
+	d.link = l
 	l.incoming = d
 	return d
 }
@@ -264,6 +261,8 @@ func (d *InDelivery) Progress(state []byte) {
 
 // settle writes the outcome, batched with equal outcomes of adjacent deliveries. In mode first it
 // also settles the delivery. In mode second the sender settles later (2.6.12, 2.8.3).
+//
+//go:noinline
 func (d *InDelivery) settle(kind wire.StateKind, raw []byte) {
 	l := d.link
 	if l == nil || d.outcome || l.gone {

@@ -48,8 +48,8 @@ type Claimer interface {
 
 	// ClaimTransfer sees the first frame of each delivery on a link that is not relayed. If it
 	// relays the link, that delivery belongs to the Relay, and earlier deliveries stay with the
-	// Handler.
-	ClaimTransfer(l *Link, t *wire.Transfer, payload []byte)
+	// Handler. If it returns false, it is not asked about the transfers that follow at once.
+	ClaimTransfer(l *Link, t *wire.Transfer, payload []byte) (mayClaimNext bool)
 }
 
 // SetRelay makes the link relayed. A sending link must have no delivery in progress.
@@ -211,7 +211,6 @@ func (l *Link) relayTransfer(t *wire.Transfer, payload []byte) *LinkError {
 		return nil
 	}
 	d.First = false
-	d.Tag = nil
 	if isLast && d.Settled && d.link != nil {
 		l.overIn(d)
 	}
@@ -238,7 +237,7 @@ func (l *Link) SendPart(d *OutDelivery, t *wire.Transfer, payload []byte) (n int
 		f.Handle = l.handle
 		f.DeliveryID = s.nextDelivery
 		f.HasDeliveryID = l.out == nil
-		if len(f.State) > c.frameRoom()/2 {
+		if len(f.State) > c.frameRoom/2 {
 			f.State = shortened(f.State)
 		}
 		if l.out == nil {
@@ -248,7 +247,7 @@ func (l *Link) SendPart(d *OutDelivery, t *wire.Transfer, payload []byte) (n int
 			f.HasTag = false
 			f.HasMessageFormat = false
 		}
-		k := min(len(payload)-n, c.frameRoom()-len(f.Tag)-len(f.State))
+		k := min(len(payload)-n, c.frameRoom-len(f.Tag)-len(f.State))
 		if t.Aborted {
 			k = 0
 			n = len(payload)

@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"encoding/binary"
+
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -41,10 +43,7 @@ func (l *Link) CanSend() bool {
 
 // Fits reports whether a message of n bytes fits in one frame, so that Send never returns Partial
 // for it.
-func (l *Link) Fits(n int) bool { return n <= l.session.conn.frameRoom() }
-
-// frameRoom is how many bytes of a message go in one frame.
-func (c *Conn) frameRoom() int { return int(min(c.peerMaxFrame, 1<<30)) - frameOverhead }
+func (l *Link) Fits(n int) bool { return n <= l.session.conn.frameRoom }
 
 // Send sends a message that consists of head followed by body. settled says that no outcome is
 // wanted; the caller must obey a settle mode that the receiver asked for (see Link.SenderMode).
@@ -53,51 +52,61 @@ func (c *Conn) frameRoom() int { return int(min(c.peerMaxFrame, 1<<30)) - frameO
 //
 // A refused Send changes nothing, except that Flow will be called if the link had credit but lacked
 // window or output capacity.
+//
+//go:noinline
 func (l *Link) Send(d *OutDelivery, settled bool, format uint32, head, body []byte) SendResult {
-	return l.send(d, settled, format, head, body, nil)
-}
-
-func (l *Link) send(d *OutDelivery, settled bool, format uint32, head, body []byte, rest Source) SendResult {
-	if !l.CanSend() {
+	if !l.beginSend(d, settled) {
 		return Refused
 	}
 	s := l.session
-	c := l.session.conn
-	if c.phase >= phaseClosing { // No frame may follow the close (AMQP 1.0 part 2, 2.4.3).
-		return Refused
+	c := s.conn
+	if format != 0 || len(head)+len(body) > c.frameRoom || c.cfg.AllFields {
+		return l.sendInFrames(d, format, outRun{parts: [2][]byte{head, body}})
+	}
+	s.remoteWindow--
+	s.nextOut++
+	if settled {
+		d.link = nil
+	}
+	start := len(c.out.buf)
+	c.out.buf = wire.AppendDelivery(c.out.buf, s.local, l.handle, d.id, settled, head, body)
+	c.out.prefetchAfter(start)
+	return Complete
+}
+
+// beginSend gives a delivery its id and its credit, and reports whether the link can send it now.
+func (l *Link) beginSend(d *OutDelivery, settled bool) bool {
+	s := l.session
+	c := s.conn
+	if !l.CanSend() || c.phase >= phaseClosing { // No frame may follow the close (AMQP 1.0 part 2, 2.4.3).
+		return false
 	}
 	if s.remoteWindow == 0 || !c.hasRoom() {
 		l.stall()
-		return Refused
+		return false
 	}
-	id := s.nextDelivery
+	d.id = s.nextDelivery
+	d.settled = settled
+	d.isRecalled = false
+	d.link = l
 	s.nextDelivery++
 	l.credit--
 	l.deliveryCount++
-	d.link = l
-	d.id = id
-	d.settled = settled
-	d.isRecalled = false
 	if !settled {
-		s.unsettledOut.add(id, d, &l.unsettled)
+		s.unsettledOut.add(d.id, d, &l.unsettled)
 	}
-	if rest == nil && format == 0 && l.Fits(len(head)+len(body)) && !c.cfg.AllFields {
-		s.remoteWindow--
-		s.nextOut++
-		start := len(c.out.buf)
-		c.out.buf = wire.AppendDelivery(c.out.buf, s.local, l.handle, id, settled, head, body)
-		c.out.prefetchAfter(start)
-		if settled {
-			d.link = nil
-		}
-		return Complete
-	}
-	c.tag = [4]byte{byte(id >> 24), byte(id >> 16), byte(id >> 8), byte(id)}
+	return true
+}
+
+// sendInFrames sends as much of a delivery that was begun as the window and the output's capacity allow.
+func (l *Link) sendInFrames(d *OutDelivery, format uint32, r outRun) SendResult {
+	c := l.session.conn
+	binary.BigEndian.PutUint32(c.tag[:], d.id)
 	c.sendFrame = wire.Transfer{
-		Handle: l.handle, DeliveryID: id, HasDeliveryID: true, Tag: c.tag[:], HasTag: true,
-		MessageFormat: format, HasMessageFormat: true, Settled: settled, HasSettled: settled,
+		Handle: l.handle, DeliveryID: d.id, HasDeliveryID: true, Tag: c.tag[:], HasTag: true,
+		MessageFormat: format, HasMessageFormat: true, Settled: d.settled, HasSettled: d.settled,
 	}
-	l.beginOut(d, outRun{parts: [2][]byte{head, body}, rest: rest})
+	l.beginOut(d, r)
 	if l.pushFrames(d, true) {
 		l.endOut()
 		return Complete

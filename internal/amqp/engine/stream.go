@@ -24,7 +24,10 @@ const maxStreamedFrame = 64 << 10
 // SendStream is like Send for a message that has not fully arrived. rest supplies the bytes after
 // head. The caller calls Continue when more bytes are available.
 func (l *Link) SendStream(d *OutDelivery, settled bool, format uint32, head []byte, rest Source) SendResult {
-	return l.send(d, settled, format, head, nil, rest)
+	if !l.beginSend(d, settled) {
+		return Refused
+	}
+	return l.sendInFrames(d, format, outRun{parts: [2][]byte{head}, rest: rest})
 }
 
 // Continue resumes a streamed delivery that was waiting for more bytes.
@@ -57,7 +60,7 @@ func (l *Link) pushFrames(d *OutDelivery, first bool) (whole bool) {
 	c := l.session.conn
 	r := &l.run.left
 	l.isDry = false
-	capacity := c.frameRoom()
+	capacity := c.frameRoom
 	if r.rest != nil {
 		capacity = min(capacity, maxStreamedFrame-frameOverhead)
 	}

@@ -17,7 +17,8 @@ type window[T any] struct {
 	old   map[uint32]*entry[T]
 }
 
-// entry is one delivery, with the ids of the previous and the next delivery of its link.
+// entry is one delivery, with the ids of the previous and the next delivery of its link. The first of a
+// chain has no valid prev, and the last has no valid next.
 type entry[T any] struct {
 	value      *T
 	prev, next uint32
@@ -119,14 +120,13 @@ func (w *window[T]) remove(id uint32, c *chain) {
 	if slot == nil || slot.value == nil {
 		return
 	}
-	if id == c.first {
+	switch id {
+	case c.first:
 		c.first = slot.next
-	} else {
-		w.at(slot.prev).next = slot.next
-	}
-	if id == c.last {
+	case c.last:
 		c.last = slot.prev
-	} else {
+	default:
+		w.at(slot.prev).next = slot.next
 		w.at(slot.next).prev = slot.prev
 	}
 	c.count--
@@ -136,14 +136,13 @@ func (w *window[T]) remove(id uint32, c *chain) {
 	}
 	slot.value = nil
 	w.live--
-	ring := w.ring
-	base := w.base
-	end := base + w.count
-	for base != end && ring[base&uint32(len(ring)-1)].value == nil {
-		base++
+	for ; id == w.base && w.count > 0; id++ { // The ring begins with its oldest delivery.
+		w.base++
+		w.count--
+		if w.ring[w.base&w.mask()].value != nil {
+			return
+		}
 	}
-	w.base = base
-	w.count = end - base
 }
 
 // of calls f for every delivery of a link, the oldest first. f must not remove any.

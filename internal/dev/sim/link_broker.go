@@ -185,7 +185,7 @@ func (l *storeLink) String() string {
 	return l.conn.store.name + "/" + l.queue
 }
 
-func (*storeConn) ClaimTransfer(*engine.Link, *wire.Transfer, []byte) {}
+func (*storeConn) ClaimTransfer(*engine.Link, *wire.Transfer, []byte) bool { return false }
 
 func (c *storeConn) ClaimLink(el *engine.Link) bool {
 	b := c.store

@@ -146,7 +146,7 @@ func (c *brokerConn) ClaimLink(l *engine.Link) bool {
 	return c.token.takesToken(c.broker.world, c.rules, c.conn, l)
 }
 
-func (*brokerConn) ClaimTransfer(*engine.Link, *wire.Transfer, []byte) {}
+func (*brokerConn) ClaimTransfer(*engine.Link, *wire.Transfer, []byte) bool { return false }
 
 // deny rejects a transfer for an expired token. The broker does not look at the message.
 func (c *brokerConn) deny(d *engine.InDelivery) {
