@@ -61,7 +61,9 @@ func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
 		return
 	}
 	isRoutedOnce := !m.isPulled() && !m.stored && !(m.durable && (f.changed || w.hasStop(m.attempts[0].node, since)))
-	isRoutedOnce = isRoutedOnce && !(f.changed && w.mayHaveBounced(m, f, since)) // It then follows the present table.
+	isRoutedOnce = isRoutedOnce && !(f.changed && w.mayHaveBounced(m, f, since))                            // It then follows the present table.
+	hasWaitedAgain := func(e *arrival) bool { return w.mayHaveWaitedAgain(e, f, span{since.from, e.from}) } // Likewise.
+	isRoutedOnce = isRoutedOnce && !(f.changed && (hasWaitedAgain(x) || slices.ContainsFunc(earlier, hasWaitedAgain)))
 	isRoutedOnce = isRoutedOnce && !w.mayFollowToSuccessor(x, earlier)
 	if isRoutedOnce && f.requires(x.place) && required > (w.countPasses(m, f.paths, since)+retries)*f.copies[inAll] {
 		w.violate(nothingMadeUp, "too many", m, "arrived at %d places, but the tables make %d copies", required, f.copies[inAll])

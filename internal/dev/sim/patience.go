@@ -59,11 +59,21 @@ func (w *world) checkPatience(a *attempt, f fate) {
 		return
 	}
 	lately := span{a.to - timeout/2, a.to - 1}
-	// Another node may reach a broker while this one still waits to dial it again.
 	isTaken := func(x *arrival) bool {
-		return x.place == ways[0].place && x.link.node == a.node && lately.contains(x.from)
+		return x.place == ways[0].place && lately.contains(x.from) && w.hasUsedLink(x, a, ways[0])
 	}
 	if slices.ContainsFunc(w.arrivals, isTaken) {
 		w.violate(failuresHaveCauses, "impatient", a.message, "has timed out, although %s took other messages", ways[0].place)
 	}
+}
+
+// hasUsedLink reports whether an arrival has come by the link on which an attempt's copy would take a path. A broker
+// may serve one link and not another: each node has its own, and each sender has its own at a bare host.
+func (w *world) hasUsedLink(x *arrival, a *attempt, way path) bool {
+	if w.routeOf(x.place) != nil {
+		return true
+	}
+	isOtherHop := func(p path) bool { return p.last.between != way.last.between || p.last.target != way.last.target }
+	isSameHop := !slices.ContainsFunc(w.fateUntil(x.message, x.from).paths.to(x.place), isOtherHop)
+	return isSameHop && (way.last.target != "" || x.message.attempts[0].link == a.link)
 }
