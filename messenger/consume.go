@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -133,7 +134,7 @@ func (c *consumer) work(working, pausing context.Context) {
 		case mustReturn, errors.Is(err, ErrClosed):
 			// Going on would skip a stream's messages, or let a closed messenger's Forward release
 			// the same ones without end.
-			sleep(working, pause)
+			wake.After(working.Done(), pause)
 			pause = min(2*pause, lastErrorPause)
 			d.Modify(Modification{DeliveryFailed: true})
 		case err == nil:
@@ -241,6 +242,6 @@ func (l *inlink) isSettled() bool  { return l.received == l.finished }
 // reportProgress makes await test the link again.
 func (l *inlink) reportProgress() {
 	if l.isDraining() {
-		notify(l.sub.sub.progress)
+		wake.Signal(l.sub.sub.progress)
 	}
 }

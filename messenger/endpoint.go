@@ -12,6 +12,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -224,10 +225,7 @@ func (ep *endpoint) run() {
 			return
 		}
 		ep.mu.Unlock()
-		select {
-		case <-time.After(pause):
-		case <-ep.ctx.Done():
-		}
+		wake.After(ep.ctx.Done(), pause)
 	}
 }
 

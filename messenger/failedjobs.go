@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 )
 
 // The pause between the attempts of an outage doubles between these.
@@ -69,7 +71,7 @@ func (f *failedJobs) add(ctx context.Context, d *Delivery, took time.Duration) {
 	f.waiting.Go(func() {
 		defer f.count.Add(-1)
 		o.awaitTurn(ctx, d)
-		sleep(ctx, time.Until(due))
+		wake.After(ctx.Done(), time.Until(due))
 		if ctx.Err() != nil {
 			d.Release()
 			return
@@ -90,11 +92,4 @@ func (o *outage) awaitTurn(ctx context.Context, d *Delivery) {
 		pause = min(2*pause, lastErrorPause)
 	}
 	o.turns <- pause
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -65,7 +66,7 @@ func (s *Subscription) follow() {
 	s.endIfRefused(allowed)
 }
 
-func (s *Subscription) isEstablished() bool { return isClosed(s.answered) }
+func (s *Subscription) isEstablished() bool { return wake.IsClosed(s.answered) }
 
 func (s *Subscription) followsTable() bool {
 	switch {
@@ -290,13 +291,4 @@ func isTemporary(err error) bool {
 	temporary := []string{wire.CondInternalError, wire.CondIllegalState, wire.CondResourceLocked, wire.CondDetachForced}
 	e, ok := errors.AsType[*Error](err)
 	return ok && slices.Contains(temporary, e.Condition)
-}
-
-func isClosed(signal <-chan struct{}) bool {
-	select {
-	case <-signal:
-		return true
-	default:
-		return false
-	}
 }

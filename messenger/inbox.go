@@ -3,6 +3,8 @@ package messenger
 import (
 	"context"
 	"sync"
+
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 )
 
 // inbox queues the deliveries for Get, or for one Consume. The credit of the links bounds its length.
@@ -25,15 +27,7 @@ func (b *inbox) push(d *Delivery) {
 	b.signal()
 }
 
-func (b *inbox) signal() { notify(b.wake) }
-
-// notify signals a channel of capacity 1, unless a signal is waiting there.
-func notify(signal chan<- struct{}) {
-	select {
-	case signal <- struct{}{}:
-	default:
-	}
-}
+func (b *inbox) signal() { wake.Signal(b.wake) }
 
 // get waits for the next delivery that the application can use.
 func (b *inbox) get(ctx context.Context) (*Delivery, error) {

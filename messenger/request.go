@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 )
 
 // Request sends a message as [Messenger.Put] does, and returns the first reply, which it has
@@ -179,6 +180,6 @@ func (p *pendingRequests) reportLostLink() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, waiting := range p.byID {
-		notify(waiting[0].linkLost) // Each request is alone under its correlation id.
+		wake.Signal(waiting[0].linkLost) // Each request is alone under its correlation id.
 	}
 }

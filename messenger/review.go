@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/net/silence"
 )
 
@@ -16,16 +17,9 @@ const forgetAfter = 30 * time.Second
 
 // runClock ticks until the messenger closes. It is started with the first endpoint.
 func (m *Messenger) runClock() {
-	ticker := time.NewTicker(silence.Every)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			m.worker.do(m.tick)
-			m.worker.wait()
-		case <-m.ctx.Done():
-			return
-		}
+	for range wake.Every(m.ctx.Done(), silence.Every) {
+		m.worker.do(m.tick)
+		m.worker.wait()
 	}
 }
 

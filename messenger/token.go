@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 )
 
 type (
@@ -115,9 +116,7 @@ func (ep *endpoint) renewTokens(ctx context.Context, c *amqp.Conn) {
 		} else if token.RenewAt.IsZero() {
 			pause = time.Until(halfwayTo(token.Expiry))
 		}
-		select {
-		case <-time.After(max(pause, minRenewalPause)):
-		case <-ctx.Done():
+		if !wake.After(ctx.Done(), max(pause, minRenewalPause)) {
 			return
 		}
 		err = c.RenewToken(ctx)

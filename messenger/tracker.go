@@ -11,6 +11,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 )
 
 // State is the result of sending a message or one of its copies.
@@ -202,7 +203,7 @@ func (c *outCopy) countUnsent(change int64) {
 	}
 	left := m.unsent.Add(change)
 	if left == 0 && m.closing.Load() {
-		notify(m.drained)
+		wake.Signal(m.drained)
 	}
 }
 

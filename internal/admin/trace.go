@@ -11,6 +11,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -289,12 +290,7 @@ func (t *Trace) Add(m *TracedMessage) {
 	t.wake()
 }
 
-func (t *Trace) wake() {
-	select {
-	case t.ready <- struct{}{}:
-	default:
-	}
-}
+func (t *Trace) wake() { wake.Signal(t.ready) }
 
 // Ready signals that Take may return something. It is never closed.
 func (t *Trace) Ready() <-chan struct{} { return t.ready }

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -140,7 +141,7 @@ func (w *Watch) note(ch routetable.Change) {
 	}
 	w.waiting = append(w.waiting, waitingChange{ch.Unpack(), w.core.table.Snapshot().Match(), size})
 	w.bytes += size
-	w.wake()
+	w.Wake()
 }
 
 // changeSize estimates the size of a change on the wire, in bytes. It stops counting beyond
@@ -165,18 +166,11 @@ func (w *Watch) fallBehind(from uint64) {
 	w.from = from
 	w.waiting = nil
 	w.bytes = 0
-	w.wake()
+	w.Wake()
 }
 
 // Wake signals Ready, for a reader that stops before Next has returned nil.
-func (w *Watch) Wake() { w.wake() }
-
-func (w *Watch) wake() {
-	select {
-	case w.ready <- struct{}{}:
-	default:
-	}
-}
+func (w *Watch) Wake() { wake.Signal(w.ready) }
 
 // Missed reports that the messages after this mark did not reach the watcher, although it is still
 // connected.
@@ -237,7 +231,7 @@ func (w *Watch) begin(s *routetable.Snapshot, tell bool) {
 		w.waiting = w.waiting[1:]
 	}
 	if tell {
-		w.wake()
+		w.Wake()
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/cluster/nats"
 )
 
@@ -63,10 +64,7 @@ func (m *Member) hearDispute(data []byte) []byte {
 		m.disputes[r.NodeID] = dispute{r, time.Now()}
 	}
 	if before != r.Disputes {
-		select {
-		case m.pollNow <- struct{}{}:
-		default:
-		}
+		wake.Signal(m.pollNow)
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/cluster/nats"
 	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -297,12 +298,7 @@ func (m *Member) setState(err error) {
 }
 
 // signal wakes the goroutine of run to look at the queue.
-func (m *Member) signal() {
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
-}
+func (m *Member) signal() { wake.Signal(m.wake) }
 
 // publishRoster makes the replica's roster and position visible to other goroutines.
 func (m *Member) publishRoster() {

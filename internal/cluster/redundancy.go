@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/cluster/nats"
 	"github.com/fingerpost/fingerpost/internal/problem"
 )
@@ -27,15 +28,8 @@ const (
 
 // everySecond calls step until the member is closed.
 func (m *Member) everySecond(step func()) {
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-m.ctx.Done():
-			return
-		case <-tick.C:
-			step()
-		}
+	for range wake.Every(m.ctx.Done(), pollInterval) {
+		step()
 	}
 }
 

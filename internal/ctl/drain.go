@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
@@ -187,10 +188,8 @@ func (r *run) awaitDrain(ctx context.Context, m caller, x *drainResult, o drainO
 		if !told && r.env.Terminal {
 			fmt.Fprintf(r.env.Stderr, "waiting for the copies in flight: %d%s\n", x.InFlight, x.members())
 		}
-		select {
-		case <-ctx.Done():
+		if !wake.After(ctx.Done(), drainPoll) {
 			return failure("interrupted; %s stays drained", cell(x.Hop))
-		case <-time.After(drainPoll):
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/move"
 )
 
@@ -41,15 +42,8 @@ func (d *moveDisplay) begin(backlog *uint64) {
 	began := time.Now()
 	d.progress.latest = countSample{backlog, began}
 	d.ticking.Go(func() {
-		tick := time.NewTicker(progressLineEvery)
-		defer tick.Stop()
-		for {
-			select {
-			case <-d.closed:
-				return
-			case <-tick.C:
-				d.showProgress(time.Since(began))
-			}
+		for range wake.Every(d.closed, progressLineEvery) {
+			d.showProgress(time.Since(began))
 		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/move/guard"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/internal/problem"
@@ -22,10 +23,8 @@ func (r *run) tellOfWaiting(ctx context.Context, o *sendOptions, why func(contex
 	ctx, cancel := context.WithCancel(ctx)
 	var telling sync.WaitGroup
 	telling.Go(func() {
-		select {
-		case <-ctx.Done():
+		if !wake.After(ctx.Done(), quietWait) {
 			return
-		case <-time.After(quietWait):
 		}
 		fmt.Fprintf(r.env.Stderr, "waiting for an outcome, up to %v: %s says where the message goes\n",
 			o.timeout, cell(guard.Command("explain", o.address)))

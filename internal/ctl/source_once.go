@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -146,9 +147,6 @@ func (r *run) followSource(ctx context.Context, m caller, x *onceResult) error {
 			shownAt = time.Now()
 			fmt.Fprintln(r.env.Stderr, "waiting for the queue: "+oneLine(stage))
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(oncePoll):
-		}
+		wake.After(ctx.Done(), oncePoll)
 	}
 }

@@ -70,7 +70,7 @@ func (ps *planSet) planForSchemeOutlet(x *inquiry, p *plan, l *inboundLink, to s
 		return false
 	}
 	p.address = name
-	p.markRouted()
+	p.result = planRouted
 	p.hops.foreign = true
 	p.setOnlyHop(outlet, hop, ps.node.options.DeliveryTimeout)
 	return true

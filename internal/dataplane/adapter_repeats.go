@@ -35,8 +35,6 @@ type meshIdentity struct {
 
 func (x *meshIdentity) hasStamp() bool { return x.stamp != stamp{} }
 
-func (x *meshIdentity) clearStamp() { x.stamp = stamp{} }
-
 // ensureStamp gives the message a new stamp of the node, unless it has a stamp.
 func (x *meshIdentity) ensureStamp(n *Node) {
 	if !x.hasStamp() {
@@ -114,7 +112,7 @@ func (c *conn) readTrustedStamp(l *inboundLink, d *delivery) bool {
 		// other may be left from an earlier trip through the mesh.
 		d.readStamp()
 		if !d.extras().identity.stamp.isOf(c.peerID) {
-			d.ensureExtras().identity.clearStamp()
+			d.ensureExtras().identity.stamp = stamp{}
 		}
 	default:
 		return false

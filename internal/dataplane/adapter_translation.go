@@ -64,7 +64,7 @@ func (d *delivery) claimTopic(address string) bool {
 	case !d.conn.node.repeats.Add(key):
 		return false
 	}
-	x.mesh.noteClaimed(key)
+	x.mesh.claimed = append(x.mesh.claimed, key)
 	return true
 }
 
@@ -88,7 +88,7 @@ func (d *delivery) dropRepeats(isRepeat func(*Copy) bool) {
 	}
 	if kept < len(d.copies) {
 		d.conn.node.stats.count.repeats.Add(1)
-		d.extra.mesh.noteRepeats(kept == 0)
+		d.extra.mesh.isRepeat = kept == 0
 	}
 	clear(d.copies[kept:])
 	d.copies = d.copies[:kept]

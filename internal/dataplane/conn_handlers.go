@@ -3,6 +3,7 @@ package dataplane
 import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/health"
 )
@@ -63,7 +64,7 @@ func (c *conn) handleAttachReply(l *engine.Link) {
 	case *kindAnswer:
 		l.Detach(nil)
 	case gapReport:
-		signal(x)
+		wake.Signal(x)
 	}
 }
 
@@ -103,7 +104,7 @@ func (c *conn) Detached(l *engine.Link, err error) {
 		c.node.replyQueues.watches.forget(x)
 	case announcer:
 		c.links--
-		signal(x)
+		wake.Signal(x)
 	case *memberConn:
 		if c.transport.Engine.IsOpen() {
 			c.transport.CloseLocked(&engine.ConnectionError{
@@ -128,7 +129,7 @@ func (c *conn) Flow(l *engine.Link) {
 		x.awaitPulled()
 		x.publishCredit()
 	case announcer:
-		signal(x)
+		wake.Signal(x)
 	case *callerWatch:
 		x.handleFlow(l)
 	case *sendQueue:

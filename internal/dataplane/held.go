@@ -99,9 +99,6 @@ func (x *heldList) takeAll() []heldMessage {
 	return all
 }
 
-// putBack appends a message that takeAll has returned.
-func (x *heldList) putBack(h heldMessage) { x.messages = append(x.messages, h) }
-
 // beginRecheck empties and unblocks the list, for its messages to be routed or held anew.
 func (x *heldList) beginRecheck(generation uint64) (all []heldMessage, tableChanged bool) {
 	tableChanged = generation != x.generation
@@ -119,9 +116,6 @@ func (x *heldList) timeForWaits() time.Time {
 	}
 	return x.judgedAt
 }
-
-// block holds up the link's new messages until the next recheck.
-func (x *heldList) block() { x.blocks = true }
 
 func (x *heldList) isIdle() bool {
 	return len(x.messages) == 0 && !x.resuming && len(x.backlog.recalled) == 0
@@ -167,7 +161,7 @@ func (l *inboundLink) dropHeld() {
 	for _, h := range l.held.takeAll() {
 		isStuck = isStuck || h.why == heldForRoute || h.why == heldForWorkers // No later message may pass one that had no route.
 		if (!isStuck && h.why.awaitsTurn()) || h.delivery.isAcceptedReply() {
-			l.held.putBack(h)
+			l.held.messages = append(l.held.messages, h)
 			continue
 		}
 		h.delivery.forgetSender()

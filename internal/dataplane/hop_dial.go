@@ -10,6 +10,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/failover"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/internal/net/silence"
@@ -40,7 +41,7 @@ func (p *peer) ensureConnected() {
 func (p *peer) hurryRedial() {
 	if at := now(); at-p.wokenAt.Load() >= int64(time.Second) {
 		p.wokenAt.Store(at)
-		signal(p.wake)
+		wake.Signal(p.wake)
 	}
 }
 

@@ -90,9 +90,6 @@ func (a *attachment) noteBreak(at int64) (isRepeated bool) {
 	return isRepeated
 }
 
-// noteReplacing records that the node itself is going to detach the link.
-func (a *attachment) noteReplacing() { a.replacingSince = now() }
-
 func (a *attachment) isBeingReplaced() bool { return a.replacingSince != 0 }
 
 // noteDetached records the end of the link, which was in the given session.

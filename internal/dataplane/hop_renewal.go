@@ -9,6 +9,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 )
 
 // A hop or a source renews its token before the token expires. A peer that supports renewal gets
@@ -208,10 +209,7 @@ func awaitUnderLock(ctx context.Context, timeout time.Duration, old, next *amqp.
 		if isDone || !isOpen || ctx.Err() != nil || time.Now().After(deadline) {
 			return isDone
 		}
-		select {
-		case <-time.After(renewalPoll):
-		case <-ctx.Done():
-		}
+		wake.After(ctx.Done(), renewalPoll)
 	}
 }
 
@@ -260,7 +258,7 @@ func (p *peer) detachForRenewal() (sessions []*engine.Session) {
 		if s := q.link.Session(); p.replies.link == nil || s != p.replies.link.link.Session() {
 			sessions = append(sessions, s)
 		}
-		q.attachment.noteReplacing() // This marks the detach as deliberate.
+		q.attachment.replacingSince = now() // This marks the detach as deliberate.
 		q.link.Detach(nil)
 	}
 	return sessions

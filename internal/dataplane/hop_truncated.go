@@ -33,7 +33,7 @@ func (c *conn) detachTruncated() {
 			continue
 		}
 		if !q.attachment.isBeingReplaced() {
-			q.attachment.noteReplacing()
+			q.attachment.replacingSince = now()
 		}
 		if !l.HasUnsettled() || now()-q.attachment.replacingSince >= int64(awaitBeforeDetach) {
 			l.Detach(nil)

@@ -184,7 +184,7 @@ func (c *conn) currentCaller() admin.Caller {
 // newManagementPlan returns the plan of every message on a management link.
 func newManagementPlan(d *managementEndpoint) *plan {
 	p := &plan{address: managementAddress}
-	p.markRouted()
+	p.result = planRouted
 	p.setOnlyHop(d, &routetable.Hop{Scheme: "admin", Text: "admin:", Key: "admin:"}, 0)
 	return p
 }

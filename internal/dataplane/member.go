@@ -9,6 +9,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/interest"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/memberlogin"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/quarantine"
@@ -84,7 +85,7 @@ func (m *member) run() {
 		if wasUp {
 			retry.Reset()
 			m.forgetAt = now() + int64(m.node.options.ForgetAfter)
-			time.AfterFunc(m.node.options.ForgetAfter, func() { signal(m.changed) })
+			time.AfterFunc(m.node.options.ForgetAfter, func() { wake.Signal(m.changed) })
 		}
 		m.noteDisconnected(all, wasUp, err)
 		return true

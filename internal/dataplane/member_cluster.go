@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/internal/base/dedup"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/interest"
 	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -111,7 +112,7 @@ func (x *cluster) wakeMember(name string) {
 			m.isShutDown = false
 			m.reason = "it has started again"
 		}
-		signal(m.changed)
+		wake.Signal(m.changed)
 	}
 }
 

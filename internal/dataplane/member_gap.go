@@ -11,6 +11,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 )
 
 // A receiver of copies (pick all) gets every accepted message, or is notified that it may have
@@ -192,7 +193,7 @@ func (x *cluster) endAbsence(name string) {
 	a := x.absent[name]
 	delete(x.absent, name)
 	if a != nil && a.isGap() {
-		signal(x.storeWanted)
+		wake.Signal(x.storeWanted)
 	}
 	x.updateFastPath()
 }
@@ -215,7 +216,7 @@ func (x *cluster) noteRouting() (isStored bool) {
 	for _, a := range x.absent {
 		a.missed = true
 		if !a.isStored && !x.cannotStore { // Otherwise keepStored tries again by itself.
-			signal(x.storeWanted)
+			wake.Signal(x.storeWanted)
 		}
 	}
 	return x.hasNotedRouting()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/interest"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -137,21 +138,21 @@ type announcer chan struct{}
 
 // handleAnnouncerAttach answers a member that asks for this router's receivers. The caller holds the lock.
 func (c *conn) handleAnnouncerAttach(l *engine.Link) *engine.LinkError {
-	wake := make(announcer, 1)
-	if !c.node.start(func() { c.announce(l, wake) }) {
+	changed := make(announcer, 1)
+	if !c.node.start(func() { c.announce(l, changed) }) {
 		return &engine.LinkError{Condition: wire.CondDetachForced, Text: "this router is shutting down"}
 	}
-	l.Context = wake
+	l.Context = changed
 	c.noteMeeting()
 	l.Accept(&wire.Source{Address: receiversAddress, HasAddress: true}, l.Remote().Target, 0, engine.AttachOptions{})
 	return nil
 }
 
 // announce sends announcements until the link is gone.
-func (c *conn) announce(l *engine.Link, wake announcer) {
+func (c *conn) announce(l *engine.Link, changed announcer) {
 	x := &c.node.cluster.local
 	var feed *interest.Feed[interested]
-	x.with(func(s *interestSet) { feed = s.Subscribe(func() { signal(wake) }) })
+	x.with(func(s *interestSet) { feed = s.Subscribe(func() { wake.Signal(changed) }) })
 	defer x.with(func(s *interestSet) { s.Unsubscribe(feed) })
 	var unsent *interest.Announcement
 	for c.node.ctx.Err() == nil {
@@ -180,7 +181,7 @@ func (c *conn) announce(l *engine.Link, wake announcer) {
 			})
 		}
 		select {
-		case <-wake:
+		case <-changed:
 		case <-c.node.ctx.Done():
 		}
 	}

@@ -1,6 +1,10 @@
 package dataplane
 
-import "time"
+import (
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/base/wake"
+)
 
 // A member that has just started, or has woken from a pause, does not know the other members'
 // receivers. It has joined once it knows the receivers of each member, or has given up on that
@@ -154,20 +158,13 @@ func (x *cluster) hasJoined(at int64) bool {
 // beat records heartbeats, which show that the process is running. It has its own goroutine,
 // because the node's clock may be busy.
 func (x *cluster) beat() {
-	t := time.NewTicker(heartbeatEvery)
-	defer t.Stop()
-	for {
-		select {
-		case <-x.node.ctx.Done():
-			return
-		case <-t.C:
-			x.mu.Lock()
-			x.noteRunning(now())
-			x.noteReached(now())
-			x.updateFastPath()
-			x.dismissIfRemoved()
-			x.mu.Unlock()
-		}
+	for range wake.Every(x.node.ctx.Done(), heartbeatEvery) {
+		x.mu.Lock()
+		x.noteRunning(now())
+		x.noteReached(now())
+		x.updateFastPath()
+		x.dismissIfRemoved()
+		x.mu.Unlock()
 	}
 }
 
@@ -180,7 +177,7 @@ func (x *cluster) noteRunning(at int64) {
 			if x.absent[m.name] == nil || m.connected {
 				m.awaitedUntil = x.beginJoining(at)
 				m.isStale = true
-				signal(m.changed)
+				wake.Signal(m.changed)
 			}
 		}
 	}

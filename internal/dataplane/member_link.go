@@ -115,7 +115,7 @@ func (l *inboundLink) isReassemblingJob() bool {
 // applySenderFlags takes over what the member knows of the message and its sender.
 func (l *inboundLink) applySenderFlags(d *delivery, flags byte) {
 	if flags&memberwire.FlagPulled != 0 {
-		d.ensureExtras().need.set(needReceiver)
+		d.ensureExtras().need = needReceiver
 		d.extra.keeper = keptByEarlierSource
 	}
 	if flags&memberwire.FlagRecalls != 0 {

@@ -10,6 +10,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/memberlogin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -112,7 +113,7 @@ func (x *cluster) applyMembership(m *membership) (shrunk bool) {
 	before := x.membership.Swap(m)
 	for name, known := range x.members {
 		shrunk = shrunk || (before.Others[name] != nil && !m.keeps(before, name))
-		signal(known.changed)
+		wake.Signal(known.changed)
 	}
 	awaitedUntil := x.noteList(m)
 	x.assumeGapsOfFormer(m)
@@ -139,7 +140,7 @@ func (x *cluster) addMember(name string, awaitedUntil int64) {
 	// The new member's receivers may have been attached while earlier messages were routed.
 	x.beginAbsence(name).missed = x.hasRouted
 	if x.hasRouted {
-		signal(x.storeWanted)
+		wake.Signal(x.storeWanted)
 	}
 	x.node.start(x.members[name].run)
 }

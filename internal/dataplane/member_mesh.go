@@ -62,17 +62,6 @@ func (x *meshPassage) unshare() {
 	x.mark = slices.Clone(x.mark)
 }
 
-func (x *meshPassage) setMark(node string, s stamp, address string) {
-	x.mark = appendClusterMark(x.mark[:0], node, s, address)
-}
-
-func (x *meshPassage) noteServed(key arrivalKey) { x.served = append(x.served, key) }
-
-func (x *meshPassage) noteClaimed(key arrivalKey) { x.claimed = append(x.claimed, key) }
-
-// noteRepeats records that some copies were dropped as repeats, and whether those were all.
-func (x *meshPassage) noteRepeats(areAll bool) { x.isRepeat = areAll }
-
 // meshID returns the message's id in the mesh, or zero.
 func (x *messageExtras) meshID() stamp { return cmp.Or(stamp(x.mesh.ID), x.identity.stamp) }
 
@@ -94,7 +83,7 @@ func (m *Message) readMeshID() {
 	m.readStamp()
 	x := m.ensureExtras()
 	x.mesh.ID = x.identity.stamp
-	x.identity.clearStamp()
+	x.identity.stamp = stamp{}
 }
 
 // appendClusterMark appends the entry of passesKey by which a member says that it has sent copies
@@ -108,7 +97,7 @@ func appendClusterMark(dst []byte, node string, s stamp, address string) []byte 
 // markForNeighbours gives a stamped message this member's mark.
 func (d *delivery) markForNeighbours(address string) {
 	if n, x := d.conn.node, d.extra; n.cluster.membership.Load() != nil {
-		x.mesh.setMark(n.id, x.identity.stamp, address)
+		x.mesh.mark = appendClusterMark(x.mesh.mark[:0], n.id, x.identity.stamp, address)
 	}
 }
 
@@ -150,7 +139,7 @@ func (d *delivery) serve(interest uint64) bool {
 	x := d.extra
 	key := arrivalKey{x.meshID(), interest}
 	if d.conn.node.cluster.served.Add(key) {
-		x.mesh.noteServed(key)
+		x.mesh.served = append(x.mesh.served, key)
 		return true
 	}
 	return d.resent || slices.Contains(x.mesh.served, key)

@@ -89,7 +89,7 @@ func (ps *planSet) makeMemberPlan(l *inboundLink, entries []memberwire.Entry) *m
 		}
 	}
 	if b.count.required > 0 || (b.count.optional > 0 && !slices.ContainsFunc(entries, func(e memberwire.Entry) bool { return !e.Optional })) {
-		p.markRouted()
+		p.result = planRouted
 	}
 	p.prepareCopies()
 	return p

@@ -18,9 +18,6 @@ type overrun struct {
 	unreadAt    int64           // when the node stopped reading for that reason, or 0
 }
 
-// noteOverrun records that a session overruns its window.
-func (o *overrun) noteOverrun(f *inboundSession) { o.overrunning = f }
-
 // excuseOverrun lets the connection be read again. The next flush wakes the reader.
 func (o *overrun) excuseOverrun() { o.overrunning = nil }
 
@@ -50,7 +47,7 @@ func (c *conn) noteTransfer(l *inboundLink, last bool) {
 	switch {
 	case l.kind == managementLink:
 	case l.session.isPaused() || (!last && l.reassembly.stream == nil):
-		c.memory.noteOverrun(l.session)
+		c.memory.overrunning = l.session
 		c.memory.mayWait.Store(true)
 	case c.memory.overrunning == l.session:
 		c.memory.excuseOverrun()

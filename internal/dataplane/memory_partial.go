@@ -7,6 +7,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/health"
 )
 
@@ -58,7 +59,7 @@ func (n *Node) throttleAll(at int64) {
 		c.lock()
 		c.throttle()
 		partials.survey(c, at)
-		signal(c.memory.wakeReader)
+		wake.Signal(c.memory.wakeReader)
 		c.release()
 	}
 	partials.giveTurns(n.budget, at+int64(n.options.DeliveryTimeout))

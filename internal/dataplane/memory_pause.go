@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 )
 
 // Credit counts messages, and cannot safely be revoked. When the budget runs short, a sender that
@@ -103,7 +104,7 @@ func (c *conn) throttle() {
 		c.setPaused(f, c.mustPause(f, level))
 	}
 	if c.memory.endOverrunIfOver(level) {
-		signal(c.memory.wakeReader)
+		wake.Signal(c.memory.wakeReader)
 	}
 }
 

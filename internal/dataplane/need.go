@@ -21,8 +21,6 @@ const needKey = "x-opt-fingerpost-needs"
 
 func (n need) String() string { return [...]string{"", "receiver", "delivery"}[n] }
 
-func (n *need) set(to need) { *n = to }
-
 func (n *need) raise(atLeast need) { *n = max(*n, atLeast) }
 
 // needsReceiver reports whether the message must fail if its topic has no subscriber.
@@ -38,9 +36,9 @@ func (l *inboundLink) readNeed(d *delivery) {
 		x := d.ensureExtras()
 		x.keeper = keptByEarlierSource
 		if text, _ := textOf(raw); string(text) == needDelivery.String() {
-			x.need.set(needDelivery)
+			x.need = needDelivery
 		} else {
-			x.need.set(needReceiver)
+			x.need = needReceiver
 		}
 	}
 }
@@ -52,7 +50,7 @@ func (d *delivery) relaxNeed() {
 		c := &d.copies[i]
 		mayBeRouter := c.isDialled() && (!c.queue.peer.up.Load() || c.leadsToRouter())
 		if c.counts() && !mayBeRouter {
-			d.extra.need.set(needReceiver)
+			d.extra.need = needReceiver
 		}
 	}
 }

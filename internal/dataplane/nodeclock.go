@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/health"
 )
 
@@ -112,7 +113,7 @@ func (n *Node) busyQueues() []*sendQueue {
 }
 
 // scheduleRecheck has the clock recheck the messages that wait for a route.
-func (cl *nodeClock) scheduleRecheck() { signal(cl.changed) }
+func (cl *nodeClock) scheduleRecheck() { wake.Signal(cl.changed) }
 
 // scheduleWithdrawal has the clock call Node.withdrawCopies soon, once for all the calls until then.
 func (cl *nodeClock) scheduleWithdrawal() {
@@ -131,7 +132,7 @@ func (cl *nodeClock) schedule(f func()) {
 	cl.node.mu.Lock()
 	cl.tasks = append(cl.tasks, f)
 	cl.node.mu.Unlock()
-	signal(cl.tasksReady)
+	wake.Signal(cl.tasksReady)
 }
 
 func (cl *nodeClock) runTasks() {

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	routeaddress "github.com/fingerpost/fingerpost/internal/route/address"
 )
 
@@ -176,12 +177,7 @@ func (o *outbox) answer(r *Receipt, outcome Outcome) {
 	}
 }
 
-func (o *outbox) signal() {
-	select {
-	case o.wake <- struct{}{}:
-	default:
-	}
-}
+func (o *outbox) signal() { wake.Signal(o.wake) }
 
 // run is the outbox's goroutine.
 func (o *outbox) run() {

@@ -39,7 +39,7 @@ func (ps *planSet) planDirect(p *plan, l *inboundLink, hop *routetable.Hop, to s
 		return
 	}
 	p.address = cmp.Or(to, l.target)
-	p.markRouted()
+	p.result = planRouted
 	p.hops.dialled = true
 	p.hops.onward = true
 	p.noteTarget(hop.Name, "")

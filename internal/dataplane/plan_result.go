@@ -1,8 +1,6 @@
 package dataplane
 
 import (
-	"cmp"
-
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
 )
@@ -74,11 +72,6 @@ type planProblem struct {
 	echo          string // a route that only leads back: see loop_echo.go
 }
 
-// noteUnmatchedName keeps the first such name.
-func (p *plan) noteUnmatchedName(name string) {
-	p.problem.unmatchedName = cmp.Or(p.problem.unmatchedName, name)
-}
-
 // targetCount is what the planner has found at the ends of a plan's routes.
 type targetCount struct {
 	required    int  // the hops of required routes
@@ -148,9 +141,6 @@ func (p *plan) conclude(n targetCount) {
 		p.problem = planProblem{}
 	}
 }
-
-// markRouted sets the result of a plan whose hops come from no lookup in the table.
-func (p *plan) markRouted() { p.result = planRouted }
 
 // refuseTooManyNames sets the result of a plan whose routes lead to more names than may be looked up.
 func (p *plan) refuseTooManyNames(why string) {

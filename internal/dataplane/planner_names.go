@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -123,7 +124,7 @@ func (b *planner) noteDeadEnd(t *planTarget, from *lookupContext) {
 	}
 	switch {
 	case !address.AllowsNoSubscriber(t.hop.Scheme):
-		b.plan.noteUnmatchedName(t.hop.LookupName())
+		b.plan.problem.unmatchedName = cmp.Or(b.plan.problem.unmatchedName, t.hop.LookupName())
 	case !t.optional:
 		b.count.emptyTopics++
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/quarantine"
 )
@@ -256,26 +257,18 @@ func (pc *probeConn) Attached(l *engine.Link) {
 	}
 }
 
-func (pc *probeConn) Flow(*engine.Link) { signal(pc.changed) }
+func (pc *probeConn) Flow(*engine.Link) { wake.Signal(pc.changed) }
 
 func (pc *probeConn) Settled(_ *engine.OutDelivery, kind wire.StateKind, state []byte) {
 	why, said := readOutcome(kind, state, brokerKind(pc.conn.Engine))
 	pc.cause = why
 	pc.outcome = outcomeOf(why, said)
-	signal(pc.changed)
+	wake.Signal(pc.changed)
 }
 
 func (pc *probeConn) Detached(l *engine.Link, err error) {
 	if l == pc.link {
 		pc.ended = err
-		signal(pc.changed)
-	}
-}
-
-// signal leaves a wake-up in a channel of capacity one. It does not block.
-func signal(ch chan<- struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
+		wake.Signal(pc.changed)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 )
 
 // An edit of the table may wait for seconds behind a large load, so no edit is made under a
@@ -138,7 +139,7 @@ func (x *editQueue) commitRun(edits []tableEdit) {
 			e.done(err)
 		}
 	}
-	signal(c.memory.wakeReader)
+	wake.Signal(c.memory.wakeReader)
 	c.release()
 	x.node.clock.scheduleRecheck()
 }

@@ -9,13 +9,13 @@ import (
 func TestAMessageThatWaitsAgainKeepsItsRecordsWhenItsFormerDeliveryIsReused(t *testing.T) {
 	own, other := arrivalKey{name: 1}, arrivalKey{name: 2}
 	var former, waiting Message
-	former.ensureExtras().mesh.noteClaimed(own)
-	former.ensureExtras().mesh.noteServed(own)
+	former.ensureExtras().mesh.claimed = append(former.ensureExtras().mesh.claimed, own)
+	former.ensureExtras().mesh.served = append(former.ensureExtras().mesh.served, own)
 	waiting.share(&former)
 
 	former.reset()
-	former.ensureExtras().mesh.noteClaimed(other)
-	former.ensureExtras().mesh.noteServed(other)
+	former.ensureExtras().mesh.claimed = append(former.ensureExtras().mesh.claimed, other)
+	former.ensureExtras().mesh.served = append(former.ensureExtras().mesh.served, other)
 
 	want := []arrivalKey{own}
 	if got := waiting.extras().mesh; !slices.Equal(got.claimed, want) || !slices.Equal(got.served, want) {

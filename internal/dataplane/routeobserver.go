@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/absentworkers"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/downroute"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/missedroute"
@@ -41,10 +42,8 @@ func (o *routeObserver) loop() {
 	n := o.node
 	var failuresReadAt time.Time
 	for pause := time.Second; ; {
-		select {
-		case <-n.ctx.Done():
+		if !wake.After(n.ctx.Done(), pause) {
 			return
-		case <-time.After(pause):
 		}
 		began := time.Now()
 		v := o.newView(n.table.Snapshot())

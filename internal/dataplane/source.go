@@ -323,6 +323,10 @@ func (s *source) retire() {
 // isRetired reports whether the source was deleted or replaced. Any goroutine may call it.
 func (s *source) isRetired() bool { return s.retiredAt.Load() != 0 }
 
+// isGivingBack reports whether the broker is about to get the source's messages back, because the
+// source is retired or stranded.
+func (s *source) isGivingBack() bool { return s.isRetired() || s.strandedAt.Load() != 0 }
+
 // retireGrace is how long a retired source waits for outcomes. The broker delivers a message again
 // if its outcome comes later.
 const retireGrace = 5 * time.Second

@@ -88,7 +88,7 @@ func (s *source) admit(d *delivery) bool {
 	}
 	if !isRetry { // The delivery count of a retry includes attempts that the broker has not seen.
 		s.noteWarnings(d)
-		s.window.noteArrival(d.receivedAt)
+		s.window.arrivedAt = max(s.window.arrivedAt, d.receivedAt)
 	}
 	if to, _ := d.ownAddress(); len(to) == 0 {
 		d.countUnrouted()
@@ -101,7 +101,7 @@ func (s *source) admit(d *delivery) bool {
 // holdUndeliverable puts a message that has no receiver in the held list, and reports whether it did.
 func (s *source) holdUndeliverable(d *delivery, p *plan) bool {
 	// A stranded carrier withdraws every copy, even if a selector leads this message to a broker.
-	if s.config.Carry && (s.strandedAt.Load() != 0 || s.missingForCarrier(p) != "") {
+	if s.config.Carry && (s.isGivingBack() || s.missingForCarrier(p) != "") {
 		s.holdForReceiver(d)
 		return true
 	}

@@ -43,7 +43,7 @@ func (s *source) pauseForStream(d *delivery, o Outcome) {
 	// The message was refused, so only a change can help. Each change would cost a redelivery.
 	p := s.pauseFor(d, d.describeRejection(o))
 	if s.losses > 0 {
-		p.lastAtLeast(delay)
+		p.notBefore = now() + int64(delay) // No change begins the trial sooner.
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/pull"
 )
 
 // A broker discards a message that is rejected, or that is released too often. So a source passes on
@@ -72,7 +73,7 @@ func (s *source) holdForRetry(d *delivery, o Outcome) {
 	case why == cause.Modified || why == cause.Released || letsOthersPass: // The receiver works, but does not want this one.
 		s.letOthersPass(h.delivery)
 	case !s.window.isPassable(d): // The hop is in trouble, so its pace has to be found anew.
-		s.window.resetPace()
+		s.window.pace = pull.Pace{}
 	}
 	switch {
 	case !why.Rule().Outage:
@@ -146,7 +147,7 @@ func (d *delivery) cloneForRetry(history *pullHistory) *delivery {
 	next.link.credit.inFlight++
 	next.charge(deliveryBytes + next.bufferBytes())
 	x := next.ensureExtras()
-	x.pull.continueHistory(history)
+	x.pull.history = history
 	if d.extra.loop.forgetsPasses {
 		x.loop.forgetsPasses = true
 	}

@@ -64,9 +64,6 @@ func (p *sourcePause) retryAfter(delay time.Duration) {
 	p.retryAt = now() + int64(delay)
 }
 
-// lastAtLeast keeps any change from beginning the trial sooner.
-func (p *sourcePause) lastAtLeast(delay time.Duration) { p.notBefore = now() + int64(delay) }
-
 func (p *sourcePause) beginTrial() {
 	p.state = pausedForTrial
 	p.plans = nil
@@ -204,7 +201,7 @@ func (s *source) retryRefused(mended bool) {
 			continue
 		}
 		h.why = heldInOrder
-		s.link.held.block()
+		s.link.held.blocks = true // until the next recheck
 		p.addToTrial(h.delivery)
 		if mended {
 			h.delivery.forgetObstacles()

@@ -45,7 +45,7 @@ func (d *delivery) noteRelease(c *Copy) {
 	links := cause.ReleasedBy(c.outcome.State)
 	switch {
 	case d.link.source() == nil:
-		d.extra.pull.noteReleaseForMember(t.hop.Text)
+		d.extra.pull.releasedBy = append(d.extra.pull.releasedBy, t.hop.Text)
 	case links == nil: // The outcome names no link, as when the receiver is at this member.
 		d.countRelease(c, t.hop.Text)
 	default:

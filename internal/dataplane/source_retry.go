@@ -52,17 +52,12 @@ type pullState struct {
 	releasedBy wire.List // at a member: the links here that have released it
 }
 
-func (x *pullState) noteReleaseForMember(link string) { x.releasedBy = append(x.releasedBy, link) }
-
 func (x *pullState) ensureHistory() *pullHistory {
 	if x.history == nil {
 		x.history = &pullHistory{}
 	}
 	return x.history
 }
-
-// continueHistory gives the delivery of a retry the history of the earlier attempts.
-func (x *pullState) continueHistory(h *pullHistory) { x.history = h }
 
 // begin starts an attempt, which avoids the hops that are barred now.
 func (x *pullState) begin(a pullAttempt) {
@@ -150,9 +145,9 @@ func (s *source) beginAttempt(d *delivery) {
 	s.attempts.TakeUp(d.seq)
 	x.pull.goesAlone = s.attempts.GoesAlone(d.seq)
 	if isJob || isOwed {
-		x.need.set(needDelivery)
+		x.need = needDelivery
 	} else {
-		x.need.set(needReceiver)
+		x.need = needReceiver
 	}
 }
 

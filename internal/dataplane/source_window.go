@@ -67,8 +67,6 @@ func (w *pullWindow) markPassable(d *delivery) {
 
 func (w *pullWindow) forgetPassable(d *delivery) { delete(w.passable, d.seq) }
 
-func (w *pullWindow) noteArrival(at int64) { w.arrivedAt = max(w.arrivedAt, at) }
-
 // noteCredit records that the broker's credit changes from have to want.
 func (w *pullWindow) noteCredit(have, want int) {
 	if want == 0 {
@@ -115,11 +113,9 @@ func (w *pullWindow) noteLookAround(at int64, othersWait bool) {
 	w.othersWait = othersWait
 }
 
-func (w *pullWindow) resetPace() { w.pace = pull.Pace{} }
-
 // close records that the source asks for nothing.
 func (w *pullWindow) close() {
-	w.resetPace()
+	w.pace = pull.Pace{}
 	w.fullSince = 0
 }
 

@@ -22,7 +22,7 @@ func (c *Copy) isWithdrawn() bool {
 	case d.settledBy.Load() == takenBackBySender:
 		return true
 	case s != nil:
-		return d.link.gone.Load() || s.isRetired() || s.strandedAt.Load() != 0
+		return d.link.gone.Load() || s.isGivingBack()
 	}
 	return d.keeper() == keptByMemberSource && d.link.gone.Load() // That member counts the copy as lost.
 }

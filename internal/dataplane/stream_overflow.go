@@ -1,6 +1,9 @@
 package dataplane
 
-import "github.com/fingerpost/fingerpost/internal/base/store/spool"
+import (
+	"github.com/fingerpost/fingerpost/internal/base/store/spool"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
+)
 
 // A stream overflows when slowing its sender would hold up others: see stream.shouldOverflow. The
 // rest of its message is then read as fast as it arrives, and waits on disk until the copies need it:
@@ -90,7 +93,7 @@ func (o *overflow) add(p []byte, last bool, at int64) {
 // wakeUp wakes run. The overflow may be nil.
 func (o *overflow) wakeUp() {
 	if o != nil {
-		signal(o.wake)
+		wake.Signal(o.wake)
 	}
 }
 

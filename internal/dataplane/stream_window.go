@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 )
 
 // Credit counts messages, so it cannot slow a sender in the middle of one. A stream that arrives
@@ -91,7 +92,7 @@ func (c *conn) updateWindow(session *engine.Session) {
 		window = 0
 	}
 	session.SetWindow(window)
-	signal(c.memory.wakeReader)
+	wake.Signal(c.memory.wakeReader)
 }
 
 // framesFor converts free bytes to a window, which counts frames. Any free byte allows one frame.

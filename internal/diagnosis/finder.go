@@ -13,6 +13,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/recent"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/problem"
 )
@@ -73,15 +74,8 @@ func (f *Finder) Watch(ctx context.Context) {
 	if f.core.Provider("member") != nil {
 		running.Go(func() { f.watchMembers(ctx) })
 	}
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			f.passed.WatchMoves()
-		}
+	for range wake.Every(ctx.Done(), time.Second) {
+		f.passed.WatchMoves()
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/internal/problem"
 )
@@ -34,10 +35,8 @@ type splitWatch struct {
 func (f *Finder) watchAddresses(ctx context.Context) {
 	w := splitWatch{lookedAt: time.Now()}
 	for pause := surveyEvery; ; {
-		select {
-		case <-ctx.Done():
+		if !wake.After(ctx.Done(), pause) {
 			return
-		case <-time.After(pause):
 		}
 		if !f.maySpanBrokers() {
 			continue

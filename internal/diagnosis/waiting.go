@@ -9,6 +9,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/move"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/internal/problem"
@@ -41,10 +42,8 @@ func (f *Finder) watchWaitingMoves(ctx context.Context) {
 	w := moveWatch{core: f.core}
 	for {
 		f.waiting.Store(new(w.look()))
-		select {
-		case <-ctx.Done():
+		if !wake.After(ctx.Done(), waitingEvery) {
 			return
-		case <-time.After(waitingEvery):
 		}
 	}
 }

@@ -45,13 +45,13 @@ func (l *link) endForMessage(p *part) *farEnd {
 	isStranded := former != nil && former.isSelf() && !c.view.hidesRoutes(cmp.Or(former.address, t.address))
 	switch {
 	case former != nil && !isStranded:
-		l.anonymous.endWait()
+		l.anonymous.waitsSince = time.Time{}
 		return former
 	case t.refusal == nil && far.awaitsConnection():
 		l.awaitConnection(p, far)
 		return nil
 	}
-	l.anonymous.endWait()
+	l.anonymous.waitsSince = time.Time{}
 	switch {
 	case isStranded:
 		c.wakeAt(time.Now().Add(retryTarget)) // The broker is then asked again.

@@ -58,8 +58,6 @@ func (x *anonymousRoutes) beginWait() (since time.Time) {
 	return x.waitsSince
 }
 
-func (x *anonymousRoutes) endWait() { x.waitsSince = time.Time{} }
-
 // dropTargets forgets all addresses, and their former brokers too.
 func (x *anonymousRoutes) dropTargets() { clear(x.targets) }
 

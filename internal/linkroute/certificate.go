@@ -16,6 +16,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
@@ -71,15 +72,6 @@ type withholding struct {
 	at     time.Time
 }
 
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}
-
 // dialLending calls dial with or without the hop's certificate. The caller holds no lock.
 func (r *Router) dialLending(ctx context.Context, d *dialling, o amqp.DialOptions, dial dialFunc) error {
 	key := loanKey{hop: d.broker.Name, address: o.Address, webSocket: o.WebSocket, outdated: o.Outdated}
@@ -132,8 +124,8 @@ func (r *Router) passwordCheckFor(key loanKey, d *dialling, o amqp.DialOptions) 
 	defer r.mu.Unlock()
 	check := r.passwordChecks[key]
 	switch {
-	case check == nil || !check.knownSince.After(lostAt) || (isClosed(check.done) && isPast(check.expires)):
-		maps.DeleteFunc(r.passwordChecks, func(k loanKey, _ *passwordCheck) bool { return isClosed(k.outdated) })
+	case check == nil || !check.knownSince.After(lostAt) || (wake.IsClosed(check.done) && isPast(check.expires)):
+		maps.DeleteFunc(r.passwordChecks, func(k loanKey, _ *passwordCheck) bool { return wake.IsClosed(k.outdated) })
 		check = newPasswordCheck()
 		r.passwordChecks[key] = check
 		go check.run(r.stopped, d.checkOptions(o), d.timeout())
@@ -220,7 +212,7 @@ func (r *Router) noteLoan(key loanKey, reason error) {
 
 // forgetOldWithholdings drops what is no longer reported. The caller holds Router.mu.
 func (r *Router) forgetOldWithholdings() {
-	maps.DeleteFunc(r.withheld, func(k loanKey, w withholding) bool { return isClosed(k.outdated) || time.Since(w.at) >= shownFor })
+	maps.DeleteFunc(r.withheld, func(k loanKey, w withholding) bool { return wake.IsClosed(k.outdated) || time.Since(w.at) >= shownFor })
 }
 
 // withheldCertificates returns a warning for each hop that has lately been dialled without its

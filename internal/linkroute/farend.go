@@ -81,7 +81,7 @@ type farEnd struct {
 // newFarEnd returns a far end that is not connected yet.
 func (l *link) newFarEnd(candidates []destination) *farEnd {
 	far := &farEnd{link: l, serial: l.client.nextSerial(), isSender: l.isSender, candidates: candidates, usedAt: time.Now()}
-	l.addEnd(far)
+	l.ends = append(l.ends, far)
 	return far
 }
 
@@ -139,7 +139,7 @@ func (far *farEnd) attach() {
 		return
 	}
 	if !far.claimHandle() {
-		l.client.attachLater(far)
+		l.client.waitingEnds = append(l.client.waitingEnds, far)
 		return
 	}
 	if server := far.broker.server; server != nil {
@@ -153,7 +153,7 @@ func (far *farEnd) attach() {
 	}
 	if far.isNameTaken(a) {
 		if l.isDurable() { // A different name would create a different subscription.
-			l.client.attachLater(far)
+			l.client.waitingEnds = append(l.client.waitingEnds, far)
 			return
 		}
 		a.Name = l.client.freeName(far.broker, stemOf(a), a.Role)
@@ -178,8 +178,6 @@ func (far *farEnd) sendAttach(a *wire.Attach) {
 		l.updateCredit()
 	}
 }
-
-func (c *Client) attachLater(far *farEnd) { c.waitingEnds = append(c.waitingEnds, far) }
 
 // attachWaiting tries again for each far end that has waited for a handle, and for each durable
 // subscription whose previous link was still attached.

@@ -93,7 +93,7 @@ func (far *farEnd) leaveBroker() {
 func (far *farEnd) finish(why *wire.Error) {
 	far.leaveBroker()
 	if l := far.former; l != nil {
-		l.removeLeft(far)
+		l.left = except(l.left, far)
 		far.former = nil
 		defer l.pump() // Messages may have waited for this end; see mayOvertake.
 	}
@@ -108,7 +108,7 @@ func (far *farEnd) finish(why *wire.Error) {
 
 // disown separates the far end from its link.
 func (far *farEnd) disown() {
-	far.link.removeEnd(far)
+	far.link.ends = except(far.link.ends, far)
 	far.link = nil
 }
 
@@ -163,7 +163,7 @@ func (far *farEnd) noteLeaving() {
 	l := far.link
 	mayBeOvertaken := l != nil && l.isSender && far.presettles
 	if mayBeOvertaken && far.broker != nil && far.former == nil {
-		l.addLeft(far)
+		l.left = append(l.left, far)
 		far.former = l
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -248,10 +249,7 @@ func (c *Client) awaitVerdict(b *broker, hasStandby bool) bool {
 	mayGoToOtherNode := b.hasLatelyRefused() && b.hasOtherAddress()
 	if (hasStandby || mayGoToOtherNode) && isTaken() {
 		c.conn.Pause()
-		select {
-		case <-b.gone.Wait():
-		case <-time.After(closeFollowsWithin):
-		}
+		wake.After(b.gone.Wait(), closeFollowsWithin)
 		c.conn.Lock()
 	}
 	if isTaken() {

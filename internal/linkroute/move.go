@@ -121,7 +121,7 @@ func (l *link) dropNext() {
 // forgetNext keeps the link from switching to its next far end, but does not detach that.
 func (l *link) forgetNext() {
 	l.farEnds.next = nil
-	l.move.setCoordinator(nil)
+	l.move.coordinator = nil
 }
 
 // cancelMove cancels the move, so that the link stays at its current broker.
@@ -139,7 +139,7 @@ func (l *link) checkNext(a *wire.Attach) {
 		l.refuseNext(refusal)
 		return
 	}
-	l.move.setCoordinator(l.coordinatorFor(l.next))
+	l.move.coordinator = l.coordinatorFor(l.next)
 }
 
 // checkFilters returns an error if a new broker's answer leaves out a filter. That broker would

@@ -60,9 +60,6 @@ func (m *linkMove) hasFailedAdoption() bool { return m.view == nil }
 
 func (m *linkMove) noteFailedAdoption() { m.view = nil }
 
-// setCoordinator makes step 1 wait for a coordinator link, or for none if co is nil.
-func (m *linkMove) setCoordinator(co *brokerCoordinator) { m.coordinator = co }
-
 func (m *linkMove) begin() {
 	m.step = working
 	m.retry.pause = 0
@@ -80,12 +77,10 @@ func (m *linkMove) noteDelivery() {
 	}
 }
 
-func (m *linkMove) beginRetiring() { m.retireBy = time.Now().Add(retireTimeout) }
-
 func (m *linkMove) reset() {
 	m.step = staying
 	m.isRenewal = false
-	m.retry.clearProblem()
+	m.retry.problem = ""
 }
 
 // The pause before another attach doubles from firstRetry to lastRetry.
@@ -105,8 +100,6 @@ func (r *retry) noteFailure(problem string, condition wire.Symbol) {
 	r.pause = min(max(2*r.pause, firstRetry), lastRetry)
 	r.at = time.Now().Add(r.pause)
 }
-
-func (r *retry) clearProblem() { r.problem = "" }
 
 // unitMove is the state of a unit's moving links.
 type unitMove struct {
@@ -149,8 +142,6 @@ func (m *unitMove) beginStopping() {
 	m.progress.restart()
 	m.sending.restart()
 }
-
-func (m *unitMove) postpone() { m.notBefore = time.Now().Add(patience) }
 
 func (m *unitMove) noteSwitch() {
 	m.isStopping = false

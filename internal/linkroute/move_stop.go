@@ -118,7 +118,7 @@ func (u *moveUnit) resumeIfStuck() {
 	giveUpAt := progressedAt.Add(wait)
 	u.client.wakeAt(giveUpAt)
 	if isPast(giveUpAt) {
-		u.move.postpone()
+		u.move.notBefore = time.Now().Add(patience)
 		u.client.wakeAt(u.move.notBefore)
 		u.resumeLinks()
 	}

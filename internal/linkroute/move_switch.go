@@ -72,7 +72,7 @@ func (l *link) switchOver() {
 	l.surveyArrival()
 	c.router.Log.Log(c.ctx, level, "link moved", "address", clip(l.address), "from", old.destination.broker.Name, "to", l.far.destination.broker.Name)
 	l.owedFlow.flow = nil
-	l.move.setCoordinator(nil)
+	l.move.coordinator = nil
 	if !l.isSender {
 		l.beginRetiring(old, !wasDurable && !l.isDurable()) // Only the client ends a subscription.
 		return
@@ -86,7 +86,7 @@ func (l *link) switchOver() {
 // beginRetiring detaches a receiver's old far end, which may deliver until its broker has answered.
 func (l *link) beginRetiring(old *farEnd, closed bool) {
 	l.farEnds.retiring = old
-	l.move.beginRetiring()
+	l.move.retireBy = time.Now().Add(retireTimeout)
 	l.session.unit.move.addRetiring(l)
 	l.client.wakeAt(l.move.retireBy)
 	old.detach(closed, nil)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/net/silence"
 )
 
@@ -34,10 +35,7 @@ func (r *Router) replace(s *server, v silence.Verdict, witness *amqp.Conn) {
 			b.conn.AbortSilent(v)
 		}
 	}
-	select {
-	case <-time.After(searchEvery):
-	case <-r.stopped.Done():
-	}
+	wake.After(r.stopped.Done(), searchEvery)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s.isReplacing = false

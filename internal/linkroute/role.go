@@ -92,11 +92,6 @@ func (far *farEnd) isWorking() bool {
 // main returns the currentEnd, or else the firstEnd, or nil.
 func (e *farEnds) main() *farEnd { return cmp.Or(e.far, e.next) }
 
-func (e *farEnds) addEnd(far *farEnd)     { e.ends = append(e.ends, far) }
-func (e *farEnds) removeEnd(far *farEnd)  { e.ends = except(e.ends, far) }
-func (e *farEnds) addLeft(far *farEnd)    { e.left = append(e.left, far) }
-func (e *farEnds) removeLeft(far *farEnd) { e.left = except(e.left, far) }
-
 // noteDown replaces the firstEnd by the record that its brokers are down.
 func (e *farEnds) noteDown(first *farEnd) {
 	e.next = nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/linkroute/passthrough"
 )
 
@@ -57,9 +58,7 @@ func awaitTurn(ctx context.Context, at time.Time, waiting []leaver) bool {
 		if !slices.ContainsFunc(waiting, func(x leaver) bool { return x.isConnected() }) {
 			return false
 		}
-		select {
-		case <-time.After(min(time.Until(at), lookForLeavers)):
-		case <-ctx.Done():
+		if !wake.After(ctx.Done(), min(time.Until(at), lookForLeavers)) {
 			return false
 		}
 	}

@@ -216,7 +216,7 @@ func (x *standby) finishCheck() {
 		x.refuse(co.refusal())
 	case co == nil || co.isAttached:
 		x.isReady = true
-		x.retry.clearProblem()
+		x.retry.problem = ""
 		if !x.isSubscription {
 			x.detach(true)
 		}

@@ -98,7 +98,7 @@ func (x *standby) joinMove() {
 	}
 	l.wantMove()
 	l.farEnds.next = x.far
-	l.move.setCoordinator(l.coordinatorFor(x.far))
+	l.move.coordinator = l.coordinatorFor(x.far)
 }
 
 // leaveMove keeps the link from switching to the standby's far end.

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"unicode/utf8"
+
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 )
 
 // errSent is the error of an outgoing stream that has sent its end marker.
@@ -29,20 +31,13 @@ func (in *incoming) init(giveUp func(*Error)) {
 	in.room = make(chan struct{}, 1)
 }
 
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 func (in *incoming) add(data json.RawMessage) {
 	if in.err != nil { // The stream has ended here, so drop late parts.
 		return
 	}
 	in.parts = append(in.parts, data)
 	in.bytes += len(data)
-	signal(in.wake)
+	wake.Signal(in.wake)
 }
 
 // end ends the stream. After io.EOF, the buffered parts can still be read. Any other error discards
@@ -57,8 +52,8 @@ func (in *incoming) end(err error) {
 		in.first = 0
 		in.bytes = 0
 	}
-	signal(in.wake)
-	signal(in.room)
+	wake.Signal(in.wake)
+	wake.Signal(in.room)
 }
 
 // take returns the next part. ok is false if no part is buffered.
@@ -72,7 +67,7 @@ func (in *incoming) take() (p json.RawMessage, ok bool, err error) {
 	in.parts[in.first] = nil
 	in.first++
 	in.bytes -= len(p)
-	signal(in.room)
+	wake.Signal(in.room)
 	return p, true, nil
 }
 
@@ -83,7 +78,7 @@ func (c *Client) next(ctx context.Context, in *incoming) (json.RawMessage, error
 		p, ok, err := in.take()
 		c.release()
 		if ok || err != nil {
-			signal(in.wake) // Wake any other reader.
+			wake.Signal(in.wake) // Wake any other reader.
 			return p, err
 		}
 		select {
@@ -141,7 +136,7 @@ func (o *outgoing) send(ctx context.Context, kind string, data json.RawMessage, 
 		}
 	}
 	if o.err != nil {
-		signal(o.wake)
+		wake.Signal(o.wake)
 		return o.err
 	}
 	o.untaken++
@@ -189,13 +184,13 @@ func (o *outgoing) answered(p *op) {
 		return
 	}
 	o.progress()
-	signal(o.wake)
+	wake.Signal(o.wake)
 }
 
 // end stops all further sending. The caller holds the lock.
 func (o *outgoing) end(err error) {
 	if o.err == nil {
 		o.err = err
-		signal(o.wake)
+		wake.Signal(o.wake)
 	}
 }

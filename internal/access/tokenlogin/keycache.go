@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/base/jwks"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 )
 
 const (
@@ -71,10 +72,7 @@ func (c *keyCache) refresh(ctx context.Context) {
 	if time.Since(c.askedAt) >= askEvery {
 		c.asked = c.nextDone
 		c.askedAt = time.Now()
-		select {
-		case c.wake <- struct{}{}:
-		default:
-		}
+		wake.Signal(c.wake)
 	}
 	done := c.asked
 	c.mu.Unlock()

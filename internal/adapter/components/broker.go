@@ -17,6 +17,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/cluster/nats"
 	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
@@ -266,7 +267,7 @@ func (b *Broker) catchUp() {
 // noteChange is called for each change of the table.
 func (b *Broker) noteChange(c routetable.Change) {
 	if len(c.Objects) > 0 {
-		signal(b.objectsChanged)
+		wake.Signal(b.objectsChanged)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/cluster/nats"
 	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
@@ -240,10 +241,7 @@ func (o *others) watch(ctx context.Context, bucket *nats.Bucket, changed func(ke
 		if err := bucket.Watch(ctx, changed); err != nil && ctx.Err() == nil {
 			o.broker.log.Warn("nats: failed to watch a bucket", "error", err)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(beat):
-		}
+		wake.After(ctx.Done(), beat)
 	}
 }
 
@@ -368,10 +366,7 @@ func (o *others) noteServing(broker string, value []byte) {
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		o.echo = time.Now()
-		select {
-		case o.echoed <- struct{}{}:
-		default:
-		}
+		wake.Signal(o.echoed)
 		return
 	}
 	var list []serves
@@ -505,9 +500,4 @@ func (o *others) noteRegistration(_ string, value []byte) {
 	}
 }
 
-func (o *others) poke() {
-	select {
-	case o.changed <- struct{}{}:
-	default:
-	}
-}
+func (o *others) poke() { wake.Signal(o.changed) }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/cluster/nats"
 	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 )
@@ -66,10 +67,7 @@ func (o *others) take(g *group) {
 		if o.taken(g, sub, err) {
 			return
 		}
-		select {
-		case <-o.broker.ctx.Done():
-		case <-time.After(beat):
-		}
+		wake.After(o.broker.ctx.Done(), beat)
 	}
 }
 

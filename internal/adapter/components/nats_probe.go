@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/cluster/nats"
 	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 )
@@ -57,7 +58,7 @@ func (a *awaited) add(msg []byte, subject string, at time.Time) {
 	if len(a.all) < maxPending {
 		a.all[strings.Clone(id)] = p
 	}
-	signal(a.wake)
+	wake.Signal(a.wake)
 }
 
 func (a *awaited) drop(id string) {
@@ -124,10 +125,8 @@ func (o *others) await() {
 			case <-o.awaited.wake:
 			}
 		}
-		select {
-		case <-o.broker.ctx.Done():
+		if !wake.After(o.broker.ctx.Done(), probeInterval) {
 			return
-		case <-time.After(probeInterval):
 		}
 		now := time.Now()
 		next := map[string]misses{}

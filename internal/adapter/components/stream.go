@@ -6,6 +6,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 )
 
@@ -62,14 +63,6 @@ func newStream(b *Broker) *stream {
 	}
 }
 
-// signal wakes the goroutine that waits on c, which has a capacity of one. It never blocks.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // Present reports whether the stream is open.
 func (s *stream) Present() bool {
 	s.mu.Lock()
@@ -84,7 +77,7 @@ func (s *stream) end(reason error) {
 	if s.reason == nil {
 		s.reason = reason
 		close(s.ended)
-		signal(s.queued)
+		wake.Signal(s.queued)
 	}
 }
 

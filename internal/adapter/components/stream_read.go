@@ -6,6 +6,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 )
 
@@ -118,7 +119,7 @@ func (s *stream) noteOutcome() {
 	s.unsettled--
 	if s.paused && s.unsettled <= s.broker.options.Queue/2 {
 		s.paused = false
-		signal(s.resume)
+		wake.Signal(s.resume)
 	}
 }
 

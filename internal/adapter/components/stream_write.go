@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
@@ -95,7 +96,7 @@ func (s *stream) enqueue(x outgoing) error {
 	x.msg = slices.Clone(x.msg)
 	s.queue = append(s.queue, x)
 	if len(s.queue)-s.next == 1 { // Otherwise the writer has been woken already.
-		signal(s.queued)
+		wake.Signal(s.queued)
 	}
 	return nil
 }
@@ -198,7 +199,7 @@ func (s *stream) write(x outgoing, encoded []byte) {
 	s.sending = nil
 	s.answeredEarly = false
 	if s.next < len(s.queue) || s.reason != nil { // The writer may have found s.out busy.
-		signal(s.queued)
+		wake.Signal(s.queued)
 	}
 	s.mu.Unlock()
 	x.settle(dataplane.Outcome{Kind: outcome})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
@@ -63,11 +64,9 @@ func (c *conn) awaitHops(e *event) bool {
 	}
 	c.dirty.flush()
 	for end := time.Now().Add(backlogWait); time.Now().Before(end); {
-		select {
-		case <-c.router.stop:
+		if !wake.After(c.router.stop, memory.RetryEvery) {
 			c.done = true
 			return false
-		case <-time.After(memory.RetryEvery):
 		}
 		if !c.router.mustWait(e) {
 			return true

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -48,12 +49,7 @@ func (m routersByType) merge(other routersByType, keep func(id string) bool) {
 const directions = 2
 
 // scheduleDemands schedules an update of the demands sent on all links. It is safe to call under any lock.
-func (r *Router) scheduleDemands() {
-	select {
-	case r.demandsDue <- struct{}{}:
-	default:
-	}
-}
+func (r *Router) scheduleDemands() { wake.Signal(r.demandsDue) }
 
 // tellAllDemands sends the current demands on every link where they have changed.
 func (r *Router) tellAllDemands() {

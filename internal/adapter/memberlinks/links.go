@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 )
@@ -154,10 +155,8 @@ func await(ctx context.Context, limit time.Duration, holds func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for !holds() {
-		select {
-		case <-ctx.Done():
+		if !wake.After(ctx.Done(), pollEvery) {
 			return false
-		case <-time.After(pollEvery):
 		}
 	}
 	return true

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -163,6 +164,6 @@ func (n *patternIndex) review(pattern string) {
 	defer n.mu.Unlock()
 	if n.routes != nil {
 		n.changed[strings.Clone(pattern)] = n.local[pattern] > 0
-		signal(n.wake)
+		wake.Signal(n.wake)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/handover"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -22,7 +23,7 @@ func (m *Mesh) deposit(topic string, e *envelope, retry dataplane.Retry, table *
 	needs := func(t handover.Candidate) bool {
 		return !isRoutedBy(table, t, topic) && m.mayCross(t.Via, string(e.subject), topic)
 	}
-	defer signal(m.handoversDue)
+	defer wake.Signal(m.handoversDue)
 	return m.takers.Deposit(string(e.id), topic, retry, needs, func() []byte { return appendEnvelope(nil, "topic:", []byte(topic), e) })
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
@@ -107,7 +108,7 @@ func (m *Mesh) passHandover(h handoverFrame, tenant string) {
 func (m *Mesh) passAnswer(h handoverFrame) {
 	if h.To == m.routerID {
 		m.takers.Confirm(linkstate.FormatID(h.From), string(h.ID))
-		signal(m.handoversDue)
+		wake.Signal(m.handoversDue)
 	} else if s, f := m.native.nextSession(h.To), h.forNextHop(); s != nil && f != nil {
 		s.send(nil, f)
 	}

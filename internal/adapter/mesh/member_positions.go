@@ -7,6 +7,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -54,15 +55,8 @@ type clusterPosition struct {
 func (m *Mesh) SetMembers(nodes []string) { m.memberNodes.Store(&nodes) }
 
 func (m *Mesh) runPositions() {
-	t := time.NewTicker(positionsEvery)
-	defer t.Stop()
-	for {
-		select {
-		case <-m.ctx.Done():
-			return
-		case <-t.C:
-			m.tellPositions()
-		}
+	for range wake.Every(m.ctx.Done(), positionsEvery) {
+		m.tellPositions()
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -29,7 +30,7 @@ func (np *nativePeers) noteComponent(s *session) {
 	np.mu.Lock()
 	defer np.mu.Unlock()
 	np.changedComponents[s.name] = true
-	signal(np.wake)
+	wake.Signal(np.wake)
 }
 
 func (c *conn) noteSubscriptions() {

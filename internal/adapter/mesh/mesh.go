@@ -19,6 +19,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/dedup"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/net/silence"
@@ -284,7 +285,7 @@ func (m *Mesh) runClock() {
 				m.native.reportGaps()
 			}
 			if !m.takers.IsEmpty() {
-				signal(m.handoversDue)
+				wake.Signal(m.handoversDue)
 			}
 			for _, s := range m.timedSessions() {
 				if !s.tick(now) {

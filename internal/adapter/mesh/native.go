@@ -9,6 +9,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -101,7 +102,7 @@ func (np *nativePeers) withdrawStaleRoutes() {
 // regrant schedules a rewrite of the learned routes, as after a change of the grants.
 func (np *nativePeers) regrant() {
 	np.regranted.Store(true)
-	signal(np.wake)
+	wake.Signal(np.wake)
 }
 
 // run advertises and announces changes of the table.
@@ -218,7 +219,7 @@ func (np *nativePeers) addNeighbour(s *session, id uint64) {
 	if s.isMember.Load() { // A member link takes precedence over a configured link.
 		np.adjacent[id] = slices.Insert(np.adjacent[id], 0, s)
 		maps.Copy(np.changedComponents, np.components)
-		signal(np.wake)
+		wake.Signal(np.wake)
 	} else {
 		np.adjacent[id] = append(np.adjacent[id], s)
 	}
@@ -479,11 +480,3 @@ func (np *nativePeers) route(p nextHop, origin uint64, key linkstate.Key) (r rou
 
 // markSeen records the id of a publish and reports whether it is new.
 func (m *Mesh) markSeen(id wire.ID) bool { return m.seenPublishes.Add(id.Bare()) }
-
-// signal wakes the receiver of a channel of capacity 1, without blocking.
-func signal(wake chan struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
-	}
-}

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -234,7 +235,7 @@ func (n *patternIndex) applyChange(ch routetable.Change) {
 			}
 		}
 	}
-	signal(n.wake)
+	wake.Signal(n.wake)
 }
 
 // watch charges the peers for the routes of the table, and then follows its changes.
@@ -249,6 +250,6 @@ func (n *patternIndex) watch(t *routetable.Table) (stop func()) {
 	for r := range routesWhere(s, hasPeerOrigin) {
 		n.charge(1, r)
 	}
-	signal(n.wake)
+	wake.Signal(n.wake)
 	return stop
 }

@@ -46,9 +46,6 @@ func (x *replayedStamps) noteStart(position, delivered int64) {
 	}
 }
 
-// noteEnd records that a replay has reached the log's last stamp.
-func (x *replayedStamps) noteEnd(last int64) { x.upTo = last }
-
 func (s *session) advancePosition(stamp int64) { s.position = max(s.position, stamp) }
 
 // maxSkipped bounds the missed stamps below a position, which were in flight at a disconnection.

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/internal/net/silence"
 )
@@ -140,8 +141,5 @@ func (c *conn) claimName() {
 
 // pause waits for a time, or until the mesh stops.
 func (m *Mesh) pause(d time.Duration) {
-	select {
-	case <-m.ctx.Done():
-	case <-time.After(d):
-	}
+	wake.After(m.ctx.Done(), d)
 }

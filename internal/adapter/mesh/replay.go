@@ -221,7 +221,7 @@ func (s *session) replayRecords(r *replay, lines []byte) {
 		lines, last = s.mesh.retained.Read(&r.cursor)
 		if len(lines) == 0 {
 			s.replay = nil
-			s.replayed.noteEnd(last)
+			s.replayed.upTo = last
 			return
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/fingerpost/fingerpost/internal/base/dedup"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
@@ -90,7 +91,7 @@ func (x *takeovers) answerIfKnown(id wire.ID, answer handoverFrame, needsNone bo
 // The caller holds x.mu.
 func (x *takeovers) addAnswer(answer handoverFrame) {
 	x.answers = append(x.answers, answer)
-	signal(x.mesh.handoversDue)
+	wake.Signal(x.mesh.handoversDue)
 }
 
 func (x *takeovers) takeAnswers() (due []handoverFrame) {

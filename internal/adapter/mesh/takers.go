@@ -9,6 +9,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/handover"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 )
 
 // A router advertises the topics that it may forward to a broker, which makes it a taker of those
@@ -77,7 +78,7 @@ func (np *nativePeers) updateTakers(fresh []linkstate.Advertisement, graph bool)
 		offers = append(offers, o)
 	}
 	np.mesh.takers.Follow(offers)
-	signal(np.mesh.handoversDue)
+	wake.Signal(np.mesh.handoversDue)
 }
 
 // nearestTakers returns the reachable takers, keyed by name. A cluster is represented by its

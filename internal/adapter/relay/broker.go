@@ -17,6 +17,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/internal/problem"
@@ -121,18 +122,11 @@ func New(core *admin.Core, o Options) *Broker {
 
 // clock updates b.now, and expires queued ops and unanswered bridge requests.
 func (b *Broker) clock(ctx context.Context) {
-	t := time.NewTicker(max(min(250*time.Millisecond, b.options.Busy/8), time.Millisecond))
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case now := <-t.C:
-			b.now.Store(now.UnixNano())
-			b.expire(now.Add(-b.options.Busy).UnixNano())
-			if x := b.bridge.Load(); x != nil {
-				x.forget(now.Add(-maxReplyWait))
-			}
+	for now := range wake.Every(ctx.Done(), max(min(250*time.Millisecond, b.options.Busy/8), time.Millisecond)) {
+		b.now.Store(now.UnixNano())
+		b.expire(now.Add(-b.options.Busy).UnixNano())
+		if x := b.bridge.Load(); x != nil {
+			x.forget(now.Add(-maxReplyWait))
 		}
 	}
 }

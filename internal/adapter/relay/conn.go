@@ -10,6 +10,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
@@ -279,10 +280,7 @@ func (c *Conn) aborted() {
 
 func (c *Conn) signalRoom() {
 	if c.waiting.Load() {
-		select {
-		case c.room <- struct{}{}:
-		default:
-		}
+		wake.Signal(c.room)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -103,12 +104,7 @@ func (r *roles) left(address string) {
 	r.poke()
 }
 
-func (r *roles) poke() {
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
-}
+func (r *roles) poke() { wake.Signal(r.wake) }
 
 // fitsRelay reports whether a pattern can match a relay: address.
 func fitsRelay(pattern string) bool {

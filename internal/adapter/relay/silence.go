@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/net/silence"
 	"github.com/fingerpost/fingerpost/internal/net/socket"
 	"github.com/fingerpost/fingerpost/internal/pick"
@@ -40,15 +41,8 @@ type watchedServer struct {
 }
 
 func (w *serverWatch) run(ctx context.Context) {
-	ticker := time.NewTicker(silence.Every)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-			w.check(time.Now())
-		}
+	for range wake.Every(ctx.Done(), silence.Every) {
+		w.check(time.Now())
 	}
 }
 

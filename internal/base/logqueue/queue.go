@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 )
 
 // Queue holds the lines that wait for one output, in the order of their arrival.
@@ -85,8 +87,5 @@ func (q *Queue) Flush(limit time.Duration) {
 	if done == nil {
 		return
 	}
-	select {
-	case <-done:
-	case <-time.After(limit):
-	}
+	wake.After(done, limit)
 }

@@ -6,6 +6,8 @@ import (
 	"runtime/metrics"
 	"sync"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 )
 
 const (
@@ -37,14 +39,7 @@ func CollectOften() (stop func()) {
 	last := began
 	var running sync.WaitGroup
 	running.Go(func() {
-		poll := time.NewTicker(collectPoll)
-		defer poll.Stop()
-		for {
-			select {
-			case <-quit:
-				return
-			case <-poll.C:
-			}
+		for range wake.Every(quit, collectPoll) {
 			if h := readHeap(); h.allocated-last >= h.allowance() {
 				last = h.allocated
 				h.collect()

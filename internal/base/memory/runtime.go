@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"runtime/debug"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 )
 
 const (
@@ -32,16 +34,9 @@ func (b *Budget) Govern(ctx context.Context) {
 	if os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(b.limit + max(b.limit/5, leastHeadroom))
 	}
-	t := time.NewTicker(sampleEvery)
-	defer t.Stop()
 	var e ebb
 	e.reset(b.sample())
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-t.C:
-		}
+	for range wake.Every(ctx.Done(), sampleEvery) {
 		if e.observe(b.sample()) {
 			// A sync.Pool lets go of its buffers in the second collection. Few buffers can wait for the
 			// next release, since a collection costs much with thousands of connections.

@@ -12,6 +12,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 )
 
 // The bounds of Options.MaxMessage.
@@ -287,12 +289,7 @@ func (c *Conn) Connected() bool { return !c.away.Load() && c.client.IsConnected(
 // consumers, because the connection is new or a consumer does not answer.
 func (c *Conn) Upsets() <-chan struct{} { return c.upsets }
 
-func (c *Conn) upset() {
-	select {
-	case c.upsets <- struct{}{}:
-	default:
-	}
-}
+func (c *Conn) upset() { wake.Signal(c.upsets) }
 
 // Message is one message.
 type Message struct {

@@ -1,6 +1,10 @@
 package canary
 
-import "context"
+import (
+	"context"
+
+	"github.com/fingerpost/fingerpost/internal/base/wake"
+)
 
 // check is one run of Options.Check. It has a goroutine of its own, since the routes are read meanwhile.
 // A nil check has not begun.
@@ -20,14 +24,7 @@ func startCheck(run func(context.Context) error) *check {
 	return c
 }
 
-func (c *check) isDone() bool {
-	select {
-	case <-c.done:
-		return true
-	default:
-		return false
-	}
-}
+func (c *check) isDone() bool { return wake.IsClosed(c.done) }
 
 func (c *check) hasPassed() bool { return c.isDone() && c.err == nil }
 

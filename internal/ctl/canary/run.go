@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/ctl/canary/verdict"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -160,10 +161,7 @@ func (r *Run) Finish(ctx context.Context) error {
 		if r.failure != "" {
 			interrupt = nil
 		}
-		select {
-		case <-time.After(pause):
-		case <-interrupt:
-		}
+		wake.After(interrupt, pause)
 	}
 	r.report(Promoted, "")
 	return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 )
 
 // Idle holds the measured cost of idle connections and links.
@@ -74,7 +75,7 @@ func (r *runner) grown(ctx context.Context, f func() error) (g growth, err error
 		return g, err
 	}
 	g.took = time.Since(began)
-	sleep(ctx, r.options.Warmup) // Let the process's memory settle.
+	wake.After(ctx.Done(), r.options.Warmup) // Let the process's memory settle.
 	after, err := UsageOf(r.options.PID)
 	g.CPU = after.CPU - before.CPU
 	g.RSS = after.RSS - before.RSS

@@ -16,6 +16,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 )
 
 // Run puts load on the peer and returns the measurements. If o has a RelayCommand, it then measures
@@ -124,10 +125,7 @@ func (r *runner) linkName(end string, index uint32, k int) string {
 
 func (r *runner) linkUp() {
 	r.up.Add(1)
-	select {
-	case r.upped <- struct{}{}:
-	default:
-	}
+	wake.Signal(r.upped)
 }
 
 // lost ends the run with an error, unless it is already ending.
@@ -304,7 +302,7 @@ func (r *runner) pace(ctx context.Context) {
 
 // watch lets the load run and measures it from the end of the warm-up on.
 func (r *runner) watch(ctx context.Context) (*Figures, error) {
-	sleep(ctx, r.options.Warmup)
+	wake.After(ctx.Done(), r.options.Warmup)
 	r.from.Store(r.clock())
 	a, err := r.sample()
 	if err != nil {
@@ -317,7 +315,7 @@ func (r *runner) watch(ctx context.Context) (*Figures, error) {
 	}
 	b, err := r.sample()
 	for end := b.at + int64(r.options.Patience); r.options.awaitCopy && b.copies == a.copies && b.at < end && cmp.Or(err, ctx.Err()) == nil; {
-		sleep(ctx, drainLook)
+		wake.After(ctx.Done(), drainLook)
 		b, err = r.sample()
 	}
 	if err != nil {
@@ -325,15 +323,6 @@ func (r *runner) watch(ctx context.Context) (*Figures, error) {
 	}
 	r.until.Store(b.at)
 	return figures(a, b, &r.options), nil
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }
 
 // sample holds the counters of a run at one moment.

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 )
 
 // Suite measures the standard AMQP workloads on routers that it starts, each in alternation with a
@@ -221,7 +223,7 @@ func (s *Suite) idleRelay(ctx context.Context) (*Idle, error) {
 		}
 		defer nc.Close()
 	}
-	sleep(ctx, idleWait)
+	wake.After(ctx.Done(), idleWait)
 	after, err := UsageOf(relay.pid())
 	return &Idle{PerConnection: over(float64(after.RSS-before.RSS), float64(s.Connections))}, cmp.Or(err, context.Cause(ctx))
 }

@@ -86,7 +86,7 @@ var packagesByLayer = [][]string{
 		"internal/codec/kubefox/proto", "internal/codec/rembus/wire", "internal/net/backoff",
 		"internal/net/httpproxy", "internal/net/listen", "internal/net/socket", "messenger/component/brokerpb",
 	},
-	0: {"internal/amqp/wire", "internal/base/jsonsyntax", "internal/base/prefetch", "internal/base/store/atomicfile", "internal/base/textfile"},
+	0: {"internal/amqp/wire", "internal/base/wake", "internal/base/jsonsyntax", "internal/base/prefetch", "internal/base/store/atomicfile", "internal/base/textfile"},
 }
 
 func packageLayers() layers {

@@ -10,6 +10,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
@@ -184,12 +185,7 @@ func (c *client) fail(err error) {
 	c.signal()
 }
 
-func (c *client) signal() {
-	select {
-	case c.changed <- struct{}{}:
-	default:
-	}
-}
+func (c *client) signal() { wake.Signal(c.changed) }
 
 // Opened reads the broker's product and version, each a string or a symbol.
 func (c *client) Opened() {

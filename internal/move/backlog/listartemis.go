@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
@@ -67,10 +68,8 @@ func askAgain[T any](ctx context.Context, c *client, ask func() (T, error)) (T, 
 		if err == nil || try == tries || c.hasFailed() {
 			return answer, err
 		}
-		select {
-		case <-ctx.Done():
+		if !wake.After(ctx.Done(), pause) {
 			return answer, err
-		case <-time.After(pause):
 		}
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/base/wake"
 )
 
 const (
@@ -36,10 +38,7 @@ func IsStillDead(ctx context.Context, dial Dial, address string) bool {
 				cancel()
 			}
 		})
-		select {
-		case <-try.Done():
-		case <-time.After(redialAfter):
-		}
+		wake.After(try.Done(), redialAfter)
 	}
 	dials.Wait()
 	return !isAlive.Load() && ctx.Err() == nil

@@ -58,7 +58,7 @@ func (s *sheet) write(slots []slot, n *notation) (string, bool) {
 			others()
 		}
 		if !kept[i] {
-			w.gone()
+			w.went = true
 			continue
 		}
 		w.route(&routes[j], false)
@@ -143,8 +143,6 @@ func (w *lineWriter) route(p *piece, isNew bool) {
 		w.put(w.eol)
 	}
 }
-
-func (w *lineWriter) gone() { w.went = true }
 
 // between writes the text between or after routes. more says whether a route follows.
 func (w *lineWriter) between(text string, more bool) {
