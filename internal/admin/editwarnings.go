@@ -59,7 +59,7 @@ func EditWarnings(cmd Command, ch routetable.Change, after *routetable.Snapshot)
 func (c *Core) editWarnings(cmd Command, ch routetable.Change, before, after *routetable.Snapshot) []string {
 	texts := EditWarnings(cmd, ch, after)
 	l := ch.Lists()
-	texts = append(texts, c.node().WarnOfEdit(before, after, changedPatterns(l))...)
+	texts = append(texts, c.node().WarnOfEdit(before, after, patternsToPredict(l))...)
 	if c.node().Observer == nil || l.Added.Len()+l.Updated.Len() > maxComparedChange {
 		return texts
 	}
@@ -74,6 +74,23 @@ func (c *Core) editWarnings(cmd Command, ch routetable.Change, before, after *ro
 		texts = append(texts, w.String())
 	}
 	return texts
+}
+
+// patternsToPredict returns the patterns of a change whose messages are worth a prediction. The routes to
+// one host mostly share their fate, so of a large change it takes only the first for each host.
+func patternsToPredict(l routetable.ChangeLists) (patterns []string) {
+	for _, routes := range []routetable.RouteList{l.Added, l.Updated, l.Removed} {
+		taken := map[string]int{}
+		most := len(patterns) + 3*maxComparedChange
+		for r := range routes.All() {
+			host, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(r.Address, "amqps://"), "amqp://"), "/")
+			if len(patterns) < most && taken[host] < maxComparedChange {
+				taken[host]++
+				patterns = append(patterns, r.Pattern)
+			}
+		}
+	}
+	return patterns
 }
 
 // patternEdit is what a change has done to the configured routes of one pattern.
