@@ -2,6 +2,7 @@ package linkroute
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -79,26 +80,29 @@ func (r *Router) NoteChange(c routetable.Change) {
 	for route := range lists.Before.All() {
 		wasLink[route.ID] = route.Mode.Passes(true)
 	}
-	replaced := map[string]uint64{} // A link route that replaces another continues its claim.
-	for route := range lists.Removed.All() {
-		if route.Mode.Passes(true) {
-			replaced[route.Pattern] = r.claimed.at[route.ID]
-		}
-		delete(r.claimed.at, route.ID)
-	}
 	if r.claimed.at == nil {
 		r.claimed.at = map[uint64]uint64{}
 	}
 	for _, list := range []routetable.RouteList{lists.Added, lists.Updated} {
 		for route := range list.All() {
-			if !route.Mode.Passes(true) || wasLink[route.ID] {
-				continue
+			if route.Mode.Passes(true) && !wasLink[route.ID] {
+				r.claimed.at[route.ID] = c.Revision
 			}
-			since, continues := replaced[route.Pattern]
-			if !continues {
-				since = c.Revision
+		}
+	}
+	oldest := map[string]uint64{} // The other link routes of a pattern continue the claim of a removed one.
+	for route := range lists.Removed.All() {
+		if since, isListed := oldest[route.Pattern]; route.Mode.Passes(true) && (!isListed || r.claimed.at[route.ID] < since) {
+			oldest[route.Pattern] = r.claimed.at[route.ID]
+		}
+		delete(r.claimed.at, route.ID)
+	}
+	for pattern, since := range oldest {
+		heirs, _ := r.Table.Snapshot().RowsOf(pattern, math.MaxInt)
+		for _, heir := range heirs {
+			if r.claimed.at[heir.ID] > since {
+				r.claimed.at[heir.ID] = since
 			}
-			r.claimed.at[route.ID] = since
 		}
 	}
 }

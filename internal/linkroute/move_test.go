@@ -433,6 +433,25 @@ func TestAnAnonymousSenderKeepsAMessageRouteThatItUsesLongAfterTheEdit(t *testin
 	})
 }
 
+func TestALaterLinkRouteOfAPatternContinuesItsClaim(t *testing.T) {
+	scene(t, func(w *world) {
+		former := w.broker()
+		w.add("orders", w.old.url+"/orders")
+		w.add("orders", former.url, asLink, routetable.WithPick(routetable.PickFirst))
+		client := w.dial(w.plain).begin()
+		s := client.attach(0, sender("s", "")).attached()
+		expect[*wire.Flow](client)
+		w.new.port.Close()
+		w.add("orders", w.new.url, asLink, routetable.WithPick(routetable.PickFirst))
+		must(w.table.Delete("orders", former.url))
+		pass(0)
+
+		s.transfer(wire.Transfer{}, message("orders", "it has never had the message route"))
+		w.stall(10 * time.Second)
+		w.old.isNotDialled()
+	})
+}
+
 func TestLinksAtTheRouterGoOnServingEachOtherWhileTheNewBrokerIsDown(t *testing.T) {
 	scene(t, func(w *world) {
 		consumer, producer := w.dial(w.plain).begin(), w.dial(w.plain).begin()
