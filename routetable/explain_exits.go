@@ -36,12 +36,14 @@ type Exit struct {
 //
 // It serves the router itself.
 func (x *Explanation) Exits(names []string) (exits []Exit) {
-	isListed := map[Exit]bool{}
+	listedAt := map[Exit]int{}
 	add := func(e Exit) {
 		key := Exit{Hop: e.Hop, Name: e.Name, Optional: e.Optional}
-		if !isListed[key] {
-			isListed[key] = true
+		if i, isListed := listedAt[key]; !isListed {
+			listedAt[key] = len(exits)
 			exits = append(exits, e)
+		} else if exits[i].Pattern == "*" && e.Pattern != "*" { // A router excuses only the copy of default routes.
+			exits[i] = e
 		}
 	}
 	choose := x.chooseUpTo(names, func(m Match) { add(exitOf(m.Route, m.Hop.Text)) })

@@ -174,6 +174,8 @@ func TestFollowKnowsThatADefaultRoutesCopyMayOnlyLeadBack(t *testing.T) {
 	}
 	west.receive("FAN")
 	wantWay(t, exitNo, `"FAN" waits`, append(named, "FAN")...)
+	west.load("RING --> " + hub.url) // It shares the copy of the default route, which then counts.
+	wantWay(t, exitNo, `"RING" waits`, append(named, "RING")...)
 }
 
 func TestFollowEntersARouterThatOnlyDialsOutByItsSource(t *testing.T) {
