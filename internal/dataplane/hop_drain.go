@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -50,6 +51,7 @@ func (hs *hopSet) followDrains() {
 	var changed []*receiver
 	hs.node.mu.Lock()
 	hs.drained.Store(new(pick.DrainsOf(hs.node.table.Snapshot())))
+	hs.listOwnLinks()
 	for _, r := range hs.node.receivers {
 		if r.markDrained() {
 			changed = append(changed, r)
@@ -72,6 +74,30 @@ func (hs *hopSet) followDrains() {
 			r.unlock()
 		}
 	})
+}
+
+// ownLinks has, for each endpoint, the targets whose messages avoid the anonymous link. That link has
+// other addresses too, so no drain could hold it. A target stays until its queue is idle, since later
+// messages would otherwise overtake the held ones. A published value is never changed.
+type ownLinks map[string]map[string]bool
+
+// listOwnLinks updates hopSet.ownLinks. The caller holds Node.mu.
+func (hs *hopSet) listOwnLinks() {
+	earlier := *hs.ownLinks.Load()
+	targets := slices.Collect(maps.Keys(hs.drains()))
+	for q := range hs.queues {
+		if h := q.drainedHop(); earlier[h.Endpoint][h.Target] {
+			targets = append(targets, h)
+		}
+	}
+	links := ownLinks{}
+	for _, h := range slices.DeleteFunc(targets, func(h pick.Drained) bool { return h.Target == "" }) {
+		if links[h.Endpoint] == nil {
+			links[h.Endpoint] = map[string]bool{}
+		}
+		links[h.Endpoint][h.Target] = true
+	}
+	hs.ownLinks.Store(&links)
 }
 
 // markDrained updates q.drain, and reports whether a drain has ended. The caller holds Node.mu.

@@ -1,6 +1,7 @@
 package dataplane_test
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -175,4 +176,29 @@ func TestADrainOfATargetHoldsTheMessagesOfABareHost(t *testing.T) {
 	if got := s.outcome(held); got != "accepted" || solo.Load() != 2 {
 		t.Errorf("after the drain, the message is %s, and solo has %d", got, solo.Load())
 	}
+}
+
+func TestTheHeldMessagesOfABareHostKeepTheirPlaceAtAnUndrain(t *testing.T) {
+	if rerunSimulated(t, TestTheHeldMessagesOfABareHostKeepTheirPlaceAtAnUndrain) {
+		return
+	}
+	next := start(t, dataplane.Options{LinkCredit: 2})
+	solo := next.recv("solo")
+	hop := "amqp://" + next.hop
+	r := start(t, dataplane.Options{}, "* --> "+hop)
+	s := r.send("")
+	var sent []*dispatch
+	putUpTo := func(n int) {
+		for len(sent) < n {
+			sent = append(sent, s.put(text("solo", fmt.Sprint(len(sent))), false))
+		}
+		pass(time.Second)
+	}
+	r.setDrain(hop+"/solo", true)
+	putUpTo(10)
+	r.setDrain(hop+"/solo", false)
+	putUpTo(20) // The receiver has no credit yet, so most of the held ones still wait.
+	solo.answerBy(1, func(string) *wire.State { return &wire.State{Kind: wire.Accepted} })
+	s.wantAccepted(sent...)
+	solo.wantNumbers(t, 0, 20)
 }

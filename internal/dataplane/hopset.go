@@ -25,6 +25,7 @@ type hopSet struct {
 	node     *Node
 	settings atomic.Pointer[hopSettings]
 	drained  atomic.Pointer[pick.Drains] // written under Node.mu
+	ownLinks atomic.Pointer[ownLinks]    // written under Node.mu
 	pruned   atomic.Uint64               // increases when a peer's queue is replaced, which invalidates plans
 
 	// Message routes, sources and passed links share addresses, so what one of them learns of an
@@ -43,6 +44,7 @@ func (hs *hopSet) init(n *Node) {
 	hs.node = n
 	hs.settings.Store(newHopSettings(n.options.Hops))
 	hs.drained.Store(&pick.Drains{})
+	hs.ownLinks.Store(&ownLinks{})
 	hs.routed.table = n.table
 	hs.addresses = failover.NewTracker(failover.Options{
 		Log: n.log, Wanted: hs.routed.among, Cleared: func(hop string) { n.passing.links.EndOutage(hop) },
@@ -121,5 +123,11 @@ func (hs *hopSet) addQueue(q *sendQueue) {
 func (hs *hopSet) removeQueue(q *sendQueue) {
 	hs.node.mu.Lock()
 	delete(hs.queues, q)
+	if links := *hs.ownLinks.Load(); len(links) > 0 {
+		if h := q.drainedHop(); links[h.Endpoint][h.Target] && !hs.drains()[h] {
+			hs.listOwnLinks()
+			hs.pruned.Add(1)
+		}
+	}
 	hs.node.mu.Unlock()
 }

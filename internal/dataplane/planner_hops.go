@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -200,10 +201,12 @@ type hopTarget struct {
 // the first sets the terminus, so that the target gets only one copy.
 func (b *planner) dialled(m *routetable.Match, wasBare bool) *sendQueue {
 	key := b.from.queueKeyFor(m.Hop, b.plan, b.hasTo)
-	if drains := b.node.hops.drains(); key.anonymous && drains.HasTargetAt(m.Hop) {
-		b.depends.bind()
-		if name := targetFor(b.plan.name, b.plan.address); drains.CoversTarget(m.Hop, name) {
-			key = b.from.targetKey(name) // An anonymous link has other addresses too, so no drain could hold it.
+	if links := *b.node.hops.ownLinks.Load(); key.anonymous && len(links) > 0 {
+		if at, _ := pick.EndpointOf(m.Hop); links[at.Endpoint] != nil {
+			b.depends.bind()
+			if name := targetFor(b.plan.name, b.plan.address); links[at.Endpoint][name] {
+				key = b.from.targetKey(name)
+			}
 		}
 	}
 	target := hopTarget{b.node.hops.peerFor(m.Hop), key}

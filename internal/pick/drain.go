@@ -122,17 +122,3 @@ func (s Drains) CoversTarget(hop *routetable.Hop, target string) bool {
 	h.Target = target
 	return s.Covers(h)
 }
-
-// HasTargetAt reports whether a single target at a hop's endpoint is drained.
-func (s Drains) HasTargetAt(hop *routetable.Hop) bool {
-	if len(s) == 0 {
-		return false
-	}
-	at, _ := EndpointOf(hop)
-	for h := range s {
-		if h.Endpoint == at.Endpoint && h.Target != "" {
-			return true
-		}
-	}
-	return false
-}
