@@ -1,8 +1,6 @@
 package dataplane
 
 import (
-	"slices"
-
 	"github.com/fingerpost/fingerpost/internal/pick"
 )
 
@@ -146,17 +144,13 @@ func (d *delivery) pickTarget(g *planGroup, b *batch) int32 {
 // The message then waits for the first target that has a required hop.
 func (g *planGroup) passOverTaps(ti int) int {
 	if t := &g.targets[ti]; t.outlet == nil && t.onlyTaps {
-		return g.firstWithHop(ti)
+		for i := range g.targets {
+			if !g.targets[i].onlyTaps {
+				return i
+			}
+		}
 	}
 	return ti
-}
-
-// firstWithHop returns the first target that leads to more than taps, or else the given one.
-func (g *planGroup) firstWithHop(otherwise int) int {
-	if first := slices.IndexFunc(g.targets, func(t planTarget) bool { return !t.onlyTaps }); first >= 0 {
-		return first
-	}
-	return otherwise
 }
 
 // chooseFirst is choose for an attempt that has tried no target of the group yet. It repeats a pick in

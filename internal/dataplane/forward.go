@@ -215,7 +215,7 @@ func (c *conn) copyToHops(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 		c.countTapsOnly(l, d, p)
 	} else if !lacksReceiver {
 		l.restoreCredit()
-		l.handBack.lack.since = 0
+		l.handBack.lack.isOpen = false
 	}
 	if l.isRouted(p) && !lacksReceiver {
 		l.plans.noteRouted(p, &d.Message)

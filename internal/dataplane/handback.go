@@ -52,6 +52,7 @@ type linkHandBack struct {
 
 // lackShown is what operators see of a name that has no receiver at some router.
 type lackShown struct {
+	isOpen        bool // no message has found its receiver since the latest hand-back
 	address       string
 	since, lastAt int64
 }
@@ -61,20 +62,23 @@ const lackShownFor = 5 * time.Second
 
 // note records a hand-back, and reports whether a new lack has begun.
 func (x *lackShown) note(address string, at int64) (isNew bool) {
-	isNew = x.since == 0 || at-x.lastAt > int64(lackShownFor)
+	isNew = !x.lasts(at)
 	if isNew {
 		x.since = at
 	}
 	if x.address != address {
 		x.address = strings.Clone(address)
 	}
+	x.isOpen = true
 	x.lastAt = at
 	return isNew
 }
 
+func (x *lackShown) lasts(at int64) bool { return x.isOpen && at-x.lastAt <= int64(lackShownFor) }
+
 // age returns how long the lack has lasted. It is 0 if the lack is over, or may be a restart.
 func (x *lackShown) age(n *Node, at int64) time.Duration {
-	if age := time.Duration(at - x.since); x.since != 0 && at-x.lastAt <= int64(lackShownFor) && age > n.restartTime() {
+	if age := time.Duration(at - x.since); x.lasts(at) && age > n.restartTime() {
 		return age
 	}
 	return 0

@@ -16,6 +16,9 @@ import (
 // consumer about as much as they have given those here. Without that term, a member would count
 // all copies of its own consumers but only a part of the others', and send nearly everything away.
 //
+// So a member does not see a backlog that another has built up at its own consumers, for example before
+// the others attached. Those consumers then get less only because they settle later.
+//
 // Equally busy consumers take turns, since one that accepts a job on receipt always looks idle. With
 // Options.PreferLocal, one at this router comes first, and only the others take turns.
 

@@ -19,7 +19,8 @@ import (
 //
 // A member causes a gap when it routes a message while it lacks another member's routes. It records
 // that in its state directory first. Once it has the routes again, it attaches a link to $gap at
-// the other member, which then closes the connections of its receivers of copies.
+// the other member, which then closes the connections of its receivers of copies. Taps are not told, nor
+// is a receiver that the others had not learned of.
 //
 // On a full disk the record cannot be written, but an empty file usually can. An empty file means
 // "unknown", so after a restart the member reports a gap to all others. If even that write fails, a

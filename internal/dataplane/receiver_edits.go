@@ -11,7 +11,7 @@ import (
 // connection's lock. One goroutine commits the routes of receivers and of replies, in the order in
 // which they were requested. A connection's attach, detach, end and close frames wait for its
 // edits, and so do its later messages (see heldForEdit). Its outcomes and outgoing copies do not
-// wait.
+// wait. Until the route of a receiver that has left is removed, no message that needs it is accepted.
 
 // maxWaitingEdits bounds the uncommitted edits of a connection. Above it, the node pauses reading. A client
 // can attach and detach faster than routes are committed, and each edit keeps its link in memory.

@@ -102,7 +102,8 @@ func (q *sendQueue) replyQueueFor(cp *Copy) (_ *replyQueue, isReady bool) {
 	return x, x.isReady()
 }
 
-// askForWaitingCallers saves each of the queue's waiting requests a round trip of its own.
+// askForWaitingCallers saves each of the queue's waiting requests a round trip of its own. Their callers are
+// then known, so the next scan comes only when a later request has reached the front.
 func (q *sendQueue) askForWaitingCallers() {
 	for i := range q.waiting.count {
 		cp := q.waiting.at(i)

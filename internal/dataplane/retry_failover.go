@@ -134,7 +134,7 @@ func (d *delivery) tryNextRoute(c *Copy, from targetRef, tried pick.Tried, more 
 	if other := d.copyTo(t.outlet); other != nil && other != c {
 		return d.mergeCopy(c, other, targetRef{gi, int32(ti)})
 	}
-	if earlier := d.served(); earlier != nil && earlier.taken && earlier.hasHop(t) {
+	if earlier := d.served(); earlier != nil && earlier.taken && t.isAmong(earlier.hops) {
 		return d.endAtServed(c, targetRef{gi, int32(ti)})
 	}
 	d.move(c, targetRef{gi, int32(ti)}, tried)

@@ -81,7 +81,7 @@ func (h *pullHistory) noteCopies(d *delivery) {
 			case c.counts():
 				h.taken = true
 			default:
-				h.mirrors.hops = append(h.mirrors.hops, c.plannedTarget().servedHops()...)
+				h.mirrors = append(h.mirrors, c.plannedTarget().servedHops()...)
 			}
 		}
 	}
@@ -175,9 +175,9 @@ func (x *served) isDone(g *planGroup) bool {
 	return pick != nil && pick.isDone
 }
 
-// hasHop reports whether the hop of a target has accepted the message.
-func (x *served) hasHop(t *planTarget) bool {
-	return !slices.ContainsFunc(t.servedHops(), func(hop string) bool { return !slices.Contains(x.hops, hop) })
+// isAmong reports whether a list has all the hops that a copy for the target serves.
+func (t *planTarget) isAmong(hops []string) bool {
+	return !slices.ContainsFunc(t.servedHops(), func(hop string) bool { return !slices.Contains(hops, hop) })
 }
 
 // isBehindDone reports whether a group on the way to a target is done.
@@ -192,7 +192,7 @@ func (x *served) isBehindDone(p *plan, at targetRef) bool {
 
 // covers reports whether a target needs no copy.
 func (x *served) covers(p *plan, at targetRef) bool {
-	return x.hasHop(at.in(p)) || x.isBehindDone(p, at)
+	return at.in(p).isAmong(x.hops) || x.isBehindDone(p, at)
 }
 
 // served returns what the message's earlier attempts have served, or nil if there were none.
@@ -272,10 +272,10 @@ func (d *delivery) dropServedCopies() {
 	history := d.extra.pull.history
 	before := len(d.copies)
 	isNeedless := func(c *Copy) bool {
-		return history.hasHop(c.plannedTarget()) || (history.isBehindDone(d.plan, c.place()) && c.othersAll(history.isDone))
+		return c.plannedTarget().isAmong(history.hops) || (history.isBehindDone(d.plan, c.place()) && c.othersAll(history.isDone))
 	}
 	for i := range d.copies {
-		if c := &d.copies[i]; c.counts() && history.mirrors.hasHop(c.plannedTarget()) {
+		if c := &d.copies[i]; c.counts() && c.plannedTarget().isAmong(history.mirrors) {
 			history.taken = true // An edit has made the mirror required.
 		}
 	}

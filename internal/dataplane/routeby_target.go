@@ -8,7 +8,8 @@ import (
 )
 
 // A message may name one address in its "to", and its link another. The message is never changed, so "to"
-// is often old: a worker sends a received message on, or an earlier router's route names a new target.
+// is often old: a worker sends a received message on, a shovel brings one back, or an earlier router's route
+// names a new target.
 //
 // On an application's link the target therefore decides, and replaces "to" at later routers. A router or a
 // Messenger has chosen its link by a route such as COLOSSUS --> amqp://b/in, and may mean "to" to be

@@ -161,8 +161,10 @@ type tickVerdict struct {
 // judgeOnce returns the verdict on the connection at a tick. That costs a system call, which the connection's
 // receivers share. The caller holds the lock.
 func (c *conn) judgeOnce(at int64) silence.Verdict {
-	if c.judged == nil || c.judged.at != at {
+	if c.judged == nil {
 		c.judged = &tickVerdict{at, c.transport.Judge()}
+	} else if c.judged.at != at {
+		*c.judged = tickVerdict{at, c.transport.Judge()}
 	}
 	return c.judged.verdict
 }

@@ -17,7 +17,7 @@ import (
 // For example, a message goes to the brokers x and y. x accepts it and y is down, so x is served and
 // the message is owed. The retries make a copy for y alone. If the source's link ends meanwhile, the
 // history is lost and x gets the message again, but the source still knows by a fingerprint that it
-// is owed.
+// is owed. A receiver that attaches again is a new hop, and so gets a retry too.
 
 // pullHistory records the earlier attempts to deliver a pulled message, or another that is routed again.
 type pullHistory struct {
@@ -35,7 +35,7 @@ type pullHistory struct {
 	releasedBy map[string]bool // the links that have released it
 	releases   int             // its releases by receivers of copies that had released it before
 
-	mirrors served // the optional hops that have the message for certain
+	mirrors []string // the optional hops that have the message for certain
 }
 
 func (d *delivery) ensureHistory() *pullHistory { return d.ensureExtras().pull.ensureHistory() }

@@ -25,6 +25,7 @@ import (
 //	serves routes that planner.merge folds     any of them, once for each
 //	serves a further route (shareCopy)         its own target only
 //	is for null, or an optional route          nothing above that route
+//	is shared by the subscribers at a member   each of them, so one's rejection shows at all those routes
 
 // nameCounts lists the routeCount.caused of the routes that lead to a target. It is never changed in
 // place, since targets share it.

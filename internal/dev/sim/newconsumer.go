@@ -10,7 +10,7 @@ import (
 const reassignAfter = time.Second
 
 // mayTakeOver reports whether a receiver may get a copy, although it attached after the message was routed
-// (internal/dataplane/README.md, "A job that changes consumers").
+// (tryNewConsumers in internal/dataplane).
 func (f *flight) mayTakeOver(later *route) bool {
 	return competes(later) && slices.ContainsFunc(f.routes, func(r *route) bool { return f.mayPassOn(r, later) })
 }
