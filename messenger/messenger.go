@@ -1,6 +1,7 @@
 package messenger
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -9,6 +10,8 @@ import (
 	"fmt"
 	"hash/maphash"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -152,19 +155,13 @@ func New(o Options) (*Messenger, error) {
 	if !hasName {
 		o.Name = random()
 	}
-	if o.MaxOutgoing == 0 {
-		o.MaxOutgoing = defaultMaxOutgoing
-	}
-	if o.DeliveryTimeout == 0 {
-		o.DeliveryTimeout = defaultDeliveryTimeout
-	}
+	o.MaxOutgoing = cmp.Or(o.MaxOutgoing, defaultMaxOutgoing)
+	o.DeliveryTimeout = cmp.Or(o.DeliveryTimeout, defaultDeliveryTimeout)
 	hasPrefetch := o.Prefetch != 0
 	if !hasPrefetch {
 		o.Prefetch = defaultPrefetch
 	}
-	if o.MaxMessageSize == 0 {
-		o.MaxMessageSize = defaultMaxMessageSize
-	}
+	o.MaxMessageSize = cmp.Or(o.MaxMessageSize, defaultMaxMessageSize)
 	m := &Messenger{
 		options: o, routes: o.Routes, log: o.Log, hops: hops, hasName: hasName, hasPrefetch: hasPrefetch,
 		inbox: newInbox(), requests: pendingRequests{byID: map[string][]*request{}}, idleHops: map[endpointKey]HopStatus{},
@@ -275,10 +272,7 @@ func (m *Messenger) Close(ctx context.Context) error {
 	m.worker.wait() // Forwarded deliveries get the outcomes that are known.
 	m.mu.Lock()
 	m.stopped = true
-	listeners := make([]*Listener, 0, len(m.listeners))
-	for ln := range m.listeners {
-		listeners = append(listeners, ln)
-	}
+	listeners := slices.Collect(maps.Keys(m.listeners))
 	m.mu.Unlock()
 	m.cancel()
 	stop := context.AfterFunc(ctx, func() { close(m.abort) })

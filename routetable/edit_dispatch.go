@@ -1,6 +1,7 @@
 package routetable
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -78,9 +79,7 @@ func (r *Route) fill(op *Op) ColumnSet {
 		r.Retry = -1
 	}
 	r.Origin = op.Route.Origin
-	if r.Origin == "" {
-		r.Origin = OriginOperator
-	}
+	r.Origin = cmp.Or(r.Origin, OriginOperator)
 	r.line = op.Route.line
 	r.column = op.Route.column
 	return named

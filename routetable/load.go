@@ -1,6 +1,7 @@
 package routetable
 
 import (
+	"cmp"
 	"fmt"
 	"math/bits"
 	"sync"
@@ -11,9 +12,7 @@ import (
 
 func (e *edit) load(op *Op) error {
 	origin := op.Origin
-	if origin == "" {
-		origin = OriginOperator
-	}
+	origin = cmp.Or(origin, OriginOperator)
 	if err := checkOrigin(origin); err != nil {
 		return err
 	}
@@ -97,9 +96,7 @@ func (e *edit) compileList(op *Op) ([]*Route, error) {
 // loadRoutes compiles op.Routes[from:to] into routes and list.
 func (e *edit) loadRoutes(op *Op, routes []*Route, list []*compiled, from, to int) error {
 	origin := op.Origin
-	if origin == "" {
-		origin = OriginOperator
-	}
+	origin = cmp.Or(origin, OriginOperator)
 	var block []Route
 	for i := from; i < to; i++ {
 		if len(block) == 0 {

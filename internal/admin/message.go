@@ -173,10 +173,7 @@ func toWire(value any) any {
 	case string:
 		return []byte(v)
 	case map[string]any:
-		keys := make([]string, 0, 8)
-		for k := range v {
-			keys = append(keys, k)
-		}
+		keys := slices.AppendSeq(make([]string, 0, 8), maps.Keys(v))
 		slices.Sort(keys)
 		m := make(wire.Map, 0, len(v))
 		for _, k := range keys {

@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -126,11 +127,7 @@ func (s *foldState) passes(f *FoldHandler, r slog.Record) bool {
 
 // forget drops the entries whose window has ended without a suppressed line. The caller holds mu.
 func (s *foldState) forget(now time.Time) {
-	for kind, a := range s.alike {
-		if a.held == 0 && !now.Before(a.until) {
-			delete(s.alike, kind)
-		}
-	}
+	maps.DeleteFunc(s.alike, func(_ string, a *alike) bool { return a.held == 0 && !now.Before(a.until) })
 }
 
 // over ends a window, and logs how many lines were suppressed.

@@ -3,6 +3,7 @@ package ctl
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -88,12 +89,7 @@ func (r *run) ruleMatch(q *ruleQuestion) error {
 
 func drawRule(p *printer, m ruleMatched, rule *rules.Rule, hasSuffix bool) {
 	p.line(fmt.Sprintf("route %d, priority %d: %s", m.RouteID, m.Priority, cell(rule.Resolved)))
-	names := make([]string, 0, len(m.Params))
-	for name := range m.Params {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	for _, name := range names {
+	for _, name := range slices.Sorted(maps.Keys(m.Params)) {
 		p.line("param " + cell(name) + "=" + cell(m.Params[name]))
 	}
 	if hasSuffix {

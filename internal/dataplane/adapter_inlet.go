@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -92,9 +93,7 @@ func (n *Node) NewInlet(o InletOptions) *Inlet {
 	if o.Account == nil {
 		o.Account = &access.Account{}
 	}
-	if o.Window == 0 {
-		o.Window = n.options.LinkCredit
-	}
+	o.Window = cmp.Or(o.Window, n.options.LinkCredit)
 	if o.MaxMessage == 0 {
 		o.MaxMessage = streamThreshold
 		if o.Inside != "" {

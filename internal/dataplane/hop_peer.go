@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -217,11 +218,7 @@ func (p *peer) removeIfUnused() {
 func (p *peer) allQueues() []*sendQueue {
 	p.queuesMu.Lock()
 	defer p.queuesMu.Unlock()
-	queues := make([]*sendQueue, 0, len(p.queues))
-	for _, q := range p.queues {
-		queues = append(queues, q)
-	}
-	return queues
+	return slices.AppendSeq(make([]*sendQueue, 0, len(p.queues)), maps.Values(p.queues))
 }
 
 // isQuiet reports whether no copy is queued or unsettled. The caller may hold the lock.

@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
 	"sync"
@@ -25,15 +26,9 @@ type Limits struct {
 
 // WithDefaults returns l with each zero field replaced by its default.
 func (l Limits) WithDefaults() Limits {
-	if l.Connections == 0 {
-		l.Connections = 10_000
-	}
-	if l.Sessions == 0 {
-		l.Sessions = 1024
-	}
-	if l.Links == 0 {
-		l.Links = 65_536
-	}
+	l.Connections = cmp.Or(l.Connections, 10_000)
+	l.Sessions = cmp.Or(l.Sessions, 1024)
+	l.Links = cmp.Or(l.Links, 65_536)
 	return l
 }
 

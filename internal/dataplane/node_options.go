@@ -89,9 +89,7 @@ func (o Options) withDefaults() Options {
 	if o.ID == "" {
 		o.ID = NewID()
 	}
-	if o.Name == "" {
-		o.Name = "fingerpost-" + o.ID[:8]
-	}
+	o.Name = cmp.Or(o.Name, "fingerpost-"+o.ID[:8])
 	if o.Network == nil {
 		o.Network = tcpNetwork{}
 	}

@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -122,10 +123,7 @@ func (n *Node) addStream(s *stream) {
 // checkStreams checks all streams, and forgets those that are over.
 func (n *Node) checkStreams(at int64) {
 	n.mu.Lock()
-	streams := make([]*stream, 0, len(n.streams))
-	for s := range n.streams {
-		streams = append(streams, s)
-	}
+	streams := slices.Collect(maps.Keys(n.streams))
 	n.mu.Unlock()
 	for _, s := range streams {
 		if s.check(at) {

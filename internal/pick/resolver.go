@@ -73,21 +73,6 @@ func (r *Resolver) Resolve(dst []routetable.Candidate, groups []routetable.Group
 	return r.Table.Resolve(dst, groups, r.Choose, r.Property)
 }
 
-// Explain is Resolve, and also returns the routes that the message takes at its first lookup. A group
-// that is met again behind a name may choose another route there.
-func (r *Resolver) Explain(groups []routetable.Group) (ends []routetable.Candidate, first []routetable.Match) {
-	r.roots = groups
-	next := 0
-	ends = r.Table.Resolve(nil, groups, func(g *routetable.Group) []routetable.Match {
-		chosen := r.Choose(g)
-		if next < len(groups) && g == &groups[next] {
-			first = append(first, chosen...)
-			next++
-		}
-		return chosen
-	}, r.Property)
-	return ends, first
-}
 
 func isOptional(m routetable.Match) bool { return m.Route.Optional }
 

@@ -1,6 +1,7 @@
 package component
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -157,9 +158,7 @@ var ErrEnded = errors.New("the stream has ended")
 // until [Component.Close] is called or the stream ends, which [Component.Wait] reports. It does not
 // reconnect. ctx limits only the connecting and registering.
 func Connect(ctx context.Context, o Options) (*Component, error) {
-	if o.MaxEvent == 0 {
-		o.MaxEvent = 8 << 20
-	}
+	o.MaxEvent = cmp.Or(o.MaxEvent, 8<<20)
 	c := &Component{options: o, ended: make(chan struct{}), calls: map[string]chan *proto.Event{}}
 	c.id = proto.Component{Type: "KubeFox", App: o.App, Name: o.Name, Hash: o.Hash, ID: strings.ToLower(rand.Text()[:10])}
 	secure := insecure.NewCredentials()

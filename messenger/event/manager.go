@@ -1,6 +1,7 @@
 package event
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -148,9 +149,7 @@ func New(o Options) (*Manager, error) {
 	if u, err := url.Parse(o.URL); err != nil || (u.Scheme != "ws" && u.Scheme != "wss") || u.Hostname() == "" {
 		return nil, errors.New("the URL has to be ws://HOST:PORT/router/manager, or wss://") // Retrying cannot fix this.
 	}
-	if o.Redial == 0 {
-		o.Redial = 5 * time.Second
-	}
+	o.Redial = cmp.Or(o.Redial, 5*time.Second)
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
@@ -214,8 +213,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		var refused *websocket.RefusedError
-		if (errors.As(err, &refused) && refused.Status < 500) || errors.Is(err, errRefused) {
+		if refused, ok := errors.AsType[*websocket.RefusedError](err); (ok && refused.Status < 500) || errors.Is(err, errRefused) {
 			return err
 		}
 		m.log.Warn("the connection to the router is lost", "error", err)

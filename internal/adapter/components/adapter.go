@@ -2,6 +2,7 @@ package components
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -212,9 +213,7 @@ func (a *adapterCall) request(ctx context.Context, e *proto.Event) (*http.Reques
 	maps.Copy(query, base.Query())
 	u.RawQuery = query.Encode()
 	method := textValue(e, "method")
-	if method == "" {
-		method = http.MethodGet
-	}
+	method = cmp.Or(method, http.MethodGet)
 	r, err := http.NewRequestWithContext(ctx, method, u.String(), bytes.NewReader(e.Content))
 	if err != nil {
 		return nil, errors.New("the method is invalid")

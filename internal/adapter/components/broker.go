@@ -1,6 +1,7 @@
 package components
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -46,21 +47,11 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	if o.MaxEvent == 0 {
-		o.MaxEvent = 5 << 20
-	}
-	if o.TTL == 0 {
-		o.TTL = time.Minute
-	}
-	if o.ExpiredStatus == 0 {
-		o.ExpiredStatus = 503
-	}
-	if o.Queue == 0 {
-		o.Queue = 1000
-	}
-	if o.Hash == "" {
-		o.Hash = "fingerpost"
-	}
+	o.MaxEvent = cmp.Or(o.MaxEvent, 5<<20)
+	o.TTL = cmp.Or(o.TTL, time.Minute)
+	o.ExpiredStatus = cmp.Or(o.ExpiredStatus, 503)
+	o.Queue = cmp.Or(o.Queue, 1000)
+	o.Hash = cmp.Or(o.Hash, "fingerpost")
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}

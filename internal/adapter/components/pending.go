@@ -39,11 +39,7 @@ func (o *pendingRequests) add(msg []byte, at time.Time) {
 		return
 	}
 	if len(o.all) >= max(o.sweepAt, minSweep) {
-		for id, d := range o.all {
-			if !d.until.After(at) {
-				delete(o.all, id)
-			}
-		}
+		maps.DeleteFunc(o.all, func(_ string, d pendingRequest) bool { return !d.until.After(at) })
 		o.sweepAt = 2 * len(o.all)
 	}
 	if len(o.all) >= maxPending {

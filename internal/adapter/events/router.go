@@ -1,6 +1,7 @@
 package events
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -78,26 +79,16 @@ type Account struct {
 }
 
 func (o Options) withDefaults() Options {
-	def := func(d *time.Duration, v time.Duration) {
-		if *d == 0 {
-			*d = v
-		}
-	}
-	num := func(n *int, v int) {
-		if *n == 0 {
-			*n = v
-		}
-	}
-	def(&o.Window, 30*time.Second)
-	def(&o.Mailbox, time.Hour)
-	def(&o.Stall, 5*time.Second)
-	def(&o.HealthEvery, 10*time.Second)
-	def(&o.InfoEvery, time.Minute)
-	num(&o.WindowBytes, 256<<20)
-	num(&o.Hard, 5000)
-	num(&o.Soft, min(800, o.Hard))
-	num(&o.HardBytes, 64<<20)
-	num(&o.HealthLimit, 3)
+	o.Window = cmp.Or(o.Window, 30*time.Second)
+	o.Mailbox = cmp.Or(o.Mailbox, time.Hour)
+	o.Stall = cmp.Or(o.Stall, 5*time.Second)
+	o.HealthEvery = cmp.Or(o.HealthEvery, 10*time.Second)
+	o.InfoEvery = cmp.Or(o.InfoEvery, time.Minute)
+	o.WindowBytes = cmp.Or(o.WindowBytes, 256<<20)
+	o.Hard = cmp.Or(o.Hard, 5000)
+	o.Soft = cmp.Or(o.Soft, min(800, o.Hard))
+	o.HardBytes = cmp.Or(o.HardBytes, 64<<20)
+	o.HealthLimit = cmp.Or(o.HealthLimit, 3)
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
@@ -295,11 +286,7 @@ func hasRoute(ch routetable.Change, selects func(pattern, origin string) bool) b
 
 // list returns the connected components and routers. The caller holds r.mu.
 func (r *Router) list() []*conn {
-	all := make([]*conn, 0, len(r.conns))
-	for _, c := range r.conns {
-		all = append(all, c)
-	}
-	return all
+	return slices.AppendSeq(make([]*conn, 0, len(r.conns)), maps.Values(r.conns))
 }
 
 // start registers a goroutine that Close waits for. It returns false if the router is stopping.

@@ -2,6 +2,7 @@ package events
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 
@@ -87,11 +88,7 @@ func (r *Router) forgetShareable(but []string) {
 			return slices.ContainsFunc(g.Matches, func(m routetable.Match) bool { return m.Hop == nil || m.Hop.Scheme != "replay" })
 		})
 	}
-	for t := range r.shareable {
-		if !keep[t] && !named(t, false) && !named(t, true) {
-			delete(r.shareable, t)
-		}
-	}
+	maps.DeleteFunc(r.shareable, func(t string, _ bool) bool { return !keep[t] && !named(t, false) && !named(t, true) })
 }
 
 // crosses reports whether an event may arrive by a link. Its type must be shareable here, or

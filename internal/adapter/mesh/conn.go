@@ -364,6 +364,6 @@ func (c *conn) refuse(id wire.ID, status wire.Status, reason string) {
 
 // isNormalClose reports whether an error only means that one side closed the connection.
 func isNormalClose(err error) bool {
-	var ce *websocket.CloseError
-	return err == nil || errors.Is(err, io.EOF) || errors.Is(err, errClosed) || (errors.As(err, &ce) && ce.Remote)
+	ce, isClose := errors.AsType[*websocket.CloseError](err)
+	return err == nil || errors.Is(err, io.EOF) || errors.Is(err, errClosed) || (isClose && ce.Remote)
 }

@@ -99,9 +99,7 @@ func (m *Mesh) Connect(o PeerOptions) error {
 			return err
 		}
 	}
-	if o.Period == 0 {
-		o.Period = time.Second
-	}
+	o.Period = cmp.Or(o.Period, time.Second)
 	p := &peer{mesh: m, opts: o, name: o.As}
 	m.mu.Lock()
 	defer m.mu.Unlock()

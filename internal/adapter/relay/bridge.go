@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -79,7 +80,7 @@ func (x *bridge) end(domain string) *Conn {
 	defer x.mu.Unlock()
 	c := x.ends[domain]
 	if c == nil {
-		c = &Conn{broker: x.broker, serial: x.broker.serial.Add(1), domain: domain, bridge: x, over: true}
+		c = &Conn{broker: x.broker, serial: x.broker.serial.Add(1), domain: domain, bridge: x, over: true, pinned: pinned{Size: maxPinned}}
 		x.ends[domain] = c
 	}
 	return c
@@ -225,11 +226,7 @@ func (x *bridge) forget(before time.Time) {
 		return
 	}
 	x.swept = before
-	for id, r := range x.replies {
-		if r.since.Before(before) {
-			delete(x.replies, id)
-		}
-	}
+	maps.DeleteFunc(x.replies, func(_ string, r reply) bool { return r.since.Before(before) })
 }
 
 // respond sends one part of a response to the request's reply-to. A part that cannot be converted

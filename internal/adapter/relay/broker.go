@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -43,21 +44,11 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	if o.Busy == 0 {
-		o.Busy = 30 * time.Second
-	}
-	if o.MaxData == 0 {
-		o.MaxData = 1 << 20
-	}
-	if o.MaxMessage == 0 {
-		o.MaxMessage = 16 << 20
-	}
-	if o.Connections == 0 {
-		o.Connections = 20_000
-	}
-	if o.PingEvery == 0 {
-		o.PingEvery = 30 * time.Second
-	}
+	o.Busy = cmp.Or(o.Busy, 30*time.Second)
+	o.MaxData = cmp.Or(o.MaxData, 1<<20)
+	o.MaxMessage = cmp.Or(o.MaxMessage, 16<<20)
+	o.Connections = cmp.Or(o.Connections, 20_000)
+	o.PingEvery = cmp.Or(o.PingEvery, 30*time.Second)
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
@@ -262,7 +253,7 @@ func (b *Broker) start(nc net.Conn, already []byte, key *Key, secure bool) {
 func (b *Broker) newConn(nc net.Conn, already []byte, key *Key, secure bool) *Conn {
 	c := &Conn{
 		broker: b, serial: b.serial.Add(1), domain: key.Domain, key: key.Name, hash: key.hash, remote: nc.RemoteAddr().String(), secure: secure,
-		since: time.Now(), room: make(chan struct{}, 1), told: newToldRoles(),
+		since: time.Now(), room: make(chan struct{}, 1), told: newToldRoles(), pinned: pinned{Size: maxPinned},
 	}
 	name := b.prefix + strconv.FormatUint(c.serial, 10)
 	c.address = "relay-conn:" + name
@@ -318,10 +309,7 @@ func (b *Broker) named(name string) *Conn {
 // all returns the connections, oldest first.
 func (b *Broker) all() []*Conn {
 	b.mu.RLock()
-	list := make([]*Conn, 0, len(b.conns))
-	for _, c := range b.conns {
-		list = append(list, c)
-	}
+	list := slices.Collect(maps.Values(b.conns))
 	b.mu.RUnlock()
 	slices.SortFunc(list, func(x, y *Conn) int { return int(int64(x.serial) - int64(y.serial)) })
 	return list
@@ -359,7 +347,6 @@ type Connection struct {
 	Secure   bool
 	Since    time.Time
 	Topics   int // topics that it serves
-	Pending  int // ops that it has sent and that are unanswered
 	Waiting  int // ops from others that its socket has not accepted
 	Received uint64
 	Sent     uint64 // ops
@@ -372,7 +359,7 @@ func (b *Broker) Connections() []Connection {
 		c.mu.Lock()
 		list = append(list, Connection{
 			Name: c.name(), Key: c.key, Domain: c.domain, Remote: c.remote, Secure: c.secure, Since: c.since, Topics: c.told.served,
-			Pending: int(max(c.pending.Load(), 0)), Waiting: len(c.sendQueue.ops) - c.sendQueue.first, Received: c.receivedOps.Load(), Sent: c.sent,
+			Waiting: len(c.sendQueue.ops) - c.sendQueue.first, Received: c.receivedOps.Load(), Sent: c.sent,
 		})
 		c.mu.Unlock()
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/dedup"
 	"github.com/fingerpost/fingerpost/internal/codec/jsonscan"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/internal/route/predicate"
@@ -120,12 +121,16 @@ func (p *plan) look(c *Conn, w *work, o *op) {
 		p.reusable = false
 		id, _ := jsonscan.Unescape([]byte(p.address+"\x00"), raw)
 		key := maphash.Bytes(pinSeed, id)
-		if to, ok := c.pinned.get(key); ok && o.kind != kindHead {
+		if to, ok := c.pinned.Get(key); ok && o.kind != kindHead {
 			if server := c.broker.numbered(to); slices.Contains(c.broker.active(s, p.address, c.domain, &w.groups), server) {
 				servers = []*Conn{server}
 			}
 		}
-		c.pinned.put(key, servers)
+		var serial uint64
+		if len(servers) > 0 && servers[0] != nil {
+			serial = servers[0].serial
+		}
+		c.pinned.Put(key, serial)
 	}
 	p.to = nil
 	p.discards = false
@@ -146,29 +151,11 @@ var noProperties = predicate.PropertiesOf(nil)
 // pinned remembers the servers of balanced requests, so that body and cancel ops follow their head.
 // It maps a hash of topic and id to the server's serial number, or to 0 for a null route. A cancel
 // may come at any time, so entries leave by age: the latest maxPinned are always there.
-type pinned struct{ recent, older map[uint64]uint64 }
+type pinned = dedup.Map[uint64, uint64]
 
 const maxPinned = 4096
 
 var pinSeed = maphash.MakeSeed()
-
-func (x *pinned) get(key uint64) (serial uint64, ok bool) {
-	serial, ok = x.recent[key]
-	if !ok {
-		serial, ok = x.older[key]
-	}
-	return serial, ok
-}
-
-func (x *pinned) put(key uint64, servers []*Conn) {
-	if x.recent == nil || len(x.recent) >= maxPinned {
-		x.recent, x.older = map[uint64]uint64{}, x.recent
-	}
-	x.recent[key] = 0
-	if len(servers) > 0 && servers[0] != nil {
-		x.recent[key] = servers[0].serial
-	}
-}
 
 // resolver returns a resolver that sees only the connections and topics of one domain. It ignores
 // optional routes, and routes that lead out of the relay.

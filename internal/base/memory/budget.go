@@ -104,9 +104,6 @@ type Account struct {
 	used   atomic.Int64
 }
 
-// Budget returns the budget that the account belongs to.
-func (a *Account) Budget() *Budget { return a.budget }
-
 // Used returns the bytes that the account holds.
 func (a *Account) Used() int64 { return a.used.Load() }
 

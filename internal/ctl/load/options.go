@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -61,25 +62,13 @@ func optionErrorf(format string, a ...any) error { return &OptionError{fmt.Sprin
 
 func (o Options) withDefaults() (Options, error) {
 	for _, v := range []*int{&o.Senders, &o.Receivers, &o.Addresses} {
-		if *v == 0 {
-			*v = 1
-		}
+		*v = cmp.Or(*v, 1)
 	}
-	if o.Window == 0 {
-		o.Window = 1000
-	}
-	if o.Credit == 0 {
-		o.Credit = 2000
-	}
-	if o.Warmup == 0 {
-		o.Warmup = 500 * time.Millisecond
-	}
-	if o.Patience == 0 {
-		o.Patience = time.Second
-	}
-	if o.Duration == 0 {
-		o.Duration = 5 * time.Second
-	}
+	o.Window = cmp.Or(o.Window, 1000)
+	o.Credit = cmp.Or(o.Credit, 2000)
+	o.Warmup = cmp.Or(o.Warmup, 500*time.Millisecond)
+	o.Patience = cmp.Or(o.Patience, time.Second)
+	o.Duration = cmp.Or(o.Duration, 5*time.Second)
 	for name, v := range map[string]int{"senders": o.Senders, "receivers": o.Receivers} {
 		if v < 1 || v > 10_000 {
 			return o, optionErrorf("%s: %d is out of range: 1 to 10000", name, v)

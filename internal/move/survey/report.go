@@ -2,6 +2,7 @@ package survey
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 )
@@ -288,9 +289,7 @@ func (s *Survey) Report(now *Census, after string, matches func(string) bool) *R
 			a.Subscriptions = append(a.Subscriptions, seen)
 		}
 	}
-	for _, b := range s.backlogs {
-		report.Backlogs = append(report.Backlogs, b)
-	}
+	report.Backlogs = slices.AppendSeq(report.Backlogs, maps.Values(s.backlogs))
 	report.OtherProtocols = map[string]Relayed{}
 	for hop, last := range s.relayedAt {
 		report.OtherProtocols[hop] = Relayed{now.OtherProtocols[hop], last.UTC().Truncate(time.Millisecond)}
@@ -314,11 +313,7 @@ func (s *Survey) HasAny(matches func(string) bool) bool {
 func (s *Survey) listRecords() []*record {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := make([]*record, 0, len(s.records))
-	for _, r := range s.records {
-		all = append(all, r)
-	}
-	return all
+	return slices.AppendSeq(make([]*record, 0, len(s.records)), maps.Values(s.records))
 }
 
 // isMatchedBy reports whether a pattern selects the address, also by a prefix or a routing key.

@@ -1,6 +1,7 @@
 package websocket
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"net"
@@ -107,12 +108,8 @@ type Conn struct {
 // New returns a Conn for a connection whose handshake is done. already holds the bytes that were
 // read beyond the handshake.
 func New(nc net.Conn, already []byte, client bool, o Options) *Conn {
-	if o.MaxMessage == 0 {
-		o.MaxMessage = maxMessage
-	}
-	if o.PongWait == 0 {
-		o.PongWait = o.PingEvery
-	}
+	o.MaxMessage = cmp.Or(o.MaxMessage, maxMessage)
+	o.PongWait = cmp.Or(o.PongWait, o.PingEvery)
 	c := &Conn{netConn: nc, client: client, options: o, mu: o.Mutex}
 	if c.mu == nil {
 		c.mu = &sync.Mutex{}
@@ -327,8 +324,7 @@ func (c *Conn) fill(need int) error {
 // remaining output. An error passed to Abort takes precedence over the socket's error.
 func (c *Conn) fail(err error) error {
 	c.mu.Lock()
-	var ce *CloseError
-	if !errors.As(err, &ce) && c.cause != nil {
+	if _, isClose := errors.AsType[*CloseError](err); !isClose && c.cause != nil {
 		err = c.cause
 	}
 	c.err = err
@@ -463,8 +459,7 @@ func (c *Conn) Close(code int, text string) {
 // because if the peer is still sending, a TCP reset would overtake the frame.
 func (c *Conn) End(code int, text string) {
 	c.mu.Lock()
-	var wrong *CloseError
-	if errors.As(c.err, &wrong) && !wrong.Remote {
+	if wrong, ok := errors.AsType[*CloseError](c.err); ok && !wrong.Remote {
 		c.writer.Flush()
 		code = wrong.Code
 		text = wrong.Text

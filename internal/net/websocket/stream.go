@@ -104,8 +104,7 @@ func (c *Stream) readFailed(err error) error {
 	if own, ok := errors.AsType[*CloseError](err); ok {
 		c.sendClose(own.Code, own.Text)
 	}
-	var t net.Error
-	if !errors.As(err, &t) || !t.Timeout() {
+	if t, ok := errors.AsType[net.Error](err); !ok || !t.Timeout() {
 		c.rerr = err
 	}
 	return err

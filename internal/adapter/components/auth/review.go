@@ -2,6 +2,7 @@ package auth
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -50,12 +51,8 @@ func NewTokenReview(o TokenReviewOptions) (*TokenReview, error) {
 			return nil, errors.New("in-cluster: KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT are not set")
 		}
 		o.URL = "https://" + net.JoinHostPort(host, port)
-		if o.CA == "" {
-			o.CA = serviceAccount + "ca.crt"
-		}
-		if o.TokenFile == "" {
-			o.TokenFile = serviceAccount + "token"
-		}
+		o.CA = cmp.Or(o.CA, serviceAccount+"ca.crt")
+		o.TokenFile = cmp.Or(o.TokenFile, serviceAccount+"token")
 	}
 	transport := &http.Transport{
 		TLSHandshakeTimeout: 5 * time.Second,

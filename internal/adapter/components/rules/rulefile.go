@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -101,9 +102,7 @@ func (e *EventFile) request() (*http.Request, error) {
 		return nil, err
 	}
 	r := &http.Request{Method: e.Method, URL: u, Host: u.Host, Header: http.Header{}}
-	if r.Method == "" {
-		r.Method = http.MethodGet
-	}
+	r.Method = cmp.Or(r.Method, http.MethodGet)
 	if e.Host != "" {
 		r.Host = e.Host
 	}

@@ -196,12 +196,7 @@ func (t *Template) Resolve(vars Vars, secrets map[string]string) (string, error)
 }
 
 func onlyText(l *parse.ListNode) bool {
-	for _, n := range l.Nodes {
-		if n.Type() != parse.NodeText {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(l.Nodes, func(n parse.Node) bool { return n.Type() != parse.NodeText })
 }
 
 // boundedText collects a template's output, up to maxRule bytes.

@@ -123,8 +123,7 @@ func read(d disk, dir string, snapshot func(io.Reader, int64) error, entry func(
 		}
 	}
 	err = r.journals(d, dir, h, entry)
-	var damage *DamageError
-	if len(r.passed) > 0 && errors.As(err, &damage) {
+	if damage, ok := errors.AsType[*DamageError](err); ok && len(r.passed) > 0 {
 		whole := *r.passed[0]
 		whole.Problem += "; the older files do not reach that state: " + damage.File + ": " + damage.Problem
 		return r, &whole

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"maps"
 	"os"
 )
 
@@ -131,11 +132,7 @@ func (s *SnapshotWriter) Write(f func(w io.Writer) error) error {
 	j.mu.Lock()
 	newest := max(j.snapshot, s.number) // a later snapshot may have finished first
 	j.snapshot = newest
-	for number := range j.sizes {
-		if number < newest {
-			delete(j.sizes, number)
-		}
-	}
+	maps.DeleteFunc(j.sizes, func(number uint64, _ int64) bool { return number < newest })
 	if j.brokenAt < newest {
 		j.broken = nil
 	}
