@@ -312,9 +312,20 @@ func (w *world) checkWithdrawn(x *arrival) {
 	f := w.fateUntil(x.message, x.from)
 	since := span{last.from, x.from}
 	ways := f.paths.to(x.place)
-	mayBeUnderWay := ways.areRemote() || w.hasSilenceOn(ways, since) || w.hasLargeMessages(since)
+	mayBeUnderWay := ways.areRemote() || w.hasSilenceOn(ways, since) || w.hasLargeMessages(since) || w.mayBeLateProbe(x, last.to)
 	isNoticed := w.blur(last.to, last.pull.broker, last.node).to < x.from
 	if f.requires(x.place) && isNoticed && !mayBeUnderWay {
 		w.violate(nothingMadeUp, "not withdrawn", x.message, "arrived at %s %v after it had returned to its queue", x.place, x.from-last.to)
 	}
+}
+
+// probeWaits is how long a copy in doubt, once it is begun on a link of its own, waits for that link's credit.
+const probeWaits = 5 * time.Second
+
+// mayBeLateProbe reports whether the node may have begun to repeat a copy in doubt by some time, and its broker has
+// kept that waiting.
+func (w *world) mayBeLateProbe(x *arrival, begunBy time.Duration) bool {
+	wasInDoubt := func(e *arrival) bool { return e.place == x.place && w.isInDoubt(e) && e.link.brokenAt <= begunBy }
+	b, isBroker := w.actors[x.consumer].(*broker)
+	return isBroker && x.from-begunBy <= probeWaits && b.mayHoldUp(span{begunBy, x.from}) && slices.ContainsFunc(x.message.arrivals, wasInDoubt)
 }

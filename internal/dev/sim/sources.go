@@ -280,7 +280,9 @@ func (w *world) checkPrefetch(p *pull) {
 			return
 		}
 		credit, ok := w.creditOf(all)
-		isBound = isBound && ok && !all.mayFail() && !slices.ContainsFunc(open, failed) && !w.hasSilence(span{p.from, a.from})
+		hasPredicate := func(r *route) bool { return len(r.colours) > 0 }
+		mayGoToNull := all.discards && slices.ContainsFunc(w.routes, hasPredicate) // That takes any number.
+		isBound = isBound && ok && !mayGoToNull && !all.mayFail() && !slices.ContainsFunc(open, failed) && !w.hasSilence(span{p.from, a.from})
 		if isBound && len(open) > credit+9 && !w.attachesAt(a.from, all) {
 			w.violate(queuesAreSafe, "prefetch", a.message, "is one of %d that %s has taken for receivers with a credit of %d",
 				len(open), p.node, credit)
