@@ -244,7 +244,7 @@ func (f *follower) describeBranch(s *liveStep, b way.Branch[*liveRouter], a *liv
 	case way.Onward:
 		route.Next = f.describe(b.Next)
 	case way.Cut:
-		route.Stop = fmt.Sprintf("the way has more than %d steps", way.MaxSteps)
+		route.Stop = "the way has too many steps"
 	}
 	return route
 }

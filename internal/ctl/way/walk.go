@@ -51,7 +51,7 @@ const (
 	Echo     Kind = "echo"     // Next is an earlier step of this way, so the router makes no copy
 	Repeated Kind = "repeated" // Next is a step of another way, which the copy takes too
 	Endless  Kind = "endless"  // the hop rejects the copy, which keeps returning under new names
-	Cut      Kind = "cut"      // the walk has MaxSteps steps already
+	Cut      Kind = "cut"      // the walk has reached maxSteps or maxReturns
 )
 
 // Branch is the way of one exit.
@@ -61,8 +61,12 @@ type Branch[R comparable] struct {
 	Next *Step[R]
 }
 
-// MaxSteps bounds a walk. Only routers that both rename and fan out in a circle come near it.
-const MaxSteps = 1000
+// A wide fan-out has a step for each copy at each router, so a walk may be long. Routers that both
+// rename and fan out in a circle end it sooner, by the steps that return to a router of their way.
+const (
+	maxSteps   = 100_000
+	maxReturns = 1000
+)
 
 // exactSteps is the number of steps after which a step is repeated, even if its echoes may differ. The
 // ways through a mesh of routers are too many to list.
@@ -81,6 +85,7 @@ type walker[R comparable] struct {
 	network Network[R]
 	steps   map[stepKey[R]]*Step[R]
 	count   int
+	returns int
 	sets    map[R]routerSet
 }
 
@@ -145,8 +150,10 @@ func (w *walker[R]) take(from *Step[R], exit routetable.Exit) (Kind, *Step[R]) {
 	case other != nil && (other.after&(other.before|next.before) == 0 || w.count >= exactSteps): // Neither way has echoes.
 		from.after |= other.after
 		return Repeated, other
-	case w.count >= MaxSteps:
+	case w.count >= maxSteps, w.returns >= maxReturns:
 		return Cut, nil
+	case passes > 0:
+		w.returns++
 	}
 	s := new(next)
 	w.visit(s)

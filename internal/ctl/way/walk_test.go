@@ -45,9 +45,26 @@ func TestEveryWalkEnds(t *testing.T) {
 		{"two routers that keep renaming are passed four times each", func(router int, name string) []routetable.Exit {
 			return []routetable.Exit{to(1-router, name+"x")}
 		}, 8, Endless},
-		{"names that double at each router are cut off", func(router int, name string) []routetable.Exit {
+		{"names that double in a circle are cut off", func(router int, name string) []routetable.Exit {
+			return []routetable.Exit{to((router+1)%4, name+"a"), to((router+1)%4, name+"b")}
+		}, 4 + maxReturns, Cut},
+		{"names that double at each of many routers are cut off later", func(router int, name string) []routetable.Exit {
+			if router == 20 {
+				return nil
+			}
 			return []routetable.Exit{to(router+1, name+"a"), to(router+1, name+"b")}
-		}, MaxSteps, Cut},
+		}, maxSteps, Cut},
+		{"a wide fan-out is followed to each of its ends", func(router int, _ string) (exits []routetable.Exit) {
+			switch router {
+			case 0:
+				for i := range 2000 {
+					exits = append(exits, to(1, strconv.Itoa(i)))
+				}
+			case 1:
+				exits = append(exits, to(2, ""))
+			}
+			return exits
+		}, 1 + 2*2000, Onward},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			steps := 0
