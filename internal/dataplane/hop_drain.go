@@ -180,6 +180,9 @@ func (s drainState) state() string {
 
 // drainStates returns the drains, sorted by hop.
 func (hs *hopSet) drainStates() (all []drainState) {
+	if len(hs.drains()) == 0 {
+		return nil
+	}
 	hs.node.mu.Lock()
 	drains := hs.drains()
 	queues := map[*sendQueue]pick.Drained{}
@@ -188,24 +191,25 @@ func (hs *hopSet) drainStates() (all []drainState) {
 			queues[q] = q.drainedHop()
 		}
 	}
-	if len(drains) > 0 {
-		for _, r := range hs.node.receivers {
-			if r.isDrained() {
-				queues[&r.sendQueue] = r.drain()
-			}
+	for _, r := range hs.node.receivers {
+		if r.isDrained() {
+			queues[&r.sendQueue] = r.drain()
 		}
 	}
 	hs.node.mu.Unlock()
-	for h := range drains {
-		s := drainState{hop: h, inFlight: hs.node.passing.links.CountLinks(pick.Drains{h: true}.CoversTarget)}
-		for q, at := range queues {
-			if h.Covers(at) {
-				held, inFlight := q.countDrained()
-				s.held += held
-				s.inFlight += inFlight
-			}
+	sums := map[pick.Drained]drainState{} // for each target, and for each endpoint as a whole
+	add := func(at pick.Drained, held, inFlight int) {
+		for _, h := range slices.Compact([]pick.Drained{at, {Endpoint: at.Endpoint}}) {
+			sums[h] = drainState{held: sums[h].held + held, inFlight: sums[h].inFlight + inFlight}
 		}
-		all = append(all, s)
+	}
+	for q, at := range queues {
+		held, inFlight := q.countDrained()
+		add(at, held, inFlight)
+	}
+	hs.node.passing.links.EachFarEnd(func(at pick.Drained) { add(at, 0, 1) })
+	for h := range drains {
+		all = append(all, drainState{h, sums[h].held, sums[h].inFlight})
 	}
 	slices.SortFunc(all, func(a, b drainState) int { return a.hop.Compare(b.hop) })
 	return all
@@ -214,15 +218,16 @@ func (hs *hopSet) drainStates() (all []drainState) {
 // withDrains gives drained hops the state of their drain. A drain that matches no listed hop gets
 // its own entry. Such a drain covers a name, a single target, or a hop that has no connection.
 func (hs *hopSet) withDrains(hops []HopState) []HopState {
+	listed := map[pick.Drained][]int{}
+	for i := range hops {
+		h, _ := pick.ParseEndpoint(hops[i].Hop)
+		listed[h] = append(listed[h], i)
+	}
 	for _, d := range hs.drainStates() {
-		listed := false
-		for i := range hops {
-			if h, _ := pick.ParseEndpoint(hops[i].Hop); h == d.hop {
-				hops[i].State = d.state()
-				listed = true
-			}
+		for _, i := range listed[d.hop] {
+			hops[i].State = d.state()
 		}
-		if !listed {
+		if listed[d.hop] == nil {
 			hops = append(hops, HopState{Hop: d.hop.String(), State: d.state(), Waiting: d.held + d.inFlight})
 		}
 	}

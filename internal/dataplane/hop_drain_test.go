@@ -135,6 +135,25 @@ func TestADrainedHopIsNotDialledAndItsCopiesTimeOut(t *testing.T) {
 	}
 }
 
+func TestListingDrainsAllocatesInProportionToTheirNumber(t *testing.T) {
+	if rerunSimulated(t, TestListingDrainsAllocatesInProportionToTheirNumber) {
+		return
+	}
+	allocations := func(drains int) float64 {
+		r := start(t, dataplane.Options{})
+		for i := range drains {
+			r.setDrain(fmt.Sprint("amqp://127.0.0.1:1/q", i), true)
+		}
+		if listed := len(r.node.Hops()); listed != drains {
+			t.Fatalf("%d of %d drains are listed", listed, drains)
+		}
+		return testing.AllocsPerRun(3, func() { r.node.Hops() })
+	}
+	if few, many := allocations(10), allocations(100); many > 15*few {
+		t.Errorf("100 drains need %v allocations, and 10 need %v", many, few)
+	}
+}
+
 func TestAHeldCopyMovesToARouteThatBecomesUsable(t *testing.T) {
 	if rerunSimulated(t, TestAHeldCopyMovesToARouteThatBecomesUsable) {
 		return

@@ -2,7 +2,6 @@ package dataplane
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/pick"
@@ -61,12 +60,14 @@ func (hs *hopSet) warnOfDrain(hop pick.Drained, drained bool) []string {
 	if drained && !isUsed {
 		warnings = append(warnings, "no route leads to "+hop.String()+": compare it with the addresses in routectl list")
 	}
-	for _, other := range slices.SortedFunc(maps.Keys(v.drains), pick.Drained.Compare) {
+	first := len(warnings)
+	for other := range v.drains {
 		name, isName := other.Name()
 		if !drained && (other.Covers(hop) || hop.Covers(other) || (isName && "amqp://"+name == hop.String())) {
 			warnings = append(warnings, other.String()+" is still drained")
 		}
 	}
+	slices.Sort(warnings[first:])
 	return warnings
 }
 

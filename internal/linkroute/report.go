@@ -10,6 +10,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -136,17 +137,17 @@ func (r *Router) InFlight() (n int) {
 	return n
 }
 
-// CountLinks returns how many far ends there are at the targets that matches selects. The caller
-// holds no lock.
-func (r *Router) CountLinks(matches func(hop *routetable.Hop, target string) bool) (n int) {
+// EachFarEnd calls f with the broker and the address of each passed link's far ends. The caller holds
+// no lock.
+func (r *Router) EachFarEnd(f func(pick.Drained)) {
 	r.eachLink(func(l *link) {
 		for _, far := range l.ends {
-			if !far.isSelf() && matches(far.destination.broker.Hop, far.address) {
-				n++
+			if !far.isSelf() {
+				at, _ := pick.EndpointOf(far.destination.broker.Hop)
+				f(pick.Drained{Endpoint: at.Endpoint, Target: far.address})
 			}
 		}
 	})
-	return n
 }
 
 // HopState describes a broker that links have been passed to.

@@ -1,6 +1,7 @@
 package pick
 
 import (
+	"cmp"
 	"strings"
 
 	routepattern "github.com/fingerpost/fingerpost/internal/route/pattern"
@@ -67,8 +68,10 @@ func (h Drained) String() string {
 	return h.Endpoint + "/" + h.Target
 }
 
-// Compare orders drains by their text.
-func (h Drained) Compare(other Drained) int { return strings.Compare(h.String(), other.String()) }
+// Compare orders drains by their endpoints, and then by their targets.
+func (h Drained) Compare(other Drained) int {
+	return cmp.Or(strings.Compare(h.Endpoint, other.Endpoint), strings.Compare(h.Target, other.Target))
+}
 
 // Covers reports whether draining h drains x.
 func (h Drained) Covers(x Drained) bool {
