@@ -4,6 +4,10 @@ import (
 	"encoding/json"
 	"strconv"
 	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/ctl/load"
 )
 
 // benchFigures is what a test looks at of a result of bench.
@@ -45,14 +49,23 @@ func TestBenchMeasuresWhatIsIdle(t *testing.T) {
 	}
 }
 
-// Copies to many links of one connection go out with few writes, as those to one link do.
+// Copies to many links of one connection go out with few writes, as those to one link do. The run ends
+// with its last message, however slow the machine is.
 func TestLinksOfOneConnectionShareWrites(t *testing.T) {
+	const links, messages = 1000, 5000
 	r := startRouter(t, "writer", "")
 	pid := strconv.Itoa(r.cmd.Process.Pid)
 	before := writesOf(t, pid)
-	f := readBench(t, r.ctl(t, "bench", "-o", "json", "--settled", "--addresses", "3000", "--anonymous", "--warmup", "1ms", "--duration", "500ms")).Peer
-	writes := writesOf(t, pid) - before
-	if f.Sent < 1000 || f.Lost != 0 || writes > f.Sent/2 {
+	result, err := load.Run(t.Context(), load.Options{
+		Dial: amqp.DialOptions{Address: r.addr}, Size: 100, Settled: true, Addresses: links, Anonymous: true,
+		Messages: messages, Warmup: time.Millisecond, Duration: time.Minute, Patience: time.Minute,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f := result.Peer
+	writes := writesOf(t, pid) - before // It includes the answers to the attaches.
+	if f.Sent < messages || f.Lost != 0 || writes > f.Sent/10 {
 		t.Errorf("%d writes for %d messages, %d lost", writes, f.Sent, f.Lost)
 	}
 }
