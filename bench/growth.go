@@ -21,7 +21,7 @@ type operation struct {
 }
 
 // operations are the rows, by interface.
-var operations = slices.Concat(commands, requests, libraryCalls, otherSystems, troubles)
+var operations = slices.Concat(commands, requests, libraryCalls, messageWays, otherSystems, troubles)
 
 // costColumns describe the values of a site's cost. Below its floor a value is mostly noise, so a
 // ratio is taken to at least the floor.

@@ -68,6 +68,39 @@ var commands = []operation{
 		x.repeat(func() { x.ctlEach("hops", "drain --no-wait "+hop, "undrain "+hop) })
 	}},
 	{"`drain` of a pool", 5000, onTable("drain route:pool", "undrain route:pool")},
+	{"`drain` and `load` that warn of n names", 2000, func(x *site, n int) {
+		old, next := x.queue("", 0), x.queue("", 0)
+		x.write("old.routes", x.lines(n, "shop-# --> "+old+"-#"))
+		x.write("next.routes", x.lines(n, "shop-# --> "+next+"-#"))
+		x.start("", "--state", x.path("state"))
+		x.ctl("load old.routes")
+		host := strings.TrimSuffix(old, "/in")
+		x.repeat(func() { x.ctlEach("drain --no-wait "+host, "load next.routes", "load old.routes", "undrain "+host) })
+	}},
+	{"`hops`, `status`, `drain`, `undrain`, with n drained targets of a bare host", 200, func(x *site, n int) {
+		host := strings.TrimSuffix(x.queue("", 0), "/in")
+		x.start("")
+		x.ctl("add * %s", host)
+		x.requestEach(n, http.MethodPost, "/api/v1/hops/drain", `{"hop": "`+host+`/shop-#"}`)
+		x.sendBacklogs(n)
+		x.repeat(func() { x.ctlEach("hops", "status", "drain --no-wait "+host+"/one", "undrain "+host+"/one") })
+	}},
+	{"`explain --follow` of n / 10 copies, across three routers of n routes", 1000, func(x *site, n int) {
+		x.start("")
+		urls := []string{"amqp://" + x.routers[0].address, x.addRouter(), x.addRouter()}
+		for i, file := range x.writeChainTables(n, urls) {
+			x.ctl("--url %s load %s", urls[i], file)
+		}
+		x.repeat(func() { x.ctl("explain all --follow --router %s --router %s", urls[1], urls[2]) })
+	}},
+	{"`test` and `lint` of three routers' files of n routes", 1000, func(x *site, n int) {
+		urls := []string{"amqp://west", "amqp://hub", "amqp://east"}
+		files := x.write("west.expect", x.lines(n, "expect: shop-# --> amqp://east/shop-#")) + "=" + urls[0]
+		for i, file := range x.writeChainTables(n, urls) {
+			files += " " + file + "=" + urls[i]
+		}
+		x.repeat(func() { x.ctlEach("test "+files, "lint "+files) })
+	}},
 	{"`survey`, `move --dry-run`, `retire --dry-run`", 500, func(x *site, n int) {
 		old, next := x.startPassing(n)
 		x.repeat(func() {

@@ -71,6 +71,16 @@ func (x *site) writeTables(n int) {
 	x.write("b.routes", x.changed(table))
 }
 
+// writeChainTables writes the tables of three routers, and returns their paths. Each has about n routes of
+// its own. The first two pass n names on to the next, and the name all leads to a tenth of those.
+func (x *site) writeChainTables(n int, urls []string) []string {
+	return []string{
+		x.write("0.routes", x.table(n)+x.lines(n, "shop-# --> "+urls[1]+"/shop-#")+x.lines(n/10, "all --> route:shop-#")),
+		x.write("1.routes", x.table(n)+x.lines(n, "shop-# --> "+urls[2]+"/shop-#")),
+		x.write("2.routes", x.table(n)),
+	}
+}
+
 // startLoaded starts a router with a state directory. It has the routes of a.routes, and a tenth as many
 // competing consumers of the name pool.
 func (x *site) startLoaded(n int) {

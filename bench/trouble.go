@@ -11,6 +11,7 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 const (
@@ -33,6 +34,10 @@ var troubles = []operation{
 	{"Trouble: a pool of n that gives no credit", 1000, during(0, beginStalledPool)},
 	{"Trouble: n receivers that give no credit", 1000, during(0, beginStalledReceivers)},
 	{"Trouble: n hops that are down", 300, during(0, beginDownHops)},
+	{"Trouble: n receivers with idle backlogs, 100 on a connection", 900, during(0, beginIdleBacklogs)},
+	{"Trouble: n callers that do not read their replies, 100 on a connection", 900, during(0, beginUnreadReplies)},
+	{"Trouble: 2 n messages wait under a wildcard", 900, during(0, beginWaitUnderWildcard)},
+	{"Trouble: a second router hands back the messages of n names", 300, during(0, beginHandBacks)},
 }
 
 // troubleSite is a site with the peers that trouble it.
@@ -195,4 +200,45 @@ func beginDownHops(x *troubleSite, n int) {
 	})
 	x.start(strings.Join(routes, ""), "")
 	x.sendToEach(n)
+}
+
+// linksOfConnection is how many receivers share a connection in the rows that say so.
+const linksOfConnection = 100
+
+// beginIdleBacklogs gives each receiver a message that it does not answer, and one that waits for credit.
+func beginIdleBacklogs(x *troubleSite, n int) {
+	x.start("", "")
+	workers := numbered(n, func(i int) engine.AttachOptions { return workerAt(shop(i), 1) })
+	for some := range slices.Chunk(workers, linksOfConnection) {
+		connect(x.routers[0], nil).attach(some...)
+	}
+	attachAll(x.routers[0], 2, numbered(n, func(i int) engine.AttachOptions { return senderTo(shop(i)) }))
+}
+
+// beginUnreadReplies does the same for dynamic addresses, whose messages the router has accepted.
+func beginUnreadReplies(x *troubleSite, n int) {
+	x.start("", "")
+	service := connect(x.routers[0], nil)
+	replies := service.attach(engine.AttachOptions{Role: engine.RoleSender, Source: &wire.Source{}, Target: &wire.Target{}})[0]
+	for range n / linksOfConnection {
+		for _, address := range attachCallers(connect(x.routers[0], nil), linksOfConnection, 1) {
+			service.send(replies, encoded(2, amqp.Message{Properties: &amqp.MessageProperties{To: &address}})...)
+		}
+	}
+	service.accepted.await(2 * n)
+}
+
+// beginWaitUnderWildcard leads n names to a receiver without credit. Receivers of other names come and go.
+func beginWaitUnderWildcard(x *troubleSite, n int) {
+	x.start("shop-* --> route:stalled", "")
+	attachAll(x.routers[0], 0, []engine.AttachOptions{workerAt("stalled", 0)})
+	x.sendBacklogs(n)
+	s := x.session()
+	x.changes = 40
+	x.change = func() { comeAndGo(s, fmt.Sprint("other-", x.random.Int())) }
+}
+
+func beginHandBacks(x *troubleSite, n int) {
+	x.startChain()
+	x.sendBacklogs(n)
 }
