@@ -131,7 +131,7 @@ func (p *peer) queueFor(hop *routetable.Hop, k queueKey) *sendQueue {
 	defer p.queuesMu.Unlock()
 	q := p.queues[k]
 	if q == nil && !p.removed {
-		q = &sendQueue{node: p.node, peer: p, mu: &p.mu, backlog: &backlog{}, outboundLink: &outboundLink{hop: hop, queueKey: k}}
+		q = &sendQueue{node: p.node, peer: p, mu: &p.mu, backlog: newBacklog(), outboundLink: &outboundLink{hop: hop, queueKey: k}}
 		if p.intake.shut.Load() {
 			q.health.Store(uint32(health.Blocked))
 		}

@@ -85,15 +85,15 @@ type backlog struct {
 	silence queueSilence
 }
 
+// newBacklog gives a new hop a timeout's time to take the old copies that come to it from another one.
+func newBacklog() *backlog { return &backlog{pace: queuePace{tookAt: now()}} }
+
 // ensureBacklog makes the backlog if there is none. The caller holds the lock.
 func (q *sendQueue) ensureBacklog() {
 	if q.backlog != nil {
 		return
 	}
-	q.backlog = &backlog{}
-	if q.peer == nil { // A new receiver has a timeout's time to take the backlog of one that has left.
-		q.pace.tookAt = now()
-	}
+	q.backlog = newBacklog()
 	if q.competes {
 		q.consumer = q.link.Context.(*receiver)
 	}
