@@ -147,6 +147,8 @@ var errMoved = errors.New("another queue leads there")
 // add is Deliver under the lock, and takes either all of the copies or none. Copies that end at
 // once are appended to ended. The caller then calls commitAdded and publishCapacity, and flushes
 // the connection.
+//
+//go:noinline
 func (q *sendQueue) add(copies, ended []*Copy) ([]*Copy, error) {
 	if q.gone.Load() {
 		return ended, ErrGone

@@ -40,6 +40,8 @@ func (c *Conn) putIn(d *InDelivery) {
 }
 
 // handleTransfer handles one transfer frame (AMQP 1.0 part 2, 2.7.5).
+//
+//go:noinline
 func (c *Conn) handleTransfer(ch uint16, body []byte) error {
 	t := &c.transfer
 	payload, err := t.Parse(body)

@@ -74,6 +74,7 @@ func (t *Transfer) Parse(body []byte) (rest []byte, err error) {
 	return t.parseSlow(body)
 }
 
+//go:noinline
 func (t *Transfer) parseFast(body []byte) int {
 	b, i, n := fastHead(body, CodeTransfer)
 	var hasHandle bool
