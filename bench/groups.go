@@ -21,8 +21,7 @@ const (
 	churnInterval = 10 * time.Millisecond
 )
 
-// measureGroups compares large groups that pick one route with small ones, and with a queue group
-// of nats-server.
+// measureGroups compares large groups that pick one route with small ones.
 func measureGroups(s settings) (figures []figure) {
 	var table strings.Builder
 	writeGroup(&table, "hash", 2)
@@ -31,8 +30,6 @@ func measureGroups(s settings) (figures []figure) {
 	writeGroup(&table, "weighted", 1000)
 	router := startAMQPRouter(s, "", "--table", writeFile(s, "*.routes", table.String()))
 	defer router.end()
-	server := startSingleNATS(s)
-	defer server.end()
 
 	turn := func(o load.Options) func() (*load.Figures, error) {
 		return load.Across(router.address, router.address, router.cmd.Process.Pid).Turn(context.Background(), o, s.turn)
@@ -43,12 +40,6 @@ func measureGroups(s settings) (figures []figure) {
 		return r
 	}
 	add("1,000 competing consumers, one message at a time", turn(singly(toConsumers(1000))), "10 consumers", turn(singly(toConsumers(10))))
-
-	preSettled := toConsumers(100)
-	preSettled.Settled = true
-	viaNATS := func() (*load.Figures, error) { return queueGroupTurn(server, preSettled.Consumers, s.turn), nil }
-	add("100 competing consumers, pre-settled", turn(preSettled), "a queue group of nats-server", viaNATS)
-
 	add("A hash group of 200 names", turn(toGroup("hash", 200)), "2 names", turn(toGroup("hash", 2)))
 	add("A weighted group of 1,000 routes", turn(toGroup("weighted", 1000)), "2 routes", turn(toGroup("weighted", 2)))
 

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -31,9 +32,35 @@ const (
 	natsPatience = time.Minute
 )
 
-// measureNATS compares two routers, as a chain and as members of a cluster, with two clustered
-// nats-servers. The messages are pre-settled, because core NATS has no acknowledgements.
-func measureNATS(s settings) (figures []figure) {
+// measureNATS compares one router with one nats-server, and two routers, as a chain and as members of a
+// cluster, with two clustered nats-servers. The messages are pre-settled, because core NATS has no acknowledgements.
+func measureNATS(s settings) []figure {
+	return append(compareWithOneNATS(s), compareWithTwoNATS(s)...)
+}
+
+func compareWithOneNATS(s settings) (figures []figure) {
+	router := startAMQPRouter(s, "")
+	defer router.end()
+	server := startSingleNATS(s)
+	defer server.end()
+
+	add := func(what string, o load.Options, name string, viaNATS func() *load.Figures) {
+		o.Settled = true
+		ours := load.Across(router.address, router.address, router.cmd.Process.Pid).Turn(context.Background(), o, s.turn)
+		r := must(load.Alternate(s.count, ours, func() (*load.Figures, error) { return viaNATS(), nil }))
+		figures = append(figures, compare(what+", pre-settled: CPU per message"+lostIn(r[0]), ns, cpuPerCopy(r[0]), name, cpuPerCopy(r[1])))
+	}
+	add("One receiver", load.Options{Size: natsSize, Address: natsSubject}, "one nats-server", func() *load.Figures {
+		return natsTurn([]*part{server}, s.turn)
+	})
+	const workers = 100
+	add("A pool of 100", toConsumers(workers), "a queue group of nats-server", func() *load.Figures {
+		return queueGroupTurn(server, workers, s.turn)
+	})
+	return figures
+}
+
+func compareWithTwoNATS(s settings) (figures []figure) {
 	o := load.Options{Size: natsSize, Address: natsSubject, Settled: true}
 	servers := startNATSPair(s)
 	first, second := startChain(s, o.Address)
@@ -48,7 +75,7 @@ func measureNATS(s settings) (figures []figure) {
 	c.Close()
 	name := "two nats-servers " + c.version
 
-	viaNATS := func() (*load.Figures, error) { return natsTurn(servers, s.turn), nil }
+	viaNATS := func() (*load.Figures, error) { return natsTurn(servers[:], s.turn), nil }
 	r := must(load.Alternate(s.count, acrossBoth(s, first, second, o), viaNATS, acrossBoth(s, members[0], members[1], o)))
 	received := func(f *load.Figures) float64 { return f.CopiesPer }
 	add := func(what string, rounds []*load.Figures) {
@@ -129,11 +156,11 @@ func (c *natsConn) next() int {
 	}
 }
 
-// natsTurn publishes at one server and subscribes at the other, and measures both for d. It ends when
+// natsTurn publishes at the first server and subscribes at the last, and measures all for d. It ends when
 // every message has arrived, so a loss ends the run after natsPatience.
-func natsTurn(servers [2]*part, d time.Duration) *load.Figures {
+func natsTurn(servers []*part, d time.Duration) *load.Figures {
 	pub := dialNATS(servers[0].addr)
-	sub := dialNATS(servers[1].addr)
+	sub := dialNATS(servers[len(servers)-1].addr)
 	defer pub.Close()
 	defer sub.Close()
 	check(sub.SetDeadline(time.Now().Add(d + natsPatience)))
@@ -172,16 +199,22 @@ func natsTurn(servers [2]*part, d time.Duration) *load.Figures {
 		}
 		return messages
 	}
+	used := func() (cpu float64) {
+		for _, p := range servers {
+			cpu += float64(p.cpu())
+		}
+		return cpu
+	}
 	receiveFor(max(d/4, natsWarmup))
 	start := time.Now()
-	before := servers[0].cpu() + servers[1].cpu()
+	before := used()
 	messages := receiveFor(d)
-	cpu := servers[0].cpu() + servers[1].cpu() - before
+	cpu := used() - before
 	took := time.Since(start)
 	close(stop)
 	for receive() {
 	}
-	return &load.Figures{PerCopy: float64(cpu) / 1e3 / messages, CopiesPer: messages / took.Seconds()}
+	return &load.Figures{PerCopy: cpu / 1e3 / messages, CopiesPer: messages / took.Seconds()}
 }
 
 // queueGroupTurn publishes to a queue group at one server, and measures the server for d. The

@@ -170,9 +170,6 @@ func editBlock(path, name string, edit func(old string) string) error {
 		return err
 	}
 	old := regexp.MustCompile(regexp.QuoteMeta(block(name, "")) + `(.+\n)*`)
-	if !old.Match(page) {
-		return fmt.Errorf("%s has no place for this result: add the line %s", path, strings.TrimSpace(block(name, "")))
-	}
 	text := edit(strings.TrimPrefix(string(old.Find(page)), block(name, "")))
 	return os.WriteFile(path, old.ReplaceAllLiteral(page, []byte(block(name, text))), 0o644)
 }

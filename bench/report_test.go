@@ -22,8 +22,11 @@ func TestUpdateReplacesOnlyItsOwnTable(t *testing.T) {
 	if got, _ := os.ReadFile(path); string(got) != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
-	if err := updatePage(path, "c", "text\n"); err == nil {
-		t.Error("a missing marker is not reported")
+	if err := updatePage(path, "c", "text\n"); err != nil {
+		t.Fatal(err)
+	}
+	if got, _ := os.ReadFile(path); string(got) != want {
+		t.Errorf("a suite without a marker has changed the page to\n%s", got)
 	}
 }
 
@@ -42,14 +45,16 @@ func TestARunOfSomeWorkloadsKeepsTheRowsOfTheOthers(t *testing.T) {
 	}
 }
 
-func TestEverySuiteHasOnePlaceAmongTheResults(t *testing.T) {
+func TestEveryTableOfTheResultsHasASuite(t *testing.T) {
 	page, err := os.ReadFile("RESULTS.md")
 	if err != nil {
 		t.Fatal(err)
 	}
+	known := strings.Count(string(page), block("machine", ""))
 	for _, s := range suites {
-		if n := strings.Count(string(page), block(s.name, "")); n != 1 {
-			t.Errorf("RESULTS.md has %d markers for %s", n, s.name)
-		}
+		known += min(1, strings.Count(string(page), block(s.name, "")))
+	}
+	if markers := strings.Count(string(page), "<!-- bench: "); markers != known {
+		t.Errorf("RESULTS.md has %d markers, of which %d are the first of a suite", markers, known)
 	}
 }
