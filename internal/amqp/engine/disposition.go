@@ -174,7 +174,10 @@ func (s *Session) lookAhead(id uint32) {
 	const around = 112 // a delivery is embedded in a struct that its owner reads next
 	w := &s.unsettledOut
 	prefetch.Bytes(w.ring[(id+12)&w.mask()].value, around)
-	if d := w.ring[(id+6)&w.mask()].value; d != nil && s.held > 1 {
+	if s.held == 1 { // The only link is in the cache.
+		return
+	}
+	if d := w.ring[(id+6)&w.mask()].value; d != nil {
 		prefetch.Start(d.link)
 	}
 }

@@ -23,13 +23,16 @@ type InDelivery struct {
 func (d *InDelivery) Link() *Link { return d.link }
 
 func (c *Conn) getIn() *InDelivery {
-	if n := len(c.freeIn); n > 0 {
-		d := c.freeIn[n-1]
-		prefetch.Start(c.freeIn[max(n-3, 0)])
-		c.freeIn = c.freeIn[:n-1]
-		return d
+	n := len(c.freeIn)
+	if n == 0 {
+		return &InDelivery{}
 	}
-	return &InDelivery{}
+	d := c.freeIn[n-1]
+	c.freeIn = c.freeIn[:n-1]
+	if n >= 3 {
+		prefetch.Start(c.freeIn[n-3])
+	}
+	return d
 }
 
 func (c *Conn) putIn(d *InDelivery) {

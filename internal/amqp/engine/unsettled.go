@@ -47,20 +47,11 @@ func (w *window[T]) add(id uint32, v *T, c *chain) {
 		w.base = id
 		w.count = 0
 	}
-	span := id - w.base + 1
-	if span > uint32(len(w.ring)) {
-		if span > sparse && w.live < span/4 {
-			w.retire()
-			w.base = id
-			w.count = 0
-			span = 1
-		}
-		if span > uint32(len(w.ring)) {
-			w.resize(span)
-		}
+	if id-w.base >= uint32(len(w.ring)) {
+		w.makeRoom(id)
 	}
 	w.ring[id&w.mask()] = entry[T]{value: v, prev: c.last}
-	w.count = span
+	w.count = id - w.base + 1
 	w.live++
 	if c.count == 0 {
 		c.first = id
@@ -69,6 +60,17 @@ func (w *window[T]) add(id uint32, v *T, c *chain) {
 	}
 	c.last = id
 	c.count++
+}
+
+// makeRoom lets the ring hold an id beyond its end.
+func (w *window[T]) makeRoom(id uint32) {
+	if span := id - w.base + 1; span > sparse && w.live < span/4 {
+		w.retire()
+		w.base = id
+	}
+	if span := id - w.base + 1; span > uint32(len(w.ring)) {
+		w.resize(span)
+	}
 }
 
 func (w *window[T]) retire() {
