@@ -212,8 +212,7 @@ func (a *adapterCall) request(ctx context.Context, e *proto.Event) (*http.Reques
 	query := given.Query()
 	maps.Copy(query, base.Query())
 	u.RawQuery = query.Encode()
-	method := textValue(e, "method")
-	method = cmp.Or(method, http.MethodGet)
+	method := cmp.Or(textValue(e, "method"), http.MethodGet)
 	r, err := http.NewRequestWithContext(ctx, method, u.String(), bytes.NewReader(e.Content))
 	if err != nil {
 		return nil, errors.New("the method is invalid")
