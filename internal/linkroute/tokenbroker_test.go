@@ -129,9 +129,9 @@ func (c *tokenConn) Opened() {
 	}
 }
 
-func (*tokenConn) AfterInput(bool)                                    {}
-func (*tokenConn) BeforeFlush()                                       {}
-func (*tokenConn) TakeWork() amqp.Work                                { return nil }
+func (*tokenConn) AfterInput(bool)                                         {}
+func (*tokenConn) BeforeFlush()                                            {}
+func (*tokenConn) TakeWork() amqp.Work                                     { return nil }
 func (*tokenConn) ClaimTransfer(*engine.Link, *wire.Transfer, []byte) bool { return false }
 
 // refusal is nil while the broker serves the connection.

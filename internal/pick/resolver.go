@@ -73,7 +73,6 @@ func (r *Resolver) Resolve(dst []routetable.Candidate, groups []routetable.Group
 	return r.Table.Resolve(dst, groups, r.Choose, r.Property)
 }
 
-
 func isOptional(m routetable.Match) bool { return m.Route.Optional }
 
 // HasRequired reports whether a group has a route that is not optional.
