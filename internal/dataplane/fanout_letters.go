@@ -11,6 +11,8 @@ import (
 //
 //	each is accepted                   the message is routed again, and the other routes get their copies
 //	one fails, or its route has none   the sender gets the failure, and no other route gets a copy
+//
+// The link's later messages do not wait for the letters, so they may overtake at the other routes.
 
 // deadLetterMissing sends the dead letters of the awaited routes, and then goes on with the message or
 // ends it. The caller holds the lock of d.conn.

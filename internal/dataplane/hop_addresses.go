@@ -9,6 +9,9 @@ import (
 
 // A hop may have several addresses. Package failover remembers, for the whole node, which of them
 // answer and how many connections each has. This file connects a peer to that record.
+//
+// A dial prefers the address that is in use. So after a failover, an idle route or source returns to
+// the first address only if the node has no other connection to the failover address.
 
 // failoverHop describes a hop to package failover.
 func (hs *hopSet) failoverHop(endpoint *routetable.Hop) failover.Hop {

@@ -26,6 +26,8 @@ import (
 //
 // A link with a target then has that kind as its capability. An anonymous link has the capability
 // queue, and marks its messages for topics. A message there that names its own kind is sent as it is.
+//
+// The browser takes no message. The hop's user needs no right for it, but Artemis may log the refusal.
 
 // kindQuestion asks which kind an address at Artemis has.
 type kindQuestion struct {

@@ -21,6 +21,9 @@ import (
 //
 // Equally busy consumers take turns, since one that accepts a job on receipt always looks idle. With
 // Options.PreferLocal, one at this router comes first, and only the others take turns.
+//
+// All this holds only for the balance least-busy. If an operator's route gives the group another
+// balance, that chooses instead, and the consumers of one interest at a member count as one route.
 
 const (
 	// noCreditCopies is added to the copies of a consumer without credit. It is small, because a

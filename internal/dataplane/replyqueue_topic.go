@@ -10,6 +10,7 @@ import (
 // A JMS service sends its reply as to a topic if its caller has a temporary topic. Artemis makes a queue for any
 // dynamic source, which such a reply would miss. So the node does what a JMS client does: it attaches a sender
 // with a dynamic target, and the queue's link then subscribes to that.
+// At RabbitMQ, such a caller gets a temporary queue like any other.
 
 // replyTopic is the Context of the sender that keeps a temporary topic alive.
 type replyTopic struct {

@@ -497,7 +497,7 @@ type heldDelivery struct {
 }
 
 // holdsUpOwnSession reports whether the message came by a message route from the session that now holds it.
-// The session's window may then stay closed until the message is settled: see internal/dataplane/README.md.
+// The session's window may then stay closed until the message is settled: see "Memory" in docs/reference/limits.md.
 func (x *heldDelivery) holdsUpOwnSession() bool {
 	return x.handout == nil && x.parcel.link.session == x.link.session
 }

@@ -253,7 +253,7 @@ func (h *history) laterConsumers(a *attempt, x *arrival) (places string) {
 }
 
 // laterSubscribers returns "PLACE," for each subscriber that has joined another one at a member after that got the
-// message. They count as one hop, which a retry spares (internal/dataplane/README.md).
+// message. They count as one hop, which a retry spares (servedHops in internal/dataplane/retry_served.go).
 func (h *history) laterSubscribers(a *attempt, x *arrival) (places string) {
 	own := h.routeOf(x.place)
 	if !a.message.isTriedAgain() || x.isLetter() || own == nil || competes(own) || !h.areMembers(a.node, own.node) || own.node == a.node {

@@ -104,6 +104,9 @@ func NewWatch(nc net.Conn, reader Reader) *Watch { return &Watch{conn: nc, reade
 
 // Judge looks at the connection, at the cost of one system call. owes says whether the peer owes a
 // heartbeat, a pong or a response. Only time during which Judge is called regularly counts.
+//
+// A frozen peer looks like a slow line while its host still takes bytes that were waiting to be sent.
+// MuteAfter then counts from the time at which its socket is full.
 func (w *Watch) Judge(now time.Time, owes bool) Verdict {
 	w.mu.Lock()
 	defer w.mu.Unlock()

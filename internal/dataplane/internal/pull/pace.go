@@ -27,6 +27,7 @@ func (p *Pace) Width() int { return p.width }
 func (p *Pace) Headroom() int { return p.headroom }
 
 // paceSlack keeps the jitter of a fast hop from narrowing the pace.
+// Consumers count as quick, and get headroom, while they accept a message within this time.
 const paceSlack = 100 * time.Millisecond
 
 // ForgetHeadroom ends the headroom after a pause, since the next jobs may be slow ones.

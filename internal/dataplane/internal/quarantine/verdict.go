@@ -15,6 +15,9 @@ import (
 //     in the same way.
 //
 // The one exception is a message that is refused as unauthorized, and has another user's user-id.
+//
+// A copy that uses up its route's retry before there is such evidence ends in doubt. Apart from that
+// exception, a retry below 2 therefore never leads to a rejection.
 
 // LoneAfter is how long a copy must keep failing before it is rejected, if no other copy waits for
 // the hop. It is longer than a short outage, and short enough for a sender that waits for each
