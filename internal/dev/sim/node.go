@@ -241,6 +241,13 @@ func (n *node) addRoute(s Step) {
 		return
 	}
 	r.columns = columns
+	if r.pick == "any" { // The route keeps its group's balance, even if the route that has set it is deleted.
+		added := n.table.Snapshot().Find(r.pattern, r.address, "")
+		r.columns = append(columns, routetable.WithBalance(added.Balance))
+		if added.HashKey != "" {
+			r.columns = append(r.columns, routetable.WithHashKey(added.HashKey))
+		}
+	}
 	n.world.routes = append(n.world.routes, r)
 }
 
