@@ -4,6 +4,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/ctl/load"
 )
 
 // A foreign client over WebSocket, by both doors for it, and one over TCP understand each other.
@@ -46,8 +50,17 @@ func TestForeignClientsOverWebSocket(t *testing.T) {
 	if _, stderr, status := r.tryCtl(t, "--url", "ws://"+page+"/nowhere", "list"); status != 3 || strings.Count(stderr, "\n") != 1 {
 		t.Errorf("a path where there is no WebSocket: %d %q", status, stderr)
 	}
-	f := readBench(t, r.ctl(t, "--url", listener, "bench", "-o", "json", "--warmup", "1ms", "--duration", "200ms")).Peer
-	if f.Messages == 0 || f.Lost != 0 || f.Duplicates != 0 {
+
+	// The run ends with its last message, however slow the machine is.
+	const messages = 2000
+	result, err := load.Run(t.Context(), load.Options{
+		Dial: amqp.DialOptions{Address: page, WebSocket: "/amqp"}, Size: 100,
+		Messages: messages, Warmup: time.Millisecond, Duration: time.Minute, Patience: time.Minute,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if f := result.Peer; f.Accepted < messages || f.Lost != 0 || f.Duplicates != 0 {
 		t.Errorf("bench over WebSocket: %+v", f)
 	}
 }

@@ -10,32 +10,6 @@ import (
 	"github.com/fingerpost/fingerpost/internal/ctl/load"
 )
 
-// benchFigures is what a test looks at of a result of bench.
-type benchFigures struct {
-	Seconds    float64 `json:"seconds"`
-	Messages   uint64  `json:"messages"`
-	Copies     uint64  `json:"copies"`
-	Sent       uint64  `json:"sent"`
-	Accepted   uint64  `json:"accepted"`
-	Lost       uint64  `json:"lost"`
-	Duplicates uint64  `json:"duplicates"`
-	RSS        int64   `json:"rss_bytes"`
-	Latency    *struct {
-		P50 float64 `json:"p50_us"`
-	} `json:"latency"`
-}
-
-type benchResult struct{ Peer, Relay *benchFigures }
-
-func readBench(t *testing.T, text string) benchResult {
-	t.Helper()
-	var x benchResult
-	if err := json.Unmarshal([]byte(text), &x); err != nil || x.Peer == nil {
-		t.Fatalf("%v: %s", err, text)
-	}
-	return x
-}
-
 func TestBenchMeasuresWhatIsIdle(t *testing.T) {
 	t.Parallel()
 	r := startRouter(t, "idle", "")
