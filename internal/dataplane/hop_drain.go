@@ -185,10 +185,14 @@ func (hs *hopSet) drainStates() (all []drainState) {
 	}
 	hs.node.mu.Lock()
 	drains := hs.drains()
+	links := *hs.ownLinks.Load()
 	queues := map[*sendQueue]pick.Drained{}
+	var shards []*sendQueue
 	for q := range hs.queues {
 		if q.isDrained() {
 			queues[q] = q.drainedHop()
+		} else if q.isShard() && links[q.drainedHop().Endpoint] != nil {
+			shards = append(shards, q)
 		}
 	}
 	for _, r := range hs.node.receivers {
@@ -206,6 +210,10 @@ func (hs *hopSet) drainStates() (all []drainState) {
 	for q, at := range queues {
 		held, inFlight := q.countDrained()
 		add(at, held, inFlight)
+	}
+	for _, q := range shards { // An anonymous link may have a target's copies from before its drain.
+		endpoint := q.drainedHop().Endpoint
+		q.eachCopy(func(cp *Copy) { add(pick.Drained{Endpoint: endpoint, Target: cp.delivery.ownTarget()}, 0, 1) })
 	}
 	hs.node.passing.links.EachFarEnd(func(at pick.Drained) { add(at, 0, 1) })
 	for h := range drains {

@@ -221,3 +221,29 @@ func TestTheHeldMessagesOfABareHostKeepTheirPlaceAtAnUndrain(t *testing.T) {
 	s.wantAccepted(sent...)
 	solo.wantNumbers(t, 0, 20)
 }
+
+func TestADrainOfATargetAwaitsItsCopiesOnABareHostsLink(t *testing.T) {
+	if rerunSimulated(t, TestADrainOfATargetAwaitsItsCopiesOnABareHostsLink) {
+		return
+	}
+	next := start(t, dataplane.Options{LinkCredit: 2})
+	solo, other := next.recv("solo"), next.recv("other")
+	hop := "amqp://" + next.hop
+	r := start(t, dataplane.Options{}, "* --> "+hop)
+	s := r.send("")
+	var sent []*dispatch
+	for i := range 5 { // Some are sent without an outcome, and the others wait for credit.
+		sent = append(sent, s.put(text("solo", fmt.Sprint(i)), false))
+	}
+	last := s.put(text("other", "0"), false)
+	pass(time.Second)
+	r.setDrain(hop+"/solo", true)
+	r.awaitHop(hop+"/solo", "draining", len(sent))
+
+	accept := func(string) *wire.State { return &wire.State{Kind: wire.Accepted} }
+	solo.answerBy(1, accept)
+	s.wantAccepted(sent...)
+	r.awaitHop(hop+"/solo", "drained", 0)
+	other.answerBy(1, accept)
+	s.wantAccepted(last)
+}
