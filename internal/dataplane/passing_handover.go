@@ -106,7 +106,11 @@ func (l *inboundLink) passToBroker() {
 	c.node.stats.count.by.links[l.class()].Add(-1)
 	l.leave()
 	l.unwatchIfIdle()
-	c.passing().Adopt(el, recallAttach(el), l.attachedAt)
+	past := linkroute.Past{AttachedAt: l.attachedAt}
+	if last := l.plans.last; l.hasTarget && last != nil && last.hops.dialled { // The link route may lead to the same queue.
+		past.HasRoutedMessages = func() bool { return l.credit.inFlight > 0 }
+	}
+	c.passing().Adopt(el, recallAttach(el), past)
 }
 
 // passToBroker hands the link of a receiver that has no copies to linkroute.
@@ -116,7 +120,7 @@ func (r *receiver) passToBroker() {
 	c.links--
 	c.node.stats.count.by.links[linkReceiver].Add(-1)
 	r.close()
-	c.passing().Adopt(el, recallAttach(el), 0)
+	c.passing().Adopt(el, recallAttach(el), linkroute.Past{})
 }
 
 // eachClaimed calls f for each link that the node serves itself, but that should be passed

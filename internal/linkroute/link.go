@@ -50,6 +50,9 @@ type link struct {
 	messages   uint64
 	request    []byte // the frames so far of a request to RabbitMQ's management node
 
+	// hasRoutedMessages is set while an adopted sender waits for the messages that the node has routed.
+	hasRoutedMessages func() bool
+
 	anonymous anonymousRoutes
 	move      linkMove
 	feed      linkFeed
@@ -60,16 +63,21 @@ type link struct {
 }
 
 // Pass takes over a new link whose attach has not been answered.
-func (c *Client) Pass(el *engine.Link) { c.take(el, el.Remote(), false, 0) }
+func (c *Client) Pass(el *engine.Link) { c.take(el, el.Remote(), false, Past{}) }
 
-// Adopt takes over a link that the node has served until now. The link must have no delivery in
-// flight to the client. a is the client's original attach. For a sender, attachedAt is the table's
-// revision at the time of that attach.
-func (c *Client) Adopt(el *engine.Link, a *wire.Attach, attachedAt uint64) {
-	c.take(el, a, true, attachedAt)
+// Past is what the node knows of a sender that it has served. A receiver has the zero value.
+type Past struct {
+	AttachedAt uint64 // the table's revision at the time of the attach
+	// HasRoutedMessages reports whether messages are still on their way that later ones must not
+	// overtake. It may be nil.
+	HasRoutedMessages func() bool
 }
 
-func (c *Client) take(el *engine.Link, a *wire.Attach, isAnswered bool, attachedAt uint64) {
+// Adopt takes over a link that the node has served until now. The link must have no delivery in
+// flight to the client. a is the client's original attach.
+func (c *Client) Adopt(el *engine.Link, a *wire.Attach, past Past) { c.take(el, a, true, past) }
+
+func (c *Client) take(el *engine.Link, a *wire.Attach, isAnswered bool, past Past) {
 	s := c.sessionOf(el.Session())
 	c.links++
 	if a.Coordinator {
@@ -79,7 +87,8 @@ func (c *Client) take(el *engine.Link, a *wire.Attach, isAnswered bool, attached
 	c.follow()
 	l := &link{client: c, session: s, engine: el, asked: a, subject: c.Naming().subjectOf(a), isAnswered: isAnswered, askedAt: time.Now()}
 	s.links.Put(l, struct{}{})
-	l.anonymous = anonymousRoutes{view: cmp.Or(s.unit.earlier.view, c.view), attachedAt: attachedAt}
+	l.anonymous = anonymousRoutes{view: cmp.Or(s.unit.earlier.view, c.view), attachedAt: past.AttachedAt}
+	l.hasRoutedMessages = past.HasRoutedMessages
 	el.SetRelay(l)
 	l.connectFirst()
 	l.checkOutage()
@@ -132,6 +141,20 @@ func (l *link) checkAdoption() {
 		first.abandon()
 		l.handleRefusal(newError(wire.CondDetachForced, "the broker has not answered"))
 	}
+}
+
+// routedPoll is how often an adopted sender asks whether its earlier messages have ended.
+const routedPoll = 20 * time.Millisecond
+
+// awaitsRoutedMessages reports whether an adopted sender's messages have to wait, since they could
+// overtake those that the node has routed. The wait is bounded, because the old hop may be stuck.
+func (l *link) awaitsRoutedMessages() bool {
+	if !l.hasRoutedMessages() || time.Since(l.askedAt) >= patience {
+		l.hasRoutedMessages = nil
+		return false
+	}
+	l.client.wakeAt(time.Now().Add(routedPoll))
+	return true
 }
 
 // handleRefusal handles a link that cannot get its first far end. For an adopted link, this counts

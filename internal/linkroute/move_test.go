@@ -327,6 +327,38 @@ func TestAMessageThatBeganBeforeTheEditTakesTheHiddenMessageRoute(t *testing.T) 
 	})
 }
 
+func TestAPassedMessageWaitsForThoseThatTheNodeHasRouted(t *testing.T) {
+	for name, isStuck := range map[string]bool{"the hop answers": false, "the hop is stuck": true} {
+		t.Run(name, func(t *testing.T) {
+			scene(t, func(w *world) {
+				w.add("orders", w.old.url+"/orders")
+				client := w.dial(w.plain).begin()
+				near := client.attach(0, sender("s", "orders")).attached()
+				expect[*wire.Flow](client)
+				first := near.say("first")
+				hop := w.old.accept().accept(0)
+
+				w.set("orders", w.old.url+"/orders", asLink)
+				broker := w.old.accept()
+				far := broker.accept(0)
+				far.grant(1)
+				near.say("second")
+				w.stall(5 * time.Second)
+				broker.wantSilence()
+
+				if isStuck {
+					w.stall(5 * time.Second)
+				} else {
+					hop.grant(1)
+					hop.settle(hop.awaitMessage("first").DeliveryID, accepted)
+					w.wantEqual("the outcome", client.outcome(first).Kind, wire.Accepted)
+				}
+				far.awaitMessage("second")
+			})
+		})
+	}
+}
+
 func TestASenderWithoutHiddenRoutesWaitsForItsNewBroker(t *testing.T) {
 	for name, target := range map[string]string{"named": "orders", "anonymous": ""} {
 		t.Run(name, func(t *testing.T) {

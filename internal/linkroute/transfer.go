@@ -181,7 +181,7 @@ func (l *link) chooseEnd(p *part) *farEnd {
 	switch {
 	case far == nil:
 		return nil
-	case len(l.left) > 0 && l.mayOvertake(far):
+	case len(l.left) > 0 && l.mayOvertake(far), l.hasRoutedMessages != nil && l.awaitsRoutedMessages():
 		return nil
 	case !far.isAttached || far.engine.Credit() == 0:
 		if !far.isDisowned() {
