@@ -67,7 +67,7 @@ func (q *sendQueue) admits(cp *Copy) bool {
 	if exceedsShare || (q.behind && cp.isOrdered()) {
 		return false
 	}
-	return !q.isFull() || !cp.droppable
+	return !cp.droppable || !q.isFull()
 }
 
 // senderIsGone reports whether the message's link is detached. Any holder of a copy may call it.

@@ -79,7 +79,7 @@ type connCounters struct {
 	received, sent uint64 // the connection's own totals of messages and copies
 
 	pending connCounts
-	tallies *tallies // counts per route; nil until the first message
+	tallies *tallies // counts per route; nil after a flush
 	run     planRun  // counts that are not in tallies yet
 
 	hasNames bool // a copy was made by a plan with hasNames; until then, no ending copy reads its plan

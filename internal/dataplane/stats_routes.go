@@ -212,14 +212,18 @@ func (t *routeTally) countAccepted(cp *Copy) {
 // tallies holds a connection's route tallies, under its lock. With many routes no routeCount is in
 // the processor's cache, so each is prefetched here and written only at the flush.
 type tallies struct {
-	used    int        // how many slots are in use
-	index   [256]uint8 // the likely slot by hash; on a collision a route takes a new slot
+	used    int            // how many slots are in use
+	index   [1 << 12]uint8 // the likely slot by hash; on a collision a route takes a new slot
 	slots   [tallySlots]routeTally
 	noRoute routeTally
 	other   routeTally // the sum for routes that have no metric series
 }
 
-const tallySlots = 64
+// tallySlots lets a read's messages for a large pool share their additions to each worker's counters.
+const tallySlots = 256
+
+// freeTallies has empty tallies. A connection has some only from a message until its next flush.
+var freeTallies = sync.Pool{New: func() any { return new(tallies) }}
 
 // countFollowed counts a message for a route that a group has picked and that leads to another
 // name. It also counts the routes that this name matches. The caller holds the lock.
@@ -276,14 +280,14 @@ func (c *conn) endRun() {
 // tally returns the tally of a route, which may be nil. The caller holds the lock.
 func (c *conn) tally(r *routeCount) *routeTally {
 	if c.counters.tallies == nil {
-		c.counters.tallies = &tallies{}
+		c.counters.tallies = freeTallies.Get().(*tallies)
 	}
 	if r == nil {
 		return &c.counters.tallies.noRoute
 	}
 	x := c.counters.tallies
-	at := &x.index[uint8(hashOf(r)>>16)]
-	if t := &x.slots[*at%tallySlots]; t.route == r {
+	at := &x.index[hashOf(r)>>12%uint32(len(x.index))]
+	if t := &x.slots[*at]; t.route == r {
 		return t
 	}
 	if x.used == tallySlots {
@@ -332,10 +336,12 @@ func (c *conn) flushCounters() {
 	c.counters.addTo(&c.node.stats.count)
 	c.countMemory()
 	c.endRun()
-	if x := c.counters.tallies; x != nil && x.used > 0 {
+	if x := c.counters.tallies; x != nil {
 		c.flushTallies()
 		x.other.addTo(&c.node.stats.routes.other)
 		x.other = routeTally{}
+		c.counters.tallies = nil
+		freeTallies.Put(x)
 	}
 }
 
