@@ -76,16 +76,19 @@ func (c *Core) editWarnings(cmd Command, ch routetable.Change, before, after *ro
 	return texts
 }
 
-// patternsToPredict returns the patterns of a change whose messages are worth a prediction. The routes to
-// one host mostly share their fate, so of a large change it takes only the first for each host.
+// patternsToPredict returns the patterns of a change whose messages are worth a prediction, which reads every
+// receiver on their way. Of a large change it takes the first routes, and then one for each further host,
+// since the routes to a host mostly share their fate.
 func patternsToPredict(l routetable.ChangeLists) (patterns []string) {
 	for _, routes := range []routetable.RouteList{l.Added, l.Updated, l.Removed} {
-		taken := map[string]int{}
-		most := len(patterns) + 3*maxComparedChange
+		hosts := map[string]bool{}
+		taken := 0
 		for r := range routes.All() {
-			host, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(r.Address, "amqps://"), "amqp://"), "/")
-			if len(patterns) < most && taken[host] < maxComparedChange {
-				taken[host]++
+			_, rest, _ := strings.Cut(r.Address, "://")
+			host, _, _ := strings.Cut(rest, "/")
+			if taken < maxComparedChange || (!hosts[host] && taken < 2*maxComparedChange) {
+				hosts[host] = true
+				taken++
 				patterns = append(patterns, r.Pattern)
 			}
 		}

@@ -62,9 +62,12 @@ func (v *routeView) predict(m supposedMessage) *forecast {
 	d := &delivery{conn: l.conn, link: l}
 	d.ensureExtras().fanOut = fanOutState{plan: p, missing: f.missing, isStrict: l.isStrict()}
 	awaited := d.extra.fanOut.awaited()
-	link := pick.Link{Address: m.name, Name: m.name, IsSender: true}
-	switch lead := (pick.Links{Snapshot: v.table, Drains: v.drains}).Lead(link); {
-	case lead.Way == pick.ByLinkRoute && len(lead.Places) > 0 && m.group == nil:
+	var lead pick.Lead
+	if m.group == nil { // Lead reads all routes of the name, which may have thousands of groups.
+		lead = pick.Links{Snapshot: v.table, Drains: v.drains}.Lead(pick.Link{Address: m.name, Name: m.name, IsSender: true})
+	}
+	switch {
+	case lead.Way == pick.ByLinkRoute && len(lead.Places) > 0:
 		f.Fate = pick.Passed
 		for _, place := range lead.Places {
 			f.Hops = append(f.Hops, place.Hop.Text)
