@@ -53,6 +53,21 @@ func TestWarningsOfADrain(t *testing.T) {
 	}
 }
 
+func TestADrainExaminesOnlySomeOfManyNamesBeforeALargePool(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		var routes []string
+		for i := range 400 {
+			routes = append(routes, fmt.Sprintf("name%d --> route:pool", i), fmt.Sprintf("pool --> $A/q%d ; pick=any", i))
+		}
+		r, a, _ := startWithBrokers(t, brokerScript{}, dataplane.Options{}, routes...)
+		got := r.node.TestWarnOfDrain(a.url)
+		// Each plan has 401 targets, so 129 of the 401 names use up 50,000 and twice the table's size.
+		if len(got) != 2 || !strings.HasPrefix(got[0], "the drain leaves name0") || !strings.HasPrefix(got[1], "272 more names were not examined") {
+			t.Errorf("got %q", got)
+		}
+	})
+}
+
 // In these cases the broker $B has stopped, and q has had a message.
 func TestPreviewsOfAnEdit(t *testing.T) {
 	const failover = "q --> $A ; pick=first\nq --> $B ; pick=first"

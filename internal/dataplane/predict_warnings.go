@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/pick"
@@ -34,8 +35,10 @@ func (hs *hopSet) warnOfDrain(hop pick.Drained, drained bool) []string {
 		patterns = append(patterns, literalPattern(name))
 	}
 	found := sentences{}
-	for _, m := range messagesOf(v.table, patterns) {
-		f := v.predict(m)
+	messages := messagesOf(v.table, patterns)
+	left := len(messages)
+	for m, f := range v.predictSome(messages) {
+		left--
 		if !f.plan.mayReach(hop) {
 			continue
 		}
@@ -57,7 +60,9 @@ func (hs *hopSet) warnOfDrain(hop pick.Drained, drained bool) []string {
 		}
 	}
 	warnings := found.list()
-	if drained && !isUsed {
+	if left > 0 {
+		warnings = append(warnings, fmt.Sprintf("%d more names were not examined, because they lead to too many hops; ask routectl explain", left))
+	} else if drained && !isUsed {
 		warnings = append(warnings, "no route leads to "+hop.String()+": compare it with the addresses in routectl list")
 	}
 	first := len(warnings)
@@ -77,8 +82,7 @@ func (o *routeObserver) warnOfEdit(before, after *routetable.Snapshot, patterns 
 	was := o.newView(before)
 	is := o.newView(after)
 	found := sentences{}
-	for _, m := range messagesOf(after, patterns) {
-		f := is.predict(m)
+	for m, f := range is.predictSome(messagesOf(after, patterns)) {
 		if f.Fate != pick.Waits || !f.plan.hasConfiguredRoute() {
 			continue
 		}
@@ -150,6 +154,23 @@ func patternsThatMayReach(table *routetable.Snapshot, hop pick.Drained) (pattern
 		delete(leadingTo, name)
 	}
 	return patterns
+}
+
+// predictSome predicts messages in turn, until their plans have had a few times as many targets as the
+// table has routes. Otherwise many names before one large pool would cost the product of their numbers.
+func (v *routeView) predictSome(messages []supposedMessage) iter.Seq2[supposedMessage, *forecast] {
+	return func(yield func(supposedMessage, *forecast) bool) {
+		targets := 50_000 + 2*v.table.Len()
+		for _, m := range messages {
+			f := v.predict(m)
+			for i := range f.plan.groups {
+				targets -= len(f.plan.groups[i].targets)
+			}
+			if !yield(m, f) || targets < 0 {
+				return
+			}
+		}
+	}
 }
 
 // messagesOf returns the messages that stand for all those of some patterns: one for each plain name,

@@ -22,7 +22,9 @@ func (o *Objects) check() error {
 	}{{"adapters", o.Adapters, TypeHTTPAdapter}, {"components", o.Components, TypeKubeFox}} {
 		for i := range list.ids {
 			id := &list.ids[i]
-			id.Type = cmp.Or(id.Type, list.kind)
+			if id.Type == "" {
+				id.Type = list.kind
+			}
 			if err := checkType(id.Type); err != nil {
 				return fmt.Errorf("%s[%d].type: %w", list.key, i, err)
 			}
@@ -81,7 +83,9 @@ func (o *Objects) checkDeployments() error {
 			if !proto.IsHash(x.Hash) {
 				return fmt.Errorf("deployments.%s.components.%s.hash: %q: %s", name, c, x.Hash, hashForm)
 			}
-			x.Type = cmp.Or(x.Type, TypeKubeFox)
+			if x.Type == "" {
+				x.Type = TypeKubeFox
+			}
 			if err := checkType(x.Type); err != nil {
 				return fmt.Errorf("deployments.%s.components.%s.type: %w", name, c, err)
 			}
