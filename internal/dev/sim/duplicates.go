@@ -65,8 +65,12 @@ func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
 	hasWaitedAgain := func(e *arrival) bool { return w.mayHaveWaitedAgain(e, f, span{since.from, e.from}) } // Likewise.
 	isRoutedOnce = isRoutedOnce && !(f.changed && (hasWaitedAgain(x) || slices.ContainsFunc(earlier, hasWaitedAgain)))
 	isRoutedOnce = isRoutedOnce && !w.mayFollowToSuccessor(x, earlier)
-	if isRoutedOnce && f.requires(x.place) && required > (w.countPasses(m, f.paths, since)+retries)*f.copies[inAll] {
-		w.violate(nothingMadeUp, "too many", m, "arrived at %d places, but the tables make %d copies", required, f.copies[inAll])
+	made := f.copies[inAll]
+	if f.changed && f.mayMissInPart { // A copy that waits for a route may follow the edit to a place.
+		made = max(made, f.ends)
+	}
+	if isRoutedOnce && f.requires(x.place) && required > (w.countPasses(m, f.paths, since)+retries)*made {
+		w.violate(nothingMadeUp, "too many", m, "arrived at %d places, but the tables make %d copies", required, made)
 	}
 }
 

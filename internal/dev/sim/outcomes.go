@@ -60,11 +60,12 @@ func (w *world) lastRouting(a *attempt, f fate) time.Duration {
 	}
 	original := w.fateIfRoutedBy(a, routedBy, a.to)
 	unanswered := slices.DeleteFunc(original.countingPaths(), func(p path) bool { return m.isAcceptedAt(p.place) })
+	mayWait := len(unanswered) > 0 || !original.done // A copy that waits for a route has no path.
 	copies := map[string]int{}
 	for _, x := range accepted {
 		copies[x.place]++ // The new hop may lead to a place that another copy has reached by way of a router.
 		isForNewHop := !original.requires(x.place) || copies[x.place] > original.copies[x.place]
-		if isForNewHop && len(unanswered) > 0 {
+		if isForNewHop && mayWait {
 			routedBy = max(routedBy, x.from)
 		}
 		if hasNewRoute := f.copies[x.place] > original.copies[x.place]; hasNewRoute && !isForNewHop && len(unanswered) > 0 {
