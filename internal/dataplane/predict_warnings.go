@@ -82,7 +82,9 @@ func (o *routeObserver) warnOfEdit(before, after *routetable.Snapshot, patterns 
 	was := o.newView(before)
 	is := o.newView(after)
 	found := sentences{}
-	isNew := func(m supposedMessage) bool { return m.group == nil && len(before.LookupUncached(nil, m.name, nil)) == 0 }
+	isNew := func(m supposedMessage) bool {
+		return m.group == nil && len(before.LookupUncached(nil, m.name, nil)) == 0
+	}
 	for m, f := range is.predictSome(slices.DeleteFunc(messagesOf(after, patterns), isNew)) {
 		if f.Fate != pick.Waits || !f.plan.hasConfiguredRoute() {
 			continue
