@@ -135,7 +135,9 @@ func (w *world) checkEmptied(pulls []*pull) {
 	p := pulls[len(pulls)-1]
 	held := p.unsettled()
 	left := slices.Concat(held, *w.actors[p.broker].(*broker).outletOf(p).ready)
-	canFlow := func(m *message) bool { return w.isSafe(*m, attempt{node: p.node, target: p.source.To, pull: p}) }
+	canFlow := func(m *message) bool {
+		return !m.mayBeSetAside() && w.isSafe(*m, attempt{node: p.node, target: p.source.To, pull: p})
+	}
 	mayPause := func(m *message) bool { return w.mayPause(p, m) }
 	mayAwaitWorkers := func(m *message) bool { // A source has its node's route wait, which is an hour beside a listener's.
 		hasLeft := func(r *route) bool {
@@ -168,6 +170,12 @@ func unanswered(pulls []*pull) (all []*message) {
 		}
 	}
 	return all
+}
+
+// mayBeSetAside reports whether a job may have used up its ten attempts (docs/reference/sources.md).
+func (m *message) mayBeSetAside() bool {
+	failed := slices.DeleteFunc(slices.Clone(m.arrivals), func(x *arrival) bool { return x.answer == accept })
+	return len(failed) >= 10
 }
 
 // mayPause reports whether a message that a source has had may have paused it: a hop or a table has refused it.
