@@ -39,15 +39,10 @@ var deferredWorkPool = sync.Pool{New: func() any { return &deferredWork{} }}
 // deferred returns the work that runs when the lock is released.
 func (c *conn) deferred() *deferredWork {
 	if c.work == nil {
-		c.beginWork()
+		c.work = deferredWorkPool.Get().(*deferredWork)
+		c.work.node = c.node
 	}
 	return c.work
-}
-
-// beginWork is a function of its own, so that the compiler inlines deferred.
-func (c *conn) beginWork() {
-	c.work = deferredWorkPool.Get().(*deferredWork)
-	c.work.node = c.node
 }
 
 // TakeWork hands the deferred work to the goroutine that releases the lock.
@@ -128,8 +123,8 @@ func (c *conn) deferSettle(cp *Copy) {
 // only prefetches the queue and the delivery, and leaves the rest to Run.
 func (c *conn) deferAccepted(cp *Copy) {
 	cp.end(cause.Accepted, nil)
-	w := c.deferred()
-	w.copies = append(w.copies, cp)
+	c.deferSettle(cp)
+	w := c.work
 	if last := len(w.busy) - 1; last >= 0 && w.busy[last].queue == cp.queue {
 		w.busy[last].copies++
 	} else {

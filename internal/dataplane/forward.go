@@ -97,7 +97,7 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 			d.giveUp(cause.Behind, outcomeOf(cause.Behind, nil))
 			return false
 		}
-		return c.mayCopy(l, d, p) && c.copyToHops(l, d, p, b)
+		return c.mayCopy(l, d, p) && c.copyToHops(l, d, p, b) // This is dispatch, with both halves inlined.
 
 	// No required receiver would get the message now.
 	case l.isEcho(d, p) && c.claimsRouter(): // It is not missed here: this router has served its routes before.

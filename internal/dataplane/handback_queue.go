@@ -80,7 +80,7 @@ func (q *sendQueue) noteAnswer(c *Copy, why cause.Cause, state *wire.State) (isK
 		q.setAlarm(at) // It may be the last that was awaited.
 		return false
 	}
-	if c.extras().reader != nil { // It was streamed only here, and cannot be sent again.
+	if c.reader() != nil { // It was streamed only here, and cannot be sent again.
 		why, state = endOfWait(state)
 		q.finish(c, why, state)
 		return true

@@ -40,7 +40,7 @@ func (c *Copy) hasAttemptLeft() bool {
 func (q *sendQueue) requeue(copies []*Copy) {
 	for i := len(copies) - 1; i >= 0; i-- {
 		cp := copies[i]
-		if t := cp.extras().reader; t != nil {
+		if t := cp.reader(); t != nil {
 			t.setQueue(q)
 		}
 		q.waiting.pushFront(cp)

@@ -36,7 +36,7 @@ func (q *sendQueue) holdReleased(cp *Copy) bool {
 	if q.peer == nil || !q.conn.leadsToBroker() || cp.delivery.wantsNoOutcome() || !cp.hasAttemptLeft() {
 		return false
 	}
-	if t := cp.extras().reader; t != nil && t.sending() {
+	if t := cp.reader(); t != nil && t.sending() {
 		return false
 	}
 	due := q.conn.clock() + int64(releaseGrace)
@@ -72,7 +72,7 @@ func (q *sendQueue) forgetReleased(cp *Copy) {
 func (q *sendQueue) takeReleased(suspected bool) (copies []*Copy) {
 	for _, r := range q.released {
 		cp := r.copy
-		if t := cp.extras().reader; !suspected || (t != nil && !q.rewind(t)) {
+		if t := cp.reader(); !suspected || (t != nil && !q.rewind(t)) {
 			q.finish(cp, cause.Released, nil)
 			continue
 		}

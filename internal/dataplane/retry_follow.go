@@ -160,7 +160,7 @@ func (c *Copy) hasBetterPlace() bool {
 
 // isWhole reports whether the copy can still be sent from its beginning, as a begun large message cannot.
 func (c *Copy) isWhole() bool {
-	reader := c.extras().reader
+	reader := c.reader()
 	return reader == nil || reader.mayBegin()
 }
 

@@ -240,7 +240,7 @@ func (c *Copy) isOverdue(at int64) bool {
 	case c.isJob(), c.keeper() == keptByStore, c.outlastsOutages(), c.keeper() > keptByStore && c.leadsToRouter():
 		return false
 	}
-	return c.extras().reader == nil || !c.extra.reader.sending()
+	return c.reader() == nil || !c.extra.reader.sending()
 }
 
 // expire moves the late copies from list to over, and returns both slices. list holds copies of

@@ -98,7 +98,7 @@ const outcomeKinds = 4
 
 // countOutcome counts an outcome that a sender is told. l may be nil. The caller holds the lock.
 func (c *conn) countOutcome(l *inboundLink, k wire.StateKind) {
-	if l != nil && l.kind == managementLink {
+	if l != nil && !l.rules().isTraffic {
 		return
 	}
 	if k < wire.Accepted || k > wire.Modified {

@@ -59,7 +59,7 @@ func (q *sendQueue) rewind(t *streamReader) bool {
 // noteQuarantined lets the rest of a streamed message arrive while its copy is in quarantine and is
 // not being sent.
 func (c *Copy) noteQuarantined() {
-	if t := c.extras().reader; t != nil {
+	if t := c.reader(); t != nil {
 		t.stream.mu.Lock()
 		t.quarantined = true
 		t.stream.mu.Unlock()
@@ -69,7 +69,7 @@ func (c *Copy) noteQuarantined() {
 // probeState reports whether a quarantined copy is ready to be sent now. lost is true if it can
 // never be sent, because its message is withdrawn or will never be complete.
 func (c *Copy) probeState() (ready, lost bool) {
-	t := c.extras().reader
+	t := c.reader()
 	lost = c.isWithdrawn()
 	if lost || t == nil {
 		return !lost, lost

@@ -60,7 +60,7 @@ func (l *Link) Send(d *OutDelivery, settled bool, format uint32, head, body []by
 	}
 	s := l.session
 	c := s.conn
-	if format != 0 || len(head)+len(body) > c.frameRoom || c.cfg.AllFields {
+	if format != 0 || !l.Fits(len(head)+len(body)) || c.cfg.AllFields {
 		return l.sendInFrames(d, format, outRun{parts: [2][]byte{head, body}})
 	}
 	s.remoteWindow--
