@@ -2,6 +2,8 @@
 
 package dataplane_test
 
+import "time"
+
 // These are the counts of "make interop".
 const (
 	matrixStep        = 7 // Each combination of credit, frame, window and settlement then has one size.
@@ -17,3 +19,6 @@ const (
 	vanishingMessages = 2000
 	floodedMessages   = 1_500
 )
+
+// longWait stands for a wait without a limit. It also outlasts the 30 minutes of a return route.
+const longWait = time.Hour

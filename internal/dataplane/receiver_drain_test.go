@@ -45,14 +45,14 @@ func TestASourcesFanOutWaitsForADrainedName(t *testing.T) {
 				pulled := billing.arrived()
 				first.accept(job)
 				first.credit(100)
-				pass(time.Hour)
+				pass(longWait)
 				near.awaitSource("waiting", "route:workers is drained")
 				if first.arrived() != 1 || billing.arrived() != pulled || pulled == 50 {
 					t.Fatalf("the worker has %d jobs, and billing %d after %d", first.arrived(), billing.arrived(), pulled)
 				}
 				first.close()
 				second := far.recv("workers", kind).accepts()
-				pass(time.Hour)
+				pass(longWait)
 				if n := second.arrived(); n != 0 {
 					t.Fatalf("a new worker has got %d jobs", n)
 				}
@@ -126,7 +126,7 @@ func TestAShovelWaitsForTheEndOfADrain(t *testing.T) {
 		drain(true)
 		s := near.shovel("WORK")
 		sent := s.putNumbers(10, false)
-		pass(time.Hour)
+		pass(longWait)
 		s.wantOutcomes(sent, "")
 		worker.wantEachOnce(0)
 		drain(false)

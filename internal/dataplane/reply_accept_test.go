@@ -107,7 +107,7 @@ func TestAnAcceptedReplyWaitsForALateCaller(t *testing.T) {
 					s.wantAcceptedAtOnce(s.put(withNumber(address, i), false))
 					s.close()
 				}
-				pass(31 * time.Minute)
+				pass(longWait)
 				receive().accepts().wantReplies(replies)
 				callers.wantRepliesLost(0)
 			})

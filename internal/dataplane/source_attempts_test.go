@@ -248,7 +248,7 @@ func TestALoneFailingJobWaitsForTheNext(t *testing.T) {
 		runWorkScenes(t, name, onePool, func(t *testing.T, s workScene) {
 			s.far.recv("jobs", asQueue).answerBy(10, failing(answer, isAnyOf("bad")))
 			s.begin(text("", "good"), text("", "bad"))
-			pass(10 * time.Minute)
+			pass(longWait)
 			s.wantResult(1, 0)
 			s.wantWaitingFor("one job has met")
 			s.queue.put(text("", "next"))

@@ -38,7 +38,8 @@ func TestKeptScenarios(t *testing.T) {
 		t.Fatalf("no file matches %s", *kept)
 	}
 	w := newWorker(t, os.Args[0])
-	for _, file := range files {
+	for i := 0; i < len(files); i += keptStep {
+		file := files[i]
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			sc, err := Parse(string(must(os.ReadFile(file))))
 			if err != nil {

@@ -15,7 +15,7 @@ namesakes=$(awk -F/ 'seen[$NF]++' <<<"$packages")
 status=0
 xargs go test "$@" -o bin/tests/ -ldflags='-s -w' <<<"$kept" || status=1
 xargs go test "$@" <<<"$namesakes" || status=1
-# The race detector leaves time for only a sample of the crossed tests, and of the simulator's seeds.
+# The race detector leaves time for only a sample of the crossed tests, and of the simulator's seeds and scenarios.
 go test "$@" -race=false -run 'OneFate|AnEdit|ANetworkIsLike|HoldsUpNoOther$' ./internal/dataplane || status=1
-go test "$@" -race=false -run '^TestSeeds$' ./internal/dev/sim || status=1
+go test "$@" -race=false -run '^Test(Seeds|KeptScenarios)$' ./internal/dev/sim || status=1
 exit $status

@@ -18,7 +18,7 @@ func at(target string, keys ...uint64) (choices []Choice) {
 // while new jobs are routed.
 func TestAKeysJobsAreDoneInOrder(t *testing.T) {
 	const jobs, keys = 200, 3
-	for seed := range uint64(200) {
+	for seed := range uint64(seeds) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		var x Queues
 		var held, returning []uint64

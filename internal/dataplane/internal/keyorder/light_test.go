@@ -1,0 +1,6 @@
+//go:build !heavy
+
+package keyorder
+
+// seeds is the count of "make test".
+const seeds = 20
