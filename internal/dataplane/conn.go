@@ -171,10 +171,15 @@ func (c *conn) AfterInput(more bool) {
 // clock returns the current time, cached for as long as the lock is held.
 func (c *conn) clock() int64 {
 	if c.at == 0 {
-		c.at = now()
+		c.readClock()
 	}
 	return c.at
 }
+
+// readClock stays a call, so that clock is small enough to be inlined everywhere.
+//
+//go:noinline
+func (c *conn) readClock() { c.at = now() }
 
 // BeforeFlush does the work that is deferred until the connection writes, such as adding up the
 // counters and granting credit.

@@ -176,23 +176,9 @@ func (c *conn) mayCopy(l *inboundLink, d *delivery, p *plan) bool {
 	if d.traced {
 		d.traceRoutes(p)
 	}
+	isOrdinary := d.extra == nil && d.stream == nil && !d.isOpaque()
 	switch {
-	// These messages cannot go where the plan leads, and get no copy at all.
-	case d.extra != nil && l.isEcho(d, p):
-		l.rejectEcho(d, p)
-	case d.isUnreadableFor(p):
-		c.rejectUnreadable(l, d, p)
-	case d.stream != nil && p.hops.foreign:
-		c.countLookup(p)
-		d.reject(cause.Refused, wire.CondMessageSizeExceeded, "message too large: a hop of this address accepts at most 1 MiB")
-	case d.isOpaque() && p.hops.foreign:
-		c.countLookup(p)
-		d.reject(cause.Refused, wire.CondNotImplemented, "a hop of this address accepts only AMQP messages of message-format 0")
-
-	// A large message that some hop needs whole is routed again after its last frame.
-	case d.stream != nil && !d.stream.arrived && p.wantsWhole():
-		d.stream.deferUntilWhole()
-
+	case !isOrdinary && c.stopIfUnfit(l, d, p):
 	case p.isRefused():
 		c.countLookup(p)
 		c.node.stats.noteUnrouted(l, d, p.problem.text)
@@ -205,6 +191,28 @@ func (c *conn) mayCopy(l *inboundLink, d *delivery, p *plan) bool {
 		return !p.hops.dynamic || l.admitIfReply(d, p)
 	}
 	return false
+}
+
+// stopIfUnfit ends or defers a message that cannot go where its plan leads, and reports whether it has. Only
+// a message with extras, a stream or another format can be unfit.
+func (c *conn) stopIfUnfit(l *inboundLink, d *delivery, p *plan) bool {
+	switch {
+	case d.extra != nil && l.isEcho(d, p):
+		l.rejectEcho(d, p)
+	case d.isUnreadableFor(p):
+		c.rejectUnreadable(l, d, p)
+	case d.stream != nil && p.hops.foreign:
+		c.countLookup(p)
+		d.reject(cause.Refused, wire.CondMessageSizeExceeded, "message too large: a hop of this address accepts at most 1 MiB")
+	case d.isOpaque() && p.hops.foreign:
+		c.countLookup(p)
+		d.reject(cause.Refused, wire.CondNotImplemented, "a hop of this address accepts only AMQP messages of message-format 0")
+	case d.stream != nil && !d.stream.arrived && p.wantsWhole(): // It is routed again after its last frame.
+		d.stream.deferUntilWhole()
+	default:
+		return false
+	}
+	return true
 }
 
 // copyToHops adds the message's copies to b, and reports whether there were any. If not, it ends the

@@ -19,6 +19,8 @@ import (
 
 // settle gives the sender its outcome and frees the message's credit. Only copies that do not count
 // may still be in flight. A message that was not delivered comes here through fail.
+//
+//go:noinline
 func (d *delivery) settle(o Outcome) {
 	d.conn.assertLocked()
 	if d.stream != nil && d.stream.delayOutcome(o) {
