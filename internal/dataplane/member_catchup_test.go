@@ -92,3 +92,23 @@ func TestTheWaitForAnnouncementsIsBoundedAndKeepsTheOrder(t *testing.T) {
 		}
 	})
 }
+
+func TestAPreSettledMessageReachesAReceiverThatHasRestartedUnannounced(t *testing.T) {
+	for name, kind := range map[string][]attachOption{"a subscriber": nil, "a worker": {asQueue}} {
+		runSimulated(t, name, func(t *testing.T) {
+			c, _ := startLatePair(t, 200*time.Millisecond)
+			first := c[0].recv("news", kind...).accepts()
+			s := c[1].send("news")
+			pass(2 * time.Second)
+			s.putNumbers(1, true)
+			pass(2 * time.Second)
+			first.wantEachOnce(1)
+
+			first.close()
+			second := c[0].recv("news", kind...).accepts()
+			s.putNumbers(10, true)
+			pass(2 * time.Second)
+			second.wantEachOnce(10)
+		})
+	}
+}

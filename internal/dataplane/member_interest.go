@@ -120,10 +120,13 @@ func (x *cluster) announceTemporaries() {
 }
 
 // find returns an interest, its version, and its receivers, oldest first. The interest is nil if
-// its last receiver has left.
-func (x *localInterests) find(id uint64) (in *localInterest, version uint64, all []interested) {
+// its last receiver has left, unless orSuccessor is set and a like one has attached since.
+func (x *localInterests) find(id uint64, orSuccessor bool) (in *localInterest, version uint64, all []interested) {
 	x.with(func(s *interestSet) {
 		in = s.Groups[id]
+		if in == nil && orSuccessor {
+			in = s.Successor(id)
+		}
 		if in != nil {
 			version = in.Version.Load()
 			all = slices.Collect(maps.Values(in.Receivers))

@@ -43,7 +43,7 @@ func (l *inboundLink) routeFromMember(d *delivery, b *batch) bool {
 		l.hold(heldMessage{delivery: d, why: heldForMembers})
 		return false
 	}
-	p := c.planFromMember(l, entries)
+	p := c.planFromMember(l, entries, d.Settled)
 	if p != nil && c.node.traces.Any() && !d.traced {
 		d.traceFromMember(p)
 	}

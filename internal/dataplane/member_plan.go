@@ -20,6 +20,7 @@ type memberPlan struct {
 	*plan
 	interests []*localInterest
 	versions  []uint64
+	isPartial bool // an interest of the entries has ended
 }
 
 func (p *memberPlan) isCurrent() bool {
@@ -32,9 +33,12 @@ func (p *memberPlan) isCurrent() bool {
 }
 
 // planFromMember returns the plan for the entries of an annotation, or nil if they are malformed.
-func (c *conn) planFromMember(l *inboundLink, encoded []byte) *plan {
+//
+// A receiver may restart before the other member hears of it. An unsettled message is then handed back, and
+// keeps its order. A pre-settled one would be lost, so it goes to the new receiver, by a plan that is not cached.
+func (c *conn) planFromMember(l *inboundLink, encoded []byte, isPreSettled bool) *plan {
 	x := c.member
-	if p := x.plans[string(encoded)]; p != nil && p.isCurrent() {
+	if p := x.plans[string(encoded)]; p != nil && p.isCurrent() && !(isPreSettled && p.isPartial) {
 		return p.plan
 	}
 	entries, ok := memberwire.ParseEntries(encoded)
@@ -48,20 +52,23 @@ func (c *conn) planFromMember(l *inboundLink, encoded []byte) *plan {
 	if x.plans == nil || len(x.plans) >= maxPlans {
 		x.plans = map[string]*memberPlan{}
 	}
-	p := c.node.plans.makeMemberPlan(l, entries)
-	x.plans[string(encoded)] = p
+	p := c.node.plans.makeMemberPlan(l, entries, isPreSettled)
+	if !isPreSettled || !p.isPartial {
+		x.plans[string(encoded)] = p
+	}
 	return p.plan
 }
 
 // makeMemberPlan makes one group from the receivers of each interest. The plan is unmatched if
 // none of the required receivers is left.
-func (ps *planSet) makeMemberPlan(l *inboundLink, entries []memberwire.Entry) *memberPlan {
+func (ps *planSet) makeMemberPlan(l *inboundLink, entries []memberwire.Entry, takesSuccessors bool) *memberPlan {
 	ps.node.stats.count.plans.Add(1)
 	p := &memberPlan{plan: &plan{isMembers: true}}
 	b := planner{node: ps.node, plan: p.plan, from: l, all: map[Outlet]*planTarget{}}
 	isServed := map[uint64]bool{} // by leg
 	for _, e := range entries {
-		in, version, receivers := ps.node.cluster.local.find(e.ID)
+		in, version, receivers := ps.node.cluster.local.find(e.ID, takesSuccessors)
+		p.isPartial = p.isPartial || in == nil || in.ID != e.ID
 		if in == nil {
 			continue
 		}

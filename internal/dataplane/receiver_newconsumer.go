@@ -200,7 +200,7 @@ func (d *delivery) presentPlan() *plan {
 	if l.kind == memberLink {
 		receivers, _ := d.receivers()
 		_, _, entries := memberwire.Split(receivers)
-		return d.conn.planFromMember(l, entries)
+		return d.conn.planFromMember(l, entries, d.Settled)
 	}
 	if p := l.findPlan(d, nil); d.conn.mayUse(l, d, p) && !d.isUnreadableFor(p) {
 		return p

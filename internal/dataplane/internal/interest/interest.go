@@ -55,6 +55,7 @@ type Set[R any] struct {
 	byInterest map[Interest]*Group[R]
 	competing  map[*Group[R]]bool
 	feeds      map[*Feed[R]]bool
+	ended      map[uint64]Interest // of the latest groups that have ended, keyed by id
 	lastID     uint64
 	leaving    bool
 
@@ -72,6 +73,7 @@ func NewSet[R any]() *Set[R] {
 		byInterest: map[Interest]*Group[R]{},
 		competing:  map[*Group[R]]bool{},
 		feeds:      map[*Feed[R]]bool{},
+		ended:      map[uint64]Interest{},
 	}
 }
 
@@ -138,7 +140,22 @@ func (s *Set[R]) Remove(in Interest, route uint64) {
 		delete(s.competing, g)
 		g.retracted = true
 		s.announce(g, false)
+		if len(s.ended) == maxEnded {
+			clear(s.ended)
+		}
+		s.ended[g.ID] = g.Interest
 	}
+}
+
+// maxEnded bounds Set.ended. An entry matters only until the other members have heard of the end.
+const maxEnded = 4096
+
+// Successor returns the group of the receivers that have come in place of an ended group's, or nil.
+func (s *Set[R]) Successor(id uint64) *Group[R] {
+	if in, ok := s.ended[id]; ok {
+		return s.byInterest[in]
+	}
+	return nil
 }
 
 // Leave is called when the router stops. It retracts the groups of competing consumers and taps,
