@@ -14,10 +14,11 @@ const (
 	moveTakes = 10 * time.Millisecond // how long the move of an idle session may take
 	// extra time to connect to a router whose home has more than one route
 	standbyAdds      = 50 * time.Millisecond
-	timedMoveTakes   = time.Second     // the router waits for a tick of its clock, or for a broker to be quiet
-	laggingMoveTakes = 8 * time.Second // a login, an attach and an echo take many turns
-	retryWithin      = 4 * time.Second // after a refusal
-	triedLastFor     = 5 * time.Second // how long a broker that was unreachable is tried last
+	timedMoveTakes   = time.Second      // the router waits for a tick of its clock, or for a broker to be quiet
+	laggingMoveTakes = 8 * time.Second  // a login, an attach and an echo take many turns
+	retryWithin      = 4 * time.Second  // after a refusal
+	triedLastFor     = 5 * time.Second  // how long a broker that was unreachable is tried last
+	redeliveredFor   = 31 * time.Second // a copy that its receiver keeps giving back ends with its timeout
 )
 
 // noteMoves advances the since time of each session that must have followed the table by now. It
@@ -108,12 +109,14 @@ func (s *appSession) isBusy() bool {
 // mayHaveCopies reports whether the node may have a message queued for a receiver that it serves.
 func (l *appLink) mayHaveCopies() bool {
 	return !l.link.IsSender() && len(l.liveEnds()) == 0 && slices.ContainsFunc(l.world.parcels, func(p *parcel) bool {
-		if p.link == nil || p.outcome != nil || (p.to != l.address && p.address() != l.address) {
+		hasEnded := len(p.outcome) > 0 // The message of a closed link is settled without an outcome, and goes on.
+		if p.link == nil || hasEnded || (p.to != l.address && p.address() != l.address) {
 			return false
 		}
 		// A message that is still awaited was not ended by another receiver's acceptance.
 		isAwaited := p.awaitsOutcome() && p.link.isLive()
-		return isAwaited || !slices.ContainsFunc(p.landings, func(x *landing) bool { return isAccepted(x.outcome) })
+		mayBeRedelivered := p.outcome != nil && l.world.now()-p.sent.from <= redeliveredFor
+		return isAwaited || mayBeRedelivered || !slices.ContainsFunc(p.landings, func(x *landing) bool { return isAccepted(x.outcome) })
 	})
 }
 
@@ -125,6 +128,13 @@ func (l *appLink) hasMessagesUnderWay() bool {
 		return slices.ContainsFunc(end.handouts, func(h *handout) bool { return !h.isOver || !h.isReceived })
 	})
 	return isSending || isReceiving || l.leaving != nil
+}
+
+// hasLongUnsettled reports whether the client has left a delivery unsettled for half a minute, as a bridge
+// does whose own messages wait. Its links cannot switch meanwhile.
+func (s *appSession) hasLongUnsettled() bool {
+	isOld := func(h *heldDelivery) bool { return h.link.world.now()-h.at >= 30*time.Second }
+	return slices.ContainsFunc(s.liveLinks(), func(l *appLink) bool { return slices.ContainsFunc(l.held, isOld) })
 }
 
 // isHeldBack reports whether the table routes a link of the session nowhere, or routes a transacted
@@ -364,7 +374,7 @@ func (w *linkWorld) checkPlace(l *appLink) {
 		w.fail(asDirectly, "unnoticed", nil, "%s is at no broker, and its client has not been told", l.name)
 	case l.belongsToBroker():
 		w.checkStayed(l)
-	case l.session.isHeldBack():
+	case l.session.isHeldBack(), l.session.hasLongUnsettled():
 	case slices.ContainsFunc(ends, isMisplaced) && !l.hasBlockedAddress(),
 		!l.isAnonymous() && len(ends) != min(len(leads.places), 1) && !leads.byMessages:
 		w.fail(linksFollow, "place", nil, "%s is at %v, and the table leads to %v", l.name, ends, leads.places)

@@ -238,14 +238,14 @@ func (h *history) fateIfRoutedBy(a *attempt, routedBy, until time.Duration) fate
 }
 
 // laterConsumers returns "PLACE," for each competing consumer that has joined a pool after the pool got a
-// source's message. A pool does a job once, so its acceptance holds for them too (docs/reference/sources.md).
+// source's message, or has outlasted the one that got it. A pool does a job once, so its acceptance holds for them too (docs/reference/sources.md).
 func (h *history) laterConsumers(a *attempt, x *arrival) (places string) {
 	own := h.routeOf(x.place)
 	if a.pull == nil || x.isLetter() || own == nil || !competes(own) || !h.hasRoute(a.node, own) {
 		return ""
 	}
 	for _, r := range h.routes {
-		if competes(r) && r.pattern == own.pattern && h.hasRoute(a.node, r) && r.added.to >= x.from {
+		if competes(r) && r.pattern == own.pattern && h.hasRoute(a.node, r) && (r.added.to >= x.from || own.removed.to != never) {
 			places += r.address + ","
 		}
 	}
