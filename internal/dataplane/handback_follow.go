@@ -30,7 +30,7 @@ func (c *Copy) isAwaitedHere() bool {
 	if !c.outlook().gainsReceiver || !c.isDialled() {
 		return false
 	}
-	if c.queue.peer.isBeingDialled() {
+	if c.queue.peer.mayBeUnknown() {
 		return c.delivery.link.handBack.takesBack || c.plan().hasDefaultHop
 	}
 	return c.standsInForReceiver() && (c.state != copySent || c.queue.is(health.HandedBack))

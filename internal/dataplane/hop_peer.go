@@ -31,6 +31,8 @@ type peer struct {
 	named    atomic.Bool // a route names its host, so it is not just a sender's choice
 	isRouter atomic.Bool // nodeID is not empty
 
+	hasOpened atomic.Bool // it has been connected at some time
+
 	nodeIDs atomic.Pointer[[]string]      // nodeID, and the members of its cluster that are known: see loop_echo.go
 	router  atomic.Pointer[routerProcess] // that of the latest connection
 
@@ -249,6 +251,7 @@ func (p *peer) use(c *conn, s *engine.Session) {
 		p.node.hops.pruned.Add(1)
 	}
 	p.up.Store(true)
+	p.hasOpened.Store(true)
 	c.account = p.grants()
 	p.down.Store(false)
 	p.owner.attach(c)

@@ -48,7 +48,7 @@ func (l *inboundLink) withoutEchoes(d *delivery, p *plan) *plan {
 	for _, to := range p.dialledHops {
 		if d.hasBounced(to.hop) || d.hasPassed(to) {
 			echoes = append(echoes, to.hop.Key)
-		} else if !p.hasOwnReceivers && (l.handBack.takesBack || to.peer.isBeingDialled()) {
+		} else if !p.hasOwnReceivers && (l.handBack.takesBack || to.peer.mayBeUnknown()) {
 			l.plans.mayFollowReceiver = true // See isAwaitedHere.
 		}
 	}
@@ -111,8 +111,9 @@ func (d *delivery) nameAtBareHost() string {
 	return view(d.link.wholeAddress(d))
 }
 
-// isBeingDialled reports whether the peer has neither answered nor failed yet, so that its node id may be unknown.
-func (p *peer) isBeingDialled() bool { return !p.up.Load() && !p.down.Load() }
+// mayBeUnknown reports whether the peer has never answered, or is being dialled again. It may then turn out to be
+// any router.
+func (p *peer) mayBeUnknown() bool { return !p.hasOpened.Load() || (!p.up.Load() && !p.down.Load()) }
 
 // noteNodeID records the id with which the peer has answered a dial. The caller holds the lock.
 func (p *peer) noteNodeID(id string) {
