@@ -88,12 +88,12 @@ check: ## gofmt, go vet, and the tests that need only Go; installs nothing
 	@echo 'Left out: the race detector, and the tests in interop/, which run the programs against outside clients ("make test");'
 	@echo 'the other linters ("make lint"); real brokers and the slow cases ("make interop").'
 
-# Many tests wait for a timer or a process, so four packages run at a time. interop builds the programs
+# Many tests wait for a timer or a process, so three packages run beside the data plane. interop builds the programs
 # itself, and would compile their packages a second time if they were not in the build cache yet.
 test: GO_TEST = internal/dev/testutil/suite.sh
 test: parts ## every package, without the heavy cases; installs gcc, shells and AMQP clients if they are missing
 	@go build -race ./internal/app ./internal/ctl
-	@$(SUMMED) -timeout 14m -p 4
+	@$(SUMMED) -timeout 14m -p 3
 
 smoke: parts artemis jms rabbitmq edri-tools pika-tools ## the guides to a migration and the package messenger at Artemis and at RabbitMQ, and the examples
 	@$(SUMMED) -timeout 30m -parallel 3 -tags heavy -run '^(TestManualMigration|TestMessengerAtBrokers|TestExampleScripts)' ./interop

@@ -2,6 +2,7 @@ package dataplane_test
 
 import (
 	"context"
+	"flag"
 	"net"
 	"reflect"
 	"runtime"
@@ -14,6 +15,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/memnet"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/race"
 )
 
 // tick is the period of a node's clock.
@@ -29,6 +31,12 @@ var networks sync.Map
 // in memory. The test has to start them all itself, and must not wait while it holds a mutex that they
 // need: the clock stands still while a goroutine waits for a mutex or a real socket.
 func simulated(t *testing.T, test func(*testing.T)) {
+	// Its goroutines wake each other at every tick, which costs a third less on one processor. The detector
+	// finds a race there too. The flag -cpu chooses otherwise.
+	if race.Enabled && flag.Lookup("test.cpu").Value.String() == "" {
+		runtime.GOMAXPROCS(1)
+		defer runtime.SetDefaultGOMAXPROCS()
+	}
 	synctest.Test(t, func(t *testing.T) {
 		networks.Store(t, &memnet.Network{})
 		t.Cleanup(func() { networks.Delete(t) })

@@ -6,11 +6,17 @@
 set -euo pipefail
 
 # The longest come first.
-packages=$(go list ./interop ./internal/dataplane ./routetable ./messenger ./internal/dev/sim ./...)
+packages=$(go list ./interop ./internal/app ./routetable ./messenger ./internal/dev/sim ./... | grep -v '/internal/dataplane$')
 
 # A program is named after its package's last element, so a second package of a name cannot be kept.
 kept=$(awk -F/ '!seen[$NF]++' <<<"$packages")
 namesakes=$(awk -F/ 'seen[$NF]++' <<<"$packages")
+
+# The data plane's tests run one after another, and take as long as all the rest. So they run beside it.
+dataplane_output=$(mktemp)
+trap 'rm -f "$dataplane_output"' EXIT
+go test "$@" -o bin/tests/ -ldflags='-s -w' ./internal/dataplane >"$dataplane_output" &
+dataplane=$!
 
 status=0
 xargs go test "$@" -o bin/tests/ -ldflags='-s -w' <<<"$kept" || status=1
@@ -18,4 +24,6 @@ xargs go test "$@" <<<"$namesakes" || status=1
 # The race detector leaves time for only a sample of the crossed tests, and of the simulator's seeds and scenarios.
 go test "$@" -race=false -run 'OneFate|AnEdit|ANetworkIsLike|HoldsUpNoOther$' ./internal/dataplane || status=1
 go test "$@" -race=false -run '^Test(Seeds|KeptScenarios)$' ./internal/dev/sim || status=1
+wait $dataplane || status=1
+cat "$dataplane_output"
 exit $status
