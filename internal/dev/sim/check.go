@@ -83,6 +83,12 @@ func (w *world) collectBreaks() {
 	for i, b := range w.breaks {
 		w.breaks[i].span = w.blur(b.from, b.first, b.second)
 	}
+	for _, cut := range w.net.cuts { // A broker sees no break if the connection has no link yet.
+		isSeen := func(b linkBreak) bool { return b.between == cut.between && b.overlaps(cut.span) }
+		if w.settings[cut.second] == nil && !slices.ContainsFunc(w.breaks, isSeen) {
+			w.breaks = append(w.breaks, cut)
+		}
+	}
 	for _, b := range w.net.closings() {
 		if w.settings[b.second] != nil {
 			w.breaks = append(w.breaks, b)

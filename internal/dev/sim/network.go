@@ -31,6 +31,7 @@ type network struct {
 	abandoned []linkBreak // see socket.SetLinger
 	// breaks of the connections that nodes have dialled, keyed by the dialling end
 	breaks     map[*socket]linkBreak
+	cuts       []linkBreak              // the moments at which a cut has ended such a connection
 	nodes      map[string]time.Duration // the delay of each node; connections between two nodes get wiretaps
 	bounces    []span                   // the transfers between nodes that were refused as echoes
 	handshakes []linkBreak              // when connections between nodes were being opened
@@ -318,6 +319,9 @@ func (s *socket) noteBreak() {
 	b, isKnown := s.net.breaks[near]
 	if !isKnown {
 		b = linkBreak{between{near.owner, near.other.owner}, span{now, now}}
+		if *s.fuse == 0 {
+			s.net.cuts = append(s.net.cuts, b)
+		}
 	}
 	b.to = now
 	s.net.breaks[near] = b
