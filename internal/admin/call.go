@@ -54,10 +54,9 @@ func Entities(c *Core, caller Caller, kind string) ([]Entity, error) {
 	return nil, nil
 }
 
-// RouteQuery selects one page of routes.
-type RouteQuery struct {
-	RouteFilter
-	Text          string // see routetable.Search
+// PageQuery selects one page of routes or of names.
+type PageQuery struct {
+	Text          string // see routetable.Search and Names
 	Order         RouteOrder
 	Offset, Limit int
 	Gathered      *GatheredRoutes // nil for this member's figures alone
@@ -73,14 +72,14 @@ type CountedRoute struct {
 }
 
 // Routes returns a page of routes, and how many routes the query selects in all.
-func Routes(c *Core, caller Caller, q RouteQuery) (page []CountedRoute, total int, err error) {
+func Routes(c *Core, caller Caller, filter RouteFilter, q PageQuery) (page []CountedRoute, total int, err error) {
 	if err := caller.may(access.RoleViewer, "QUERY"); err != nil {
 		return nil, 0, err
 	}
 	search := routetable.Search{Text: q.Text, Masked: caller.masksLogins()}
-	if q.RouteFilter != (RouteFilter{}) {
+	if filter != (RouteFilter{}) {
 		search.Takes = func(pattern, origin string) bool {
-			return q.Takes(pattern, cmp.Or(origin, routetable.OriginOperator))
+			return filter.Takes(pattern, cmp.Or(origin, routetable.OriginOperator))
 		}
 	}
 	if q.Order != "" && c.node().Traffic != nil {

@@ -111,8 +111,8 @@ func TestATeamEditsWithItsOwnLoginAndNamesOthersByTheMask(t *testing.T) {
 func TestReplyAddressesAreShownOnlyWithPasswords(t *testing.T) {
 	for _, caller := range append(maskedCallers(), Caller{Role: access.RoleOperator}) {
 		c := coreWithSecrets(t, "right")
-		routes, _, _ := Routes(c, caller, RouteQuery{Limit: 10})
-		found, _, _ := Routes(c, caller, RouteQuery{Text: "/5ec2", Limit: 10})
+		routes, _, _ := Routes(c, caller, RouteFilter{}, PageQuery{Limit: 10})
+		found, _, _ := Routes(c, caller, RouteFilter{}, PageQuery{Text: "/5ec2", Limit: 10})
 		links, _ := Entities(c, caller, "link")
 		w, _, _ := WatchAs(c, caller, true, func(event map[string]any) []byte { return fmt.Append(nil, event) })
 		page, _ := w.Next()
@@ -141,7 +141,7 @@ func TestTheListOfNamesHidesAPasswordInAPattern(t *testing.T) {
 	if _, err := table.Add("amqp://ann:s3cret@h/q", "null"); err != nil {
 		t.Fatal(err)
 	}
-	names, _, err := Names(New(table, Options{}), Caller{Role: access.RoleViewer}, NameQuery{Limit: 10})
+	names, _, err := Names(New(table, Options{}), Caller{Role: access.RoleViewer}, PageQuery{Limit: 10})
 	if err != nil || len(names) != 1 || names[0].Pattern != "amqp://***@h/q" {
 		t.Errorf("got %v, %v", names, err)
 	}

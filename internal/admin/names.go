@@ -13,14 +13,6 @@ import (
 // maxNameRoutes is how many routes a listed name has at most.
 const maxNameRoutes = 20
 
-// NameQuery selects one page of names.
-type NameQuery struct {
-	Text          string // a part of the pattern, in any letter case; * stands for any text, and backslashes do not count
-	Order         RouteOrder
-	Offset, Limit int
-	Gathered      *GatheredRoutes // nil for this member's figures alone
-}
-
 // ListedName is a pattern with its first routes.
 type ListedName struct {
 	Pattern string
@@ -31,7 +23,9 @@ type ListedName struct {
 
 // Names returns a page of the table's patterns, and how many the query selects in all. It leaves out the
 // router's own, such as reply addresses. It reads every route's pattern once.
-func Names(c *Core, caller Caller, q NameQuery) (page []ListedName, total int, err error) {
+//
+// The query's text is a part of the pattern, in any letter case. * stands for any text, and backslashes do not count.
+func Names(c *Core, caller Caller, q PageQuery) (page []ListedName, total int, err error) {
 	if err := caller.may(access.RoleViewer, "QUERY"); err != nil {
 		return nil, 0, err
 	}
@@ -57,7 +51,7 @@ func Names(c *Core, caller Caller, q NameQuery) (page []ListedName, total int, e
 
 // nameFinder collects the distinct patterns that a query selects.
 type nameFinder struct {
-	query NameQuery
+	query PageQuery
 	parts []string // the query's text, split at its stars
 	seed  maphash.Seed
 	seen  map[uint64]struct{} // the hashes of the patterns, which take less memory than these

@@ -57,8 +57,8 @@ func (r *router) observer() admin.RouteObserver { return admin.RouteObserverOf(r
 // standings returns the roles and figures of a pattern's routes.
 func (r *router) standings(pattern string) (all []admin.Standing) {
 	r.t.Helper()
-	query := admin.RouteQuery{RouteFilter: admin.RouteFilter{OfPattern: true, Pattern: pattern}, Limit: 100}
-	routes, _, err := admin.Routes(r.node.TestCore(), admin.Caller{Role: access.RoleViewer}, query)
+	filter := admin.RouteFilter{OfPattern: true, Pattern: pattern}
+	routes, _, err := admin.Routes(r.node.TestCore(), admin.Caller{Role: access.RoleViewer}, filter, admin.PageQuery{Limit: 100})
 	if err != nil {
 		r.t.Fatal(err)
 	}

@@ -14,20 +14,11 @@ type listedName struct {
 	HasMore bool          `json:"hasMore"`
 }
 
-func (c *call) listNames() (err error) {
-	q := admin.NameQuery{Text: c.text("search")}
-	if q.Order, err = c.order(); err != nil {
-		return err
-	}
-	if q.Offset, q.Limit, err = c.page(); err != nil {
-		return err
-	}
-	gathering, err := c.gathering()
+func (c *call) listNames() error {
+	q, err := c.beginPage()
 	if err != nil {
 		return err
 	}
-	c.waitForMembers(func() { q.Gathered = admin.GatherRoutes(c.core, gathering) })
-	c.setETag(c.revision())
 	page, total, err := admin.Names(c.core, c.caller, q)
 	if err != nil {
 		return err

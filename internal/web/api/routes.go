@@ -12,32 +12,23 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-func (c *call) listRoutes() (err error) {
-	q := admin.RouteQuery{Text: c.text("search"), RouteFilter: admin.RouteFilter{
+func (c *call) listRoutes() error {
+	filter := admin.RouteFilter{
 		OfPattern: c.arguments["pattern"] != nil, Pattern: c.text("pattern"), Origin: c.text("origin"), Space: c.text("space"),
-	}}
-	if q.Space != "" && q.Space != admin.PlainSpace && !slices.Contains(address.Schemes(), q.Space) {
+	}
+	if filter.Space != "" && filter.Space != admin.PlainSpace && !slices.Contains(address.Schemes(), filter.Space) {
 		return admin.Refuse(http.StatusBadRequest, "space is %.100q: give plain, %s",
-			q.Space, strings.Join(address.Schemes(), ", "))
-	}
-	if q.Order, err = c.order(); err != nil {
-		return err
-	}
-	if q.Offset, q.Limit, err = c.page(); err != nil {
-		return err
+			filter.Space, strings.Join(address.Schemes(), ", "))
 	}
 	hasReceiveRate, err := c.arguments.Flag("receiveRate")
 	if err != nil {
 		return err
 	}
-	gathering, err := c.gathering()
+	q, err := c.beginPage()
 	if err != nil {
 		return err
 	}
-	c.waitForMembers(func() { q.Gathered = admin.GatherRoutes(c.core, gathering) })
-	// The revision is read first. If a change comes between, If-Match with this ETag fails.
-	c.setETag(c.revision())
-	page, total, err := admin.Routes(c.core, c.caller, q)
+	page, total, err := admin.Routes(c.core, c.caller, filter, q)
 	if err != nil {
 		return err
 	}
@@ -52,13 +43,23 @@ func (c *call) listRoutes() (err error) {
 	return c.replyPage(routes, q.Offset+len(page), total)
 }
 
-// order reads the parameter sort.
-func (c *call) order() (admin.RouteOrder, error) {
-	order := admin.RouteOrder(c.text("sort"))
-	if order != "" && order != admin.ByRate && order != admin.ByFailures {
-		return "", admin.Refuse(http.StatusBadRequest, "sort is %.100q: give rate or failures, or leave it out for table order", order)
+// beginPage reads which page of routes or names is asked for, gathers the members' figures, and sets the ETag.
+func (c *call) beginPage() (q admin.PageQuery, err error) {
+	q = admin.PageQuery{Text: c.text("search"), Order: admin.RouteOrder(c.text("sort"))}
+	if q.Order != "" && q.Order != admin.ByRate && q.Order != admin.ByFailures {
+		return q, admin.Refuse(http.StatusBadRequest, "sort is %.100q: give rate or failures, or leave it out for table order", q.Order)
 	}
-	return order, nil
+	if q.Offset, q.Limit, err = c.page(); err != nil {
+		return q, err
+	}
+	gathering, err := c.gathering()
+	if err != nil {
+		return q, err
+	}
+	c.waitForMembers(func() { q.Gathered = admin.GatherRoutes(c.core, gathering) })
+	// The revision is read first. If a change comes between, If-Match with this ETag fails.
+	c.setETag(c.revision())
+	return q, nil
 }
 
 // replyPage writes a part of a list. next is the offset of the entry after it.
