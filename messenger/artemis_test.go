@@ -12,7 +12,7 @@ import (
 )
 
 func startArtemis(t *testing.T) *broker {
-	l, err := amqp.Listen("127.0.0.1:0")
+	l, err := amqp.ListenWith("127.0.0.1:0", amqp.ListenOptions{})
 	must(t, err)
 	b := stoppedBroker(t)
 	b.topic = "news"

@@ -59,7 +59,7 @@ func newBroker(t testing.TB, address, password string) *broker {
 	if address == "" {
 		address = "127.0.0.1:0"
 	}
-	l, err := amqp.Listen(address)
+	l, err := amqp.ListenWith(address, amqp.ListenOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

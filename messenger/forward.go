@@ -185,7 +185,7 @@ func (e *encoded) annotation(key string) []byte {
 
 // addPass replaces the payload by one that records a pass through a node.
 func (e *encoded) addPass(node string, mark []byte) error {
-	value, _, _ := wire.ParseValue(e.annotation(loopmark.PassesKey), nil)
+	value, _, _ := wire.ParseValue(e.annotation(loopmark.PassesKey))
 	earlier, _ := value.(string) // Like a router, discard a value that is no text.
 	passes := wire.AppendString(nil, append([]byte(earlier), mark...))
 	via := wire.AppendListWithString(nil, e.annotation(loopmark.ViaKey), node)
@@ -209,7 +209,7 @@ func (e *encoded) readDeadline(receivedAt time.Time) {
 		e.deadline = receivedAt.Add(time.Duration(h.TTL) * time.Millisecond)
 	}
 	raw, _, _ := wire.LookupProperty(e.sections.Properties.Of(e.payload), "absolute-expiry-time")
-	value, _, _ := wire.ParseValue(raw, nil)
+	value, _, _ := wire.ParseValue(raw)
 	if at, _ := value.(wire.Timestamp); at != 0 && (e.deadline.IsZero() || at.Time().Before(e.deadline)) {
 		e.deadline = at.Time()
 	}

@@ -78,7 +78,7 @@ func offsetOf(message []byte) (offset uint64, ok bool) {
 	if err := wire.ScanReceived(message, &e.sections); err != nil {
 		return 0, false
 	}
-	value, _, _ := wire.ParseValue(e.annotation(offsetAnnotation), nil)
+	value, _, _ := wire.ParseValue(e.annotation(offsetAnnotation))
 	if signed, ok := value.(int64); ok {
 		return uint64(signed), true
 	}

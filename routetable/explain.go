@@ -135,7 +135,7 @@ func (s *Snapshot) Explain(addr, target string, property func(string) (string, b
 			used[m.Route.ID] = groups[i].Number
 		}
 	}
-	x.Matches = s.explainRoutes(x.Matches, routed, used, len(groups), property)
+	x.Matches = s.explainRoutes(x.Matches, routed, used, len(groups))
 	if slices.ContainsFunc(groups, func(g Group) bool { return g.hasStandIns }) {
 		for i := range x.Matches {
 			m := &x.Matches[i]
@@ -182,7 +182,7 @@ func (x *Explanation) reject(why error) {
 }
 
 // explainRoutes appends every route whose pattern fits addr. Groups that are not used get the numbers after n.
-func (s *Snapshot) explainRoutes(dst []Explained, addr string, used map[uint64]int, n int, property func(string) (string, bool)) []Explained {
+func (s *Snapshot) explainRoutes(dst []Explained, addr string, used map[uint64]int, n int) []Explained {
 	routes := s.withoutSpent(s.routesFor(addr), nil) // Routes that skip a renamed address stay, with their reason.
 	drafts := groupRoutes(make([]draftGroup, 0, len(routes)), routes, func(*Route) bool { return true })
 	for i := range drafts {

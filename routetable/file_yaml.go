@@ -78,7 +78,7 @@ func (f *File) parseYAML(text string, inPieces bool) (err error) {
 		f.list = true
 		f.hasRoutes = true
 		f.listing = true
-		return eachItem(root, "the table", MaxYAMLRows, tooManyRoutes, f.yamlRoute)
+		return eachItem(root, "the table", tooManyRoutes, f.yamlRoute)
 	}
 	return f.yamlRoot(root, pieces)
 }
@@ -121,11 +121,11 @@ func (f *File) yamlRoot(root *yaml.Node, pieces yamlPieces) error {
 			}
 			v.Content = append(earlier, v.Content...)
 			f.Routes = slices.Grow(f.Routes, len(earlier))
-			return eachItem(v, "routes", MaxYAMLRows, tooManyRoutes, f.yamlRoute)
+			return eachItem(v, "routes", tooManyRoutes, f.yamlRoute)
 		case "expect":
 			f.list = true
 			f.comments.expect = head
-			return eachItem(v, "expect", MaxYAMLRows, "at most 100000 lines", f.yamlExpect)
+			return eachItem(v, "expect", "at most 100000 lines", f.yamlExpect)
 		default:
 			return placeOf(k).errorf("unknown key %q, the keys of a table are match, routes and expect", key)
 		}
@@ -288,7 +288,7 @@ func (f *File) yamlExpect(n *yaml.Node) error {
 			if v.Kind == yaml.ScalarNode && v.Tag == "!!null" {
 				return nil
 			}
-			return eachItem(v, "hops", MaxYAMLRows, "too many hops", func(h *yaml.Node) error {
+			return eachItem(v, "hops", "too many hops", func(h *yaml.Node) error {
 				text, err := f.yamlField("hop", h, false)
 				if h.Tag == "!!null" {
 					text = NullAddress
@@ -344,15 +344,15 @@ func eachKey(n *yaml.Node, what string, do func(key string, k, v *yaml.Node) err
 	return nil
 }
 
-func eachItem(n *yaml.Node, what string, limit int, over string, do func(*yaml.Node) error) error {
+func eachItem(n *yaml.Node, what, over string, do func(*yaml.Node) error) error {
 	if n.Kind == yaml.ScalarNode && n.Tag == "!!null" {
 		return nil
 	}
 	if n.Kind != yaml.SequenceNode {
 		return placeOf(n).errorf("%s is not a list", what)
 	}
-	if len(n.Content) > limit {
-		return placeOf(n.Content[limit]).errorf("%s", over)
+	if len(n.Content) > MaxYAMLRows {
+		return placeOf(n.Content[MaxYAMLRows]).errorf("%s", over)
 	}
 	for _, item := range n.Content {
 		if err := do(item); err != nil {

@@ -20,8 +20,11 @@ const (
 
 // Phrase returns what people read after the member's name.
 func (a Absence) Phrase() string {
-	if a == AbsenceShutDown {
+	switch a {
+	case AbsenceShutDown:
 		return "was shut down"
+	case AbsenceOlder:
+		return "runs an older release"
 	}
 	return "is " + string(a)
 }

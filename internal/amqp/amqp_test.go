@@ -41,7 +41,7 @@ func (quiet) TakeWork() amqp.Work                                 { return nil }
 
 func serve(t *testing.T, cfg engine.Config) (address string, ended chan error) {
 	t.Helper()
-	ln, err := amqp.Listen("127.0.0.1:0")
+	ln, err := amqp.ListenWith("127.0.0.1:0", amqp.ListenOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

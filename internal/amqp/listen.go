@@ -69,9 +69,6 @@ type Listener struct {
 	served  sync.WaitGroup
 }
 
-// Listen opens a TCP port.
-func Listen(address string) (*Listener, error) { return ListenWith(address, ListenOptions{}) }
-
 // ListenTCP opens a port at exactly the given address. 0.0.0.0 means all IPv4 addresses of the host
 // and no IPv6 address, whereas package net would listen on both.
 func ListenTCP(address string) (net.Listener, error) {

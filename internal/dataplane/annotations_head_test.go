@@ -45,7 +45,7 @@ func FuzzHeads(f *testing.F) {
 		}
 		for _, s := range []wire.Span{m.scan.DeliveryAnnotations, m.scan.MessageAnnotations} {
 			if s.Present() {
-				if _, _, err := wire.ParseValue(s.Of(payload), nil); err != nil {
+				if _, _, err := wire.ParseValue(s.Of(payload)); err != nil {
 					return // nonsense is passed on as nonsense
 				}
 			}

@@ -29,7 +29,7 @@ func TestPassesAreRecordedAndRemovedWithoutAllocation(t *testing.T) {
 		wasRouted := func(address string) bool {
 			return bytes.Contains(m.annotation(passesKey), appendPassMark(nil, node, address))
 		}
-		if got, _, err := wire.ParseValue(m.annotation(viaKey), nil); !reflect.DeepEqual(got, via) || !wasRouted("A") || wasRouted("B") {
+		if got, _, err := wire.ParseValue(m.annotation(viaKey)); !reflect.DeepEqual(got, via) || !wasRouted("A") || wasRouted("B") {
 			t.Fatalf("via is %v (%v), want %v; passes %q", got, err, via, m.annotation(passesKey))
 		}
 	}

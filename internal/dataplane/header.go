@@ -110,7 +110,7 @@ func expiryOf(section []byte) int64 {
 	if !ok || err != nil {
 		return 0
 	}
-	if v, _, err := wire.ParseValue(raw, nil); err == nil {
+	if v, _, err := wire.ParseValue(raw); err == nil {
 		if ms, ok := v.(wire.Timestamp); ok {
 			return expiryNanos(ms)
 		}

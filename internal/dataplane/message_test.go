@@ -95,7 +95,7 @@ func (p *quietPeer) Detached(*engine.Link, error) {}
 func listenAsPeer(t *testing.T) *quietPeer {
 	t.Helper()
 	p := &quietPeer{manualClient: &manualClient{t: t, changed: make(chan struct{})}, came: make(chan string, 10)}
-	ln, err := amqp.Listen("127.0.0.1:0")
+	ln, err := amqp.ListenWith("127.0.0.1:0", amqp.ListenOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -46,7 +46,7 @@ func (m *Message) deaths() []any {
 		return nil
 	}
 	raw, _, _ := wire.LookupAnnotation(annotations, deathsKey)
-	value, _, _ := wire.ParseValue(raw, nil)
+	value, _, _ := wire.ParseValue(raw)
 	if array, ok := value.(wire.Array); ok {
 		return array.Elems
 	}

@@ -105,7 +105,7 @@ func (r *RetireRun) carry(x *Retirement, c *Change, awaited Wait, at time.Time) 
 		r.status.WaitsFor = awaited
 		return nil
 	case has(leftWithMessages), has(onlyScheduled):
-		return &Remains{IsScheduled: !has(leftWithMessages), Queues: slices.Concat(troubles[leftWithMessages], troubles[onlyScheduled])}
+		return &Remains{Queues: slices.Concat(troubles[leftWithMessages], troubles[onlyScheduled])}
 	}
 	return r.confirmEmpty(x, c, queues, at)
 }

@@ -91,7 +91,6 @@ func (r *RetireRun) Closing(at time.Time) survey.Closing {
 
 // Remains is the error of a run that cannot empty some queues.
 type Remains struct {
-	IsScheduled bool // nothing is wrong, and the messages are not due yet
 	// the queues count 0, and their carriers are deleted; if false, the carriers stay
 	IsUncertain bool
 	Queues      []Omission

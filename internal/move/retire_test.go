@@ -167,7 +167,7 @@ func TestARetirementStopsAtMessagesThatItCannotCarryNow(t *testing.T) {
 		w.fill("later", 2, 1)
 		w.stalled = !isScheduled
 		remains, _ := errors.AsType[*Remains](w.retire())
-		if remains == nil || remains.IsScheduled != isScheduled || remains.Queues[0].Address != "later" {
+		if remains == nil || strings.Contains(remains.Queues[0].Reason, "scheduled") != isScheduled || remains.Queues[0].Address != "later" {
 			t.Fatalf("%s: got %+v", name, remains)
 		}
 		w.wantCarriers("amqp://old/later later")

@@ -222,9 +222,9 @@ func (c *conn) say(d *dirty, write func([]byte) []byte) {
 	c.bound()
 }
 
-// answer queues an answer with the given op, the request's ref, and the extra members in more.
-func (c *conn) answer(d *dirty, op string, ref []byte, more string) {
-	c.say(d, func(b []byte) []byte { return append(append(appendAnswer(b, op, ref), more...), '}') })
+// answer queues an answer with the given op and the request's ref.
+func (c *conn) answer(d *dirty, op string, ref []byte) {
+	c.say(d, func(b []byte) []byte { return append(appendAnswer(b, op, ref), '}') })
 }
 
 func appendAnswer(b []byte, op string, ref []byte) []byte {
@@ -524,7 +524,7 @@ func (c *conn) handle() {
 	case "types":
 		c.handleTypes()
 	case "ping": // Answers to events may wait for hops, so they do not show how far the router has read.
-		c.answer(&c.dirty, "ok", f.ref, "")
+		c.answer(&c.dirty, "ok", f.ref)
 	case "hello":
 		c.refuse(&c.dirty, f.ref, "bad_request", "duplicate hello")
 	default:
@@ -621,7 +621,7 @@ func (c *conn) handleUnsubscribeAll() {
 	c.router.mu.Lock()
 	c.router.withdraw(c)
 	delete(c.router.mail.of, c.key)
-	c.answer(&c.dirty, "unsubscribed", c.frame.ref, "")
+	c.answer(&c.dirty, "unsubscribed", c.frame.ref)
 	c.router.mu.Unlock()
 	c.mu.Lock()
 	c.closing = true

@@ -41,7 +41,7 @@ func (c *conn) handleTypes() {
 		return
 	}
 	c.router.tellMembersShareable(types, &c.dirty)
-	c.answer(&c.dirty, "ok", f.ref, "")
+	c.answer(&c.dirty, "ok", f.ref)
 }
 
 // share notes types that may cross to other routers.

@@ -90,7 +90,7 @@ func (r *Router) unsubscribe(c *conn, ref []byte, typ string, response bool, d *
 		}
 		c.subscriptions -= len(change.Removed)
 	}
-	c.answer(d, "unsubscribed", ref, "")
+	c.answer(d, "unsubscribed", ref)
 	return nil
 }
 

@@ -212,7 +212,6 @@ const (
 
 	// AMQP 1.0 part 2, 2.8.17.
 	CondWindowViolation  = "amqp:session:window-violation"
-	CondErrantLink       = "amqp:session:errant-link"
 	CondHandleInUse      = "amqp:session:handle-in-use"
 	CondUnattachedHandle = "amqp:session:unattached-handle"
 
@@ -229,15 +228,11 @@ const (
 	CondTxnTimeout   = "amqp:transaction:timeout"
 )
 
-// Symbols of termini (AMQP 1.0 part 3, 3.5.5 to 3.5.7).
+// Symbols of termini (AMQP 1.0 part 3, 3.5.6).
 const (
-	ExpireLinkDetach      = "link-detach"
-	ExpireSessionEnd      = "session-end" // the default
-	ExpireConnectionClose = "connection-close"
-	ExpireNever           = "never"
-
-	DistributionMove = "move"
-	DistributionCopy = "copy"
+	ExpireLinkDetach = "link-detach"
+	ExpireSessionEnd = "session-end" // the default
+	ExpireNever      = "never"
 )
 
 // Settle modes (AMQP 1.0 part 2, 2.8.2 and 2.8.3).
@@ -252,16 +247,12 @@ const (
 
 // Codes of a sasl-outcome (AMQP 1.0 part 5, 5.3.3.6).
 const (
-	SASLOK      = 0
-	SASLAuth    = 1
-	SASLSys     = 2
-	SASLSysPerm = 3
-	SASLSysTemp = 4
+	SASLOK   = 0
+	SASLAuth = 1
 )
 
-// The protocol headers of AMQP 1.0, for plain AMQP, TLS (part 5, 5.2) and SASL (part 5, 5.3).
+// The protocol headers of AMQP 1.0, for plain AMQP and for SASL (part 5, 5.3).
 const (
 	ProtoAMQP = "AMQP\x00\x01\x00\x00"
-	ProtoTLS  = "AMQP\x02\x01\x00\x00"
 	ProtoSASL = "AMQP\x03\x01\x00\x00"
 )

@@ -29,13 +29,13 @@ func FuzzEntries(f *testing.F) {
 			}
 			seen[string(key)], again, n = true, append(again, entry...), n+1
 		}
-		v, _, err := ParseValue(section, nil)
+		v, _, err := ParseValue(section)
 		described, _ := v.(Described)
 		want, isMap := described.Value.(Map)
 		if err != nil || !isMap || len(want) == 0 {
 			return
 		}
-		v, rest, err := ParseValue(EndSection(again, start, n), nil)
+		v, rest, err := ParseValue(EndSection(again, start, n))
 		if e.IsMalformed() {
 			t.Fatalf("the entries of %v count as malformed, want them read", want)
 		}

@@ -33,7 +33,7 @@ func FuzzParseValue(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		rest, skipErr := wire.SkipValue(b)
 		offset(t, b, skipErr)
-		v, left, err := wire.ParseValue(b, nil)
+		v, left, err := wire.ParseValue(b)
 		offset(t, b, err)
 		if err != nil {
 			return
@@ -46,7 +46,7 @@ func FuzzParseValue(f *testing.F) {
 		if err != nil {
 			t.Fatalf("encode %#v: %v", v, err)
 		}
-		v, left, err = wire.ParseValue(once, nil)
+		v, left, err = wire.ParseValue(once)
 		if err != nil || len(left) != 0 {
 			t.Fatalf("decode % x again: % x, %v", once, left, err)
 		}
@@ -173,7 +173,7 @@ func checkAnnotations(t *testing.T, section []byte) {
 	const key = "x-opt-via"
 	var before wire.Map
 	if section != nil {
-		v, _, err := wire.ParseValue(section, nil)
+		v, _, err := wire.ParseValue(section)
 		if err != nil {
 			return
 		}
@@ -188,7 +188,7 @@ func checkAnnotations(t *testing.T, section []byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	v, rest, err := wire.ParseValue(set, nil)
+	v, rest, err := wire.ParseValue(set)
 	if err != nil || len(rest) != 0 {
 		t.Fatalf("% x: % x, %v", set, rest, err)
 	}
@@ -213,7 +213,7 @@ func checkAnnotations(t *testing.T, section []byte) {
 		}
 		return
 	}
-	if v, _, err = wire.ParseValue(gone, nil); err != nil || len(v.(wire.Described).Value.(wire.Map)) != len(after)-1 {
+	if v, _, err = wire.ParseValue(gone); err != nil || len(v.(wire.Described).Value.(wire.Map)) != len(after)-1 {
 		t.Fatalf("% x: %v", gone, err)
 	}
 }

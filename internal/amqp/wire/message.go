@@ -253,7 +253,7 @@ func (m *Message) parseBody(payload []byte, body Span, rule textRule, budget *Bu
 // sectionValue decodes the value of the section at i.
 func sectionValue(payload []byte, i int, rule textRule, budget *Budget) (v any, next int, err error) {
 	_, i, _ = descriptor(payload, i)
-	d := decoder{data: payload, depth: maxDepth, zero: maxZeroWidth, rule: rule, budget: budget}
+	d := decoder{data: payload, zero: maxZeroWidth, rule: rule, budget: budget}
 	v, next, bad := d.value(i, 0)
 	if bad != nil {
 		return nil, 0, bad

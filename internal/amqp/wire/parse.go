@@ -12,15 +12,9 @@ const prealloc = 256
 // ParseValue decodes the value at the start of b into the Go types of this package. The result does
 // not alias b.
 //
-// Strings must be UTF-8, symbols must be ASCII, and chars must be Unicode. lim may be nil.
-func ParseValue(b []byte, lim *Limits) (v any, rest []byte, err error) {
-	d := decoder{data: b, depth: maxDepth, zero: maxZeroWidth}
-	if lim != nil && lim.Depth > 0 {
-		d.depth = lim.Depth
-	}
-	if lim != nil && lim.Entries > 0 {
-		d.zero = lim.Entries
-	}
+// Strings must be UTF-8, symbols must be ASCII, and chars must be Unicode.
+func ParseValue(b []byte) (v any, rest []byte, err error) {
+	d := decoder{data: b, zero: maxZeroWidth}
 	v, next, bad := d.value(0, 0)
 	if bad != nil {
 		return nil, nil, bad
@@ -30,7 +24,6 @@ func ParseValue(b []byte, lim *Limits) (v any, rest []byte, err error) {
 
 type decoder struct {
 	data   []byte
-	depth  int // the maximum nesting depth
 	zero   int // how many more zero-width elements are allowed
 	rule   textRule
 	budget *Budget // may be nil
@@ -44,7 +37,7 @@ func (d *decoder) value(i, depth int) (v any, next int, err *DecodeError) {
 	if d.data[i] != fmtDescribed {
 		return d.plain(d.data[i], i+1, depth)
 	}
-	if depth >= d.depth {
+	if depth >= maxDepth {
 		return nil, i, failed(i, badDepth)
 	}
 	var x Described
@@ -194,7 +187,7 @@ func (d *decoder) text(c byte, i int) (v any, next int, err *DecodeError) {
 // open reads the size and count of the compound value or array at i, which follow its format code
 // c, and checks them against the limits.
 func (d *decoder) open(c byte, i, depth int) (first, count, end int, err *DecodeError) {
-	if depth >= d.depth {
+	if depth >= maxDepth {
 		return 0, 0, 0, failed(i, badDepth)
 	}
 	first, count, end, bad := sized(d.data, i, c&0x10 != 0)
@@ -284,7 +277,7 @@ func (d *decoder) array(c byte, i, depth int) (any, int, *DecodeError) {
 	var a Array
 	for i < end && d.data[i] == fmtDescribed {
 		depth++
-		if depth >= d.depth {
+		if depth >= maxDepth {
 			return nil, i, failed(i, badDepth)
 		}
 		var v any

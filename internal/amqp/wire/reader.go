@@ -382,7 +382,7 @@ func (r *reader) any(field string) (v any) {
 	if !r.next() {
 		return nil
 	}
-	d := decoder{data: r.data, depth: maxDepth, zero: maxZeroWidth, rule: r.rule}
+	d := decoder{data: r.data, zero: maxZeroWidth, rule: r.rule}
 	v, next, err := d.value(r.offset, 0)
 	if err != nil {
 		r.failWith(field, err)

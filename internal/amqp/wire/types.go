@@ -81,16 +81,8 @@ func (u UUID) put(b *[36]byte) {
 	b[23] = '-'
 }
 
-// Limits bounds the memory that a decoded value may use. The zero value and a nil *Limits mean the
-// defaults.
-type Limits struct {
-	Depth int // maximum nesting depth, including descriptors; 0 means 32
-	// Entries is the maximum number of zero-width elements in all arrays together. 0 means 65536.
-	// Other elements are bounded by the size of the input.
-	Entries int
-}
-
+// These bound the memory that a decoded value may use.
 const (
-	maxDepth     = 32
-	maxZeroWidth = 64 << 10
+	maxDepth     = 32       // levels of nesting, including descriptors
+	maxZeroWidth = 64 << 10 // zero-width elements in all arrays together; the input's size bounds the others
 )

@@ -94,7 +94,7 @@ func TestValuesAreEncodedAsTheSpecificationSays(t *testing.T) {
 		if err != nil || !bytes.Equal(got, append([]byte("before"), want...)) {
 			t.Errorf("%s: encode: got % x, %v, want % x", c.name, got, err, want)
 		}
-		v, rest, err := wire.ParseValue(append(want, "rest"...), nil)
+		v, rest, err := wire.ParseValue(append(want, "rest"...))
 		if err != nil || !reflect.DeepEqual(v, c.value) || string(rest) != "rest" {
 			t.Errorf("%s: decode: got %#v, %q, %v, want %#v", c.name, v, rest, err, c.value)
 		}
@@ -102,7 +102,7 @@ func TestValuesAreEncodedAsTheSpecificationSays(t *testing.T) {
 			t.Errorf("%s: skip: got %q, %v", c.name, rest, err)
 		}
 		for n := range want {
-			_, _, err := wire.ParseValue(want[:n], nil)
+			_, _, err := wire.ParseValue(want[:n])
 			_, skipErr := wire.SkipValue(want[:n])
 			for _, err := range []error{err, skipErr} {
 				var de *wire.DecodeError
@@ -135,7 +135,7 @@ func TestLongFormsAreUnderstoodAndLongValuesUseThem(t *testing.T) {
 		{"array of list8", "e0 05 01 c0 02 01 40", wire.Array{Code: 0xd0, Elems: []any{wire.List{nil}}}},
 		{"array of str32", "e0 07 01 b1 00 00 00 01 61", wire.Array{Code: 0xa1, Elems: []any{"a"}}},
 	} {
-		v, rest, err := wire.ParseValue(unhex(t, c.hex), nil)
+		v, rest, err := wire.ParseValue(unhex(t, c.hex))
 		if err != nil || !reflect.DeepEqual(v, c.value) || len(rest) != 0 {
 			t.Errorf("%s: got %#v, % x, %v, want %#v", c.name, v, rest, err, c.value)
 		}
@@ -154,7 +154,7 @@ func TestLongFormsAreUnderstoodAndLongValuesUseThem(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, rest, err := wire.ParseValue(b, nil)
+		got, rest, err := wire.ParseValue(b)
 		if err != nil || len(rest) != 0 || !reflect.DeepEqual(got, v) {
 			t.Errorf("%T: does not come back: % x: %v", v, b[:min(len(b), 20)], err)
 		}
@@ -170,7 +170,7 @@ func TestArraysTakeTheTypeOfTheirFirstElement(t *testing.T) {
 			t.Errorf("%T: %v", e, err)
 			continue
 		}
-		v, _, err := wire.ParseValue(b, nil)
+		v, _, err := wire.ParseValue(b)
 		if a, ok := v.(wire.Array); err != nil || !ok || !reflect.DeepEqual(a.Elems, []any{e, e}) {
 			t.Errorf("%T: got %#v, %v", e, v, err)
 		}
@@ -244,7 +244,7 @@ func TestMalformedValuesAreErrors(t *testing.T) {
 		{"descriptor only opened", "00", "value truncated", false},
 	} {
 		b := unhex(t, c.hex)
-		_, _, err := wire.ParseValue(b, nil)
+		_, _, err := wire.ParseValue(b)
 		var de *wire.DecodeError
 		if !errors.As(err, &de) || !strings.Contains(err.Error(), c.want) || de.Offset > len(b) {
 			t.Errorf("%s: got %v, want %q", c.name, err, c.want)
@@ -265,7 +265,7 @@ func TestDepthIsBounded(t *testing.T) {
 		"descriptors":         make([]byte, 800_000),
 		"values of described": bytes.Repeat([]byte{0, 0x40}, 400_000),
 	} {
-		if _, _, err := wire.ParseValue(b, nil); err == nil || !strings.Contains(err.Error(), "deeply") {
+		if _, _, err := wire.ParseValue(b); err == nil || !strings.Contains(err.Error(), "deeply") {
 			t.Errorf("%s: parse: got %v", name, err)
 		}
 		if _, err := wire.SkipValue(b); err == nil || !strings.Contains(err.Error(), "deeply") {
@@ -294,14 +294,11 @@ func TestDepthIsBounded(t *testing.T) {
 		}
 		return b
 	}
-	if _, _, err := wire.ParseValue(nest(32), nil); err != nil {
+	if _, _, err := wire.ParseValue(nest(32)); err != nil {
 		t.Errorf("32 lists: %v", err)
 	}
-	if _, _, err := wire.ParseValue(append([]byte{0xc0, byte(len(nest(32)) + 1), 1}, nest(32)...), nil); err == nil {
+	if _, _, err := wire.ParseValue(append([]byte{0xc0, byte(len(nest(32)) + 1), 1}, nest(32)...)); err == nil {
 		t.Error("33 lists: no error")
-	}
-	if _, _, err := wire.ParseValue(nest(3), &wire.Limits{Depth: 2}); err == nil {
-		t.Error("3 lists of 2 allowed: no error")
 	}
 }
 
@@ -310,11 +307,8 @@ func TestMemoryIsBoundedByTheInput(t *testing.T) {
 	one := unhex(t, "f0 00 00 00 05 00 00 ff ff 40")
 	list := append([]byte{0xd0, 0, 0, 0, 0, 0, 0, 0, 100}, bytes.Repeat(one, 100)...)
 	list[3], list[4] = byte((len(list)-5)>>8), byte(len(list)-5)
-	if _, _, err := wire.ParseValue(list, nil); err == nil || !strings.Contains(err.Error(), "too many") {
+	if _, _, err := wire.ParseValue(list); err == nil || !strings.Contains(err.Error(), "too many") {
 		t.Errorf("100 arrays of 65535 nulls: got %v", err)
-	}
-	if _, _, err := wire.ParseValue(list, &wire.Limits{Entries: 100 << 16}); err != nil {
-		t.Errorf("with a higher limit: %v", err)
 	}
 	if _, err := wire.SkipValue(list); err != nil {
 		t.Errorf("skip: %v", err)
@@ -328,7 +322,7 @@ func TestMemoryIsBoundedByTheInput(t *testing.T) {
 	lie = append(lie, make([]byte, 0x1000000)...)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	wire.ParseValue(lie, nil)
+	wire.ParseValue(lie)
 	runtime.ReadMemStats(&after)
 	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 1<<20 {
 		t.Errorf("lying counts made it allocate %d bytes", allocated)

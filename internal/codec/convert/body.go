@@ -34,7 +34,7 @@ func Body(payload []byte) (any, error) {
 	}
 	body := s.Body.Of(payload)
 	if code, encoded, err := wire.PeekDescriptor(body); err == nil && code == wire.CodeValue {
-		v, _, err := wire.ParseValue(encoded, nil)
+		v, _, err := wire.ParseValue(encoded)
 		return v, err
 	}
 	data, ok := wire.OneData(body)

@@ -34,7 +34,7 @@ type out struct {
 
 func startBroker(t *testing.T, odd func(uint64) int) *broker {
 	t.Helper()
-	ln, err := amqp.Listen("127.0.0.1:0")
+	ln, err := amqp.ListenWith("127.0.0.1:0", amqp.ListenOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -44,18 +44,19 @@ func (c *Conn) Client() bool { return c.client }
 //
 // Append is meant for connections without a Line. Pending reports how much is queued.
 func (c *Conn) Append(text bool, payload []byte) {
-	c.pending = appendFrame(c.grown(len(payload)), kind(text), payload, c.client)
+	c.pending = appendFrame(c.buffer(), kind(text), payload, c.client)
 	c.countPending()
 }
 
 // AppendWith is like Append, but write appends the payload directly to the buffer.
 func (c *Conn) AppendWith(text bool, write func([]byte) []byte) {
-	b, at := BeginFrame(c.grown(0), c.client)
+	b, at := BeginFrame(c.buffer(), c.client)
 	c.pending = EndFrame(write(b), at, text, c.client)
 	c.countPending()
 }
 
-func (c *Conn) grown(n int) []byte {
+// buffer returns the pending messages, or the kept buffer if there are none.
+func (c *Conn) buffer() []byte {
 	if c.pending == nil {
 		c.pending = c.kept[:0]
 		c.kept = nil

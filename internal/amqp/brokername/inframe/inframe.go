@@ -85,7 +85,7 @@ func readKeys(annotations []byte) (h Head) {
 		if string(entries.Key()) != copiesKey {
 			continue
 		}
-		value, _, _ := wire.ParseValue(entries.Value(), nil)
+		value, _, _ := wire.ParseValue(entries.Value())
 		list, isList := value.(wire.List)
 		if !isList {
 			return Head{problem: errKeys}

@@ -80,9 +80,7 @@ func (r Reading) member(name string) *admin.CanaryMember {
 func (r Reading) describeAbsent() string {
 	var all []string
 	for _, m := range r.Members {
-		if m.Absence == admin.AbsenceOlder {
-			all = append(all, "the member "+m.Name+" runs an older release")
-		} else if m.Absence != "" {
+		if m.Absence != "" {
 			all = append(all, "the member "+m.Name+" "+m.Absence.Phrase())
 		}
 	}
