@@ -131,7 +131,7 @@ func (d *delivery) tryNextRoute(c *Copy, from targetRef, tried pick.Tried, more 
 		c.ensureExtras().setTriedIn(gi, tried.With(int32(ti))) // The copy leaves gi for an inner group.
 		return d.tryName(c, t, more)
 	}
-	if other := d.copyTo(t.outlet); other != nil && other != c {
+	if other := d.copyToSameHop(t); other != nil && other != c {
 		return d.mergeCopy(c, other, targetRef{gi, int32(ti)})
 	}
 	if earlier := d.served(); earlier != nil && earlier.taken && t.isAmong(earlier.hops) {
@@ -200,7 +200,7 @@ func (d *delivery) tryName(c *Copy, name *planTarget, more *[]*Copy) retryStep {
 	for _, to := range hops {
 		t := to.in(c.plan())
 		isNeeded := t.optional == name.optional // False for an optional route behind a required name.
-		switch other := d.copyTo(t.outlet); {
+		switch other := d.copyToSameHop(t); {
 		case isNeeded && other != nil && other != c:
 			d.relyOn(existing, c)
 			existing = other

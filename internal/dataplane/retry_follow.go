@@ -244,7 +244,7 @@ func (d *delivery) findSuccessor(c *Copy) (to targetRef, ok bool) {
 		return to, false
 	}
 	t := owed[0].in(p)
-	if other := d.copyTo(t.outlet); t.queue == nil || (other != nil && other != c) {
+	if other := d.copyToSameHop(t); t.queue == nil || (other != nil && other != c) {
 		return to, false
 	}
 	if r := d.extras().durable.receipt; r != nil && r.hasAttempted(t) {

@@ -20,6 +20,16 @@ import (
 // If b has already rejected the mirror's copy when a releases, the copy for a ends with that rejection.
 // If b has released it, b does not have the message, and the copy for a simply goes there.
 
+// copyToSameHop is like copyTo, for a target with an outlet. Its plan may be later than that of the copy.
+func (d *delivery) copyToSameHop(t *planTarget) *Copy {
+	for i := range d.copies {
+		if c := &d.copies[i]; t.isSameHop(c.plannedTarget()) && !c.isGivenUp() {
+			return c
+		}
+	}
+	return nil
+}
+
 // mergeCopy handles a copy c whose new target, given as to, already has the copy other.
 func (d *delivery) mergeCopy(c, other *Copy, to targetRef) retryStep {
 	switch {

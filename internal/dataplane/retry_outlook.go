@@ -128,12 +128,16 @@ func (x *outlook) addSharedSuccessors(old *plan) {
 // requires reports whether the plan has a required route to the hop of a target of an earlier plan.
 func (p *plan) requires(own *planTarget) bool {
 	for _, t := range p.targets {
-		isSameHop := t.outlet == own.outlet || (t.outlet != nil && own.member == nil && t.hop.Key == own.hop.Key)
-		if isSameHop && !t.optional && (own.member == nil || t.member.requiresAll(own.member)) {
+		if t.isSameHop(own) && !t.optional && (own.member == nil || t.member.requiresAll(own.member)) {
 			return true
 		}
 	}
 	return false
+}
+
+// isSameHop reports whether a target has the hop of a target of an earlier plan, whose queue may have been retired.
+func (t *planTarget) isSameHop(own *planTarget) bool {
+	return t.outlet == own.outlet || (t.outlet != nil && own.member == nil && t.hop.Key == own.hop.Key)
 }
 
 // followsTable reports whether an ordinary lookup alone has decided where the message goes. Any holder of a

@@ -48,15 +48,20 @@ func (c Cause) Locate(s *wire.State, router string) *wire.State {
 		e.Description = fmt.Sprintf("%v (at %s, by way of %s)", reason, names[last], strings.Join(names[:last], " --> "))
 	}
 	e.Info = slices.DeleteFunc(slices.Clone(e.Info), isPlace)
+	if i := slices.IndexFunc(e.Info, isEcho); i >= 0 && c != Loop {
+		e.Info[i].Value = wire.List{"", ""} // A later pass has found it, even if that was at this router.
+	}
 	e.Info = append(e.Info, wire.KV{Key: routersKey, Value: routers}, wire.KV{Key: reasonKey, Value: reason})
 	return &wire.State{Kind: s.Kind, Error: &e}
 }
 
 func isPlace(entry wire.KV) bool { return entry.Key == routersKey || entry.Key == reasonKey }
 
+func isEcho(entry wire.KV) bool { return entry.Key == echoKey }
+
 // PlaceOf returns the entries of an error's info that say where it arose.
 func PlaceOf(info wire.Map) wire.Map {
-	return slices.DeleteFunc(slices.Clone(info), func(entry wire.KV) bool { return !isPlace(entry) && entry.Key != echoKey })
+	return slices.DeleteFunc(slices.Clone(info), func(entry wire.KV) bool { return !isPlace(entry) && !isEcho(entry) })
 }
 
 // IsLackAhead reports whether a later router has said that a name lacks a receiver, or that its hop takes nothing.
