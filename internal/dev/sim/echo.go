@@ -88,11 +88,17 @@ func (w *world) mayHaveBounced(m *message, f fate, during span) bool {
 	return f.leadsBack && (slices.ContainsFunc(w.bounces, during.overlaps) || (isOpening && (f.hasChoice || hasFailed)))
 }
 
-// mayBeExcusedLater reports whether a receiver with a selector has attached where a message has entered, while its copy
-// for a default route may have been handed back. If that receiver declines it, no arrival shows that it has followed.
+// mayBeExcusedLater reports whether an edit where a message has entered may have excused a copy that was handed back.
+// No arrival shows that the copy has followed it: a receiver that declines the message has attached, or a route has
+// gone, and has left its hop to a default route.
 func (w *world) mayBeExcusedLater(a *attempt, f fate) bool {
 	return f.leadsBack && slices.ContainsFunc(w.routes, func(r *route) bool {
-		return isOwnReceiver(r) && len(r.colours) > 0 && w.hasRoute(a.node, r) && r.added.overlaps(a.span)
+		isDefaultToSameHost := func(other *route) bool {
+			return other.pattern == "*" && other.host() == r.host() && w.hasRoute(a.node, other)
+		}
+		hasAttached := isOwnReceiver(r) && len(r.colours) > 0 && r.added.overlaps(a.span)
+		hasGone := r.host() != "" && r.pattern != "*" && r.removed.overlaps(a.span) && slices.ContainsFunc(w.routes, isDefaultToSameHost)
+		return w.hasRoute(a.node, r) && (hasAttached || hasGone)
 	})
 }
 

@@ -112,6 +112,9 @@ func GenerateWorkload(seed uint64) Scenario {
 		oneOf(g.generator, actions...)()
 	}
 	g.steps[0] = append(g.steps[0], tableShape(seed, g.steps[0])...)
+	if g.steps[0].has("behind") {
+		g.dropLateOutages()
+	}
 	if !g.isSolo {
 		varyBadJobs(seed, g.steps)
 	}
@@ -227,14 +230,25 @@ func (g *workloadGenerator) deadlyJob() {
 // outage is followed by new jobs. If it hit only jobs that have failed before, and that others have passed, those
 // would look bad. A slow audit can keep the new jobs from failing, so beside an audit it has to be the first fault.
 func (g *workloadGenerator) outage() {
-	isFault := func(s Step) bool {
-		return s[0] == "outage" || s[0] == "kill" || (s[0] == "jobs" && (s.has("fails") || s.has("deadly")))
-	}
-	if g.steps[0].text("audit") == "name" && slices.ContainsFunc(g.steps, isFault) {
+	if g.steps[0].text("audit") == "name" && slices.ContainsFunc(g.steps, failsJobs) {
 		return
 	}
 	g.add("outage", string(oneOf(g.generator, modify, release, crash)), "for="+g.pick("300ms", "3s", "20s", "45s", "100s"))
 	g.jobs()
+}
+
+func failsJobs(s Step) bool {
+	return s[0] == "outage" || s[0] == "kill" || (s[0] == "jobs" && (s.has("fails") || s.has("deadly")))
+}
+
+// dropLateOutages is for sides that have an audit behind them. Each such side is a pool of its own, which the
+// new jobs of an outage may all miss. So there too it has to be the first fault.
+func (g *workloadGenerator) dropLateOutages() {
+	for i, s := range g.steps {
+		if s[0] == "outage" && slices.ContainsFunc(g.steps[:i], failsJobs) {
+			g.steps[i] = Step{"wait", "1ms"}
+		}
+	}
 }
 
 func (g *workloadGenerator) pause() {

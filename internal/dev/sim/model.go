@@ -692,6 +692,16 @@ func (r *route) namesNoSite() bool {
 	return isDialled && !strings.ContainsAny(host, "/$") && (strings.ContainsAny(r.pattern, "*%") || globs[r.pattern] != nil)
 }
 
+// host returns the host that a route dials, or "".
+func (r *route) host() string {
+	rest, isDialled := strings.CutPrefix(r.address, "amqp://")
+	if !isDialled {
+		return ""
+	}
+	host, _, _ := strings.Cut(rest, "/")
+	return host
+}
+
 func (r *route) key() string { return fmt.Sprintf("%p=", r) }
 
 // nameAtHost returns the name that the bare host of a route gets, or "" if that is the first one at this node.
