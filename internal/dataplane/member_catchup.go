@@ -1,6 +1,9 @@
 package dataplane
 
-import "time"
+import (
+	"context"
+	"time"
+)
 
 // A requester at the member a attaches a receiver for its reply, and sends its request. The receiver's
 // announcement and the request reach b on different connections. If the request came first, a quick reply
@@ -14,8 +17,11 @@ import "time"
 //	the interest 7, next id 8      --->  adds the route, and delivers the copy
 //
 // While no new interest appears, a copy costs one comparison.
+//
+// A client may also tell a sender at b, in some other way, that its receiver is there. So the answer to an attach
+// waits until the other members have applied the announcement (receiver_edits.go).
 
-// maxCatchUp bounds the wait, since the announcements' connection may have failed alone. Usually the wait is
+// maxCatchUp bounds both waits, since the announcements' connection may have failed alone. Usually the wait is
 // at most one round trip.
 const maxCatchUp = 2 * time.Second
 
@@ -49,4 +55,24 @@ func (m *member) noteCaughtUp(nextID uint64) {
 		m.node.clock.scheduleRecheck()
 	}
 	m.nextID = nextID
+}
+
+// isKnown reports whether the other members have routes to all receivers of this router. It is true outside a cluster.
+func (x *localInterests) isKnown() bool {
+	isKnown := true
+	x.with(func(s *interestSet) { isKnown = s.IsKnown() })
+	return isKnown
+}
+
+// awaitKnown waits until isKnown holds. A silent member is awaited only once. One goroutine may call it at a time.
+func (x *localInterests) awaitKnown(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, maxCatchUp)
+	defer cancel()
+	for !x.isKnown() {
+		select {
+		case <-x.applied:
+		case <-ctx.Done():
+			x.with((*interestSet).GiveUpWaiting)
+		}
+	}
 }

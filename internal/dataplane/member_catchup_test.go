@@ -112,3 +112,31 @@ func TestAPreSettledMessageReachesAReceiverThatHasRestartedUnannounced(t *testin
 		})
 	}
 }
+
+func TestAnAttachIsAnsweredWhenTheOtherMembersKnowItsReceiver(t *testing.T) {
+	for name, isSettled := range map[string]bool{"unsettled": false, "pre-settled": true} {
+		runSimulated(t, name, func(t *testing.T) {
+			c, _ := startLatePair(t, 200*time.Millisecond)
+			first := c[1].recv("news").accepts()
+			s := c[1].send("news")
+			second := c[0].recv("news").accepts()
+			s.putNumbers(3, isSettled)
+			pass(2 * time.Second)
+			first.wantEachOnce(3)
+			second.wantEachOnce(3)
+		})
+	}
+}
+
+func TestASilentMemberDelaysOneAttachOnly(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		c, _ := startLatePair(t, 4*time.Second)
+		began := time.Now()
+		for i := range 5 {
+			c[0].recv(fmt.Sprint("news-", i))
+		}
+		if took := time.Since(began); took < time.Second || took > 3*time.Second {
+			t.Errorf("the attaches took %v", took)
+		}
+	})
+}

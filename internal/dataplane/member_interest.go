@@ -37,6 +37,8 @@ type interested struct {
 type localInterests struct {
 	nextID atomic.Uint64 // the set's NextID, or 0 before its first receiver: see member_catchup.go
 
+	applied chan struct{} // signalled when a feed's member has applied an announcement, or has gone; set with set
+
 	// mu guards the fields below. It nests inside a connection's lock, and outside Node.mu.
 	mu         sync.Mutex
 	set        *interestSet // nil outside a cluster
@@ -63,6 +65,7 @@ func (x *localInterests) start(n *Node) {
 	// such a change, and a file has no routes to receivers.
 	context.AfterFunc(n.ctx, n.table.OnPackedChange(func(c routetable.Change) { x.noteChange(n, c) }))
 	s := n.table.Snapshot()
+	x.applied = make(chan struct{}, 1)
 	x.set = interest.NewSet[interested]()
 	x.set.SetClaims(*n.sources.claims.Load())
 	x.generation = s.Generation()
@@ -156,6 +159,7 @@ func (c *conn) announce(l *engine.Link, changed announcer) {
 	x := &c.node.cluster.local
 	var feed *interest.Feed[interested]
 	x.with(func(s *interestSet) { feed = s.Subscribe(func() { wake.Signal(changed) }) })
+	defer wake.Signal(x.applied)
 	defer x.with(func(s *interestSet) { s.Unsubscribe(feed) })
 	var unsent *interest.Announcement
 	for c.node.ctx.Err() == nil {
@@ -172,6 +176,7 @@ func (c *conn) announce(l *engine.Link, changed announcer) {
 				if feed.NoteApplied() { // A member gives credit when it has applied an announcement.
 					c.node.replyQueues.scheduleResume()
 				}
+				wake.Signal(x.applied)
 				unsent = feed.NextNumbered()
 			})
 		}

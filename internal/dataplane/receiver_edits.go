@@ -12,6 +12,7 @@ import (
 // which they were requested. A connection's attach, detach, end and close frames wait for its
 // edits, and so do its later messages (see heldForEdit). Its outcomes and outgoing copies do not
 // wait. Until the route of a receiver that has left is removed, no message that needs it is accepted.
+// In a cluster an edit counts as committed once the other members know its receiver.
 
 // maxWaitingEdits bounds the uncommitted edits of a connection. Above it, the node pauses reading. A client
 // can attach and detach faster than routes are committed, and each edit keeps its link in memory.
@@ -92,6 +93,7 @@ func (x *editQueue) await() {
 
 // commitAll empties the queue. Consecutive edits of one connection share a commit.
 func (x *editQueue) commitAll() {
+	interests := &x.node.cluster.local
 	for {
 		x.mu.Lock()
 		all := x.waiting
@@ -101,19 +103,31 @@ func (x *editQueue) commitAll() {
 		if len(all) == 0 {
 			return
 		}
+		var unfinished []func() // They share one wait for the members.
 		for len(all) > 0 {
 			k := 1
 			for k < len(all) && all[k].conn == all[0].conn {
 				k++
 			}
-			x.commitRun(all[:k])
+			finish := x.commitRun(all[:k])
+			if unfinished == nil && interests.isKnown() {
+				finish()
+			} else {
+				unfinished = append(unfinished, finish)
+			}
 			all = all[k:]
+		}
+		if unfinished != nil {
+			interests.awaitKnown(x.node.ctx)
+		}
+		for _, finish := range unfinished {
+			finish()
 		}
 	}
 }
 
-// commitRun commits edits of one connection, and then runs their callbacks.
-func (x *editQueue) commitRun(edits []tableEdit) {
+// commitRun commits edits of one connection, and returns the function that runs their callbacks.
+func (x *editQueue) commitRun(edits []tableEdit) (finish func()) {
 	var commands []admin.Command
 	for _, e := range edits {
 		if e.command != nil {
@@ -126,6 +140,11 @@ func (x *editQueue) commitRun(edits []tableEdit) {
 			x.node.log.Error("failed to update the route of a link", "from", edits[0].caller.Remote, "error", err)
 		}
 	})
+	return func() { x.finishRun(edits, errs) }
+}
+
+// finishRun runs the callbacks of one connection's edits. errs has an entry for each edit with a command.
+func (x *editQueue) finishRun(edits []tableEdit, errs []error) {
 	c := edits[0].conn
 	c.lock()
 	for _, e := range edits {

@@ -31,5 +31,7 @@ func (s *Set[R]) HasSpread(change uint64) bool {
 func (f *Feed[R]) NoteApplied() bool {
 	isNews := f.aliasesApplied < f.aliasesSent
 	f.aliasesApplied = f.aliasesSent
+	f.appliedID = f.nextID
+	f.isLate = false
 	return isNews
 }

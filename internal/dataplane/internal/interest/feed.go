@@ -72,7 +72,10 @@ type Feed[R any] struct {
 	upToDate bool               // the latest announcement had all changes
 	changed  func()
 	set      *Set[R]
-	nextID   uint64 // the latest Announcement.NextID
+
+	nextID    uint64 // the latest Announcement.NextID
+	appliedID uint64 // the latest that the member has applied
+	isLate    bool   // the member is not awaited until it applies another announcement
 
 	temporaries changes // the next Announcement.Temporaries
 	aliases     changes // the next Announcement.Aliases
@@ -97,6 +100,23 @@ func (s *Set[R]) Subscribe(changed func()) *Feed[R] {
 
 // Unsubscribe ends a feed.
 func (s *Set[R]) Unsubscribe(f *Feed[R]) { delete(s.feeds, f) }
+
+// IsKnown reports whether each member with a feed has applied all groups, or is late.
+func (s *Set[R]) IsKnown() bool {
+	for f := range s.feeds {
+		if f.appliedID < s.NextID() && !f.isLate {
+			return false
+		}
+	}
+	return true
+}
+
+// GiveUpWaiting makes the members late that have not applied all groups.
+func (s *Set[R]) GiveUpWaiting() {
+	for f := range s.feeds {
+		f.isLate = f.appliedID < s.NextID()
+	}
+}
 
 // announce adds a change to every feed. A group that ends before it was announced to a member is
 // dropped from that member's feed.
