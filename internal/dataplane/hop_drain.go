@@ -149,6 +149,27 @@ func (q *sendQueue) sendHeld() {
 	}
 }
 
+// takeOverFromShards keeps the order after an early undrain. The target's copies from before the drain may still wait
+// for an anonymous link, so they move to the front of its own queue. The caller holds the lock.
+func (q *sendQueue) takeOverFromShards() {
+	if h := q.drainedHop(); !(*q.node.hops.ownLinks.Load())[h.Endpoint][h.Target] {
+		return
+	}
+	var earlier []*Copy
+	for _, shard := range q.peer.shards() {
+		if shard.depth == q.depth && shard.terminus == q.terminus {
+			earlier = shard.removeIf(earlier, func(cp *Copy) bool { return cp.delivery.ownTarget() == q.target })
+			shard.publishCapacity()
+		}
+	}
+	if len(earlier) == 0 {
+		return
+	}
+	for _, cp := range q.adopt(append(earlier, q.takeAll()...), nil) {
+		q.peer.conn.deferSettle(cp)
+	}
+}
+
 // countDrained returns how many of the queue's copies are held, and how many are still to be sent or
 // settled. The caller holds no lock.
 func (q *sendQueue) countDrained() (held, inFlight int) {

@@ -247,3 +247,34 @@ func TestADrainOfATargetAwaitsItsCopiesOnABareHostsLink(t *testing.T) {
 	other.answerBy(1, accept)
 	s.wantAccepted(last)
 }
+
+func TestAnEarlyUndrainKeepsTheOrderAtABareHost(t *testing.T) {
+	if rerunSimulated(t, TestAnEarlyUndrainKeepsTheOrderAtABareHost) {
+		return
+	}
+	next := start(t, dataplane.Options{LinkCredit: 2})
+	solo := next.recv("solo")
+	hop := "amqp://" + next.hop
+	r := start(t, dataplane.Options{}, "* --> "+hop)
+	s := r.send("")
+	other := next.recv("other")
+	first := []*dispatch{s.put(text("other", "0"), false), s.put(text("other", "1"), false)}
+	var sent []*dispatch
+	putUpTo := func(n int) {
+		for len(sent) < n {
+			sent = append(sent, s.put(text("solo", fmt.Sprint(len(sent))), false))
+		}
+		pass(time.Second)
+	}
+	putUpTo(10) // They wait for the anonymous link, whose credit the first two have used.
+	r.setDrain(hop+"/solo", true)
+	putUpTo(20)
+	r.setDrain(hop+"/solo", false)
+	putUpTo(30)
+	accept := func(string) *wire.State { return &wire.State{Kind: wire.Accepted} }
+	solo.answerBy(1, accept)
+	other.answerBy(1, accept)
+	s.wantAccepted(first...)
+	s.wantAccepted(sent...)
+	solo.wantNumbers(t, 0, 30)
+}

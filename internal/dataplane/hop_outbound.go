@@ -259,8 +259,9 @@ func (p *peer) attachLost(c *conn) {
 }
 
 // handleAttached starts sending when the peer has accepted the link.
-func (q *sendQueue) handleAttached(l *engine.Link) {
+func (q *sendQueue) handleAttached(*engine.Link) {
 	q.attachment.askedIn = nil
+	q.takeOverFromShards()
 	q.sendWaiting()
 	q.peer.attachHeld()
 }
