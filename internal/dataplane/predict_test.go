@@ -87,7 +87,12 @@ func TestPreviewsOfAnEdit(t *testing.T) {
 		{"a wildcard keeps a route that is up", "q* --> $A ; pick=first\nq* --> $B ; pick=first", "delete", "$B", "[]", "[$A]"},
 		{"the last route is deleted", "q --> $A", "delete", "$A", "[]", "[]"},
 		{
-			"a fan-out gets a name without a receiver", "q --> $A", "add", "route:audit",
+			"a new wildcard holds up a name", "q --> $A", "add q*", "$B",
+			"[after this edit, messages to q wait, and fail after 30s: $B is down (no connection)]", "[$A $B (no connection)]",
+		},
+		{"a new wildcard is for other names", "q --> $A", "add x*", "$B", "[]", ""},
+		{
+			"a fan-out gets a name without a receiver", "q --> $A", "add q", "route:audit",
 			"[after this edit, messages to q wait, and fail after 30s: route:audit is down (no receiver)]", "",
 		},
 	} {
@@ -98,7 +103,7 @@ func TestPreviewsOfAnEdit(t *testing.T) {
 			r.send("q").mustSend(text("", "m"), "accepted")
 			pass(time.Second)
 			address := strings.NewReplacer("$A", a.url, "$B", b.url).Replace(c.address)
-			var edit admin.Command = admin.Add{Route: routetable.NewRoute("q", address)}
+			var edit admin.Command = admin.Add{Route: routetable.NewRoute(strings.TrimPrefix(c.verb, "add "), address)}
 			if c.verb == "delete" {
 				edit = admin.Delete{Pattern: strings.Fields(c.routes)[0], Address: address}
 			}

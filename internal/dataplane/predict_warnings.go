@@ -85,15 +85,54 @@ func (o *routeObserver) warnOfEdit(before, after *routetable.Snapshot, patterns 
 	isNew := func(m supposedMessage) bool {
 		return m.group == nil && len(before.LookupUncached(nil, m.name, nil)) == 0
 	}
-	for m, f := range is.predictSome(slices.DeleteFunc(messagesOf(after, patterns), isNew)) {
-		if f.Fate != pick.Waits || !f.plan.hasConfiguredRoute() {
-			continue
+	examine := func(patterns []string) (waiting []string) {
+		for m, f := range is.predictSome(slices.DeleteFunc(messagesOf(after, patterns), isNew)) {
+			if f.Fate != pick.Waits || !f.plan.hasConfiguredRoute() {
+				continue
+			}
+			waiting = append(waiting, m.name)
+			if earlier, ok := m.inEarlierTable(before, after); ok && was.predict(earlier).Fate == pick.Delivered {
+				found.add("after this edit, messages to ", m.name, " "+describeWait(f.Prediction)+": "+describeObstacle(f.Prediction))
+			}
 		}
-		if earlier, ok := m.inEarlierTable(before, after); ok && was.predict(earlier).Fate == pick.Delivered {
-			found.add("after this edit, messages to ", m.name, " "+describeWait(f.Prediction)+": "+describeObstacle(f.Prediction))
+		return waiting
+	}
+	patterns = slices.Sorted(slices.Values(patterns))
+	waiting := examine(patterns)
+	examine(namesUnder(before, waiting, patterns)) // A wildcard whose messages wait may hold up other names.
+	return found.list()
+}
+
+// These bound the work of namesUnder.
+const (
+	maxWildcards  = 8
+	maxNamesUnder = 1000
+)
+
+// namesUnder returns the table's first literal patterns that one of some wildcards matches, except the known ones,
+// which are sorted.
+func namesUnder(table *routetable.Snapshot, wildcards, known []string) (names []string) {
+	var compiled []*pattern.Pattern
+	for _, text := range slices.Compact(wildcards) {
+		if p, err := pattern.Compile(text); err == nil && !p.IsLiteral() && len(compiled) < maxWildcards {
+			compiled = append(compiled, p)
 		}
 	}
-	return found.list()
+	if compiled == nil {
+		return nil
+	}
+	table.Where(func(text, _ string) bool {
+		if len(names) == maxNamesUnder {
+			return false
+		}
+		name, isLiteral := pattern.LiteralOf(text)
+		isMatched := isLiteral && slices.ContainsFunc(compiled, func(p *pattern.Pattern) bool { return p.Match(name) })
+		if _, isKnown := slices.BinarySearch(known, text); isMatched && !isKnown {
+			names = append(names, text)
+		}
+		return false
+	})
+	return names
 }
 
 // inEarlierTable returns the message that stands for m before an edit. A group has a counterpart only
