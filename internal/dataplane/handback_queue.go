@@ -175,6 +175,7 @@ func (x *offers) lackOf(c *Copy) *wire.State {
 func (q *sendQueue) mustLeave(c *Copy, at int64) bool {
 	lack := q.offers.lackOf(c)
 	mayMove := !c.isKeyed() && c.isWhole()
+	mayTimeOut := !c.delivery.wantsNoOutcome() || (c.delivery.Settled && lack != nil) // The next router would drop the latter.
 	switch {
 	case mayMove && c.hasAlternative():
 	case c.mayGoBack():
@@ -183,8 +184,8 @@ func (q *sendQueue) mustLeave(c *Copy, at int64) bool {
 		c.state = copySent
 		c.end(endOfWait(lack))
 		return true
-	case at >= max(c.expires, q.waitEnds(c)+q.offers.offerTime()) && !c.delivery.wantsNoOutcome():
-		c.timeOut(at) // It is behind a message for another address, which may wait for ever.
+	case at >= max(c.expires, q.waitEnds(c)+q.offers.offerTime()) && mayTimeOut:
+		c.timeOut(at) // It is behind a message that may wait for ever.
 		return true
 	case q.node.draining.Load() && c.keeper() != keptByStore: // A stopping router does not wait for receivers.
 		c.timeOut(at)
