@@ -33,6 +33,18 @@ func (w *world) endFaults() {
 		idleAt = max(idleAt, b.hurry())
 	}
 	w.wait(idleAt - w.now() + time.Minute)
+	for range 60 { // A source with a prefetch of 1 needs longer for a large queue, if its hop is distant.
+		if !slices.ContainsFunc(w.pulls, w.isEmptying) {
+			break
+		}
+		w.wait(5 * time.Second)
+	}
+}
+
+// isEmptying reports whether a source has a message, and has had one accepted just now.
+func (w *world) isEmptying(p *pull) bool {
+	isNew := func(a *attempt) bool { return a.outcome == wire.Accepted && w.now()-a.to < 5*time.Second }
+	return len(p.unsettled()) > 0 && slices.ContainsFunc(p.attempts, isNew)
 }
 
 // probesEach is how many messages a probing sender sends to each address. That is more than the share

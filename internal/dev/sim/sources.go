@@ -281,7 +281,7 @@ func (w *world) checkPrefetch(p *pull) {
 			return slices.ContainsFunc(b.message.arrivals, func(x *arrival) bool { return (x.answer != accept && x.to <= a.from) || x.wasIgnored })
 		}
 		open = append(slices.DeleteFunc(open, func(b *attempt) bool { return b.to <= a.from }), a)
-		ahead := slices.DeleteFunc(slices.Clone(open), func(b *attempt) bool { return b.letsOthersPass(a.from) })
+		ahead := slices.DeleteFunc(slices.Clone(open), func(b *attempt) bool { return w.letsOthersPass(b, a.from) })
 		if p.source.Prefetch > 0 && len(ahead) > p.source.Prefetch && !w.hasSilence(span{p.from, a.from}) {
 			w.violate(queuesAreSafe, "prefetch", a.message, "is one of %d that %s has taken with a prefetch of %d",
 				len(ahead), p.node, p.source.Prefetch)
@@ -299,9 +299,16 @@ func (w *world) checkPrefetch(p *pull) {
 	}
 }
 
-// letsOthersPass reports whether a pulled message may have had its third failed attempt by some time.
-func (a *attempt) letsOthersPass(at time.Duration) bool {
+// letsOthersPass reports whether a pulled message may have had its third failed attempt by some time. A worker may
+// crash while the message is on its way there.
+func (w *world) letsOthersPass(a *attempt, at time.Duration) bool {
 	failures := 0
+	for _, r := range w.routes {
+		hasArrived := slices.ContainsFunc(a.message.arrivals, func(x *arrival) bool { return x.place == r.address })
+		if r.receiver != "" && competes(r) && r.removed.overlaps(span{a.from, at}) && !hasArrived {
+			failures++
+		}
+	}
 	for _, x := range a.message.arrivals {
 		if x.answer != accept && x.from >= a.from && x.to <= at {
 			failures++
