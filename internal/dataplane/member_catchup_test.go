@@ -140,3 +140,17 @@ func TestASilentMemberDelaysOneAttachOnly(t *testing.T) {
 		}
 	})
 }
+
+func TestAnAttachDoesNotWaitForAMemberThatIsJoining(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		c := cluster{start(t, dataplane.Options{}), start(t, dataplane.Options{})}
+		began := time.Now()
+		c.introduce()
+		for i := range 20 {
+			c[i%2].recv(fmt.Sprint("news-", i))
+		}
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("the attaches took %v", took)
+		}
+	})
+}

@@ -60,13 +60,15 @@ func (w *world) firstCrossings(m *message) (times []span) {
 }
 
 // waitsForCredit returns the periods in which other messages held the credit of a link between nodes, before the
-// message first crossed it. The next router counts as a hop that works, even if it only times them out.
+// message first crossed it. The next router counts as a hop that works, even if it only times them out,
+// or its selectors decline them.
 func (w *world) waitsForCredit(m *message) (periods []span) {
 	own := w.net.crossingsOf(m)
 	for _, other := range w.messages {
 		for _, c := range w.net.crossingsOf(other) {
 			hasCrossed := func(x crossing) bool { return x.between == c.between && x.from < c.to }
-			if c.hasTimedOut && !slices.ContainsFunc(own, hasCrossed) {
+			hasWorked := c.hasTimedOut || (c.outcome == wire.Accepted && slices.ContainsFunc(own, c.sharesLink))
+			if hasWorked && !slices.ContainsFunc(own, hasCrossed) {
 				periods = append(periods, c.span)
 			}
 		}

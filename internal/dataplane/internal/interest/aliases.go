@@ -32,6 +32,6 @@ func (f *Feed[R]) NoteApplied() bool {
 	isNews := f.aliasesApplied < f.aliasesSent
 	f.aliasesApplied = f.aliasesSent
 	f.appliedID = f.nextID
-	f.isLate = false
+	f.isLate = f.nextID == 0
 	return isNews
 }

@@ -75,7 +75,10 @@ type Feed[R any] struct {
 
 	nextID    uint64 // the latest Announcement.NextID
 	appliedID uint64 // the latest that the member has applied
-	isLate    bool   // the member is not awaited until it applies another announcement
+
+	// isLate says that the member is not awaited until it applies another announcement. A new feed is late,
+	// because the answer to its own attach may be among those that wait.
+	isLate bool
 
 	temporaries changes // the next Announcement.Temporaries
 	aliases     changes // the next Announcement.Aliases
@@ -86,7 +89,7 @@ type Feed[R any] struct {
 
 // Subscribe returns a feed that begins with all groups. The set calls changed when it adds to the feed.
 func (s *Set[R]) Subscribe(changed func()) *Feed[R] {
-	f := &Feed[R]{pending: map[*Group[R]]bool{}, changed: changed, set: s, claims: s.claims}
+	f := &Feed[R]{pending: map[*Group[R]]bool{}, changed: changed, set: s, claims: s.claims, isLate: true}
 	s.feeds[f] = true
 	f.temporaries = maps.Clone(s.temporaries)
 	f.aliases = maps.Clone(s.aliases)
