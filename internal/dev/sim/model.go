@@ -385,7 +385,9 @@ func (f *flight) lookUp(at position, fallback bool, names ...string) fate {
 			result.hasChoice = result.hasChoice || len(sets) > 1
 			for _, used := range sets {
 				at := at
-				isUnhidden := func(r *route) bool { return isOwn(r) && (!f.holds(r) || slices.Contains(used, r)) } // by the mode "first"
+				isUnhidden := func(r *route) bool { // A receiver that the mode "first" hides is like one whose selector declines.
+					return isOwn(r) && (slices.Contains(used, r) || (len(r.colours) > 0 && at.last == nil))
+				}
 				at.excuse.hasOwnReceivers = hadOwnReceivers || slices.ContainsFunc(routes, isUnhidden)
 				followed := f.follow(at, name, used)
 				result = result.or(followed)
