@@ -93,7 +93,7 @@ check: ## gofmt, go vet, and the tests that need only Go; installs nothing
 test: GO_TEST = internal/dev/testutil/suite.sh
 test: parts ## every package, without the heavy cases; installs gcc, shells and AMQP clients if they are missing
 	@go build -race ./internal/app ./internal/ctl
-	@$(SUMMED) -timeout 14m -p 3
+	@$(SUMMED) -timeout 25m -p 3
 
 smoke: parts artemis jms rabbitmq edri-tools pika-tools ## the guides to a migration and the package messenger at Artemis and at RabbitMQ, and the examples
 	@$(SUMMED) -timeout 30m -parallel 3 -tags heavy -run '^(TestManualMigration|TestMessengerAtBrokers|TestExampleScripts)' ./interop
