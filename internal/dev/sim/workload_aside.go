@@ -29,7 +29,11 @@ func (l *workload) belongsAside(j *job) bool {
 }
 
 // mendAside mends the bad jobs and resumes the sources, once those jobs are set aside, and all others have their results.
+// Each gets only one more attempt, so the operator waits for the end of an outage.
 func (l *workload) mendAside() {
+	if l.hasOutage() {
+		return
+	}
 	var bad []*job
 	for _, j := range l.jobs {
 		if l.belongsAside(j) {
