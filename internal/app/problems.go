@@ -19,17 +19,14 @@ type reloadState struct {
 	needRestart []string // the keys that the latest accepted reload could not change
 }
 
+func errorOf(kind, name, state, reason, advice string) problem.Problem {
+	return problem.Problem{Severity: problem.SeverityError, Type: kind, Name: name, State: state, Reason: reason, Advice: advice}
+}
+
 // configProblems lists a refused configuration, and the keys that wait for a restart.
 func (a *App) configProblems() (all []problem.Problem) {
 	add := func(name, state, reason, advice string) {
-		all = append(all, problem.Problem{
-			Severity: problem.SeverityError,
-			Type:     problem.TypeConfiguration,
-			Name:     name,
-			State:    state,
-			Reason:   reason,
-			Advice:   advice,
-		})
+		all = append(all, errorOf(problem.TypeConfiguration, name, state, reason, advice))
 	}
 	last := a.reloaded.Load()
 	if last.refusal != nil {
@@ -48,14 +45,7 @@ func (a *App) configProblems() (all []problem.Problem) {
 // problems lists the files that are not in force.
 func (s *secrets) problems() (all []problem.Problem) {
 	add := func(key, state, reason, advice string) {
-		all = append(all, problem.Problem{
-			Severity: problem.SeverityError,
-			Type:     problem.TypeCredentials,
-			Name:     key,
-			State:    state,
-			Reason:   reason,
-			Advice:   advice,
-		})
+		all = append(all, errorOf(problem.TypeCredentials, key, state, reason, advice))
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -25,7 +25,7 @@ func unknownCommand(c *cobra.Command, word string) error {
 func suggestCommands(c *cobra.Command, word string) (names []string) {
 	letters := func(s string) string { return string(slices.Sorted(slices.Values([]byte(s)))) }
 	for _, sub := range c.Commands() {
-		isSynonym := slices.Contains(strings.Fields(synonymsOf(sub.Name())), word)
+		isSynonym := slices.Contains(strings.Fields(synonyms[sub.Name()]), word)
 		if sub.IsAvailableCommand() && (isSynonym || letters(sub.Name()) == letters(word)) {
 			names = append(names, sub.Name())
 		}
@@ -38,35 +38,22 @@ func suggestCommands(c *cobra.Command, word string) (names []string) {
 	return c.SuggestionsFor(word)
 }
 
-// synonymsOf returns what other tools call a command.
-func synonymsOf(command string) string {
-	switch command {
-	case "add":
-		return "create new"
-	case "delete", "remove":
-		return "del delete remove rm"
-	case "list":
-		return "get ls route routes show table"
-	case "load":
-		return "import"
-	case "move":
-		return "migrate mv"
-	case "recv":
-		return "consume receive subscribe"
-	case "rollback", "undo":
-		return "revert"
-	case "send":
-		return "publish"
-	case "set":
-		return "edit update"
-	case "status":
-		return "health info problems"
-	case "store":
-		return "dump export save"
-	case "survey":
-		return "addresses queues"
-	}
-	return ""
+// synonyms has what other tools call each command.
+var synonyms = map[string]string{
+	"add":      "create new",
+	"delete":   "del delete remove rm",
+	"list":     "get ls route routes show table",
+	"load":     "import",
+	"move":     "migrate mv",
+	"recv":     "consume receive subscribe",
+	"remove":   "del delete remove rm",
+	"rollback": "revert",
+	"send":     "publish",
+	"set":      "edit update",
+	"status":   "health info problems",
+	"store":    "dump export save",
+	"survey":   "addresses queues",
+	"undo":     "revert",
 }
 
 // siblingText returns a hint for an editing command that was given the n arguments of a related one.

@@ -3,6 +3,7 @@ package wire
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 	"strconv"
 	"unicode/utf8"
 )
@@ -231,38 +232,10 @@ func AppendText(dst, raw []byte) (out []byte, ok bool) {
 	return dst, false
 }
 
-// propertyIndex returns the position of a property by its name in the specification (AMQP 1.0 part
-// 3, 3.2.4), or -1.
-func propertyIndex(name string) int {
-	switch name {
-	case "message-id":
-		return 0
-	case "user-id":
-		return 1
-	case "to":
-		return 2
-	case "subject":
-		return 3
-	case "reply-to":
-		return 4
-	case "correlation-id":
-		return 5
-	case "content-type":
-		return 6
-	case "content-encoding":
-		return 7
-	case "absolute-expiry-time":
-		return 8
-	case "creation-time":
-		return 9
-	case "group-id":
-		return 10
-	case "group-sequence":
-		return 11
-	case "reply-to-group-id":
-		return 12
-	}
-	return -1
+// propertyNames has the names of the properties in their order (AMQP 1.0 part 3, 3.2.4).
+var propertyNames = []string{
+	"message-id", "user-id", "to", "subject", "reply-to", "correlation-id", "content-type", "content-encoding",
+	"absolute-expiry-time", "creation-time", "group-id", "group-sequence", "reply-to-group-id",
 }
 
 // LookupProperty returns the encoded value of a standard property by its name in the specification,
@@ -287,7 +260,7 @@ type propertyPlace struct {
 }
 
 func findProperty(section []byte, name string) (x propertyPlace, err error) {
-	index := propertyIndex(name)
+	index := slices.Index(propertyNames, name)
 	if len(section) == 0 || index < 0 {
 		return x, nil
 	}

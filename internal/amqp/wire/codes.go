@@ -100,92 +100,48 @@ const (
 	CodeFooter                = 0x78
 )
 
-// symbolicCode returns the numeric form of a symbolic descriptor (AMQP 1.0 part 1, 1.5). It does
-// not allocate.
-func symbolicCode(name []byte) (code uint64, ok bool) {
-	switch string(name) {
-	case "amqp:open:list":
-		return CodeOpen, true
-	case "amqp:begin:list":
-		return CodeBegin, true
-	case "amqp:attach:list":
-		return CodeAttach, true
-	case "amqp:flow:list":
-		return CodeFlow, true
-	case "amqp:transfer:list":
-		return CodeTransfer, true
-	case "amqp:disposition:list":
-		return CodeDisposition, true
-	case "amqp:detach:list":
-		return CodeDetach, true
-	case "amqp:end:list":
-		return CodeEnd, true
-	case "amqp:close:list":
-		return CodeClose, true
-	case "amqp:error:list":
-		return CodeError, true
-	case "amqp:received:list":
-		return CodeReceived, true
-	case "amqp:accepted:list":
-		return CodeAccepted, true
-	case "amqp:rejected:list":
-		return CodeRejected, true
-	case "amqp:released:list":
-		return CodeReleased, true
-	case "amqp:modified:list":
-		return CodeModified, true
-	case "amqp:source:list":
-		return CodeSource, true
-	case "amqp:target:list":
-		return CodeTarget, true
-	case "amqp:delete-on-close:list":
-		return CodeDeleteOnClose, true
-	case "amqp:delete-on-no-links:list":
-		return CodeDeleteOnNoLinks, true
-	case "amqp:delete-on-no-messages:list":
-		return CodeDeleteOnNoMessages, true
-	case "amqp:delete-on-no-links-or-messages:list":
-		return CodeDeleteOnNoLinksOrMessages, true
-	case "amqp:coordinator:list":
-		return CodeCoordinator, true
-	case "amqp:declare:list":
-		return CodeDeclare, true
-	case "amqp:discharge:list":
-		return CodeDischarge, true
-	case "amqp:declared:list":
-		return CodeDeclared, true
-	case "amqp:transactional-state:list":
-		return CodeTransactional, true
-	case "amqp:sasl-mechanisms:list":
-		return CodeSASLMechanisms, true
-	case "amqp:sasl-init:list":
-		return CodeSASLInit, true
-	case "amqp:sasl-challenge:list":
-		return CodeSASLChallenge, true
-	case "amqp:sasl-response:list":
-		return CodeSASLResponse, true
-	case "amqp:sasl-outcome:list":
-		return CodeSASLOutcome, true
-	case "amqp:header:list":
-		return CodeHeader, true
-	case "amqp:delivery-annotations:map":
-		return CodeDeliveryAnnotations, true
-	case "amqp:message-annotations:map":
-		return CodeMessageAnnotations, true
-	case "amqp:properties:list":
-		return CodeProperties, true
-	case "amqp:application-properties:map":
-		return CodeApplicationProperties, true
-	case "amqp:data:binary":
-		return CodeData, true
-	case "amqp:amqp-sequence:list":
-		return CodeSequence, true
-	case "amqp:amqp-value:*":
-		return CodeValue, true
-	case "amqp:footer:map":
-		return CodeFooter, true
-	}
-	return 0, false
+// symbolicCodes has the numeric form of each symbolic descriptor (AMQP 1.0 part 1, 1.5).
+var symbolicCodes = map[string]uint64{
+	"amqp:open:list":                           CodeOpen,
+	"amqp:begin:list":                          CodeBegin,
+	"amqp:attach:list":                         CodeAttach,
+	"amqp:flow:list":                           CodeFlow,
+	"amqp:transfer:list":                       CodeTransfer,
+	"amqp:disposition:list":                    CodeDisposition,
+	"amqp:detach:list":                         CodeDetach,
+	"amqp:end:list":                            CodeEnd,
+	"amqp:close:list":                          CodeClose,
+	"amqp:error:list":                          CodeError,
+	"amqp:received:list":                       CodeReceived,
+	"amqp:accepted:list":                       CodeAccepted,
+	"amqp:rejected:list":                       CodeRejected,
+	"amqp:released:list":                       CodeReleased,
+	"amqp:modified:list":                       CodeModified,
+	"amqp:source:list":                         CodeSource,
+	"amqp:target:list":                         CodeTarget,
+	"amqp:delete-on-close:list":                CodeDeleteOnClose,
+	"amqp:delete-on-no-links:list":             CodeDeleteOnNoLinks,
+	"amqp:delete-on-no-messages:list":          CodeDeleteOnNoMessages,
+	"amqp:delete-on-no-links-or-messages:list": CodeDeleteOnNoLinksOrMessages,
+	"amqp:coordinator:list":                    CodeCoordinator,
+	"amqp:declare:list":                        CodeDeclare,
+	"amqp:discharge:list":                      CodeDischarge,
+	"amqp:declared:list":                       CodeDeclared,
+	"amqp:transactional-state:list":            CodeTransactional,
+	"amqp:sasl-mechanisms:list":                CodeSASLMechanisms,
+	"amqp:sasl-init:list":                      CodeSASLInit,
+	"amqp:sasl-challenge:list":                 CodeSASLChallenge,
+	"amqp:sasl-response:list":                  CodeSASLResponse,
+	"amqp:sasl-outcome:list":                   CodeSASLOutcome,
+	"amqp:header:list":                         CodeHeader,
+	"amqp:delivery-annotations:map":            CodeDeliveryAnnotations,
+	"amqp:message-annotations:map":             CodeMessageAnnotations,
+	"amqp:properties:list":                     CodeProperties,
+	"amqp:application-properties:map":          CodeApplicationProperties,
+	"amqp:data:binary":                         CodeData,
+	"amqp:amqp-sequence:list":                  CodeSequence,
+	"amqp:amqp-value:*":                        CodeValue,
+	"amqp:footer:map":                          CodeFooter,
 }
 
 // Error conditions. They are untyped so that they serve as [Symbol] and as string.

@@ -4,37 +4,25 @@ package wire
 // standard property, or is empty for a header that derives from the header section. absent is the
 // encoded value for a message that lacks the field or the section. ok is false for any other name.
 func JMSHeader(name string) (field, absent string, ok bool) {
-	switch name {
-	case "JMSMessageID":
-		return "message-id", EncodedNull, true
-	case "JMSCorrelationID":
-		return "correlation-id", EncodedNull, true
-	case "JMSType":
-		return "subject", EncodedNull, true
-	case "JMSDestination":
-		return "to", EncodedNull, true
-	case "JMSReplyTo":
-		return "reply-to", EncodedNull, true
-	case "JMSTimestamp":
-		return "creation-time", encodedZero, true
-	case "JMSExpiration":
-		return "absolute-expiry-time", encodedZero, true
-	case "JMSXGroupID":
-		return "group-id", EncodedNull, true
-	case "JMSXGroupSeq":
-		return "group-sequence", EncodedNull, true
-	case "JMSXUserID":
-		return "user-id", EncodedNull, true
-	case "JMSPriority":
-		return "", "\x50\x04", true // DefaultPriority
-	case "JMSDeliveryMode":
-		return "", "\xa1\x0eNON_PERSISTENT", true
-	case "JMSRedelivered":
-		return "", encodedFalse, true
-	case "JMSXDeliveryCount":
-		return "", "\x53\x01", true
-	}
-	return "", "", false
+	h, ok := jmsHeaders[name]
+	return h.field, h.absent, ok
+}
+
+var jmsHeaders = map[string]struct{ field, absent string }{
+	"JMSMessageID":      {"message-id", EncodedNull},
+	"JMSCorrelationID":  {"correlation-id", EncodedNull},
+	"JMSType":           {"subject", EncodedNull},
+	"JMSDestination":    {"to", EncodedNull},
+	"JMSReplyTo":        {"reply-to", EncodedNull},
+	"JMSTimestamp":      {"creation-time", encodedZero},
+	"JMSExpiration":     {"absolute-expiry-time", encodedZero},
+	"JMSXGroupID":       {"group-id", EncodedNull},
+	"JMSXGroupSeq":      {"group-sequence", EncodedNull},
+	"JMSXUserID":        {"user-id", EncodedNull},
+	"JMSPriority":       {"", "\x50\x04"}, // DefaultPriority
+	"JMSDeliveryMode":   {"", "\xa1\x0eNON_PERSISTENT"},
+	"JMSRedelivered":    {"", encodedFalse},
+	"JMSXDeliveryCount": {"", "\x53\x01"},
 }
 
 // EncodedNull is the encoding of null.

@@ -70,16 +70,9 @@ func (d *decoder) plain(c byte, i, depth int) (v any, next int, err *DecodeError
 		return uint64(0), i, nil
 	case fmtList0:
 		return List{}, i, nil
-	case fmtUbyte, fmtByte, fmtSmallUint, fmtSmallUlong, fmtSmallInt, fmtSmallLong, fmtBool:
-		width = 1
-	case fmtUshort, fmtShort:
-		width = 2
-	case fmtUint, fmtInt, fmtFloat, fmtChar, fmtDecimal32:
-		width = 4
-	case fmtUlong, fmtLong, fmtDouble, fmtTimestamp, fmtDecimal64:
-		width = 8
-	case fmtDecimal128, fmtUUID:
-		width = 16
+	case fmtUbyte, fmtByte, fmtSmallUint, fmtSmallUlong, fmtSmallInt, fmtSmallLong, fmtBool, fmtUshort, fmtShort,
+		fmtUint, fmtInt, fmtFloat, fmtChar, fmtDecimal32, fmtUlong, fmtLong, fmtDouble, fmtTimestamp, fmtDecimal64, fmtDecimal128, fmtUUID:
+		width = minWidth(c)
 	case fmtBin8, fmtStr8, fmtSym8, fmtBin32, fmtStr32, fmtSym32:
 		return d.text(c, i)
 	case fmtList8, fmtList32:

@@ -182,7 +182,7 @@ func (r *PropertyReader) format(p *property) []byte {
 
 // standardField returns the standard property with the given name, or nil.
 func (r *PropertyReader) standardField(name string) *property {
-	index := propertyIndex(name)
+	index := slices.Index(propertyNames, name)
 	if index < 0 || !r.head.Properties.Present() {
 		return nil
 	}

@@ -72,16 +72,9 @@ func skipPlain(b []byte, i int) (next int, bad string) {
 	switch c {
 	case fmtNull, fmtTrue, fmtFalse, fmtUint0, fmtUlong0, fmtList0:
 		return i + 1, ""
-	case fmtUbyte, fmtByte, fmtSmallUint, fmtSmallUlong, fmtSmallInt, fmtSmallLong, fmtBool:
-		width = 1
-	case fmtUshort, fmtShort:
-		width = 2
-	case fmtUint, fmtInt, fmtFloat, fmtChar, fmtDecimal32:
-		width = 4
-	case fmtUlong, fmtLong, fmtDouble, fmtTimestamp, fmtDecimal64:
-		width = 8
-	case fmtDecimal128, fmtUUID:
-		width = 16
+	case fmtUbyte, fmtByte, fmtSmallUint, fmtSmallUlong, fmtSmallInt, fmtSmallLong, fmtBool, fmtUshort, fmtShort,
+		fmtUint, fmtInt, fmtFloat, fmtChar, fmtDecimal32, fmtUlong, fmtLong, fmtDouble, fmtTimestamp, fmtDecimal64, fmtDecimal128, fmtUUID:
+		width = minWidth(c)
 	case fmtBin8, fmtStr8, fmtSym8:
 		if left < 1 {
 			return i, badShort
@@ -187,25 +180,10 @@ func array(b []byte, i int) (first, count, end int, bad string) {
 
 // minWidth returns the minimum size in bytes of an array element with the given format code. It
 // returns 0 for a zero-width or unknown code.
-func minWidth(c byte) int {
-	switch c >> 4 {
-	case 0x5, 0xa:
-		return 1
-	case 0x6, 0xc:
-		return 2
-	case 0x7, 0xb:
-		return 4
-	case 0x8, 0xd:
-		return 8
-	case 0x9:
-		return 16
-	case 0xe:
-		return 3
-	case 0xf:
-		return 9
-	}
-	return 0
-}
+func minWidth(c byte) int { return int(minWidths[c>>4]) }
+
+// minWidths is indexed by the subcategory of a format code (AMQP 1.0 part 1, 1.2).
+var minWidths = [16]uint8{0x5: 1, 0x6: 2, 0x7: 4, 0x8: 8, 0x9: 16, 0xa: 1, 0xb: 4, 0xc: 2, 0xd: 8, 0xe: 3, 0xf: 9}
 
 // listHead reads the head of the list at i, of any of its three forms.
 func listHead(b []byte, i int) (first, count, end int, bad string) {
@@ -280,14 +258,8 @@ func descriptorSlow(b []byte, i int) (code uint64, next int, bad string) {
 		return 0, next, ""
 	case fmtUlong:
 		return binary.BigEndian.Uint64(b[i+1:]), next, ""
-	case fmtSym8:
-		code, ok := symbolicCode(b[i+2 : next])
-		if ok {
-			return code, next, ""
-		}
-	case fmtSym32:
-		code, ok := symbolicCode(b[i+5 : next])
-		if ok {
+	case fmtSym8, fmtSym32:
+		if code, ok := symbolicCodes[string(b[i+1+minWidth(b[i]):next])]; ok {
 			return code, next, ""
 		}
 	}

@@ -16,27 +16,9 @@ const (
 	Unknown // a descriptor that the specification does not name
 )
 
-func (k StateKind) String() string {
-	switch k {
-	case StateNone:
-		return "none"
-	case Received:
-		return "received"
-	case Accepted:
-		return "accepted"
-	case Rejected:
-		return "rejected"
-	case Released:
-		return "released"
-	case Modified:
-		return "modified"
-	case Declared:
-		return "declared"
-	case Transactional:
-		return "transactional"
-	}
-	return "unknown"
-}
+var stateNames = [...]string{"none", "received", "accepted", "rejected", "released", "modified", "declared", "transactional", "unknown"}
+
+func (k StateKind) String() string { return stateNames[min(k, Unknown)] }
 
 // These are the encodings of states without fields, for Transfer.State and Disposition.State.
 const (
