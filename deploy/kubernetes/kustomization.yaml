@@ -15,4 +15,4 @@ configMapGenerator: # Its name has a hash of the file, so a change starts a roll
 images:
   - name: fingerpost
     newName: fingerpost # where you have pushed the image of deploy/Dockerfile
-    newTag: 0.12.0 # the tag that you have pushed it with
+    newTag: 0.13.0 # the tag that you have pushed it with

@@ -9,7 +9,7 @@ import (
 )
 
 // lastRelease names the builds of a checkout that has no tags. deploy/packaging/version.sh reads this line.
-const lastRelease = "0.12.0"
+const lastRelease = "0.13.0"
 
 // The linker sets these in "make dist" and "make deb". Nothing else writes them.
 var stampedVersion, stampedRevision string
