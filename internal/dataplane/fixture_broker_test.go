@@ -44,6 +44,7 @@ type brokerScript struct {
 	kinds       map[string]wire.Symbol               // it refuses a browser that asks for the other kind, as Artemis does
 	mute        bool                                 // it confirms nothing
 	releases    bool                                 // it releases a message before it fails
+	answers     func() *wire.State                   // a result other than nil is the outcome of a message that it does not store
 	starves     string                               // the links to this target get no credit
 	endsSession bool                                 // it refuses a link by ending the session, as RabbitMQ 4.0 does
 }
@@ -227,6 +228,12 @@ func (c *brokerConn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 		c.b.t.Error(err)
 	}
 	l.parts, c.b.partial = nil, 0
+	if answers := c.b.script.answers; answers != nil {
+		if state := answers(); state != nil {
+			d.Settle(state)
+			return
+		}
+	}
 	if fails := c.b.script.fails; fails != nil {
 		if fail := fails(m); fail != nil {
 			link := d.Link()

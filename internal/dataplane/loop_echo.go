@@ -159,7 +159,8 @@ func (q *sendQueue) readEcho(c *Copy, state *wire.State) cause.Cause {
 	echo, ok := cause.EchoOf(state)
 	ids := q.peer.nodeIDs.Load()
 	switch {
-	case !ok, ids == nil, c.isExcused():
+	case ids == nil, c.isExcused():
+	case !ok && c.delivery.annotated: // Release 0.12.0 does not say who has found a loop, but only a message with marks can be its echo.
 	case echo.Router != q.peer.nodeID:
 		return cause.NoRouteAhead
 	case !slices.Contains(*ids, echo.Member) && len(*ids) < maxLearnedIDs && len(echo.Member) == nodeIDLen:
