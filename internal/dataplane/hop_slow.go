@@ -145,7 +145,7 @@ func (d *delivery) demoteSlowCopies() {
 // lock.
 func demoteQueued(refs []copyRef, q *sendQueue, at int64) {
 	eachLive(refs, func(d *delivery, c *Copy) {
-		if c.ended || !c.counts() || c.reader() != nil {
+		if c.ended || !c.counts() || d.stream != nil { // The extras of a copy belong to its outlet.
 			return
 		}
 		linkHasOtherHop := c.timed || (d.link != nil && d.link.recent.hasFaster(q, at))
