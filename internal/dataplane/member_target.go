@@ -209,7 +209,7 @@ func (c *Copy) leaveOutServed(x *served) {
 		return
 	}
 	owed := maps.Clone(t.entries)
-	maps.DeleteFunc(owed, func(in *remoteInterest, _ memberwire.Entry) bool { return slices.Contains(x.hops, "link:"+in.name) })
+	maps.DeleteFunc(owed, func(in *remoteInterest, _ memberwire.Entry) bool { return slices.Contains(x.hops, in.servedAs) })
 	if len(owed) > 0 && len(owed) < len(t.entries) {
 		c.ensureExtras().owed = owedEntries{t, encodeEntries(owed)}
 	}

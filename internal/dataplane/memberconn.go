@@ -75,6 +75,9 @@ type remoteInterest struct {
 	id   uint64 // the interest's id at the member
 	name string // the hop's name, which no other interest ever gets
 
+	// servedAs names its receivers for a retry. Unlike name, it stays if the member is forgotten and returns.
+	servedAs string
+
 	drain pick.Drained // the drain that would cover its receivers
 
 	gone      atomic.Bool
@@ -279,6 +282,7 @@ func (x *memberConn) apply(a *interest.Announcement) {
 			conn:     x,
 			id:       y.ID,
 			drain:    pick.ReceiversOf(y.Pattern, y.Optional),
+			servedAs: fmt.Sprintf("interest %d of %q %q", y.ID, x.name, x.process),
 			name:     url.QueryEscape(x.name) + "/" + strconv.FormatUint(n.nextID.Add(1), 10),
 		}
 		in.consumers.Store(1) // Only competing receivers are announced with a size.

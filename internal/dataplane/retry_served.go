@@ -245,7 +245,7 @@ func (t *planTarget) servedHops() (hops []string) {
 	}
 	for in, e := range t.member.entries {
 		if t.optional || !e.Optional {
-			hops = append(hops, "link:"+in.name)
+			hops = append(hops, in.servedAs)
 		}
 	}
 	return hops
