@@ -89,7 +89,7 @@ func (x *sender) firstUnanswered() *attempt {
 // waitsBehindFanOut reports whether a later router has delivered one copy of a message, and may lack a receiver for
 // another. That copy waits there, and follows no change at the earlier routers.
 func (w *world) waitsBehindFanOut(a *attempt) bool {
-	f := w.fateOf(a, a.from)
+	f := w.fateOf(a, w.now())
 	isDeliveredAhead := func(x *arrival) bool { return x.answer == accept && f.paths.to(x.place).areRemote() }
-	return f.mayMiss && w.fateOf(a, w.now()).changed && slices.ContainsFunc(a.message.arrivals, isDeliveredAhead)
+	return f.mayMiss && f.changed && slices.ContainsFunc(a.message.arrivals, isDeliveredAhead)
 }
