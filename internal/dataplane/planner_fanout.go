@@ -119,6 +119,10 @@ func (b *planner) addLeg(x *legs, m *routetable.Match, found reach) {
 func (b *planner) addGroupAsLeg(x *legs, g *routetable.Group, found reach) {
 	i := slices.IndexFunc(g.Matches, func(m routetable.Match) bool { return routetable.Configured(m.Route.Origin) })
 	b.addLeg(x, &g.Matches[max(i, 0)], found)
+	isOwn := func(m routetable.Match) bool { return !routetable.Configured(m.Route.Origin) && !m.Route.Optional }
+	if i >= 0 && found.kind == reachesHop && slices.ContainsFunc(g.Matches, isOwn) {
+		b.plan.hasOwnReceivers = true // They share their work with a configured route.
+	}
 }
 
 // addChoice adds a target to the reach of a group that picks one.
