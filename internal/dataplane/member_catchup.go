@@ -57,22 +57,23 @@ func (m *member) noteCaughtUp(nextID uint64) {
 	m.nextID = nextID
 }
 
-// isKnown reports whether the other members have routes to all receivers of this router. It is true outside a cluster.
-func (x *localInterests) isKnown() bool {
+// isKnown reports whether the other members know this router's interests below nextID. It is true outside a cluster.
+func (x *localInterests) isKnown(nextID uint64) bool {
 	isKnown := true
-	x.with(func(s *interestSet) { isKnown = s.IsKnown() })
+	x.with(func(s *interestSet) { isKnown = s.IsKnown(nextID) })
 	return isKnown
 }
 
-// awaitKnown waits until isKnown holds. A silent member is awaited only once. One goroutine may call it at a time.
+// awaitKnown waits until the present interests are known. A silent member is awaited only once. One goroutine may
+// call it at a time.
 func (x *localInterests) awaitKnown(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, maxCatchUp)
 	defer cancel()
-	for !x.isKnown() {
+	for nextID := x.nextID.Load(); !x.isKnown(nextID); {
 		select {
 		case <-x.applied:
 		case <-ctx.Done():
-			x.with((*interestSet).GiveUpWaiting)
+			x.with(func(s *interestSet) { s.GiveUpWaiting(nextID) })
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 // which they were requested. A connection's attach, detach, end and close frames wait for its
 // edits, and so do its later messages (see heldForEdit). Its outcomes and outgoing copies do not
 // wait. Until the route of a receiver that has left is removed, no message that needs it is accepted.
-// In a cluster an edit counts as committed once the other members know its receiver.
+// In a cluster those frames also wait until the other members know the receivers. Later commits do not.
 
 // maxWaitingEdits bounds the uncommitted edits of a connection. Above it, the node pauses reading. A client
 // can attach and detach faster than routes are committed, and each edit keeps its link in memory.
@@ -27,6 +27,16 @@ type editQueue struct {
 	mu      sync.Mutex // guards the fields below; a leaf lock
 	waiting []tableEdit
 	running bool
+
+	// unfinished has the committed runs whose callbacks await the members. A second goroutine runs while there are any.
+	unfinished  []committedRun
+	isFinishing bool
+}
+
+// committedRun has consecutive edits of one connection. errs has an entry for each edit with a command.
+type committedRun struct {
+	edits []tableEdit
+	errs  []error
 }
 
 type tableEdit struct {
@@ -93,7 +103,6 @@ func (x *editQueue) await() {
 
 // commitAll empties the queue. Consecutive edits of one connection share a commit.
 func (x *editQueue) commitAll() {
-	interests := &x.node.cluster.local
 	for {
 		x.mu.Lock()
 		all := x.waiting
@@ -103,31 +112,19 @@ func (x *editQueue) commitAll() {
 		if len(all) == 0 {
 			return
 		}
-		var unfinished []func() // They share one wait for the members.
 		for len(all) > 0 {
 			k := 1
 			for k < len(all) && all[k].conn == all[0].conn {
 				k++
 			}
-			finish := x.commitRun(all[:k])
-			if unfinished == nil && interests.isKnown() {
-				finish()
-			} else {
-				unfinished = append(unfinished, finish)
-			}
+			x.finishInTurn(x.commitRun(all[:k]))
 			all = all[k:]
-		}
-		if unfinished != nil {
-			interests.awaitKnown(x.node.ctx)
-		}
-		for _, finish := range unfinished {
-			finish()
 		}
 	}
 }
 
-// commitRun commits edits of one connection, and returns the function that runs their callbacks.
-func (x *editQueue) commitRun(edits []tableEdit) (finish func()) {
+// commitRun commits edits of one connection.
+func (x *editQueue) commitRun(edits []tableEdit) committedRun {
 	var commands []admin.Command
 	for _, e := range edits {
 		if e.command != nil {
@@ -140,11 +137,48 @@ func (x *editQueue) commitRun(edits []tableEdit) (finish func()) {
 			x.node.log.Error("failed to update the route of a link", "from", edits[0].caller.Remote, "error", err)
 		}
 	})
-	return func() { x.finishRun(edits, errs) }
+	return committedRun{edits, errs}
 }
 
-// finishRun runs the callbacks of one connection's edits. errs has an entry for each edit with a command.
-func (x *editQueue) finishRun(edits []tableEdit, errs []error) {
+// finishInTurn finishes a run after the earlier ones, and once the members know its receivers.
+func (x *editQueue) finishInTurn(run committedRun) {
+	interests := &x.node.cluster.local
+	isKnown := interests.isKnown(interests.nextID.Load())
+	x.mu.Lock()
+	if isKnown && !x.isFinishing {
+		x.mu.Unlock()
+		x.finish(run)
+		return
+	}
+	defer x.mu.Unlock()
+	x.unfinished = append(x.unfinished, run)
+	if !x.isFinishing {
+		x.isFinishing = true
+		go x.finishAll()
+	}
+}
+
+// finishAll empties x.unfinished. The runs that have gathered share one wait.
+func (x *editQueue) finishAll() {
+	for {
+		x.mu.Lock()
+		all := x.unfinished
+		x.unfinished = nil
+		x.isFinishing = len(all) > 0
+		x.mu.Unlock()
+		if len(all) == 0 {
+			return
+		}
+		x.node.cluster.local.awaitKnown(x.node.ctx)
+		for _, run := range all {
+			x.finish(run)
+		}
+	}
+}
+
+// finish runs the callbacks of a run.
+func (x *editQueue) finish(run committedRun) {
+	edits, errs := run.edits, run.errs
 	c := edits[0].conn
 	c.lock()
 	for _, e := range edits {

@@ -104,20 +104,20 @@ func (s *Set[R]) Subscribe(changed func()) *Feed[R] {
 // Unsubscribe ends a feed.
 func (s *Set[R]) Unsubscribe(f *Feed[R]) { delete(s.feeds, f) }
 
-// IsKnown reports whether each member with a feed has applied all groups, or is late.
-func (s *Set[R]) IsKnown() bool {
+// IsKnown reports whether each member with a feed has applied the groups below nextID, or is late.
+func (s *Set[R]) IsKnown(nextID uint64) bool {
 	for f := range s.feeds {
-		if f.appliedID < s.NextID() && !f.isLate {
+		if f.appliedID < nextID && !f.isLate {
 			return false
 		}
 	}
 	return true
 }
 
-// GiveUpWaiting makes the members late that have not applied all groups.
-func (s *Set[R]) GiveUpWaiting() {
+// GiveUpWaiting makes the members late that have not applied the groups below nextID.
+func (s *Set[R]) GiveUpWaiting(nextID uint64) {
 	for f := range s.feeds {
-		f.isLate = f.appliedID < s.NextID()
+		f.isLate = f.isLate || f.appliedID < nextID
 	}
 }
 
