@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/wake"
@@ -20,17 +21,41 @@ const maxWaitingEdits = 4096
 
 func (c *conn) hasTooManyEdits() bool { return c.editsBegun-c.editsDone > maxWaitingEdits }
 
-// editQueue has the edits that are yet to be committed. Its goroutine runs while there are any.
+// editQueue has the edits that are not done yet.
 type editQueue struct {
-	node *Node
+	node       *Node
+	waiting    workList[tableEdit]    // yet to be committed
+	unfinished workList[committedRun] // their callbacks await the members
+}
 
-	mu      sync.Mutex // guards the fields below; a leaf lock
-	waiting []tableEdit
-	running bool
+// workList has a goroutine while it has items, which takes all that have gathered at once.
+type workList[T any] struct {
+	mu        sync.Mutex // guards items; a leaf lock
+	items     []T
+	isRunning atomic.Bool // written under mu
+}
 
-	// unfinished has the committed runs whose callbacks await the members. A second goroutine runs while there are any.
-	unfinished  []committedRun
-	isFinishing bool
+// add adds an item. All calls must give the same function.
+func (x *workList[T]) add(item T, handle func([]T)) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.items = append(x.items, item)
+	if !x.isRunning.Swap(true) {
+		go func() {
+			for all := x.take(); all != nil; all = x.take() {
+				handle(all)
+			}
+		}()
+	}
+}
+
+func (x *workList[T]) take() (all []T) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	all = x.items
+	x.items = nil
+	x.isRunning.Store(all != nil)
+	return all
 }
 
 // committedRun has consecutive edits of one connection. errs has an entry for each edit with a command.
@@ -54,13 +79,7 @@ func (c *conn) editTable(command admin.Command, done func(err error)) {
 		c.memory.mayWait.Store(true)
 	}
 	x := &c.node.edits
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.waiting = append(x.waiting, tableEdit{c, c.caller.WithoutRights(), command, done})
-	if !x.running {
-		x.running = true
-		go x.commitAll()
-	}
+	x.waiting.add(tableEdit{c, c.caller.WithoutRights(), command, done}, x.commitAll)
 }
 
 // withdraw queues the removal of an origin's routes. The caller holds the lock.
@@ -101,25 +120,22 @@ func (x *editQueue) await() {
 	<-done
 }
 
-// commitAll empties the queue. Consecutive edits of one connection share a commit.
-func (x *editQueue) commitAll() {
-	for {
-		x.mu.Lock()
-		all := x.waiting
-		x.waiting = nil
-		x.running = len(all) > 0
-		x.mu.Unlock()
-		if len(all) == 0 {
-			return
+// commitAll commits edits. Consecutive edits of one connection share a commit. A run is finished after the earlier
+// ones, and once the members know its receivers.
+func (x *editQueue) commitAll(all []tableEdit) {
+	interests := &x.node.cluster.local
+	for len(all) > 0 {
+		k := 1
+		for k < len(all) && all[k].conn == all[0].conn {
+			k++
 		}
-		for len(all) > 0 {
-			k := 1
-			for k < len(all) && all[k].conn == all[0].conn {
-				k++
-			}
-			x.finishInTurn(x.commitRun(all[:k]))
-			all = all[k:]
+		run := x.commitRun(all[:k])
+		if !x.unfinished.isRunning.Load() && interests.isKnown(interests.nextID.Load()) {
+			x.finish(run)
+		} else {
+			x.unfinished.add(run, x.finishAll)
 		}
+		all = all[k:]
 	}
 }
 
@@ -140,39 +156,11 @@ func (x *editQueue) commitRun(edits []tableEdit) committedRun {
 	return committedRun{edits, errs}
 }
 
-// finishInTurn finishes a run after the earlier ones, and once the members know its receivers.
-func (x *editQueue) finishInTurn(run committedRun) {
-	interests := &x.node.cluster.local
-	isKnown := interests.isKnown(interests.nextID.Load())
-	x.mu.Lock()
-	if isKnown && !x.isFinishing {
-		x.mu.Unlock()
+// finishAll finishes runs, which share one wait for the members.
+func (x *editQueue) finishAll(all []committedRun) {
+	x.node.cluster.local.awaitKnown(x.node.ctx)
+	for _, run := range all {
 		x.finish(run)
-		return
-	}
-	defer x.mu.Unlock()
-	x.unfinished = append(x.unfinished, run)
-	if !x.isFinishing {
-		x.isFinishing = true
-		go x.finishAll()
-	}
-}
-
-// finishAll empties x.unfinished. The runs that have gathered share one wait.
-func (x *editQueue) finishAll() {
-	for {
-		x.mu.Lock()
-		all := x.unfinished
-		x.unfinished = nil
-		x.isFinishing = len(all) > 0
-		x.mu.Unlock()
-		if len(all) == 0 {
-			return
-		}
-		x.node.cluster.local.awaitKnown(x.node.ctx)
-		for _, run := range all {
-			x.finish(run)
-		}
 	}
 }
 
