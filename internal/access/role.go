@@ -1,7 +1,9 @@
 package access
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -17,32 +19,20 @@ const (
 	RoleAdmin         // everything
 )
 
-// String returns the name that configuration files use.
+// roleNames has the names that configuration files use.
+var roleNames = []string{RoleNone: "none", RoleViewer: "viewer", RoleOperator: "operator", RoleAdmin: "admin"}
+
 func (r Role) String() string {
-	switch r {
-	case RoleNone:
-		return "none"
-	case RoleViewer:
-		return "viewer"
-	case RoleOperator:
-		return "operator"
-	case RoleAdmin:
-		return "admin"
+	if r <= RoleAdmin {
+		return roleNames[r]
 	}
 	return fmt.Sprintf("Role(%d)", uint8(r))
 }
 
 // ParseRole reads the name of a role in any letter case; the empty name is RoleNone.
 func ParseRole(name string) (Role, error) {
-	switch strings.ToLower(name) {
-	case "", "none":
-		return RoleNone, nil
-	case "viewer":
-		return RoleViewer, nil
-	case "operator":
-		return RoleOperator, nil
-	case "admin":
-		return RoleAdmin, nil
+	if i := slices.Index(roleNames, cmp.Or(strings.ToLower(name), "none")); i >= 0 {
+		return Role(i), nil
 	}
 	return RoleNone, fmt.Errorf("no such role: %q (none, viewer, operator, admin)", name)
 }

@@ -42,7 +42,7 @@ func TestPadFrameAddsTheTrailingFields(t *testing.T) {
 
 // A state comes from a peer, so it may be any value.
 func FuzzPadFrame(f *testing.F) {
-	f.Add([]byte(EncodedRejected))
+	f.Add((&State{Kind: Rejected}).Append(nil))
 	f.Add((&State{Kind: Rejected, Error: &Error{Condition: "x", Description: strings.Repeat("y", 248)}}).Append(nil))
 	f.Fuzz(func(t *testing.T, state []byte) {
 		var before, after State

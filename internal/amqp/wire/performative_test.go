@@ -318,7 +318,7 @@ func TestStates(t *testing.T) {
 		{wire.State{}, ""},
 		{wire.State{Kind: wire.Received, SectionNumber: 1, SectionOffset: 2}, "00 53 23 c0 05 02 52 01 53 02"},
 		{wire.State{Kind: wire.Accepted}, "00 53 24 45"},
-		{wire.State{Kind: wire.Rejected}, wireHex(wire.EncodedRejected)},
+		{wire.State{Kind: wire.Rejected}, "00 53 25 45"},
 		{wire.State{Kind: wire.Rejected, Error: &wire.Error{Condition: "a"}}, "00 53 25 c0 0a 01 00 53 1d c0 04 01 a3 01 61"},
 		{wire.State{Kind: wire.Released}, "00 53 26 45"},
 		{wire.State{Kind: wire.Modified}, "00 53 27 45"},

@@ -24,7 +24,6 @@ func (k StateKind) String() string { return stateNames[min(k, Unknown)] }
 const (
 	EncodedAccepted = "\x00\x53\x24\x45"
 	EncodedReleased = "\x00\x53\x26\x45"
-	EncodedRejected = "\x00\x53\x25\x45" // without an error
 )
 
 // State is a delivery state. The comment of each field names the kinds that use it.
