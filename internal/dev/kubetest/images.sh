@@ -42,8 +42,10 @@ END
 pack localhost/pause:1 pause --entrypoint '["/pause"]' --user 65535:65535
 
 # Debian's HAProxy stands in for the image that the manifests name.
-mkdir haproxy
+# The image has no cache of libraries, so they must also lie where the loader looks by itself.
+mkdir -p haproxy/usr/lib
 ldd /usr/sbin/haproxy | grep -o '/[^ ]*' | xargs cp --parents -L -t haproxy /usr/sbin/haproxy
+ldd /usr/sbin/haproxy | grep -o '/[^ ]*' | xargs cp -L -t haproxy/usr/lib
 pack "$(sed -n 's/^ *image: //p' "$BUILT/tree/deploy/kubernetes/relay.yaml")" haproxy --stop-signal SIGUSR1 \
 	--entrypoint '["/usr/sbin/haproxy", "-W", "-db", "-f", "/usr/local/etc/haproxy/haproxy.cfg"]'
 
