@@ -203,12 +203,25 @@ func (w *world) mayFailBeside(x *arrival, f fate) bool {
 		return !f.requires(x.place) && (f.mayMiss || mayWaitInLoop || w.mayHaveFailed(x, f.countingPaths()))
 	case !f.requires(x.place): // mayBeRepeatedUnseen covers all such failures.
 		return false
-	case f.mayMissInPart, mayWaitInLoop:
+	case f.mayMissInPart, mayWaitInLoop, w.mayMeetFullLink(x, f):
 		return true
 	case f.changed:
 		return w.mayHaveFailed(x, f.countingPaths())
 	}
 	return w.mayHaveFailed(x, f.countingPaths().beside(f.paths.to(x.place)))
+}
+
+// mayMeetFullLink reports whether a later router with little credit may have refused a copy beside an arrival, because
+// other messages waited in vain on that copy's link. The message then cannot wait (docs/reference/networks.md).
+func (w *world) mayMeetFullLink(x *arrival, f fate) bool {
+	beside := f.countingPaths().beside(f.paths.to(x.place))
+	since := span{x.message.attempts[0].from, x.from}
+	fillsLink := func(c crossing) bool {
+		return c.hasTimedOut && w.settings[c.first].credit > 0 && c.overlaps(since) && slices.ContainsFunc(beside, c.isOn)
+	}
+	return slices.ContainsFunc(w.messages, func(m *message) bool {
+		return m != x.message && slices.ContainsFunc(w.net.crossingsOf(m), fillsLink)
+	})
 }
 
 // stuckAfter is how long a hop must have accepted nothing before further messages for it are
