@@ -158,9 +158,10 @@ func (q *sendQueue) readEcho(c *Copy, state *wire.State) cause.Cause {
 	}
 	echo, ok := cause.EchoOf(state)
 	ids := q.peer.nodeIDs.Load()
+	// Neighbours, members and release 0.12.0 do not say who has found a loop. At the last, only a message with marks can be an echo.
+	mayBeEcho := q.peer.neighbour != nil || q.peer.member != nil || c.delivery.annotated
 	switch {
-	case ids == nil, c.isExcused():
-	case !ok && c.delivery.annotated: // Release 0.12.0 does not say who has found a loop, but only a message with marks can be its echo.
+	case ids == nil, c.isExcused(), !ok && mayBeEcho:
 	case echo.Router != q.peer.nodeID:
 		return cause.NoRouteAhead
 	case !slices.Contains(*ids, echo.Member) && len(*ids) < maxLearnedIDs && len(echo.Member) == nodeIDLen:

@@ -166,14 +166,13 @@ func (x *editQueue) finishAll(all []committedRun) {
 
 // finish runs the callbacks of a run.
 func (x *editQueue) finish(run committedRun) {
-	edits, errs := run.edits, run.errs
-	c := edits[0].conn
+	c := run.edits[0].conn
 	c.lock()
-	for _, e := range edits {
+	for _, e := range run.edits {
 		var err error
 		if e.command != nil {
-			err = errs[0]
-			errs = errs[1:]
+			err = run.errs[0]
+			run.errs = run.errs[1:]
 		}
 		c.editsDone++
 		if e.done != nil {
