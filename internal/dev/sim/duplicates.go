@@ -211,13 +211,14 @@ func (w *world) mayFailBeside(x *arrival, f fate) bool {
 	return w.mayHaveFailed(x, f.countingPaths().beside(f.paths.to(x.place)))
 }
 
-// mayMeetFullLink reports whether a later router with little credit may have refused a copy beside an arrival, because
-// other messages waited in vain on that copy's link. The message then cannot wait (docs/reference/networks.md).
+// mayMeetFullLink reports whether a later router may have given up a copy beside an arrival, because other messages
+// waited in vain on that copy's link, and held its little credit. The message then cannot wait (docs/reference/networks.md).
 func (w *world) mayMeetFullLink(x *arrival, f fate) bool {
 	beside := f.countingPaths().beside(f.paths.to(x.place))
 	since := span{x.message.attempts[0].from, x.from}
 	fillsLink := func(c crossing) bool {
-		return c.hasTimedOut && w.settings[c.first].credit > 0 && c.overlaps(since) && slices.ContainsFunc(beside, c.isOn)
+		hasLittleCredit := w.settings[c.first].credit > 0 || w.settings[c.second].credit > 0
+		return c.hasTimedOut && hasLittleCredit && c.overlaps(since) && slices.ContainsFunc(beside, c.isOn)
 	}
 	return slices.ContainsFunc(w.messages, func(m *message) bool {
 		return m != x.message && slices.ContainsFunc(w.net.crossingsOf(m), fillsLink)
