@@ -92,13 +92,13 @@ func (w *world) mayFollowToSuccessor(x *arrival, earlier []*arrival) bool {
 	return isAtNewReceiver(x) && slices.ContainsFunc(earlier, hasLeft) && (endsFallback(x) || slices.ContainsFunc(earlier, endsFallback))
 }
 
-// mayMeetOpenMirror reports whether a change of the table may have made a hop required while the message's optional
-// copy for it had no answer. The router cannot rely on that copy (docs/reference/delivery.md, "An edit re-routes what waits").
+// mayMeetOpenMirror reports whether a change of the table may have made a hop required, or made a source retry, while
+// the message's optional copy for that hop had no answer. The router cannot rely on that copy (docs/reference/delivery.md).
 func (w *world) mayMeetOpenMirror(x *arrival, earlier []*arrival, f fate) bool {
 	isOpen := func(e *arrival) bool {
 		return e.place == x.place && w.blur(e.to, e.consumer, e.link.node).to >= w.blur(x.from, x.consumer, x.link.node).from
 	}
-	return f.changed && f.optional[x.place] > 0 && f.copies[x.place] > 0 && slices.ContainsFunc(earlier, isOpen)
+	return f.changed && f.optional[x.place] > 0 && (f.copies[x.place] > 0 || x.message.isPulled()) && slices.ContainsFunc(earlier, isOpen)
 }
 
 // countHopsInTurn returns by how many hops the retries of a message may have reached one place, as the table changed.
