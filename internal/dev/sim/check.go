@@ -301,6 +301,8 @@ func (w *world) mayBeOvertaken(x *arrival) bool {
 		return true
 	case a.message.isTriedAgain() && w.hasSlowHandshake(since) && w.mayExceedShare(a, since):
 		return true // Its hop was stuck for as long as it took to dial, so its copy was refused and made again.
+	case a.message.isTriedAgain() && w.mayMeetFullLink(x, ways):
+		return true
 	case w.keepsItsPlace(x, f, since):
 		return false
 	case len(w.breaksOn(ways, since)) > 0, (a.pull != nil || a.message.stored) && f.mayFail(), w.mayFailOver(x, f, since), w.mayBeRoutedAgain(x, f, since):

@@ -198,30 +198,30 @@ func (w *world) countAskedAgain(x *arrival, f fate) int {
 // router that precedes the arrival's place.
 func (w *world) mayFailBeside(x *arrival, f fate) bool {
 	mayWaitInLoop := f.mayLoop && w.mayBeStuckInLoop(x, f)
+	beside := f.countingPaths().beside(f.paths.to(x.place))
 	switch {
 	case !x.message.isTriedAgain(): // It is sent again only if no required receiver has it.
 		return !f.requires(x.place) && (f.mayMiss || mayWaitInLoop || w.mayHaveFailed(x, f.countingPaths()))
 	case !f.requires(x.place): // mayBeRepeatedUnseen covers all such failures.
 		return false
-	case f.mayMissInPart, mayWaitInLoop, w.mayMeetFullLink(x, f):
+	case f.mayMissInPart, mayWaitInLoop, w.mayMeetFullLink(x, beside):
 		return true
 	case f.changed:
 		return w.mayHaveFailed(x, f.countingPaths())
 	}
-	return w.mayHaveFailed(x, f.countingPaths().beside(f.paths.to(x.place)))
+	return w.mayHaveFailed(x, beside)
 }
 
-// mayMeetFullLink reports whether a later router may have given up a copy beside an arrival, because other messages
-// waited in vain on that copy's link, and held its little credit. The message then cannot wait (docs/reference/networks.md).
-func (w *world) mayMeetFullLink(x *arrival, f fate) bool {
-	beside := f.countingPaths().beside(f.paths.to(x.place))
+// mayMeetFullLink reports whether a later router may have given up a copy on one of some paths, before an arrival of
+// its message. That happens if a link has little credit, and other messages use it up while they wait in vain. The
+// message then cannot wait (docs/reference/networks.md).
+func (w *world) mayMeetFullLink(x *arrival, ps paths) bool {
 	since := span{x.message.attempts[0].from, x.from}
 	fillsLink := func(c crossing) bool {
-		hasLittleCredit := w.settings[c.first].credit > 0 || w.settings[c.second].credit > 0
-		return c.hasTimedOut && hasLittleCredit && c.overlaps(since) && slices.ContainsFunc(beside, c.isOn)
+		return c.hasTimedOut && (w.settings[c.first].credit > 0 || w.settings[c.second].credit > 0)
 	}
 	return slices.ContainsFunc(w.messages, func(m *message) bool {
-		return m != x.message && slices.ContainsFunc(w.net.crossingsOf(m), fillsLink)
+		return m != x.message && w.hasCrossed(m, ps, since, fillsLink)
 	})
 }
 

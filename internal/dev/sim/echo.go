@@ -106,10 +106,8 @@ func (w *world) mayBeExcusedLater(a *attempt, f fate) bool {
 // handed back during a period. The messages of that link then wait and fail with it (docs/reference/networks.md).
 func (w *world) mayShareEcho(f fate, during span) bool {
 	during.from -= offersTake
+	isReleased := func(c crossing) bool { return c.outcome == wire.Released }
 	return slices.ContainsFunc(w.messages, func(m *message) bool {
-		isOnWay := func(c crossing) bool {
-			return c.outcome == wire.Released && c.overlaps(during) && slices.ContainsFunc(f.paths, c.isOn)
-		}
-		return slices.ContainsFunc(w.net.crossingsOf(m), isOnWay) && w.fateUntil(m, during.to).leadsBack
+		return w.hasCrossed(m, f.paths, during, isReleased) && w.fateUntil(m, during.to).leadsBack
 	})
 }

@@ -434,7 +434,7 @@ func (w *linkWorld) checkOutcomeOf(p *parcel) {
 // the link route has hidden message routes whose brokers were ready.
 func (w *linkWorld) checkHiddenRoutes(p *parcel) {
 	l := p.link
-	soon := span{p.sent.from, p.sent.from + timedMoveTakes}
+	soon := span{p.sent.from, p.turnComesAt() + timedMoveTakes}
 	wasPassed := slices.ContainsFunc(l.ends, func(end *storeLink) bool { return end.askedAt <= soon.to })
 	hasWaited := !p.isSettled && p.outcome != nil && p.sent.to > soon.to && p.gap == 0 &&
 		!slices.ContainsFunc(p.landings, func(x *landing) bool { return !x.isPassed() })
@@ -447,6 +447,18 @@ func (w *linkWorld) checkHiddenRoutes(p *parcel) {
 	if !lacksRoutes && !l.visit.pathTo(p.messageRoutes(soon.to)).mayDelay(span{l.attached.from, soon.to}) {
 		w.fail(linksFollow, "hidden", p, "has waited for its new broker, although its address has message routes")
 	}
+}
+
+// turnComesAt returns until when a message may wait for the earlier ones that message routes have taken. An edit that
+// gives its link a link route must not let it overtake them.
+func (p *parcel) turnComesAt() time.Duration {
+	at := p.sent.from
+	for _, earlier := range p.link.parcels[:p.serial] {
+		if earlier != p && earlier.mayBeRouted() {
+			at = max(at, earlier.sent.to)
+		}
+	}
+	return min(at, p.sent.from+awaitsRoutedFor)
 }
 
 // mayCarry reports whether a message may have been meant for a sender's far end. The client learns that the

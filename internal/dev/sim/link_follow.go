@@ -18,6 +18,7 @@ const (
 	laggingMoveTakes = 8 * time.Second  // a login, an attach and an echo take many turns
 	retryWithin      = 4 * time.Second  // after a refusal
 	triedLastFor     = 5 * time.Second  // how long a broker that was unreachable is tried last
+	awaitsRoutedFor  = 10 * time.Second // how long a sender that gets a link route waits for its earlier messages
 	redeliveredFor   = 31 * time.Second // a copy that its receiver keeps giving back ends with its timeout
 )
 

@@ -47,6 +47,13 @@ func (c crossing) isOn(p path) bool {
 	return false
 }
 
+// hasCrossed reports whether a message has had a certain kind of crossing on one of some paths during a period.
+func (w *world) hasCrossed(m *message, ps paths, during span, isKind func(crossing) bool) bool {
+	return slices.ContainsFunc(w.net.crossingsOf(m), func(c crossing) bool {
+		return isKind(c) && c.overlaps(during) && slices.ContainsFunc(ps, c.isOn)
+	})
+}
+
 // firstCrossings returns when a message first went on each link between nodes. Its wait for that hop ends then. A
 // transfer that was refused at once does not count as the first.
 func (w *world) firstCrossings(m *message) (times []span) {
