@@ -135,7 +135,7 @@ func (q *sendQueue) sweepWaiting(at int64, idle *idleConsumers, over []*Copy) []
 	work := q.describeWork(at)
 	return q.removeIf(over, func(cp *Copy) bool {
 		if cp.isDue(at, freeSince) {
-			q.noteDue(cp, at, work.IdleFor)
+			q.noteDue(cp, at, work)
 		}
 		switch health.Judge(state, health.Copy{
 			Size:          len(cp.delivery.Payload),

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/health"
+	"github.com/fingerpost/fingerpost/internal/patience"
 )
 
 // In a slow send queue the senders take turns, so that one sender's batch does not starve the others.
@@ -36,8 +37,9 @@ const (
 type queuePace struct {
 	tookAt       int64 // the latest tick before which the hop took a copy
 	overloadedAt int64 // when a required copy last waited beyond its timeout while the hop took others, or 0
+	hungAt       int64 // when one last did so while the hop did nothing, or 0
 	unroutedAt   int64 // when the next router last had no route or no working hop for the link's target, or 0
-	failedAt     int64 // when one last timed out, or 0
+	failedAt     int64 // when a required copy last timed out, or 0
 	drainedAt    int64 // when a receiver's present drain began, or 0
 }
 
@@ -137,9 +139,13 @@ func (l *inboundLink) creditForTurn(p *plan, enough int) int {
 }
 
 // noteDue records a copy whose timeout has passed, if its hop was working in the second half of that time.
-// A source's jobs are meant to wait. The caller holds the lock.
-func (q *sendQueue) noteDue(cp *Copy, at int64, idleFor time.Duration) {
-	isWorking := idleFor < cp.plannedTarget().timeout/2
+// A hop that has hung first gets a timeout to catch up. A source's jobs are meant to wait. The caller holds the lock.
+func (q *sendQueue) noteDue(cp *Copy, at int64, work patience.Hop) {
+	timeout := cp.plannedTarget().timeout
+	if work.IdleFor >= max(timeout, patience.LongJobFactor*work.LongestJob) {
+		q.pace.hungAt = at
+	}
+	isWorking := work.IdleFor < timeout/2 && at-q.pace.hungAt >= int64(timeout)
 	if isWorking && cp.isWanted(at) && !cp.isJob() && !q.is(health.HandedBack) {
 		q.pace.overloadedAt = at
 	}

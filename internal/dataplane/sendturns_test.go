@@ -71,6 +71,34 @@ func TestABatchDoesNotStarveAQuietSender(t *testing.T) {
 	}
 }
 
+// The worker has hung for longer than the timeout, so its backlog is old when it resumes.
+func TestAWorkerThatCatchesUpIsNotOverloaded(t *testing.T) {
+	for name, c := range map[string]struct {
+		takes time.Duration
+		want  bool
+	}{
+		"it soon catches up":      {50 * time.Millisecond, false},
+		"it stays too slow":       {2 * time.Second, true},
+		"its jobs stay very long": {40 * time.Second, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulated(t, func(t *testing.T) {
+				r := start(t, dataplane.Options{})
+				worker := &steadyWorker{manualClient: r.recv("q")}
+				r.flood("q", "q", false, 60)
+				pass(time.Second)
+				worker.step(45 * time.Second)
+				for began := time.Now(); time.Since(began) < 50*time.Second; {
+					worker.step(c.takes)
+				}
+				if got := slices.ContainsFunc(r.node.Links(), func(l dataplane.Link) bool { return l.Overloaded }); got != c.want {
+					t.Errorf("overloaded is %v, want %v", got, c.want)
+				}
+			})
+		})
+	}
+}
+
 // A worker takes 10 messages a second. Four senders together send 7, and a fifth sends a batch.
 func TestABatchThatIsOvertakenWaitsForAWorkingHop(t *testing.T) {
 	for name, c := range map[string]struct {
