@@ -25,34 +25,39 @@ func errorOf(kind, name, state, reason, advice string) problem.Problem {
 
 // configProblems lists a refused configuration, and the keys that wait for a restart.
 func (a *App) configProblems() (all []problem.Problem) {
+	add := func(name, state, reason, advice string) {
+		all = append(all, errorOf(problem.TypeConfiguration, name, state, reason, advice))
+	}
 	last := a.reloaded.Load()
 	if last.refusal != nil {
 		name := "(flags)"
 		if a.config.file != "" {
 			name = filepath.Base(a.config.file)
 		}
-		all = append(all, errorOf(problem.TypeConfiguration, name, "refused", oneLine(last.refusal)+"; the previous configuration is in force", "correct this, and reload again"))
+		add(name, "refused", oneLine(last.refusal)+"; the previous configuration is in force", "correct this, and reload again")
 	}
 	for _, key := range last.needRestart {
-		all = append(all, errorOf(problem.TypeConfiguration, key, "needs-restart", "a reload cannot change "+key, "restart the router, or undo the change and reload again"))
+		add(key, "needs-restart", "a reload cannot change "+key, "restart the router, or undo the change and reload again")
 	}
 	return all
 }
 
 // problems lists the files that are not in force.
 func (s *secrets) problems() (all []problem.Problem) {
+	add := func(key, state, reason, advice string) {
+		all = append(all, errorOf(problem.TypeCredentials, key, state, reason, advice))
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, g := range s.groups {
 		if g.lastLogged != nil {
 			state, remedy := judgeRefusal(g.lastLogged)
-			all = append(all, errorOf(problem.TypeCredentials, g.key, state, oneLine(g.lastLogged)+"; the previous content is in force", remedy))
+			add(g.key, state, oneLine(g.lastLogged)+"; the previous content is in force", remedy)
 		}
 	}
 	if v := s.tokens.Load(); v != nil && v.IsFailing() {
 		from := shownurl.Of(cmp.Or(v.Options().JWKS, v.Options().Issuer))
-		reason := fmt.Sprintf("the keys of %s cannot be loaded, so tokens with an unknown key are refused", from)
-		all = append(all, errorOf(problem.TypeCredentials, "oauth.jwks", "unreadable", reason, "the log says what to correct"))
+		add("oauth.jwks", "unreadable", fmt.Sprintf("the keys of %s cannot be loaded, so tokens with an unknown key are refused", from), "the log says what to correct")
 	}
 	return all
 }

@@ -158,7 +158,7 @@ func (q *sendQueue) readEcho(c *Copy, state *wire.State) cause.Cause {
 	}
 	echo, ok := cause.EchoOf(state)
 	ids := q.peer.nodeIDs.Load()
-	// Neighbours, members and release 0.12.0 do not say who has found a loop. At the last, only a message with marks can be an echo.
+	// Neighbours, members and release 0.12.0 do not say who has found a loop. A message without marks is no echo.
 	mayBeEcho := q.peer.neighbour != nil || q.peer.member != nil || c.delivery.annotated
 	switch {
 	case ids == nil, c.isExcused(), !ok && mayBeEcho:

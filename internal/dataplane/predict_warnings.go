@@ -103,10 +103,15 @@ func (o *routeObserver) warnOfEdit(before, after *routetable.Snapshot, patterns 
 	return found.list()
 }
 
+// These bound the work of namesUnder.
+const (
+	maxWildcards  = 8
+	maxNamesUnder = 1000
+)
+
 // namesUnder returns the table's first literal patterns that one of some wildcards matches, except the known ones,
 // which are sorted.
 func namesUnder(table *routetable.Snapshot, wildcards, known []string) (names []string) {
-	const maxWildcards, maxNamesUnder = 8, 1000
 	var compiled []*pattern.Pattern
 	for _, text := range slices.Compact(wildcards) {
 		if p, err := pattern.Compile(text); err == nil && !p.IsLiteral() && len(compiled) < maxWildcards {

@@ -13,7 +13,7 @@ import (
 // which they were requested. A connection's attach, detach, end and close frames wait for its
 // edits, and so do its later messages (see heldForEdit). Its outcomes and outgoing copies do not
 // wait. Until the route of a receiver that has left is removed, no message that needs it is accepted.
-// In a cluster those frames also wait until the other members know the receivers. Later commits do not.
+// In a cluster those frames also wait until the other members know the receivers. That wait delays no other edit.
 
 // maxWaitingEdits bounds the uncommitted edits of a connection. Above it, the node pauses reading. A client
 // can attach and detach faster than routes are committed, and each edit keeps its link in memory.
