@@ -19,7 +19,6 @@ type template struct {
 
 	// These fields are set only if the template is not literal.
 	name        bool // the address begins with a reserved scheme, so it has no authority
-	hostLiteral bool // the host contains literal text
 	dynamic     bool // captures supply the whole host
 	inHost      int  // parts[:inHost] lie in the scheme or the authority
 	afterScheme bool // a capture follows "x:/" and could complete a "://"
@@ -172,7 +171,6 @@ func (t *template) inspect() {
 		host = host[:i]
 	}
 	t.dynamic = host != "" && strings.Trim(host, "\x00") == ""
-	t.hostLiteral = !t.dynamic
 }
 
 // isSchemeColon reports whether s is a scheme and its colon.

@@ -41,8 +41,6 @@ type Event struct {
 	// Via names the router that first accepted a received event. It is empty if that is the
 	// connected router.
 	Via string `json:"-"`
-
-	stamp string // Time as the router wrote it
 }
 
 // Response is the answer to a request.

@@ -202,7 +202,7 @@ func (m *Manager) event(ctx context.Context, f *frame) {
 		}
 		e := &Event{
 			ID: f.ID, Type: f.Type, Data: f.Data, Response: f.Response, Context: f.Context,
-			Replay: f.Replay, Via: f.Via, stamp: f.Time,
+			Replay: f.Replay, Via: f.Via,
 		}
 		e.Time, _ = time.Parse(time.RFC3339Nano, f.Time)
 		answer, err := call(ctx, h.handle, e)

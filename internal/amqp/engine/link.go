@@ -60,7 +60,6 @@ type Link struct {
 	// granted is the highest delivery-count up to which credit was ever given, on a receiving or
 	// relayed link. A sender may not yet know that credit was lowered.
 	granted uint32
-	remote  uint32 // the peer's handle
 
 	incoming *InDelivery // receiver: begun and not complete
 	run      *linkRun    // nil until a delivery is received, or is sent in several frames
@@ -255,7 +254,6 @@ func (c *Conn) fitsAnswer(a *wire.Attach, body []byte) bool {
 
 func (l *Link) setRemote(a *wire.Attach) {
 	l.peer = a
-	l.remote = a.Handle
 	l.hasRemote = true
 	l.maxRemote = a.MaxMessageSize
 	if l.role == RoleReceiver {

@@ -233,7 +233,6 @@ func columnOf(f flat) (c arrowColumn, err error) {
 
 type arrowValues struct {
 	column         *arrowColumn
-	length         int
 	valid, at, raw []byte
 }
 
@@ -263,7 +262,7 @@ func readBatch(columns []*arrowColumn, t flat, body []byte) (all []arrowValues, 
 		return body[at : at+size]
 	}
 	for _, c := range columns {
-		v := arrowValues{column: c, length: int(length)}
+		v := arrowValues{column: c}
 		if c.kind != arrowNull {
 			v.valid = buffer()
 			if c.isText() {
