@@ -15,14 +15,15 @@ namesakes=$(awk -F/ 'seen[$NF]++' <<<"$packages")
 # The data plane's tests run one after another, and take as long as all the rest. So they run beside it.
 dataplane_output=$(mktemp)
 trap 'rm -f "$dataplane_output"' EXIT
-go test "$@" -o bin/tests/ -ldflags='-s -w' ./internal/dataplane >"$dataplane_output" &
+go test "$@" -o bin/tests/ -ldflags='-s -w' -skip Allocat ./internal/dataplane >"$dataplane_output" &
 dataplane=$!
 
 status=0
 xargs go test "$@" -o bin/tests/ -ldflags='-s -w' <<<"$kept" || status=1
 xargs go test "$@" <<<"$namesakes" || status=1
 # The race detector leaves time for only a sample of the crossed tests, and of the simulator's seeds and scenarios.
-go test "$@" -race=false -run 'OneFate|AnEdit|ANetworkIsLike|HoldsUpNoOther$' ./internal/dataplane || status=1
+# It also spoils the counts of allocations.
+go test "$@" -race=false -run 'Allocat|OneFate|AnEdit|ANetworkIsLike|HoldsUpNoOther$' ./internal/dataplane || status=1
 go test "$@" -race=false -run '^Test(Seeds|KeptScenarios)$' ./internal/dev/sim || status=1
 wait $dataplane || status=1
 cat "$dataplane_output"
