@@ -221,7 +221,7 @@ func (l *inboundLink) endIfExcused(d *delivery, p *plan) bool {
 	switch earlier := d.extras().pull.history; {
 	case p.problem.echo == "", p.problem.unmatchedName != "":
 		return false
-	case earlier != nil && earlier.taken && !earlier.owed:
+	case earlier != nil && earlier.taken && !earlier.owed, d.extras().loop.isExcused && d.Settled:
 		d.accept()
 	case d.extras().loop.isExcused:
 		d.giveUp(cause.Loop, outcomeOf(cause.Loop, cause.Rejection(cause.CondLoop, l.noRouteText(d, p))))
