@@ -176,20 +176,63 @@ func TestALargeMessageWaitsAtTheSiteThatLacksItsReceiver(t *testing.T) {
 }
 
 func TestAPreSettledCopyThatWouldEchoIsNoLoss(t *testing.T) {
-	simulated(t, func(t *testing.T) {
-		n := startNetwork(t, networkShape{tables: hubWith([]string{toEast, toWest}, toHubByName)}, 0, dataplane.Options{})
-		east, west := n.routers["east"].accepting(jobAddress), n.routers["west"].accepting(jobAddress)
-		n.routers["east"].send(jobAddress).putNumbers(20, true)
-		pass(5 * time.Second)
-		wantArrivals(t, east, west, 20, 20)
-		for name, r := range n.routers {
-			for counter, count := range r.node.Counters() {
-				if isLoss := strings.HasPrefix(counter, "dropped") || strings.Contains(counter, "Lost"); isLoss && count > 0 {
-					t.Errorf("%s has counted %d as %s", name, count, counter)
+	for name, c := range map[string]struct {
+		tables map[string][]string
+		atWest int
+	}{
+		"a fan-out":             {hubWith([]string{toEast, toWest}, toHubByName), 20},
+		"a plain default route": {hubWith([]string{toEast}, "* --> @hub"), 0},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			n := startNetwork(t, networkShape{tables: c.tables}, 0, dataplane.Options{})
+			east, west := n.routers["east"].accepting(jobAddress), n.routers["west"].accepting(jobAddress)
+			sender := n.routers["east"].send(jobAddress)
+			for range 2 { // The second time, the hub knows the sites' ids.
+				sender.putNumbers(10, true)
+				pass(5 * time.Second)
+			}
+			wantArrivals(t, east, west, 20, c.atWest)
+			for name, r := range n.routers {
+				for counter, count := range r.node.Counters() {
+					if isLoss := strings.HasPrefix(counter, "dropped") || strings.Contains(counter, "Lost"); isLoss && count > 0 {
+						t.Errorf("%s has counted %d as %s", name, count, counter)
+					}
 				}
 			}
+		})
+	}
+}
+
+// Both sites pull a name from the hub, and have a default route to it. The service moves from west to east.
+func TestANameThatEachSitePullsFollowsItsService(t *testing.T) {
+	for _, route := range []string{upToHub, "* --> @hub", "* --> @hub/$1 ; fallback"} {
+		for _, detaches := range []bool{true, false} {
+			runSimulated(t, fmt.Sprint(route, "/", detaches), func(t *testing.T) {
+				n := startNetwork(t, networkShape{tables: hubWith(nil, route)}, 0, dataplane.Options{})
+				hub := n.routers["hub"]
+				for _, site := range bothSites {
+					n.routers[site].pull(dataplane.Source{
+						URL: hub.url + "/" + jobAddress, To: jobAddress, DetachWhenIdle: detaches, Capabilities: []string{"queue"},
+					})
+				}
+				sender := hub.send(jobAddress)
+				for _, site := range []string{"west", "east"} {
+					service := n.routers[site].accepting(jobAddress)
+					pass(5 * time.Second)
+					if detaches && len(rowsOf(hub, jobAddress)) != 1 {
+						t.Errorf("with the service at %s, the hub has the routes %v", site, rowsOf(hub, jobAddress))
+					}
+					sent := sender.putNumbers(20, false)
+					pass(5 * time.Second)
+					if service.arrived() != 20 {
+						t.Fatalf("%d messages have arrived at %s", service.arrived(), site)
+					}
+					sender.wantAcceptedAtOnce(sent...)
+					service.close()
+				}
+			})
 		}
-	})
+	}
 }
 
 func TestEachOfManyNamesWaitsByItself(t *testing.T) {

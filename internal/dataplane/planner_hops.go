@@ -41,7 +41,7 @@ func (b *planner) resolve(t *planTarget, m *routetable.Match, from *lookupContex
 		}
 	case scheme == "amqp" || scheme == "amqps":
 		m = b.nameHost(t, m)
-		if slices.Contains(b.echoes, m.Hop.Key) {
+		if slices.Contains(b.echoes, m.Hop.Key) || b.leadsToOrigin(m) {
 			return b.resolveEcho(t, m.Route), false
 		}
 		b.resolveDialled(t, m, &from.outer)
@@ -85,6 +85,17 @@ func (b *planner) resolveEcho(t *planTarget, r *routetable.Route) reach {
 		return reach{}
 	}
 	return reach{kind: needsNothing}
+}
+
+// leadsToOrigin reports whether a default route would put a source's message back where it was pulled from. That is an
+// echo too, although no mark shows it.
+func (b *planner) leadsToOrigin(m *routetable.Match) bool {
+	origin := b.from.origin()
+	if origin == nil || !isSameServer(m.Hop, origin) || (!m.Route.Fallback && m.Route.Pattern != "*") {
+		return false
+	}
+	b.depends.bind()
+	return cmp.Or(m.Hop.Name, b.plan.address) == origin.Name
 }
 
 // tally counts a target that has a hop.

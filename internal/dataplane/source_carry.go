@@ -28,8 +28,8 @@ func (s *source) missingForCarrier(p *plan) string {
 	mayAvoidBroker := false
 	for _, t := range p.targets {
 		isBroker := t.hop != nil && (t.hop.Scheme == "amqp" || t.hop.Scheme == "amqps")
-		switch own := &s.peer.endpoint; {
-		case isBroker && t.hop.Host == own.Host && t.hop.Port == own.Port:
+		switch {
+		case isBroker && isSameServer(t.hop, &s.peer.endpoint):
 			return "a route that leads " + strconv.Quote(s.config.To) + " away from its own broker"
 		case t.optional, t.outlet == nil:
 		case isBroker:

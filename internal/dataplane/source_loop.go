@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // A pulled message is in a loop if it comes out of a queue a second time although nothing was
@@ -19,6 +21,16 @@ const (
 	markNodeEnd     = 8
 	markRevisionEnd = 12
 )
+
+// origin returns the queue that the link pulls from, if its source has a To and detects loops. Otherwise it returns nil.
+func (l *inboundLink) origin() *routetable.Hop {
+	if s := l.source(); s != nil && l.hasTarget && !s.config.Carry {
+		return &s.peer.endpoint
+	}
+	return nil
+}
+
+func isSameServer(a, b *routetable.Hop) bool { return a.Host == b.Host && a.Port == b.Port }
 
 // sourceMarks caches the texts that a source's messages are marked with, which saves allocations.
 type sourceMarks struct {
