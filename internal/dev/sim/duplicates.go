@@ -200,6 +200,8 @@ func (w *world) mayFailBeside(x *arrival, f fate) bool {
 	mayWaitInLoop := f.mayLoop && w.mayBeStuckInLoop(x, f)
 	beside := f.countingPaths().beside(f.paths.to(x.place))
 	switch {
+	case !f.requires(x.place) && f.mayOptionalMiss: // An optional copy for a router is sent again too.
+		return true
 	case !x.message.isTriedAgain(): // It is sent again only if no required receiver has it.
 		return !f.requires(x.place) && (f.mayMiss || mayWaitInLoop || w.mayHaveFailed(x, f.countingPaths()))
 	case !f.requires(x.place): // mayBeRepeatedUnseen covers all such failures.

@@ -37,6 +37,7 @@ type fate struct {
 	changed   bool // a table that it may have met has changed during its flight
 
 	hasOptionalChoice bool // like hasChoice, for a copy that does not count
+	mayOptionalMiss   bool // like mayMiss, for such a copy
 
 	// On some way, the message fails even if every consumer accepts it:
 	mayLoop       bool // because it loops
@@ -112,8 +113,8 @@ func (a fate) join(b fate, combine func(x, y int) int) fate {
 		mayMiss: a.mayMiss || b.mayMiss, mayMissInPart: a.mayMissInPart || b.mayMissInPart,
 		remote: a.remote || b.remote, relayed: a.relayed || b.relayed, isEcho: a.isEcho || b.isEcho, leadsBack: a.leadsBack || b.leadsBack,
 		inTurn: a.inTurn || b.inTurn, hasChoice: a.hasChoice || b.hasChoice, changed: a.changed || b.changed, mayLoop: a.mayLoop || b.mayLoop,
-		hasOptionalChoice: a.hasOptionalChoice || b.hasOptionalChoice,
-		mayDecline:        a.mayDecline || b.mayDecline, dropsLetters: a.dropsLetters || b.dropsLetters,
+		hasOptionalChoice: a.hasOptionalChoice || b.hasOptionalChoice, mayOptionalMiss: a.mayOptionalMiss || b.mayOptionalMiss,
+		mayDecline: a.mayDecline || b.mayDecline, dropsLetters: a.dropsLetters || b.dropsLetters,
 		copies: merge(a.copies, b.copies, combine), optional: merge(a.optional, b.optional, combine), paths: a.paths.with(b.paths),
 		ends: combine(a.ends, b.ends), discards: a.discards || b.discards, nulls: a.nulls.with(b.nulls),
 		mayBeUnwanted: a.mayBeUnwanted || b.mayBeUnwanted, isExcusedAhead: a.isExcusedAhead || b.isExcusedAhead,
@@ -125,7 +126,7 @@ func (a fate) join(b fate, combine func(x, y int) int) fate {
 func (a fate) aside() fate {
 	return fate{
 		void: true, remote: a.remote, optional: merge(a.copies, a.optional, add), ends: a.ends, paths: a.paths,
-		hasOptionalChoice: a.hasChoice || a.hasOptionalChoice,
+		hasOptionalChoice: a.hasChoice || a.hasOptionalChoice, mayOptionalMiss: a.mayMiss || a.mayOptionalMiss,
 	}
 }
 
