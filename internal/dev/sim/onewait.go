@@ -179,14 +179,15 @@ func (w *world) mayBeRetriedInDoubt(x *arrival, ways paths) bool {
 const comeBackTime = 2 * time.Second
 
 // mayComeBackLate reports whether a later router has kept a message for longer than that, after the receiver of the
-// arrival had attached at an earlier one.
+// arrival had attached at an earlier one. The message has come back by a release or a break.
 func (w *world) mayComeBackLate(x *arrival) bool {
 	r := w.routeOf(x.place)
 	if r == nil || x.message.attempts[0].from > r.added.to {
 		return false
 	}
 	return slices.ContainsFunc(w.net.crossingsOf(x.message), func(c crossing) bool {
-		return c.outcome == wire.Released && w.hasRoute(c.first, r) && c.to-max(c.from, r.added.from) >= comeBackTime && c.to <= x.from
+		keptFor := min(c.to, x.from) - max(c.from, r.added.from)
+		return c.mayHaveFailedBy(x.from) && w.hasRoute(c.first, r) && keptFor >= comeBackTime
 	})
 }
 
