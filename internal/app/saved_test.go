@@ -60,7 +60,7 @@ func TestACommandReplacesOnlyAFileOfItsOwnKind(t *testing.T) {
 		"store":   {"--url", url, "store"},
 		"all":     {"--url", url, "store", "--all"},
 		"edit":    {"add", "a", "null", "--file"},
-		"user":    {"user", "add", "bob", "--users"},
+		"user":    {"user", "add", "bob", "--iterations", "4096", "--users"},
 		"restore": {"restore", s.path("whole"), "--state"},
 	}
 	for _, c := range []struct{ name, content, writers string }{
@@ -118,7 +118,7 @@ func TestEveryTextFileIsDecoded(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newStoreSite(t)
-			if status, printed := s.runWithInput(password, "user", "add", "ann", "--role", "admin", "--users", s.path("users.yaml")); status != 0 {
+			if status, printed := s.runWithInput(password, "user", "add", "ann", "--role", "admin", "--iterations", "4096", "--users", s.path("users.yaml")); status != 0 {
 				t.Fatal(printed)
 			}
 			own := s.newPEM()

@@ -1,7 +1,6 @@
 package dataplane_test
 
 import (
-	"flag"
 	"slices"
 	"strings"
 	"testing"
@@ -45,11 +44,9 @@ func TestOneFate(t *testing.T) {
 	}
 }
 
-// runCrossed runs one case on a simulated clock. The race detector makes a case five times as dear, so
-// with it only the cases whose position is a multiple of crossedStep run, unless -run names subtests.
+// runCrossed runs one case on a simulated clock. Under the race detector it runs a sample.
 func runCrossed(t *testing.T, name string, position int, test func(*testing.T)) {
-	isNamed := strings.Contains(flag.Lookup("test.run").Value.String(), "/")
-	if race.Enabled && !isNamed && position%crossedStep != 0 {
+	if !isInSample(position, crossedStep) {
 		return
 	}
 	t.Run(name, func(t *testing.T) {

@@ -10,6 +10,7 @@ const (
 	matrixBytes       = 8 << 20
 	messagesToMany    = 100_000
 	crossedStep       = 1
+	simulatedStep     = 1
 	returnRoutes      = 10_000
 	streamScripts     = 8
 	whimConnections   = 4

@@ -10,6 +10,7 @@ const (
 	matrixBytes       = 4 << 20
 	messagesToMany    = 30_000
 	crossedStep       = 23
+	simulatedStep     = 7
 	returnRoutes      = 3000
 	streamScripts     = 2
 	shiftSeeds        = 3

@@ -81,20 +81,18 @@ func TestAWorkerThatCatchesUpIsNotOverloaded(t *testing.T) {
 		"it stays too slow":       {2 * time.Second, true},
 		"its jobs stay very long": {40 * time.Second, true},
 	} {
-		t.Run(name, func(t *testing.T) {
-			simulated(t, func(t *testing.T) {
-				r := start(t, dataplane.Options{})
-				worker := &steadyWorker{manualClient: r.recv("q")}
-				r.flood("q", "q", false, 60)
-				pass(time.Second)
-				worker.step(45 * time.Second)
-				for began := time.Now(); time.Since(began) < 50*time.Second; {
-					worker.step(c.takes)
-				}
-				if got := slices.ContainsFunc(r.node.Links(), func(l dataplane.Link) bool { return l.Overloaded }); got != c.want {
-					t.Errorf("overloaded is %v, want %v", got, c.want)
-				}
-			})
+		runSimulated(t, name, func(t *testing.T) {
+			r := start(t, dataplane.Options{})
+			worker := &steadyWorker{manualClient: r.recv("q")}
+			r.flood("q", "q", false, 60)
+			pass(time.Second)
+			worker.step(45 * time.Second)
+			for began := time.Now(); time.Since(began) < 50*time.Second; {
+				worker.step(c.takes)
+			}
+			if got := slices.ContainsFunc(r.node.Links(), func(l dataplane.Link) bool { return l.Overloaded }); got != c.want {
+				t.Errorf("overloaded is %v, want %v", got, c.want)
+			}
 		})
 	}
 }

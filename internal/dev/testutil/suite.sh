@@ -12,19 +12,25 @@ packages=$(go list ./interop ./internal/app ./routetable ./messenger ./internal/
 kept=$(awk -F/ '!seen[$NF]++' <<<"$packages")
 namesakes=$(awk -F/ 'seen[$NF]++' <<<"$packages")
 
+# The race detector leaves time for only a sample of the data plane's simulated cases, and of the simulator's seeds and
+# scenarios. It also spoils the counts of allocations. So these run once more without it.
+test_dataplane() {
+	local status=0
+	go test "$@" -o bin/tests/ -ldflags='-s -w' -skip Allocat ./internal/dataplane || status=1
+	go test "$@" -o bin/tests/plain/ -ldflags='-s -w' -race=false ./internal/dataplane || status=1
+	return $status
+}
+
 # The data plane's tests run one after another, and take as long as all the rest. So they run beside it.
 dataplane_output=$(mktemp)
 trap 'rm -f "$dataplane_output"' EXIT
-go test "$@" -o bin/tests/ -ldflags='-s -w' -skip Allocat ./internal/dataplane >"$dataplane_output" &
+test_dataplane "$@" >"$dataplane_output" &
 dataplane=$!
 
 status=0
 xargs go test "$@" -o bin/tests/ -ldflags='-s -w' <<<"$kept" || status=1
 xargs go test "$@" <<<"$namesakes" || status=1
-# The race detector leaves time for only a sample of the crossed tests, and of the simulator's seeds and scenarios.
-# It also spoils the counts of allocations.
-go test "$@" -race=false -run 'Allocat|OneFate|AnEdit|ANetworkIsLike|HoldsUpNoOther$' ./internal/dataplane || status=1
-go test "$@" -race=false -run '^Test(Seeds|KeptScenarios)$' ./internal/dev/sim || status=1
+go test "$@" -o bin/tests/plain/ -ldflags='-s -w' -race=false -run '^Test(Seeds|KeptScenarios)$' ./internal/dev/sim || status=1
 wait $dataplane || status=1
 cat "$dataplane_output"
 exit $status
