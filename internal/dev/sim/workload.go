@@ -154,7 +154,7 @@ func (w *world) addWorkload(s Step) {
 		switch {
 		case s.has("cluster") && !s.has("source"):
 			storeSource(n)
-		case cmp.Or(s.text("source"), n.name) == n.name:
+		case !s.has("cluster"), s.text("source") == n.name:
 			do("source", n.name, "b1 jobs to=WORK declared")
 		}
 		if s.has("replay") && (cmp.Or(s.text("source"), "n1") == n.name || !s.has("cluster")) {

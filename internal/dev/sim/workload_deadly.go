@@ -14,8 +14,8 @@ const (
 	maxKills = 12
 	// maxQuickKills bounds all its kills, if every job is quick. RabbitMQ gives up after 21.
 	maxQuickKills = 15
-	// quickAudit is the time in which a quick audit takes all jobs.
-	quickAudit = 3 * time.Second
+	// quickBacklog is the time in which a quick audit takes all jobs, or a quick worker its prefetched ones.
+	quickBacklog = 3 * time.Second
 	// maxFutileKills bounds its kills within futileWithin of the one before, if no job was done in between:
 	// maxKills, six more before its tenth failure, and five while its wait doubles.
 	maxFutileKills = maxKills + 6 + 5
@@ -52,12 +52,21 @@ func (l *workload) noteKill(j *job) {
 }
 
 // isQuick reports whether each job takes less than a second, and no deadly one stays alone. A job is done only
-// when the audit has it too, and there it may wait for all the others.
+// when the audit has it too, and there it may wait for all the others. A late worker answers it only with all
+// that it has prefetched.
 func (l *workload) isQuick() bool {
-	return !slices.ContainsFunc(l.jobs, func(j *job) bool { return j.takes >= time.Second || j.followedAt > j.queuedAt }) &&
-		!slices.ContainsFunc(l.workers, func(x *poolWorker) bool {
-			return x.step.duration("takes", 0)*time.Duration(len(l.jobs)) >= quickAudit
-		})
+	var longest time.Duration
+	for _, j := range l.jobs {
+		if j.takes >= time.Second || j.followedAt > j.queuedAt {
+			return false
+		}
+		longest = max(longest, j.takes)
+	}
+	return !slices.ContainsFunc(l.workers, func(x *poolWorker) bool {
+		prefetched := min(x.step.number("credit", 1), len(l.jobs))
+		answersLate := x.step.has("late") && longest*time.Duration(prefetched) >= quickBacklog
+		return answersLate || x.step.duration("takes", 0)*time.Duration(len(l.jobs)) >= quickBacklog
+	})
 }
 
 // noteAnswer follows the doubt that a worker's answer raises or ends. It errs on the side of doubt: each
