@@ -98,14 +98,14 @@ test: parts ## every package, without the heavy cases; installs gcc, shells and 
 smoke: parts artemis jms rabbitmq edri-tools pika-tools ## the guides to a migration and the package messenger at Artemis and at RabbitMQ, and the examples
 	@$(SUMMED) -timeout 30m -parallel 3 -tags heavy -run '^(TestManualMigration|TestMessengerAtBrokers|TestExampleScripts)' ./interop
 
-# This test runs alone. On a busy machine its members miss each other's heartbeats, and rightly report that.
-ON_CALL = ^TestOneFaultIsOneLineAndOneEndedEntry$$
+# These tests run alone. On a busy machine members miss each other's heartbeats, and clients' logins bunch up.
+ALONE = ^(TestOneFaultIsOneLineAndOneEndedEntry|TestAStoppingMemberSpreadsItsClients)$$
 
 # PARALLEL tests of interop run at a time, which keeps two cores busy. The other packages run in turn beside it.
 interop: parts broker edri-tools rembus-tools pika-tools celery-tools rabbitmq-python-tools azure-tools ## real brokers, the slow cases of every package, and the other tests with larger counts
-	@$(SUMMED) -timeout 30m -tags heavy -run '$(ON_CALL)' ./internal/app
+	@$(SUMMED) -timeout 30m -p 1 -tags heavy -run '$(ALONE)' ./internal/app ./interop
 	@heavy=$$(go run ./internal/dev/testutil/heavytests $(HEAVY_PACKAGES)); \
-		$(SUMMED) -timeout 2h -p 2 -parallel $(PARALLEL) -tags heavy -run "$$heavy" -skip '$(ON_CALL)' ./interop $(HEAVY_PACKAGES)
+		$(SUMMED) -timeout 2h -p 2 -parallel $(PARALLEL) -tags heavy -run "$$heavy" -skip '$(ALONE)' ./interop $(HEAVY_PACKAGES)
 
 soak: parts broker ## long runs, for SOAK=10m each: all, or SOAKRUN=regexp (TestSoakChaos)
 	@SOAK=$(SOAK) $(SUMMED) -timeout 0 -tags heavy,soak -run '$(SOAKRUN)' ./interop
