@@ -19,7 +19,7 @@ const (
 	retryWithin      = 4 * time.Second  // after a refusal
 	triedLastFor     = 5 * time.Second  // how long a broker that was unreachable is tried last
 	awaitsRoutedFor  = 10 * time.Second // how long a sender that gets a link route waits for its earlier messages
-	redeliveredFor   = 31 * time.Second // a copy that its receiver keeps giving back ends with its timeout
+	redeliveredFor   = 32 * time.Second // a copy that its receiver keeps giving back has its timeout, a last pause and a last poll
 )
 
 // noteMoves advances the since time of each session that must have followed the table by now. It
@@ -116,7 +116,7 @@ func (l *appLink) mayHaveCopies() bool {
 		}
 		// A message that is still awaited was not ended by another receiver's acceptance.
 		isAwaited := p.awaitsOutcome() && p.link.isLive()
-		mayBeRedelivered := p.outcome != nil && l.world.now()-p.sent.from <= redeliveredFor
+		mayBeRedelivered := (p.outcome != nil || !p.link.isLive()) && l.world.now()-p.sent.from <= redeliveredFor
 		return isAwaited || mayBeRedelivered || !slices.ContainsFunc(p.landings, func(x *landing) bool { return isAccepted(x.outcome) })
 	})
 }
