@@ -13,6 +13,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	routeaddress "github.com/fingerpost/fingerpost/internal/route/address"
 )
 
 // ListenOptions configures a listener. An amqp listener may use nil or the zero value.
@@ -106,7 +107,7 @@ func listenAddress(address string) (hostPort string, secure bool, err error) {
 	if i := strings.LastIndexByte(authority, ':'); i >= 0 && !strings.HasSuffix(authority, "]") {
 		host = authority[:i]
 		port = authority[i+1:]
-		if !isPort(port) {
+		if !routeaddress.AllDigits(port) {
 			return bad("the port is not a number")
 		}
 	}

@@ -30,7 +30,7 @@ func stripUserinfo(address string) (string, error) {
 	}
 	mayHideUserinfo := hasName && start > 0 && strings.IndexByte(name, '@') >= 0
 	if i := strings.LastIndexByte(authority, ':'); mayHideUserinfo && i >= 0 {
-		if port := authority[i+1:]; !isPort(port) && !strings.HasSuffix(authority, "]") {
+		if port := authority[i+1:]; !routeaddress.AllDigits(port) && !strings.HasSuffix(authority, "]") {
 			return "", &AddressError{Address: address[:start] + "***", What: "userinfo with a raw slash: write %2F"}
 		}
 	}
@@ -43,15 +43,6 @@ func authorityStart(address string) int {
 		return i + 2
 	}
 	return 0
-}
-
-func isPort(s string) bool {
-	for i := range len(s) {
-		if s[i] < '0' || s[i] > '9' {
-			return false
-		}
-	}
-	return s != ""
 }
 
 // isEndpoint reports whether an address names a peer by itself, as an amqp URL or a host with a
@@ -67,5 +58,5 @@ func isEndpoint(address string, hop *routetable.Hop) bool {
 	authority, _, _ := strings.Cut(address, "/")
 	authority = authority[strings.LastIndexByte(authority, '@')+1:]
 	i := strings.LastIndexByte(authority, ':')
-	return i >= 0 && isPort(authority[i+1:])
+	return i >= 0 && routeaddress.AllDigits(authority[i+1:])
 }

@@ -175,26 +175,9 @@ func isLive(origin string) bool {
 	scheme, rest, _ := strings.Cut(origin, ":")
 	if scheme == "peer" {
 		name, _, _ := strings.Cut(rest, "/")
-		return anonymousPeer(name)
+		return address.IsAnonymousPeer(name)
 	}
 	return scheme != "component"
-}
-
-// anonymousPeer reports whether a peer's name is a UUID, all digits, or empty. Rembus keeps no
-// state for such peers.
-func anonymousPeer(name string) bool {
-	if name == "" || address.AllDigits(name) {
-		return true
-	}
-	if len(name) != 36 {
-		return false
-	}
-	for i := 0; i < len(name); i++ {
-		if dash := i == 8 || i == 13 || i == 18 || i == 23; dash != (name[i] == '-') || (!dash && !address.IsHex(name[i])) {
-			return false
-		}
-	}
-	return true
 }
 
 // before reports whether r comes before o in the table.

@@ -12,8 +12,7 @@ import (
 	"sync"
 	"time"
 	"unicode/utf8"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
@@ -262,7 +261,7 @@ func (m *Manager) send(e *Event, answer chan accepted) (ref string, err error) {
 		return "", err
 	}
 	if e.ID == "" {
-		e.ID = uuid.NewString()
+		e.ID = uuid.NewV4().String()
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -329,18 +330,4 @@ func (r *Router) exit(c *conn) {
 func (r *Router) now() int64 { return r.began.UnixNano() + int64(time.Since(r.began)) }
 
 // keyOf escapes a component's name for use in addresses and origins.
-func keyOf(name string) string {
-	const hex = "0123456789ABCDEF"
-	var b strings.Builder
-	for i := 0; i < len(name); i++ {
-		c := name[i]
-		if (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || strings.IndexByte("-._~", c) >= 0 {
-			b.WriteByte(c)
-			continue
-		}
-		b.WriteByte('%')
-		b.WriteByte(hex[c>>4])
-		b.WriteByte(hex[c&15])
-	}
-	return b.String()
-}
+func keyOf(name string) string { return strings.ReplaceAll(url.QueryEscape(name), "+", "%20") }

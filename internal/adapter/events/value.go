@@ -4,8 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/dedup"
@@ -91,7 +90,7 @@ func idOfMessage(m *dataplane.Message, form bodyForm, response bool) string {
 	if id, ok := m.Property("message-id"); ok && form != formCBOR { // The ids of Rembus are not unique.
 		return id
 	}
-	return uuid.NewString()
+	return uuid.NewV4().String()
 }
 
 // valueRequests remembers the latest requests that came as an amqp-value, by a hash of type and id.

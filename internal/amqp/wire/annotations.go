@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"unicode/utf8"
+	"uuid"
 )
 
 // mapSection reads the head of a map that may be described: a section, or a bare map.
@@ -221,9 +222,8 @@ func AppendText(dst, raw []byte) (out []byte, ok bool) {
 	case fmtChar:
 		return utf8.AppendRune(dst, rune(binary.BigEndian.Uint32(b))), true
 	case fmtUUID:
-		var text [36]byte
-		UUID(b).put(&text)
-		return append(dst, text[:]...), true
+		text, err := uuid.UUID(b).AppendText(dst)
+		return text, err == nil
 	case fmtBin8, fmtStr8, fmtSym8:
 		return append(dst, b[1:]...), true
 	case fmtBin32, fmtStr32, fmtSym32:

@@ -1,8 +1,8 @@
 package wire
 
 import (
-	"encoding/hex"
 	"time"
+	"uuid"
 )
 
 // These are the Go types of AMQP values (AMQP 1.0 part 1, 1.6). The remaining AMQP types map to
@@ -63,23 +63,7 @@ func (t Timestamp) Time() time.Time { return time.UnixMilli(int64(t)).UTC() }
 func TimestampOf(t time.Time) Timestamp { return Timestamp(t.UnixMilli()) }
 
 // String returns the UUID in the usual 8-4-4-4-12 form.
-func (u UUID) String() string {
-	var b [36]byte
-	u.put(&b)
-	return string(b[:])
-}
-
-func (u UUID) put(b *[36]byte) {
-	hex.Encode(b[0:8], u[0:4])
-	hex.Encode(b[9:13], u[4:6])
-	hex.Encode(b[14:18], u[6:8])
-	hex.Encode(b[19:23], u[8:10])
-	hex.Encode(b[24:36], u[10:16])
-	b[8] = '-'
-	b[13] = '-'
-	b[18] = '-'
-	b[23] = '-'
-}
+func (u UUID) String() string { return uuid.UUID(u).String() }
 
 // These bound the memory that a decoded value may use.
 const (

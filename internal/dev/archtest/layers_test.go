@@ -70,7 +70,7 @@ var packagesByLayer = [][]string{
 	2: {
 		"internal/dataplane/internal/memberlogin", "internal/amqp/brokername/inframe",
 		"internal/amqp/deadletter", "internal/amqp/engine", "internal/base/store/statefile", "internal/codec/convert",
-		"internal/linkroute/passthrough",
+		"internal/codec/rembus/wire", "internal/linkroute/passthrough",
 		"internal/net/balancer", "internal/net/silence", "routetable",
 	},
 	1: {
@@ -83,7 +83,7 @@ var packagesByLayer = [][]string{
 		"internal/base/smallmap", "internal/base/stack", "internal/base/store/journal",
 		"internal/base/smallfile", "internal/base/store/spool", "internal/base/trust",
 		"internal/base/version", "internal/base/yamlsyntax", "internal/codec/jsonscan",
-		"internal/codec/kubefox/proto", "internal/codec/rembus/wire", "internal/net/backoff",
+		"internal/codec/kubefox/proto", "internal/net/backoff",
 		"internal/net/httpproxy", "internal/net/listen", "internal/net/socket", "messenger/component/brokerpb",
 	},
 	0: {"internal/amqp/wire", "internal/base/wake", "internal/base/jsonsyntax", "internal/base/prefetch", "internal/base/store/atomicfile", "internal/base/textfile"},
@@ -143,7 +143,6 @@ var dependencies = map[string][]string{
 	"github.com/klauspost/compress/s2":      {"internal/cluster"},
 	"golang.org/x/sys":                      {"internal/ctl", "internal/ctl/load", "internal/base/store/journal", "internal/net/socket", "internal/base/store/spool", "internal/access/users"},
 	"golang.org/x/text":                     {"internal/base/textfile"},
-	"github.com/google/uuid":                {"internal/adapter/events", "internal/codec/kubefox/proto", "internal/codec/rembus/wire", "messenger/event"},
 	"github.com/agnivade/levenshtein":       {"internal/move/survey"},
 	"golang.org/x/term":                     {"internal/ctl"},
 	"google.golang.org/grpc":                {"internal/adapter/components", "messenger/component", "messenger/component/brokerpb"},

@@ -205,7 +205,7 @@ func (p *Parsed) decode(s string) string {
 		c := s[i]
 		if c == '%' && i+2 < len(s) {
 			n := 0
-			for n < 2 && IsHex(s[i+1+n]) {
+			for n < 2 && isHex(s[i+1+n]) {
 				n++
 			}
 			v, _ := strconv.ParseUint("0"+s[i+1:i+1+n], 16, 8)
@@ -326,8 +326,7 @@ func AllDigits(s string) bool {
 	return s != ""
 }
 
-// IsHex reports whether c is a hexadecimal digit.
-func IsHex(c byte) bool {
+func isHex(c byte) bool {
 	return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f') || (c >= 'A' && c <= 'F')
 }
 

@@ -1,5 +1,7 @@
 package address
 
+import "uuid"
+
 // Mode says which of the routes that match an address are used.
 type Mode uint8
 
@@ -145,4 +147,14 @@ func IsAlsoPlain(name string) bool {
 	const scheme, slashes = "topic", "://"
 	const end = len(scheme) + len(slashes)
 	return len(name) >= end && name[len(scheme):end] == slashes && lower(name[:len(scheme)]) == scheme
+}
+
+// IsAnonymousPeer reports whether the NAME of peer:NAME is empty, a number, or a UUID with its dashes.
+// Rembus keeps no state for such peers.
+func IsAnonymousPeer(name string) bool {
+	if name == "" || AllDigits(name) {
+		return true
+	}
+	_, err := uuid.Parse(name)
+	return err == nil && len(name) == 36
 }

@@ -1,6 +1,6 @@
 package proto
 
-import "github.com/google/uuid"
+import "uuid"
 
 // NewID returns a random UUID (version 4).
-func NewID() string { return uuid.NewString() }
+func NewID() string { return uuid.NewV4().String() }

@@ -3,33 +3,19 @@ package wire
 import (
 	"net/url"
 	"strings"
+	"uuid"
 
-	"github.com/google/uuid"
+	"github.com/fingerpost/fingerpost/internal/route/address"
 )
 
 // MaxName is the length limit of a component name or a topic, in bytes.
 const MaxName = 4 << 10
 
 // NewAnonymousName returns a random UUID (RFC 9562, version 4), which Rembus treats as anonymous.
-func NewAnonymousName() string { return uuid.NewString() }
+func NewAnonymousName() string { return uuid.NewV4().String() }
 
 // IsNamed reports whether a name's session outlives its connections. UUIDs and numbers do not.
-func IsNamed(name string) bool {
-	if strings.Trim(name, "0123456789") == "" {
-		return false
-	}
-	if len(name) != 36 {
-		return true
-	}
-	for i := 0; i < len(name); i++ {
-		if dash := i == 8 || i == 13 || i == 18 || i == 23; dash != (name[i] == '-') || (!dash && !isHex(name[i])) {
-			return true
-		}
-	}
-	return false
-}
-
-func isHex(c byte) bool { return (c >= '0' && c <= '9') || (c|0x20 >= 'a' && c|0x20 <= 'f') }
+func IsNamed(name string) bool { return !address.IsAnonymousPeer(name) }
 
 // TenantOf returns the part of a name after its first dot, or ".". In NAME@URL only NAME counts.
 func TenantOf(name string) string {
