@@ -75,7 +75,7 @@ func (h *Hops) parse() (map[hostKey]hopSettings, error) {
 
 func parseHop(name string, hop Hop) (key hostKey, settings hopSettings, err error) {
 	own, err := routetable.ParseHop(name)
-	isServer := err == nil && isDialled(own)
+	isServer := err == nil && own.IsDialled()
 	if !isServer || own.HasUser || own.Name != "" {
 		return key, settings, errors.New("write the key as amqp://HOST:PORT or amqps://HOST:PORT, and a WebSocket's URL in Dial")
 	}

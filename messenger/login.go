@@ -82,7 +82,7 @@ func (m *Messenger) literalHops() *literalHops {
 	found := &literalHops{table.Generation(), map[endpointKey]bool{}}
 	for route := range table.Routes() {
 		hop, err := routetable.ParseHop(strings.ReplaceAll(withoutName(route.Address), "$$", "$"))
-		if err == nil && isDialled(hop) && !strings.Contains(hop.Host, "$") {
+		if err == nil && hop.IsDialled() && !strings.Contains(hop.Host, "$") {
 			key := endpointKeyOf(hop)
 			found.endpoints[endpointKey{hostKey: key.hostKey}] = true
 			found.endpoints[key] = true

@@ -67,8 +67,6 @@ func (to destination) comesFrom(match *routetable.Match) bool {
 	return isSameGroup && to.hop != nil && to.hop.Key == match.Hop.Key
 }
 
-func isDialled(hop *routetable.Hop) bool { return hop.Scheme == "amqp" || hop.Scheme == "amqps" }
-
 // namesError says that the names behind an address are too many, or nested too deeply. A router
 // rejects such a message as a loop.
 type namesError struct {
@@ -200,7 +198,7 @@ func (x *lookup) describe(match *routetable.Match) pick.Hop {
 	switch hop := match.Hop; {
 	case hop.IsName():
 		return pick.Hop{Status: pick.Name}
-	case isDialled(hop):
+	case hop.IsDialled():
 		ep := m.known(x.endpointFor(hop, match.Route))
 		if ep == nil {
 			break

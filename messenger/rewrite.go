@@ -48,7 +48,7 @@ func authorityStart(address string) int {
 // isEndpoint reports whether an address names a peer by itself, as an amqp URL or a host with a
 // port does. A bare word is a name, not a host.
 func isEndpoint(address string, hop *routetable.Hop) bool {
-	if hop.Scheme != "amqp" && hop.Scheme != "amqps" {
+	if !hop.IsDialled() {
 		return false
 	}
 	start := authorityStart(address)

@@ -57,7 +57,7 @@ func isSilence(err error) bool {
 // addStandbys notes hops that would take over work of a silent endpoint. The caller holds the lock.
 func (ep *endpoint) addStandbys(destinations []destination) {
 	for _, to := range destinations {
-		if isDialled(to.hop) && !slices.Contains(ep.standbys, to.endpoint) {
+		if to.hop.IsDialled() && !slices.Contains(ep.standbys, to.endpoint) {
 			ep.standbys = append(ep.standbys, to.endpoint)
 		}
 	}

@@ -198,7 +198,7 @@ func (s *Subscription) check(to destination) error {
 		return &HopError{Hop: to.text, Err: to.err}
 	case to.isNull():
 		return errDiscarded
-	case !isDialled(to.hop):
+	case !to.hop.IsDialled():
 		return &HopError{Hop: to.text, Err: fmt.Errorf("%w: a messenger does not subscribe to %s: hops", ErrNoRoute, to.hop.Scheme)}
 	case !to.hop.HasName && !s.options.Dynamic:
 		if _, err := s.lookup.itself(); err == nil {

@@ -45,7 +45,7 @@ func mayBeAMQP(text string) bool {
 	t := compileTemplate(text)
 	if t.literal {
 		var h address.Parsed
-		return h.Parse(t.value) != nil || isAMQP(&h.Hop)
+		return h.Parse(t.value) != nil || h.Hop.IsDialled()
 	}
 	normal := strings.ToLower(templateKey(text)[1:])
 	return normal[0] == '$' || strings.HasPrefix(normal, "amqp:") || strings.HasPrefix(normal, "amqps:")

@@ -278,7 +278,7 @@ func (s *Snapshot) warnLiteral(dst []Warning, r *Route) []Warning {
 	if r.compiled.warning != "" {
 		dst = append(dst, warning(r, r.compiled.warning))
 	}
-	if h.Port == 0 && r.compiled.match[0].Problem == "" && isAMQP(h) {
+	if h.Port == 0 && r.compiled.match[0].Problem == "" && h.IsDialled() {
 		dst = append(dst, warning(r, "no listener has port 0"))
 	}
 	if seemsSwapped(r.Pattern, value) && !HasPassword(r.Pattern) {

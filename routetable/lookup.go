@@ -426,7 +426,7 @@ func (s *Snapshot) expandAll(c *draftGroup, addr string) []Match {
 		var ok bool
 		m.Result, ok = t.expand(addr, ends, m.Route.Encode)
 		m.Hop, m.Problem = t.judge(m.Result, ok, addr, ends, m.Route.DynamicHost || s.dynamicHosts)
-		if m.Route.Mode != ModeMessage && m.Hop != nil && !isAMQP(m.Hop) {
+		if m.Route.Mode != ModeMessage && m.Hop != nil && !m.Hop.IsDialled() {
 			m.Hop = nil
 			m.Problem = "a link route needs an amqp: or amqps: address"
 		}

@@ -101,7 +101,7 @@ func checkTarget(r *Route) error {
 // warnTarget appends a warning if a route that dials no AMQP link has capabilities or a durability.
 func warnTarget(dst []Warning, r *Route) []Warning {
 	t := r.compiled.template
-	dialsAMQP := t.literal && isAMQP(&r.compiled.hop)
+	dialsAMQP := t.literal && r.compiled.hop.IsDialled()
 	mayExpandToAMQP := !t.literal && !t.name
 	if dialsAMQP || mayExpandToAMQP {
 		return dst
@@ -151,9 +151,6 @@ func (m *Mode) UnmarshalText(text []byte) error {
 func (m Mode) Passes(isSender bool) bool {
 	return m == ModeLink || (m == ModeLinkSenders && isSender)
 }
-
-// isAMQP reports whether a hop is a peer that the router dials by AMQP. h may be nil.
-func isAMQP(h *Hop) bool { return h != nil && (h.Scheme == "amqp" || h.Scheme == "amqps") }
 
 // maxDeadLetter bounds a dead-letter name, in bytes. Every dead letter carries it to the next router.
 const maxDeadLetter = 1 << 10

@@ -226,7 +226,7 @@ func parsePeer(text string) (*routetable.Hop, error) {
 	if err != nil {
 		return nil, err
 	}
-	if h.Scheme != "amqp" && h.Scheme != "amqps" {
+	if !h.IsDialled() {
 		return nil, fmt.Errorf("%s is not a hop URL: write amqp://HOST:PORT or amqps://HOST:PORT", h.Text)
 	}
 	if h.HasUser || h.HasPass || h.HasName {

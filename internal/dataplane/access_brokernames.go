@@ -78,7 +78,7 @@ func (p *plan) checkHead(limit brokername.Limit, d *delivery) (err error) {
 	}
 	unnamed := targetFor(p.nameOf(&d.Message), p.addressOf(&d.Message))
 	for _, t := range p.targets {
-		if t.hop != nil && (t.hop.Scheme == "amqp" || t.hop.Scheme == "amqps") {
+		if t.hop.IsDialled() {
 			err = cmp.Or(err, head.Check(limit, cmp.Or(t.hop.Name, unnamed)))
 		}
 	}

@@ -94,7 +94,7 @@ const usualDialTime = 5 * time.Second
 // not dialled.
 func HopName(address string) string {
 	h, err := routetable.ParseHop(address)
-	if err != nil || (h.Scheme != "amqp" && h.Scheme != "amqps") {
+	if err != nil || !h.IsDialled() {
 		return ""
 	}
 	return endpointText(h)

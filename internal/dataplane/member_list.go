@@ -81,7 +81,7 @@ func (n *Node) SetMembers(self string, key ed25519.PrivateKey, members []Member)
 			continue
 		}
 		hop, err := routetable.ParseHop(x.URL)
-		if err != nil || (hop.Scheme != "amqp" && hop.Scheme != "amqps") || x.Name == "" {
+		if err != nil || !hop.IsDialled() || x.Name == "" {
 			problems = append(problems, fmt.Errorf("member %q: %q is not an address like amqp://host:5672",
 				x.Name, routetable.MaskUserinfo(x.URL)))
 			continue

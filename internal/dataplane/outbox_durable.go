@@ -193,7 +193,7 @@ func (t *planTarget) isDurable() bool { return t.isBroker() || t.takesOver() }
 
 // isBroker reports whether the target is a required amqp: hop.
 func (t *planTarget) isBroker() bool {
-	return t.queue != nil && !t.optional && (t.hop.Scheme == "amqp" || t.hop.Scheme == "amqps")
+	return t.queue != nil && !t.optional && t.hop.IsDialled()
 }
 
 // hopName identifies the target's hop in the outbox.

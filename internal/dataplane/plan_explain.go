@@ -50,7 +50,7 @@ func explainWait(x *routetable.Explanation, awaited missingRoute, isStrict bool)
 // [Node.Hops] reports.
 func (n *Node) Unread(address string) bool {
 	hop, err := routetable.ParseHop(address)
-	if err != nil || strings.Contains(address, "$") || hop.Scheme == "amqp" || hop.Scheme == "amqps" {
+	if err != nil || strings.Contains(address, "$") || hop.IsDialled() {
 		return false
 	}
 	if hop.IsName() {

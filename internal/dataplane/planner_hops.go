@@ -29,7 +29,7 @@ func (b *planner) resolve(t *planTarget, m *routetable.Match, from *lookupContex
 	switch scheme := m.Hop.Scheme; {
 	case scheme == "null":
 		return atHop, b.resolveNull(t, &from.outer, picksOne)
-	case b.view != nil && isDialledHop(m.Hop) && slices.Contains(b.echoes, b.nameHost(t, m).Hop.Text):
+	case b.view != nil && m.Hop.IsDialled() && slices.Contains(b.echoes, b.nameHost(t, m).Hop.Text):
 		return b.resolveEcho(t, m.Route), false
 	case b.view != nil && !m.Hop.IsName():
 		b.resolveInView(t, m)
@@ -91,7 +91,7 @@ func (b *planner) resolveEcho(t *planTarget, r *routetable.Route) reach {
 // echo too, although no mark shows it.
 func (b *planner) leadsToOrigin(m *routetable.Match) bool {
 	origin := b.from.origin()
-	if origin == nil || !isSameServer(m.Hop, origin) || (!m.Route.Fallback && m.Route.Pattern != "*") {
+	if origin == nil || !m.Hop.HasServerOf(origin) || (!m.Route.Fallback && m.Route.Pattern != "*") {
 		return false
 	}
 	b.depends.bind()
@@ -120,7 +120,7 @@ func (b *planner) resolveNull(t, outer *planTarget, picksOne bool) (canBePicked 
 // resolveInView gives the target of a prediction the state of its hop in place of an outlet.
 func (b *planner) resolveInView(t *planTarget, m *routetable.Match) {
 	name := b.under.text
-	if isDialledHop(m.Hop) {
+	if m.Hop.IsDialled() {
 		name = cmp.Or(b.nameHost(t, m).Hop.Name, b.plan.address)
 		b.plan.hops.dialled = true
 	}

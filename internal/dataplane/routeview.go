@@ -131,13 +131,11 @@ func (v *routeView) lookAtFailures() *failshare.Look {
 }
 
 func (v *routeView) OutcomeTime(hop *routetable.Hop) time.Duration {
-	if !isDialledHop(hop) {
+	if !hop.IsDialled() {
 		return 0
 	}
 	return v.peerAt(hop).outcomeTime
 }
-
-func isDialledHop(hop *routetable.Hop) bool { return hop.Scheme == "amqp" || hop.Scheme == "amqps" }
 
 // downReason says why the route of a match takes nothing now, or returns "". g is its group.
 func (v *routeView) downReason(g *routetable.Group, m *routetable.Match) string {
@@ -185,7 +183,7 @@ func (v *routeView) describeAbsence(name string) (hop, downReason string) {
 // hopAt is readHop, but returns the same value for all the ways to one hop.
 func (v *routeView) hopAt(hop *routetable.Hop, name string) *hopView {
 	key := hopAndName{key: hop.Key}
-	if isDialledHop(hop) {
+	if hop.IsDialled() {
 		key = hopAndName{peerKey(hop), cmp.Or(hop.Name, name)}
 	} else if hop.Scheme != "link" {
 		key.name = name
@@ -203,7 +201,7 @@ func (v *routeView) readHop(hop *routetable.Hop, name string) hopView {
 	h := hopView{text: hop.Text}
 	switch {
 	case hop.Scheme == routetable.NullAddress:
-	case isDialledHop(hop):
+	case hop.IsDialled():
 		v.readDialled(&h, hop, cmp.Or(hop.Name, name))
 	case hop.Scheme == "link":
 		v.readReceivers(&h, hop.Name)

@@ -27,9 +27,9 @@ func (s *source) missingForCarrier(p *plan) string {
 	needsBroker := false
 	mayAvoidBroker := false
 	for _, t := range p.targets {
-		isBroker := t.hop != nil && (t.hop.Scheme == "amqp" || t.hop.Scheme == "amqps")
+		isBroker := t.hop.IsDialled()
 		switch {
-		case isBroker && isSameServer(t.hop, &s.peer.endpoint):
+		case isBroker && t.hop.HasServerOf(&s.peer.endpoint):
 			return "a route that leads " + strconv.Quote(s.config.To) + " away from its own broker"
 		case t.optional, t.outlet == nil:
 		case isBroker:

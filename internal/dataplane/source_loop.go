@@ -30,8 +30,6 @@ func (l *inboundLink) origin() *routetable.Hop {
 	return nil
 }
 
-func isSameServer(a, b *routetable.Hop) bool { return a.Host == b.Host && a.Port == b.Port }
-
 // sourceMarks caches the texts that a source's messages are marked with, which saves allocations.
 type sourceMarks struct {
 	pull     string

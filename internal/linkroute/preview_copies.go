@@ -98,7 +98,7 @@ func (v *view) starvationOf(w addressUse) string {
 	groups := v.LookupUncached(nil, name, nil)
 	for _, end := range v.Resolve(nil, groups, nil, nil) {
 		isQueue := func(q pick.Place) bool {
-			return q.Hop.Host == end.Hop.Host && q.Hop.Port == end.Hop.Port && q.Address == cmp.Or(end.Hop.Name, name)
+			return q.Hop.HasServerOf(end.Hop) && q.Address == cmp.Or(end.Hop.Name, name)
 		}
 		if end.End == routetable.EndHop && slices.ContainsFunc(queues, isQueue) {
 			return ""

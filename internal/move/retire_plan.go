@@ -48,7 +48,7 @@ func (q RetireRequest) Check() error {
 		switch {
 		case err != nil:
 			return err
-		case !strings.Contains(url, "://") || (hop.Scheme != "amqp" && hop.Scheme != "amqps") || hop.Name != "":
+		case !strings.Contains(url, "://") || !hop.IsDialled() || hop.Name != "":
 			return fmt.Errorf("%q: write a broker as amqp://HOST:PORT or amqps://HOST:PORT, without a queue", routetable.MaskUserinfo(url))
 		}
 		names = append(names, survey.HopName(hop))

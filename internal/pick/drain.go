@@ -20,7 +20,7 @@ type Drained struct {
 
 // EndpointOf returns the endpoint and the target of a hop. ok is false if the hop is not dialled.
 func EndpointOf(h *routetable.Hop) (_ Drained, ok bool) {
-	if h.Scheme != "amqp" && h.Scheme != "amqps" {
+	if !h.IsDialled() {
 		return Drained{}, false
 	}
 	authority, _, _ := strings.Cut(strings.Replace(h.Text, "://", "", 1), "/")

@@ -43,7 +43,7 @@ func (r *Router) leadsToBroker(s *routetable.Snapshot, address string, hasBroker
 	if slices.ContainsFunc(r.ends, func(end routetable.Candidate) bool {
 		// The mesh retains the messages that are routed through a topic.
 		scheme, _ := routeaddress.ReservedScheme(end.Name)
-		return !end.Optional && (scheme == "topic" || (end.End == routetable.EndHop && isBroker(end.Hop)))
+		return !end.Optional && (scheme == "topic" || (end.End == routetable.EndHop && end.Hop.IsDialled()))
 	}) {
 		return true
 	}
@@ -59,8 +59,6 @@ func hasBrokers(s *routetable.Snapshot) bool {
 	}
 	return false
 }
-
-func isBroker(h *routetable.Hop) bool { return h.Scheme == "amqp" || h.Scheme == "amqps" }
 
 // offersFor returns this router's offer, and the offers that it passes on to a link. The caller
 // holds r.mu.

@@ -30,6 +30,12 @@ type Hop struct {
 // IsName reports whether the hop is a name, which is looked up in the table again.
 func (h *Hop) IsName() bool { return TraitsOf(h.Scheme).Name }
 
+// IsDialled reports whether the hop is an amqp or amqps URL. It is false for nil.
+func (h *Hop) IsDialled() bool { return h != nil && (h.Scheme == "amqp" || h.Scheme == "amqps") }
+
+// HasServerOf reports whether two dialled hops have the same host and port.
+func (h *Hop) HasServerOf(other *Hop) bool { return h.Host == other.Host && h.Port == other.Port }
+
 // LookupName returns the text to look up for a name: NAME for route:NAME, and otherwise the
 // canonical text.
 func (h *Hop) LookupName() string {

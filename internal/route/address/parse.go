@@ -177,7 +177,7 @@ func (p *Parsed) parseURL(text string) error {
 	switch {
 	case strings.HasPrefix(h.Host, "~"):
 		p.Problem = "an address with ~ is a listen address, which a route cannot use"
-	case h.Scheme != "amqp" && h.Scheme != "amqps":
+	case !h.IsDialled():
 		p.Problem = "unsupported scheme " + strconv.Quote(h.Scheme)
 	}
 	p.canonical(text)
@@ -340,7 +340,7 @@ func URLName(to string) (string, bool) {
 	if err := p.parseURL(to); err != nil {
 		return "", false
 	}
-	if p.authority == 0 || (p.Scheme != "amqp" && p.Scheme != "amqps") || !p.HasName {
+	if p.authority == 0 || !p.IsDialled() || !p.HasName {
 		return "", false
 	}
 	return p.Name, true
