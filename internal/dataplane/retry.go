@@ -132,6 +132,7 @@ func (d *delivery) deliverElsewhere(c *Copy, more *[]*Copy) retryStep {
 		d.ensureHistory().barred = append(d.ensureHistory().barred, c.outlet())
 	}
 	if d.stream == nil && d.keeper() != keptByNobody {
+		c.ensureExtras().refusal = c.outcome.State
 		if step, _ := d.tryOtherRoutes(c, more); step != retryEnded {
 			return step
 		}

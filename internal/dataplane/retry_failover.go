@@ -4,6 +4,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/pick"
 )
@@ -36,6 +37,9 @@ type failoverState struct {
 
 	// hasMoved reports that the copy has left one route of its group for another.
 	hasMoved bool
+
+	// refusal is the undeliverable-here that has moved the copy. It is the answer if the next route is an echo.
+	refusal *wire.State
 
 	// madeFor is the target that the copy had before takePlaceOf gave it that of a merged copy. It is
 	// nil before that, and again after the copy's next move.

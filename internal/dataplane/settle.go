@@ -146,6 +146,9 @@ func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 	if c.findsReceiverGone() {
 		c.end(cause.Gone, nil)
 	}
+	if c.cause == cause.LoopAhead && c.extras().refusal != nil { // A new lookup would lead to the same receiver again.
+		c.end(cause.Modified, c.extra.refusal)
+	}
 	if c.cause == cause.LoopAhead && c.isBounce() {
 		c.end(cause.Bounced, nil)
 	}
