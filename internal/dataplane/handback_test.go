@@ -235,6 +235,72 @@ func TestANameThatEachSitePullsFollowsItsService(t *testing.T) {
 	}
 }
 
+// A worker that takes two jobs leaves west with those that its source has taken ahead.
+func TestJobsThatASiteHasNotBegunGoToAnother(t *testing.T) {
+	for name, leave := range map[string]func(*router, *manualClient){
+		"the worker leaves":     func(_ *router, worker *manualClient) { worker.close() },
+		"the source is deleted": func(west *router, _ *manualClient) { west.node.SetSources(nil) },
+		"the router stops":      func(west *router, _ *manualClient) { west.stop(time.Second) },
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			n := startNetwork(t, networkShape{tables: hubWith(nil, upToHub)}, 0, dataplane.Options{})
+			hub, west := n.routers["hub"], n.routers["west"]
+			source := dataplane.Source{URL: hub.url + "/" + jobAddress, To: jobAddress, DetachWhenIdle: true, Capabilities: []string{"queue"}}
+			for _, site := range bothSites {
+				n.routers[site].pull(source)
+			}
+			first := west.recv(jobAddress, asQueue)
+			first.answerWith(isAccepted)
+			first.credit(2)
+			pass(5 * time.Second)
+			sender := hub.send(jobAddress)
+			sent := sender.putNumbers(20, false)
+			pass(time.Second)
+			second := n.routers["east"].recv(jobAddress, asQueue).accepts()
+			pass(time.Second)
+			leave(west, first)
+			pass(5 * time.Second)
+			if first.arrived() != 2 || second.arrived() != 18 {
+				t.Fatalf("west's worker has %d jobs and east's %d, want 2 and 18", first.arrived(), second.arrived())
+			}
+			sender.wantAcceptedAtOnce(sent...)
+		})
+	}
+}
+
+// West pulls from one member of the hub, and its default route fails over to the other.
+func TestASourceTakesNoStandbyOfTheRouteToItsQueue(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		hub := startCluster(t, 2, dataplane.Options{})
+		west := start(t, dataplane.Options{})
+		west.load("* --> "+hub[0].url+" ; pick=first ; fallback", "* --> "+hub[1].url+" ; pick=first ; fallback")
+		west.pull(dataplane.Source{URL: hub[0].url + "/" + jobAddress, To: jobAddress, DetachWhenIdle: true, Capabilities: []string{"queue"}})
+		worker := hub[0].recv(jobAddress, asQueue).accepts()
+		pass(5 * time.Second)
+		sender := hub[0].send(jobAddress)
+		sent := sender.putNumbers(20, false)
+		pass(5 * time.Second)
+		worker.wantEachOnce(20)
+		sender.wantAcceptedAtOnce(sent...)
+		if rows := rowsOf(hub[0], jobAddress); len(rows) != 1 {
+			t.Errorf("the hub has the routes %v, want only its worker's", rows)
+		}
+	})
+}
+
+func TestAJobThatIsUndeliverableAtOneSiteGoesToTheStandby(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		n := startNetwork(t, networkShape{tables: hubWith([]string{toWest + " ; pick=first", toEast + " ; pick=first"})}, 0, dataplane.Options{})
+		unwilling := n.routers["west"].answering(jobAddress, isUndeliverable)
+		willing := n.routers["east"].accepting(jobAddress)
+		queue := startQueueBroker(t, numberedTexts("", 10)...)
+		n.routers["hub"].pull(dataplane.Source{URL: queue.url, To: jobAddress})
+		pass(5 * time.Second)
+		unwilling.wantEachOnce(10)
+		willing.wantEachOnce(10)
+	})
+}
+
 func TestEachOfManyNamesWaitsByItself(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		n := startNetwork(t, networkShape{tables: hubWith([]string{"* --> @west"}, upToHub)}, 0, dataplane.Options{})

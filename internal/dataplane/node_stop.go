@@ -34,6 +34,11 @@ func (n *Node) Stop(ctx context.Context) {
 		closed.Go(func() { l.Close(closing) })
 	}
 	closed.Wait()
+	for _, s := range n.sources.all() { // The copies that waited for clients have come back by now.
+		release := s.lock()
+		s.releaseUnseen()
+		release()
+	}
 	n.cancel()
 	n.running.Wait()
 	n.embedding.releaseIfStopped()

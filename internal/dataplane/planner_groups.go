@@ -138,7 +138,7 @@ func (b *planner) addRoute(g *routetable.Group, m *routetable.Match, count *rout
 	t.route = count
 	t.inHashGroup = from.outer.inHashGroup || (picksOne && g.Balance == routetable.Hash)
 	p.hasHashGroup = p.hasHashGroup || t.inHashGroup
-	found, leadsSomewhere = b.resolve(&t, m, from, picksOne)
+	found, leadsSomewhere = b.resolve(&t, g, m, from)
 	count.isPicked.Store(picksOne)
 	if t.isNull && !leadsSomewhere {
 		from.used.nulls = append(from.used.nulls, count)

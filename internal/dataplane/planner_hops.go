@@ -23,12 +23,12 @@ import (
 // hop that is down does get one.
 
 // resolve gives the target of a route its outlet or, for a name, its inner groups. It returns false if
-// the route leads nowhere. picksOne says whether the route's own group picks one route.
-func (b *planner) resolve(t *planTarget, m *routetable.Match, from *lookupContext, picksOne bool) (reach, bool) {
+// the route leads nowhere. g is the route's group.
+func (b *planner) resolve(t *planTarget, g *routetable.Group, m *routetable.Match, from *lookupContext) (reach, bool) {
 	atHop := reach{kind: reachesHop}
 	switch scheme := m.Hop.Scheme; {
 	case scheme == "null":
-		return atHop, b.resolveNull(t, &from.outer, picksOne)
+		return atHop, b.resolveNull(t, &from.outer, !pick.All(g))
 	case b.view != nil && m.Hop.IsDialled() && slices.Contains(b.echoes, b.nameHost(t, m).Hop.Text):
 		return b.resolveEcho(t, m.Route), false
 	case b.view != nil && !m.Hop.IsName():
@@ -41,7 +41,7 @@ func (b *planner) resolve(t *planTarget, m *routetable.Match, from *lookupContex
 		}
 	case scheme == "amqp" || scheme == "amqps":
 		m = b.nameHost(t, m)
-		if slices.Contains(b.echoes, m.Hop.Key) || b.leadsToOrigin(m) {
+		if slices.Contains(b.echoes, m.Hop.Key) || b.leadsToOrigin(g, m) {
 			return b.resolveEcho(t, m.Route), false
 		}
 		b.resolveDialled(t, m, &from.outer)
@@ -88,10 +88,15 @@ func (b *planner) resolveEcho(t *planTarget, r *routetable.Route) reach {
 }
 
 // leadsToOrigin reports whether a default route would put a source's message back where it was pulled from. That is an
-// echo too, although no mark shows it.
-func (b *planner) leadsToOrigin(m *routetable.Match) bool {
+// echo too, although no mark shows it. The routes of a group that picks one stand for one destination, such as the
+// members of a cluster, so all lead back if one does.
+func (b *planner) leadsToOrigin(g *routetable.Group, m *routetable.Match) bool {
 	origin := b.from.origin()
-	if origin == nil || !m.Hop.HasServerOf(origin) || (!m.Route.Fallback && m.Route.Pattern != "*") {
+	if origin == nil || (!m.Route.Fallback && m.Route.Pattern != "*") {
+		return false
+	}
+	isAtOrigin := func(x routetable.Match) bool { return x.Hop.IsDialled() && x.Hop.HasServerOf(origin) }
+	if !isAtOrigin(*m) && (pick.All(g) || !slices.ContainsFunc(g.Matches, isAtOrigin)) {
 		return false
 	}
 	b.depends.bind()

@@ -132,8 +132,7 @@ func (d *delivery) deliverElsewhere(c *Copy, more *[]*Copy) retryStep {
 		d.ensureHistory().barred = append(d.ensureHistory().barred, c.outlet())
 	}
 	if d.stream == nil && d.keeper() != keptByNobody {
-		c.ensureExtras().refusal = c.outcome.State
-		if step, _ := d.tryOtherRoutes(c, more); step != retryEnded {
+		if step := d.moveRefused(c, more); step != retryEnded {
 			return step
 		}
 		if source == nil && d.tryNewConsumers(c) {
@@ -146,6 +145,19 @@ func (d *delivery) deliverElsewhere(c *Copy, more *[]*Copy) retryStep {
 		c.end(cause.Undeliverable, cause.Rejection(cause.CondUndeliverable, "its receiver has answered modified with undeliverable-here"))
 	}
 	return retryEnded
+}
+
+// isUndeliverableAhead reports whether deliverElsewhere has rejected the copy at a later router, and no receiver has it.
+func (c *Copy) isUndeliverableAhead() bool {
+	e := c.outcome.State.Error
+	return e != nil && e.Condition == cause.CondUndeliverable && c.leadsToRouter() && !c.mayHaveArrived() && c.delivery.stream == nil
+}
+
+// moveRefused moves a copy that was undeliverable to another route of its group.
+func (d *delivery) moveRefused(c *Copy, more *[]*Copy) retryStep {
+	c.ensureExtras().refusal = c.outcome.State
+	step, _ := d.tryOtherRoutes(c, more)
+	return step
 }
 
 // passOver moves a copy that has found no route at the next router to another route of its group, as a name without

@@ -69,6 +69,9 @@ func (c *Copy) place() targetRef { return targetRef{c.group, c.target} }
 
 // noteCopies adds the outcomes of an attempt's copies.
 func (h *pullHistory) noteCopies(d *delivery) {
+	for c := range d.countedCopies {
+		h.mayBeSeen = h.mayBeSeen || (c.ended && (c.outcome.Kind == wire.Accepted || c.mayHaveArrived()))
+	}
 	for i := range d.copies {
 		if c := &d.copies[i]; c.role == roleMerged && d.areSharedCopiesAccepted() {
 			for g, t := range c.plan().picksOnWay(c.place()) {

@@ -147,7 +147,7 @@ func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 		c.end(cause.Gone, nil)
 	}
 	if c.cause == cause.LoopAhead && c.extras().refusal != nil { // A new lookup would lead to the same receiver again.
-		c.end(cause.Modified, c.extra.refusal)
+		c.end(cause.Read(c.extra.refusal, cause.Router))
 	}
 	if c.cause == cause.LoopAhead && c.isBounce() {
 		c.end(cause.Bounced, nil)
@@ -160,6 +160,8 @@ func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 		step = d.nextStep(c, again)
 	case c.cause == cause.Modified && c.outcome.State.UndeliverableHere:
 		step = d.deliverElsewhere(c, again)
+	case c.isUndeliverableAhead():
+		step = d.moveRefused(c, again)
 	case c.cause == cause.NoRouteAhead && !c.mayHaveArrived() && c.isWhole() && !c.isKeyed():
 		step = d.passOver(c, again)
 	}

@@ -336,6 +336,7 @@ const retireGrace = 5 * time.Second
 func (s *source) checkLink(at int64) {
 	switch {
 	case s.isRetired() && (!s.awaitsOutcomes() || at-s.retiredAt.Load() > int64(retireGrace)):
+		s.releaseUnseen()
 		s.cancel()
 	case s.link != nil && !s.attached && at-s.askedAt > int64(attachTimeout):
 		s.disconnect(fmt.Errorf("the broker has not answered the attach within %v", attachTimeout))
@@ -361,6 +362,7 @@ func (s *source) awaitsOutcomes() bool {
 
 // detachUntilNeeded detaches the link and keeps the connection. The caller holds the lock.
 func (s *source) detachUntilNeeded() {
+	s.releaseUnseen()
 	s.idleLink = s.link // handleDetached then knows that the broker has not ended it.
 	s.link.link.Detach(nil)
 }

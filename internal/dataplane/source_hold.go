@@ -52,6 +52,24 @@ func (s *source) held() []heldMessage {
 	return s.link.held.messages
 }
 
+// releaseUnseen gives a router the held messages back that no receiver has had. Call it before the link ends on purpose.
+// That router would otherwise tell their senders that they are in doubt. The caller holds the lock.
+func (s *source) releaseUnseen() {
+	if s.link == nil || !s.peer.isRouter.Load() {
+		return
+	}
+	for _, h := range s.link.held.takeAll() {
+		d := h.delivery
+		if history := d.extras().pull.history; !d.senderWaits() || (history != nil && (history.mayBeSeen || history.hasLetter)) {
+			s.link.held.insert(h)
+			continue
+		}
+		d.incoming.SettleAs(wire.Released)
+		d.forgetSender()
+		d.fail(cause.SenderGone, nil)
+	}
+}
+
 // admit begins an attempt to deliver a message. If it returns false, the message is held or has
 // failed.
 func (s *source) admit(d *delivery) bool {

@@ -29,6 +29,7 @@ type pullHistory struct {
 	barred   []Outlet // the hops that answered undeliverable-here; only ever appended to
 	bounced  []string // the keys of the hops that have had it before: see loop_echo.go
 
+	mayBeSeen bool   // a required receiver has it, or may have it
 	hasLetter bool   // a required copy has had a dead letter: see mayRepeatLetter
 	bareHash  uint64 // set while it is set aside: see noteReturned
 
