@@ -104,8 +104,10 @@ ALONE = ^(TestOneFaultIsOneLineAndOneEndedEntry|TestAStoppingMemberSpreadsItsCli
 # PARALLEL tests of interop run at a time, which keeps two cores busy. The other packages run in turn beside it.
 interop: parts broker edri-tools rembus-tools pika-tools celery-tools rabbitmq-python-tools azure-tools ## real brokers, the slow cases of every package, and the other tests with larger counts
 	@$(SUMMED) -timeout 30m -p 1 -tags heavy -run '$(ALONE)' ./internal/app ./interop
+	@$(SUMMED) -timeout 30m -race=false ./internal/dataplane
 	@heavy=$$(go run ./internal/dev/testutil/heavytests $(HEAVY_PACKAGES)); \
-		$(SUMMED) -timeout 2h -p 2 -parallel $(PARALLEL) -tags heavy -run "$$heavy" -skip '$(ALONE)' ./interop $(HEAVY_PACKAGES)
+		simulated=$$(internal/dev/testutil/simulatedtests.sh | paste -sd '|' -); \
+		$(SUMMED) -timeout 2h -p 2 -parallel $(PARALLEL) -tags heavy -run "$$heavy|^($$simulated)\$$" -skip '$(ALONE)' ./interop $(HEAVY_PACKAGES)
 
 soak: parts broker ## long runs, for SOAK=10m each: all, or SOAKRUN=regexp (TestSoakChaos)
 	@SOAK=$(SOAK) $(SUMMED) -timeout 0 -tags heavy,soak -run '$(SOAKRUN)' ./interop

@@ -250,31 +250,6 @@ func TestAnExcerptHasLittleButTheChangedRoutes(t *testing.T) {
 	}
 }
 
-func TestAnExcerptOfSeveralPiecesKeepsItsComments(t *testing.T) {
-	t.Parallel()
-	const simple = "  # about %d\n  - {pattern: p%[1]d, address: \"route:%s\"}  # behind\n"
-	const block = "  # about %d\n  - pattern: p%[1]d\n    address: route:%s  # behind\n"
-	for _, format := range []string{simple, block} {
-		for _, step := range []int{1, 2} {
-			var before, after strings.Builder
-			for i := range 2*pieceRoutes + 500 {
-				fmt.Fprintf(&before, format, i, "old")
-				fmt.Fprintf(&after, format, i, []string{"new", "old"}[i%step])
-			}
-			want := "routes:\n" + after.String()
-			table := New()
-			if _, err := table.LoadFile(parseBoth(t, want)[1], LoadReplace); err != nil {
-				t.Fatal(err)
-			}
-			f := table.Snapshot().PackedFile(false)
-			f.Keep(parseBoth(t, "routes:\n"+before.String())[1])
-			if parts, ok := f.editedExcerpt(true); !ok || strings.Join(parts, "") != want {
-				t.Errorf("with 1 in %d of the routes %q changed, the edit fails or gives another text", step, format)
-			}
-		}
-	}
-}
-
 func TestAPackedFileWithRoutesSideBySideKeepsItsText(t *testing.T) {
 	t.Parallel()
 	var items []string

@@ -44,9 +44,16 @@ func TestOneFate(t *testing.T) {
 	}
 }
 
-// runCrossed runs one case on a simulated clock. Under the race detector it runs a sample.
+// runCrossed runs one case on a simulated clock. With -short it runs a third of the cases, and under the race
+// detector a smaller sample.
 func runCrossed(t *testing.T, name string, position int, test func(*testing.T)) {
-	if !isInSample(position, crossedStep) {
+	step := 1
+	if race.Enabled {
+		step = crossedStep
+	} else if testing.Short() {
+		step = 3
+	}
+	if !isInSample(position, step) {
 		return
 	}
 	t.Run(name, func(t *testing.T) {

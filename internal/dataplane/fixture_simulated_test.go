@@ -65,20 +65,20 @@ func rerunSimulated(t *testing.T, test func(*testing.T)) bool {
 // casesSeen counts the calls of runSimulated, by the name of the outermost test.
 var casesSeen sync.Map
 
-// runSimulated is t.Run for a simulated test. Under the race detector it runs a test's first case, and a sample of the others.
+// runSimulated is t.Run for a simulated test. The race detector makes it up to ten times as dear, and gets a test's first
+// case and a sample of the others. "make test" runs all without it.
 func runSimulated(t *testing.T, name string, test func(*testing.T)) {
 	outermost, _, _ := strings.Cut(t.Name(), "/")
 	seen, _ := casesSeen.LoadOrStore(outermost, new(atomic.Int32))
-	if position := seen.(*atomic.Int32).Add(1) - 1; isInSample(int(position), simulatedStep) {
+	if position := seen.(*atomic.Int32).Add(1) - 1; !race.Enabled || isInSample(int(position), simulatedStep) {
 		t.Run(name, func(t *testing.T) { simulated(t, test) })
 	}
 }
 
-// isInSample reports whether a simulated case runs. The race detector makes it up to ten times as dear, so with it
-// only the cases whose position is a multiple of step run, unless -run names subtests. "make test" runs all without it.
+// isInSample reports whether a case runs: if its position is a multiple of step, or if -run names subtests.
 func isInSample(position, step int) bool {
 	isNamed := strings.Contains(flag.Lookup("test.run").Value.String(), "/")
-	return !race.Enabled || isNamed || position%step == 0
+	return isNamed || position%step == 0
 }
 
 // pass lets simulated time pass, and returns when nothing more happens.

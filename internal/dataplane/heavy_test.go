@@ -9,7 +9,7 @@ const (
 	matrixStep        = 7 // Each combination of credit, frame, window and settlement then has one size.
 	matrixBytes       = 8 << 20
 	messagesToMany    = 100_000
-	crossedStep       = 1
+	crossedStep       = 11
 	simulatedStep     = 1
 	returnRoutes      = 10_000
 	streamScripts     = 8

@@ -9,7 +9,7 @@ const (
 	matrixStep        = 47 // It has no divisor in common with the sides of the matrix.
 	matrixBytes       = 4 << 20
 	messagesToMany    = 30_000
-	crossedStep       = 23
+	crossedStep       = 47
 	simulatedStep     = 7
 	returnRoutes      = 3000
 	streamScripts     = 2

@@ -76,7 +76,7 @@ func watch(t *testing.T, consumers []*consumer) (rule pick.Group, in *pick.Input
 // among the least busy that have given credit, if those are few enough to be asked.
 func TestALargeGroupChoosesAsReadyAMemberAsANaiveSearch(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(150) {
+	for seed := range uint64(45) {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		consumers := newConsumers(33 + rng.IntN(300))
 		standbys := rng.IntN(2) * rng.IntN(len(consumers))

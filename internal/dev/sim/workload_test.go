@@ -33,8 +33,8 @@ func TestWorkloads(t *testing.T) {
 		s.eachSeed(s.playWorkload)
 		return
 	}
-	for _, seed := range quickWorkloads {
-		s.playWorkload(seed)
+	for i := 0; i < len(quickWorkloads); i += keptStep {
+		s.playWorkload(quickWorkloads[i])
 	}
 }
 

@@ -12,12 +12,13 @@ packages=$(go list ./interop ./internal/app ./routetable ./messenger ./internal/
 kept=$(awk -F/ '!seen[$NF]++' <<<"$packages")
 namesakes=$(awk -F/ 'seen[$NF]++' <<<"$packages")
 
-# The race detector leaves time for only a sample of the data plane's simulated cases, and of the simulator's seeds and
-# scenarios. It also spoils the counts of allocations. So these run once more without it.
+# The race detector makes a test on the simulated clock up to ten times as dear, and spoils the counts of allocations.
+# So it gets one in four of the former, and none of the latter. A run without it has them all, and a third of the crossed cases.
 test_dataplane() {
-	local status=0
-	go test "$@" -o bin/tests/ -ldflags='-s -w' -skip Allocat ./internal/dataplane || status=1
-	go test "$@" -o bin/tests/plain/ -ldflags='-s -w' -race=false ./internal/dataplane || status=1
+	local status=0 left_out
+	left_out=$(internal/dev/testutil/simulatedtests.sh | awk 'NR % 4' | paste -sd '|' -)
+	go test "$@" -o bin/tests/ -ldflags='-s -w' -skip "Allocat|^($left_out)\$" ./internal/dataplane || status=1
+	go test "$@" -o bin/tests/plain/ -ldflags='-s -w' -race=false -short ./internal/dataplane || status=1
 	return $status
 }
 
@@ -30,7 +31,8 @@ dataplane=$!
 status=0
 xargs go test "$@" -o bin/tests/ -ldflags='-s -w' <<<"$kept" || status=1
 xargs go test "$@" <<<"$namesakes" || status=1
-go test "$@" -o bin/tests/plain/ -ldflags='-s -w' -race=false -run '^Test(Seeds|KeptScenarios)$' ./internal/dev/sim || status=1
+# The simulator plays all its seeds, scenarios and workloads only without the race detector.
+go test "$@" -o bin/tests/plain/ -ldflags='-s -w' -race=false -run '^Test(Seeds|KeptScenarios|Workloads)$' ./internal/dev/sim || status=1
 wait $dataplane || status=1
 cat "$dataplane_output"
 exit $status
