@@ -115,13 +115,17 @@ func (w *linkWorld) checkLanding(p *parcel, x *landing, isSettled bool) {
 }
 
 // checkRepeated checks that a passed message arrives once. A message route may repeat it at a broker
-// once for each time that its link there has broken, or that the broker has not accepted it.
+// once for each time that its link there has broken, or that the broker has not accepted it. The copies of a
+// fan-out may also meet at a broker, if they come through different routers.
 func (w *linkWorld) checkRepeated(p *parcel, x *landing) {
 	isRepeated := slices.ContainsFunc(p.landings, func(earlier *landing) bool {
 		if earlier == x || earlier.isPassed() || x.isPassed() {
 			return earlier != x
 		}
 		isHere := earlier.end != nil && earlier.end.conn.store == x.end.conn.store && earlier.queue == x.queue
+		if isHere && earlier.end.conn.socket.other.owner != x.end.conn.socket.other.owner && p.leads(w.now()).fansOut {
+			return false
+		}
 		return isHere && isAccepted(earlier.outcome) && (earlier.end == x.end || !earlier.end.isBroken())
 	})
 	if isRepeated {

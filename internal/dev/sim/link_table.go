@@ -127,6 +127,7 @@ type lead struct {
 	routed     []linkPlace
 	isFirst    bool // the first place is preferred
 	byMessages bool // the node serves the link itself
+	fansOut    bool // byMessages is set, and one table has several message routes
 	isUnrouted bool // byMessages is set, and no message route matches or it is drained
 	goesHome   bool // no route claims it
 	isBlocked  bool // there is no home, or all brokers are drained
@@ -165,7 +166,7 @@ func (x *listing) lead(home, address string, isSender bool) (l lead) {
 	switch {
 	case len(routes) > 0:
 	case isSender && len(messageRoutes) > 0:
-		return lead{routed: l.routed, byMessages: true, isUnrouted: !x.routesMessages(address)}
+		return lead{routed: l.routed, byMessages: true, fansOut: len(messageRoutes) > 1, isUnrouted: !x.routesMessages(address)}
 	case home == "":
 		return lead{byMessages: true, isUnrouted: true}
 	default:
@@ -230,6 +231,7 @@ func (l *lead) merge(x lead) {
 	l.isFirst = l.isFirst && (x.isFirst || len(x.places) == 1)
 	l.routed = append(l.routed, x.routed...)
 	l.byMessages = l.byMessages || x.byMessages
+	l.fansOut = l.fansOut || x.fansOut
 	l.isUnrouted = l.isUnrouted || x.isUnrouted
 	l.isBlocked = l.isBlocked || x.isBlocked
 }
