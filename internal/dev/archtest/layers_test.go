@@ -66,10 +66,13 @@ var packagesByLayer = [][]string{
 		"internal/cluster/nats",
 	},
 	4: {"internal/move/guard", "internal/move/survey", "internal/pick/failshare", "internal/ctl/way"},
-	3: {"internal/access", "internal/problem", "internal/dataplane/internal/cause", "internal/amqp/product", "internal/net/websocket", "internal/pick"},
+	3: {
+		"internal/access", "internal/problem", "internal/dataplane/internal/cause", "internal/amqp/product", "internal/codec/convert",
+		"internal/net/websocket", "internal/pick",
+	},
 	2: {
 		"internal/dataplane/internal/memberlogin", "internal/amqp/brokername/inframe",
-		"internal/amqp/deadletter", "internal/amqp/engine", "internal/base/store/statefile", "internal/codec/convert",
+		"internal/amqp/deadletter", "internal/amqp/engine", "internal/base/store/statefile",
 		"internal/codec/rembus/wire", "internal/linkroute/passthrough",
 		"internal/net/balancer", "internal/net/silence", "routetable",
 	},
