@@ -20,6 +20,9 @@ func TestRheaMayCloseEachLinkAtOnce(t *testing.T) {
 			}
 			r := startRouter(t, "front", table)
 			p := start(t, "rhea", nodeProgram, "rhea/linkpermessage.mjs", r.addr, "q", fmt.Sprint(count))
+			for range count / 100 { // On a busy machine the whole takes longer than one line may.
+				p.expect("progress")
+			}
 			if e := p.expect("done"); e.number("settled") != count || e.number("outcomes") != 0 {
 				t.Errorf("got %v", e)
 			}

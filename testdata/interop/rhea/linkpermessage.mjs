@@ -2,7 +2,7 @@
 //
 //   node linkpermessage.mjs HOST:PORT ADDRESS COUNT
 //
-// It ends with one line of JSON: how many deliveries were settled, and how many of them had an outcome.
+// It prints a line of JSON after every 100 messages. The last line says how many deliveries were settled, and how many of them had an outcome.
 import rhea from "rhea";
 
 const [endpoint, address, count] = process.argv.slice(2);
@@ -16,6 +16,9 @@ function sendNext() {
   sender.once("sendable", () => {
     deliveries.push(sender.send({ body: "x" }));
     sender.close();
+    if (deliveries.length % 100 === 0) {
+      console.log(JSON.stringify({ event: "progress" }));
+    }
   });
   sender.once("sender_close", deliveries.length + 1 < Number(count) ? sendNext : report);
 }
