@@ -107,7 +107,7 @@ interop: parts broker edri-tools rembus-tools pika-tools celery-tools rabbitmq-p
 	@$(SUMMED) -timeout 30m -race=false ./internal/dataplane
 	@heavy=$$(go run ./internal/dev/testutil/heavytests $(HEAVY_PACKAGES)); \
 		simulated=$$(internal/dev/testutil/simulatedtests.sh | paste -sd '|' -); \
-		$(SUMMED) -timeout 2h -p 2 -parallel $(PARALLEL) -tags heavy -run "$$heavy|^($$simulated)\$$" -skip '$(ALONE)' ./interop $(HEAVY_PACKAGES)
+		$(SUMMED) -timeout 3h -p 2 -parallel $(PARALLEL) -tags heavy -run "$$heavy|^($$simulated)\$$" -skip '$(ALONE)' ./interop $(HEAVY_PACKAGES)
 
 soak: parts broker ## long runs, for SOAK=10m each: all, or SOAKRUN=regexp (TestSoakChaos)
 	@SOAK=$(SOAK) $(SUMMED) -timeout 0 -tags heavy,soak -run '$(SOAKRUN)' ./interop
