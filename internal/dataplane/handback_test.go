@@ -260,12 +260,35 @@ func TestJobsThatASiteHasNotBegunGoToAnother(t *testing.T) {
 			pass(time.Second)
 			leave(west, first)
 			pass(5 * time.Second)
+			if name == "the worker leaves" { // The source keeps its jobs for this long, since the worker may return.
+				pass(30 * time.Second)
+			}
 			if first.arrived() != 2 || second.arrived() != 18 {
 				t.Fatalf("west's worker has %d jobs and east's %d, want 2 and 18", first.arrived(), second.arrived())
 			}
 			sender.wantAcceptedAtOnce(sent...)
 		})
 	}
+}
+
+func TestASiteKeepsItsJobsWhileItsOnlyWorkerRestarts(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		n := startNetwork(t, networkShape{tables: hubWith(nil, upToHub)}, 0, dataplane.Options{})
+		hub, west := n.routers["hub"], n.routers["west"]
+		west.pull(dataplane.Source{URL: hub.url + "/" + jobAddress, To: jobAddress, DetachWhenIdle: true, Capabilities: []string{"queue"}})
+		first := west.recv(jobAddress, asQueue)
+		first.answerWith(isAccepted)
+		first.credit(2)
+		pass(5 * time.Second)
+		sender := hub.send(jobAddress)
+		sent := sender.putNumbers(20, false)
+		pass(time.Second)
+		first.close()
+		pass(20 * time.Second)
+		west.recv(jobAddress, asQueue).accepts()
+		pass(5 * time.Second)
+		sender.wantAcceptedAtOnce(sent...)
+	})
 }
 
 // West pulls from one member of the hub, and its default route fails over to the other.
