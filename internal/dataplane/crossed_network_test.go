@@ -24,8 +24,9 @@ type networkShape struct {
 	receivers []string // the routers at which the address has a receiver
 	entries   []string // the routers at which senders attach
 	isCluster bool     // the hub has two members: the sites dial one, and senders attach at the other
-	isPulling bool     // nobody dials west, which has a source at the hub
 	isCutOff  bool     // west cannot dial the hub
+
+	pulls *dataplane.Source // nobody dials west, which has this source at the hub
 }
 
 const (
@@ -49,7 +50,11 @@ var (
 		{name: "service-plain-default", tables: hubWith([]string{toWest}, "* --> @hub"), receivers: onlyWest, entries: anywhere},
 		{name: "service-cluster", tables: hubWith([]string{toWest}, upToHub), receivers: onlyWest, entries: anywhere, isCluster: true},
 		{name: "service-cut-off", tables: hubWith([]string{toWest}, upToHub), receivers: onlyWest, entries: anywhere, isCutOff: true},
-		{name: "service-pulled", tables: hubWith(nil, upToHub), receivers: onlyWest, entries: []string{"east", "hub"}, isPulling: true},
+		{name: "service-pulled", tables: hubWith(nil, upToHub), receivers: onlyWest, entries: []string{"east", "hub"}, pulls: &dataplane.Source{}},
+		{
+			name: "service-pulled-while-needed", tables: hubWith(nil, upToHub), receivers: onlyWest, entries: []string{"east", "hub"},
+			pulls: &dataplane.Source{DetachWhenIdle: true, Capabilities: []string{"queue"}},
+		},
 		{name: "service-named", tables: hubWith([]string{toWest + "/" + jobAddress}, upToHub), receivers: onlyWest, entries: anywhere},
 		{name: "fan-out", tables: hubWith([]string{toEast, toWest}, upToHub), receivers: bothSites, entries: []string{"hub"}},
 		{name: "fan-out-by-name", tables: hubWith([]string{toEast, toWest}, toHubByName), receivers: bothSites, entries: []string{"east", "hub"}},
@@ -127,8 +132,11 @@ func startNetwork(t *testing.T, shape networkShape, delay time.Duration, o datap
 	for name, routes := range shape.tables {
 		n.loadAt(name, routes...)
 	}
-	if shape.isPulling {
-		n.routers["west"].pull(dataplane.Source{URL: n.routers["hub"].url + "/" + jobAddress, To: jobAddress})
+	if shape.pulls != nil {
+		source := *shape.pulls
+		source.URL = n.routers["hub"].url + "/" + jobAddress
+		source.To = jobAddress
+		n.routers["west"].pull(source)
 	}
 	if shape.isCluster {
 		o.Name = "hub2"

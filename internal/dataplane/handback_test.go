@@ -260,9 +260,6 @@ func TestJobsThatASiteHasNotBegunGoToAnother(t *testing.T) {
 			pass(time.Second)
 			leave(west, first)
 			pass(5 * time.Second)
-			if name == "the worker leaves" { // The source keeps its jobs for this long, since the worker may return.
-				pass(30 * time.Second)
-			}
 			if first.arrived() != 2 || second.arrived() != 18 {
 				t.Fatalf("west's worker has %d jobs and east's %d, want 2 and 18", first.arrived(), second.arrived())
 			}
@@ -271,7 +268,7 @@ func TestJobsThatASiteHasNotBegunGoToAnother(t *testing.T) {
 	}
 }
 
-func TestASiteKeepsItsJobsWhileItsOnlyWorkerRestarts(t *testing.T) {
+func TestJobsThatASiteHasNotBegunWaitForItsOnlyWorker(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		n := startNetwork(t, networkShape{tables: hubWith(nil, upToHub)}, 0, dataplane.Options{})
 		hub, west := n.routers["hub"], n.routers["west"]

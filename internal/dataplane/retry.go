@@ -74,7 +74,9 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 		if s := d.link.source(); s != nil && c.counts() && c.leadsToRouter() {
 			s.letOthersPass(d) // Competing consumers there may have declined it.
 		}
-		mayRepeatHop := !isInPickOneGroup || d.isAcceptedReply() // No sender would send that reply again.
+		// No sender would send an accepted reply again. A router's source releases only before it detaches,
+		// and the copy then waits for a receiver like one that was only queued.
+		mayRepeatHop := !isInPickOneGroup || d.isAcceptedReply() || (c.queue != nil && c.queue.toSource)
 		if mayRepeatHop && d.retry(c) {
 			return retryResend
 		}

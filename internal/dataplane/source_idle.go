@@ -15,7 +15,7 @@ const (
 	// merely reconnects causes no detach.
 	detachAfter = 2 * time.Second
 
-	// detachHoldingAfter applies while messages are held, since the detach costs each a redelivery.
+	// detachHoldingAfter applies while a broker's messages are held, since the detach costs each a redelivery.
 	detachHoldingAfter = 30 * time.Second
 )
 
@@ -40,7 +40,8 @@ func (s *source) checkIdle(at int64) {
 	if s.link == nil || s.awaitsOutcomes() {
 		return
 	}
-	if idle >= detachHoldingAfter || (idle >= detachAfter && len(s.held()) == 0) {
+	costsRedelivery := len(s.held()) > 0 && !s.peer.isRouter.Load()
+	if idle >= detachHoldingAfter || (idle >= detachAfter && !costsRedelivery) {
 		s.node.log.Info("source detached until it has a receiver", "source", s.config.Name, "held", len(s.held()))
 		s.detachUntilNeeded()
 	}
