@@ -28,7 +28,7 @@ const (
 
 // noteKill counts a worker that a deadly job kills. The later jobs may all be done by now, so it queues another.
 // That is never a replayed one, so a replay must learn from the other source that its pool works.
-func (l *workload) noteKill(j *job) {
+func (l *workload) noteKill(j *job, downtime time.Duration) {
 	j.kills++
 	if !slices.ContainsFunc(l.jobs, func(other *job) bool { return other.isInDoubt && other.letters == 0 }) {
 		j.provenKills++
@@ -45,7 +45,15 @@ func (l *workload) noteKill(j *job) {
 	if l.world.now() < j.followedAt {
 		return
 	}
-	if n := len(j.followers); n == 0 || (n < maxFollowers && l.work[j.followers[n-1]].isEnded) {
+	l.follow(j)
+	if l.step.has("behind") { // The job stays on its side of the split, which gets no job while its only worker is down.
+		l.world.after(downtime+time.Second, func() { l.follow(j) })
+	}
+}
+
+// follow queues a job behind a deadly one, unless the last such job is not done yet.
+func (l *workload) follow(j *job) {
+	if n := len(j.followers); !l.isOver && (n == 0 || (n < maxFollowers && l.work[j.followers[n-1]].isEnded)) {
 		l.addJobs(Step{"jobs", "takes=1ms"})
 		j.followers = append(j.followers, l.jobs[len(l.jobs)-1])
 	}

@@ -259,7 +259,7 @@ func (p *process) dieOf(h *heldJob) {
 		return
 	}
 	if h.outage == "" {
-		p.worker.workload.noteKill(h.job)
+		p.worker.workload.noteKill(h.job, p.worker.downtime)
 	}
 	p.die()
 }
