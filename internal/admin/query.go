@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/fingerpost/fingerpost/internal/access"
+	"github.com/fingerpost/fingerpost/internal/base/dedup"
 	"github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -218,16 +219,10 @@ func attributeNames(wanted []any, kinds []kind) ([]string, error) {
 	if len(names) > 0 {
 		return names, nil
 	}
-	seen := map[string]bool{}
 	for _, k := range kinds {
-		for _, name := range k.attributes() {
-			if !seen[name] {
-				seen[name] = true
-				names = append(names, name)
-			}
-		}
+		names = append(names, k.attributes()...)
 	}
-	return names, nil
+	return dedup.List(names), nil
 }
 
 // page returns the results from offset on, going through the kinds in order, and the total number

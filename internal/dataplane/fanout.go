@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/dedup"
 )
 
 // The other routes of a fan-out must not accept a message for a route that has no receiver. The rule is
@@ -114,7 +115,7 @@ func (x *fanOutState) awaited() (routes []missingRoute) {
 			routes = append(routes, m)
 		}
 	}
-	routes = withoutRepeats(routes, missingRoute.letter)
+	routes = dedup.By(routes, missingRoute.letter)
 	slices.SortStableFunc(routes, func(a, b missingRoute) int { return int(a.declined) - int(b.declined) })
 	return routes
 }

@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/dedup"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -166,7 +167,7 @@ func (b *planner) planGroups(groups []routetable.Group) {
 	b.concludeFanOut(found)
 
 	if b.lookups > 0 { // Two names may have led to the same route.
-		p.lookup.dedupe()
+		p.lookup.routes = dedup.List(p.lookup.routes)
 	}
 	if b.lastResort != "" && b.count.endings() == 0 && len(p.retained) == 0 {
 		p.retained = []string{b.lastResort}

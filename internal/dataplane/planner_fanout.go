@@ -3,6 +3,7 @@ package dataplane
 import (
 	"slices"
 
+	"github.com/fingerpost/fingerpost/internal/base/dedup"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -36,20 +37,6 @@ type missingRoute struct {
 type letterKey struct{ hop, deadLetter string }
 
 func (m missingRoute) letter() letterKey { return letterKey{m.hop.Key, m.deadLetter} }
-
-// withoutRepeats keeps the first of the routes that have the same key. It overwrites routes.
-func withoutRepeats[K comparable](routes []missingRoute, keyOf func(missingRoute) K) []missingRoute {
-	if len(routes) < 2 {
-		return routes
-	}
-	seen := make(map[K]bool, len(routes))
-	return slices.DeleteFunc(routes, func(m missingRoute) bool {
-		key := keyOf(m)
-		isRepeat := seen[key]
-		seen[key] = true
-		return isRepeat
-	})
-}
 
 // reachKind says what some routes do with a message. A higher value outranks the lower ones.
 type reachKind uint8
@@ -156,7 +143,7 @@ func (b *planner) sumUp(x *legs) reach {
 		route  *routeCount
 		letter letterKey
 	}
-	sum.missing = withoutRepeats(sum.missing, func(m missingRoute) missingKey { return missingKey{m.route, m.letter()} })
+	sum.missing = dedup.By(sum.missing, func(m missingRoute) missingKey { return missingKey{m.route, m.letter()} })
 	hasOwnLeg := x.hasAlias || x.own.kind != reachesNothing
 	b.hasFanOut = b.hasFanOut || x.count > 1 || (x.count == 1 && hasOwnLeg)
 	return sum

@@ -69,16 +69,3 @@ func (c *routeCounts) flushMatches() {
 	}
 	other.addTo(&c.other)
 }
-
-// dedupe removes routes that several names led to.
-func (l *lookup) dedupe() {
-	seen := make(map[*routeCount]struct{}, len(l.routes))
-	routes := l.routes[:0]
-	for _, r := range l.routes {
-		if _, ok := seen[r]; !ok {
-			seen[r] = struct{}{}
-			routes = append(routes, r)
-		}
-	}
-	l.routes = routes
-}

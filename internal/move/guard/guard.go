@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/base/dedup"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -113,7 +114,7 @@ func (g *Guard) findReturning(home mark, after *routetable.Snapshot, homes []str
 			patterns = append(patterns, r.Pattern)
 		}
 	}
-	return distinct(patterns)
+	return dedup.List(patterns)
 }
 
 // compareLeads looks a mark's address up before and after the change, and returns the first pair of

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/base/dedup"
 	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -43,12 +44,12 @@ func (g *Guard) refuse(found []finding, after *routetable.Snapshot) *Refusal {
 			deletions = append(deletions, Command("source", "delete", name)+"\n")
 		}
 	}
-	names = distinct(names)
+	names = dedup.List(names)
 	if more := len(names) - maxNamed; more > 0 {
 		names = append(names[:maxNamed], fmt.Sprintf("and %d more", more+untold))
 	}
 	reason := fmt.Sprintf("only a move undoes a move, so nothing was changed: this would undo the move of %s", strings.Join(names, ", "))
-	text := strings.Join(distinct(reasons), "")
+	text := strings.Join(dedup.List(reasons), "")
 	if untold > 0 {
 		text += fmt.Sprintf("%d more are not shown: routectl store writes all their lines.\n", untold)
 	}
@@ -67,17 +68,7 @@ func section(title string, lines []string) string {
 	if len(lines) == 0 {
 		return ""
 	}
-	return title + "\n  " + strings.Join(distinct(lines), "  ")
-}
-
-// distinct removes duplicates, and keeps the order.
-func distinct(texts []string) []string {
-	isSeen := map[string]bool{}
-	return slices.DeleteFunc(texts, func(text string) bool {
-		was := isSeen[text]
-		isSeen[text] = true
-		return was
-	})
+	return title + "\n  " + strings.Join(dedup.List(lines), "  ")
 }
 
 func (f finding) reason() string {

@@ -1,6 +1,11 @@
 package predicate
 
-import "github.com/fingerpost/fingerpost/internal/route/pattern"
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/base/dedup"
+	"github.com/fingerpost/fingerpost/internal/route/pattern"
+)
 
 // Capture is what a placeholder matched.
 type Capture struct{ Name, Value string }
@@ -127,8 +132,8 @@ func (n *expr) cover() []covering {
 		for _, operand := range n.operands {
 			all = append(all, operand.cover()...)
 		}
-		all = distinctCovers(all)
-		if len(all) <= maxCover {
+		all = dedup.By(all, func(c covering) string { return c.pattern })
+		if len(all) <= maxCover && !slices.ContainsFunc(all, func(c covering) bool { return c.pattern == "*" }) {
 			return all
 		}
 	}
@@ -141,21 +146,6 @@ func least(list []covering) int {
 		n = min(n, c.literal)
 	}
 	return n
-}
-
-func distinctCovers(all []covering) []covering {
-	seen := map[string]bool{}
-	out := all[:0]
-	for _, c := range all {
-		if c.pattern == "*" {
-			return coverAll
-		}
-		if !seen[c.pattern] {
-			seen[c.pattern] = true
-			out = append(out, c)
-		}
-	}
-	return out
 }
 
 func (p *pathPattern) cover() []covering {
