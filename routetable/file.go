@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"strings"
 	"unicode"
@@ -14,6 +13,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/fingerpost/fingerpost/internal/base/regularfile"
 	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable/internal/index"
 )
@@ -116,25 +116,12 @@ func (e *FileError) Error() string {
 // error comes from the system, or says that the file is not a regular file; opening a pipe could
 // block for ever.
 func ReadFile(name string) (*File, error) {
-	r, size, err := openRegular(name)
+	r, size, err := regularfile.Open(name, os.O_RDONLY)
 	if err != nil {
 		return nil, err
 	}
 	defer r.Close()
 	return readFile(name, r, size, MaxFileBytes)
-}
-
-// openRegular opens a regular file.
-func openRegular(name string) (r *os.File, size int64, err error) {
-	info, err := os.Stat(name)
-	if err == nil {
-		size = info.Size()
-		if !info.Mode().IsRegular() {
-			return nil, 0, &fs.PathError{Op: "open", Path: name, Err: errors.New("not a regular file")}
-		}
-	}
-	r, err = os.Open(name)
-	return r, size, err
 }
 
 // ReadTable is like [ReadFile], but reads from r until the end or until a size limit is exceeded.

@@ -3,10 +3,12 @@ package routetable
 import (
 	"io"
 	"iter"
+	"os"
 	"slices"
 	"strings"
 	"unsafe"
 
+	"github.com/fingerpost/fingerpost/internal/base/regularfile"
 	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable/internal/index"
 )
@@ -19,7 +21,7 @@ import (
 //
 // It serves the router itself.
 func ScanFile(name string) (*File, error) {
-	r, size, err := openRegular(name)
+	r, size, err := regularfile.Open(name, os.O_RDONLY)
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/base/regularfile"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -30,15 +31,7 @@ type content struct {
 // names the file.
 func readContent(path string) (content, error) {
 	var c content
-	// A FIFO would block the open.
-	info, err := os.Stat(path)
-	if err == nil && !info.Mode().IsRegular() {
-		return c, fmt.Errorf("%s: not a regular file", path)
-	}
-	if err != nil {
-		return c, fileError(path, err)
-	}
-	f, err := os.Open(path)
+	f, _, err := regularfile.Open(path, os.O_RDONLY)
 	if err != nil {
 		return c, fileError(path, err)
 	}

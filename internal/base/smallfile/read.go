@@ -5,15 +5,13 @@ import (
 	"io"
 	"os"
 
+	"github.com/fingerpost/fingerpost/internal/base/regularfile"
 	"github.com/fingerpost/fingerpost/internal/base/textfile"
 )
 
 // Read returns the content of a regular file of at most limit bytes.
 func Read(name string, limit int64) ([]byte, error) {
-	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s: not a regular file", name) // opening a pipe may block forever
-	}
-	f, err := os.Open(name)
+	f, _, err := regularfile.Open(name, os.O_RDONLY)
 	if err != nil {
 		return nil, err
 	}

@@ -80,7 +80,7 @@ var packagesByLayer = [][]string{
 		"internal/dataplane/internal/memberwire",
 		"internal/dataplane/internal/attempts", "internal/dataplane/internal/health", "internal/dataplane/internal/keyorder", "internal/patience",
 		"internal/amqp/brokername", "internal/amqp/loopmark",
-		"internal/amqp/routeby", "internal/route", "internal/base/dedup",
+		"internal/amqp/routeby", "internal/route",
 		"internal/base/duration", "internal/base/jwks", "internal/base/memory", "internal/base/owner", "internal/base/recent",
 		"internal/base/keyfile", "internal/base/logqueue", "internal/base/seriesset", "internal/base/shellword", "internal/base/shownurl",
 		"internal/base/smallmap", "internal/base/stack", "internal/base/store/journal",
@@ -89,7 +89,10 @@ var packagesByLayer = [][]string{
 		"internal/codec/kubefox/proto", "internal/net/backoff",
 		"internal/net/httpproxy", "internal/net/listen", "internal/net/socket", "messenger/component/brokerpb",
 	},
-	0: {"internal/amqp/wire", "internal/base/wake", "internal/base/jsonsyntax", "internal/base/prefetch", "internal/base/store/atomicfile", "internal/base/textfile"},
+	0: {
+		"internal/amqp/wire", "internal/base/dedup", "internal/base/wake", "internal/base/jsonsyntax", "internal/base/prefetch",
+		"internal/base/regularfile", "internal/base/store/atomicfile", "internal/base/textfile",
+	},
 }
 
 func packageLayers() layers {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/fingerpost/fingerpost/internal/base/regularfile"
 	"github.com/fingerpost/fingerpost/internal/base/store/atomicfile"
 )
 
@@ -70,22 +71,12 @@ func (f systemFile) named(name string) bool {
 }
 
 func (system) open(name string, flag int) (file, error) {
-	f, err := openRegular(name, flag)
+	f, _, err := regularfile.Open(name, flag)
 	if err != nil {
 		return nil, err
 	}
 	return systemFile{f}, nil
 }
-
-// openRegular opens a file only if it is regular, because opening a pipe could block for ever.
-func openRegular(name string, flag int) (*os.File, error) {
-	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() {
-		return nil, &os.PathError{Op: "open", Path: name, Err: errNotRegular}
-	}
-	return os.OpenFile(name, flag, 0o600)
-}
-
-var errNotRegular = errors.New("not a regular file")
 
 func (system) list(dir string) ([]string, error) {
 	all, err := os.ReadDir(dir)
@@ -132,7 +123,7 @@ func (s system) mkdir(dir string) error {
 }
 
 func (system) lock(name string) (held, error) {
-	f, err := openRegular(name, os.O_RDWR|os.O_CREATE)
+	f, _, err := regularfile.Open(name, os.O_RDWR|os.O_CREATE)
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +140,7 @@ func (system) lock(name string) (held, error) {
 }
 
 func (system) holder(name string) (pid int, held bool) {
-	f, err := openRegular(name, os.O_RDONLY)
+	f, _, err := regularfile.Open(name, os.O_RDONLY)
 	if err != nil {
 		return 0, false
 	}
