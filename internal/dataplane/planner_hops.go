@@ -100,7 +100,9 @@ func (b *planner) leadsToOrigin(g *routetable.Group, m *routetable.Match) bool {
 		return false
 	}
 	b.depends.bind()
-	return cmp.Or(m.Hop.Name, b.plan.address) == origin.Name
+	name := cmp.Or(m.Hop.Name, b.plan.address)
+	// At a router, the source's To is only this site's name for the queue. At a broker it may be another queue.
+	return name == origin.Name || (name == b.from.target && b.from.source().peer.isRouter.Load())
 }
 
 // tally counts a target that has a hop.

@@ -76,7 +76,7 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 		}
 		// No sender would send an accepted reply again. A router's source releases only before it detaches,
 		// and the copy then waits for a receiver like one that was only queued.
-		mayRepeatHop := !isInPickOneGroup || d.isAcceptedReply() || (c.queue != nil && c.queue.toSource)
+		mayRepeatHop := !isInPickOneGroup || d.isAcceptedReply() || c.leadsToSource()
 		if mayRepeatHop && d.retry(c) {
 			return retryResend
 		}
@@ -152,7 +152,8 @@ func (d *delivery) deliverElsewhere(c *Copy, more *[]*Copy) retryStep {
 // isUndeliverableAhead reports whether deliverElsewhere has rejected the copy at a later router, and no receiver has it.
 func (c *Copy) isUndeliverableAhead() bool {
 	e := c.outcome.State.Error
-	return e != nil && e.Condition == cause.CondUndeliverable && c.leadsToRouter() && !c.mayHaveArrived() && c.delivery.stream == nil
+	isAtRouter := c.leadsToRouter() || c.leadsToSource()
+	return e != nil && e.Condition == cause.CondUndeliverable && isAtRouter && !c.mayHaveArrived() && c.delivery.stream == nil
 }
 
 // moveRefused moves a copy that was undeliverable to another route of its group.

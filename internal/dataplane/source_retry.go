@@ -178,3 +178,6 @@ func (s *source) noteSettled(d *delivery) {
 
 // leadsToRouter reports whether the copy's hop looks the message up in a table of its own.
 func (c *Copy) leadsToRouter() bool { return c.isDialled() && c.queue.peer.isRouter.Load() }
+
+// leadsToSource reports whether the copy's receiver is another router's source.
+func (c *Copy) leadsToSource() bool { return c.queue != nil && c.queue.toSource }
