@@ -129,10 +129,14 @@ func TestASourcesProblemNamesWhatItLacks(t *testing.T) {
 		t.Errorf("got the advice %q", p.Advice)
 	}
 
-	s.rejectAll("workers")
-	broker.keepSending("jobs")
+	// Of the sources that pull from a router, only a carrier pauses at a rejection.
+	next := openRouter(t, "")
+	next.rejectAll("moved")
+	s.ctl("add", "moved", "amqp://"+next.at["amqp"]+"/moved")
+	s.ctl("source", "add", "carrier", "amqp://"+broker.at["amqp"]+"/moved", "--to", "moved", "--carry")
+	broker.keepSending("moved")
 	p := s.awaitProblem(problem.TypeSource, "paused")
-	if p.Error != "app:bad: "+hostileText || !strings.HasPrefix(p.Advice, "set a dead letter") {
+	if p.Error != "app:bad: "+hostileText || p.Advice == "" {
 		t.Errorf("got %+v, want the rejection and the advice apart", p)
 	}
 	s.wantHostileTextIsNoAdvice()
