@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
-	"os"
 	"strings"
 	"testing"
 
@@ -16,18 +15,7 @@ import (
 )
 
 // peakMiB is the most memory that a process ever had resident.
-func peakMiB(t *testing.T, p *process) (mib int) {
-	t.Helper()
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, rest, _ := strings.Cut(string(text), "VmHWM:")
-	if _, err := fmt.Sscan(rest, &mib); err != nil {
-		t.Fatal(err)
-	}
-	return mib >> 10
-}
+func peakMiB(t *testing.T, p *process) int { return statusKiB(t, p.cmd.Process.Pid, "VmHWM") >> 10 }
 
 // sendLong writes one delivery with a body of n bytes. Like a simple client it listens only while it may not send.
 func (s *rawSender) sendLong(to string, n int) (id uint32, digest uint32, err error) {

@@ -373,7 +373,7 @@ func TestCanariesAtThreeMembers(t *testing.T) {
 		}
 		x.finish(p, 1, "taken back", "interrupted")
 	})
-	play("a killed command goes on, names a silent member, and takes back at SIGTERM", true, func(x *rollout) {
+	play("a killed command goes on, names an absent member, and takes back at SIGTERM", true, func(x *rollout) {
 		x.work("-old", 0, always("accept"))
 		x.work("-new", 0, always("accept"))
 		p := x.start("--hold", "10m")
@@ -381,7 +381,7 @@ func TestCanariesAtThreeMembers(t *testing.T) {
 		p.kill()
 		cluster.routers[1].stop()
 		p = x.start("--hold", "10m")
-		if line := p.line(); line != "25%  waiting: the member b is silent" {
+		if line := p.line(); line != "25%  waiting: the member b was shut down" {
 			x.t.Errorf("got %q", line)
 		}
 		p.cmd.Process.Signal(syscall.SIGTERM)

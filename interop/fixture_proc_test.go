@@ -64,13 +64,18 @@ func writesOf(t *testing.T, pid string) uint64 {
 }
 
 // residentKiB is how much memory a process has.
-func residentKiB(t testing.TB, pid int) (kib int) {
+func residentKiB(t testing.TB, pid int) int { return statusKiB(t, pid, "VmRSS") }
+
+// statusKiB returns a size from the kernel's status of a process.
+func statusKiB(t testing.TB, pid int, field string) (kib int) {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, rest, _ := strings.Cut(string(text), "VmRSS:")
-	fmt.Sscan(rest, &kib)
+	_, rest, _ := strings.Cut(string(text), field+":")
+	if _, err := fmt.Sscan(rest, &kib); err != nil {
+		t.Fatalf("process %d has no %s: %v", pid, field, err)
+	}
 	return kib
 }

@@ -52,7 +52,7 @@ func TestMemoryStaysFlatOverTenMillionAddresses(t *testing.T) {
 				if right != n || f.Lost+f.Duplicates+f.Unexpected > 0 {
 					t.Fatalf("of %d messages: %+v", n, f)
 				}
-				return r.peakMiB()
+				return peakMiB(t, r.process)
 			}
 			before := peakAfter(0, warmUp)
 			after := peakAfter(warmUp, c.addresses)

@@ -66,7 +66,7 @@ func TestOtherProtocolsStayWithinTheMemoryBound(t *testing.T) {
 // checkMemory checks the peak of a load that is over, and that the memory returns.
 func (r *boundedRouter) checkMemory(account string) {
 	t := r.t
-	peak := r.peakMiB()
+	peak := peakMiB(t, r.process)
 	t.Logf("resident memory peaked at %d MiB", peak)
 	if peak >= 384 {
 		t.Errorf("resident memory reached %d MiB", peak)
@@ -74,10 +74,12 @@ func (r *boundedRouter) checkMemory(account string) {
 	used := func() int {
 		return scrape(t, "http://"+r.at["http"]+"/metrics", `fingerpost_memory_used_bytes{protocol="`+account+`"}`)
 	}
+	// The pages of the program's file are left out. Some kernels map nearly all of them, which is over 40 MiB.
+	resident := func() int { return statusKiB(t, r.cmd.Process.Pid, "RssAnon") }
 	end := time.Now().Add(time.Minute)
-	for residentKiB(t, r.cmd.Process.Pid) > 80<<10 || used() > 28<<20 { // the mesh retains 16 MiB in larger buffers
+	for resident() > 56<<10 || used() > 28<<20 { // the mesh retains 16 MiB in larger buffers
 		if time.Now().After(end) {
-			t.Fatalf("a minute after the load %d KiB are resident and %d bytes counted", residentKiB(t, r.cmd.Process.Pid), used())
+			t.Fatalf("a minute after the load %d KiB are resident and %d bytes counted", resident(), used())
 		}
 		time.Sleep(500 * time.Millisecond)
 	}
@@ -101,16 +103,6 @@ func startBoundedRouter(t *testing.T) *boundedRouter {
 		r.at[scheme] = at
 	}
 	return r
-}
-
-func (r *boundedRouter) peakMiB() int {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", r.cmd.Process.Pid))
-	_, rest, _ := strings.Cut(string(text), "VmHWM:")
-	var kib int
-	if _, bad := fmt.Sscan(rest, &kib); bad != nil {
-		r.t.Fatal(err, bad)
-	}
-	return kib >> 10
 }
 
 // flooder is one protocol's part of a flood.

@@ -127,7 +127,8 @@ await withConsole(url, async (page) => {
   await page.locator("#state").getByText("offline").waitFor();
   await sees(/What you see is from .*, \d+ s ago/);
   if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/offline.png` });
-  await partsOf(tracing).sees("The trace goes on when it does");
+  // A page that is offline hides the notices of its cards.
+  await tracing.getByText("The trace goes on when it does").waitFor({ state: "attached" });
   await turn("thaw");
   await sees("Your change was applied");
   await page.locator("#state").getByText("live").waitFor();
