@@ -17,7 +17,8 @@ function usePlace() {
   // A page rewrites its own fragment without an event, so a link may lead to the fragment that this state already holds.
   // visit counts every navigation, so that such a link still changes the state.
   const [{ fragment, previous, visit }, setPlace] = useState({ fragment: location.hash, previous: "", visit: 0 });
-  useEffect(() => {
+  // An ordinary effect runs a frame later, and would miss a navigation in between.
+  useLayoutEffect(() => {
     const follow = (/** @type {HashChangeEvent} */ { oldURL }) =>
       setPlace((old) => ({ fragment: location.hash, previous: new URL(oldURL).hash, visit: old.visit + 1 }));
     addEventListener("hashchange", follow);
