@@ -140,8 +140,8 @@ func (d *delivery) appendMarked(dst []byte, node *marker, kind kindEdit) []byte 
 	if n < 0 {
 		return append(dst[:start], d.scan.MessageAnnotations.Of(d.Payload)...)
 	}
-	if kind == markAsTopic {
-		dst = append(wire.AppendKey(dst, routingTypeKey), multicast...)
+	if routingType := routingTypes[kind]; routingType != "" {
+		dst = append(wire.AppendKey(dst, routingTypeKey), routingType...)
 		n++
 	}
 	x := d.extras()

@@ -24,8 +24,8 @@ import (
 //	of the wanted kind    accepts, or refuses for lack of a right   the wanted kind
 //	of the other kind     refuses with amqp:illegal-state           the other kind
 //
-// A link with a target then has that kind as its capability. An anonymous link has the capability
-// queue, and marks its messages for topics. A message there that names its own kind is sent as it is.
+// A link with a target then has that kind as its capability. An anonymous link has none, since at Artemis 2.44
+// that would outrank its messages. Each of those is marked with the kind, unless it names its own.
 //
 // The browser takes no message. The hop's user needs no right for it, but Artemis may log the refusal.
 
@@ -158,9 +158,6 @@ func (q *sendQueue) impliedCapabilities() []wire.Symbol {
 	if x, ok := q.linkQuestion(); ok {
 		return product.KindCapability(q.peer.isTopic(x))
 	}
-	if q.anonymous && q.impliesKind() {
-		return product.KindCapability(false)
-	}
 	return nil
 }
 
@@ -170,8 +167,12 @@ type kindEdit uint8
 const (
 	keepKind kindEdit = iota
 	dropKind
+	markAsQueue
 	markAsTopic
 )
+
+// routingTypes has the value that each edit gives routingTypeKey, if any.
+var routingTypes = [...]string{markAsQueue: anycast, markAsTopic: multicast}
 
 // kindEditFor returns the edit that a message needs on the queue's link.
 func (q *sendQueue) kindEditFor(d *delivery) kindEdit {
@@ -181,10 +182,13 @@ func (q *sendQueue) kindEditFor(d *delivery) kindEdit {
 	if !q.anonymous && d.namesKind() {
 		return dropKind
 	}
-	if x, ok := q.messageQuestion(d); ok && q.peer.isTopic(x) {
+	switch x, _ := q.messageQuestion(d); { // An address that is too long to be asked about is marked too.
+	case !product.IsPlainAtArtemis(x.address):
+		return keepKind
+	case q.peer.isTopic(x):
 		return markAsTopic
 	}
-	return keepKind
+	return markAsQueue
 }
 
 // assumedQueues returns the addresses of noteAssumedQueue, by hop. The caller holds no lock.

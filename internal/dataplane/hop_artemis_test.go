@@ -61,12 +61,13 @@ func TestARouteToArtemisMeansAQueue(t *testing.T) {
 		"a routing type is dropped":         {route: "A --> URL/new", capability: "queue", to: "A", annotation: routingType, want: "[queue]"},
 		"bare host: a new target":           {route: "* --> URL", target: "new", want: "[queue]"},
 		"bare host: a sender's topic":       {route: "* --> URL", target: "new", asksTopic: true, want: "[topic]"},
-		"anonymous: a new address":          {route: "* --> URL", to: "new", want: "[queue]"},
-		"anonymous: a topic":                {route: "* --> URL", to: "topic", want: "[queue] x-opt-routing-type=0"},
-		"anonymous: a topic: name":          {route: "topic:* --> URL", to: "topic:a", want: "[queue] x-opt-routing-type=0"},
-		"anonymous: a sender's topic":       {route: "* --> URL", target: "new", to: "new", asksTopic: true, want: "[queue] x-opt-routing-type=0"},
-		"anonymous: a sender's wrong topic": {route: "* --> URL", target: "queue", to: "queue", asksTopic: true, want: "[queue]"},
-		"anonymous: JMS names the kind":     {route: "* --> URL", to: "new", annotation: jms, want: "[queue] x-opt-jms-dest=1"},
+		"anonymous: a new address":          {route: "* --> URL", to: "new", want: "[] x-opt-routing-type=1"},
+		"anonymous: a topic":                {route: "* --> URL", to: "topic", want: "[] x-opt-routing-type=0"},
+		"anonymous: a topic: name":          {route: "topic:* --> URL", to: "topic:a", want: "[] x-opt-routing-type=0"},
+		"anonymous: a sender's topic":       {route: "* --> URL", target: "new", to: "new", asksTopic: true, want: "[] x-opt-routing-type=0"},
+		"anonymous: a sender's wrong topic": {route: "* --> URL", target: "queue", to: "queue", asksTopic: true, want: "[] x-opt-routing-type=1"},
+		"anonymous: a qualified name":       {route: "* --> URL", to: "news::q", want: "[]"},
+		"anonymous: JMS names the kind":     {route: "* --> URL", to: "new", annotation: jms, want: "[] x-opt-jms-dest=1"},
 	} {
 		runSimulated(t, name, func(t *testing.T) {
 			b := startArtemis(t)
@@ -135,8 +136,8 @@ func TestATopicThatBecomesAQueueIsNoticed(t *testing.T) {
 		}
 		pass(time.Second)
 	}
-	if got := b.kindsSeen(); got != "[queue]" {
-		t.Errorf("got %s, want [queue]", got)
+	if got := b.kindsSeen(); got != "[] x-opt-routing-type=1" {
+		t.Errorf("got %s, want a message for a queue", got)
 	}
 }
 
