@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/fingerpost/fingerpost/internal/base/dedup"
 	"github.com/fingerpost/fingerpost/routetable/internal/tabletext"
 )
 
@@ -101,14 +102,11 @@ func sameTables(a, b []Route) bool {
 // tableOrder returns the routes as a table would hold them: without duplicates, and sorted by
 // order.
 func tableOrder(routes []Route) []*Route {
-	list := make([]*Route, 0, len(routes))
-	seen := make(map[routeKey]bool, len(routes))
+	list := make([]*Route, len(routes))
 	for i := range routes {
-		if k := keyOf(&routes[i]); !seen[k] {
-			seen[k] = true
-			list = append(list, &routes[i])
-		}
+		list[i] = &routes[i]
 	}
+	list = dedup.By(list, keyOf)
 	slices.SortStableFunc(list, func(a, b *Route) int { return cmp.Compare(a.Order, b.Order) })
 	return list
 }

@@ -46,11 +46,17 @@ func newSchedule(tier []member) *schedule {
 		s.turns = interleave(tier, int(divisor), int(length))
 		return s
 	}
-	s.stride = uint64(float64(length) / math.Phi) // The golden ratio spreads the turns most evenly.
-	for gcd(s.stride, length) != 1 {
-		s.stride++
-	}
+	s.stride = Stride(length)
 	return s
+}
+
+// Stride returns a step that visits all n places of a circle, and puts successive ones far apart.
+func Stride[N int | uint64](n N) N {
+	step := N(float64(n) / math.Phi) // The golden ratio spreads them most evenly.
+	for gcd(uint64(step), uint64(n)) != 1 {
+		step++
+	}
+	return step
 }
 
 // memberAt returns the member whose turn it is.

@@ -107,10 +107,8 @@ func New(node *dataplane.Node, core *admin.Core, o Options) *Mesh {
 		opts: o.withDefaults(node), node: node, core: core, table: core.Table(),
 		floodMark: cmp.Or(o.EID, newRouterID()), routerID: newRouterID(), started: time.Now(),
 		seenCommands: dedup.NewWindow[floodKey](maxRecent), seenPublishes: dedup.NewWindow[wire.ID](maxRecent),
-		directory: directory{
-			sessions: map[string]*session{}, timed: map[*session]struct{}{}, conns: map[*conn]struct{}{},
-			dialledNames: map[string]bool{}, tokens: map[amqpToken]*dataplane.Neighbour{},
-		},
+		sessions: map[string]*session{}, timed: map[*session]struct{}{}, conns: map[*conn]struct{}{},
+		dialledNames: map[string]bool{}, tokens: map[amqpToken]*dataplane.Neighbour{},
 	}
 	schemes, err := access.NewGrants([]string{"topic:*", "rpc:*", "node:*"})
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/pick"
 )
 
 // Number is a placeholder in the address or a property of a Routed message. It is replaced with the
@@ -49,7 +50,7 @@ func putNumber(b []byte, n int) {
 // numbers far apart, and then starts again.
 func Scatter(n int) func() int {
 	at := 0
-	step := stride(n)
+	step := pick.Stride(n)
 	return func() int {
 		at = (at + step) % n
 		return at

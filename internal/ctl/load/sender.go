@@ -4,6 +4,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/pick"
 )
 
 // sender is one connection that sends. The connection's lock guards its fields.
@@ -83,7 +84,7 @@ func (s *sender) plan(session *engine.Session, attach func(engine.AttachOptions,
 				return err
 			}
 		}
-		s.step = stride(n)
+		s.step = pick.Stride(n)
 		s.turn = int(s.index) * n / o.Senders
 		return nil
 	}
@@ -103,22 +104,6 @@ func (s *sender) plan(session *engine.Session, attach func(engine.AttachOptions,
 		}
 	}
 	return nil
-}
-
-// stride returns a step that visits all n positions, and puts successive ones far apart.
-func stride(n int) int {
-	step := max(n*5/13, 1)
-	for gcd(step, n) != 1 {
-		step++
-	}
-	return step
-}
-
-func gcd(a, b int) int {
-	for b != 0 {
-		a, b = b, a%b
-	}
-	return a
 }
 
 // pump sends as many messages as the schedule, the credit, the window and the output buffer allow.

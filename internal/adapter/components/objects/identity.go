@@ -6,6 +6,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/base/dedup"
 	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 )
 
@@ -89,16 +90,11 @@ func (o *Objects) Groups() (list []proto.Component) {
 	for i := range o.Adapters {
 		list = append(list, o.Adapters[i].ID())
 	}
-	seen := map[string]bool{} // components are shared by deployments
 	for _, name := range sortedKeys(o.Deployments) {
 		d := o.Deployments[name]
 		for _, c := range sortedKeys(d.Components) {
-			id := d.ComponentID(c)
-			if !seen[id.Address()] {
-				seen[id.Address()] = true
-				list = append(list, id)
-			}
+			list = append(list, d.ComponentID(c))
 		}
 	}
-	return list
+	return dedup.By(list, func(id proto.Component) string { return id.Address() }) // Deployments share components.
 }
