@@ -128,8 +128,9 @@ func (q *sendQueue) collect(at int64, over []*Copy) []*Copy {
 		return over
 	}
 	slices.SortStableFunc(x.returned, compareArrivals)
-	// An earlier copy may be at a slow receiver, but may also be handed back later.
-	awaitsEarlier := at-x.since < int64(comeBackTime)
+	// An earlier copy may be at a slow receiver, but may also be handed back later. A time to live bounds that wait too.
+	hasExpired := slices.ContainsFunc(x.returned, func(c *Copy) bool { return c.delivery.isExpired(at) })
+	awaitsEarlier := at-x.since < int64(comeBackTime) && !hasExpired
 	isAwaited := false
 	if q.link != nil {
 		q.link.Unsettled(func(sent *engine.OutDelivery) {
