@@ -28,8 +28,11 @@ func isOwnReceiver(r *route) bool { return r.receiver != "" && !r.optional }
 // to which the message's name leads.
 func (f *flight) passesExcuse(at position, r *route) bool {
 	hasAccepted := func(own *route) bool {
-		isOfEarlierPass := strings.Contains(at.passes, at.node+"="+own.pattern+" ")
-		return isOwnReceiver(own) && !isOfEarlierPass && f.hasRoute(at.node, own) && strings.Contains(f.accepted, ","+own.address+",")
+		accepted := f.accepted
+		if strings.Contains(at.passes, at.node+"="+own.pattern+" ") { // Its first copy is that of an earlier pass.
+			accepted = strings.Replace(accepted, ","+own.address+",", ",", 1)
+		}
+		return isOwnReceiver(own) && f.hasRoute(at.node, own) && strings.Contains(accepted, ","+own.address+",")
 	}
 	return r.pattern == "*" && (at.excuse.isGiven && !at.excuse.fansOut || at.excuse.hasOwnReceivers || slices.ContainsFunc(f.routes, hasAccepted))
 }

@@ -193,7 +193,8 @@ func (m *message) countAcceptedAt(place string) (n int) {
 // its delivery.
 func (w *world) checkReleased(a *attempt) {
 	for _, x := range a.message.arrivals {
-		if !w.isHandedBack(x) && w.fateOf(a, max(a.to, x.from)).requires(x.place) {
+		mayBeKept := !w.isHandedBack(x) && !(x.answer == full && a.message.stored) // A store's message is routed again after a full queue.
+		if mayBeKept && w.fateOf(a, max(a.to, x.from)).requires(x.place) {
 			w.violate(releasedIsTrue, "kept", a.message, "was released, but %s may have kept it", x.place)
 		}
 	}
