@@ -225,9 +225,9 @@ func (b *planner) merge(t *planTarget) bool {
 	}
 	old.names = old.names.with(t.names...)
 	old.givesName = old.givesName || t.givesName
-	old.isDefaultHop = old.isDefaultHop && t.isDefaultHop
 	switch {
 	case old.optional == t.optional:
+		old.isDefaultHop = old.isDefaultHop && t.isDefaultHop
 		// The larger retry and the first dead-letter name apply. The first route keeps its timeout.
 		if old.hasRetryLimit() && (!t.hasRetryLimit() || t.retry > old.retry) {
 			old.retry = t.retry
@@ -236,6 +236,7 @@ func (b *planner) merge(t *planTarget) bool {
 	case old.optional:
 		// An optional route must not affect the sender, so the required route's options replace its own.
 		old.optional = false
+		old.isDefaultHop = t.isDefaultHop
 		old.timeout = t.timeout
 		old.hasNodesTimeout = t.hasNodesTimeout
 		old.retry = t.retry
