@@ -49,7 +49,9 @@ func (w *world) hasReasonToEnd(p *pull) bool {
 	}
 	isSilent := end.from < end.to
 	isDeleted := slices.ContainsFunc(w.settings[p.node].deletions[p.source.Name], lately.contains)
-	isRerouted := p.source.Carry && w.hasChange(lately)
+	// A carrier ends a link that it no longer needs only once the broker has answered the attach.
+	isAnsweredLate := lately.contains(p.from) && len(p.attempts) == 0 && w.hasChange(w.blur(p.from, p.node, p.broker))
+	isRerouted := p.source.Carry && (w.hasChange(lately) || isAnsweredLate)
 	return p.isForced || isSilent || isDeleted || isRerouted || w.hasStop(p.node, end) || slices.ContainsFunc(w.faults, isCause)
 }
 

@@ -61,7 +61,7 @@ func (l *workload) follow(j *job) {
 
 // isQuick reports whether each job takes less than a second, and no deadly one stays alone. A job is done only
 // when the audit has it too, and there it may wait for all the others. A late worker answers it only with all
-// that it has prefetched.
+// that it has prefetched. No job of a prefetched backlog is later than a replayed one, so none shows that the pool works.
 func (l *workload) isQuick() bool {
 	var longest time.Duration
 	for _, j := range l.jobs {
@@ -70,10 +70,11 @@ func (l *workload) isQuick() bool {
 		}
 		longest = max(longest, j.takes)
 	}
+	hasDeadlyReplay := slices.ContainsFunc(l.jobs, func(j *job) bool { return j.isDeadly && j.queue == replayQueue })
 	return !slices.ContainsFunc(l.workers, func(x *poolWorker) bool {
 		prefetched := min(x.step.number("credit", 1), len(l.jobs))
-		answersLate := x.step.has("late") && longest*time.Duration(prefetched) >= quickBacklog
-		return answersLate || x.step.duration("takes", 0)*time.Duration(len(l.jobs)) >= quickBacklog
+		awaitsBacklog := (x.step.has("late") || hasDeadlyReplay) && longest*time.Duration(prefetched) >= quickBacklog
+		return awaitsBacklog || x.step.duration("takes", 0)*time.Duration(len(l.jobs)) >= quickBacklog
 	})
 }
 
