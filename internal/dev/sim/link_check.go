@@ -205,6 +205,8 @@ func (w *linkWorld) checkClose(v *visit, e *wire.Error) {
 		w.checkGivingUp(v)
 	case v.graceEnds > 0 && isForced && e.Description == shuttingDown:
 		w.checkDismissed(v)
+	case v.graceEnds > 0 && e == nil && v.isSilent(span{v.graceEnds, v.graceEnds}): // The close could not reach it.
+		w.checkDismissed(v)
 	case e == nil && v.isCut():
 	case slices.Contains(v.expulsions, describeError(e)):
 	case e == nil && v.hasSeenHangUp():
