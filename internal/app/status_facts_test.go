@@ -129,14 +129,10 @@ func TestASourcesProblemNamesWhatItLacks(t *testing.T) {
 		t.Errorf("got the advice %q", p.Advice)
 	}
 
-	// Of the sources that pull from a router, only a carrier pauses at a rejection.
-	next := openRouter(t, "")
-	next.rejectAll("moved")
-	s.ctl("add", "moved", "amqp://"+next.at["amqp"]+"/moved")
-	s.ctl("source", "add", "carrier", "amqp://"+broker.at["amqp"]+"/moved", "--to", "moved", "--carry")
-	broker.keepSending("moved")
+	s.rejectAll("workers")
+	broker.keepSending("jobs")
 	p := s.awaitProblem(problem.TypeSource, "paused")
-	if p.Error != "app:bad: "+hostileText || p.Advice == "" {
+	if p.Error != "app:bad: "+hostileText || !strings.HasPrefix(p.Advice, "set a dead letter") {
 		t.Errorf("got %+v, want the rejection and the advice apart", p)
 	}
 	s.wantHostileTextIsNoAdvice()

@@ -11,7 +11,6 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
@@ -287,44 +286,6 @@ func TestJobsThatASiteHasNotBegunWaitForItsOnlyWorker(t *testing.T) {
 		pass(5 * time.Second)
 		sender.wantAcceptedAtOnce(sent...)
 	})
-}
-
-// West's worker refuses every job, and east's accepts those that reach it.
-func TestASiteThatPullsPassesARefusalOn(t *testing.T) {
-	for name, c := range map[string]struct {
-		answer   *wire.State
-		accepted int
-	}{"rejected": {isRejected, 10}, "undeliverable-here": {isUndeliverable, 20}} {
-		for _, kind := range []*senderKind{targetedSender, anonymousSender, storeSender, messengerSender} {
-			runSimulated(t, name+"/"+kind.name, func(t *testing.T) {
-				n := startNetwork(t, networkShape{tables: hubWith(nil, upToHub)}, 0, dataplane.Options{})
-				for _, site := range bothSites {
-					n.routers[site].pull(dataplane.Source{
-						URL: n.routers["hub"].url + "/" + jobAddress, To: jobAddress, DetachWhenIdle: true, Capabilities: []string{"queue"},
-					})
-				}
-				n.routers["west"].answering(jobAddress, c.answer)
-				n.subscribeAt("east")
-				pass(5 * time.Second)
-				n.enterAt("hub", kind)
-				n.sendFor(time.Second)
-				pass(5 * time.Second)
-				got := n.fate()
-				for job, told := range got.told {
-					want := "rejected"
-					if slices.Contains(got.done["east"], job) {
-						want = "accepted"
-					}
-					if told != want {
-						t.Errorf("the sender of job %d was told %s, want %s", job, told, want)
-					}
-				}
-				if len(got.done["east"]) != c.accepted {
-					t.Errorf("east did %v, want %d of the 20 jobs", got.done["east"], c.accepted)
-				}
-			})
-		}
-	}
 }
 
 func TestASiteThatRenamesItsJobsTakesNoneWithoutAWorker(t *testing.T) {

@@ -152,8 +152,7 @@ func (d *delivery) deliverElsewhere(c *Copy, more *[]*Copy) retryStep {
 // isUndeliverableAhead reports whether deliverElsewhere has rejected the copy at a later router, and no receiver has it.
 func (c *Copy) isUndeliverableAhead() bool {
 	e := c.outcome.State.Error
-	isAtRouter := c.leadsToRouter() || c.leadsToSource()
-	return e != nil && e.Condition == cause.CondUndeliverable && isAtRouter && !c.mayHaveArrived() && c.delivery.stream == nil
+	return e != nil && e.Condition == cause.CondUndeliverable && c.leadsToRouter() && !c.mayHaveArrived() && c.delivery.stream == nil
 }
 
 // moveRefused moves a copy that was undeliverable to another route of its group.

@@ -14,7 +14,6 @@ import (
 //	the attempt ends with                 the broker gets  the message is routed again
 //	acceptance, also of its dead letter   accepted
 //	expiry, without a dead letter         rejected
-//	a refusal, if the broker is a router  rejected
 //	an outage, the first failure          nothing          at once
 //	an outage, a later failure            nothing          after 100 ms, doubling up to 5 s
 //	a withdrawal                          nothing          at once
@@ -43,8 +42,6 @@ func (s *source) handleOutcome(d *delivery, o Outcome) {
 	case o.Kind == wire.Rejected && !s.config.Carry && d.hasExpiredAnywhere():
 		s.report.Expired++ // No retry can deliver it, and its sender has asked that it be discarded.
 		s.noteSettled(d)
-	case o.Kind == wire.Rejected && s.passesRefusalOn(d.extra.failure.cause):
-		s.noteSettled(d)
 	case d.stream != nil:
 		s.noteFailure(d)
 		d.abandonSender()
@@ -53,12 +50,6 @@ func (s *source) handleOutcome(d *delivery, o Outcome) {
 	default:
 		s.holdForRetry(d, o)
 	}
-}
-
-// passesRefusalOn reports whether the source's queue is at a router, and a message that has failed is refused for good.
-// That router discards nothing: it makes a dead letter, or tells the sender that waits there.
-func (s *source) passesRefusalOn(why cause.Cause) bool {
-	return s.peer.isRouter.Load() && !s.config.Carry && !why.Rule().Outage && !why.IsLoop()
 }
 
 // hasExpiredAnywhere reports whether a failed message has expired, here or at a later router.
