@@ -68,8 +68,8 @@ func (d *delivery) isAcceptedByAll() bool {
 //	any rejected            rejected, with the first error and the list of copies
 //	any other mix           modified and failed, with the list of copies
 //
-// A copy that was rejected as a loop counts only if all copies were. The previous router ignores a
-// loop, so that outcome must not hide another failure.
+// A copy that was rejected as a loop counts only if all copies were, and null has not taken the
+// message. The previous router ignores a loop, so that outcome must not hide another failure.
 func (d *delivery) combineOutcomes() (cause.Cause, *wire.State) {
 	// If nobody reads the outcome, its details would only cost allocations.
 	isRead := d.senderWaits() || d.extras().onOutcome.isSet() || d.extras().pull.history != nil
@@ -153,7 +153,8 @@ func (d *delivery) countedCopies(yield func(*Copy) bool) {
 	earlier := d.extras().pull.history
 	onlyLoops := !d.isTranslatedHere() && (earlier == nil || !earlier.taken)
 	for i := 0; i < len(d.copies) && onlyLoops; i++ {
-		onlyLoops = !d.copies[i].counts() || d.copies[i].cause == cause.LoopAhead
+		c := &d.copies[i]
+		onlyLoops = !c.counts() || (c.cause == cause.LoopAhead && !c.plan().hasFixedNull)
 	}
 	for i := range d.copies {
 		c := &d.copies[i]

@@ -110,6 +110,7 @@ type plan struct {
 	hasOwnReceivers bool  // a name has required receivers of its own
 	hasOwnSelectors bool  // a name has receivers whose selectors may have declined the message
 	hasDefaultHop   bool  // a route with the pattern * leads to a dialled hop
+	hasFixedNull    bool  // a required route to null takes every message, without a copy
 
 	hidden *routetable.Snapshot // set only if a link route hides the plan's routes: see hiddenPlan
 

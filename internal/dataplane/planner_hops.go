@@ -118,6 +118,7 @@ func (b *planner) resolveNull(t, outer *planTarget, picksOne bool) (canBePicked 
 	switch {
 	case !t.optional:
 		b.count.nulls++
+		b.plan.hasFixedNull = b.plan.hasFixedNull || !canBePicked
 	case canBePicked:
 		b.tally(t)
 	}
