@@ -227,7 +227,7 @@ func (h *history) fateIfRoutedBy(a *attempt, routedBy, until time.Duration) fate
 			f.released += x.place + ","
 		}
 		if x.answer == accept && x.to <= until {
-			f.accepted += x.place + "," + h.laterConsumers(a, x) + f.earlierConsumers(x) + h.laterSubscribers(a, x)
+			f.accepted += x.place + "," + h.laterConsumers(a, x) + f.earlierConsumers(x) + h.fellowSubscribers(a, x)
 		}
 	}
 	for _, r := range h.routes {
@@ -253,16 +253,17 @@ func (h *history) laterConsumers(a *attempt, x *arrival) (places string) {
 	return places
 }
 
-// laterSubscribers returns "PLACE," for each subscriber that has joined another one at a member after that got the
-// message. They count as one hop, which a retry spares (servedHops in internal/dataplane/retry_served.go).
-func (h *history) laterSubscribers(a *attempt, x *arrival) (places string) {
+// fellowSubscribers returns "PLACE," for each subscriber that has joined another one at a member after that got the
+// message, or has left it since. They count as one hop, which a retry spares (servedHops in internal/dataplane/retry_served.go).
+func (h *history) fellowSubscribers(a *attempt, x *arrival) (places string) {
 	own := h.routeOf(x.place)
 	if !a.message.isTriedAgain() || x.isLetter() || own == nil || competes(own) || !h.areMembers(a.node, own.node) || own.node == a.node {
 		return ""
 	}
 	for _, r := range h.routes {
 		isAlike := r.receiver != "" && !competes(r) && r.node == own.node && r.pattern == own.pattern && slices.Equal(r.colours, own.colours)
-		if isAlike && r.added.to >= x.from {
+		hasLeft := r.removed.to != never && span{x.from, a.to}.contains(r.removed.to)
+		if isAlike && (r.added.to >= x.from || hasLeft) {
 			places += r.address + ","
 		}
 	}
