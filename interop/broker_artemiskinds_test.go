@@ -84,6 +84,52 @@ func artemisKeepsTopics(t *testing.T, b *artemis) {
 	}
 }
 
+// sendToTarget sends on a link with a target. Its message has that address as its to.
+func sendToTarget(t *testing.T, sender *amqp.Sender, m *amqp.Message) {
+	t.Helper()
+	m.Properties.To = new(sender.Address())
+	wantOutcome(t, sender, m, "accepted")
+}
+
+// A worker takes a job from a queue, and publishes that same message at the broker.
+func artemisJobCanBeForwarded(t *testing.T, b *artemis) {
+	subscriber := b.consumer(t, "topic", "way.results")
+	sendToTarget(t, senderTo(t, b.routerOfAllWays(t), "way.work"), messageWithID("job"))
+	job := acceptNext(t, b.consumer(t, "queue", "way.work"))
+	anonymous, err := b.session(t).NewSender(within(t), "", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	job.Properties.To = new("way.results")
+	wantOutcome(t, anonymous, job, "accepted")
+	acceptNext(t, subscriber)
+	b.wantKinds(t, "way.results", "MULTICAST")
+}
+
+func artemisServesBothKinds(t *testing.T, b *artemis) {
+	const address = "way.both"
+	subscriber := b.consumer(t, "topic", address)
+	if _, err := b.session(t).NewSender(within(t), address, &amqp.SenderOptions{TargetCapabilities: []string{"queue"}}); err != nil {
+		t.Fatal(err)
+	}
+	b.wantKinds(t, address, "MULTICAST", "ANYCAST")
+	sendToTarget(t, senderTo(t, b.routerOfAllWays(t), address), messageWithID("x"))
+	acceptNext(t, subscriber)
+}
+
+// A bridge forwards what it has got from a JMS destination of the other kind.
+func artemisGoesByTheTarget(t *testing.T, b *artemis) {
+	r := b.routerOfAllWays(t)
+	for kind, earlier := range map[string]int8{"queue": 1, "topic": 0} {
+		address := "way.bridged." + kind
+		consumer := b.consumer(t, kind, address)
+		m := messageWithID("x")
+		m.Annotations = amqp.Annotations{"x-opt-jms-dest": earlier}
+		sendToTarget(t, senderTo(t, r, address), m)
+		acceptNext(t, consumer)
+	}
+}
+
 func artemisStoresFromJMS(t *testing.T, b *artemis) {
 	r := b.routerOfAllWays(t)
 	for _, client := range []string{"plain", "anonymous-pool"} {

@@ -101,7 +101,7 @@ func hasAnnotation(section []byte, key string) bool {
 
 // appendUnmarked appends the message annotations other than marks, and reads the marks into x. It
 // returns the number of entries, or -1 if the section cannot be parsed.
-func (m *Message) appendUnmarked(dst []byte, x *marks, kind kindEdit) (_ []byte, n int) {
+func (m *Message) appendUnmarked(dst []byte, x *marks, dropsKind bool) (_ []byte, n int) {
 	if !m.scan.MessageAnnotations.Present() {
 		return dst, 0
 	}
@@ -109,7 +109,7 @@ func (m *Message) appendUnmarked(dst []byte, x *marks, kind kindEdit) (_ []byte,
 	entries.Reset(m.scan.MessageAnnotations.Of(m.Payload))
 	for entries.Next() {
 		key := view(entries.Key())
-		isDropped := (key == ccKey && m.isCarried()) || (kind == dropKind && product.IsKindKey(key))
+		isDropped := (key == ccKey && m.isCarried()) || (dropsKind && product.IsKindKey(key))
 		if !isDropped && !x.take(entries.Key(), entries.Value()) {
 			dst = append(dst, entries.Entry()...)
 			n++
@@ -125,7 +125,7 @@ func (m *Message) appendUnmarked(dst []byte, x *marks, kind kindEdit) (_ []byte,
 // cannot be parsed is appended unchanged.
 func (m *Message) appendPlainMessage(dst []byte) []byte {
 	dst, start := wire.BeginSection(dst, wire.CodeMessageAnnotations)
-	dst, n := m.appendUnmarked(dst, &marks{}, keepKind)
+	dst, n := m.appendUnmarked(dst, &marks{}, false)
 	if n < 0 {
 		return append(dst[:start], m.scan.MessageAnnotations.Of(m.Payload)...)
 	}
@@ -133,16 +133,12 @@ func (m *Message) appendPlainMessage(dst []byte) []byte {
 }
 
 // appendMarked appends the message annotations, and adds to the marks a pass through node.
-func (d *delivery) appendMarked(dst []byte, node *marker, kind kindEdit) []byte {
+func (d *delivery) appendMarked(dst []byte, node *marker, dropsKind bool) []byte {
 	var before marks
 	dst, start := wire.BeginSection(dst, wire.CodeMessageAnnotations)
-	dst, n := d.appendUnmarked(dst, &before, kind)
+	dst, n := d.appendUnmarked(dst, &before, dropsKind)
 	if n < 0 {
 		return append(dst[:start], d.scan.MessageAnnotations.Of(d.Payload)...)
-	}
-	if routingType := routingTypes[kind]; routingType != "" {
-		dst = append(wire.AppendKey(dst, routingTypeKey), routingType...)
-		n++
 	}
 	x := d.extras()
 	if x.loop.forgetsPasses {
@@ -164,9 +160,10 @@ func (d *delivery) appendMarked(dst []byte, node *marker, kind kindEdit) []byte 
 
 // onward says how the annotations for a dialled hop differ from those of the message, besides the marks.
 type onward struct {
-	name string   // only for a router: see routeBy
-	need need     // only for a router
-	kind kindEdit // only for Artemis
+	name string // only for a router: see routeBy
+	need need   // only for a router
+
+	dropsKind bool // only for Artemis
 
 	resumes, isExcused, isKept bool // only for a router: see resumeKey, excusedKey and keptKey
 }
@@ -247,7 +244,7 @@ func (d *delivery) appendAnnotations(dst []byte, node *marker, o onward) []byte 
 			toward = address
 		}
 	}
-	return d.appendMarked(d.appendDeliveryAnnotations(dst, o, toward, false), node, o.kind)
+	return d.appendMarked(d.appendDeliveryAnnotations(dst, o, toward, false), node, o.dropsKind)
 }
 
 // appendWith appends a section in which a key has a new encoded value; nil removes the key. A section

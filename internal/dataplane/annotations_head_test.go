@@ -110,9 +110,8 @@ func TestAHeadCostsNoAllocation(t *testing.T) {
 	head := make([]byte, 0, 1024)
 	q := &sendQueue{peer: &peer{product: product.Artemis}, outboundLink: &outboundLink{queueKey: queueKey{anonymous: true}}}
 	if n := testing.AllocsPerRun(100, func() {
-		q.kindEditFor(d)
-		head = d.appendAnnotations(head[:0], new(markerOf(node)), onward{kind: dropKind})
-		head = d.appendAnnotations(head[:0], new(markerOf(node)), onward{kind: markAsTopic})
+		q.dropsKind(d)
+		head = d.appendAnnotations(head[:0], new(markerOf(node)), onward{dropsKind: true})
 		head = d.appendAnnotations(head[:0], new(markerOf(node)), onward{name: "given", need: needReceiver})
 	}); n != 0 {
 		t.Errorf("%v allocations", n)

@@ -24,8 +24,9 @@ import (
 //	of the wanted kind    accepts, or refuses for lack of a right   the wanted kind
 //	of the other kind     refuses with amqp:illegal-state           the other kind
 //
-// A link with a target then has that kind as its capability. An anonymous link has none, since at Artemis 2.44
-// that would outrank its messages. Each of those is marked with the kind, unless it names its own.
+// A link with a target then has that kind as its capability. On an anonymous link, the question only serves to
+// create a new queue. A capability there would outrank the kind of every address. A kind in the message would
+// reach its consumer, and Artemis would discard the message when that forwards it to the other kind.
 //
 // The browser takes no message. The hop's user needs no right for it, but Artemis may log the refusal.
 
@@ -53,8 +54,9 @@ const (
 	// maxAssumedQueues bounds the addresses that are logged and listed for one hop.
 	maxAssumedQueues = 1000
 
-	// kindAnswerLife limits how long an anonymous link misses that an address has changed its kind.
-	kindAnswerLife = time.Minute
+	// kindAnswerLife is how long an anonymous link relies on a queue. If Artemis deletes unused queues,
+	// it does so after two scans, which by default are 30 s apart.
+	kindAnswerLife = 20 * time.Second
 )
 
 // impliesKind reports whether the node chooses the capability of the queue's link. The caller holds
@@ -78,11 +80,12 @@ func (q *sendQueue) linkQuestion() (_ kindQuestion, ok bool) {
 // messageQuestion returns the question that precedes a message on an anonymous link, if any. Its
 // address is a view of the payload.
 func (q *sendQueue) messageQuestion(d *delivery) (_ kindQuestion, ok bool) {
-	if !q.anonymous || !q.impliesKind() || d.namesKind() {
+	if !q.anonymous || !q.impliesKind() || (d.namesKind() && !q.dropsKind(d)) {
 		return kindQuestion{}, false
 	}
 	to, _ := d.To()
-	return newKindQuestion(view(to), d.link != nil && d.link.wantsTopic)
+	x, ok := newKindQuestion(view(to), d.link != nil && d.link.wantsTopic)
+	return x, ok && !x.wantsTopic // Artemis makes a topic by itself.
 }
 
 // awaitsKind reports whether a message must wait for the answer to its question, which it asks.
@@ -161,34 +164,13 @@ func (q *sendQueue) impliedCapabilities() []wire.Symbol {
 	return nil
 }
 
-// kindEdit says what becomes of the annotations by which a message names its kind.
-type kindEdit uint8
-
-const (
-	keepKind kindEdit = iota
-	dropKind
-	markAsQueue
-	markAsTopic
-)
-
-// routingTypes has the value that each edit gives routingTypeKey, if any.
-var routingTypes = [...]string{markAsQueue: anycast, markAsTopic: multicast}
-
-// kindEditFor returns the edit that a message needs on the queue's link.
-func (q *sendQueue) kindEditFor(d *delivery) kindEdit {
+// dropsKind reports whether a message loses the annotations by which it names a kind. They may be those of an
+// earlier destination, so a target outranks them. A JMS sender's target has a capability, and they agree with it.
+func (q *sendQueue) dropsKind(d *delivery) bool {
 	if q.peer == nil || !q.peer.isArtemis() {
-		return keepKind
+		return false
 	}
-	if !q.anonymous && d.namesKind() {
-		return dropKind
-	}
-	switch x, _ := q.messageQuestion(d); { // An address that is too long to be asked about is marked too.
-	case !product.IsPlainAtArtemis(x.address):
-		return keepKind
-	case q.peer.isTopic(x):
-		return markAsTopic
-	}
-	return markAsQueue
+	return (!q.anonymous || (d.link != nil && d.link.hasPlainTarget)) && d.namesKind()
 }
 
 // assumedQueues returns the addresses of noteAssumedQueue, by hop. The caller holds no lock.

@@ -46,6 +46,7 @@ func TestARouteToArtemisMeansAQueue(t *testing.T) {
 		route, target, to string
 		capability        string // of the route
 		asksTopic         bool
+		asksNothing       bool // the router attaches no browser
 		annotation        wire.Symbol
 		want              string
 	}{
@@ -55,19 +56,20 @@ func TestARouteToArtemisMeansAQueue(t *testing.T) {
 		"a queue stays a queue":             {route: "topic:a --> URL/queue", target: "topic:a", want: "[queue]"},
 		"the route outranks its sender":     {route: "A --> URL/new", target: "A", asksTopic: true, want: "[queue]"},
 		"a capture: a sender's topic":       {route: "at/* --> URL/$1", target: "at/new", asksTopic: true, want: "[topic]"},
-		"a route's capability is kept":      {route: "A --> URL/new", capability: "topic", target: "A", want: "[topic]"},
-		"a qualified name gets none":        {route: "A --> URL/topic::q", target: "A", want: "[]"},
+		"a route's capability is kept":      {route: "A --> URL/new", capability: "topic", target: "A", want: "[topic]", asksNothing: true},
+		"a qualified name gets none":        {route: "A --> URL/topic::q", target: "A", want: "[]", asksNothing: true},
 		"a JMS destination is dropped":      {route: "A --> URL/topic", to: "A", annotation: jms, want: "[topic]"},
-		"a routing type is dropped":         {route: "A --> URL/new", capability: "queue", to: "A", annotation: routingType, want: "[queue]"},
+		"a routing type is dropped":         {route: "A --> URL/new", capability: "queue", to: "A", annotation: routingType, want: "[queue]", asksNothing: true},
 		"bare host: a new target":           {route: "* --> URL", target: "new", want: "[queue]"},
 		"bare host: a sender's topic":       {route: "* --> URL", target: "new", asksTopic: true, want: "[topic]"},
-		"anonymous: a new address":          {route: "* --> URL", to: "new", want: "[] x-opt-routing-type=1"},
-		"anonymous: a topic":                {route: "* --> URL", to: "topic", want: "[] x-opt-routing-type=0"},
-		"anonymous: a topic: name":          {route: "topic:* --> URL", to: "topic:a", want: "[] x-opt-routing-type=0"},
-		"anonymous: a sender's topic":       {route: "* --> URL", target: "new", to: "new", asksTopic: true, want: "[] x-opt-routing-type=0"},
-		"anonymous: a sender's wrong topic": {route: "* --> URL", target: "queue", to: "queue", asksTopic: true, want: "[] x-opt-routing-type=1"},
-		"anonymous: a qualified name":       {route: "* --> URL", to: "news::q", want: "[]"},
-		"anonymous: JMS names the kind":     {route: "* --> URL", to: "new", annotation: jms, want: "[] x-opt-jms-dest=1"},
+		"anonymous: a new address":          {route: "* --> URL", to: "new", want: "[]"},
+		"anonymous: a topic":                {route: "* --> URL", to: "topic", want: "[]"},
+		"anonymous: a topic: name":          {route: "topic:* --> URL", to: "topic:a", want: "[]", asksNothing: true},
+		"anonymous: a sender's topic":       {route: "* --> URL", target: "new", to: "new", asksTopic: true, want: "[]"},
+		"anonymous: a qualified name":       {route: "* --> URL", to: "news::q", want: "[]", asksNothing: true},
+		"anonymous: JMS names the kind":     {route: "* --> URL", to: "new", annotation: jms, want: "[] x-opt-jms-dest=1", asksNothing: true},
+		"anonymous: a JMS producer's topic": {route: "* --> URL", target: "new", to: "new", asksTopic: true, annotation: jms, want: "[] x-opt-jms-dest=1"},
+		"anonymous: a plain target decides": {route: "* --> URL", target: "new", to: "new", annotation: jms, want: "[]"},
 	} {
 		runSimulated(t, name, func(t *testing.T) {
 			b := startArtemis(t)
@@ -88,7 +90,7 @@ func TestARouteToArtemisMeansAQueue(t *testing.T) {
 				t.Errorf("got %s, want %s", got, c.want)
 			}
 			b.do(func() {
-				if b.questions > 1 {
+				if b.questions > 1 || (b.questions == 0) != c.asksNothing {
 					t.Errorf("the broker was asked %d times", b.questions)
 				}
 			})
@@ -123,22 +125,20 @@ func TestMessagesKeepTheirOrderWhileArtemisIsAsked(t *testing.T) {
 	}
 }
 
-func TestATopicThatBecomesAQueueIsNoticed(t *testing.T) {
-	if rerunSimulated(t, TestATopicThatBecomesAQueueIsNoticed) {
-		return
-	}
-	b := startArtemis(t)
-	s := start(t, patient, "* --> "+b.url).send("")
-	for i := range 62 {
-		s.mustSend(text("topic", "x"), "accepted")
-		if i == 0 {
-			b.do(func() { b.script.kinds["topic"] = "queue" })
-		}
-		pass(time.Second)
-	}
-	if got := b.kindsSeen(); got != "[] x-opt-routing-type=1" {
-		t.Errorf("got %s, want a message for a queue", got)
-	}
+// Artemis may delete an unused queue after 30 s. A message would then make a topic, and be discarded.
+func TestAQueueIsMadeAgainBeforeArtemisMayHaveDeletedIt(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		b := startArtemis(t)
+		s := start(t, patient, "* --> "+b.url).send("")
+		s.mustSend(text("new", "x"), "accepted")
+		pass(25 * time.Second)
+		s.mustSend(text("new", "x"), "accepted")
+		b.do(func() {
+			if b.questions != 2 {
+				t.Errorf("the broker was asked %d times, want 2", b.questions)
+			}
+		})
+	})
 }
 
 func TestADeletedTopicIsNotMadeAgain(t *testing.T) {
