@@ -203,6 +203,31 @@ func TestAPreSettledCopyThatWouldEchoIsNoLoss(t *testing.T) {
 	}
 }
 
+// West's own receiver takes each job, and so must the receiver of a second name, which restarts.
+func TestAReceiverDoesNotStandInForThatOfAnotherName(t *testing.T) {
+	for _, kind := range []*senderKind{targetedSender, sameToSender, storeSender, messengerSender, namedSource} {
+		runSimulated(t, kind.name, func(t *testing.T) {
+			tables := hubWith([]string{"* --> @west"}, jobAddress+" --> route:bills", upToHub)
+			n := startNetwork(t, networkShape{tables: tables}, 0, dataplane.Options{})
+			own := n.routers["west"].accepting(jobAddress)
+			n.enterAt("west", kind)
+			n.sendFor(time.Second)
+			bills := n.routers["west"].accepting("bills")
+			pass(10 * time.Second)
+			wantArrivals(t, own, bills, 20, 20)
+		})
+	}
+}
+
+// The name's receiver has one of its two spellings, so the fallback of the other one only leads back.
+func TestAReceiverStandsInForItsOtherSpelling(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		n := startNetwork(t, networkShape{tables: hubWith([]string{"* --> @west"}, "/jobs --> route:jobs", upToHub)}, 0, dataplane.Options{})
+		n.routers["west"].accepting("/jobs")
+		n.routers["west"].send("/jobs").mustSend(text("", "x"), "accepted")
+	})
+}
+
 // Both sites pull a name from the hub, and have a default route to it. The service moves from west to east.
 func TestANameThatEachSitePullsFollowsItsService(t *testing.T) {
 	for _, route := range []string{upToHub, "* --> @hub", "* --> @hub/$1 ; fallback"} {

@@ -211,6 +211,9 @@ func (c *Copy) isExcused() bool {
 	entersHere := d.link != nil && !d.link.handBack.readsReasons
 	// The excuse goes round a ring, but a router that fans out means each of its routes.
 	isPassedOn := d.extras().loop.isExcused && p.whole == nil && !p.fansOut()
+	if c.plannedTarget().standsInForName { // The receivers here are those of other names.
+		return isPassedOn
+	}
 	isDeclined := cmp.Or(c.outlook().plan, p).hasOwnSelectors // Its receiver may have attached while it waited.
 	return p.hasOwnReceivers || (isDeclined && entersHere) || isPassedOn
 }

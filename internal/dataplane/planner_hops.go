@@ -178,6 +178,9 @@ func (b *planner) resolveDialled(t *planTarget, m *routetable.Match, outer *plan
 	p.dialledHops = append(p.dialledHops, dialledHop{m.Hop, q.peer})
 	t.isDefaultHop = m.Route.Pattern == "*"
 	p.hasDefaultHop = p.hasDefaultHop || t.isDefaultHop
+	if m.Route.Fallback && len(b.path) > 0 && b.under.selective&ownSelectors == 0 {
+		t.standsInForName = !pick.IsAlias(b.way()[len(b.path)-1], outer.hop)
+	}
 
 	// The sender needs permission for what it has put into the hop's target: see access_grants.go.
 	p.noteNames(m.Hop, m.Route, q.peer.isRouter.Load())

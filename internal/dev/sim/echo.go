@@ -24,9 +24,16 @@ type excuse struct {
 
 func isOwnReceiver(r *route) bool { return r.receiver != "" && !r.optional }
 
-// passesExcuse reports whether a route's copy is excused. The own receivers may be those of another name
-// to which the message's name leads.
-func (f *flight) passesExcuse(at position, r *route) bool {
+// passesExcuse reports whether the copy of a name's route is excused. The own receivers may be those of another name
+// to which the message's name leads. But they do not excuse the fallback of a further name.
+func (f *flight) passesExcuse(at position, name string, r *route) bool {
+	isPassedOn := at.excuse.isGiven && !at.excuse.fansOut
+	mayDecline := func(own *route) bool {
+		return isOwnReceiver(own) && own.pattern == name && !f.holds(own) && f.hasRoute(at.node, own) && f.overlaps(span{own.added.from, own.removed.to})
+	}
+	if r.fallback && at.aliases != "" && !slices.ContainsFunc(f.routes, mayDecline) {
+		return r.pattern == "*" && isPassedOn
+	}
 	hasAccepted := func(own *route) bool {
 		accepted := f.accepted
 		if strings.Contains(at.passes, at.node+"="+own.pattern+" ") { // Its first copy is that of an earlier pass.
@@ -34,7 +41,7 @@ func (f *flight) passesExcuse(at position, r *route) bool {
 		}
 		return isOwnReceiver(own) && f.hasRoute(at.node, own) && strings.Contains(accepted, ","+own.address+",")
 	}
-	return r.pattern == "*" && (at.excuse.isGiven && !at.excuse.fansOut || at.excuse.hasOwnReceivers || slices.ContainsFunc(f.routes, hasAccepted))
+	return r.pattern == "*" && (isPassedOn || at.excuse.hasOwnReceivers || slices.ContainsFunc(f.routes, hasAccepted))
 }
 
 // hasRouted reports whether a node, or another member of its cluster, has routed the message by a name.

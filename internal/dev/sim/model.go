@@ -684,7 +684,7 @@ func (f *flight) hop(at position, name string, r *route) fate {
 				at.name = given
 			}
 		}
-		at.excuse.passesOn = f.passesExcuse(at, r)
+		at.excuse.passesOn = f.passesExcuse(at, name, r)
 		result = f.readEcho(at, r, host, f.dial(at, name, host, target))
 	}
 	return result
