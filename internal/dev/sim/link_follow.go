@@ -18,6 +18,7 @@ const (
 	laggingMoveTakes = 8 * time.Second  // a login, an attach and an echo take many turns
 	retryWithin      = 4 * time.Second  // after a refusal
 	triedLastFor     = 5 * time.Second  // how long a broker that was unreachable is tried last
+	dialTakes        = 10 * time.Second // if the broker is silent
 	awaitsRoutedFor  = 10 * time.Second // how long a sender that gets a link route waits for its earlier messages
 	redeliveredFor   = 32 * time.Second // a copy that its receiver keeps giving back has its timeout, a last pause and a last poll
 )
@@ -85,7 +86,17 @@ func (s *appSession) hasHadTimeToMove(since time.Duration) bool {
 		return c.dueAt != never && c.dueAt > now-takes-time.Second && c.rules.issuer.life/2 < takes
 	})
 	lately := span{now - takes - retryWithin, now}
-	return now-since >= takes && !isTooShortLived && !path.mayHoldUp(lately) && !s.wasHeldBack(lately)
+	return now-since >= takes && !isTooShortLived && !path.mayHoldUp(lately) && !s.wasHeldBack(lately) && !s.mayAwaitFirstBroker(takes)
+}
+
+// mayAwaitFirstBroker reports whether a transacted link that the node has served may have waited, until lately, for
+// the dial of a silent broker. It cannot return to the message routes meanwhile, and follows no further edit.
+func (s *appSession) mayAwaitFirstBroker(takes time.Duration) bool {
+	now := s.visit.app.world.now()
+	lately := span{now - takes - dialTakes, now}
+	return slices.ContainsFunc(s.liveLinks(), func(l *appLink) bool {
+		return l.task.isTransacted && len(l.liveEnds()) == 0 && s.visit.pathTo(l.leads(l.address, lately).places).hasSilence(lately)
+	})
 }
 
 // liveLinks returns the senders and receivers that the client has not lost or given up.

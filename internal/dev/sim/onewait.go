@@ -86,13 +86,15 @@ func (w *world) waitsForCredit(m *message) (periods []span) {
 // mayAwaitWorkersAhead reports whether a later router may have held the message for competing consumers that had left.
 // It does so if the name has another route, and that wait fails no message.
 func (h *history) mayAwaitWorkersAhead(a *attempt) bool {
-	return slices.ContainsFunc(h.routes, func(r *route) bool {
-		hasRouteBeside := func(o *route) bool {
-			return o.node == r.node && o.receiver == "" && !o.fallback && captures(o.pattern, r.pattern) != nil
-		}
-		hasLeft := r.removed.overlaps(span{a.from - h.settings[r.node].routeWait, a.to})
-		return competes(r) && !h.hasRoute(a.node, r) && hasLeft && slices.ContainsFunc(h.routes, hasRouteBeside)
-	})
+	return slices.ContainsFunc(h.routes, func(r *route) bool { return !h.hasRoute(a.node, r) && h.mayAwaitWorker(a, r) })
+}
+
+// mayAwaitWorker reports whether r is a competing consumer that has left lately, and whose name has another route.
+func (h *history) mayAwaitWorker(a *attempt, r *route) bool {
+	hasRouteBeside := func(o *route) bool {
+		return o.node == r.node && o.receiver == "" && !o.fallback && captures(o.pattern, r.pattern) != nil
+	}
+	return competes(r) && r.removed.overlaps(span{a.from - h.settings[r.node].routeWait, a.to}) && slices.ContainsFunc(h.routes, hasRouteBeside)
 }
 
 // mayWaitInNetwork reports whether the message is of a kind that later routers hand back.
@@ -207,8 +209,14 @@ func (w *world) mayExceedShare(a *attempt, during span) bool {
 }
 
 // mayPassWaiting reports whether a message may have passed an earlier one that was handed back. Later routers
-// cannot hand back a message that is pre-settled or streamed.
+// cannot hand back a message that is pre-settled or streamed. On an anonymous link, a pre-settled message also passes
+// a job that waits for workers (docs/reference/delivery.md, "Workers beside a copying route").
 func (w *world) mayPassWaiting(ahead *message, x *arrival) bool {
+	a := x.message.attempts[0]
+	isAwaited := func(r *route) bool { return w.hasRoute(a.node, r) && w.mayAwaitWorker(a, r) }
+	if a.target == "" && ahead.settled && !x.message.settled && slices.ContainsFunc(w.routes, isAwaited) {
+		return true
+	}
 	f := w.fateUntil(x.message, x.from)
 	return (ahead.settled || ahead.isStreamed()) && f.relayed && (f.mayMiss || f.changed)
 }
