@@ -143,6 +143,7 @@ func (l *inboundLink) findPlan(d *delivery, b *batch) *plan {
 	}
 	switch {
 	case p != nil: // The outbox or a link route has decided the plan.
+		l.handleTableChange(table) // Otherwise the message would seem to be of another table than the held ones.
 	case l.kind == senderLink && b != nil:
 		p = c.node.plans.findInRead(table, l, &d.Message, b)
 	default:
