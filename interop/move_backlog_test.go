@@ -47,10 +47,12 @@ func TestBacklogAtArtemis(t *testing.T) {
 
 	management := b.queue(t, "orders")
 	addresses := func() []string {
-		return slices.Sorted(slices.Values(artemisAttribute[[]string](t, management, "broker", "addressNames")))
+		names := slices.Sorted(slices.Values(artemisAttribute[[]string](t, management, "broker", "addressNames")))
+		return slices.DeleteFunc(names, func(name string) bool { return name == "$sys.mqtt.sessions" }) // Artemis adds it some time after its start.
 	}
 	before := addresses()
 	r.wantBacklogs(t, map[string]string{"alias": "3, 1 scheduled", "news": "2, 0 scheduled", "missing.queue": "none: may not exist"})
+	defer func() { t.Logf("the addresses were %v, and are %v", before, addresses()) }()
 	eventually(t, "the survey has left no address behind", func() bool { return slices.Equal(addresses(), before) })
 }
 
