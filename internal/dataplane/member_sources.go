@@ -119,6 +119,8 @@ func (p *placement) update(v *claimView, name string, running *source, at int64)
 			p.since = at
 			p.update(v, name, nil, at)
 		}
+	case p.runner != "" && p.claim == interest.Passed && waited < turnTime:
+		// A member that heard the end of this claim before the next one's would take the source out of turn.
 	case p.runner != "":
 		p.claim = interest.NoClaim
 		p.since = at

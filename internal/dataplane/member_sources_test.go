@@ -149,10 +149,7 @@ func TestASourceOfTheTableRunsAtOneMember(t *testing.T) {
 			}
 		}
 		c.cutOff(0, 1)
-		// A member loses its turn if the first one hears that the last turn is over before it hears of the next.
-		for round := 0; round < 5 && c.broker.attached() == 0; round++ {
-			pass(100 * time.Second)
-		}
+		pass(100 * time.Second)
 		c.wantAt("c", 0, 1, 2)
 		if n := c.broker.state().attaches; n != 1 {
 			t.Errorf("the broker had %d attaches, want 1", n)
