@@ -39,7 +39,10 @@ func (o *Objects) check() error {
 			}
 		}
 	}
-	return cmp.Or(o.checkEnvironments(), o.checkDeployments(), o.checkReleases())
+	if err := cmp.Or(o.checkEnvironments(), o.checkDeployments()); err != nil {
+		return err
+	}
+	return o.checkReleases() // It relies on the checks above.
 }
 
 func (o *Objects) checkEnvironments() error {
