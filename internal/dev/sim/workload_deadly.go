@@ -62,6 +62,7 @@ func (l *workload) follow(j *job) {
 // isQuick reports whether each job takes less than a second, and no deadly one stays alone. A job is done only
 // when the audit has it too, and there it may wait for all the others. A late worker answers it only with all
 // that it has prefetched. No job of a prefetched backlog is later than a replayed one, so none shows that the pool works.
+// In a hash group, the key of the job that follows a deadly one may put it behind such a backlog.
 func (l *workload) isQuick() bool {
 	var longest time.Duration
 	for _, j := range l.jobs {
@@ -73,7 +74,7 @@ func (l *workload) isQuick() bool {
 	hasDeadlyReplay := slices.ContainsFunc(l.jobs, func(j *job) bool { return j.isDeadly && j.queue == replayQueue })
 	return !slices.ContainsFunc(l.workers, func(x *poolWorker) bool {
 		prefetched := min(x.step.number("credit", 1), len(l.jobs))
-		awaitsBacklog := (x.step.has("late") || hasDeadlyReplay) && longest*time.Duration(prefetched) >= quickBacklog
+		awaitsBacklog := (x.step.has("late") || hasDeadlyReplay || l.step.has("hash")) && longest*time.Duration(prefetched) >= quickBacklog
 		return awaitsBacklog || x.step.duration("takes", 0)*time.Duration(len(l.jobs)) >= quickBacklog
 	})
 }
