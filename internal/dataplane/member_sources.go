@@ -120,7 +120,7 @@ func (p *placement) update(v *claimView, name string, running *source, at int64)
 			p.update(v, name, nil, at)
 		}
 	case p.runner != "" && p.claim == interest.Passed && waited < turnTime:
-		// A member that heard the end of this claim before the next one's would take the source out of turn.
+		// Keep the claim until all members have heard who runs the source now. One that saw no claim at all would take it.
 	case p.runner != "":
 		p.claim = interest.NoClaim
 		p.since = at

@@ -10,7 +10,7 @@ const (
 	NoClaim Claim = ""
 	Trying  Claim = "trying"  // the member runs the source, but has no link to its queue
 	Working Claim = "working" // the member runs the source, and has that link or does not need it
-	Passed  Claim = "passed"  // the member has given up, and no other has taken the source yet
+	Passed  Claim = "passed"  // the member has given up, and no other has taken the source, or one has only just done so
 )
 
 // Runs reports whether the member runs the source.
