@@ -23,10 +23,11 @@ var releaseCommits = map[string]string{
 	"0.10.0": "607ad260",
 	"0.11.0": "6c91db41",
 	"0.12.0": "024dc104",
+	"0.13.0": "172a1ef4",
 }
 
 // lastRelease is the release with which this version may share a cluster.
-const lastRelease = "0.12.0"
+const lastRelease = "0.13.0"
 
 // This test needs the built program. The other tests of the releases are in internal/dev/archtest/compat.
 func TestReleasedFlagsOfTheRouterAreStillThere(t *testing.T) {

@@ -5,7 +5,6 @@ package interop
 import (
 	"crypto/tls"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -47,15 +46,9 @@ func TestColossusAcrossSites(t *testing.T) {
 
 			t.Log("GUARDIAN moves to the senders' site")
 			guardian.stop()
-			if options.hasOldWest {
-				// That release would hold the messages until its own timeout.
-				guardian = startService(t, n.east, "GUARDIAN")
-				waiting = n.send("GUARDIAN")
-			} else {
-				waiting = n.send("GUARDIAN")
-				n.awaitLack(n.west, "GUARDIAN")
-				guardian = startService(t, n.east, "GUARDIAN")
-			}
+			waiting = n.send("GUARDIAN")
+			n.awaitLack(n.west, "GUARDIAN")
+			guardian = startService(t, n.east, "GUARDIAN")
 			n.lead("GUARDIAN", n.east)
 			waiting.wantAt(guardian)
 
@@ -91,7 +84,6 @@ type hubNetwork struct {
 	t               *testing.T
 	options         networkOptions
 	hub, east, west networkSite
-	hubNode         *forwarder.Node
 	hubTable        *routetable.Table
 
 	goSession *amqp.Session
@@ -114,11 +106,11 @@ func startHubNetwork(t *testing.T, options networkOptions) *hubNetwork {
 	ca := certs.New(t)
 	n.startHub(ca)
 	for _, route := range [][2]string{
-		{"COLOSSUS", n.addressAt(n.east, "COLOSSUS")},
-		{"COLOSSUS", n.addressAt(n.west, "COLOSSUS")},
-		{"GUARDIAN", n.addressAt(n.west, "GUARDIAN")},
+		{"COLOSSUS", n.east.hop},
+		{"COLOSSUS", n.west.hop},
+		{"GUARDIAN", n.west.hop},
 		{"HAL9000", "null"},
-		{"SKYNET", n.addressAt(n.east, "SKYNET")},
+		{"SKYNET", n.east.hop},
 	} {
 		if _, err := n.hubTable.Add(route[0], route[1]); err != nil {
 			t.Fatal(err)
@@ -128,12 +120,11 @@ func startHubNetwork(t *testing.T, options networkOptions) *hubNetwork {
 	// The hub also gets what east's own receiver of COLOSSUS gets. For the other names, a receiver at east suffices.
 	upToHub := rows("*", n.hub.hop+" ; fallback")
 	n.startSite(n.east, "east", routerProgram, rows("COLOSSUS", n.hub.hop)+upToHub, ca)
+	westProgram := routerProgram
 	if options.hasOldWest {
-		// With a default route, that release would return a message to the hub while its receiver restarts.
-		n.startSite(n.west, "west", buildReleasedRouter(t, lastRelease), "", ca)
-	} else {
-		n.startSite(n.west, "west", routerProgram, upToHub, ca)
+		westProgram = buildReleasedRouter(t, lastRelease)
 	}
+	n.startSite(n.west, "west", westProgram, upToHub, ca)
 	n.goSession = dialGo(t, n.east.url())
 	n.jms = startCommand(t, "Qpid JMS", append(compileJMS(t), "Batches", n.east.url()))
 	return n
@@ -165,7 +156,6 @@ func (n *hubNetwork) startHub(ca *certs.Authority) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.hubNode = node
 	t.Cleanup(func() { node.Stop(within(t)) })
 	for _, listener := range []forwarder.ListenOptions{forSites, {Address: n.hub.addr, SASL: []string{"ANONYMOUS"}}} {
 		if _, err := node.ListenWith(listener); err != nil {
@@ -192,19 +182,10 @@ hops: [{url: %q, user: %s, passwordFile: password, ca: ca.crt}]`, s.url(), s.hop
 	s.line() // It is ready.
 }
 
-// addressAt returns the address by which the hub leads a name to a site. The last release lets the
-// messages of JMS wait for a receiver only if that address has the name.
-func (n *hubNetwork) addressAt(s networkSite, name string) string {
-	if n.options.hasOldWest && s == n.west {
-		return s.hop + "/" + name
-	}
-	return s.hop
-}
-
 // lead replaces the hub's route of a name.
 func (n *hubNetwork) lead(name string, to networkSite) {
 	n.t.Helper()
-	if _, err := n.hubTable.Replace(name, n.addressAt(to, name)); err != nil {
+	if _, err := n.hubTable.Replace(name, to.hop); err != nil {
 		n.t.Fatal(err)
 	}
 }
@@ -213,12 +194,6 @@ func (n *hubNetwork) lead(name string, to networkSite) {
 func (n *hubNetwork) awaitLack(s networkSite, name string) {
 	n.t.Helper()
 	eventually(n.t, name+" lacks its receiver", func() bool {
-		if n.options.hasOldWest && s == n.west {
-			// That release lists a name only after its wait. Until then, the hub's copies stay unsettled.
-			return slices.ContainsFunc(n.hubNode.Hops(), func(h forwarder.HopState) bool {
-				return h.Hop == s.hop && h.Waiting > siteBatchSize
-			})
-		}
 		return strings.Contains(s.ctl(n.t, "unrouted"), name)
 	})
 }

@@ -87,8 +87,8 @@ func (m *Message) readMeshID() {
 }
 
 // appendClusterMark appends the entry of passesKey by which a member says that it has sent copies
-// to all of the cluster's receivers of an address. Members of 0.12.0 look for this entry too, so
-// the member's ordinary entry cannot replace it.
+// to all of the cluster's receivers of an address. Members of the last release look for this
+// entry too, so the member's ordinary entry cannot replace it.
 func appendClusterMark(dst []byte, node string, s stamp, address string) []byte {
 	var buffer [nodeIDLen + len(s)]byte
 	return appendPassMark(dst, view(append(append(buffer[:0], node...), s[:]...)), address)

@@ -15,7 +15,7 @@ import (
 
 // copiedReleases each stored one series of edits in three ways: in a single router, in its backup,
 // and in a cluster.
-var copiedReleases = []release{v0_1_1, v0_2_0, v0_3_0, v0_4_0, v0_5_0, v0_7_0, v0_11_0, v0_12_0}
+var copiedReleases = []release{v0_1_1, v0_2_0, v0_3_0, v0_4_0, v0_5_0, v0_7_0, v0_11_0, v0_12_0, v0_13_0}
 
 // content returns what a router has of those edits, in the form of the files in expected/.
 func (r *router) content() map[string]any {

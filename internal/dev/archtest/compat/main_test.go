@@ -29,10 +29,11 @@ const (
 	v0_7_0  release = "0.7.0"
 	v0_11_0 release = "0.11.0"
 	v0_12_0 release = "0.12.0"
+	v0_13_0 release = "0.13.0"
 )
 
 // lastRelease is the release whose commands, keys, HTTP routes and metrics are recorded.
-const lastRelease = v0_12_0
+const lastRelease = v0_13_0
 
 // stored returns the path of something that the release stored.
 func (r release) stored(name string) string {

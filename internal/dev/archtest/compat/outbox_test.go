@@ -14,7 +14,7 @@ import (
 const outboxConfig = `{state: state, users: users.yaml, shutdownGrace: 10ms, listeners: [{url: "amqp://127.0.0.1:0", sasl: [SCRAM-SHA-256, ANONYMOUS]}]}`
 
 // outboxReleases each stored an outbox and a users file with an edit list.
-var outboxReleases = []release{v0_2_0, v0_3_0, v0_4_0, v0_5_0, v0_7_0, v0_11_0, v0_12_0}
+var outboxReleases = []release{v0_2_0, v0_3_0, v0_4_0, v0_5_0, v0_7_0, v0_11_0, v0_12_0, v0_13_0}
 
 func TestReleasedOutboxIsDelivered(t *testing.T) {
 	t.Parallel()
