@@ -133,10 +133,10 @@ func (m *Message) appendPlainMessage(dst []byte) []byte {
 }
 
 // appendMarked appends the message annotations, and adds to the marks a pass through node.
-func (d *delivery) appendMarked(dst []byte, node *marker, dropsKind bool) []byte {
+func (d *delivery) appendMarked(dst []byte, node *marker, o onward) []byte {
 	var before marks
 	dst, start := wire.BeginSection(dst, wire.CodeMessageAnnotations)
-	dst, n := d.appendUnmarked(dst, &before, dropsKind)
+	dst, n := d.appendUnmarked(dst, &before, o.dropsKind)
 	if n < 0 {
 		return append(dst[:start], d.scan.MessageAnnotations.Of(d.Payload)...)
 	}
@@ -153,13 +153,15 @@ func (d *delivery) appendMarked(dst []byte, node *marker, dropsKind bool) []byte
 		dst = append(wire.AppendKey(dst, stampKey), before.stamp...)
 		n++
 	}
-	dst = d.appendPasses(wire.AppendKey(dst, passesKey), before.passes, node)
+	dst = d.appendPasses(wire.AppendKey(dst, passesKey), before.passes, node, o.pass)
 	dst = wire.AppendListWithString(wire.AppendKey(dst, viaKey), before.via, node.id)
 	return wire.EndSection(dst, start, n+2)
 }
 
-// onward says how the annotations for a dialled hop differ from those of the message, besides the marks.
+// onward says how the annotations for a dialled hop differ from those of the message.
 type onward struct {
+	pass passKind
+
 	name string // only for a router: see routeBy
 	need need   // only for a router
 
@@ -172,7 +174,7 @@ type onward struct {
 // wrote. toward is the address of a reply, or empty to keep the message's own entry. A receiver
 // gets no router entries.
 func (m *Message) appendDeliveryAnnotations(dst []byte, o onward, toward string, toReceiver bool) []byte {
-	if !m.scan.DeliveryAnnotations.Present() && o == (onward{}) && toward == "" {
+	if !m.scan.DeliveryAnnotations.Present() && o == (onward{pass: o.pass}) && toward == "" {
 		return dst
 	}
 	section := m.scan.DeliveryAnnotations.Of(m.Payload)
@@ -244,7 +246,7 @@ func (d *delivery) appendAnnotations(dst []byte, node *marker, o onward) []byte 
 			toward = address
 		}
 	}
-	return d.appendMarked(d.appendDeliveryAnnotations(dst, o, toward, false), node, o.dropsKind)
+	return d.appendMarked(d.appendDeliveryAnnotations(dst, o, toward, false), node, o)
 }
 
 // appendWith appends a section in which a key has a new encoded value; nil removes the key. A section

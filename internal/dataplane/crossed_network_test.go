@@ -34,6 +34,7 @@ const (
 	toWest      = jobAddress + " --> @west"
 	toEast      = jobAddress + " --> @east"
 	toHubByName = jobAddress + " --> @hub"
+	toAudit     = jobAddress + " --> route:audit"
 )
 
 func hubWith(hub []string, site ...string) map[string][]string {
@@ -44,6 +45,8 @@ var (
 	onlyWest  = []string{"west"}
 	bothSites = []string{"east", "west"}
 	anywhere  = []string{"east", "hub", "west"}
+
+	toEitherHub = []string{toHubByName + inOrder, jobAddress + " --> @standby" + inOrder}
 
 	networkShapes = []networkShape{
 		{name: "service", tables: hubWith([]string{toWest}, upToHub), receivers: onlyWest, entries: anywhere},
@@ -62,6 +65,10 @@ var (
 		{
 			name: "fan-out-cluster", tables: hubWith([]string{toEast, toWest}, toHubByName), receivers: bothSites,
 			entries: []string{"east", "hub"}, isCluster: true,
+		},
+		{
+			name: "fan-out-with-standby-hub", receivers: bothSites, entries: []string{"hub"},
+			tables: map[string][]string{"hub": {toEast, toWest}, "standby": {toEast, toWest}, "east": toEitherHub, "west": toEitherHub},
 		},
 		{
 			name: "chain", tables: map[string][]string{"east": {toHubByName}, "hub": {toWest}, "west": nil},
@@ -107,14 +114,15 @@ type network struct {
 	shape   networkShape
 	delay   time.Duration
 	routers map[string]*router
+	lines   map[string]*distantNetwork // by the router that dials
 	urls    *strings.Replacer
 }
 
 func startNetwork(t *testing.T, shape networkShape, delay time.Duration, o dataplane.Options) *network {
-	n := &network{shape: shape, delay: delay, routers: map[string]*router{}}
+	n := &network{shape: shape, delay: delay, routers: map[string]*router{}, lines: map[string]*distantNetwork{}}
 	n.scene = &scene{
 		t: t, network: &switchboard{Network: networkOf(t)}, senders: map[string]*jobSender{},
-		names: map[string]string{}, done: map[string][]int{},
+		names: map[string]string{}, brokers: map[string]*broker{}, done: map[string][]int{},
 	}
 	var urls []string
 	for _, name := range slices.Sorted(maps.Keys(shape.tables)) {
@@ -124,6 +132,7 @@ func startNetwork(t *testing.T, shape networkShape, delay time.Duration, o datap
 			far.unreachable = n.routers["hub"].hop
 		}
 		o.Network = far
+		n.lines[name] = far
 		n.routers[name] = start(t, o)
 		n.names[name] = jobAddress
 		urls = append(urls, "@"+name, n.routers[name].url)
@@ -214,6 +223,19 @@ type distantNetwork struct {
 	dataplane.Network
 	delay       time.Duration
 	unreachable string
+
+	mu    sync.Mutex // guards conns
+	conns []net.Conn
+}
+
+// reset breaks the connections that the router has dialled.
+func (n *distantNetwork) reset() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, c := range n.conns {
+		c.Close()
+	}
+	n.conns = nil
 }
 
 func (n *distantNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
@@ -221,8 +243,14 @@ func (n *distantNetwork) Dial(ctx context.Context, address string) (net.Conn, er
 		address = closedPort
 	}
 	far, err := n.Network.Dial(ctx, address)
-	if err != nil || n.delay == 0 {
-		return far, err
+	if err != nil {
+		return nil, err
+	}
+	n.mu.Lock()
+	n.conns = append(n.conns, far)
+	n.mu.Unlock()
+	if n.delay == 0 {
+		return far, nil
 	}
 	near, middle := net.Pipe()
 	go n.carry(far, middle)

@@ -102,8 +102,8 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 	// No required receiver would get the message now.
 	case l.isEcho(d, p) && c.claimsRouter(): // It is not missed here: this router has served its routes before.
 		l.rejectEcho(d, p)
-	case l.endIfExcused(d, p):
-		// Receivers have taken the message, and its other routes only lead back.
+	case d.needsNoCopy(p):
+		l.endExcused(d, p)
 	case l.holdForLostRouter(d, p):
 		// The message waits for a subscriber to return.
 	case l.holdForReceiver(d, p):
@@ -152,7 +152,7 @@ func (l *inboundLink) findPlan(d *delivery, b *batch) *plan {
 	if p.hasOptional && l.skipsOptional(d, p) {
 		p = l.requiredPlan(d, p)
 	}
-	if p.hops.dialled && (d.annotated || d.extra != nil) {
+	if (p.hops.dialled || p.hasFallback) && (d.annotated || d.extra != nil) {
 		return l.withoutEchoes(d, p)
 	}
 	return p

@@ -146,7 +146,7 @@ func (c *Copy) outlastsOutages() bool {
 	}
 	others := d.plan.maxCopies - 1
 	for _, to := range d.plan.dialledHops {
-		others -= int32(bit(d.hasPassed(to))) // The plan was made before this echo could be known.
+		others -= int32(bit(d.isEchoAt(to, d.plan))) // The plan was made before this echo could be known.
 	}
 	return others > 0
 }

@@ -31,7 +31,7 @@ func (c *Copy) isAwaitedHere() bool {
 		return false
 	}
 	if c.queue.peer.mayBeUnknown() {
-		return c.delivery.link.handBack.takesBack || c.plan().hasDefaultHop
+		return c.delivery.link.handBack.takesBack || c.plan().hasFallback || c.plan().hasDefaultHop
 	}
 	return c.standsInForReceiver() && (c.state != copySent || c.queue.is(health.HandedBack))
 }

@@ -188,9 +188,6 @@ func (q *sendQueue) mustLeave(c *Copy, at int64) bool {
 	case at >= max(c.expires, q.waitEnds(c)+q.offers.offerTime()) && mayTimeOut:
 		c.timeOut(at) // It is behind a message that may wait for ever.
 		return true
-	case q.node.draining.Load() && c.keeper() != keptByStore: // A stopping router does not wait for receivers.
-		c.timeOut(at)
-		return true
 	case mayMove && c.extras().hasMoved:
 		c.extra.forgetTried()
 		if !c.hasAlternative() {

@@ -395,16 +395,20 @@ func TestAMessageFailsInTimeBehindOneThatWaitsForEver(t *testing.T) {
 	}
 }
 
-func TestARouterThatStopsReleasesWhatWasHandedBack(t *testing.T) {
+func TestAStopGivesNoOutcomeToWhatWasHandedBack(t *testing.T) {
 	eachHub(t, []string{toWest}, func(t *testing.T, n *network) {
-		n.send(0)
+		letters := n.near.withDeadLetter()
+		n.send(0, 1, 2)
 		pass(time.Second + 18*n.delay)
 		began := time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		n.near.node.Stop(ctx)
-		if told := n.fate().told; time.Since(began) > 3*time.Second || told[0] != "released" {
-			t.Errorf("after %v, the sender was told %v", time.Since(began), told)
+		took := time.Since(began)
+		pass(tick)
+		isAnswered := func(told string) bool { return told == "accepted" || told == "rejected" || told == "released" || told == "modified" }
+		if told := n.fate().told; took > 3*time.Second || slices.ContainsFunc(told, isAnswered) || letters.arrived() > 0 {
+			t.Errorf("after %v, the sender was told %v, and there are %d dead letters", took, told, letters.arrived())
 		}
 	})
 }

@@ -149,7 +149,7 @@ func (q *sendQueue) appendHead(dst []byte, c *Copy, at int64) []byte {
 	case q.peer != nil && d.isCarried():
 		return q.appendCarried(dst, &d.Message)
 	case isRemote:
-		return q.appendOnwardAnnotations(dst, d, onward{dropsKind: q.dropsKind(d)})
+		return q.appendOnwardAnnotations(dst, d, onward{pass: c.passKind(), dropsKind: q.dropsKind(d)})
 	}
 	return d.appendPlain(dst)
 }

@@ -10,7 +10,9 @@ import "time"
 //	a peer without queues and without connection  is removed
 //
 // A plan may still point to a retired queue, and its next copy brings the queue back: see
-// peer.reinstate.
+// peer.reinstate. But nothing would end the drain of a retired queue, or the outage of a removed peer, and the copies
+// that wait at a standby would never return. So a queue stays while it is drained, and a peer while it is unreachable.
+// The node forgets a hop's failure with the hop's last route.
 
 // idlePeer is how long a connection to a peer is kept without traffic.
 const idlePeer = 5 * time.Minute
@@ -37,7 +39,9 @@ func (p *peer) tick(at int64) {
 	} else {
 		if isHop && !p.running {
 			p.followAddresses()
-			p.removeIfUnused()
+			if !p.isUnreachable() {
+				p.removeIfUnused()
+			}
 		}
 		p.mu.Unlock()
 	}
@@ -97,7 +101,7 @@ func (p *peer) tickQueues(queues []*sendQueue, at int64) {
 			q.used = false
 			q.usedAt = at
 			used = true
-		case q.usedAt > 0 && (excess > 0 || q.isAbandoned || at-q.usedAt > int64(q.idleLimit())):
+		case q.usedAt > 0 && (excess > 0 || q.isAbandoned || (at-q.usedAt > int64(q.idleLimit()) && !q.isDrained())):
 			excess -= q.weight()
 			p.retire(q)
 		case q.usedAt == 0:

@@ -24,12 +24,23 @@ import (
 //	as "orders.2"  checkReturn finds A's id, but the mark is new: it is routed
 //	a fourth time  it is rejected whatever its address (loopmark.MaxPasses), which B counts as a failure
 //
+// A router that passes a message on only by fallbacks has served nobody, so that pass has a mark of its own.
+// Another router may send such a message back, for a receiver that was missing.
+//
 // loop_echo.go and loop_mesh.go keep most messages from being sent back at all.
 
 const (
 	viaKey    = loopmark.ViaKey
 	passesKey = loopmark.PassesKey
 	markSize  = loopmark.Size
+)
+
+// passKind is what a mark covers after the address.
+type passKind string
+
+const (
+	routedPass   passKind = ""
+	fallbackPass passKind = "\x00fallback"
 )
 
 // loopState is what the node has concluded from the marks of a message.
@@ -63,34 +74,53 @@ func markerOf(node string) marker { return marker{node, loopmark.Of(node)} }
 // append appends the mark for a message from the link l, which may be nil. If a source has pulled
 // the message, the hash also covers the source's URL. Such a message may have entered the broker's
 // queue by the same address, and is in a loop only if it comes out of that queue again.
-func (x *marker) append(dst []byte, l *inboundLink, address string) []byte {
+func (x *marker) append(dst []byte, l *inboundLink, address string, kind passKind) []byte {
 	h := x.hash
 	if s := l.source(); s != nil {
 		h = h.With(s.peer.endpoint.Text).With(" ")
 	}
-	return h.With(address).Append(dst)
+	return h.With(address).With(string(kind)).Append(dst)
 }
 
 func appendPassMark(dst []byte, node, address string) []byte {
-	return new(markerOf(node)).append(dst, nil, address)
+	return new(markerOf(node)).append(dst, nil, address, routedPass)
 }
 
-// routedBy returns the id of this node if it has already routed the message by the given address, or that of
-// another member which has, if the cluster shares the address. Otherwise it returns "".
-func (l *inboundLink) routedBy(m *Message, address string) string {
+// hasMark reports whether the message has the mark that marker.append makes for a node.
+func (m *Message) hasMark(node string, l *inboundLink, address string, kind passKind) bool {
+	return bytes.Contains(m.annotation(passesKey), new(markerOf(node)).append(make([]byte, 0, markSize), l, address, kind))
+}
+
+// findPass returns the id of this node if hasMark holds for it, or that of another member, if the cluster shares the
+// address. Otherwise it returns "".
+func (l *inboundLink) findPass(address string, hasMark func(node string) bool) string {
 	n := l.conn.node
-	passes := m.annotation(passesKey)
-	routedAt := func(node string) bool {
-		return bytes.Contains(passes, new(markerOf(node)).append(make([]byte, 0, markSize), l, address))
-	}
-	if routedAt(n.id) {
+	if hasMark(n.id) {
 		return n.id
 	}
 	members := l.otherMembers()
-	if i := slices.IndexFunc(members, routedAt); i >= 0 && n.cluster.isShared(address) {
+	if i := slices.IndexFunc(members, hasMark); i >= 0 && n.cluster.isShared(address) {
 		return members[i]
 	}
 	return ""
+}
+
+// routedBy returns the id of this node, or of a member, that has already routed the message by the given address.
+// Otherwise it returns "". Only a router may bring back what has left by a fallback.
+func (l *inboundLink) routedBy(m *Message, address string) string {
+	return l.findPass(address, func(node string) bool {
+		return m.hasMark(node, l, address, routedPass) || (!l.conn.claimsRouter() && m.hasMark(node, l, address, fallbackPass))
+	})
+}
+
+// isBackFromFallback reports whether another router has returned a message that has left this one by a fallback, under
+// the address of the plan.
+func (l *inboundLink) isBackFromFallback(d *delivery, p *plan) bool {
+	if !d.extras().loop.returned || !l.conn.claimsRouter() {
+		return false
+	}
+	address := l.routedName(d, p)
+	return l.findPass(address, func(node string) bool { return d.hasMark(node, nil, address, fallbackPass) }) != ""
 }
 
 func (l *inboundLink) wasRouted(m *Message, address string) bool { return l.routedBy(m, address) != "" }
@@ -119,7 +149,7 @@ func (l *inboundLink) otherMembers() []string {
 
 // appendPasses appends the encoded value of passesKey with one more pass. It discards an existing
 // value that is not valid text.
-func (d *delivery) appendPasses(dst, encoded []byte, node *marker) []byte {
+func (d *delivery) appendPasses(dst, encoded []byte, node *marker, kind passKind) []byte {
 	before, _ := textOf(encoded)
 	if len(before) > 0 && !utf8.Valid(before) {
 		before = nil
@@ -136,10 +166,19 @@ func (d *delivery) appendPasses(dst, encoded []byte, node *marker) []byte {
 		dst = append(append(append(dst, before...), x.pull.attempt.pullMark...), x.mesh.mark...)
 	}
 	address := d.plan.addressOf(&d.Message)
+	dst = node.append(dst, nil, address, kind)
 	if l.source() != nil {
-		dst = node.append(dst, nil, address)
+		dst = node.append(dst, l, address, routedPass)
 	}
-	return node.append(dst, l, address)
+	return dst
+}
+
+// passKind returns the kind of pass that a copy for a dialled hop records. Any holder of the copy may call it.
+func (c *Copy) passKind() passKind {
+	if c.plan().isFallback && c.queue.peer != nil && c.queue.peer.isHop() && !c.plannedTarget().optional {
+		return fallbackPass
+	}
+	return routedPass
 }
 
 // checkReturn records whether a message has been here before, and rejects it after too many passes.

@@ -13,6 +13,7 @@ const maxCachedMarks = 512
 // markCache holds the last marks of a connection. The connection's lock guards it.
 type markCache struct {
 	address []byte // the address by which a message without annotations was last routed
+	onward  onward // what its copy had to tell the next hop
 	written []byte // the annotations that this message got
 
 	read    []byte      // annotations that held nothing but the marks of other routers
@@ -30,12 +31,13 @@ func (c *conn) ensureMarks() *markCache {
 // another router. q.conn may be nil, since a message in doubt is encoded while its hop is disconnected.
 func (q *sendQueue) appendOnwardAnnotations(dst []byte, d *delivery, o onward) []byte {
 	address := d.plan.addressOf(&d.Message)
-	dependsOnlyOnAddress := !d.hasAnnotations() && d.extra == nil && o == (onward{}) && !d.plan.hops.replyLink && d.link.source() == nil
+	dependsOnlyOnAddress := !d.hasAnnotations() && d.extra == nil && o.name == "" && !d.plan.hops.replyLink && d.link.source() == nil
 	if !dependsOnlyOnAddress || q.conn == nil || len(address) > maxCachedMarks {
 		return d.appendAnnotations(dst, &q.node.marker, o)
 	}
 	x := q.conn.ensureMarks()
-	if x.written == nil || string(x.address) != address {
+	if x.written == nil || string(x.address) != address || x.onward != o {
+		x.onward = o
 		x.address = append(x.address[:0], address...)
 		x.written = d.appendAnnotations(x.written[:0], &q.node.marker, o)
 	}

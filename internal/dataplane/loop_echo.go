@@ -18,6 +18,10 @@ import (
 // West makes no copy for the hub, so the message has no receiver there, and waits. Had the receiver been
 // attached, beside a route NEWS --> amqp://hub, it alone would have got the message.
 //
+// A message that was sent at west leaves by the fallback, which serves nobody. The hub's route back to west is then no
+// echo, so the message fares like one that was sent at the hub. Back at west, it takes neither a fallback nor an optional
+// route again. Only a fallback does not lead back to such a router, and neither does a message that cannot wait there.
+//
 // The message's marks (loop.go) show most echoes, and the message then gets a plan without those hops. They
 // do not if the hop's node id is not known yet, or if the hop chooses between two names. Such a copy bounces,
 // and its message goes on without that hop, so it bounces at most once at each.
@@ -37,22 +41,26 @@ type dialledHop struct {
 // echoCache is a link's latest plan without echoes.
 type echoCache struct {
 	plan    *plan
-	echoes  []string // the keys of the hops that it leaves out
+	omitted omissions
 	address string
 }
 
 // withoutEchoes returns the plan that a message from another router has in place of p. The caller holds the lock.
 func (l *inboundLink) withoutEchoes(d *delivery, p *plan) *plan {
-	var scratch [4]string
-	echoes := scratch[:0]
+	var echoes, unserved [4]string
+	omitted := omissions{p.skipsOptional, p.hasFallback && l.isBackFromFallback(d, p), echoes[:0], unserved[:0]}
 	for _, to := range p.dialledHops {
-		if d.hasBounced(to.hop) || d.hasPassed(to) {
-			echoes = append(echoes, to.hop.Key)
-		} else if !p.hasOwnReceivers && (l.handBack.takesBack || to.peer.mayBeUnknown()) {
+		switch {
+		case d.avoidsFallbackPasses(p) && d.hasPassed(to, fallbackPass):
+			omitted.unserved = append(omitted.unserved, to.hop.Key)
+		case d.hasBounced(to.hop) || d.hasPassed(to, routedPass):
+			omitted.echoes = append(omitted.echoes, to.hop.Key)
+		case !p.hasOwnReceivers && (l.handBack.takesBack || to.peer.mayBeUnknown()):
 			l.plans.mayFollowReceiver = true // See isAwaitedHere.
 		}
 	}
-	if len(echoes) == 0 || p.hidden != nil || d.extras().durable.plan != nil || d.isCarried() {
+	omitsRoutes := omitted.skipsFallbacks || len(omitted.echoes) > 0 || len(omitted.unserved) > 0
+	if !omitsRoutes || p.hidden != nil || d.extras().durable.plan != nil || d.isCarried() {
 		return p
 	}
 	if l.isEcho(d, p) {
@@ -61,12 +69,12 @@ func (l *inboundLink) withoutEchoes(d *delivery, p *plan) *plan {
 	c := l.conn
 	to, hasTo := d.lookupName()
 	x := l.plans.echo
-	if x != nil && x.plan.whole == p && slices.Equal(x.echoes, echoes) && (x.plan.anyName || x.address == string(to)) {
+	if x != nil && x.plan.whole == p && x.omitted.equals(&omitted) && (x.plan.anyName || x.address == string(to)) {
 		return x.plan
 	}
-	x = &echoCache{echoes: slices.Clone(echoes), address: string(to)}
+	x = &echoCache{omitted: omitted.clone(), address: string(to)}
 	inquiry := c.inquire(c.node.table.Snapshot(), &d.Message)
-	x.plan, _ = c.node.plans.planRoutes(inquiry, l, x.address, hasTo, omissions{p.skipsOptional, x.echoes})
+	x.plan, _ = c.node.plans.planRoutes(inquiry, l, x.address, hasTo, x.omitted)
 	x.plan.whole = p
 	l.plans.echo = x
 	return x.plan
@@ -87,8 +95,17 @@ func (d *delivery) hasBounced(hop *routetable.Hop) bool {
 	return h != nil && slices.Contains(h.bounced, hop.Key)
 }
 
-// hasPassed reports whether a hop has routed the message by the name under which it would arrive there.
-func (d *delivery) hasPassed(to dialledHop) bool {
+// isEchoAt reports whether a hop of the plan p gets no copy, since the message has been there.
+func (d *delivery) isEchoAt(to dialledHop, p *plan) bool {
+	return d.hasPassed(to, routedPass) || (d.avoidsFallbackPasses(p) && d.hasPassed(to, fallbackPass))
+}
+
+// avoidsFallbackPasses reports whether the message does not return to a router that it has left by a fallback. A
+// pre-settled message would be dropped there, although another route of a failover or a split has a receiver.
+func (d *delivery) avoidsFallbackPasses(p *plan) bool { return p.isFallback || d.Settled }
+
+// hasPassed reports whether a hop has had the message, by the name under which it would arrive there.
+func (d *delivery) hasPassed(to dialledHop, kind passKind) bool {
 	ids := to.peer.nodeIDs.Load()
 	if ids == nil || d.namesake(to.peer) != nil {
 		return false
@@ -98,7 +115,7 @@ func (d *delivery) hasPassed(to dialledHop) bool {
 			return false
 		}
 		name := cmp.Or(to.hop.Name, d.nameAtBareHost())
-		return d.wasRoutedAt(id, name) && (len(*ids) == 1 || d.conn.node.cluster.isShared(name))
+		return d.hasMark(id, nil, name, kind) && (len(*ids) == 1 || d.conn.node.cluster.isShared(name))
 	})
 }
 
@@ -158,10 +175,9 @@ func (q *sendQueue) readEcho(c *Copy, state *wire.State) cause.Cause {
 	}
 	echo, ok := cause.EchoOf(state)
 	ids := q.peer.nodeIDs.Load()
-	// Neighbours, members and release 0.12.0 do not say who has found a loop. A message without marks is no echo.
-	mayBeEcho := q.peer.neighbour != nil || q.peer.member != nil || c.delivery.annotated
 	switch {
-	case ids == nil, c.isExcused(), !ok && mayBeEcho:
+	case ids == nil, c.isExcused():
+	case !ok && !q.peer.isHop(): // Neighbours and members do not say who has found a loop.
 	case echo.Router != q.peer.nodeID:
 		return cause.NoRouteAhead
 	case !slices.Contains(*ids, echo.Member) && len(*ids) < maxLearnedIDs && len(echo.Member) == nodeIDLen:
@@ -182,7 +198,8 @@ func (c *Copy) isBounce() bool {
 	}
 	isReadable := d.stream == nil || (c.isWhole() && d.isOnlyRequired(c))
 	canBeRoutedAgain := d.followsTable() && d.link.rules().hasLetters && isReadable && d.senderWaits()
-	return canBeRoutedAgain && !c.isExcused() && !d.hasBounced(c.Hop())
+	isDecidedByOthers := c.isExcused() && !d.isOnlyRequired(c)
+	return canBeRoutedAgain && !isDecidedByOthers && !d.hasBounced(c.Hop())
 }
 
 // leaveOutBounces spares a message a new lookup if that would only leave out the hops at which it has bounced. A
@@ -218,18 +235,22 @@ func (c *Copy) isExcused() bool {
 	return p.hasOwnReceivers || (isDeclined && entersHere) || isPassedOn
 }
 
-// endIfExcused ends a message that only leads back, if receivers have taken it: here before a bounce, or at the
-// router that has excused its copy. It reports whether it did. The caller holds the lock.
-func (l *inboundLink) endIfExcused(d *delivery, p *plan) bool {
-	switch earlier := d.extras().pull.history; {
-	case p.problem.echo == "", p.problem.unmatchedName != "":
-		return false
-	case earlier != nil && earlier.taken && !earlier.owed, d.extras().loop.isExcused && d.Settled:
+// needsNoCopy reports whether a message only leads back, and receivers have taken it: here before a bounce, or at the
+// router that has excused its copy.
+func (d *delivery) needsNoCopy(p *plan) bool {
+	return p.problem.echo != "" && p.problem.unmatchedName == "" && (d.wasTakenHere() || d.extras().loop.isExcused)
+}
+
+func (d *delivery) wasTakenHere() bool {
+	earlier := d.extras().pull.history
+	return earlier != nil && earlier.taken && !earlier.owed
+}
+
+// endExcused ends a message for which needsNoCopy holds. The caller holds the lock.
+func (l *inboundLink) endExcused(d *delivery, p *plan) {
+	if d.wasTakenHere() || d.Settled {
 		d.accept()
-	case d.extras().loop.isExcused:
+	} else {
 		d.giveUp(cause.Loop, outcomeOf(cause.Loop, cause.Rejection(cause.CondLoop, l.noRouteText(d, p))))
-	default:
-		return false
 	}
-	return true
 }

@@ -52,7 +52,7 @@ func (d *delivery) wasRoutedByAll(entries []byte, address string) bool {
 
 // wasRoutedAt reports whether the message has the mark of a node and an address.
 func (d *delivery) wasRoutedAt(node, address string) bool {
-	return bytes.Contains(d.annotation(passesKey), appendPassMark(make([]byte, 0, markSize), node, address))
+	return d.hasMark(node, nil, address, routedPass)
 }
 
 // wouldLoop reports whether the queue leads to a router that has had the message under the name that it would get.
@@ -63,7 +63,7 @@ func (q *sendQueue) wouldLoop(c *Copy) bool {
 	case p == nil, p.member != nil:
 		return false
 	case p.neighbour == nil: // Its node id may have been unknown when the copy was made.
-		return d.link != nil && !d.isCarried() && !d.extras().letter.isLetter && d.hasPassed(dialledHop{c.Hop(), p})
+		return d.link != nil && !d.isCarried() && !d.extras().letter.isLetter && d.isEchoAt(dialledHop{c.Hop(), p}, c.plan())
 	}
 	entersHere := !d.isFromNeighbour() && d.extras().identity.stamp.isOf(q.node.id)
 	return !entersHere && d.passedInMesh(p.nodeID, q.target)

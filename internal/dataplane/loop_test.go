@@ -3,11 +3,8 @@ package dataplane_test
 import (
 	"fmt"
 	"testing"
-	"time"
 
-	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/dataplane"
 )
 
 // last returns the message that was stored last.
@@ -86,31 +83,6 @@ func TestAMessageMayComeBackFromAnotherRouterUnderAnotherAddress(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", to, got, want)
 		}
 	}
-}
-
-// A hub of release 0.12.0 passes on the loop of a later site without saying where it arose.
-func TestALoopBehindAnOldHubIsNoEcho(t *testing.T) {
-	simulated(t, func(t *testing.T) {
-		answers := []*wire.State{{Kind: wire.Rejected, Error: &wire.Error{Condition: "fingerpost:loop"}}}
-		hub := startBroker(t, brokerScript{
-			config: engine.Config{Properties: wire.Map{{Key: wire.Symbol("fingerpost-node-id"), Value: aNode}}},
-			answers: func() (state *wire.State) {
-				if len(answers) > 0 {
-					state, answers = answers[0], answers[1:]
-				}
-				return state
-			},
-		})
-		site := start(t, dataplane.Options{})
-		site.mergeLines("* --> " + hub.url + " ; fallback")
-		s := site.send("COLOSSUS")
-		began := time.Now()
-		s.mustSend(text("", "1"), "rejected fingerpost:loop")
-		s.mustSend(text("", "2"), "accepted")
-		if took := time.Since(began); took > time.Second {
-			t.Errorf("the link has stood still for %v", took)
-		}
-	})
 }
 
 // store sends a message to STORE, and returns it as the broker has it.

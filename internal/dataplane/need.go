@@ -66,10 +66,13 @@ func (q *sendQueue) onwardOf(c *Copy) onward {
 	t := c.plannedTarget()
 	isOrdinary := d.extra == nil && d.link != nil && !d.link.hasStore && !t.givesName && !t.isDefaultHop
 	if isOrdinary { // This spares most messages the tests below.
-		return onward{resumes: q.resumes()}
+		return onward{pass: c.passKind(), resumes: q.resumes()}
 	}
 	x := d.extras()
-	o := onward{name: x.naming.onward, need: x.need, resumes: q.resumes(), isExcused: c.isExcused(), isKept: c.isKeptForRetries()}
+	o := onward{
+		pass: c.passKind(), name: x.naming.onward, need: x.need,
+		resumes: q.resumes(), isExcused: c.isExcused(), isKept: c.isKeptForRetries(),
+	}
 	if t.givesName && (o.name != "" || d.scan.HasTo) { // Otherwise the link's target is its only name.
 		o.name = t.hop.Name
 	}

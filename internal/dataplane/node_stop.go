@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/health"
 )
 
 // Stop closes the listeners, waits until the messages in flight are settled or ctx ends, and then
@@ -74,7 +76,21 @@ func (n *Node) awaitOutcomes(ctx context.Context) {
 func (n *Node) inFlight() int {
 	total := n.management.Busy() + int(n.unsentLetters.Load()) + n.passing.links.InFlight() + n.embedding.inFlight()
 	for _, q := range n.busyQueues() {
-		total += q.Busy()
+		total += q.countWork()
 	}
 	return total
+}
+
+// countWork returns how many of the queue's copies a stop waits for. Those that the next router has handed back only
+// wait for a receiver, like held messages. The caller holds no lock.
+func (q *sendQueue) countWork() int {
+	if !q.is(health.HandedBack) {
+		return q.Busy()
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if x := q.offers; x != nil && x.step != trusting {
+		return q.Busy() - q.waiting.count - len(x.returned)
+	}
+	return q.Busy()
 }

@@ -71,7 +71,7 @@ func (n *Node) finishWork(ctx context.Context) {
 	backlogged := slices.DeleteFunc(n.busyQueues(), func(q *sendQueue) bool { return !q.hasCopyFromBefore(longAgo) })
 	n.cutoff.Store(&cutoff{backlogged: backlogged})
 	n.awaitStep(ctx, func() bool {
-		isWorking := slices.ContainsFunc(backlogged, func(q *sendQueue) bool { return q.Busy() > 0 })
+		isWorking := slices.ContainsFunc(backlogged, func(q *sendQueue) bool { return q.countWork() > 0 })
 		mayWorkForBroker := n.passing.links.InFlight() > 0
 		return (!isWorking && !mayWorkForBroker) || now() >= lastCall
 	})

@@ -366,9 +366,11 @@ func TestIdleHopsGo(t *testing.T) {
 		if got := r.outcome(s, message("A", "x")); got != "Released" {
 			t.Fatalf("got %v, want Released", got)
 		}
-		r.until("no hop is left", func() bool { return r.node.Peers() == 0 && r.node.SendQueues() == 0 })
+		r.until("no send queue is left", func() bool { return r.node.SendQueues() == 0 })
 	}
 	r.awaitCounts("A", "amqp://127.0.0.1:1", "matched 3 copied 3 delivered 0 released 0 dropped 3")
+	r.load() // An unreachable hop stays while a route names it.
+	r.until("no hop is left", func() bool { return r.node.Peers() == 0 })
 }
 
 // A hop with user and password is logged in to; a wrong password is a hop that is away, and nobody sees it.

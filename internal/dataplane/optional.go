@@ -26,7 +26,7 @@ import (
 // not find out which route is the obstacle: if a required one is, the second plan fails too.
 func (l *inboundLink) skipsOptional(d *delivery, p *plan) bool {
 	switch {
-	case d.extras().reroute.hasOptionalCopies:
+	case d.extras().reroute.hasOptionalCopies, l.isBackFromFallback(d, p):
 		return true // The message is routed again, and these routes have had their copies.
 	case d.extras().unrouted.wasOrphaned() && d.served() != nil && d.served().taken:
 		return true // Its other hops have it, and a new tap's copy must not pass for that of the receiver that left.

@@ -106,6 +106,7 @@ type plan struct {
 
 	dialledHops     []dialledHop
 	whole           *plan // set only if the plan leaves echoes out: see loop_echo.go
+	isFallback      bool  // only fallbacks lead to its required hops
 	skipsOptional   bool  // the plan leaves the optional routes out: see optional.go
 	hasOwnReceivers bool  // a name has required receivers of its own
 	hasOwnSelectors bool  // a name has receivers whose selectors may have declined the message

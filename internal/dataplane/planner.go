@@ -1,6 +1,8 @@
 package dataplane
 
 import (
+	"slices"
+
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/dedup"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -48,14 +50,28 @@ type planner struct {
 	lastResort string                 // see noteRetained
 
 	isCutShort       bool // a required route leads through too many names, and not in a circle
+	hasOrdinaryHop   bool // a required hop, or null, is reached without a fallback
 	hasFanOut        bool // some lookup has several legs: see planner_fanout.go
 	hasAliasInFanOut bool // one of them is an alias
 }
 
 // omissions says which routes a plan leaves out.
 type omissions struct {
-	skipsOptional bool     // see optional.go
-	echoes        []string // the keys of hops, or their texts in a view: see loop_echo.go
+	skipsOptional  bool // see optional.go
+	skipsFallbacks bool // the message has taken them before: see loop_echo.go
+
+	// These hold the keys of hops, or their texts in a view: see loop_echo.go.
+	echoes   []string // have routed the message
+	unserved []string // have only passed it on by a fallback
+}
+
+func (o *omissions) equals(other *omissions) bool {
+	skipsSame := o.skipsOptional == other.skipsOptional && o.skipsFallbacks == other.skipsFallbacks
+	return skipsSame && slices.Equal(o.echoes, other.echoes) && slices.Equal(o.unserved, other.unserved)
+}
+
+func (o *omissions) clone() omissions {
+	return omissions{o.skipsOptional, o.skipsFallbacks, slices.Clone(o.echoes), slices.Clone(o.unserved)}
 }
 
 // makePlan makes the plan for the address to or, failing that, for the link's target. It also returns
@@ -164,6 +180,7 @@ func (b *planner) planGroups(groups []routetable.Group) {
 		return
 	}
 	p.roots = roots
+	p.isFallback = p.hasFallback && !b.hasOrdinaryHop
 	b.concludeFanOut(found)
 
 	if b.lookups > 0 { // Two names may have led to the same route.

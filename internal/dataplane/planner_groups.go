@@ -24,6 +24,8 @@ type lookupContext struct {
 	used  *lookup    // collects the routes that count as matched
 	depth int        // 1 for the first lookup
 	legs  legs       // collects what the routes reach
+
+	echoGroup *routetable.Group // the latest failover whose first route is an echo
 }
 
 // groups adds the groups of one lookup to the plan, and returns the positions of those that have a
@@ -138,7 +140,9 @@ func (b *planner) addRoute(g *routetable.Group, m *routetable.Match, count *rout
 	t.route = count
 	t.inHashGroup = from.outer.inHashGroup || (picksOne && g.Balance == routetable.Hash)
 	p.hasHashGroup = p.hasHashGroup || t.inHashGroup
+	t.isFallback = from.outer.isFallback || g.Fallback
 	found, leadsSomewhere = b.resolve(&t, g, m, from)
+	b.hasOrdinaryHop = b.hasOrdinaryHop || (t.outlet != nil && !t.optional && !t.isFallback)
 	count.isPicked.Store(picksOne)
 	if t.isNull && !leadsSomewhere {
 		from.used.nulls = append(from.used.nulls, count)

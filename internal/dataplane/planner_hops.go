@@ -27,9 +27,11 @@ import (
 func (b *planner) resolve(t *planTarget, g *routetable.Group, m *routetable.Match, from *lookupContext) (reach, bool) {
 	atHop := reach{kind: reachesHop}
 	switch scheme := m.Hop.Scheme; {
+	case g.Fallback && b.skipsFallbacks:
+		return b.resolveEcho(t, m.Route), false
 	case scheme == "null":
 		return atHop, b.resolveNull(t, &from.outer, !pick.All(g))
-	case b.view != nil && m.Hop.IsDialled() && slices.Contains(b.echoes, b.nameHost(t, m).Hop.Text):
+	case b.view != nil && m.Hop.IsDialled() && b.leadsBack(b.nameHost(t, m).Hop.Text, g, m, from):
 		return b.resolveEcho(t, m.Route), false
 	case b.view != nil && !m.Hop.IsName():
 		b.resolveInView(t, m)
@@ -40,11 +42,11 @@ func (b *planner) resolve(t *planTarget, g *routetable.Group, m *routetable.Matc
 			return atHop, true
 		}
 	case scheme == "amqp" || scheme == "amqps":
-		m = b.nameHost(t, m)
-		if slices.Contains(b.echoes, m.Hop.Key) || b.leadsToOrigin(g, m) {
+		named := b.nameHost(t, m)
+		if b.leadsBack(named.Hop.Key, g, m, from) || b.leadsToOrigin(g, named) {
 			return b.resolveEcho(t, m.Route), false
 		}
-		b.resolveDialled(t, m, &from.outer)
+		b.resolveDialled(t, named, &from.outer)
 	case m.Hop.IsName():
 		t.outlet, _ = b.node.schemeOutlet(m.Hop.Text, b.from.inlet.inside)
 		if t.outlet == nil {
@@ -66,6 +68,17 @@ func (b *planner) resolve(t *planTarget, g *routetable.Group, m *routetable.Matc
 	t.setOutlet(t.outlet)
 	b.tally(t)
 	return atHop, true
+}
+
+// leadsBack reports whether the dialled route m of the group g is left out as an echo. The standbys of a failover stand
+// for its first hop, so a message that this hop has routed needs none. A standby that is an echo says nothing about the
+// first hop, which may be this site's own broker.
+func (b *planner) leadsBack(hop string, g *routetable.Group, m *routetable.Match, from *lookupContext) bool {
+	isEcho := slices.Contains(b.echoes, hop)
+	if isEcho && m == &g.Matches[0] && pick.IsFailover(g) {
+		from.echoGroup = g
+	}
+	return isEcho || from.echoGroup == g || slices.Contains(b.unserved, hop)
 }
 
 // resolveEcho returns the reach of a route to a router that has had the message. That router has served its own

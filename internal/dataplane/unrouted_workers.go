@@ -20,7 +20,8 @@ import (
 func (l *inboundLink) holdForWorkers(d *delivery, p *plan) bool {
 	n := l.conn.node
 	watch := &n.observer.absentWorkers
-	if l.link == nil || d.Settled || !p.hasReceiver() || !l.mayHold(d) {
+	mayBeAccepted := p.hasReceiver() || d.needsNoCopy(p)
+	if l.link == nil || d.Settled || !mayBeAccepted || !l.mayHold(d) {
 		return false
 	}
 	// The watch learns of a change a moment after the table has published it.
