@@ -28,6 +28,8 @@ type InletOptions struct {
 	// Asides marks the inlet's messages as needing no receiver. A message without a route is then
 	// not counted as unrouted.
 	Asides bool
+	// IsClient makes a fan-out need each of its routes, as it does for a client's message.
+	IsClient bool
 	// Window is the most messages that the adapter lets wait for an outcome at one time. Zero means
 	// [Options.LinkCredit].
 	Window int
@@ -81,6 +83,7 @@ type Sender struct{ Name, User, Remote string }
 // inletTraits holds the InletOptions that routing needs. Other kinds of link have at most a filter.
 type inletTraits struct {
 	quiet       bool // InletOptions.Asides
+	isClient    bool
 	source      any
 	inside, own string
 	filter      RouteFilter
@@ -104,7 +107,7 @@ func (n *Node) NewInlet(o InletOptions) *Inlet {
 	l := &inboundLink{
 		conn:  c,
 		kind:  inletLink,
-		inlet: inletTraits{quiet: o.Asides, source: o.Source, inside: o.Inside, own: o.Own, filter: o.Filter},
+		inlet: inletTraits{quiet: o.Asides, isClient: o.IsClient, source: o.Source, inside: o.Inside, own: o.Own, filter: o.Filter},
 	}
 	l.credit.window.Store(int32(o.Window))
 	return &Inlet{conn: c, link: l, most: min(o.MaxMessage, maxWhole)}

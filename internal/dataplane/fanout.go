@@ -135,7 +135,7 @@ func (d *delivery) needsEveryRoute() bool {
 }
 
 func (l *inboundLink) isStrict() bool {
-	return l.kind == senderLink && !l.conn.node.lenientFanOut.Load()
+	return (l.kind == senderLink || l.inlet.isClient) && !l.conn.node.lenientFanOut.Load()
 }
 
 // letsOthersPass reports whether a message without a receiver must not hold up its link. An earlier router
@@ -148,7 +148,7 @@ func (l *inboundLink) letsOthersPass(d *delivery) bool {
 // applyFanOutRule returns the plan by which a message goes on: p, or that of a missing route alone. The
 // caller holds the lock.
 func (l *inboundLink) applyFanOutRule(d *delivery, p *plan) *plan {
-	if l.kind == inletLink { // An adapter may hide routes from its plans, so a name can look unread.
+	if l.kind == inletLink && !l.inlet.isClient { // An adapter may hide routes from its plans, so a name can look unread.
 		return p
 	}
 	x := &d.ensureExtras().fanOut

@@ -53,7 +53,7 @@ func (d *delivery) deadLetterMissing(awaited []missingRoute, why cause.Cause, o 
 func (d *delivery) letterForMissing(m missingRoute, why cause.Cause, o Outcome) *deadLetter {
 	name := d.conn.node.deadLetterName(m.deadLetter)
 	waitsInQueue := d.isPulled() && m.declined == 0
-	if name == "" || waitsInQueue || d.isDeadLetter() || d.hasUncheckedNames() {
+	if name == "" || waitsInQueue || d.isDeadLetter() || d.isFromAdapter() || d.hasUncheckedNames() {
 		return nil
 	}
 	p := d.extra.fanOut.plan

@@ -130,6 +130,17 @@ func TestATestMessageIsRoutedWithTheCallersPermissions(t *testing.T) {
 	r.want(200, "GET problems", "").wantContains(`"name":"nowhere"`, "no route")
 }
 
+func TestATestMessageNeedsEachRouteOfAFanOut(t *testing.T) {
+	r := newRouter(t)
+	r.want(201, "POST routes", `[
+		{"pattern": "WORK", "address": "route:jobs"}, {"pattern": "WORK", "address": "route:audit"},
+		{"pattern": "SAVED", "address": "route:jobs", "dead-letter": "letters"}, {"pattern": "SAVED", "address": "route:audit"},
+		{"pattern": "audit", "address": "null"}, {"pattern": "letters", "address": "null"}]`)
+	r.want(200, "POST messages", `{"address": "WORK"}`).wantContains(`"outcome":"rejected"`, "amqp:not-found", "jobs")
+	r.want(200, "POST messages", `{"address": "SAVED"}`).wantContains(`"outcome":"rejected"`)
+	r.want(200, "GET routes?pattern=letters", "").wantContains(`"matched":0`)
+}
+
 func TestHopsAndSourcesAreOperated(t *testing.T) {
 	r := newRouter(t)
 	silent, err := net.Listen("tcp", "127.0.0.1:0")

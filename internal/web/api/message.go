@@ -60,7 +60,7 @@ func (c *call) sendMessage() error {
 		return err
 	}
 	results := make(chan map[string]any, 1)
-	inlet := c.node.NewInlet(dataplane.InletOptions{Account: c.account})
+	inlet := c.node.NewInlet(dataplane.InletOptions{Account: c.account, IsClient: true})
 	err = inlet.Send(payload, func(o dataplane.Outcome) {
 		result := map[string]any{"outcome": o.Kind.String()}
 		if o.State != nil && o.State.Error != nil {
