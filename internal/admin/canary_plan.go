@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/pick"
 	routeaddress "github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -78,10 +79,13 @@ func (c *Core) planCanary(caller Caller, table *routetable.Snapshot, name canary
 // findDownReason returns why a route is down, or "". It probes a dialled hop that counts as up.
 func (c *Core) findDownReason(table *routetable.Snapshot, route *routetable.Route) string {
 	reason := c.node().Observer.Observe(table).Roles().Of(route).DownReason
+	hop, err := routetable.ParseHop(route.Address)
+	if reason == pick.DownNoReceiver && err == nil && leadsToDialledHop(table, hop) {
+		reason = "" // Only a message can tell whether another router's receiver has attached since its last answer.
+	}
 	if reason != "" || route.HasCaptures() {
 		return reason
 	}
-	hop, err := routetable.ParseHop(route.Address)
 	if err == nil && !hop.IsName() {
 		err = c.node().Canary.Probe(hop)
 	}

@@ -178,6 +178,9 @@ func predictionMap(p pick.Prediction) map[string]any {
 	if p.Fate == pick.Waits {
 		body["waitMillis"] = p.WaitMillis
 	}
+	if p.NeedsTarget {
+		body["needsTarget"] = true
+	}
 	return body
 }
 

@@ -250,6 +250,7 @@ func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, raw []byte) {
 	isStream := cp.reader() != nil
 	if c.dialled != nil && kind == wire.Accepted && cp.queue.peer != nil {
 		c.dialled.noteAccepted(cp.queue)
+		c.dialled.noteLack(cp, cause.Accepted)
 		if !isStream { // sendQueue.finish counts the streamed copies.
 			c.counters.accepted++
 		}
@@ -278,6 +279,9 @@ func (c *conn) handleAnswer(cp *Copy, kind wire.StateKind, raw []byte) {
 	why, state := readOutcome(kind, raw, cp.queue.peerKind())
 	if said := cp.queue.defaultOutcome(); said != nil && (kind == wire.StateNone || kind == wire.Received) {
 		why, state = cause.Read(said, cause.Other)
+	}
+	if cp.queue.peer != nil {
+		cp.queue.peer.noteLack(cp, why)
 	}
 	isStuckAhead := why == cause.NoRouteAhead || why.IsLackAhead(state)
 	if isStuckAhead && cp.queue.peer != nil && cp.queue.waitsForReceivers() {

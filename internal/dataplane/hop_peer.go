@@ -77,6 +77,7 @@ type peer struct {
 	intake        hopIntake
 	silence       peerSilence
 	illNode       illNode
+	lacks         hopLacks
 	lastUse       int64
 	dialBegan     int64 // when the node began to dial, or its last attempt ended
 	answeredAt    int64 // the latest tick before which one of its links settled a copy

@@ -242,6 +242,7 @@ func (v *routeView) predictWithoutReceiver(d *delivery, p *plan) pick.Prediction
 		x.Awaits, x.Reason = v.describeAbsence(cmp.Or(p.problem.unmatchedName, l.target))
 		x.WaitMillis = l.routeWait().Milliseconds()
 		x.Then = pick.Fails
+		x.NeedsTarget = true
 		return x
 	case p.declined != 0:
 		if why, _ := d.declinedOutcome(p); why != cause.Accepted {

@@ -158,6 +158,23 @@ func TestRolesOfRoutesToNames(t *testing.T) {
 	}
 }
 
+func TestAPredictionSaysThatAnAnonymousSenderDoesNotWaitForAReceiver(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		r := startWithTable(t, dataplane.Options{}, "absent --> route:none\ndrained --> amqp://dead")
+		r.setDrain("amqp://dead", true)
+		for name, needsTarget := range map[string]bool{"absent": true, "drained": false} {
+			said, _ := r.node.TestPredict(r.table.Snapshot(), name, nil)
+			s := r.send("")
+			sent := s.put(text(name, "m"), false)
+			pass(time.Second)
+			failsAtOnce := s.hasOutcome(sent)
+			if failsAtOnce != needsTarget || strings.Contains(said.String(), "on an anonymous link") != needsTarget {
+				t.Errorf("a message to %s %s; it has failed at once: %v", name, said, failsAtOnce)
+			}
+		}
+	})
+}
+
 func TestAPredictionChangesNothing(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		r, a, b := startWithBrokers(t, brokerScript{}, dataplane.Options{}, "q --> $A/q ; pick=any ; balance=round-robin", "q --> $B/q ; pick=any")

@@ -43,7 +43,7 @@ func (hs *hopSet) warnOfDrain(hop pick.Drained, drained bool) []string {
 			continue
 		}
 		isUsed = isUsed || !isName
-		switch {
+		switch lacking := f.lackingChoices(); {
 		case f.Fate == pick.Waits && drained:
 			rest := " without a route that can take its place: those messages " + describeWait(f.Prediction)
 			if f.Then == pick.Fails && f.DeadLetter == "" {
@@ -55,6 +55,8 @@ func (hs *hopSet) warnOfDrain(hop pick.Drained, drained bool) []string {
 			found.add("the drain leaves ", m.name, rest)
 		case f.Fate == pick.Waits:
 			found.add("messages to ", m.name, " still have no way: "+describeObstacle(f.Prediction))
+		case f.Fate == pick.Delivered && drained && lacking != nil:
+			found.add("the drain leaves ", m.name, fmt.Sprintf(" to %s, which had no receiver at its last answer", problem.ListSome(lacking)))
 		case f.Fate == pick.Delivered && drained && isName: // The operator expects a pause.
 			found.add("the messages of ", m.name, fmt.Sprintf(" do not wait: the share of %s goes to %s", hop, problem.ListSome(f.places())))
 		}
@@ -259,6 +261,20 @@ func (p *plan) hasConfiguredRoute() bool { return p.hasNames || p.hops.dialled }
 func (f *forecast) places() (all []string) {
 	for _, t := range f.hops {
 		all = append(all, viewOfTarget(t).place())
+	}
+	return all
+}
+
+// lackingChoices returns the hops that the message's groups could pick, if all are routers that lack its receiver.
+func (f *forecast) lackingChoices() (all []string) {
+	for _, t := range f.hops {
+		switch h := viewOfTarget(t); {
+		case !t.inPickOneGroup:
+		case !h.lacksReceiver:
+			return nil
+		default:
+			all = append(all, h.text)
+		}
 	}
 	return all
 }

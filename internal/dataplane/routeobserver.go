@@ -47,7 +47,7 @@ func (o *routeObserver) loop() {
 		}
 		began := time.Now()
 		v := o.newView(n.table.Snapshot())
-		v.ignoresChecks = true
+		v.isForProblems = true
 		o.standbys.Follow(v.table, v.roles, n.stats.routes.usedFirsts())
 		o.down.Follow(began, v.table, v.roles, n.stats.routes.activeTotals())
 		o.missed.Follow(v.table, n.log)

@@ -3,6 +3,7 @@ package dataplane
 import (
 	"cmp"
 	"hash/maphash"
+	"maps"
 	"strings"
 	"time"
 
@@ -21,8 +22,9 @@ type routeView struct {
 	drains   pick.Drains // those of table
 	roles    *pick.Roles
 
-	// ignoresChecks leaves out what the checks of standbys have found, as the routing does.
-	ignoresChecks bool
+	// isForProblems leaves out what the checks of standbys have found, as the routing does. It also forgets
+	// sooner that a router has lacked a receiver: see routeView.lacksReceiver.
+	isForProblems bool
 
 	// These are filled on demand.
 	peers    map[routetable.Hop]*peerView // by the hop without its target
@@ -33,8 +35,9 @@ type routeView struct {
 // peerView is the state of a dialled endpoint.
 type peerView struct {
 	isUnreachable bool
-	refusing      map[string]bool // the targets whose links take nothing
-	busy          map[string]int  // the unsettled copies, by target
+	refusing      map[string]bool     // the targets whose links take nothing
+	busy          map[string]int      // the unsettled copies, by target
+	lacks         map[uint64]lackSpan // see hopLacks
 	outcomeTime   time.Duration
 }
 
@@ -47,6 +50,9 @@ type hopView struct {
 	isAsked    bool
 	busy       int
 	consumes   string // the pattern of competing consumers, at this router or at a member
+
+	// lacksReceiver is set for a router whose latest answer has said so. The hop still gets copies.
+	lacksReceiver bool
 }
 
 // hopAndName identifies a hopView. The name is that of a dialled target or an adapter's name space.
@@ -56,6 +62,14 @@ func (h *hopView) Deliver([]*Copy) (int, error) { return 0, ErrGone }
 func (h *hopView) Present() bool                { return h.downReason == "" }
 func (h *hopView) Busy() int                    { return h.busy }
 func (h *hopView) IsAsked() bool                { return h.isAsked }
+
+// shownReason returns why the hop's routes are shown as down, or "".
+func (h *hopView) shownReason() string {
+	if h.lacksReceiver {
+		return cmp.Or(h.downReason, pick.DownNoReceiver)
+	}
+	return h.downReason
+}
 
 // place returns the hop as operators know it. Attached receivers are route:NAME, if they have a plain name.
 func (h *hopView) place() string {
@@ -141,7 +155,8 @@ func (v *routeView) OutcomeTime(hop *routetable.Hop) time.Duration {
 func (v *routeView) downReason(g *routetable.Group, m *routetable.Match) string {
 	name, _ := pattern.LiteralOf(m.Route.Pattern)
 	if !m.Hop.IsName() {
-		return v.readHop(m.Hop, name).downReason
+		h := v.readHop(m.Hop, name)
+		return h.shownReason()
 	}
 	one := *g // The group knows which routes are spent.
 	one.Matches = []routetable.Match{*m}
@@ -159,13 +174,14 @@ func (v *routeView) downReason(g *routetable.Group, m *routetable.Match) string 
 	}
 	t := &p.groups[p.roots[0]].targets[0]
 	if p.isUp(t) {
-		return ""
+		reason = ""
 	}
 	p.eachHop(t, func(hop *planTarget) bool {
-		if hop.outlet != nil && hop.optional == t.optional {
-			reason = viewOfTarget(hop).downReason
+		if hop.outlet == nil || hop.optional != t.optional {
+			return true
 		}
-		return true
+		reason = viewOfTarget(hop).shownReason()
+		return reason != ""
 	})
 	return reason
 }
@@ -221,6 +237,7 @@ func (v *routeView) readDialled(h *hopView, hop *routetable.Hop, target string) 
 	h.drain, _ = pick.EndpointOf(hop)
 	h.drain.Target = target
 	h.busy = p.busy[target]
+	h.lacksReceiver = v.lacksReceiver(p, target)
 	if !hop.HasName && target != "" {
 		h.busy += p.busy[""]
 	}
@@ -277,12 +294,15 @@ func (v *routeView) peerAt(hop *routetable.Hop) *peerView {
 
 	x := &peerView{}
 	v.peers[key] = x
-	x.isUnreachable = n.hops.addresses.IsDown(name) || (!v.ignoresChecks && v.observer.standbys.Failure(name) != nil)
+	x.isUnreachable = n.hops.addresses.IsDown(name) || (!v.isForProblems && v.observer.standbys.Failure(name) != nil)
 	if count != nil {
 		x.outcomeTime = count.outcomeTime()
 	}
 	if p != nil {
 		x.isUnreachable = x.isUnreachable || p.down.Load()
+		p.mu.Lock()
+		x.lacks = maps.Clone(p.lacks.byName)
+		p.mu.Unlock()
 		x.refusing = map[string]bool{}
 		x.busy = map[string]int{}
 		for _, q := range p.allQueues() {

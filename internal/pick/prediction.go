@@ -33,6 +33,9 @@ type Prediction struct {
 	WaitMillis int64  `json:"waitMillis,omitempty"`
 	Then       Fate   `json:"then,omitempty"` // its fate after the wait
 
+	// NeedsTarget is set if the message would not wait on an anonymous link.
+	NeedsTarget bool `json:"needsTarget,omitempty"`
+
 	DeadLetter string `json:"deadLetter,omitempty"` // the name that gets the message when it fails
 }
 
@@ -63,7 +66,12 @@ func (p Prediction) String() string {
 	case p.Then == Delivered:
 		return fmt.Sprintf("%sgoes to %s after %v", text, hops, p.Wait())
 	case hops != "":
-		return fmt.Sprintf("%s%s after %v, although %s gets a copy", text, failure, p.Wait(), hops)
+		text += fmt.Sprintf("%s after %v, although %s gets a copy", failure, p.Wait(), hops)
+	default:
+		text += fmt.Sprintf("%s after %v", failure, p.Wait())
 	}
-	return fmt.Sprintf("%s%s after %v", text, failure, p.Wait())
+	if p.NeedsTarget {
+		text += "; on an anonymous link, as from routectl send, it does not wait"
+	}
+	return text
 }

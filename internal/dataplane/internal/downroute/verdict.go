@@ -80,6 +80,8 @@ func (j *judge) verdictOn(r *routetable.Route) (v verdict, isDown bool) {
 	switch {
 	case others.isBehindUp[r.ID], others.hasOwnReceivers && isAlias(r), v.isDrained() && isPickedAround:
 		return v, false
+	case v.reason == pick.DownNoReceiver && !isPickedAround && j.leadsToHost(r):
+		return v, false // Its messages wait or fail, and their problem has the later router's reason.
 	case v.isDrained():
 		v.consequence = "failed"
 		v.advice = "give the name another route, or end the drain with routectl undrain"
@@ -125,11 +127,23 @@ func isAlias(r *routetable.Route) bool {
 	return isLiteral && pick.IsAlias(name, pick.WrittenMatch(r).Hop)
 }
 
+// endsOf returns the hops and the empty names to which a route leads.
+func (j *judge) endsOf(r *routetable.Route) []routetable.Candidate {
+	start := routetable.Group{Matches: []routetable.Match{pick.WrittenMatch(r)}}
+	return j.table.Resolve(nil, []routetable.Group{start}, nil, nil)
+}
+
+// leadsToHost reports whether a route leads to a required hop that is dialled.
+func (j *judge) leadsToHost(r *routetable.Route) bool {
+	return slices.ContainsFunc(j.endsOf(r), func(end routetable.Candidate) bool {
+		return !end.Optional && end.Hop != nil && end.Hop.IsDialled()
+	})
+}
+
 // leadsToTopic reports whether a route leads only to topics or event names, which need no subscriber.
 func (j *judge) leadsToTopic(r *routetable.Route) bool {
-	start := routetable.Group{Matches: []routetable.Match{pick.WrittenMatch(r)}}
 	hasTopic := false
-	for _, end := range j.table.Resolve(nil, []routetable.Group{start}, nil, nil) {
+	for _, end := range j.endsOf(r) {
 		switch {
 		case address.IsTopic(end.Name) && (end.End == routetable.EndEmpty || end.Optional):
 			hasTopic = true
