@@ -11,7 +11,9 @@ import (
 type Options struct {
 	// Name is the node's container id. The default is "fingerpost-" and the first 8 digits of ID.
 	Name string
-	// ID is the node id, as 16 lower-case hexadecimal digits. The default is random.
+	// ID is the node id, as 16 lower-case hexadecimal digits. The default is random. Give a node that keeps
+	// its ID a table with a state directory, which stores the secret that proves the ID to other routers. Otherwise,
+	// after a power loss, it gets no replies through them until they have closed its old connection.
 	ID string
 	// LinkCredit is how many messages a sender may have in flight on one link. The default is 1000.
 	LinkCredit int

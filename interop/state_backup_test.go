@@ -55,6 +55,10 @@ func TestABackupRunsBesideItsOriginal(t *testing.T) {
 	if got, want := readText(t, same, "value.node"), readText(t, dir, "value.node"); got != want {
 		t.Errorf("node id %q, want %q", got, want)
 	}
+	startKept(t, same).stop()
+	if secret := readText(t, dir, "value.reply-secret"); secret == readText(t, same, "value.reply-secret") {
+		t.Error("the copy has the original's secret")
+	}
 	cutShort, empty := filepath.Join(t.TempDir(), "short"), t.TempDir()
 	writeFile(t, cutShort, readText(t, file)[:2000])
 	for _, c := range []struct{ file, dir, want string }{{file, dir, "in use"}, {file, same, "not empty"}, {cutShort, empty, "truncated"}} {

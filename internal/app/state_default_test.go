@@ -1,6 +1,7 @@
 package app
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
@@ -230,6 +231,17 @@ func TestARouterThatStartsEmptyNamesTheUnusedTables(t *testing.T) {
 	}
 }
 
+// replySecret returns the secret that is stored in the router's state directory.
+func (r *running) replySecret() string {
+	r.Helper()
+	var stored struct{ Secret string }
+	text, err := os.ReadFile(filepath.Join(r.config.State, "value.reply-secret"))
+	if err != nil || json.Unmarshal(text, &stored) != nil || stored.Secret == "" {
+		r.Fatalf("read the secret: got %q and the error %v", text, err)
+	}
+	return stored.Secret
+}
+
 func TestACopyOfADefaultDirectoryGetsANewNodeID(t *testing.T) {
 	t.Parallel()
 	for more, isKept := range map[string]bool{"": false, "\ncluster: {name: east}": true, "\nstate: named": true} {
@@ -244,6 +256,9 @@ func TestACopyOfADefaultDirectoryGetsANewNodeID(t *testing.T) {
 		copied.stop()
 		if (copied.node.ID() == original.node.ID()) != isKept {
 			t.Errorf("%q: the ids are %s and %s", more, original.node.ID(), copied.node.ID())
+		}
+		if (copied.replySecret() == original.replySecret()) != isKept {
+			t.Errorf("%q: the secret does not go with the id", more)
 		}
 		if second.run("a.yaml", "").node.ID() != copied.node.ID() || f.run("a.yaml", "").node.ID() != original.node.ID() {
 			t.Errorf("%q: an id has changed at a restart", more)

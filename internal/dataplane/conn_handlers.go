@@ -124,6 +124,7 @@ func (c *conn) Flow(l *engine.Link) {
 		if l.Credit() > 0 {
 			x.noteCredit()
 		}
+		c.handleEcho(x)
 		c.attachReplyLink() // The source may have refused the last one.
 		x.sendWaiting()
 		x.awaitPulled()

@@ -323,3 +323,6 @@ func (n *Node) TestWarnOfDrain(address string) []string {
 	hop, _ := pick.ParseDrained(address)
 	return n.hops.warnOfDrain(hop, true)
 }
+
+// ReplyKey returns the key that the node shows to a peer with that id.
+func (n *Node) ReplyKey(peer string) string { return n.replies.key(peer) }

@@ -29,7 +29,12 @@ type router struct {
 // start runs a node until the test ends. Each route is written as "pattern --> address".
 func start(t testing.TB, o dataplane.Options, rows ...string) *router {
 	t.Helper()
-	table := routetable.New()
+	return startAtTable(t, routetable.New(), o, rows...)
+}
+
+// startAtTable is start with a given table, which may have a state directory.
+func startAtTable(t testing.TB, table *routetable.Table, o dataplane.Options, rows ...string) *router {
+	t.Helper()
 	for _, r := range rows {
 		pattern, address, _ := strings.Cut(r, " --> ")
 		if _, err := table.Add(pattern, address); err != nil {

@@ -123,7 +123,7 @@ func New(core *admin.Core, o Options) *Node {
 	n.stats.init(n)
 	n.listeners.init(n)
 	n.cluster.init(n)
-	n.replies.init()
+	n.replies.init(n)
 	n.replyQueues.init(n)
 	n.sources.init(n)
 	n.outbox = newOutbox(n)

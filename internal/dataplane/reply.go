@@ -1,13 +1,10 @@
 package dataplane
 
 import (
-	"cmp"
 	"container/list"
 	"crypto/hmac"
-	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -28,7 +25,8 @@ import (
 //	its reply                              A ◀── B ◀── C    at B, A's own reply link has that route
 //
 // reply_link.go has the receiving end of such a link, and reply_path.go the paths. This file has the
-// answering end, which decides what link holds each node's route.
+// answering end, which decides what link holds each node's route. reply_successor.go tells a router that has
+// restarted from its clone.
 
 // replyPrefix begins the addresses of dynamic sources: $reply/<node id>/<random>.
 const replyPrefix = "$reply/"
@@ -71,7 +69,7 @@ func replyPattern(id string) string { return replyPrefix + id + "/*" }
 // replyRoutes tracks the table's routes for replies: which link holds each route, and which routes
 // were used last.
 type replyRoutes struct {
-	secret [32]byte // new for each process: see key
+	secret []byte // lasts as long as the node id: see reply_secret.go
 
 	// mu guards the fields below. It is taken under a connection's lock, and held to queue edits.
 	mu     sync.Mutex
@@ -88,6 +86,8 @@ type connReplies struct {
 	link  *receiver             // the link on which another router receives replies, or nil
 	paths map[string]*replyPath // the learned paths that lead to that router, by node id
 
+	awaitsEcho bool // another process has claimed the same replies: see reply_successor.go
+
 	puller *pullerReplies // nil unless a source of the other end has asked for a reply link
 
 	broker *brokerReplies // nil unless the node has dialled a broker
@@ -100,22 +100,22 @@ type connReplies struct {
 // connection on which its requests arrive. Invariant: len(own) == 0 or path == nil.
 type replyHolder struct {
 	key  string
-	own  map[*receiver]struct{}
+	own  []*receiver // the last one gets the replies
 	path *replyPath
 	// order is the order of the next own link's route. The newest link goes first, since older
 	// connections may be dead.
 	order int
 }
 
-func (x *replyRoutes) init() {
-	rand.Read(x.secret[:])
+func (x *replyRoutes) init(n *Node) {
+	x.secret = loadReplySecret(n.table, n.id, n.log)
 	x.nodes = map[string]*replyHolder{}
 	x.containers = map[string]*conn{}
 }
 
 // key returns the value of keyProperty that this node shows to a peer.
 func (x *replyRoutes) key(peer string) string {
-	h := hmac.New(sha256.New, x.secret[:])
+	h := hmac.New(sha256.New, x.secret)
 	h.Write([]byte(peer))
 	return hex.EncodeToString(h.Sum(nil))
 }
@@ -166,14 +166,12 @@ func (x *replyRoutes) linkTo(address string) *receiver {
 	case h.path != nil:
 		return h.path.to
 	default:
-		return h.newest()
+		return h.first()
 	}
 }
 
-// newest returns the latest of the node's own links, which must have one.
-func (h *replyHolder) newest() *receiver {
-	return slices.MaxFunc(slices.Collect(maps.Keys(h.own)), func(a, b *receiver) int { return cmp.Compare(a.id, b.id) })
-}
+// first returns the own link whose route goes first. The node must have one.
+func (h *replyHolder) first() *receiver { return h.own[len(h.own)-1] }
 
 // learnReplyRoute learns where the replies to a message go. The caller holds the lock.
 func (c *conn) learnReplyRoute(d *delivery) {
@@ -252,34 +250,39 @@ func (x *replyRoutes) claim(r *receiver, key string) *engine.LinkError {
 				Text:      "the replies of this router go to another connection, which has a different key",
 			}
 		}
-		for old := range h.own { // A member has proven its id.
+		for _, old := range h.own { // A member has proven its id.
 			r.conn.withdraw(old.origin())
 		}
-		clear(h.own)
+		h.own = nil
 		h.key = key
 	}
 	if h != nil { // A node's own link outranks a learned path.
 		x.drop(r.conn, h.path)
 	}
 	if h == nil || h.path != nil {
-		h = &replyHolder{key: key, own: map[*receiver]struct{}{}}
+		h = &replyHolder{key: key}
 	}
-	r.addRoute(admin.Subscribe{Origin: r.origin(), Pattern: r.address, Address: r.origin(), Pick: routetable.PickAny, Order: h.order})
-	for old := range h.own {
-		x.movePaths(r.conn, old, r)
-	}
-	h.own[r] = struct{}{}
-	h.order--
+	x.putFirst(h, r)
 	x.nodes[r.conn.peerID] = h
+	h.askOtherProcesses(r)
 	return nil
 }
 
-// isOwnLink reports whether r is one of the links that hold a node's own route. The caller holds x.mu.
-func (x *replyRoutes) isOwnLink(r *receiver, id string) (is bool) {
-	if h := x.nodes[id]; h != nil {
-		_, is = h.own[r]
+// putFirst adds r to a node's own links, and gives it the first route and the paths of the others. The caller
+// holds x.mu and r's lock.
+func (x *replyRoutes) putFirst(h *replyHolder, r *receiver) {
+	r.addRoute(admin.Subscribe{Origin: r.origin(), Pattern: r.address, Address: r.origin(), Pick: routetable.PickAny, Order: h.order})
+	for _, old := range h.own {
+		x.movePaths(r.conn, old, r)
 	}
-	return is
+	h.own = append(h.own, r)
+	h.order--
+}
+
+// isOwnLink reports whether r is one of the links that hold a node's own route. The caller holds x.mu.
+func (x *replyRoutes) isOwnLink(r *receiver, id string) bool {
+	h := x.nodes[id]
+	return h != nil && slices.Contains(h.own, r)
 }
 
 // release moves the paths over a detached reply link to another link of the same node, or removes them.
@@ -289,9 +292,9 @@ func (x *replyRoutes) release(r *receiver) {
 	defer x.mu.Unlock()
 	if h := x.nodes[r.conn.peerID]; h != nil {
 		wasOwn := x.isOwnLink(r, r.conn.peerID)
-		delete(h.own, r)
+		h.own = slices.DeleteFunc(h.own, func(own *receiver) bool { return own == r })
 		if wasOwn && len(h.own) > 0 {
-			x.movePaths(r.conn, r, h.newest())
+			x.movePaths(r.conn, r, h.first())
 		}
 		if len(h.own) == 0 && h.path == nil {
 			delete(x.nodes, r.conn.peerID)

@@ -48,7 +48,8 @@ func (c *conn) learnPath(id []byte) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	h := x.nodes[string(id)]
-	if h != nil && h.path != nil && x.isOwnLink(h.path.to, c.peerID) { // Two routers may have several connections.
+	// Two routers may have several connections.
+	if h != nil && h.path != nil && x.isOwnLink(h.path.to, c.peerID) && !h.path.to.isOfOtherProcess(c.replies.link) {
 		h.path.usedAt.Store(at)
 		c.replies.keepPath(h.path)
 		return

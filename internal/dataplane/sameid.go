@@ -7,7 +7,8 @@ import (
 // A copied disk gives two routers one node id. Each then takes the other's messages for its own, and a
 // copy that only leads back is no failure: see loop_echo.go. Their processes differ, so a node can see
 // that a hop has the id of the node itself, or of a message's sender, and is another router. A copy
-// for that hop is sent, and fails if the hop rejects it as a loop.
+// for that hop is sent, and fails if the hop rejects it as a loop. A node also sees two processes that
+// both ask it for the replies of one id: see reply_successor.go.
 
 // routerProcess identifies the other end of a connection, if that is a router. It never changes.
 type routerProcess struct {
@@ -70,7 +71,7 @@ func (n *Node) SameIDs() (all []problem.Problem) {
 			Advice: "stop one of them, delete value.node in its state directory, and start it again",
 		}
 		if r != namesake {
-			p.Reason = "two routers have this node id, so their messages to each other fail"
+			p.Reason = "two routers have this node id, so their messages to each other fail, and the second to connect may lose replies"
 			p.AddDetail("the other connects from " + namesake.address)
 		}
 		all = append(all, p)
