@@ -88,7 +88,7 @@ func (m *Message) readMarks() (via []byte, isStamped bool) {
 
 // isForNextRouter reports whether a delivery annotation is one that each router writes anew.
 func isForNextRouter(key string) bool {
-	return key == routeByKey || key == needKey || key == resumeKey || key == excusedKey || key == keptKey
+	return key == routeByKey || key == needKey || key == resumeKey || key == excusedKey || key == keptKey || key == awaitedKey
 }
 
 func hasAnnotation(section []byte, key string) bool {
@@ -168,6 +168,8 @@ type onward struct {
 	dropsKind bool // only for Artemis
 
 	resumes, isExcused, isKept bool // only for a router: see resumeKey, excusedKey and keptKey
+
+	isAwaited bool // only for a router's source: see awaitedKey
 }
 
 // appendDeliveryAnnotations appends the delivery annotations, replacing the entries that routers
@@ -200,6 +202,7 @@ func (m *Message) appendDeliveryAnnotations(dst []byte, o onward, toward string,
 		dst, n = appendFlag(dst, n, resumeKey, o.resumes)
 		dst, n = appendFlag(dst, n, excusedKey, o.isExcused)
 		dst, n = appendFlag(dst, n, keptKey, o.isKept)
+		dst, n = appendFlag(dst, n, awaitedKey, o.isAwaited)
 	}
 	return wire.EndSection(dst, start, n)
 }

@@ -290,6 +290,8 @@ func (c *conn) handleAnswer(cp *Copy, kind wire.StateKind, raw []byte) {
 	}
 	if why == cause.LoopAhead && cp.queue.peer != nil {
 		why = cp.queue.readEcho(cp, state)
+	} else if why == cause.LoopAhead && cp.queue.toSource { // Only a dialled hop's echo may be left out.
+		why = cause.NoRouteAhead
 	}
 	if (isOffering || (why.IsHandBack() && cp.queue.peer != nil)) && cp.queue.noteAnswer(cp, why, state) {
 		return

@@ -127,7 +127,7 @@ func startNetwork(t *testing.T, shape networkShape, delay time.Duration, o datap
 	var urls []string
 	for _, name := range slices.Sorted(maps.Keys(shape.tables)) {
 		o.Name = name
-		far := &distantNetwork{Network: networkOf(t), delay: delay}
+		far := &distantNetwork{Network: networkOf(t), delay: delay, conns: map[net.Conn]string{}}
 		if shape.isCutOff && name == "west" {
 			far.unreachable = n.routers["hub"].hop
 		}
@@ -149,6 +149,7 @@ func startNetwork(t *testing.T, shape networkShape, delay time.Duration, o datap
 	}
 	if shape.isCluster {
 		o.Name = "hub2"
+		o.Network = &distantNetwork{Network: networkOf(t), delay: delay, conns: map[net.Conn]string{}}
 		dialled := n.routers["hub"]
 		n.routers["hub"] = start(t, o)
 		n.loadAt("hub", shape.tables["hub"]...)
@@ -225,17 +226,18 @@ type distantNetwork struct {
 	unreachable string
 
 	mu    sync.Mutex // guards conns
-	conns []net.Conn
+	conns map[net.Conn]string // with the addresses that were dialled
 }
 
-// reset breaks the connections that the router has dialled.
-func (n *distantNetwork) reset() {
+// reset breaks the connections that the router has dialled to an address.
+func (n *distantNetwork) reset(address string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, c := range n.conns {
-		c.Close()
+	for c, dialled := range n.conns {
+		if dialled == address {
+			c.Close()
+		}
 	}
-	n.conns = nil
 }
 
 func (n *distantNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
@@ -247,7 +249,7 @@ func (n *distantNetwork) Dial(ctx context.Context, address string) (net.Conn, er
 		return nil, err
 	}
 	n.mu.Lock()
-	n.conns = append(n.conns, far)
+	n.conns[far] = address
 	n.mu.Unlock()
 	if n.delay == 0 {
 		return far, nil

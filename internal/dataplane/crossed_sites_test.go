@@ -177,7 +177,7 @@ func TestWaitingJobsReturnToAHopThatWasLongAway(t *testing.T) {
 			n.network.behindClosedPort.Store(&n.routers["west"].hop)
 			if isAway {
 				n.network.behindClosedPort.Store(nil)
-				n.lines["hub"].reset()
+				n.lines["hub"].reset(closedPort)
 			}
 		},
 	} {

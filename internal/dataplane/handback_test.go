@@ -406,7 +406,9 @@ func TestAStopGivesNoOutcomeToWhatWasHandedBack(t *testing.T) {
 		n.near.node.Stop(ctx)
 		took := time.Since(began)
 		pass(tick)
-		isAnswered := func(told string) bool { return told == "accepted" || told == "rejected" || told == "released" || told == "modified" }
+		isAnswered := func(told string) bool {
+			return told == "accepted" || told == "rejected" || told == "released" || told == "modified"
+		}
 		if told := n.fate().told; took > 3*time.Second || slices.ContainsFunc(told, isAnswered) || letters.arrived() > 0 {
 			t.Errorf("after %v, the sender was told %v, and there are %d dead letters", took, told, letters.arrived())
 		}

@@ -99,8 +99,8 @@ func (c *Copy) sequel() sequel {
 	return sequelFailure
 }
 
-// mayAwaitReceiver reports whether the copy's receiver has left without seeing it, and the message may wait
-// for another. A consumer that restarts should cost its senders nothing.
+// mayAwaitReceiver reports whether the copy's receiver has left without seeing it, or is cut off, and the message
+// may wait for another. A consumer that restarts should cost its senders nothing.
 func (c *Copy) mayAwaitReceiver() bool {
 	// Only workers are awaited beside other hops: see unrouted_workers.go.
 	d := c.delivery
@@ -111,8 +111,9 @@ func (c *Copy) mayAwaitReceiver() bool {
 func (c *Copy) isOrphaned() bool {
 	d := c.delivery
 	l := d.link
+	isUnseen := (c.cause == cause.Gone || c.cause == cause.NoReceiver) && !c.extras().inDoubt
 	switch q := c.plannedTarget().queue; {
-	case c.cause != cause.Gone && c.cause != cause.NoReceiver, c.extras().inDoubt:
+	case !isUnseen && !c.isCutOff():
 		return false
 	case q == nil, q.peer != nil && q.peer.member == nil:
 		// The hop is no receiver, here or at a member. Its route stays, so it might be found gone
@@ -126,11 +127,11 @@ func (c *Copy) isOrphaned() bool {
 		return false // The sender wants no outcome, or has left too.
 	}
 	// A waiting message holds up its link, which on an anonymous link would stop other addresses. A
-	// message for a temporary queue holds up nothing.
-	return l.rules().waitsAgain && (l.waitsInTurn() || l.isForTemporaryQueue(d))
+	// message for a temporary queue holds up nothing, and neither does one that was cut off.
+	return l.rules().waitsAgain && (l.waitsInTurn() || l.isForTemporaryQueue(d) || !isUnseen || d.extras().unrouted.wasOrphaned())
 }
 
-// maxDoubts is how often a store's message is routed again although a hop may have it. A job that kills its
+// maxDoubts is how often a message is routed again although a hop may have it. A job that kills its
 // workers then goes back to its sender.
 const maxDoubts = 10
 

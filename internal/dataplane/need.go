@@ -32,15 +32,23 @@ func (l *inboundLink) readNeed(d *delivery) {
 	if len(section) == 0 || !l.conn.claimsRouter() || !l.rules().takesNeeds {
 		return
 	}
-	if raw, ok, err := wire.LookupAnnotation(section, needKey); ok && err == nil {
+	if given := needIn(section); given != needNothing {
 		x := d.ensureExtras()
 		x.keeper = keptByEarlierSource
-		if text, _ := textOf(raw); string(text) == needDelivery.String() {
-			x.need = needDelivery
-		} else {
-			x.need = needReceiver
-		}
+		x.need = given
 	}
+}
+
+// needIn returns the need that some delivery annotations state.
+func needIn(section []byte) need {
+	raw, ok, err := wire.LookupAnnotation(section, needKey)
+	if !ok || err != nil {
+		return needNothing
+	}
+	if text, _ := textOf(raw); string(text) == needDelivery.String() {
+		return needDelivery
+	}
+	return needReceiver
 }
 
 // relaxNeed lets the subscribers at later routers decline a job, if one of its required copies goes to a

@@ -85,6 +85,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 		toSource: c.claimsRouter(),
 		competes: r.pick != routetable.PickAll,
 	}
+	r.tellsFailures = r.toSource && slices.Contains(l.Remote().DesiredCapabilities, capTellsFailures)
 	var replay *pendingReplay
 	if scheme, name := c.node.replayer(address); scheme != nil {
 		if err := checkOrdered(address, scheme, name); err != nil {

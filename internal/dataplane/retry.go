@@ -143,7 +143,7 @@ func (d *delivery) deliverElsewhere(c *Copy, more *[]*Copy) retryStep {
 	}
 	// Another member may have a worker. And after a change of the routes, a source's next attempt may find one.
 	hasOtherWay := c.plan().hasCompetitors || (source != nil && !d.planOfAddress().isValid(d.conn.node, d.conn.node.table.Snapshot()))
-	if d.isPulled() && !hasOtherWay {
+	if d.isPulled() && !hasOtherWay && !d.isAwaitedByRouter() {
 		c.end(cause.Undeliverable, cause.Rejection(cause.CondUndeliverable, "its receiver has answered modified with undeliverable-here"))
 	}
 	return retryEnded

@@ -12,6 +12,7 @@ import (
 //	the copy                                               the sender
 //	is withdrawn, because an edit leads elsewhere          any
 //	is a job or alone, and its receiver has left unseen    any that has a target, and awaits the outcome
+//	was at a router's source when their line broke         any that awaits the outcome: see source_router.go
 //	meets an outage                                        one with a store
 //
 // That happens when the message's other copies have ended, and the hops that have accepted it get no second
@@ -93,9 +94,12 @@ func (d *delivery) markResent() {
 }
 
 // mayBeDelivered reports whether a hop may have the message from before it was routed again. A source and
-// the outbox keep account of that themselves.
+// the outbox keep account of that themselves, unless a router gets the outcome.
 func (d *delivery) mayBeDelivered() bool {
 	h := d.extras().pull.history
+	if h != nil && d.isAwaitedByRouter() {
+		return h.mayBeSeen
+	}
 	return h != nil && d.link.source() == nil && d.keeper() != keptByOutbox && (h.doubts > 0 || h.taken)
 }
 

@@ -103,4 +103,7 @@ func (l *inboundLink) readFlags(d *delivery) {
 	if l.handBack.takesBack && hasAnnotation(section, keptKey) {
 		d.ensureExtras().keeper = keptByEarlierStore
 	}
+	if s := l.source(); s != nil {
+		s.readAwaited(d, section)
+	}
 }

@@ -40,6 +40,7 @@ import (
 //	source_pause.go      the source pauses after a final failure, or after lost links (source_loss.go)
 //	source_withdraw.go   unsent copies end when the broker has the message back (also source_takenback.go)
 //	source_log.go        a stream is refused, since the source keeps no position in it
+//	source_router.go     a router that it pulls from is told each failure
 //	source_carry.go      a carrier has special rules
 //
 // A source has its own connection. A broker counts a redelivery for every unsettled message when a
@@ -68,6 +69,8 @@ type source struct {
 	warned     bool               // the current outage has been logged
 	foundTopic bool               // Artemis has refused the previous link because the address is a topic
 	selects    bool               // the broker does not apply the selector, so the node tests each message
+
+	isServedByRouter bool // its latest message had awaitedKey, so no broker counts redeliveries
 
 	idleLink  *inboundLink // the link while detached for lack of a receiver or a route
 	flowedAt  int64        // when the source was last attached and lacked nothing, or 0
@@ -201,7 +204,7 @@ func (s *source) attach(c *conn) {
 	s.firstCredit = firstCreditOfLink{}
 	var desired []wire.Symbol
 	if c.claimsOtherNode() {
-		desired = []wire.Symbol{capReturnsReplies}
+		desired = []wire.Symbol{capReturnsReplies, capTellsFailures}
 	}
 	l, err := s.peer.session.Attach(engine.AttachOptions{
 		Name: fmt.Sprintf("%s/source/%s/%d", s.node.name, s.config.Name, s.node.nextID.Add(1)), Role: engine.RoleReceiver,
@@ -287,10 +290,10 @@ func (s *source) handleDetached(err error) {
 	if s.foundTopic {
 		err = errReattach
 	}
-	if s.ctx.Err() == nil && !isIdle {
+	if s.ctx.Err() == nil && !isIdle && !s.isServedByRouter {
 		s.noteLoss(quarantine.RefusalOf(err), l.credit.inFlight+s.abandoned)
 	}
-	s.noteEnd(quarantine.RefusalOf(err))
+	s.noteEnd(quarantine.RefusalOf(err), l.conn.claimsRouter() && l.conn.transport.Engine.IsBroken())
 	l.gone.Store(true)
 	if l.credit.inFlight > len(s.held()) {
 		s.node.clock.scheduleWithdrawal()
@@ -303,6 +306,7 @@ func (s *source) handleDetached(err error) {
 	s.attached = false
 	s.window = pullWindow{}
 	s.abandoned = 0
+	s.isServedByRouter = false
 	s.missingAtHops = nil
 	s.attempts.Clear()
 	s.keys = keyorder.Queues{}

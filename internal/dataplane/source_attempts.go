@@ -89,7 +89,7 @@ func (c *Copy) noteOutcomeAtSource() {
 // noteAnswer records what a copy's receiver has done in place of accepting it.
 func (s *source) noteAnswer(c *Copy) {
 	state := c.outcome.State
-	wasHeldAtCrash := c.cause == cause.Crashed || (c.cause == cause.Lost && state.DeliveryFailed)
+	wasHeldAtCrash := c.cause == cause.Crashed || (c.cause == cause.Lost && state.DeliveryFailed && !cause.IsLineBroken(state))
 	if wasHeldAtCrash && c.plannedTarget().consumersPattern() != "" {
 		s.attempts.NoteCrash(c.delivery.asJob(), c.workerGroup())
 	}

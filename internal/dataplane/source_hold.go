@@ -104,6 +104,7 @@ func (s *source) admit(d *delivery) bool {
 	if !l.screen(d) {
 		return false
 	}
+	s.isServedByRouter = d.isAwaitedByRouter()
 	if !isRetry { // The delivery count of a retry includes attempts that the broker has not seen.
 		s.noteWarnings(d)
 		s.window.arrivedAt = max(s.window.arrivedAt, d.receivedAt)
@@ -160,6 +161,9 @@ func (s *source) holdForReceiver(d *delivery) {
 // selector matches. A message that competing consumers decline goes to the dead letter instead, if
 // there is one.
 func (s *source) waitsForSelector(d *delivery, p *plan) bool {
+	if d.isAwaitedByRouter() {
+		return false
+	}
 	why, _ := d.declinedOutcome(p)
 	return why == cause.Unselected && (p.declined&routetable.SelectiveCompeting == 0 || s.node.deadLetterName(p.deadLetter) == "")
 }

@@ -88,12 +88,12 @@ type firstCreditOfLink struct {
 }
 
 // noteEnd counts the consecutive links that the broker ends early, and pauses the source at
-// maxEarlyEnds. The caller holds the lock.
-func (s *source) noteEnd(why quarantine.Refusal) {
+// maxEarlyEnds. No message breaks the line to a router. The caller holds the lock.
+func (s *source) noteEnd(why quarantine.Refusal, isLineToRouterBroken bool) {
 	first := s.firstCredit
 	isEarly := first.at != 0 && now()-first.at <= int64(earlyEndWithin) && s.report.Accepted == first.accepted
 	isOurs := s.ctx.Err() != nil || s.idleLink != nil || s.linkErr != nil || s.peer.isRenewing
-	if !isEarly || isOurs || why.IsShutdown() {
+	if !isEarly || isOurs || why.IsShutdown() || isLineToRouterBroken {
 		s.earlyEnds = 0
 		return
 	}

@@ -24,7 +24,8 @@ import (
 //	any failure of a streamed message     nothing          only on a new link: source_loss.go
 //
 // An outage is a failure that may pass by itself (cause.Rule.Outage), such as a hop that is down, or a
-// receiver's released or modified. source_refusal.go has the exceptions.
+// receiver's released or modified. source_refusal.go has the exceptions. A router that the source pulls from
+// gets more outcomes than a broker: see source_router.go.
 
 // lastRetryDelay bounds the delay before a failed message is routed again.
 const lastRetryDelay = 5 * time.Second
@@ -41,6 +42,8 @@ func (s *source) handleOutcome(d *delivery, o Outcome) {
 		s.noteSettled(d)
 	case o.Kind == wire.Rejected && !s.config.Carry && d.hasExpiredAnywhere():
 		s.report.Expired++ // No retry can deliver it, and its sender has asked that it be discarded.
+		s.noteSettled(d)
+	case d.isFailureForRouter():
 		s.noteSettled(d)
 	case d.stream != nil:
 		s.noteFailure(d)

@@ -66,7 +66,7 @@ func (d *delivery) countRelease(c *Copy, link string) {
 			h.releasedBy = map[string]bool{}
 		}
 		h.releasedBy[link] = true
-	case c.plannedTarget().consumersPattern() == "":
+	case c.plannedTarget().consumersPattern() == "", d.isAwaitedByRouter():
 		h.releases++
 	case s != nil:
 		s.failAttempt(c)

@@ -78,6 +78,7 @@ type pullAttempt struct {
 	keyPicks   []targetRef // what its hash groups have picked: see source_keys.go
 
 	hasSpentTTL   bool // see source.isTTLSpent
+	isAwaited     bool // see awaitedKey
 	needsOneTaker bool // it needs delivery only because it is a queue's job: see relaxNeed
 }
 

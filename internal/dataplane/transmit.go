@@ -283,6 +283,8 @@ func (q *sendQueue) handleLostCopy(cp *Copy) {
 	switch said := q.defaultOutcome(); {
 	case cp.delivery.Settled:
 		q.finish(cp, cause.Gone, nil)
+	case q.toSource:
+		q.finish(cp, cause.Lost, cause.LineBroken())
 	case q.competes && cp.isJob() && (said == nil || said.Kind == wire.Modified || said.Kind == wire.Released):
 		q.loseJob(cp)
 	case said == nil, reader != nil:

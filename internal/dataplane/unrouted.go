@@ -65,7 +65,7 @@ func (l *inboundLink) holdForReceiver(d *delivery, p *plan) bool {
 		return false // At an earlier router, the failed message's sender waits for this outcome.
 	case d.isUnreadableFor(p):
 		return false
-	case l.isForTemporaryQueue(d):
+	case l.isForTemporaryQueue(d), !l.waitsInTurn() && d.extras().unrouted.wasOrphaned():
 		d.releaseCredit()
 		l.hold(heldMessage{delivery: d, why: heldForReceiver})
 		return true

@@ -103,6 +103,20 @@ func withoutCause(m wire.Map) wire.Map {
 	})
 }
 
+// lineBrokenKey marks the state of a copy that another router's source held when its link ended.
+const lineBrokenKey = wire.Symbol("x-opt-fingerpost-line-broken")
+
+// LineBroken returns the state of such a copy. A member passes it on unchanged.
+func LineBroken() *wire.State {
+	return &wire.State{Kind: wire.Modified, DeliveryFailed: true, Annotations: wire.Map{{Key: lineBrokenKey, Value: true}}}
+}
+
+// IsLineBroken reports whether a state comes from LineBroken.
+func IsLineBroken(s *wire.State) bool {
+	_, ok := s.Annotations.Get(string(lineBrokenKey))
+	return ok
+}
+
 // releasedByKey lists the links at a member that have released a source's message. The outcome released
 // cannot carry it, so the member answers modified.
 const releasedByKey = wire.Symbol("x-opt-fingerpost-released-by")
