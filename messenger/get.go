@@ -198,7 +198,7 @@ func (d *Delivery) settleLocked(s *wire.State) error {
 	d.incoming = nil
 	in.Context = nil
 	if d.link.rejectsFailures && (s.Kind == wire.Released || s.Kind == wire.Modified) {
-		s = deadletter.AsRejection(s.Kind, "its receiver did not take it")
+		s = deadletter.AsRejection(s.Kind, &wire.Error{Description: "its receiver did not take it"})
 	}
 	if s.Kind == wire.Accepted || s.Kind == wire.Released {
 		in.SettleAs(s.Kind)

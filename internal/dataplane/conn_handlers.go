@@ -284,6 +284,9 @@ func (c *conn) handleAnswer(cp *Copy, kind wire.StateKind, raw []byte) {
 	if cp.queue.peer != nil {
 		cp.queue.peer.noteLack(cp, why)
 	}
+	if state != nil && cp.queue.peerKind() >= cause.Router {
+		state, cp.ensureExtras().rejectedAt = cause.TakeRejectedAt(state)
+	}
 	isStuckAhead := why == cause.NoRouteAhead || why.IsLackAhead(state)
 	if isStuckAhead && cp.queue.peer != nil && cp.queue.waitsForReceivers() {
 		cp.queue.pace.unroutedAt = c.clock()

@@ -84,6 +84,7 @@ type copyExtras struct {
 	deadLetter   *deadLetter   // nil unless the copy has failed and has a dead letter
 	reassignedAt int64         // when it last moved to a competitor: see receiver_idle.go
 	spentBy      string        // why its failure was the last attempt of its job: see rejectIfSpent
+	rejectedAt   string        // the later router whose receiver has given its latest answer, a rejection
 	endedAt      int64         // when the copy ended; set only if the message is traced
 }
 
@@ -248,17 +249,4 @@ func causeOfRefusal(err error) cause.Cause {
 		return cause.Busy
 	}
 	return cause.Gone
-}
-
-// timeOut ends a copy that was not sent in time. If the copy is in doubt, timeOut does not reject it as
-// expired, since its hop may have it. trySend makes no such exception for a copy whose turn has come.
-func (c *Copy) timeOut(at int64) {
-	switch {
-	case c.delivery.isExpired(at) && !c.extras().inDoubt:
-		c.end(cause.Expired, nil)
-	case c.isWithdrawn():
-		c.end(cause.Withdrawn, nil)
-	default:
-		c.end(cause.Late, nil)
-	}
 }

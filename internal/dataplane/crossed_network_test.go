@@ -225,7 +225,7 @@ type distantNetwork struct {
 	delay       time.Duration
 	unreachable string
 
-	mu    sync.Mutex // guards conns
+	mu    sync.Mutex          // guards conns
 	conns map[net.Conn]string // with the addresses that were dialled
 }
 

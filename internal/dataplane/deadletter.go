@@ -1,6 +1,8 @@
 package dataplane
 
 import (
+	"cmp"
+
 	"github.com/fingerpost/fingerpost/internal/amqp/deadletter"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
@@ -27,6 +29,7 @@ type deadLetter struct {
 	// address is what the message was routed by. It may alias the payload until the letter is sent.
 	address  string
 	hop      string  // where the copy failed, or empty
+	router   string  // the name of the router at which it failed
 	problem  string  // the error text
 	original Outcome // the outcome that applies unless the letter is accepted
 
@@ -103,6 +106,11 @@ func (d *delivery) deadLetterCopy(c *Copy) bool {
 		d.endCopy(c)
 	})
 	return true
+}
+
+// failedAt returns the name of the router at which the copy has failed.
+func (c *Copy) failedAt() string {
+	return cmp.Or(cause.RouterOf(c.outcome.State), c.extras().rejectedAt, c.delivery.conn.node.name)
 }
 
 // isDeadLettered reports whether a dead letter has been accepted in place of the copy.
@@ -279,7 +287,9 @@ func (d *delivery) appendDeadLetter(dst []byte, x *deadLetter) []byte {
 		}
 	}
 	dst = m.appendDeliveryAnnotations(dst, onward{}, "", true)
-	note := deadletter.Note{Reason: x.cause.Rule().Letter.String(), Address: masked(x.address), Hop: masked(x.hop), Error: x.problem}
+	note := deadletter.Note{
+		Reason: x.cause.Rule().Letter.String(), Address: masked(x.address), Hop: masked(x.hop), Router: x.router, Error: x.problem,
+	}
 	if s := d.link.source(); s != nil {
 		note.Source = s.config.Name
 	}

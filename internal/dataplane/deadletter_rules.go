@@ -67,7 +67,7 @@ func (d *delivery) letterForMessage(why cause.Cause, o Outcome) *deadLetter {
 		return nil // The letter would take the message where its sender may not send.
 	}
 
-	x := &deadLetter{name: name, cause: why, address: p.askedFor(l, d), original: o}
+	x := &deadLetter{name: name, cause: why, address: p.askedFor(l, d), router: c.node.name, original: o}
 	x.problem = cmp.Or(errorText(o), cause.Unselected.Rule().LetterText)
 	for cp := range d.countedCopies {
 		x.hop = cmp.Or(x.hop, cp.Hop().Text)
@@ -89,16 +89,13 @@ func (d *delivery) letterForCopy(c *Copy) *deadLetter {
 	if d.isDeadLetter() && !d.mayRepeatLetter(c, name) {
 		return nil
 	}
-	problem := cmp.Or(errorText(c.outcome), c.cause.Rule().LetterText)
-	if c.cause == cause.Late {
-		problem += " within " + t.timeout.String()
-	}
 	return &deadLetter{
 		name:     name,
 		cause:    c.cause,
 		address:  d.plan.addressOf(&d.Message),
 		hop:      t.hop.Text,
-		problem:  problem,
+		problem:  cmp.Or(errorText(c.outcome), c.cause.Rule().LetterText),
+		router:   c.failedAt(),
 		original: c.outcome,
 	}
 }

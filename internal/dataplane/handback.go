@@ -195,11 +195,6 @@ func (d *delivery) reasonedRelease(o Outcome) *wire.State {
 	case why.IsHandBack():
 		x.isFenced.Store(true)
 	}
-	for c := range d.countedCopies {
-		if why == cause.Late && c.cause == cause.Late {
-			return cause.ReleasedFor(fmt.Sprintf("%s did not take the message within %v", masked(c.Hop().Text), c.plannedTarget().timeout))
-		}
-	}
 	if why == cause.Released {
 		return cause.ReleasedFor("a receiver at " + d.conn.node.name + " has released it")
 	}

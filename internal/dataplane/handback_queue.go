@@ -186,7 +186,7 @@ func (q *sendQueue) mustLeave(c *Copy, at int64) bool {
 		c.end(endOfWait(lack))
 		return true
 	case at >= max(c.expires, q.waitEnds(c)+q.offers.offerTime()) && mayTimeOut:
-		c.timeOut(at) // It is behind a message that may wait for ever.
+		q.timeOut(c, at) // It is behind a message that may wait for ever.
 		return true
 	case mayMove && c.extras().hasMoved:
 		c.extra.forgetTried()

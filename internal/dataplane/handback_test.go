@@ -30,10 +30,12 @@ func eachHub(t *testing.T, hub []string, test func(*testing.T, *network)) {
 	}
 }
 
-// fail sends one job from east as go-amqp would, and returns its rejection, which must come within one wait.
-func (n *network) fail() *amqp.Error {
+func (n *network) fail() *amqp.Error { return n.failAt("east") }
+
+// failAt sends one job at a router as go-amqp would, and returns its rejection, which must come within one wait.
+func (n *network) failAt(entry string) *amqp.Error {
 	n.t.Helper()
-	address, err := n.routers["east"].node.ListenWith(dataplane.ListenOptions{Address: "127.0.0.1:0"})
+	address, err := n.routers[entry].node.ListenWith(dataplane.ListenOptions{Address: "127.0.0.1:0"})
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -98,7 +100,7 @@ func TestAFailureComesAfterOneWaitAndNamesItsRouter(t *testing.T) {
 		eachHub(t, []string{jobAddress + " --> " + deadHop}, func(t *testing.T, n *network) {
 			e := n.fail()
 			wantText(t, string(e.Condition), "fingerpost:released")
-			wantText(t, e.Description, deadHop+" did not take the message within 6s (at hub)")
+			wantText(t, e.Description, deadHop+" did not take the message within 6s: connection refused (at hub)")
 		})
 	})
 	t.Run("the receiver has left", func(t *testing.T) {

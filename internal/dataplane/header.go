@@ -148,7 +148,7 @@ func (q *sendQueue) appendHead(dst []byte, c *Copy, at int64) []byte {
 		return q.appendOnwardAnnotations(dst, d, q.onwardOf(c))
 	case q.peer != nil && d.isCarried():
 		return q.appendCarried(dst, &d.Message)
-	case q.tellsFailures:
+	case q.toSource && q.tellsFailures():
 		return q.appendOnwardAnnotations(dst, d, onward{need: q.onwardOf(c).need, isAwaited: true})
 	case isRemote:
 		return q.appendOnwardAnnotations(dst, d, onward{pass: c.passKind(), dropsKind: q.dropsKind(d)})

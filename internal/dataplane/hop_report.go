@@ -189,10 +189,14 @@ func (p *peer) describeQueues(x *HopState, at int64) {
 		x.setReason(problem.Finding{Reason: blocked.describeBlockage(at)})
 		x.Condition = ""
 	case refused != nil:
-		why := refused.attachment.refusal
-		x.setReason(problem.Finding{Reason: refused.describe() + " refused or closed", Error: why.Reason})
-		x.Condition = string(why.Condition)
+		x.setReason(refused.describeRefusal())
+		x.Condition = string(refused.attachment.refusal.Condition)
 	}
+}
+
+// describeRefusal says why the hop has refused the queue's link. The caller holds the lock.
+func (q *sendQueue) describeRefusal() problem.Finding {
+	return problem.Finding{Reason: q.describe() + " refused or closed", Error: q.attachment.refusal.Reason}
 }
 
 func (hs *hopSet) entities() (list []admin.Entity) {

@@ -109,7 +109,7 @@ func (d *delivery) combineOutcomes() (cause.Cause, *wire.State) {
 		return worst.cause, &wire.State{Kind: wire.Rejected, Error: &e}
 	}
 	annotations := wire.Map{{Key: wire.Symbol(copiesKey), Value: d.copyList()}}
-	return worst.cause, &wire.State{Kind: wire.Modified, DeliveryFailed: true, Annotations: annotations}
+	return worst.cause, &wire.State{Kind: wire.Modified, DeliveryFailed: true, Annotations: annotations, Error: worst.outcome.State.Error}
 }
 
 // severity ranks the outcomes of copies. The first copy with the highest rank decides the message's

@@ -278,7 +278,7 @@ func (q *sendQueue) checkSuspects(at int64, over []*Copy) []*Copy {
 				q.peer.recovery.unexplained = condition
 			}
 			q.decBusy()
-			x.Copy.timeOut(at)
+			q.timeOut(x.Copy, at)
 			over = append(over, x.Copy)
 			return true
 		})

@@ -27,10 +27,12 @@ type receiver struct {
 	isContainerReply bool // the node attached it: see reply_container.go
 	hasRoute         bool // addRoute was called
 	wantsNotice      bool // the client has asked for announceBacklog
-	ready            readySignal
-	share            consumerShare
-	asked            askedAttach
-	defaultState     *wire.State // the source's default outcome, or nil
+
+	wantsAwaitedKey bool // see capTellsFailures
+	ready           readySignal
+	share           consumerShare
+	asked           askedAttach
+	defaultState    *wire.State // the source's default outcome, or nil
 	// paths lists the *replyPath values that use this link. replyRoutes.mu guards it.
 	paths *list.List
 }

@@ -76,6 +76,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 	}
 	r.defaultState = defaultOutcome(src)
 	r.wantsNotice = slices.Contains(l.Remote().DesiredCapabilities, amqp.BacklogNotice)
+	r.wantsAwaitedKey = slices.Contains(l.Remote().DesiredCapabilities, capTellsFailures)
 	r.id = c.node.nextID.Add(1)
 	r.sendQueue = sendQueue{
 		node:     c.node,
@@ -85,7 +86,6 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 		toSource: c.claimsRouter(),
 		competes: r.pick != routetable.PickAll,
 	}
-	r.tellsFailures = r.toSource && slices.Contains(l.Remote().DesiredCapabilities, capTellsFailures)
 	var replay *pendingReplay
 	if scheme, name := c.node.replayer(address); scheme != nil {
 		if err := checkOrdered(address, scheme, name); err != nil {

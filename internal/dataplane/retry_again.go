@@ -69,7 +69,7 @@ func (d *delivery) routeAgain() bool {
 // mayHaveArrived reports whether a receiver may have a copy that has failed. A router lists its own copies if
 // their outcomes differ.
 func (c *Copy) mayHaveArrived() bool {
-	if e := c.outcome.State.Error; e != nil {
+	if e := c.outcome.State.Error; e != nil && c.outcome.Kind != wire.Modified {
 		_, isMixed := e.Info.Get("copies")
 		return isMixed || c.extras().inDoubt
 	}

@@ -156,7 +156,7 @@ func (q *sendQueue) sweepWaiting(at int64, idle *idleConsumers, over []*Copy) []
 			return false
 		case health.TimeOut:
 			q.noteTimeOut(cp, at)
-			cp.timeOut(at)
+			q.timeOut(cp, at)
 		case health.Refuse:
 			cp.markRefused(ErrBusy)
 		case health.Reassign:
@@ -250,7 +250,7 @@ func (q *sendQueue) expire(list []*Copy, at, since int64, over []*Copy) (_, _ []
 		if !q.isLateAside(cp, at, since) {
 			return false
 		}
-		cp.timeOut(at)
+		q.timeOut(cp, at)
 		return true
 	})
 }

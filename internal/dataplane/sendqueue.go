@@ -34,9 +34,6 @@ type sendQueue struct {
 	// toSource is set if the receiver is another router's source, which needs the annotations that
 	// detect loops.
 	toSource bool
-
-	tellsFailures bool // that source has asked for awaitedKey
-
 	competes bool        // the receiver is a competing consumer
 	behind   bool        // the queue refused an event, so its link is to be detached
 	active   atomic.Bool // the queue is a receiver's and is in nodeClock.active

@@ -7,6 +7,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/prefetch"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/problem"
 )
 
 // A copy gets its outcome under the lock of its receiver's connection, but its delivery is guarded by
@@ -172,9 +173,12 @@ func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 	}
 
 	// The copy goes nowhere else.
+	if c.cause == cause.Late && c.outcome.State.Error == nil { // It has waited at a member.
+		c.end(cause.Late, c.lateState(problem.Finding{}, ""))
+	}
 	if c.outcome.Kind == wire.Released && c.extras().inDoubt {
 		// Released would promise that no receiver has the message, so the sender is told modified.
-		c.end(cause.InDoubt, nil)
+		c.end(cause.InDoubt, inDoubtState(c.outcome.State))
 	}
 	if step == retryMerged { // Another copy serves its hop, so it has not failed.
 		return false

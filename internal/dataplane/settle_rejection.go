@@ -1,6 +1,8 @@
 package dataplane
 
 import (
+	"cmp"
+
 	"github.com/fingerpost/fingerpost/internal/amqp/deadletter"
 	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -32,11 +34,7 @@ func (c *conn) RejectsFailures(source *wire.Source) bool {
 
 // asRejection returns the rejection that replaces a released or a modified outcome.
 func (d *delivery) asRejection(o Outcome) *wire.State {
-	why := d.extra.failure.cause.Rule().Text
-	if e := o.State.Error; e != nil { // A later router has given the reason.
-		why = e.Description
-	}
-	r := deadletter.AsRejection(o.Kind, why)
+	r := deadletter.AsRejection(o.Kind, cmp.Or(o.State.Error, &wire.Error{Description: d.extra.failure.cause.Rule().Text}))
 	if o.Kind == wire.Modified {
 		if list, ok := o.State.Annotations.Get(copiesKey); ok {
 			r.Error.Info = wire.Map{{Key: wire.Symbol("copies"), Value: list}}

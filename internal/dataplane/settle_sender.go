@@ -1,6 +1,8 @@
 package dataplane
 
 import (
+	"cmp"
+
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/cause"
@@ -112,10 +114,18 @@ func (d *delivery) sendDisposition(o Outcome) (keepsCredit bool) {
 // tellRouter sends a failure to another router, with its cause, and its place unless that is a member.
 func (d *delivery) tellRouter(state *wire.State) {
 	why := d.extra.failure.cause
+	var rejectedAt string
 	if d.link.kind != memberLink {
-		state = why.Locate(state, d.conn.node.name)
+		rejectedAt = d.conn.node.name
+		state = why.Locate(state, rejectedAt)
 	}
-	d.incoming.Settle(why.Tell(state))
+	for c := range d.countedCopies {
+		if c.ended && c.cause == why {
+			rejectedAt = cmp.Or(c.extras().rejectedAt, rejectedAt)
+			break
+		}
+	}
+	d.incoming.Settle(why.Tell(cause.WithRejectedAt(state, rejectedAt)))
 }
 
 // outcomeCallback passes the outcome of a message to a sender inside the process, such as an inlet.

@@ -22,6 +22,12 @@ const (
 	awaitedKey = "x-opt-fingerpost-awaited"
 )
 
+// tellsFailures reports whether the queue's receiver has asked for awaitedKey. The caller holds the lock.
+func (q *sendQueue) tellsFailures() bool {
+	r, ok := q.link.Context.(*receiver)
+	return ok && r.wantsAwaitedKey
+}
+
 // readAwaited applies awaitedKey, given the message's delivery annotations. Such a message is a queue's job only if
 // that router says so. The caller holds the lock.
 func (s *source) readAwaited(d *delivery, section []byte) {

@@ -214,7 +214,7 @@ func (c *Copy) isReleasedForGood() bool {
 // its wait.
 func (c *Copy) countedOutcome() (cause.Cause, *wire.State) {
 	if c.extras().inDoubt && c.outcome.Kind == wire.Released && c.cause != cause.Released {
-		return cause.InDoubt, cause.InDoubt.Rule().State
+		return cause.InDoubt, inDoubtState(c.outcome.State)
 	}
 	return c.cause, c.outcome.State
 }

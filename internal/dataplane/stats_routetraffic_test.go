@@ -213,8 +213,10 @@ func TestAHopThatClosesAfterTakingACopyCountsItAsModified(t *testing.T) {
 	pass(time.Second)
 	next.stop()
 	pass(35 * time.Second)
+	want := "modified fingerpost:modified: the link to the hop broke before the outcome, and then " +
+		hop + " did not take the message within 30s: connection refused"
 	for _, x := range []admin.Traffic{r.traffic("pay", hop), r.hopNamed(hop).Traffic} {
-		if x.Outcomes != (admin.Outcomes{Modified: 1}) || x.LastError != "modified: the link to the hop broke before the outcome" {
+		if x.Outcomes != (admin.Outcomes{Modified: 1}) || x.LastError != want {
 			t.Errorf("got %+v", x)
 		}
 	}

@@ -61,7 +61,7 @@ func (l *link) awaitBroker(p *part) {
 	}
 	failure := &wire.State{Kind: wire.Released}
 	if l.client.host.RejectsFailures(l.asked.Source) {
-		failure = deadletter.AsRejection(wire.Released, why)
+		failure = deadletter.AsRejection(wire.Released, &wire.Error{Description: why})
 	}
 	p.delivery.discard(why, failure.Append(nil))
 }

@@ -14,6 +14,7 @@ const (
 	ReasonKey  = "x-opt-dead-letter-reason"
 	AddressKey = "x-opt-dead-letter-address"
 	HopKey     = "x-opt-dead-letter-hop"
+	RouterKey  = "x-opt-dead-letter-router"
 	ErrorKey   = "x-opt-dead-letter-error"
 	SourceKey  = "x-opt-dead-letter-source"
 )
@@ -26,6 +27,7 @@ type Note struct {
 	Reason  string
 	Address string // what the message was routed by
 	Hop     string // where the copy failed, or empty
+	Router  string // the name of the router at which it failed, or empty
 	Error   string
 	Source  string // the name of the source that has pulled the message, or empty
 }
@@ -40,6 +42,7 @@ func (n Note) Annotate(section []byte) (_ []byte, err error) {
 		{ReasonKey, n.Reason, false},
 		{AddressKey, n.Address, false},
 		{HopKey, n.Hop, true},
+		{RouterKey, n.Router, true},
 		{ErrorKey, n.Error, false},
 		{SourceKey, n.Source, true},
 	} {
@@ -63,10 +66,16 @@ const (
 	CondModified = wire.Symbol("fingerpost:modified")
 )
 
-// AsRejection returns the rejection that stands for the outcome released or modified. why may be empty.
-func AsRejection(kind wire.StateKind, why string) *wire.State {
-	why = cmp.Or(why, "the next hop did not accept it")
-	e := &wire.Error{Condition: CondReleased, Description: "the message was not delivered: " + why + "; send it again later"}
+// HopConditionKey is an entry in the info of a reason. It holds the condition with which a hop has refused a link or a login.
+const HopConditionKey = wire.Symbol("x-opt-fingerpost-hop-condition")
+
+// AsRejection returns the rejection that stands for the outcome released or modified. The reason's description may be empty.
+func AsRejection(kind wire.StateKind, reason *wire.Error) *wire.State {
+	why := cmp.Or(reason.Description, "the next hop did not accept it")
+	e := &wire.Error{Condition: CondReleased, Description: "the message was not delivered: " + why}
+	if _, isRefused := reason.Info.Get(string(HopConditionKey)); !isRefused {
+		e.Description += "; send it again later"
+	}
 	if kind != wire.Released {
 		e.Condition = CondModified
 		e.Description = "delivery failed or is in doubt: " + why + "; a receiver may have the message, and would get it twice if it is sent again"

@@ -43,6 +43,9 @@ func Read(s *wire.State, from Peer) (Cause, *wire.State) {
 		return Released, nil
 	case s.Kind == wire.Modified && from >= Router:
 		plain := *s
+		if reason, ok := take(&plain.Annotations, reasonKey); ok {
+			plain = *WithReason(&plain, reason)
+		}
 		if told, ok := takeCause(&plain.Annotations); ok && (told == Lost || told == Crashed) {
 			return told, &plain
 		}
@@ -82,17 +85,23 @@ func readFromRouter(e wire.Error, from Peer) (Cause, *wire.State) {
 	return Rejected, s
 }
 
-// takeCause removes causeKey from a copy of the map, and returns the cause that it names.
-func takeCause(m *wire.Map) (_ Cause, ok bool) {
-	name, ok := m.Get(string(causeKey))
+// take removes an entry from a copy of the map, and returns its value as text.
+func take(m *wire.Map, key wire.Symbol) (text string, ok bool) {
+	value, ok := m.Get(string(key))
 	if !ok {
-		return 0, false
+		return "", false
 	}
-	*m = withoutCause(*m)
+	*m = slices.DeleteFunc(slices.Clone(*m), func(e wire.KV) bool { return fmt.Sprint(e.Key) == string(key) })
 	if len(*m) == 0 {
 		*m = nil
 	}
-	i := slices.Index(names[:], fmt.Sprint(name))
+	return fmt.Sprint(value), true
+}
+
+// takeCause removes causeKey from a copy of the map, and returns the cause that it names.
+func takeCause(m *wire.Map) (_ Cause, ok bool) {
+	name, _ := take(m, causeKey)
+	i := slices.Index(names[:], name)
 	return Cause(max(i, 0)), i > 0
 }
 
@@ -149,6 +158,9 @@ func (c Cause) Tell(s *wire.State) *wire.State {
 		e.Info = append(withoutCause(e.Info), wire.KV{Key: causeKey, Value: names[cmp.Or(rules[c].Upstream, Rejected)]})
 		told.Kind = wire.Rejected
 		told.Error = &e
+	}
+	if s.Kind == wire.Modified && s.Error != nil {
+		told.Annotations = append(told.Annotations, wire.KV{Key: reasonKey, Value: s.Error.Description})
 	}
 	return &told
 }

@@ -1,10 +1,12 @@
 package cause
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/deadletter"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -13,6 +15,11 @@ import (
 const (
 	routersKey = wire.Symbol("routers") // their names, in the order in which the message has passed them
 	reasonKey  = wire.Symbol("x-opt-fingerpost-reason")
+
+	// A receiver's own rejection reaches the sender unchanged. Between routers it has rejectedAtKey, with the name of the
+	// receiver's router. A rejection without an error gets one for that way, which has noErrorKey.
+	rejectedAtKey = wire.Symbol("x-opt-fingerpost-rejected-at")
+	noErrorKey    = wire.Symbol("x-opt-fingerpost-no-error")
 
 	// echoKey holds the node ids of the router that has found a loop, and of the member of its cluster that has
 	// had the message.
@@ -52,7 +59,48 @@ func (c Cause) Locate(s *wire.State, router string) *wire.State {
 		e.Info[i].Value = wire.List{"", ""} // A later pass has found it, even if that was at this router.
 	}
 	e.Info = append(e.Info, wire.KV{Key: routersKey, Value: routers}, wire.KV{Key: reasonKey, Value: reason})
-	return &wire.State{Kind: s.Kind, Error: &e}
+	located := *s
+	located.Error = &e
+	return &located
+}
+
+// RouterOf returns the router that Locate has named as the place of a failure, or "".
+func RouterOf(s *wire.State) string {
+	if s.Error == nil {
+		return ""
+	}
+	value, _ := s.Error.Info.Get(string(routersKey))
+	routers, _ := value.(wire.List)
+	if len(routers) == 0 {
+		return ""
+	}
+	return fmt.Sprint(routers[len(routers)-1])
+}
+
+// WithRejectedAt adds a router's name, unless that is empty, to a rejection that names no place.
+func WithRejectedAt(s *wire.State, router string) *wire.State {
+	if s.Kind != wire.Rejected || router == "" || RouterOf(s) != "" {
+		return s
+	}
+	e := *cmp.Or(s.Error, &wire.Error{Condition: CondRejected, Description: noError, Info: wire.Map{{Key: noErrorKey, Value: true}}})
+	e.Info = append(slices.Clone(e.Info), wire.KV{Key: rejectedAtKey, Value: router})
+	return &wire.State{Kind: wire.Rejected, Error: &e}
+}
+
+// TakeRejectedAt is the reverse of WithRejectedAt.
+func TakeRejectedAt(s *wire.State) (_ *wire.State, router string) {
+	if s.Error == nil {
+		return s, ""
+	}
+	e := *s.Error
+	name, ok := take(&e.Info, rejectedAtKey)
+	if !ok {
+		return s, ""
+	}
+	if _, hadNoError := e.Info.Get(string(noErrorKey)); hadNoError {
+		return rejected, name
+	}
+	return &wire.State{Kind: s.Kind, Error: &e}, name
 }
 
 func isPlace(entry wire.KV) bool { return entry.Key == routersKey || entry.Key == reasonKey }
@@ -116,6 +164,13 @@ func EchoOf(s *wire.State) (x Echo, ok bool) {
 		return x, false
 	}
 	return Echo{fmt.Sprint(ids[0]), fmt.Sprint(ids[1])}, true
+}
+
+// WithReason returns the state modified with a reason, which AMQP cannot carry. Tell makes it an annotation.
+func WithReason(modified *wire.State, reason string) *wire.State {
+	s := *modified
+	s.Error = &wire.Error{Condition: deadletter.CondModified, Description: reason}
+	return &s
 }
 
 // ReleasedFor returns the state released with a reason, which AMQP cannot carry. Tell makes it a rejection.
