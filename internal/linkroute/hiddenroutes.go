@@ -51,7 +51,11 @@ func (l *link) awaitBroker(p *part) {
 		p.delivery.discard(why, nil)
 		return
 	}
-	deadline := cmp.Or(p.queuedAt, time.Now()).Add(l.client.router.DeliveryTimeout)
+	since := cmp.Or(p.queuedAt, time.Now())
+	if since.Before(l.move.lostBrokerAt) {
+		since = l.move.lostBrokerAt
+	}
+	deadline := since.Add(l.client.router.DeliveryTimeout)
 	l.client.wakeAt(deadline)
 	if !isPast(deadline) {
 		return

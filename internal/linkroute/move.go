@@ -2,6 +2,7 @@ package linkroute
 
 import (
 	"slices"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -120,6 +121,9 @@ func (l *link) dropNext() {
 
 // forgetNext keeps the link from switching to its next far end, but does not detach that.
 func (l *link) forgetNext() {
+	if l.far != nil && l.leavesMessageRoutes() {
+		l.move.lostBrokerAt = time.Now()
+	}
 	l.farEnds.next = nil
 	l.move.coordinator = nil
 }

@@ -41,6 +41,10 @@ type linkMove struct {
 
 	quietAt  time.Time // when a stopping receiver counts as stopped, unless it gets another delivery
 	retireBy time.Time // when the link stops waiting for its retiringEnd
+
+	// lostBrokerAt is when a sender at the message routes last lost a new broker that had attached it. Until then, its
+	// messages waited only for the outcomes of earlier ones.
+	lostBrokerAt time.Time
 }
 
 func (m *linkMove) isWanted() bool { return m.step != staying }
