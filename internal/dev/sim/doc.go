@@ -62,6 +62,10 @@
 //	calls_peers.go                 callers that receive late, and a service that replies before it accepts
 //	calls_broker.go                a service at a broker, which replies to temporary queues
 //
+// So do the sites that only dial out, and pull their jobs from a hub:
+//
+//	pulling.go    their source, the promise, and the seeds
+//
 // A seed fixes the scenario, but not the interleaving of the nodes' goroutines.
 //
 // # Scenarios
@@ -77,7 +81,8 @@
 //
 // Every sixteenth seed is a network: a hub with two sites, a chain of three, or a ring. The hub may be a cluster of two.
 // A site has a default route, as a fallback or not, or an ordinary one, and its bytes take up to 300 ms. Receivers restart
-// or change site under traffic. "-seed 12 -stride 16" plays only these.
+// or change site under traffic. "-seed 12 -stride 16" plays only these. In a quarter of them the sites only dial out, and
+// pull from the hub: "-seed 60 -stride 64".
 //
 // Every eighth seed has a fan-out to names whose receivers restart: at one node, at the second of two, or in a cluster.
 // Splits, failovers and fallbacks lie above and below it. A quarter of the nodes are lenient, so members often differ.
@@ -110,6 +115,9 @@
 //   - A network is like one router: a route that only leads back is no receiver, except for a copy that has come by
 //     the pattern * from a router whose own receivers have the message. A message on a link with a target has its whole
 //     route wait, and only one wait. It keeps its place while a receiver restarts, once the routers know each other's ids.
+//     A message that has left a router by a fallback may come back to it.
+//   - It does not matter who has dialled: a worker's failure at a site that pulls reaches the sender, a cut of the line
+//     fails no job, and no source pauses.
 //   - Released is true: no required receiver has kept it, or may have.
 //   - Failures have causes: a rejection has the error of a hop, or says what is true of the table or the time to
 //     live. Modified and released need a fault or an answer on the message's own path.

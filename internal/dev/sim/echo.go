@@ -14,7 +14,27 @@ import (
 // from a router at which the message has receivers of its own. Where it has entered, they may also decline it.
 // A router that fans the message out does not pass the excuse on.
 
-// excuse is what a position holds for that rule.
+// leftByFallback follows the name in a pass that has left its node only by fallbacks. A route back to that node is an echo
+// only if it is a fallback too, or if the message is pre-settled. Back there, the message takes no fallback and no
+// optional route.
+const leftByFallback = "!"
+
+// fallbackWay is what a position holds for that rule.
+type fallbackWay struct {
+	isPossible bool // a fallback has led here at this node
+	isCertain  bool // it is one of the first name, so no other required route applies
+	mayBeEcho  bool // the message has left the previous node by a fallback
+	isBack     bool // it has left this node so before
+}
+
+// through returns the way of a copy that takes a route.
+func (x fallbackWay) through(r *route, isFirstName bool) fallbackWay {
+	x.isPossible = (x.isPossible || r.fallback) && !r.optional
+	x.isCertain = (x.isCertain || (r.fallback && isFirstName)) && !r.optional
+	return x
+}
+
+// excuse is what a position holds for the rule of the excuse.
 type excuse struct {
 	isGiven         bool // by the previous router
 	hasOwnReceivers bool // at this router
@@ -54,14 +74,19 @@ func (f *flight) hasRouted(at position, name string) bool {
 	return false
 }
 
-// readEcho returns the fate of a route's copy, given what becomes of it at the host. A fallback only stands in
-// for a receiver, so its echo leaves the name without one.
+// echoOf returns the fate of a route that is left out. A fallback only stands in for a receiver, so its echo leaves
+// the name without one.
+func (at position) echoOf(r *route) fate {
+	return fate{void: true, waived: !r.fallback || at.excuse.isGiven, leadsBack: true, mayMiss: r.fallback}
+}
+
+// readEcho returns the fate of a route's copy, given what becomes of it at the host.
 func (f *flight) readEcho(at position, r *route, host string, there fate) fate {
 	if !there.isEcho {
 		return there
 	}
 	there.isEcho = false
-	echo := fate{void: true, waived: !r.fallback || at.excuse.isGiven, leadsBack: true, mayMiss: r.fallback}
+	echo := at.echoOf(r)
 	// The copy is made, and may wait, if its router has not reached the host yet, or is the host.
 	lately := span{f.from - recoveryTakes, f.to}
 	isSlowToOpen := func(x linkBreak) bool {

@@ -44,6 +44,10 @@ func Generate(seed uint64) Scenario {
 	g.share = oneOf(g, 0.15, 0.3, 0.5, 0.7)
 	g.lenientNodes = rand.NewPCG(seed, 2).Uint64() &^ rand.NewPCG(seed, 1).Uint64()
 	g.hasStores = seed/32%4 == 1
+	if seed%64 == 60 {
+		g.pulling()
+		return g.steps
+	}
 	if isNetwork(seed) {
 		g.network()
 		return g.steps

@@ -82,8 +82,8 @@ func (g *generator) forwardByDefault(from, to, address string) {
 	}
 }
 
-// linkHub leads an address from the sites to the hub, and from there to one site, to both, or to either. Like
-// linkChain and linkRing, it returns the nodes at which the address needs a receiver.
+// linkHub leads an address from the sites to the hub, and from there to one site, to both, or to either. The one
+// site may have an audit beside it. Like linkChain and linkRing, it returns the nodes at which the address needs a receiver.
 func (g *generator) linkHub(address string) []string {
 	east, west := g.sites()
 	g.forwardByDefault(east, g.hub(), address)
@@ -100,6 +100,9 @@ func (g *generator) linkHub(address string) []string {
 		return []string{east, west}
 	}
 	g.forward(g.hub(), west, address)
+	if g.IntN(2) == 0 {
+		g.addRoute(g.hub(), address, "amqp://b1/audit", oneOf(g, "", "", "optional"))
+	}
 	return []string{west, g.hub()}[:oneOf(g, 1, 1, 2)]
 }
 

@@ -171,7 +171,8 @@ type flight struct {
 	span
 	address, colour string // the message's to and its property
 	pulled          bool
-	isJob           bool          // it is pulled, and neither its source nor its name is a topic's
+	isJob           bool // it is pulled, and neither its source nor its name is a topic's
+	isSettled       bool
 	isExempt        bool          // no fan-out is strict for the message
 	mayReturn       bool          // the message may have passed any node before it entered its queue
 	mayExpire       bool          // the message may have expired while it had no copies
@@ -193,13 +194,14 @@ type position struct {
 	target   string // the target of the link that the message arrived on
 	byTarget bool   // the target has decided at this node, in place of name
 	isLetter bool
-	passes   string // "NODE=NAME " for each earlier lookup at a node
+	passes   string // "NODE=NAME " for each earlier lookup at a node, or "NODE=NAME! " if it has left by a fallback
 	aliases  string // "NAME " for each name that has led to this one, at this node
 	ledBack  string // "PATTERN " for each route that has led back to its own pattern, at this node
 	matched  string // "ROUTE=NAME " for each use of a wildcard's route to a bare host by those names
 	last     *leg   // the leg that the message arrived on, or nil
 
-	excuse excuse
+	excuse   excuse
+	fallback fallbackWay
 }
 
 // fateOf follows an attempt from the time at which its message was first sent until the given time.
@@ -212,7 +214,7 @@ func (h *history) fateIfRoutedBy(a *attempt, routedBy, until time.Duration) fate
 	f := flight{
 		history: h, span: span{a.message.attempts[0].from, until}, address: a.message.to, colour: a.message.colour,
 		pulled: a.pull != nil, mayReturn: a.message.forebears > 0, routedBy: routedBy, accepted: ",",
-		released: ",", isExempt: a.isExemptFromStrictness(),
+		released: ",", isExempt: a.isExemptFromStrictness(), isSettled: a.message.settled || a.message.durable,
 	}
 	at := position{node: a.node, name: a.message.to, target: a.target}
 	if f.pulled {
@@ -374,6 +376,12 @@ func (f *flight) lookUp(at position, fallback bool, names ...string) fate {
 	for _, name := range names {
 		if at.aliases == "" && f.hasRouted(at, name) {
 			return result.or(refused)
+		}
+		if at.aliases == "" && f.hasRouted(at, name+leftByFallback) {
+			at.fallback.isBack = true
+			if at.fallback.mayBeEcho || f.isSettled {
+				result = result.or(refused)
+			}
 		}
 		goesOn := false
 		tables := f.tables(at, name, fallback)
@@ -658,8 +666,13 @@ func (f *flight) hop(at position, name string, r *route) fate {
 		}
 		address = strings.ReplaceAll(address, "$"+string(rune('0'+i)), text)
 	}
+	at.fallback = at.fallback.through(r, at.aliases == "")
 	var result fate
 	switch scheme, rest, _ := strings.Cut(address, ":"); {
+	case at.fallback.isBack && r.optional:
+		result = fate{void: true}
+	case at.fallback.isBack && r.fallback:
+		result = at.echoOf(r)
 	case r.receiver != "":
 		if r.node != at.node {
 			at.last = f.extend(at.last, at.node, r.node, "")
@@ -785,7 +798,15 @@ func (f *flight) dial(at position, name, host, target string) fate {
 		last:     at.last,
 		excuse:   excuse{isGiven: at.excuse.passesOn},
 	}
-	result := f.enter(next)
+	var result fate
+	if !at.fallback.isCertain {
+		result = f.enter(next)
+	}
+	if at.fallback.isPossible {
+		next.passes = at.passes + at.node + "=" + first + leftByFallback + " "
+		next.fallback.mayBeEcho = true
+		result = result.or(f.enter(next))
+	}
 	result.remote = true
 	result.relayed = true
 	result.void = result.excused // The next router's "no route" or loop is a failed copy.

@@ -57,6 +57,7 @@ func init() {
 		"match":    {"NODE MODE", "", on((*node).setMatch)},
 		"drain":    {"NODE HOP", "for", on((*node).drain)},
 		"source":   {"NODE BROKER QUEUE", "to prefetch detachWhenIdle carry declared", on((*node).addSource)},
+		"pull":     {"NODE HUB", "", on((*node).pullFromHub)},
 		"unsource": {"NODE BROKER QUEUE", "", on((*node).deleteSource)},
 		"spread":   {"NODE BROKER", "", on((*node).spread)},
 		"renew":    {"NODE BROKER", "life for in-place expires denies keep single", on((*node).renew)},

@@ -26,6 +26,7 @@ type world struct {
 	links     *linkWorld         // nil unless the scenario is one of link routes
 	workload  *workload          // nil unless the scenario is a workload
 	calls     *calls             // nil unless the scenario is one of requests and replies
+	isPulling bool               // the scenario is one of sites that pull from a hub
 
 	conns      []*conn
 	timers     []timer  // sorted by time
@@ -82,6 +83,8 @@ func play(sc Scenario) *world {
 		w.workload.finish()
 	} else if w.calls != nil {
 		w.calls.finish()
+	} else if w.isPulling {
+		w.finishPulling()
 	} else {
 		w.scripted = len(w.messages)
 		w.endFaults()
