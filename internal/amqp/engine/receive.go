@@ -95,14 +95,22 @@ func (l *Link) discard(t *wire.Transfer) {
 	}
 }
 
-// checkDeliveryID checks that the first transfer of a delivery has the session's next delivery-id
-// (2.6.12).
+// maxSkippedIDs bounds the delivery-ids that a session may leave out in all. Ids wrap around, so without a
+// bound a few jumps would reach the id of an unsettled delivery.
+const maxSkippedIDs = 1 << 30
+
+// checkDeliveryID checks that the first transfer of a delivery has a later delivery-id than the one
+// before it. It should be the very next (2.6.12), but go-amqp uses up an id when a Send is cancelled.
 func (s *Session) checkDeliveryID(t *wire.Transfer) error {
 	if !t.HasDeliveryID {
 		return sessionErr(wire.CondInvalidField, "transfer: the first of a delivery has no delivery-id")
 	}
 	if s.hasDelivery && t.DeliveryID != s.expectDelivery {
-		return sessionErr(wire.CondInvalidField, "transfer: delivery-id %d where %d is next", t.DeliveryID, s.expectDelivery)
+		skipped := t.DeliveryID - s.expectDelivery // An id that goes backwards skips nearly all.
+		if skipped > maxSkippedIDs-s.skippedIDs {
+			return sessionErr(wire.CondInvalidField, "transfer: delivery-id %d where %d is next", t.DeliveryID, s.expectDelivery)
+		}
+		s.skippedIDs += skipped
 	}
 	s.hasDelivery = true
 	s.expectDelivery = t.DeliveryID + 1

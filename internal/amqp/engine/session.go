@@ -31,6 +31,7 @@ type Session struct {
 	// because a peer may miss or miscompute a narrower one.
 	most           uint32
 	expectDelivery uint32
+	skippedIDs     uint32 // the delivery-ids that the peer has left out
 	hasDelivery    bool
 	unsettledIn    window[InDelivery]
 

@@ -1,6 +1,6 @@
 package engine
 
-// window finds unsettled deliveries by id. Ids come in sequence, so it is a ring from the oldest
+// window finds unsettled deliveries by id. Ids ascend with few gaps, so it is a ring from the oldest
 // unsettled delivery to the newest. If a few old deliveries stay while many others pass, they move
 // to a map, so that memory depends on the number of unsettled deliveries.
 //
