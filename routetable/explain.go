@@ -307,6 +307,7 @@ func nowhere(candidates []Candidate, optional bool) string {
 // whyNot says why a route whose pattern fits is not used. winner is the first used route that is
 // not optional, or nil. first is the description of winner.
 func (s *Snapshot) whyNot(r *Route, addr string, winner *Route, first string, property func(string) (string, bool)) string {
+	property = forName(addr, property)
 	if w := r.compiled.when; w != nil && (property == nil || !w.Match(property)) {
 		return whyDeclined(r, property)
 	}

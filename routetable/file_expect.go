@@ -224,7 +224,7 @@ func ParseProperty(key, text string) (name string, value any, err error) {
 	return key[:at], value, nil
 }
 
-// withTo returns a property function in which the message's "to" property defaults to address.
+// withTo returns a property function in which a selector's JMSDestination defaults to address.
 func withTo(property func(string) (string, bool), address string) func(string) (string, bool) {
 	if property == nil || address == "" {
 		return property
@@ -232,7 +232,7 @@ func withTo(property func(string) (string, bool), address string) func(string) (
 	own := predicate.PropertiesOf(map[string]any{"to": address})
 	return func(name string) (string, bool) {
 		value, ok := property(name)
-		if (name == "to" && !ok) || (name == wire.TypedPrefix+"JMSDestination" && value == wire.EncodedNull) {
+		if name == wire.TypedPrefix+"JMSDestination" && value == wire.EncodedNull {
 			return own(name)
 		}
 		return value, ok

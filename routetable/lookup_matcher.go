@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable/internal/index"
 )
@@ -111,7 +112,7 @@ func (m *Matcher) Match(s *Snapshot, name string, property func(string) (string,
 		out.Mode = s.matchedMode(name)
 		f.keepFor(s, name, len(m.hits), out.Plain)
 	}
-	m.testPredicates(property)
+	m.testPredicates(name, property)
 	for _, h := range m.hits {
 		out.Keys = append(out.Keys, h.key)
 	}
@@ -136,7 +137,7 @@ func (m *Matcher) Repeats(s *Snapshot, name string, property func(string) (strin
 		return false
 	}
 	n := len(m.hits)
-	m.testPredicates(property)
+	m.testPredicates(name, property)
 	before := m.hits[m.fitting.hits:n]
 	now := m.hits[n:]
 	m.hits = m.hits[:n]
@@ -164,7 +165,7 @@ func (m *Matcher) Prefetch(property func(string) (string, bool)) (pays bool) {
 // find sets hits, always and the flags of matched for an address whose hash is given.
 func (m *Matcher) find(s *Snapshot, addr string, hash uint64, property func(string) (string, bool)) {
 	m.findFitting(s, addr, hash)
-	m.testPredicates(property)
+	m.testPredicates(addr, property)
 }
 
 // findFitting finds the routes whose pattern fits an address. Routes without a predicate go to
@@ -215,13 +216,14 @@ func (m *Matcher) noteRoute(r *Route, addr string) {
 	}
 }
 
-// testPredicates tests the predicates of the routes in m.fitting, and records the routes that
-// apply.
-func (m *Matcher) testPredicates(property func(string) (string, bool)) {
+// testPredicates tests the predicates of the routes in m.fitting, which fit addr, and records the routes
+// that apply.
+func (m *Matcher) testPredicates(addr string, ofMessage func(string) (string, bool)) {
 	if len(m.always) > 0 {
 		clear(m.always) // A family can be large, and its routes may be gone.
 		m.always = m.always[:0]
 	}
+	property := forName(addr, ofMessage)
 	for _, r := range m.fitting.routes {
 		if property != nil && r.compiled.when.Match(property) {
 			m.takeRoute(r)
@@ -229,6 +231,24 @@ func (m *Matcher) testPredicates(property func(string) (string, bool)) {
 	}
 	for _, f := range m.fitting.families {
 		m.takeFamily(f, property)
+	}
+}
+
+// forName returns the properties that a predicate reads when a name is matched. There "to" is that name,
+// since a message often has no such field, or one that its link or a route has replaced. An application
+// property of that name still comes first, as it does for each standard property.
+func forName(name string, property func(string) (string, bool)) func(string) (string, bool) {
+	if property == nil {
+		return nil
+	}
+	return func(key string) (string, bool) {
+		if key != "to" {
+			return property(key)
+		}
+		if own, ok := property(wire.TypedPrefix + "to"); ok && own != wire.EncodedNull {
+			return property(key)
+		}
+		return name, true
 	}
 }
 
