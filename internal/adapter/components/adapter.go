@@ -55,8 +55,9 @@ func (b *Broker) routeAdapter(e *proto.Event, c *pairing) (routed, *Failure) {
 	if err != nil {
 		return routed{}, fail(codeInvalid, "%v", err)
 	}
-	for i := range b.now.Load().objects.Adapters {
-		x := &b.now.Load().objects.Adapters[i]
+	adapters := b.now.Load().objects.Adapters
+	for i := range adapters {
+		x := &adapters[i]
 		id := x.ID()
 		if s := b.streams.idlest(id.Group()); s != nil && x.Type == kind {
 			text, err := json.Marshal(spec)

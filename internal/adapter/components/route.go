@@ -241,8 +241,9 @@ func (b *Broker) isAdapter(c *proto.Component) bool {
 	if c.Name == b.web.Name {
 		return true
 	}
-	for i := range b.now.Load().objects.Adapters {
-		if a := &b.now.Load().objects.Adapters[i]; a.Type == c.Type && objects.CleanName(a.Name) == c.Name && a.Hash == c.Hash {
+	adapters := b.now.Load().objects.Adapters
+	for i := range adapters {
+		if a := &adapters[i]; a.Type == c.Type && objects.CleanName(a.Name) == c.Name && a.Hash == c.Hash {
 			return true
 		}
 	}
