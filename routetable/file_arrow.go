@@ -12,7 +12,7 @@ import (
 //	line    = [ route | match | expect ] [ comment ] | title | rule | Markdown fence
 //	match   = "match:" ( "all" | "first" )                    before the first route; in any case
 //	route     = field arrow field { ";" column }
-//	expect  = "expect:" field arrow { field } { ";" column }  the columns are target and, as often as needed, property="k=v"
+//	expect  = "expect:" field arrow { field [ "," ] } { ";" column }  the columns are target and, as often as needed, property="k=v"
 //	column  = key [ "=" field ]
 //	field   = Go quoted string | text without blanks, ";", quotes and "-->" (see file_field.go)
 //	arrow   = dashes or "=" signs, and ">" | one of arrowSigns
@@ -229,6 +229,35 @@ func (f *File) arrowColumns(l *arrowLine, set func(name, value string, at place)
 	}
 }
 
+// arrowHops reads a field of an expectation's hops, and the blanks and the comma after it. A name may contain commas,
+// so a comma ends an unquoted address only if another address follows.
+func (f *File) arrowHops(l *arrowLine) (hops []string, err error) {
+	begin := l.at
+	text, err := l.address()
+	if err != nil {
+		return nil, err
+	}
+	isQuoted := l.text[begin:l.at] != text
+	needsRules := !isQuoted && (l.odd || address.IsNull(text))
+	l.blank()
+	if l.take(",") {
+		l.blank()
+	} else if needsRules && !l.end() && l.text[l.at] != ';' && text != "," {
+		text = strings.TrimSuffix(text, ",")
+	}
+	if !needsRules {
+		return []string{text}, nil
+	}
+	at := l.placeOf(begin)
+	for _, hop := range splitAddresses(text) {
+		if hop, err = f.readField("hop", hop, at); err != nil {
+			return nil, err
+		}
+		hops = append(hops, hop)
+	}
+	return hops, nil
+}
+
 // arrowExpect reads an expect line.
 func (f *File) arrowExpect(l *arrowLine) (err error) {
 	l.text = strings.Clone(l.text) // The expectation must not keep the whole text alive.
@@ -242,12 +271,11 @@ func (f *File) arrowExpect(l *arrowLine) (err error) {
 		return err
 	}
 	for !l.end() && l.text[l.at] != ';' {
-		hop, err := f.arrowValue(l, "hop", l.address)
+		hops, err := f.arrowHops(l)
 		if err != nil {
 			return err
 		}
-		e.Hops = append(e.Hops, hop)
-		l.blank()
+		e.Hops = append(e.Hops, hops...)
 	}
 	_, err = f.arrowColumns(l, func(name, value string, at place) error {
 		switch name {

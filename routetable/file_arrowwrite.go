@@ -153,7 +153,11 @@ func arrowJoin(r *Route, pattern, address string, width int, field func(string) 
 func arrowExpectText(e *Expect) string {
 	line := "expect: " + arrowField(e.Address) + " " + arrow
 	for _, hop := range e.Hops {
-		line += " " + arrowAddress(hop)
+		if strings.HasPrefix(hop, ",") || strings.HasSuffix(hop, ",") { // That comma would separate two hops.
+			line += " " + strconv.Quote(hop)
+		} else {
+			line += " " + arrowAddress(hop)
+		}
 	}
 	if e.Target != "" {
 		line += " ; target=" + arrowField(e.Target)

@@ -170,6 +170,19 @@ func checkOneAddress(text string) error {
 	return nil
 }
 
+// splitAddresses cuts a list of addresses at each comma that another address follows.
+func splitAddresses(text string) (all []string) {
+	for isList := checkOneAddress(text) != nil; isList; {
+		at := nextAddress.FindStringIndex(text)
+		if at == nil || at[0] == 0 || text[at[0]] != ',' {
+			break
+		}
+		all = append(all, text[:at[0]])
+		text = text[at[0]+1:]
+	}
+	return append(all, text)
+}
+
 // isOddAddress reports whether an address would be refused or changed if it were written without
 // quotes, or without a tag in YAML.
 func isOddAddress(address string) bool {
