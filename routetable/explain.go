@@ -47,6 +47,8 @@ type Explanation struct {
 	// Echoes lists the hops that have routed the message already. A running router leaves them out
 	// of its prediction.
 	Echoes []string `json:"-"`
+	// Passage is the message's passage through a running router. It is for those who follow the message.
+	Passage Passage `json:"-"`
 
 	table    *Snapshot
 	groups   []Group

@@ -29,6 +29,40 @@ type Exit struct {
 	Fallback bool `json:"fallback,omitempty"`
 	// PicksOne reports whether the group of the first or the last route gives a message to only one route.
 	PicksOne bool `json:"picksOne,omitempty"`
+	// StandbyOf is the first hop of a failover, if the exit is a later, dialled hop of it, and no other route
+	// leads there.
+	StandbyOf string `json:"standbyOf,omitempty"`
+}
+
+// Passage is what decides a message's fate at one router of its way, besides [Explanation.Echoes].
+//
+// It serves the router itself.
+type Passage struct {
+	// Unserved lists further hops that get no copy. Unlike an echo, such a hop leaves its standbys in use.
+	Unserved []string
+	// IsFromRouter reports that another router sends the message.
+	IsFromRouter bool
+	// IsBack reports that the message has left this router by a fallback before.
+	IsBack bool
+	// IsExcused reports that this copy does not count if it only leads back.
+	IsExcused bool
+
+	// ByFallback reports that only fallbacks lead to the required hops. The router sets it, and the fields below.
+	ByFallback bool
+	// Excuses lists the hops whose copies do not count if they only lead back.
+	Excuses []string
+	// LeadsBack reports that the copy is excused, and only leads back.
+	LeadsBack bool
+}
+
+// IsFailover reports whether the group prefers its first route to each of the others.
+//
+// It serves the router itself.
+func (g *Group) IsFailover() bool {
+	if g.Pick == PickAll || len(g.Matches) < 2 {
+		return false
+	}
+	return g.Pick == PickFirst || g.Matches[0].Route.Order != g.Matches[1].Route.Order
 }
 
 // Exits returns the ways on which the message may leave the table, without duplicates. Each of the
@@ -42,13 +76,23 @@ func (x *Explanation) Exits(names []string) (exits []Exit) {
 		if i, isListed := listedAt[key]; !isListed {
 			listedAt[key] = len(exits)
 			exits = append(exits, e)
-		} else if exits[i].Pattern == "*" && e.Pattern != "*" { // A router excuses only the copy of default routes.
+		} else if exits[i].yieldsTo(e) {
 			exits[i] = e
 		}
 	}
-	choose := x.chooseUpTo(names, func(m Match) { add(exitOf(m.Route, m.Hop.Text)) })
+	follow := x.chooseUpTo(names, func(m Match) { add(exitOf(m.Route, m.Hop.Text)) })
+	firstHops := map[uint64]string{} // by the Route.ID of a standby
+	choose := func(g *Group) []Match {
+		for i := 1; g.IsFailover() && g.Matches[0].Hop != nil && i < len(g.Matches); i++ {
+			firstHops[g.Matches[i].Route.ID] = g.Matches[0].Hop.Text
+		}
+		return follow(g)
+	}
 	for _, c := range x.table.Resolve(nil, x.groups, choose, x.property) {
 		e := exitOf(c.Route, "route:"+c.Name)
+		if c.Hop != nil && c.Hop.IsDialled() {
+			e.StandbyOf = firstHops[c.Route.ID]
+		}
 		if c.Outer.ID != c.Route.ID {
 			e.After = routeText(c.Outer)
 		}
@@ -75,6 +119,12 @@ func (x *Explanation) Exits(names []string) (exits []Exit) {
 		}
 	}
 	return exits
+}
+
+// yieldsTo reports whether another route to the same hop describes their common copy better. A router excuses only
+// the copy of default routes, and leaves out only that of standbys.
+func (e Exit) yieldsTo(other Exit) bool {
+	return (e.Pattern == "*" && other.Pattern != "*") || (e.StandbyOf != "" && other.StandbyOf == "")
 }
 
 func exitOf(r *Route, hop string) Exit {

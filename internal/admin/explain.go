@@ -20,12 +20,14 @@ func (c *Core) handleExplain(caller Caller, a args) (answer, error) {
 	coversCluster, clusterErr := a.Flag("cluster")
 	wantsExits, exitsErr := a.Flag("exits")
 	echoes, echoesErr := a.Texts("echoes")
-	if err := cmp.Or(addressErr, targetErr, propertiesErr, clusterErr, exitsErr, echoesErr); err != nil {
+	passage, passageErr := a.passage()
+	if err := cmp.Or(addressErr, targetErr, propertiesErr, clusterErr, exitsErr, echoesErr, passageErr); err != nil {
 		return answer{}, err
 	}
 	properties, _ := a["properties"].(map[string]any)
 	x := c.table.Snapshot().Explain(address, target, predicate.PropertiesOf(properties))
 	x.Echoes = echoes
+	x.Passage = passage
 	var prediction pick.Prediction
 	if c.options.Choose != nil {
 		prediction = c.options.Choose(x)
@@ -48,11 +50,25 @@ func addExits(body map[string]any, x *routetable.Explanation) {
 		exits = append(exits, map[string]any{
 			"pattern": e.Pattern, "address": e.Address, "after": validText(e.After), "hop": e.Hop, "name": e.Name,
 			"replacesAddress": e.ReplacesAddress, "optional": e.Optional, "fallback": e.Fallback, "picksOne": e.PicksOne,
+			"standbyOf": e.StandbyOf,
 		})
 	}
 	table, _, _ := x.Lookup()
 	body["exits"] = exits
 	body["decides"] = table.TargetDecides(cmp.Or(x.Routed, x.Address))
+	body["byFallback"] = x.Passage.ByFallback
+	body["excuses"] = listOf(x.Passage.Excuses)
+	body["leadsBack"] = x.Passage.LeadsBack
+}
+
+// passage reads what routectl says of a message that it follows.
+func (a args) passage() (routetable.Passage, error) {
+	unserved, unservedErr := a.Texts("unserved")
+	isFromRouter, fromErr := a.Flag("fromRouter")
+	isExcused, excusedErr := a.Flag("excused")
+	isBack, backErr := a.Flag("back")
+	p := routetable.Passage{Unserved: unserved, IsFromRouter: isFromRouter, IsBack: isBack, IsExcused: isExcused}
+	return p, cmp.Or(unservedErr, fromErr, excusedErr, backErr)
 }
 
 // properties reads a map of scalars, and returns the canonical text of each value.

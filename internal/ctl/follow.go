@@ -33,7 +33,41 @@ type liveAnswer struct {
 	explanation
 	Exits   []routetable.Exit `json:"exits"`
 	Decides bool              `json:"decides"`
-	err     error
+
+	// These are as in routetable.Passage.
+	ByFallback bool     `json:"byFallback"`
+	Excuses    []string `json:"excuses"`
+	LeadsBack  bool     `json:"leadsBack"`
+
+	err error
+}
+
+// passage is what a router would know of a copy that has come along a way: see routetable.Passage.
+type passage struct {
+	echoes, unserved  []any
+	isBack, isExcused bool
+}
+
+// passageOf returns the passage of the copy of a step.
+func passageOf(s *liveStep, isExcused bool) passage {
+	p := passage{isBack: s.IsBack, isExcused: isExcused}
+	for _, b := range s.Branches {
+		switch {
+		case b.IsUnserved:
+			p.unserved = append(p.unserved, namedHop(b.Exit))
+		case b.Kind == way.Echo:
+			p.echoes = append(p.echoes, namedHop(b.Exit))
+		}
+	}
+	return p
+}
+
+// namedHop returns the hop of an exit as a router's plan has it.
+func namedHop(exit routetable.Exit) string {
+	if exit.ReplacesAddress {
+		return exit.Hop + "/" + exit.Name
+	}
+	return exit.Hop
 }
 
 // follow prints the whole way of a message. The routers at urls get the caller's login too.
@@ -50,7 +84,7 @@ func (r *run) follow(ctx context.Context, q question, urls []string) error {
 	if err := f.answer(routers.named[0], name).err; err != nil {
 		return err
 	}
-	tree := f.describe(way.Walk(&f, routers.named[0], name))
+	tree := f.describe(way.Walk(&f, routers.named[0], name), false)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -73,20 +107,24 @@ func (r *run) follow(ctx context.Context, q question, urls []string) error {
 
 func (f *follower) Ask(router *liveRouter, name string) way.Answer {
 	a := f.answer(router, name)
-	return way.Answer{Exits: a.Exits, Decides: a.Decides}
+	return way.Answer{Exits: a.Exits, Decides: a.Decides, ByFallback: a.ByFallback}
 }
 
 func (f *follower) answer(router *liveRouter, name string) *liveAnswer {
 	key := liveQuestion{router, name}
 	if f.answers[key] == nil {
-		f.answers[key] = f.explain(router, name, nil)
+		f.answers[key] = f.explain(router, name, passage{})
 	}
 	return f.answers[key]
 }
 
-// explain asks a router about a name. Its prediction leaves out the hops in echoes.
-func (f *follower) explain(router *liveRouter, name string, echoes []any) *liveAnswer {
-	arguments := map[string]any{"address": f.question.address, "properties": f.question.properties, "exits": true, "echoes": echoes}
+// explain asks a router about a name.
+func (f *follower) explain(router *liveRouter, name string, p passage) *liveAnswer {
+	arguments := map[string]any{
+		"address": f.question.address, "properties": f.question.properties, "exits": true,
+		"echoes": p.echoes, "unserved": p.unserved, "back": p.isBack, "excused": p.isExcused,
+		"fromRouter": router != f.routers.named[0],
+	}
 	if name != f.question.address {
 		arguments["target"] = name
 	}
@@ -98,30 +136,7 @@ func (f *follower) explain(router *liveRouter, name string, echoes []any) *liveA
 		}
 		return decode(reply.body, a)
 	})
-	if a.err == nil && a.Exits == nil {
-		a.deriveExits(name)
-	}
 	return a
-}
-
-// deriveExits completes the answer of a router of release 0.12.0, which names no route behind other names.
-func (a *liveAnswer) deriveExits(name string) {
-	for _, hop := range a.Hops {
-		exit := routetable.Exit{Pattern: name, Address: hop, Hop: hop}
-		for _, m := range slices.Backward(a.Matches) {
-			if m.Used && m.Hop != nil && *m.Hop == hop {
-				exit = routetable.Exit{
-					Pattern: m.Pattern, Address: routetable.MaskUserinfo(m.Address), Hop: hop,
-					Optional: m.Optional, Fallback: m.Fallback, PicksOne: m.Pick != routetable.PickAll.String(),
-				}
-			}
-		}
-		if h, err := routetable.ParseHop(hop); err == nil && h.Host != "" {
-			exit.Name = h.Name
-		}
-		a.Exits = append(a.Exits, exit)
-	}
-	a.Decides = slices.ContainsFunc(a.Matches, func(m explainMatch) bool { return !m.Optional && !m.Fallback })
 }
 
 func (f *follower) Follow(from *liveStep, exit routetable.Exit) (*liveRouter, string, bool) {
@@ -150,6 +165,7 @@ type followedRouter struct {
 
 	isStuck      bool // the message waits or fails, here or later
 	isIncomplete bool // a router here or later could not be asked
+	leadsBack    bool // the copy is excused, and only leads back
 }
 
 // followedRoute is one branch of a step.
@@ -165,14 +181,19 @@ type followedRoute struct {
 }
 
 // describe adds what the routers say to a step and to those that follow it.
-func (f *follower) describe(s *liveStep) *followedRouter {
+// isExcused says that the copy does not count if it only leads back.
+func (f *follower) describe(s *liveStep, isExcused bool) *followedRouter {
 	x := &followedRouter{Router: s.Router.name, URL: s.Router.url, Version: s.Router.manager.version, Name: s.Arrives, Routes: []followedRoute{}}
 	if s.Name != s.Arrives {
 		x.RoutedBy = s.Name
 	}
 	a := f.answer(s.Router, s.Name)
-	if echoes := echoesOf(s); echoes != nil && a.Prediction != nil {
-		a = f.explain(s.Router, s.Name, echoes)
+	passed := passageOf(s, isExcused)
+	if a.err == nil && (isExcused || s.IsBack || passed.echoes != nil || passed.unserved != nil) {
+		a = f.explain(s.Router, s.Name, passed)
+	}
+	if a.err == nil {
+		x.Routes, a = f.describeBranches(s, passed, a)
 	}
 	if a.err != nil {
 		x.Stop = s.Router.describeStop(a.err)
@@ -184,21 +205,15 @@ func (f *follower) describe(s *liveStep) *followedRouter {
 		x.Prediction = new(*p)
 		x.Prediction.Awaits = "route:" + s.Arrives
 	}
-	if s.IsExcused() {
-		x.Prediction = &pick.Prediction{Fate: pick.Discarded, Reason: "this copy only leads back, and a receiver has the message"}
-	}
-	x.isStuck = s.IsLast()
-	if x.Prediction != nil {
-		x.isStuck = x.Prediction.Fate == pick.Waits || x.Prediction.Fate == pick.Fails
-	}
+	x.leadsBack = a.LeadsBack
+	x.isStuck = x.Prediction != nil && (x.Prediction.Fate == pick.Waits || x.Prediction.Fate == pick.Fails)
 	choices, stuckChoices := 0, 0
-	for _, b := range s.Branches {
-		route := f.describeBranch(s, b, a)
-		x.Routes = append(x.Routes, route)
+	for i, b := range s.Branches {
+		route := x.Routes[i]
 		isStuck := b.Kind == way.Endless || (route.Next != nil && route.Next.isStuck)
 		x.isIncomplete = x.isIncomplete || f.behind[liveQuestion{s.Router, b.Hop}].isRouterMissed || (route.Next != nil && route.Next.isIncomplete)
 		switch {
-		case b.Optional, b.Kind == way.Echo:
+		case b.Optional, !b.IsTaken():
 		case !b.PicksOne:
 			x.isStuck = x.isStuck || isStuck
 		case isStuck || route.DownReason != "": // The group passes over such a route.
@@ -212,27 +227,38 @@ func (f *follower) describe(s *liveStep) *followedRouter {
 	return x
 }
 
-// echoesOf returns the hops of a step that only lead back, as the argument of EXPLAIN.
-func echoesOf(s *liveStep) (hops []any) {
+// describeBranches returns the routes of a step, and the router's last answer. If an excused copy only leads back, the
+// router routes the message without that hop, so it is asked again.
+func (f *follower) describeBranches(s *liveStep, passed passage, a *liveAnswer) ([]followedRoute, *liveAnswer) {
+	routes := []followedRoute{}
+	known := len(passed.echoes)
 	for _, b := range s.Branches {
-		switch {
-		case b.Kind != way.Echo:
-		case b.ReplacesAddress:
-			hops = append(hops, b.Hop+"/"+b.Name)
-		default:
-			hops = append(hops, b.Hop)
+		route := f.describeBranch(s, b, a)
+		routes = append(routes, route)
+		if route.Next != nil && route.Next.leadsBack {
+			passed.echoes = append(passed.echoes, namedHop(b.Exit))
 		}
 	}
-	return hops
+	if len(passed.echoes) > known {
+		a = f.explain(s.Router, s.Name, passed)
+	}
+	return routes, a
 }
 
 func (f *follower) describeBranch(s *liveStep, b way.Branch[*liveRouter], a *liveAnswer) followedRoute {
+	if b.Kind == way.Skipped {
+		return followedRoute{Exit: b.Exit, Kind: b.Kind}
+	}
 	end := f.behind[liveQuestion{s.Router, b.Hop}]
 	route := followedRoute{Exit: b.Exit, Kind: b.Kind, Receiver: end.receiver, Stop: end.stop}
 	isRoute := func(m explainMatch) bool { return m.Used && m.Hop != nil && *m.Hop == b.Hop }
 	if i := slices.IndexFunc(a.Matches, isRoute); i >= 0 && b.Kind != way.Echo {
 		route.Role = a.Matches[i].Role
 		route.DownReason = a.Matches[i].DownReason
+	}
+	if route.DownReason == pick.DownNoReceiver && b.Next != nil { // The next router knows better than its last answer.
+		route.Role = ""
+		route.DownReason = ""
 	}
 	if route.DownReason != "" && !end.isRouterMissed { // Whatever is behind the hop, it gets nothing now.
 		route.Stop = ""
@@ -242,7 +268,7 @@ func (f *follower) describeBranch(s *liveStep, b way.Branch[*liveRouter], a *liv
 	}
 	switch b.Kind {
 	case way.Onward:
-		route.Next = f.describe(b.Next)
+		route.Next = f.describe(b.Next, slices.Contains(a.Excuses, b.Hop))
 	case way.Cut:
 		route.Stop = "the way has too many steps"
 	}
@@ -293,12 +319,12 @@ func (x *followedRouter) draw(p *printer, indent string, isFirst bool) {
 // it has entered, so a later router's time is left out.
 func (x *followedRouter) describeFate(isFirst bool) string {
 	switch p := x.Prediction; {
-	case p == nil && x.Stop == "" && !slices.ContainsFunc(x.Routes, func(r followedRoute) bool { return !r.Optional && r.Kind != way.Echo }):
-		return " has no receiver"
 	case p == nil, p.Fate == pick.Delivered:
 		return ""
 	case p.Fate == pick.Waits && !isFirst:
 		return fmt.Sprintf(" waits for %s (%s)", p.Awaits, pick.DownText(p.Reason))
+	case p.Fate == pick.Fails && p.DeadLetter == "" && !isFirst: // An earlier router may try again.
+		return " fails: " + p.Reason
 	default:
 		return " " + p.String()
 	}
@@ -331,6 +357,10 @@ func (x followedRoute) String() string {
 	switch {
 	case x.Kind == way.Echo:
 		return text + ": leads back to " + x.LeadsTo + ", which has routed it"
+	case x.Kind == way.Skipped && x.StandbyOf != "":
+		return text + ": not taken, like the first route"
+	case x.Kind == way.Skipped:
+		return text + ": not taken again"
 	case x.Kind == way.Repeated:
 		return text + ": goes on at " + x.LeadsTo + " as above"
 	case x.Kind == way.Endless:

@@ -85,10 +85,7 @@ func (s *site) session() *amqp.Session {
 // receive attaches a receiver that accepts every message, and counts them.
 func (s *site) receive(name string) *atomic.Int32 {
 	s.t.Helper()
-	receiver, err := s.session().NewReceiver(s.t.Context(), name, &amqp.ReceiverOptions{Credit: 50})
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	receiver := s.attach(name, amqp.ReceiverOptions{Credit: 50})
 	count := new(atomic.Int32)
 	go func() {
 		for {
@@ -100,10 +97,32 @@ func (s *site) receive(name string) *atomic.Int32 {
 			receiver.AcceptMessage(s.t.Context(), m)
 		}
 	}()
-	poll.Eventually(s.t, "the receiver's route", func() bool {
-		return slices.ContainsFunc(s.table.Snapshot().Explain(name, "", nil).Hops, func(hop string) bool { return strings.HasPrefix(hop, "link:") })
-	})
 	return count
+}
+
+// attach attaches a receiver, and waits for its route.
+func (s *site) attach(name string, o amqp.ReceiverOptions) *amqp.Receiver {
+	s.t.Helper()
+	receiver, err := s.session().NewReceiver(s.t.Context(), name, &o)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	poll.Eventually(s.t, "the receiver's route", func() bool { return s.hasReceiver(name) })
+	return receiver
+}
+
+func (s *site) hasReceiver(name string) bool {
+	routes, _ := s.table.Snapshot().RowsOf(name, 10)
+	return slices.ContainsFunc(routes, func(r *routetable.Route) bool { return strings.HasPrefix(r.Address, "link:") })
+}
+
+// wantSent sends a message on a link to its name, and checks the exit status.
+func (s *site) wantSent(status int, name string, flags ...string) {
+	s.t.Helper()
+	out, errs, got := routectl(s.t, append([]string{"--url", s.url, "send", name, "x", "--link", name}, flags...)...)
+	if got != status {
+		s.t.Errorf("send %s: exit status %d, want %d: %s%s", name, got, status, out, errs)
+	}
 }
 
 // meet has the router connect to a hop, and so learn what it is.
@@ -141,7 +160,9 @@ func TestFollowPrintsTheWholeWay(t *testing.T) {
 	const want = `east (EAST): "NEWS"
 └─ * --> HUB (fallback)
    hub (HUB): "NEWS"
-   ├─ NEWS --> EAST: leads back to east, which has routed it
+   ├─ NEWS --> EAST
+   │  east (EAST): "NEWS" waits for route:NEWS (no receiver)
+   │  └─ * --> HUB (fallback): not taken again
    └─ NEWS --> WEST
       west (WEST): "NEWS" waits for route:NEWS (no receiver)
       └─ * --> HUB (fallback): leads back to hub, which has routed it
@@ -152,6 +173,9 @@ func TestFollowPrintsTheWholeWay(t *testing.T) {
 	wantWay(t, exitNo, `old.* --> route:new.$1, then new.* --> | "new.x" waits`, append(named, "old.x")...)
 	wantWay(t, exitDone, `(active) | "FAILOVER" waits | (standby) | IN --> link: | the receiver routectl-`, append(named, "FAILOVER")...)
 	wantWay(t, exitNo, `"BOTH" waits | IN --> link:`, append(named, "BOTH")...)
+	east.load("TAPPED --> route:tap ; optional")
+	hub.load("TAPPED --> " + east.url)
+	wantWay(t, exitNo, `"TAPPED" waits for route:TAPPED | (fallback, optional): not taken again`, append(named, "TAPPED")...)
 	hub.load("RENAMED --> " + west.url + "/renamed.here")
 	wantWay(t, exitNo, `"renamed.here", routed by its own address "RENAMED", waits for route:renamed.here`, append(named, "RENAMED")...)
 	wantWay(t, exitUsage, "--router: no host", "--url", east.url, "--router", "amqp://", "NEWS")
@@ -168,14 +192,81 @@ func TestFollowKnowsThatADefaultRoutesCopyMayOnlyLeadBack(t *testing.T) {
 	for _, name := range []string{"OWN", "RING"} {
 		west.receive(name)
 		wantWay(t, exitDone, "this copy only leads back", append(named, name)...)
-		if out, errs, status := routectl(t, "--url", west.url, "send", name, "x", "--link", name); status != exitDone {
-			t.Errorf("send %s: exit status %d: %s%s", name, status, out, errs)
-		}
+		west.wantSent(exitDone, name)
 	}
 	west.receive("FAN")
 	wantWay(t, exitNo, `"FAN" waits`, append(named, "FAN")...)
 	west.load("RING --> " + hub.url) // It shares the copy of the default route, which then counts.
 	wantWay(t, exitNo, `"RING" waits`, append(named, "RING")...)
+}
+
+func TestFollowKnowsThatASiteAcceptsWhatItsSubscriberDeclines(t *testing.T) {
+	t.Parallel()
+	for _, options := range []string{"", " ; fallback"} {
+		west, hub := startSite(t, dataplane.Options{Name: "west"}), startSite(t, dataplane.Options{Name: "hub"})
+		west.load("* --> " + hub.url + options)
+		hub.load("NEWS --> " + west.url + "/NEWS")
+		west.attach("NEWS", amqp.ReceiverOptions{Filters: []amqp.LinkFilter{amqp.NewSelectorFilter("kind = 'a'")}})
+		wantWay(t, exitDone, `west (`+west.url+`): "NEWS" is accepted and discarded`, "--url", west.url, "--router", hub.url, "NEWS", "--property", "kind=b")
+		west.wantSent(exitDone, "NEWS", "--property", "kind=b")
+	}
+}
+
+func TestFollowExcusesNoWorkersThatAreAwaited(t *testing.T) {
+	t.Parallel()
+	west, hub := startSite(t, dataplane.Options{Name: "west"}), startSite(t, dataplane.Options{Name: "hub"})
+	west.load("* --> " + hub.url)
+	hub.load("JOBS --> " + west.url)
+	west.receive("JOBS")
+	worker := hub.attach("JOBS", amqp.ReceiverOptions{SourceCapabilities: []string{"queue"}})
+	if err := worker.Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	poll.Eventually(t, "the wait for the worker", func() bool {
+		out, _, status := routectl(t, "--url", west.url, "explain", "--follow", "--router", hub.url, "JOBS")
+		return status == exitNo && strings.Contains(out, `hub (`+hub.url+`): "JOBS" waits for route:JOBS`)
+	})
+}
+
+func TestFollowTakesAStandbyUnlessTheFirstRouteIsAnEcho(t *testing.T) {
+	t.Parallel()
+	hub, west, standby := startSite(t, dataplane.Options{Name: "hub"}), startSite(t, dataplane.Options{Name: "west"}), startSite(t, dataplane.Options{Name: "standby"})
+	named := []string{"--url", hub.url, "--router", west.url, "--router", standby.url}
+	west.meet(hub.url)
+
+	hub.load("NEWS --> " + west.url)
+	west.load("NEWS --> "+hub.url+" ; pick=first", "NEWS --> "+standby.url+" ; pick=first")
+	atStandby := standby.receive("NEWS")
+	wantWay(t, exitNo, `"NEWS" waits | leads back to hub | not taken, like the first route`, append(named, "NEWS")...)
+	west.receive("NEWS")
+	wantWay(t, exitDone, "not taken, like the first route", append(named, "NEWS")...)
+	hub.wantSent(exitDone, "NEWS")
+	if atStandby.Load() > 0 {
+		t.Error("the standby has got the message")
+	}
+
+	// The hub has only passed this name on, and a fallback does not lead it back there.
+	hub.load("JOBS --> " + west.url + " ; fallback")
+	west.load("JOBS --> "+hub.url+" ; pick=first ; fallback", "JOBS --> "+standby.url+" ; pick=first ; fallback")
+	atStandby = standby.receive("JOBS")
+	wantWay(t, exitDone, `leads back to hub | standby (`+standby.url+`): "JOBS" | the receiver`, append(named, "JOBS")...)
+	hub.wantSent(exitDone, "JOBS")
+	if atStandby.Load() != 1 {
+		t.Errorf("the standby has got %d messages", atStandby.Load())
+	}
+}
+
+func TestFollowBelievesARouterRatherThanItsLastAnswer(t *testing.T) {
+	t.Parallel()
+	hub, west := startSite(t, dataplane.Options{Name: "hub"}), startSite(t, dataplane.Options{Name: "west"})
+	hub.load("JOBS --> " + west.url + " ; pick=first")
+	routectl(t, "--url", hub.url, "send", "JOBS", "x")
+	out, _, _ := routectl(t, "--url", hub.url, "explain", "JOBS")
+	wantParts(t, "explain", out, "no receiver")
+	west.receive("JOBS")
+	if out := wantWay(t, exitDone, "the receiver", "--url", hub.url, "JOBS"); strings.Contains(out, "down") {
+		t.Errorf("the route is still down:\n%s", out)
+	}
 }
 
 func TestFollowEntersARouterThatOnlyDialsOutByItsSource(t *testing.T) {

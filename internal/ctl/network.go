@@ -155,10 +155,15 @@ func (w *fileWalk) Ask(router *fileRouter, name string) way.Answer {
 		}
 		table := router.table.Snapshot()
 		a = way.Answer{Exits: table.Explain(name, "", w.property).Exits(w.stops), Decides: table.TargetDecides(name)}
+		a.ByFallback = !slices.ContainsFunc(a.Exits, isOrdinaryHop)
 		w.answers[fileQuestion{router, name}] = a
 	}
 	return a
 }
+
+// isOrdinaryHop reports whether an exit is a required hop that needs no fallback. A name without a route counts as one,
+// since its receivers are not in the file.
+func isOrdinaryHop(exit routetable.Exit) bool { return !exit.Optional && !exit.Fallback }
 
 func (w *fileWalk) Follow(from *fileStep, exit routetable.Exit) (*fileRouter, string, bool) {
 	router := w.routerBehind(exit.Hop)
@@ -196,6 +201,7 @@ func (w *fileWalk) ends(first *fileStep) (hops []string) {
 		for _, b := range s.Branches {
 			name, lacksRoute := strings.CutPrefix(b.Hop, "route:")
 			switch stop := w.stopAt(s, b.Exit); {
+			case b.Kind == way.Skipped:
 			case b.Hop == routetable.NullAddress:
 				isDiscarded = true
 			case stop != "":

@@ -25,6 +25,7 @@ type networkFinding struct {
 // The kinds of a networkFinding.
 const (
 	findingCircle   = "circle"
+	findingDouble   = "twice"
 	findingDeadEnd  = "needs-receiver"
 	findingUnused   = "unreached"
 	findingOfTable  = "table"
@@ -32,7 +33,9 @@ const (
 )
 
 // isFault reports whether the finding sets the exit status. Files show no receivers, so a dead end does not.
-func (f networkFinding) isFault() bool { return f.Kind == findingCircle || f.Kind == findingOfTable }
+func (f networkFinding) isFault() bool {
+	return f.Kind == findingCircle || f.Kind == findingDouble || f.Kind == findingOfTable
+}
 
 func (f networkFinding) String() string {
 	switch f.Kind {
@@ -120,6 +123,20 @@ func (c *wayChecker) check(first *fileStep) {
 			c.checkEnd(s)
 		}
 	}
+	for d := range first.Doubles {
+		what := fmt.Sprintf("%q reaches %s twice, by %s and by %s: delete a route, so that one way is left",
+			d.At.Arrives, d.At.Router.url, describeWay(d.First, d.At), describeWay(d.Second, d.At))
+		last := d.Second[len(d.Second)-1]
+		c.add(last.From.Router, last.Exit, findingDouble, d.At.Arrives, what, findingDouble+" "+d.At.Router.url+" "+d.At.Arrives)
+	}
+}
+
+// describeWay returns the URLs of the routers on a way to a step.
+func describeWay(legs []way.Leg[*fileRouter], to *fileStep) (text string) {
+	for _, leg := range legs {
+		text += leg.From.Router.url + " --> "
+	}
+	return text + to.Router.url
 }
 
 // checkEnd reports a way that ends at a router at which no receiver is expected.

@@ -226,13 +226,19 @@ func (c *Copy) isExcused() bool {
 	}
 	d := c.delivery
 	entersHere := d.link != nil && !d.link.handBack.readsReasons
+	isDeclined := cmp.Or(c.outlook().plan, p).hasOwnSelectors // Its receiver may have attached while it waited.
+	return p.excuses(c.plannedTarget(), isDeclined && entersHere, d.extras().loop.isExcused && p.whole == nil)
+}
+
+// excuses is Copy.isExcused for a default hop of the plan. isDeclined says that the message enters here, where a selector
+// may have declined it. wasExcused says that the previous router has excused it, and that the plan leaves out no echo.
+func (p *plan) excuses(t *planTarget, isDeclined, wasExcused bool) bool {
 	// The excuse goes round a ring, but a router that fans out means each of its routes.
-	isPassedOn := d.extras().loop.isExcused && p.whole == nil && !p.fansOut()
-	if c.plannedTarget().standsInForName { // The receivers here are those of other names.
+	isPassedOn := wasExcused && !p.fansOut()
+	if t.standsInForName { // The receivers here are those of other names.
 		return isPassedOn
 	}
-	isDeclined := cmp.Or(c.outlook().plan, p).hasOwnSelectors // Its receiver may have attached while it waited.
-	return p.hasOwnReceivers || (isDeclined && entersHere) || isPassedOn
+	return p.hasOwnReceivers || isDeclined || isPassedOn
 }
 
 // needsNoCopy reports whether a message only leads back, and receivers have taken it: here before a bounce, or at the

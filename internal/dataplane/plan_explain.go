@@ -15,7 +15,8 @@ import (
 func (n *Node) Choose(x *routetable.Explanation) pick.Prediction {
 	table, _, property := x.Lookup()
 	v := n.observer.newView(table)
-	f := v.predict(supposedMessage{name: cmp.Or(x.Routed, x.Address), property: property, echoes: x.Echoes})
+	f := v.predict(supposedMessage{name: cmp.Or(x.Routed, x.Address), property: property, echoes: x.Echoes, passage: x.Passage})
+	f.explainPassage(x)
 	for i, role := range v.roles.OfExplanation(x) {
 		m := &x.Matches[i]
 		m.Chosen = new(m.Used && f.taken[m.Route.ID] && role.Kind != pick.RoleDown)
@@ -28,6 +29,20 @@ func (n *Node) Choose(x *routetable.Explanation) pick.Prediction {
 		explainWait(x, f.missing[0], isStrict)
 	}
 	return f.Prediction
+}
+
+// explainPassage says what the next routers need to know of the message.
+func (f *forecast) explainPassage(x *routetable.Explanation) {
+	p := f.plan
+	x.Passage.ByFallback = p.isFallback
+	x.Passage.LeadsBack = f.leadsBack
+	isDeclined := p.hasOwnSelectors && !x.Passage.IsFromRouter
+	wasExcused := x.Passage.IsExcused && p.problem.echo == ""
+	for _, t := range p.targets {
+		if t.isDefaultHop && p.excuses(t, isDeclined, wasExcused) {
+			x.Passage.Excuses = append(x.Passage.Excuses, viewOfTarget(t).text)
+		}
+	}
 }
 
 // explainWait warns at the route for which a fan-out holds the message.

@@ -34,7 +34,7 @@ func (b *planner) resolve(t *planTarget, g *routetable.Group, m *routetable.Matc
 	case b.view != nil && m.Hop.IsDialled() && b.leadsBack(b.nameHost(t, m).Hop.Text, g, m, from):
 		return b.resolveEcho(t, m.Route), false
 	case b.view != nil && !m.Hop.IsName():
-		b.resolveInView(t, m)
+		b.resolveInView(t, m, &from.outer)
 	case scheme == "link":
 		if r := b.node.receiver(m.Hop.Name); r != nil {
 			b.resolveReceiver(t, r, m)
@@ -75,7 +75,7 @@ func (b *planner) resolve(t *planTarget, g *routetable.Group, m *routetable.Matc
 // first hop, which may be this site's own broker.
 func (b *planner) leadsBack(hop string, g *routetable.Group, m *routetable.Match, from *lookupContext) bool {
 	isEcho := slices.Contains(b.echoes, hop)
-	if isEcho && m == &g.Matches[0] && pick.IsFailover(g) {
+	if isEcho && m == &g.Matches[0] && g.IsFailover() {
 		from.echoGroup = g
 	}
 	return isEcho || from.echoGroup == g || slices.Contains(b.unserved, hop)
@@ -139,11 +139,12 @@ func (b *planner) resolveNull(t, outer *planTarget, picksOne bool) (canBePicked 
 }
 
 // resolveInView gives the target of a prediction the state of its hop in place of an outlet.
-func (b *planner) resolveInView(t *planTarget, m *routetable.Match) {
+func (b *planner) resolveInView(t *planTarget, m *routetable.Match, outer *planTarget) {
 	name := b.under.text
 	if m.Hop.IsDialled() {
 		name = cmp.Or(b.nameHost(t, m).Hop.Name, b.plan.address)
 		b.plan.hops.dialled = true
+		b.noteDefaultHop(t, m, outer)
 	}
 	if h := b.view.hopAt(m.Hop, name); !h.isMissing {
 		t.outlet = h
@@ -189,16 +190,21 @@ func (b *planner) resolveDialled(t *planTarget, m *routetable.Match, outer *plan
 	p.hops.dialled = true
 	p.hops.onward = true
 	p.dialledHops = append(p.dialledHops, dialledHop{m.Hop, q.peer})
-	t.isDefaultHop = m.Route.Pattern == "*"
-	p.hasDefaultHop = p.hasDefaultHop || t.isDefaultHop
-	if m.Route.Fallback && len(b.path) > 0 && b.under.selective&ownSelectors == 0 {
-		t.standsInForName = !pick.IsAlias(b.way()[len(b.path)-1], outer.hop)
-	}
+	b.noteDefaultHop(t, m, outer)
 
 	// The sender needs permission for what it has put into the hop's target: see access_grants.go.
 	p.noteNames(m.Hop, m.Route, q.peer.isRouter.Load())
 	if isCheckedByOuter := outer.hop != nil && m.Hop.Name == outer.hop.Text; !isCheckedByOuter {
 		p.noteTarget(m.Hop.Name, m.Route.Address)
+	}
+}
+
+// noteDefaultHop records what decides whether the copy for a dialled hop is excused: see Copy.isExcused.
+func (b *planner) noteDefaultHop(t *planTarget, m *routetable.Match, outer *planTarget) {
+	t.isDefaultHop = m.Route.Pattern == "*"
+	b.plan.hasDefaultHop = b.plan.hasDefaultHop || t.isDefaultHop
+	if m.Route.Fallback && len(b.path) > 0 && b.under.selective&ownSelectors == 0 {
+		t.standsInForName = !pick.IsAlias(b.way()[len(b.path)-1], outer.hop)
 	}
 }
 

@@ -25,6 +25,7 @@ type supposedMessage struct {
 	name     string
 	property func(string) (string, bool) // nil if it has no properties
 	echoes   []string                    // the texts of the hops that have routed it already: see loop_echo.go
+	passage  routetable.Passage
 
 	// group, if not nil, is the result of the first lookup. It serves for a route whose wildcard or
 	// predicate does not tell which message would take it.
@@ -43,12 +44,14 @@ type forecast struct {
 	hops    []*planTarget   // the targets that get a copy, one for each hop
 	taken   map[uint64]bool // the routes that the message takes, by Route.ID
 	missing []missingRoute  // the routes of its fan-outs that have no receiver
+
+	leadsBack bool // the message is an excused copy that only leads back
 }
 
 // predict is the only function that says what becomes of a message without sending it.
 func (v *routeView) predict(m supposedMessage) *forecast {
 	n := v.observer.node
-	l, p := v.planFor(m, omissions{skipsOptional: m.isAny, echoes: m.echoes})
+	l, p := v.planFor(m, m.omissions(m.isAny))
 	f := &forecast{plan: p, taken: map[uint64]bool{}}
 	f.noteLookup(&p.lookup)
 	copied := map[Outlet]int{}
@@ -61,6 +64,7 @@ func (v *routeView) predict(m supposedMessage) *forecast {
 
 	d := &delivery{conn: l.conn, link: l}
 	d.ensureExtras().fanOut = fanOutState{plan: p, missing: f.missing, isStrict: l.isStrict()}
+	d.extra.loop.isExcused = m.passage.IsExcused
 	awaited := d.extra.fanOut.awaited()
 	var lead pick.Lead
 	if m.group == nil { // Lead reads all routes of the name, which may have thousands of groups.
@@ -80,6 +84,10 @@ func (v *routeView) predict(m supposedMessage) *forecast {
 		f.Prediction = n.predictFailure(cause.Unroutable, p.deadLetter, p.problem.text)
 	case p.hasReceiver():
 		f.Prediction = v.predictCopies(f.hops)
+		v.addWaitForWorkers(f, m)
+	case d.needsNoCopy(p):
+		f.leadsBack = true
+		f.Prediction = pick.Prediction{Fate: pick.Discarded, Reason: "this copy only leads back, and does not count"}
 		v.addWaitForWorkers(f, m)
 	default:
 		f.Prediction = v.predictWithoutReceiver(d, p)
@@ -103,6 +111,13 @@ func (v *routeView) planFor(m supposedMessage, omitted omissions) (*inboundLink,
 	b.under = askedName{text: m.name}
 	b.planGroups([]routetable.Group{*m.group})
 	return l, b.plan
+}
+
+func (m supposedMessage) omissions(skipsOptional bool) omissions {
+	return omissions{
+		skipsOptional: skipsOptional || m.passage.IsBack, skipsFallbacks: m.passage.IsBack,
+		echoes: m.echoes, unserved: m.passage.Unserved,
+	}
 }
 
 func (m supposedMessage) readProperty(name string) (string, bool) {
@@ -217,7 +232,7 @@ func (v *routeView) addWaitForWorkers(f *forecast, m supposedMessage) {
 	at := time.Now()
 	name, left := n.awaitedWorkers(f.plan, nil, n.options.RouteWait, at)
 	if left > 0 && f.plan.hasOptional {
-		_, required := v.planFor(m, omissions{skipsOptional: true, echoes: m.echoes})
+		_, required := v.planFor(m, m.omissions(true))
 		name, left = n.awaitedWorkers(required, nil, n.options.RouteWait, at)
 	}
 	if left <= 0 {

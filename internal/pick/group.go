@@ -51,14 +51,6 @@ func (c *Cursor) CopyFrom(other *Cursor) {
 // All reports whether every route of g gets a copy. Otherwise one route does.
 func All(g *routetable.Group) bool { return g.Pick == routetable.PickAll }
 
-// IsFailover reports whether a group prefers its first route to each of the others.
-func IsFailover(g *routetable.Group) bool {
-	if All(g) || len(g.Matches) < 2 {
-		return false
-	}
-	return g.Pick == routetable.PickFirst || g.Matches[0].Route.Order != g.Matches[1].Route.Order
-}
-
 // New returns the rule of g. The members are the matches of g that lead to a hop; there must be at
 // least one, unless All(g).
 func New(g *routetable.Group, members []routetable.Match, cursor *Cursor) Group {

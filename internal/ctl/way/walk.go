@@ -2,7 +2,6 @@ package way
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/loopmark"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -22,6 +21,8 @@ type Answer struct {
 	Exits []routetable.Exit
 	// Decides reports whether the name, as a link's target, outranks the message's own address.
 	Decides bool
+	// ByFallback reports whether only fallbacks lead to the required hops. The message may then come back.
+	ByFallback bool
 }
 
 // Step is one pass of a copy through a router.
@@ -32,13 +33,16 @@ type Step[R comparable] struct {
 	// Name is the name by which the router routes it. That is Arrives, or the message's own address.
 	Name     string
 	Branches []Branch[R]
+	// IsBack reports that the message has left this router by a fallback before, under the same name.
+	IsBack bool
 
-	Previous *Step[R] // nil at the first router
-	own      string   // the message's own address
-	taken    routetable.Exit
-	isPulled bool      // a source brings the copy, even if its router has had the message
-	before   routerSet // the routers on the way to this step
-	after    routerSet // its own router, and those that its branches come to
+	Previous   *Step[R] // nil at the first router
+	own        string   // the message's own address
+	taken      routetable.Exit
+	isPulled   bool      // a source brings the copy, even if its router has had the message
+	byFallback bool      // see Answer.ByFallback
+	before     routerSet // the routers on the way to this step
+	after      routerSet // its own router, and those that its branches come to
 }
 
 // Kind says how a branch goes on.
@@ -49,6 +53,7 @@ const (
 	Ends     Kind = "ends"     // the hop is not a router that can be asked
 	Onward   Kind = "onward"   // Next is the following step
 	Echo     Kind = "echo"     // Next is an earlier step of this way, so the router makes no copy
+	Skipped  Kind = "skipped"  // the route is the standby of an echo, or the message has taken it before it came back
 	Repeated Kind = "repeated" // Next is a step of another way, which the copy takes too
 	Endless  Kind = "endless"  // the hop rejects the copy, which keeps returning under new names
 	Cut      Kind = "cut"      // the walk has reached maxSteps or maxReturns
@@ -59,7 +64,12 @@ type Branch[R comparable] struct {
 	routetable.Exit
 	Kind Kind
 	Next *Step[R]
+	// IsUnserved reports that the router behind an echo has only passed the message on by a fallback.
+	IsUnserved bool
 }
+
+// IsTaken reports whether the router may make a copy for the branch.
+func (b Branch[R]) IsTaken() bool { return b.Kind != Echo && b.Kind != Skipped }
 
 // A wide fan-out has a step for each copy at each router, so a walk may be long. Routers that both
 // rename and fan out in a circle end it sooner, by the steps that return to a router of their way.
@@ -102,21 +112,46 @@ func (w *walker[R]) setOf(router R) routerSet {
 type stepKey[R comparable] struct {
 	router             R
 	arrives, name, own string
-	isPulled           bool
+	isPulled, isBack   bool
 }
 
-func (s *Step[R]) key() stepKey[R] { return stepKey[R]{s.Router, s.Arrives, s.Name, s.own, s.isPulled} }
+func (s *Step[R]) key() stepKey[R] {
+	return stepKey[R]{s.Router, s.Arrives, s.Name, s.own, s.isPulled, s.IsBack}
+}
 
 func (w *walker[R]) visit(s *Step[R]) {
 	w.steps[s.key()] = s
 	w.count++
 	s.after = w.setOf(s.Router)
-	exits := w.network.Ask(s.Router, s.Name).Exits
-	s.Branches = make([]Branch[R], len(exits))
-	for i, exit := range exits {
-		kind, next := w.take(s, exit)
-		s.Branches[i] = Branch[R]{exit, kind, next}
+	answer := w.network.Ask(s.Router, s.Name)
+	s.byFallback = answer.ByFallback
+	s.Branches = make([]Branch[R], 0, len(answer.Exits))
+	for _, exit := range answer.Exits {
+		b := Branch[R]{Exit: exit, Kind: Skipped}
+		if !s.skips(exit) {
+			b.Kind, b.Next = w.take(s, exit)
+			b.IsUnserved = b.Kind == Echo && s.leftByFallback(b.Next, exit)
+		}
+		s.Branches = append(s.Branches, b)
 	}
+}
+
+// skips reports whether the router leaves an exit out, wherever it leads. s has the branches before that exit.
+func (s *Step[R]) skips(exit routetable.Exit) bool {
+	if s.IsBack && (exit.Fallback || exit.Optional) {
+		return true
+	}
+	return exit.StandbyOf != "" && slices.ContainsFunc(s.Branches, func(first Branch[R]) bool {
+		return first.Hop == exit.StandbyOf && first.Kind == Echo && !first.IsUnserved
+	})
+}
+
+// leftByFallback reports whether an earlier step has only passed the copy on by a fallback. The copy leaves s by exit.
+func (s *Step[R]) leftByFallback(earlier *Step[R], exit routetable.Exit) bool {
+	for ; s != earlier; s = s.Previous {
+		exit = s.taken
+	}
+	return earlier.byFallback && !exit.Optional
 }
 
 // take follows one exit of a step.
@@ -142,7 +177,10 @@ func (w *walker[R]) take(from *Step[R], exit routetable.Exit) (Kind, *Step[R]) {
 	passes := from.countPasses(router)
 	w.chooseName(&next, passes > 0)
 	if earlier := from.findPass(router, next.Name); earlier != nil && (!next.isPulled || earlier.isPulled) {
-		return Echo, earlier
+		if next.isPulled || from.byFallback || !from.leftByFallback(earlier, exit) {
+			return Echo, earlier
+		}
+		next.IsBack = true
 	}
 	switch other := w.steps[next.key()]; {
 	case passes >= loopmark.MaxPasses:
@@ -152,7 +190,7 @@ func (w *walker[R]) take(from *Step[R], exit routetable.Exit) (Kind, *Step[R]) {
 		return Repeated, other
 	case w.count >= maxSteps, w.returns >= maxReturns:
 		return Cut, nil
-	case passes > 0:
+	case passes > 0 && !next.IsBack:
 		w.returns++
 	}
 	s := new(next)
@@ -218,32 +256,14 @@ func (s *Step[R]) Taken() routetable.Exit { return s.taken }
 
 // IsLast reports whether no required copy leaves the router, so that it needs a receiver of its own.
 func (s *Step[R]) IsLast() bool {
-	return !slices.ContainsFunc(s.Branches, func(b Branch[R]) bool { return !b.Optional && b.Kind != Echo })
-}
-
-// IsExcused reports whether the copy of s only leads back, and does not count. That is so if routes with
-// the pattern * have brought it from a router whose own receivers have the message.
-func (s *Step[R]) IsExcused() bool {
-	isEcho := func(b Branch[R]) bool { return b.Kind == Echo && !b.Optional }
-	if !s.IsLast() || !slices.ContainsFunc(s.Branches, isEcho) {
-		return false
-	}
-	for ; s.Previous != nil && s.taken.Pattern == "*"; s = s.Previous {
-		required := slices.DeleteFunc(slices.Clone(s.Previous.Branches), func(b Branch[R]) bool { return b.Optional })
-		if slices.ContainsFunc(required, func(b Branch[R]) bool { return strings.HasPrefix(b.Hop, "link:") }) {
-			return true
-		}
-		if len(required) > 1 { // A router that fans out means each of its routes.
-			break
-		}
-	}
-	return false
+	return !slices.ContainsFunc(s.Branches, func(b Branch[R]) bool { return !b.Optional && b.IsTaken() })
 }
 
 // Circle returns the steps that an echo of s closes to a circle, in the message's order. It returns nil if
-// one of their routes is a fallback, which only stands in for a receiver, or is optional.
+// one of their routes is a fallback, which only stands in for a receiver, or is optional. It also does if one of
+// the routers fans the message out.
 func (s *Step[R]) Circle(echo Branch[R]) (steps []*Step[R]) {
-	for exit := echo.Exit; !exit.Fallback && !exit.Optional; exit, s = s.taken, s.Previous {
+	for exit := echo.Exit; !exit.Fallback && !exit.Optional && !s.fansOut(); exit, s = s.taken, s.Previous {
 		steps = append(steps, s)
 		if s == echo.Next {
 			slices.Reverse(steps)
@@ -251,4 +271,18 @@ func (s *Step[R]) Circle(echo Branch[R]) (steps []*Step[R]) {
 		}
 	}
 	return nil
+}
+
+// fansOut reports whether the router's routes make several copies of a message that enters there.
+func (s *Step[R]) fansOut() bool {
+	copies := 0
+	picks := 0
+	for _, b := range s.Branches {
+		if b.PicksOne && !b.Optional {
+			picks = 1
+		} else {
+			copies++
+		}
+	}
+	return copies+picks > 1
 }
