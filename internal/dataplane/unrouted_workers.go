@@ -5,13 +5,14 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/route/pattern"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// A name may have competing consumers, and a route that copies each of its messages:
+// A name may have competing consumers, and a subscriber or a route that gets a copy of each of its messages:
 //
 //	jobs --> amqp://broker/audit      workers are attached to jobs
 //
-// While the workers restart, that route alone would accept their jobs. So a message that somebody awaits is held
+// While the workers restart, that copy alone would accept their jobs. So a message that somebody awaits is held
 // until a worker attaches, or until the route wait has passed since the last one left. It then goes on, since the
 // name may have moved to the broker. Package absentworkers knows the names and the times.
 
@@ -20,7 +21,7 @@ import (
 func (l *inboundLink) holdForWorkers(d *delivery, p *plan) bool {
 	n := l.conn.node
 	watch := &n.observer.absentWorkers
-	mayBeAccepted := p.hasReceiver() || d.needsNoCopy(p)
+	mayBeAccepted := p.hasReceiver() || d.needsNoCopy(p) || p.declined&routetable.SelectiveCopy != 0
 	if l.link == nil || d.Settled || !mayBeAccepted || !l.mayHold(d) {
 		return false
 	}

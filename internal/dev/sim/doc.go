@@ -111,7 +111,7 @@
 //   - Every match gets its copy: for a source's messages, and for the senders of a strict node, a configured, required
 //     route fares as it would alone. While it has no receiver, no other required route gets the message, unless
 //     each such route has its dead letter. A source's message waits instead. Otherwise a fan-out skips the route and
-//     keeps flowing, but only if one router's table would have led nowhere.
+//     keeps flowing, but only if one router's table would have led nowhere. No subscriber accepts the jobs of workers that restart.
 //   - A network is like one router: a route that only leads back is no receiver, except for a copy that has come by
 //     the pattern * from a router whose own receivers have the message. A message on a link with a target has its whole
 //     route wait, and only one wait. It keeps its place while a receiver restarts, once the routers know each other's ids.

@@ -1,5 +1,11 @@
 package sim
 
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
 // In a strict fan-out a required route fares as it would alone: adding another route never turns its
 // failure or its wait into accepted. A lenient fan-out skips a route to a name without a receiver.
 
@@ -125,5 +131,27 @@ func (w *world) checkMissingRoutes(a *attempt, f fate) {
 	if m := a.message; f.isHeld() && !m.hasLetters(f) {
 		w.violate(everyMatchCounts, "dead letters", m, "was accepted with %d dead letters, although %d routes had no receiver",
 			m.countAcceptedLetters(), f.missing)
+	}
+}
+
+// checkAwaitedWorkers checks that no subscriber has accepted a job in place of its last worker, which had left less than
+// the route wait before. It looks only at a single node that has not restarted.
+func (w *world) checkAwaitedWorkers(a *attempt) {
+	m := a.message
+	s := w.settings[a.node]
+	name := cmp.Or(a.target, m.to)
+	if a.isExemptFromStrictness() || m.expires() || s.isMember || len(s.stops) > 0 || s.routeBy != "" || strings.HasPrefix(name, "topic:") {
+		return
+	}
+	receivers := slices.DeleteFunc(slices.Clone(w.routes), func(r *route) bool { return !isOwnReceiver(r) || r.node != a.node || r.pattern != name })
+	for _, left := range receivers {
+		_, removed := w.lifeOf(left)
+		hadLeft := competes(left) && len(left.colours) == 0 && left.added.to < removed.from && removed.to < a.from
+		isWorkerSince := func(r *route) bool { return r != left && competes(r) && r.removed.to >= removed.from && r.added.from <= a.to }
+		isWatching := func(r *route) bool { return !competes(r) && r.added.to < removed.from && m.isAcceptedAt(r.address) }
+		isEarly := a.to-removed.from < min(s.routeWait, s.timeout)
+		if hadLeft && isEarly && !slices.ContainsFunc(receivers, isWorkerSince) && slices.ContainsFunc(receivers, isWatching) {
+			w.violate(everyMatchCounts, "workers", m, "was accepted by a subscriber %v after the worker %s had left", a.to-removed.to, left.address)
+		}
 	}
 }

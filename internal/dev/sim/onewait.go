@@ -89,10 +89,12 @@ func (h *history) mayAwaitWorkersAhead(a *attempt) bool {
 	return slices.ContainsFunc(h.routes, func(r *route) bool { return !h.hasRoute(a.node, r) && h.mayAwaitWorker(a, r) })
 }
 
-// mayAwaitWorker reports whether r is a competing consumer that has left lately, and whose name has another route.
+// mayAwaitWorker reports whether r is a competing consumer that has left lately, and whose name has another route
+// or a subscriber.
 func (h *history) mayAwaitWorker(a *attempt, r *route) bool {
 	hasRouteBeside := func(o *route) bool {
-		return o.node == r.node && o.receiver == "" && !o.fallback && captures(o.pattern, r.pattern) != nil
+		isOtherTaker := (o.receiver == "" && o.node == r.node && !o.fallback) || (isOwnReceiver(o) && !competes(o) && h.hasRoute(r.node, o))
+		return isOtherTaker && captures(o.pattern, r.pattern) != nil
 	}
 	return competes(r) && r.removed.overlaps(span{a.from - h.settings[r.node].routeWait, a.to}) && slices.ContainsFunc(h.routes, hasRouteBeside)
 }

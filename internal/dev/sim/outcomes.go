@@ -41,6 +41,7 @@ func (w *world) checkAccepted(a *attempt) {
 		return
 	}
 	w.checkMissingRoutes(a, f)
+	w.checkAwaitedWorkers(a)
 	if isRoutedOnce {
 		w.checkFailedCopies(a, f)
 	}

@@ -42,6 +42,29 @@ func copyingRoutes(table *routetable.Snapshot, name string) (routes []*routetabl
 	return routes
 }
 
+// hasOtherTakers reports whether a name's messages would be accepted without its competing consumers.
+func hasOtherTakers(table *routetable.Snapshot, name string) bool {
+	return hasSubscriber(table, name) || len(copyingRoutes(table, name)) > 0
+}
+
+// isSubscription reports whether a route leads to receivers of copies, here or at a member.
+func isSubscription(r *routetable.Route) bool {
+	return r.Pick == routetable.PickAll && isRequired(r) && !routetable.Configured(r.Origin)
+}
+
+// hasSubscriber reports whether a name has a receiver of copies. Of those with a selector, it finds the ones that are
+// attached to the name itself.
+func hasSubscriber(table *routetable.Snapshot, name string) bool {
+	for _, g := range table.LookupUncached(nil, name, nil) {
+		if slices.ContainsFunc(g.Matches, func(m routetable.Match) bool { return isSubscription(m.Route) }) {
+			return true
+		}
+	}
+	own, _ := routetable.QuotePattern(name)
+	ownRoutes, _ := table.RowsOf(own, maxOwnRoutes)
+	return slices.ContainsFunc(ownRoutes, isSubscription)
+}
+
 // countCopies returns how many copies some routes make. A failover or a split makes one.
 func countCopies(routes []*routetable.Route) int {
 	type group struct {

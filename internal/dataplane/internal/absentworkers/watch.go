@@ -26,9 +26,9 @@ const (
 // Watch follows the competing consumers of a table. The zero value is ready for use.
 type Watch struct {
 	// A message's path reads these, without the lock.
-	absent     sync.Map      // the absences of the names whose consumers have lately left, by name
+	absent     sync.Map      // the absences during which something else would accept the jobs, by name
 	absentSize atomic.Int64  // the number of entries in absent
-	generation atomic.Uint64 // of the latest change that was noted; 0 while no name has consumers
+	generation atomic.Uint64 // of the latest change that was noted; 0 while no name has or has lately had consumers
 
 	mu          sync.Mutex
 	consumers   map[string]map[string]int // the number of their routes, by name and selector
@@ -70,15 +70,20 @@ func (w *Watch) NoteChange(c *routetable.Change, table *routetable.Snapshot) {
 			w.removeConsumer(name, r.Selector, table)
 		}
 	}
-	if len(w.consumers) > 0 {
+	for _, r := range c.Added {
+		if isSubscription(r) {
+			w.addSubscriber(r, table)
+		}
+	}
+	if len(w.consumers) > 0 || len(w.absences) > 0 {
 		w.generation.Store(c.Generation)
 	} else {
 		w.generation.Store(0)
 	}
 }
 
-// Generation returns the table's generation up to which the absences are known. It is 0 if no consumer is left
-// that could begin one. It takes no lock.
+// Generation returns the table's generation up to which the absences are known. It is 0 if no change could
+// begin one. It takes no lock.
 func (w *Watch) Generation() uint64 { return w.generation.Load() }
 
 // consumedName returns the name of a route that leads to competing consumers, here or at a member.
@@ -116,7 +121,7 @@ func (w *Watch) removeConsumer(name, selector string, table *routetable.Snapshot
 	if len(others) == 0 {
 		delete(w.consumers, name)
 	}
-	if others[""] > 0 || len(copyingRoutes(table, name)) == 0 {
+	if others[""] > 0 {
 		return
 	}
 	if w.absences[name] == nil {
@@ -125,25 +130,53 @@ func (w *Watch) removeConsumer(name, selector string, table *routetable.Snapshot
 	x := w.absences[name]
 	x.selectors[selector] = true
 	x.leftAt.Store(time.Now().UnixNano())
+	if hasOtherTakers(table, name) {
+		w.publish(name, x)
+	}
+}
+
+// addSubscriber keeps a new subscriber from accepting the jobs that wait for their workers. A route that an operator
+// adds does get them, since it says where the name has moved.
+func (w *Watch) addSubscriber(r *routetable.Route, table *routetable.Snapshot) {
+	names := maps.Keys(w.absences)
+	if name, isLiteral := pattern.LiteralOf(r.Pattern); isLiteral {
+		names = slices.Values([]string{name})
+	}
+	for name := range names {
+		if x := w.absences[name]; x != nil && len(x.selectors) > 0 && hasSubscriber(table, name) {
+			w.publish(name, x)
+		}
+	}
+}
+
+// publish shows an absence to the messages.
+func (w *Watch) publish(name string, x *absence) {
 	if _, wasAbsent := w.absent.Swap(name, x); !wasAbsent {
 		w.absentSize.Add(1)
 	}
 }
 
-func (w *Watch) endAbsence(name string) {
-	if x, wasAbsent := w.absent.LoadAndDelete(name); wasAbsent {
-		clear(x.(*absence).selectors)
+func (w *Watch) withdraw(name string) {
+	if _, wasAbsent := w.absent.LoadAndDelete(name); wasAbsent {
 		w.absentSize.Add(-1)
 	}
 }
 
-// Follow ends the absences and the warnings whose time is over, or whose copying route is gone. Call it about
-// once a second.
+func (w *Watch) endAbsence(name string) {
+	clear(w.absences[name].selectors)
+	w.withdraw(name)
+}
+
+// Follow ends the absences and the warnings whose time is over, and withdraws an absence if nothing else would accept
+// its jobs any more. Call it about once a second.
 func (w *Watch) Follow(table *routetable.Snapshot) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for name, x := range w.absences {
-		if len(x.selectors) > 0 && since(&x.leftAt) <= w.longestWait+watchedFor && len(copyingRoutes(table, name)) > 0 {
+		if len(x.selectors) > 0 && since(&x.leftAt) <= w.longestWait+watchedFor {
+			if _, isPublished := w.absent.Load(name); isPublished && !hasOtherTakers(table, name) {
+				w.withdraw(name)
+			}
 			continue
 		}
 		w.endAbsence(name)
@@ -183,6 +216,9 @@ func (w *Watch) Problems(table *routetable.Snapshot) (all []problem.Problem) {
 	for _, name := range slices.Sorted(maps.Keys(missed)) {
 		routes := copyingRoutes(table, name)
 		if len(routes) == 0 {
+			if missed[name] > 0 && hasSubscriber(table, name) {
+				all = append(all, describeSubscriber(name, missed[name]))
+			}
 			continue
 		}
 		p := problem.Problem{
@@ -199,6 +235,15 @@ func (w *Watch) Problems(table *routetable.Snapshot) (all []problem.Problem) {
 		all = append(all, p)
 	}
 	return all
+}
+
+// describeSubscriber returns the warning of a name whose subscribers have outlasted the wait for its workers.
+func describeSubscriber(name string, missed uint64) problem.Problem {
+	return problem.Problem{
+		Severity: problem.SeverityWarning, Type: problem.TypeAddress, Name: routetable.MaskUserinfo(name), State: problem.StateSkipped,
+		Reason: fmt.Sprintf("its last competing consumer left; no worker got %s, which a subscriber took", problem.CountAccepted(missed)),
+		Advice: "start a worker; to watch jobs without taking them, use a tap",
+	}
 }
 
 // countMissed returns the number of missed messages for each name that has consumers, or has missed some.
