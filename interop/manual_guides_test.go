@@ -31,7 +31,8 @@ var guides = []struct {
 	{page: workQueuesGuide, until: keepJobs, times: map[string]int{"resize": 4}},
 	{page: "security.md", until: "## Tokens"},
 	{page: "three-routers.md", until: "## A secured member", want: []string{"hello"}},
-	{page: "several-sites.md", times: map[string]int{"for west": 1, "for east": 1, "for everybody": 2, "through the firewall": 1}},
+	{page: "several-sites.md",
+		times: map[string]int{"for west": 1, "for east": 1, "for everybody": 2, "through the firewall": 1, "after the load": 2}},
 	{page: "operating.md", until: "## Traces"},
 	{page: "monitoring.md"},
 	{page: "troubleshooting.md", before: map[int]string{
