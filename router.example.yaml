@@ -38,7 +38,7 @@ listeners:
     allowInsecurePlain: false     # offer PLAIN without TLS to clients that are not local
     direct: false                 # dial an address that is an AMQP URL and matches no route
     shared: false                 # receivers on one name compete instead of each getting a copy
-    streaming: true               # forward messages over 1 MiB while they are still arriving
+    streaming: true               # forward very large messages while they are still arriving
     routeWait:                    # wait for a route; default: limits.routeWait, and no limit for a shovel
     rejectFailures: null          # true: no sender is told released or modified; false: all are
     routeBy: ""                   # to: a message's to decides in place of its link's target

@@ -20,7 +20,7 @@ func TestEveryClientToEveryClient(t *testing.T) {
 			}
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				b := batchOf{id: "m", count: 6, sizes: []int{0, 1, 100, 64 << 10, streamedBody, 5}, settled: settled}
+				b := batchOf{id: "m", count: 6, sizes: []int{0, 1, 100, 64 << 10, matrixBody, 5}, settled: settled}
 				b.to = fmt.Sprintf("matrix/%s/%s/%v", sender, receiver, settled)
 				b.address = b.to
 				received := receiveBy(t, receiver, r.url(), b.to, b.count)

@@ -159,7 +159,7 @@ func artemisWrongPassword(t *testing.T, b *artemis) {
 // The bytes before the cut are a valid message, and the broker must not store them.
 func artemisSenderDies(t *testing.T, b *artemis) {
 	c := layCable(t, b.addr)
-	r := startBrokerRouter(t, rows("JOBS", "amqp://"+c.addr+"/cut"), rabbitHop(c.addr, brokers.User))
+	r := startStreamingRouter(t, rows("JOBS", "amqp://"+c.addr+"/cut"), rabbitHop(c.addr, brokers.User))
 	parts := watchForParts(c)
 	message, boundary := largeMessage("cut")
 	dying := newRawSender(t, r.addr, []byte("JOBS"))

@@ -58,7 +58,7 @@ func rabbitPoisonAmongGood(t *testing.T, b *rabbit, q *rabbitQueue) {
 	wantBlamed(t, sendWithPoison(t, b, q, 10, 10)[0])
 }
 
-// Messages of more than 1 MiB are streamed, and have to be retained to be sent again.
+// The link breaks in the middle of a message of many frames.
 func rabbitLargePoisonAmongGood(t *testing.T, b *rabbit, q *rabbitQueue) {
 	wantBlamed(t, sendWithPoison(t, b, q, 3<<19, 10)[0])
 }

@@ -68,7 +68,7 @@ func rabbitCutBetweenSections(t *testing.T, b *rabbit, q *rabbitQueue) {
 // rabbitSenderDies cuts off a sender whose message is already being forwarded.
 func rabbitSenderDies(t *testing.T, b *rabbit, q *rabbitQueue, part []byte) {
 	c := layCable(t, b.addr)
-	r := startBrokerRouter(t, rows("JOBS", q.via(c.addr)), rabbitHop(c.addr, "carrot"))
+	r := startStreamingRouter(t, rows("JOBS", q.via(c.addr)), rabbitHop(c.addr, "carrot"))
 	other := startSteady(t, r, "JOBS")
 	parts := watchForParts(c)
 	dying := newRawSender(t, r.addr, []byte("JOBS"))
@@ -87,7 +87,7 @@ func rabbitSenderDies(t *testing.T, b *rabbit, q *rabbitQueue, part []byte) {
 // With streaming: false no byte of a message reaches the broker before its last has come.
 func rabbitWithoutStreaming(t *testing.T, b *rabbit, q *rabbitQueue) {
 	c := layCable(t, b.addr)
-	r := startBrokerRouter(t, rows("JOBS", q.via(c.addr)), rabbitHop(c.addr, "carrot", "streaming: false"))
+	r := startStreamingRouter(t, rows("JOBS", q.via(c.addr)), rabbitHop(c.addr, "carrot", "streaming: false"))
 	parts := watchForParts(c)
 	cut, boundary := largeMessage("cut")
 	dying := newRawSender(t, r.addr, []byte("JOBS"))

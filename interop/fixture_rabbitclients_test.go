@@ -158,13 +158,24 @@ func rabbitHop(host, user string, settings ...string) string {
 // wrong-password lie beside its configuration. A message that takes 15 s has failed.
 func startBrokerRouter(t *testing.T, table string, hops ...string) *router {
 	t.Helper()
+	return startWithMemory(t, "0", table, hops)
+}
+
+// startStreamingRouter is startBrokerRouter with so little memory that every message over 1 MiB is streamed.
+func startStreamingRouter(t *testing.T, table string, hops ...string) *router {
+	t.Helper()
+	return startWithMemory(t, "16MiB", table, hops)
+}
+
+func startWithMemory(t *testing.T, memory, table string, hops []string) *router {
+	t.Helper()
 	dir := t.TempDir()
 	writeTexts(t, dir, map[string]string{
 		"r.routes":       table,
 		"password":       rabbitPassword + "\n",
 		"wrong-password": "wrong\n",
 		"r.yaml": "tables: [r.routes]\nlisteners: [{url: \"amqp://127.0.0.1:0\"}]\n" +
-			"limits: {deliveryTimeout: 15s}\nshutdownGrace: 1s\nhops: [" + strings.Join(hops, ", ") + "]\n",
+			"limits: {deliveryTimeout: 15s, memory: " + memory + "}\nshutdownGrace: 1s\nhops: [" + strings.Join(hops, ", ") + "]\n",
 	})
 	p := start(t, "router", routerProgram, "--config", filepath.Join(dir, "r.yaml"))
 	return &router{process: p, addr: strings.TrimPrefix(p.line(), "ready amqp://")}

@@ -26,7 +26,7 @@ const (
 	requesters        = 10_000
 	largeBody         = 2 << 30
 	hostility         = 4 * time.Second // of each hostile client
-	streamedBody      = 10 << 20
+	matrixBody        = 17 << 20        // above 16 MiB, so that it is streamed
 	messagesPerLink   = 300
 	crashRounds       = 8
 )

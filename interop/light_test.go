@@ -12,7 +12,7 @@ const (
 	changesUnderLoad  = 24
 	messagesUnderLoad = 2_500
 	requesters        = 200
-	streamedBody      = 5 << 18 // above 1 MiB, so that it is streamed
+	matrixBody        = 5 << 18 // many frames
 	messagesPerLink   = 120     // more than a receiver's credit
 	crashRounds       = 2
 )

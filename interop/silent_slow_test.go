@@ -38,7 +38,7 @@ func TestALargeMessageCrossesASlowLine(t *testing.T) {
 			x.route("limits: {deliveryTimeout: 5s}", "q --> "+p.target())
 			x.wantCrossing(x.connect(trialAddr), p.lanInbox, 3<<19)
 		}),
-		"to a hop, too small to be streamed": amqpCase(func(x *lanTrial) {
+		"to a hop, under 1 MiB": amqpCase(func(x *lanTrial) {
 			p := x.addBroker()
 			p.limitRate("400kbit")
 			x.route("", "q --> "+p.target())

@@ -136,7 +136,7 @@ type Listener struct {
 	// them. A receiver can still ask for copies, by the capability `topic` or the distribution mode
 	// `copy`.
 	Shared bool `yaml:"shared"`
-	// Streaming forwards a message over 1 MiB to AMQP receivers while it is still arriving. If
+	// Streaming forwards a very large message to AMQP receivers while it is still arriving. If
 	// false, the message waits in the spool until it is complete. Default: `true`.
 	Streaming *bool `yaml:"streaming"`
 	// RejectFailures says which AMQP senders get [a rejection](delivery.md#rejectfailures) instead of

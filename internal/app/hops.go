@@ -90,7 +90,7 @@ type Hop struct {
 	// a heartbeat every 10 s. Any value turns [the early failover](failures.md#the-rule) off. Default: not
 	// set.
 	IdleTimeout Duration `yaml:"idleTimeout"`
-	// Streaming forwards a message over 1 MiB while it is still arriving. If false, the message
+	// Streaming forwards a very large message while it is still arriving. If false, the message
 	// waits in the spool until it is complete. Default: `true`.
 	Streaming *bool `yaml:"streaming"`
 }

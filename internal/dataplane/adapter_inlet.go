@@ -98,7 +98,7 @@ func (n *Node) NewInlet(o InletOptions) *Inlet {
 	}
 	o.Window = cmp.Or(o.Window, n.options.LinkCredit)
 	if o.MaxMessage == 0 {
-		o.MaxMessage = streamThreshold
+		o.MaxMessage = maxAdapterMessage
 		if o.Inside != "" {
 			o.MaxMessage = maxWhole // An ordered stream must not have gaps.
 		}

@@ -108,9 +108,9 @@ func (l *inboundLink) hasRoutedTarget() bool {
 const firstCredit = 100
 
 // firstCreditBytes is how much memory budget the node must have for each credit that it gives a new
-// link. It is enough for 128 new links whose messages turn out to have the largest size that is not
-// streamed.
-const firstCreditBytes = 128 * (streamThreshold + chunkSize)
+// link. It is enough for 128 new links whose messages turn out to have the largest size that a tight
+// budget does not stream.
+const firstCreditBytes = 128 * (minStreamFrom + chunkSize)
 
 // maxInFlight returns how many messages the link may have in flight.
 func (l *inboundLink) maxInFlight() int {

@@ -38,6 +38,7 @@ type scene struct {
 	timeout   time.Duration         // the delivery timeout; 0 is the default
 	senders   map[string]*jobSender // by the address for which each was attached
 	sent      []*jobSender          // the sender of each job
+	padding   map[int]int           // the bytes that a client adds to some jobs
 
 	names map[string]string // the address to which a pool attaches, if that is not the pool's name
 	ways  map[string]string // the address in a pool's routes, if that is not the usual one

@@ -90,7 +90,13 @@ func (s *scene) sendBy(h *manualClient, to func(address string) string) *jobSend
 		}
 	}()
 	return &jobSender{
-		put: func(address string, job int) { backlog <- encoded(s.t, jobMessage(to(address), job)) },
+		put: func(address string, job int) {
+			m := jobMessage(to(address), job)
+			if bytes := s.padding[job]; bytes > 0 {
+				m.Data = append(m.Data, make([]byte, bytes))
+			}
+			backlog <- encoded(s.t, m)
+		},
 		told: func() (told []string) {
 			h.conn.Do(func() {
 				for _, x := range h.sent {

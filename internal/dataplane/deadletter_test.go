@@ -166,7 +166,7 @@ func TestTheColumnAppliesToAMessageWithoutCopies(t *testing.T) {
 
 func TestWhatHasNoDeadLetter(t *testing.T) {
 	t.Parallel()
-	r := start(t, withDLQ, "DLQ --> null")
+	r := startStreaming(t, withDLQ, "DLQ --> null")
 	r.answering("MODIFIES", isModified)
 	r.answering("REJECTS", isRejected)
 	letter := text("REJECTS", "x")

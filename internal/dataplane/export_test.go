@@ -29,6 +29,9 @@ func (n *Node) SendQueues() int {
 	return len(n.hops.queues)
 }
 
+// StreamEarly has the node stream every message over 1 MiB, as the smallest budget does. Before any message comes.
+func (n *Node) StreamEarly() { n.largestWhole = minStreamFrom }
+
 // Traces returns the node's traces.
 func (n *Node) Traces() *admin.Traces { return n.traces }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"math/rand/v2"
+	"testing"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -57,8 +58,15 @@ func (x *tale) abort() { x.client.conn.Do(func() { x.dispatch.out.Abort() }) }
 // sum returns the hash of a message's first data section.
 func sum(m *wire.Message) [32]byte { return sha256.Sum256(m.Data[0]) }
 
-// mib is the size above which a message is a stream.
 const mib = 1 << 20
+
+// startStreaming is start for a node at which every message over 1 MiB is a stream. It keeps tests small.
+func startStreaming(t testing.TB, o dataplane.Options, rows ...string) *router {
+	t.Helper()
+	r := start(t, o, rows...)
+	r.node.StreamEarly()
+	return r
+}
 
 // patient are options by which no test's pause ends a message.
 var patient = dataplane.Options{DeliveryTimeout: time.Minute, StalledAfter: time.Minute}

@@ -177,7 +177,7 @@ func (c *conn) mayCopy(l *inboundLink, d *delivery, p *plan) bool {
 	if d.traced {
 		d.traceRoutes(p)
 	}
-	isOrdinary := d.extra == nil && d.stream == nil && !d.isOpaque()
+	isOrdinary := d.extra == nil && d.stream == nil && !d.isOpaque() && len(d.Payload) <= maxAdapterMessage
 	switch {
 	case !isOrdinary && c.stopIfUnfit(l, d, p):
 	case p.isRefused():
@@ -195,14 +195,14 @@ func (c *conn) mayCopy(l *inboundLink, d *delivery, p *plan) bool {
 }
 
 // stopIfUnfit ends or defers a message that cannot go where its plan leads, and reports whether it has. Only
-// a message with extras, a stream or another format can be unfit.
+// a message that is large, has extras or is of another format can be unfit.
 func (c *conn) stopIfUnfit(l *inboundLink, d *delivery, p *plan) bool {
 	switch {
 	case d.extra != nil && l.isEcho(d, p):
 		l.rejectEcho(d, p)
 	case d.isUnreadableFor(p):
 		c.rejectUnreadable(l, d, p)
-	case d.stream != nil && p.hops.foreign:
+	case p.hops.foreign && l.isTooLargeForAdapters(d):
 		c.countLookup(p)
 		d.reject(cause.Refused, wire.CondMessageSizeExceeded, "message too large: a hop of this address accepts at most 1 MiB")
 	case d.isOpaque() && p.hops.foreign:
@@ -214,6 +214,15 @@ func (c *conn) stopIfUnfit(l *inboundLink, d *delivery, p *plan) bool {
 		return false
 	}
 	return true
+}
+
+// maxAdapterMessage is the size in bytes of the largest body that the other systems' clients are sure to read.
+const maxAdapterMessage = 1 << 20
+
+// isTooLargeForAdapters reports whether an adapter's outlet must not get the message. An inlet has a limit of its own.
+func (l *inboundLink) isTooLargeForAdapters(d *delivery) bool {
+	const otherSections = 64 << 10
+	return d.stream != nil || (len(d.Payload) > maxAdapterMessage+otherSections && l.kind != inletLink)
 }
 
 // copyToHops adds the message's copies to b, and reports whether there were any. If not, it ends the

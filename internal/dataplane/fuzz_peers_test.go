@@ -25,6 +25,7 @@ func startForWhims(t *testing.T, hop string, soon time.Duration) *router {
 	r.node = dataplane.New(core, dataplane.Options{
 		LinkCredit: 8, SoftQueue: 4, HardQueue: 8, DeliveryTimeout: soon, FanOutTimeout: soon, StalledAfter: soon, IdleLink: soon,
 	})
+	r.node.StreamEarly()
 	ev := events.New(core, events.Options{})
 	ev.Attach(r.node)
 	t.Cleanup(func() {

@@ -163,12 +163,12 @@ func TestAMessageThatASitesSubscriberDeclinesIsAccepted(t *testing.T) {
 	})
 }
 
-func TestALargeMessageWaitsAtTheSiteThatLacksItsReceiver(t *testing.T) {
+func TestAStreamedMessageWaitsAtTheSiteThatLacksItsReceiver(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		n := startNetwork(t, networkShape{tables: hubWith([]string{toWest}, upToHub)}, 0, dataplane.Options{})
 		s := n.routers["east"].sender(jobAddress)
 		failure := make(chan error)
-		go func() { failure <- s.Send(t.Context(), amqp.NewMessage(make([]byte, 3<<20)), nil) }()
+		go func() { failure <- s.Send(t.Context(), amqp.NewMessage(make([]byte, 17*mib)), nil) }()
 		pass(3 * time.Second)
 		west := n.routers["west"].accepting(jobAddress)
 		if err := <-failure; err != nil || west.arrived() != 1 {

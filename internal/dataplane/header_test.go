@@ -204,7 +204,7 @@ func TestASenderThatSettlesFirst(t *testing.T) {
 
 func TestASenderThatSettlesWhatStillWaits(t *testing.T) {
 	for _, size := range []int{10, mib / 2, 2 * mib} {
-		r := start(t, patient, "mark --> null")
+		r := startStreaming(t, patient, "mark --> null")
 		mixed, unsettled := r.recv("A"), r.recv("A", modeUnsettled)
 		s := r.send("")
 		x := s.begin(body("A", size), false, 3*mib).dispatch

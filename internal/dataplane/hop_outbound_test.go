@@ -16,7 +16,7 @@ import (
 func TestAPartlySentMessageIsTakenBackFromABrokerByADetach(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t, brokerScript{mute: true})
-	r := start(t, patient, "JOBS --> "+b.url+"/q")
+	r := startStreaming(t, patient, "JOBS --> "+b.url+"/q")
 	s, dying := r.send("JOBS"), r.send("JOBS")
 	before := s.put(text("", "before"), false)
 	r.until("the first is stored", func() bool { return len(b.bodies()) == 1 })

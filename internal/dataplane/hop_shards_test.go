@@ -11,9 +11,9 @@ import (
 
 func TestALargeMessageHoldsUpNoOtherSenderAlongAChain(t *testing.T) {
 	for _, targets := range [][2]string{{"", ""}, {"large", "small"}} {
-		last := start(t, patient, "small --> null")
-		middle := start(t, patient, "* --> "+last.url)
-		first := start(t, patient, "* --> "+middle.url).routingBy("to")
+		last := startStreaming(t, patient, "small --> null")
+		middle := startStreaming(t, patient, "* --> "+last.url)
+		first := startStreaming(t, patient, "* --> "+middle.url).routingBy("to")
 		to := last.recv("large")
 		to.credit(1)
 		a, b := first.send(targets[0]), first.send(targets[1])

@@ -254,9 +254,9 @@ func TestTheCopiesOfAShovelThatHasLeftTimeOut(t *testing.T) {
 }
 
 func TestAShovelIsNotToldWhatItWouldDiscard(t *testing.T) {
-	runSimulated(t, "a large message has no route at a second router", func(t *testing.T) {
-		far := start(t, dataplane.Options{})
-		s := start(t, dataplane.Options{}, "* --> "+far.url).shovel("jobs")
+	runSimulated(t, "a streamed message has no route at a second router", func(t *testing.T) {
+		far := startStreaming(t, dataplane.Options{})
+		s := startStreaming(t, dataplane.Options{}, "* --> "+far.url).shovel("jobs")
 		sent := []*dispatch{s.put(large("", 5*mib), false)}
 		pass(time.Minute)
 		s.wantOutcomes(sent, "released:1")

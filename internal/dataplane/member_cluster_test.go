@@ -250,6 +250,9 @@ func TestAStuckReceiverAtAMemberHoldsUpNoOtherAddress(t *testing.T) {
 func TestLargeAndOpaqueMessagesCrossMembers(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 2, patient)
+	for _, r := range c {
+		r.node.StreamEarly()
+	}
 	one, two, whole := c[1].accepting("big"), c[1].accepting("big"), c[1].wholeOnly().accepting("whole")
 	opaque := c[1].accepting("opaque")
 	opaque.conn.Do(func() { opaque.lax = true })

@@ -99,19 +99,6 @@ func (l *inboundLink) screenFromMember(d *delivery) bool {
 	return true
 }
 
-// isReassemblingJob reports whether the link's unfinished message is a large one with memberwire.FlagRecalls.
-func (l *inboundLink) isReassemblingJob() bool {
-	if l.kind != memberLink || len(l.reassembly.parts) <= streamThreshold {
-		return false
-	}
-	m := Message{Payload: l.reassembly.parts}
-	if wire.ScanHead(m.Payload, &m.scan) != nil {
-		return false
-	}
-	receivers, _ := m.receivers()
-	return len(receivers) > 0 && receivers[0]&memberwire.FlagRecalls != 0
-}
-
 // applySenderFlags takes over what the member knows of the message and its sender.
 func (l *inboundLink) applySenderFlags(d *delivery, flags byte) {
 	if flags&memberwire.FlagPulled != 0 {

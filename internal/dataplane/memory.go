@@ -15,7 +15,8 @@ import (
 //	used     pressure   what begins
 //	0        relaxed    a link gets credit for its share, judged by the size of its messages (memoryShare)
 //	512 MiB  tight      the fair share starts to fall, from 4 MiB to 256 KiB at 640 MiB; a link that
-//	                    uses its credit for far larger messages has its window closed (memory_pause.go)
+//	                    uses its credit for far larger messages has its window closed (memory_pause.go);
+//	                    messages over 1 MiB are streamed (streamFrom)
 //	768 MiB  full       a session that holds more than the fair share has its window closed; partial
 //	                    messages that would only queue take turns (memory_partial.go)
 //	832 MiB  exhausted  all partial messages take turns; a sender that ignores its closed window is not

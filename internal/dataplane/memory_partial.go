@@ -33,8 +33,8 @@ type pausedPart struct {
 }
 
 // finishBytes is what one partial message may still need, with its buffer's slack. Beyond
-// streamThreshold it becomes a stream.
-const finishBytes = streamThreshold * 3 / 2
+// minStreamFrom it becomes a stream, since the budget is tight.
+const finishBytes = minStreamFrom * 3 / 2
 
 // fewFinishers is how many partial messages may be completed at once even if they take the memory
 // use beyond the limit.

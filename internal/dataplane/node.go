@@ -40,6 +40,7 @@ type Node struct {
 	traces       *admin.Traces
 	budget       *memory.Budget
 	account      *memory.Account   // the part of budget that AMQP messages use
+	largestWhole int               // in bytes: see inboundLink.streamFrom
 	self         *conn             // the inlet of the node's own messages
 	schemes      map[string]Scheme // the outlets of adapters
 	awaiter      subscriberAwaiter // the scheme that is one, or nil
@@ -108,6 +109,7 @@ func New(core *admin.Core, o Options) *Node {
 	}
 	admin.SetAuditLog(core, n.log)
 	n.account = n.budget.Account("amqp")
+	n.largestWhole = largestWhole(n.budget)
 	n.stamps.Store(firstStamp())
 	n.repeats = dedup.NewWindow[arrivalKey](maxRepeats)
 	n.spool.Limit = o.Spool

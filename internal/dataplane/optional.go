@@ -30,8 +30,8 @@ func (l *inboundLink) skipsOptional(d *delivery, p *plan) bool {
 		return true // The message is routed again, and these routes have had their copies.
 	case d.extras().unrouted.wasOrphaned() && d.served() != nil && d.served().taken:
 		return true // Its other hops have it, and a new tap's copy must not pass for that of the receiver that left.
-	case p.hops.foreign && (d.stream != nil || d.isOpaque()):
-		return true // An adapter's outlet takes only whole AMQP messages.
+	case p.hops.foreign && (l.isTooLargeForAdapters(d) || d.isOpaque()):
+		return true // An adapter's outlet takes only AMQP messages of a limited size.
 	case p.isRefused():
 		return true
 	}

@@ -47,7 +47,7 @@ func (c *conn) handleFirstPart(l *inboundLink, in *engine.InDelivery, payload []
 	if l.detachIfOverLimit() {
 		return
 	}
-	if len(payload) > streamThreshold {
+	if len(payload) > minStreamFrom {
 		c.appendPart(l, in, payload, false)
 		return
 	}
@@ -76,7 +76,7 @@ func (c *conn) handleNextPart(l *inboundLink, in *engine.InDelivery, payload []b
 // copyBorrowed copies the borrowed part out of the reader's buffer. The caller holds the lock.
 func (c *conn) copyBorrowed() {
 	if l := c.reassembly.borrowing; l != nil {
-		likely := max(len(l.reassembly.borrowed), min(l.credit.meanSize, streamThreshold))
+		likely := max(len(l.reassembly.borrowed), min(l.credit.meanSize, minStreamFrom))
 		if c.memory.throttled { // The sender may be paused for long, so reserve no extra memory.
 			likely = len(l.reassembly.borrowed)
 		}
@@ -110,6 +110,13 @@ func isAdjacent(a, b []byte) bool {
 // smaller. Credit cannot bound it, since every link may begin a message.
 const maxPartialBytes = 1 << 30
 
+func (c *conn) maxUnfinishedBytes() int64 { return min(maxPartialBytes, c.node.budget.Limit()) }
+
+// unfinishedBytes returns what counts against maxUnfinishedBytes. The caller holds the lock.
+func (c *conn) unfinishedBytes() int64 {
+	return int64(c.reassembly.bytes + len(c.reassembly.streams)*minStreamFrom)
+}
+
 // setParts replaces the parts and charges the difference. The caller holds the lock.
 func (l *inboundLink) setParts(parts []byte) {
 	grown := cap(parts) - cap(l.reassembly.parts)
@@ -127,7 +134,7 @@ func (l *inboundLink) setParts(parts []byte) {
 // detachIfOverLimit detaches the link if its connection's unfinished messages use too much memory,
 // and reports whether it did. The caller holds the lock.
 func (l *inboundLink) detachIfOverLimit() bool {
-	if int64(l.conn.reassembly.bytes+len(l.conn.reassembly.streams)*streamThreshold) <= min(maxPartialBytes, l.conn.node.budget.Limit()) {
+	if l.conn.unfinishedBytes() <= l.conn.maxUnfinishedBytes() {
 		return false
 	}
 	l.conn.forwardPending() // Pending messages need their link to be attached.
@@ -147,6 +154,7 @@ func (c *conn) appendPart(l *inboundLink, in *engine.InDelivery, payload []byte,
 		s.handlePart(in, payload, last)
 		return
 	}
+	l.reserveParts(len(l.reassembly.parts) + len(payload))
 	l.setParts(appendBig(l.reassembly.parts, payload))
 	switch {
 	case last:
@@ -158,12 +166,29 @@ func (c *conn) appendPart(l *inboundLink, in *engine.InDelivery, payload []byte,
 		}
 		c.handleMessage(l, in, parts, true, nil)
 	case l.detachIfOverLimit(), c.startStream(l, in):
-	case len(l.reassembly.parts) > max(maxWhole, l.streamFrom()):
+	case len(l.reassembly.parts) > maxWhole:
 		l.link.Detach(&engine.LinkError{
 			Condition: wire.CondMessageSizeExceeded,
 			Text:      "more than 16 MiB of a request, or before the body of a message",
 		})
 	}
+}
+
+// reserveParts moves a large message that outgrows its buffer to one for the link's usual size, if that
+// size would stay whole. Doubling the buffer step by step would copy the message once more. The caller holds
+// the lock.
+func (l *inboundLink) reserveParts(needed int) {
+	old := l.reassembly.parts
+	usual := l.credit.meanSize
+	if needed <= max(cap(old), minStreamFrom) || usual <= needed || usual > l.streamFrom() {
+		return
+	}
+	// Other connections must see the buffer in the budget while its allocation waits for the collector.
+	bytes := bufferBytesFor(usual)
+	l.conn.node.account.Add(bytes)
+	l.conn.memory.uncounted -= bytes
+	l.setParts(append(getBig(usual), old...))
+	putBig(old)
 }
 
 // maxKeptBuffer is the largest buffer that stays with a pooled delivery.

@@ -11,7 +11,6 @@ import (
 //	it waits as long as its address lasts, also after its sender has left   expiry, holdReply, dropHeld
 //	it is sent unsettled, as a broker would send it                         isSettledBySender
 //	it is offered again if its receiver gives it back                       readAnswer, nextStep, mayAwaitReceiver
-//	for a temporary queue it is not streamed, so it can be offered again    keepsReplyWhole
 //	it is not dropped because its caller is slow                            mayDemote, isOverShare, isUncovered
 //	its loss has a counter of its own                                       countLost
 //
@@ -92,15 +91,4 @@ func (d *delivery) tellAccepted() {
 		d.link.credit.inFlight++ // The sender's settlement returns this credit, and settle the delivery's own.
 	}
 	d.forgetSender()
-}
-
-// keepsReplyWhole reports whether the link's unfinished message is for a temporary queue, and still small
-// enough not to be streamed. A stream can be sent only once, and a consumer may leave with replies that it
-// has only prefetched.
-func (l *inboundLink) keepsReplyWhole(scan *wire.Sections) bool {
-	n := l.conn.node
-	parts := l.reassembly.parts
-	isSmall := int64(len(parts)) <= min(maxWhole, n.budget.Limit()/16) && !n.budget.Tight()
-	return isSmall && (n.dynamic.isTemporary(l.target, capTemporaryQueue) ||
-		n.dynamic.isTemporary(view(scan.To.Of(parts)), capTemporaryQueue))
 }

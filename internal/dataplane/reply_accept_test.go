@@ -258,8 +258,9 @@ func TestAnAcceptedReplyReturnsToItsTemporaryQueue(t *testing.T) {
 }
 
 func TestALargeReplyIsAcceptedWithItsLastFrame(t *testing.T) {
-	// Each is more than a stream's window, and large enough to be streamed.
-	for kind, size := range map[string]int{"a dynamic source": 7 * mib, "a temporary queue": 22 * mib} {
+	// It is streamed, and its rest is more than a stream's window.
+	const size = 22 * mib
+	for _, kind := range []string{"a dynamic source", "a temporary queue"} {
 		t.Run(kind, func(t *testing.T) {
 			atEachDistance(t, dataplane.Options{}, func(t *testing.T, callers, services *router) {
 				address, receive := dynamicAddresses[kind](callers)
@@ -284,7 +285,7 @@ func TestALargeReplyIsAcceptedWithItsLastFrame(t *testing.T) {
 
 func TestALargeReplyThatFailsBeforeItsLastFrameIsNotAccepted(t *testing.T) {
 	simulated(t, func(t *testing.T) {
-		r := start(t, dataplane.Options{})
+		r := startStreaming(t, dataplane.Options{})
 		caller, s := r.recv("", asDynamic), r.send("")
 		aborted := s.begin(large(caller.source.Address, 3*mib), false, 2*mib)
 		pass(tick)

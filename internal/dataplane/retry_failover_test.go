@@ -52,6 +52,7 @@ func TestALargeMessageFailsOverToEveryHopOfAName(t *testing.T) {
 	}
 	r := startWithTable(t, dataplane.Options{DeliveryTimeout: 2 * time.Second},
 		"A --> amqp://127.0.0.1:1/q ; pick=first", "A --> route:BOTH ; pick=first", "BOTH --> route:x", "BOTH --> route:y")
+	r.node.StreamEarly()
 	x, y, s := r.answering("x", isAccepted), r.answering("y", isAccepted), r.send("A")
 	if got := s.outcome(s.put(large("", 3*mib/2), false)); got != "accepted" || x.arrived() != 1 || y.arrived() != 1 {
 		t.Errorf("the message is %s; x had it %d times, and y %d times", got, x.arrived(), y.arrived())

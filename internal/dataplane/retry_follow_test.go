@@ -59,6 +59,7 @@ func TestALargeMessageFollowsAnEdit(t *testing.T) {
 				routes = append(routes, "in --> route:"+name)
 				receivers = append(receivers, r.accepting(name))
 			}
+			r.node.StreamEarly()
 			s := r.send("in")
 			m := large("", 8*mib)
 			sent := s.put(m, false)

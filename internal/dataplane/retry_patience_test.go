@@ -195,7 +195,7 @@ func TestAnOldBacklogMovesToANewWorker(t *testing.T) {
 // A worker that is busy with a job may not read its socket.
 func TestALargeJobWaitsForABusyWorker(t *testing.T) {
 	simulated(t, func(t *testing.T) {
-		r := start(t, dataplane.Options{})
+		r := startStreaming(t, dataplane.Options{})
 		worker := r.recv("jobs", asQueue)
 		worker.credit(1)
 		s := r.send("jobs")
@@ -212,7 +212,7 @@ func TestALargeJobWaitsForABusyWorker(t *testing.T) {
 
 func TestAJobCountsAsLongWhileTheNextIsHalfSent(t *testing.T) {
 	simulated(t, func(t *testing.T) {
-		r := start(t, dataplane.Options{})
+		r := startStreaming(t, dataplane.Options{})
 		worker := r.recv("jobs", asQueue)
 		worker.credit(1)
 		s := r.send("jobs")

@@ -184,6 +184,9 @@ func (q *sendQueue) sweepSent(at int64) (unanswered []copyRef) {
 				return
 			}
 			unsettled++
+			if cp.timed && !q.link.Whole(d) && q.pace.tookAt == at { // A slow line is not the receiver's fault.
+				cp.answerBy = (at + int64(q.node.options.FanOutTimeout)) &^ isSampled
+			}
 			isBeyondLimit := cp.isUncovered() && q.link.Whole(d) && !left.Take(len(cp.delivery.Payload))
 			if isBeyondLimit || cp.isOverdue(at) {
 				abandoned = append(abandoned, cp)

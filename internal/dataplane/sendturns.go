@@ -35,7 +35,8 @@ const (
 
 // queuePace is what the clock has seen of a hop that may be slower than its senders.
 type queuePace struct {
-	tookAt       int64 // the latest tick before which the hop took a copy
+	tookAt       int64 // the latest tick before which the hop took a copy, or a part of one
+	unsent       int   // the rest of the copy that the link was sending at the latest tick, in bytes
 	overloadedAt int64 // when a required copy last waited beyond its timeout while the hop took others, or 0
 	hungAt       int64 // when one last did so while the hop did nothing, or 0
 	unroutedAt   int64 // when the next router last had no route or no working hop for the link's target, or 0
@@ -46,7 +47,7 @@ type queuePace struct {
 // arrangeTurns reorders a slow queue. Call it at a tick, before observeProgress. The caller holds the lock.
 func (q *sendQueue) arrangeTurns(at int64) {
 	hasTaken := q.sent != q.sentAtTick
-	if hasTaken {
+	if hasTakenPart := q.observeUnsent(at); hasTaken || hasTakenPart {
 		q.pace.tookAt = at
 	}
 	isSlow := q.link != nil && !q.isDrained() && q.waiting.hasOlder(at-int64(turnsAfter))

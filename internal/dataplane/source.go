@@ -379,13 +379,3 @@ func (s *source) isQuiet() bool {
 	defer s.lock()()
 	return s.link == nil || s.link.credit.inFlight+s.abandoned == 0
 }
-
-// streamFrom returns the size in bytes beyond which a message of the link is streamed. A source has
-// a higher threshold than other links, because it can retry only messages that it holds whole. So have a
-// reply queue, and a source's jobs at a member, since a stream cannot wait for a slow worker.
-func (l *inboundLink) streamFrom() int {
-	if l.kind != sourceLink && l.kind != replyQueueLink && !l.isReassemblingJob() {
-		return streamThreshold
-	}
-	return int(max(min(maxWhole, l.conn.node.budget.Limit()/16), streamThreshold))
-}

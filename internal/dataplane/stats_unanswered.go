@@ -42,7 +42,7 @@ func (q *sendQueue) observeAnswers(at int64, unsettled, abandoned int) {
 	x.seenAt = at
 	x.settled = settled + uint64(abandoned)
 	awaited := unsettled - abandoned
-	if q.sending != nil {
+	if q.link != nil && q.link.IsSending() {
 		awaited-- // A large message cannot be settled before its end.
 	}
 	if awaited <= 0 {

@@ -7,9 +7,10 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/memory"
 )
 
-// A message may be larger than the router's memory. One of more than streamThreshold is therefore
+// A message may be larger than the router's memory. One that outgrows streamFrom is therefore
 // streamed: it is routed by its first part, and each copy is sent as the bytes arrive.
 //
 //	0               base                    end
@@ -36,14 +37,14 @@ import (
 
 // These are sizes in bytes.
 const (
-	streamThreshold = 1 << 20
-	streamWindow    = 4 << 20 // the most lead for all streams of a session together
+	minStreamFrom = 1 << 20 // no smaller message is streamed, however short memory is
+	streamWindow  = 4 << 20 // the most lead for all streams of a session together
 	// maxStreamLead is the lead of one stream at which reading pauses. It is large because the
 	// contents of two full socket buffers arrive regardless of the window.
 	maxStreamLead = 24 << 20
-	minStreamLead = streamThreshold + streamThreshold/4 // replaces maxStreamLead in an exhausted budget
+	minStreamLead = minStreamFrom + minStreamFrom/4 // replaces maxStreamLead in an exhausted budget
 
-	// maxWhole bounds what must be held whole: a management request, or the sections of a message
+	// maxWhole bounds what is held whole: a message, a management request, or the sections of a stream
 	// that routing reads.
 	maxWhole = 16 << 20
 
@@ -91,6 +92,27 @@ type stream struct {
 	input  inputProgress
 }
 
+// largestWhole returns the size of the largest message that a budget lets a node hold whole.
+func largestWhole(budget *memory.Budget) int {
+	return int(max(min(maxWhole, budget.Limit()/16), minStreamFrom))
+}
+
+// streamFrom returns the size in bytes beyond which the link's unfinished message is streamed. The
+// caller holds the lock.
+//
+// Only a whole message can be handed back, sent again or made a dead letter, so a message stays whole while
+// there is memory for it. But any number of senders may begin one at once. Their messages therefore get
+// only half of the budget, and half of what their connection may leave unfinished. A link to a broker's
+// queue is exempt: the node has attached it, and so bounds how many there are.
+func (l *inboundLink) streamFrom() int {
+	c := l.conn
+	isShort := c.node.budget.Tight() || c.unfinishedBytes() > c.maxUnfinishedBytes()/2
+	if isShort && l.kind != sourceLink && l.kind != replyQueueLink {
+		return minStreamFrom
+	}
+	return c.node.largestWhole
+}
+
 // startStream turns the link's partial message into a stream, if it is large enough and its
 // properties are complete. The caller holds the lock.
 func (c *conn) startStream(l *inboundLink, in *engine.InDelivery) bool {
@@ -100,9 +122,6 @@ func (c *conn) startStream(l *inboundLink, in *engine.InDelivery) bool {
 	var scan wire.Sections
 	err, _ := wire.ScanMessage(l.reassembly.parts, &scan).(*wire.DecodeError)
 	if in.Format == 0 && (err == nil || err.Short) && !scan.PropertiesComplete {
-		return false
-	}
-	if !in.Settled && l.keepsReplyWhole(&scan) {
 		return false
 	}
 	first := l.reassembly.parts

@@ -13,7 +13,7 @@ func TestWhatBecomesOfLargeMessagesWithoutReceivers(t *testing.T) {
 	if rerunSimulated(t, TestWhatBecomesOfLargeMessagesWithoutReceivers) {
 		return
 	}
-	r := start(t, dataplane.Options{DeliveryTimeout: 500 * time.Millisecond}, "HAL9000 --> null", "AWAY --> amqp://127.0.0.1:1")
+	r := startStreaming(t, dataplane.Options{DeliveryTimeout: 500 * time.Millisecond}, "HAL9000 --> null", "AWAY --> amqp://127.0.0.1:1")
 	for _, c := range []struct{ to, want string }{
 		{"HAL9000", "accepted"}, {"NOWHERE", "rejected amqp:not-found"}, {"AWAY", "released"}, {"web:secret", "rejected amqp:unauthorized-access"},
 	} {

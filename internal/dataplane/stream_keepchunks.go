@@ -5,9 +5,9 @@ package dataplane
 // quarantine.go). So a copy for a broker keeps its stream's chunks until the outcome, as long as
 // the message is no larger than maxKeptChunks and the memory budget is not full.
 //
-// For example, the link breaks while a 10 MiB message has no outcome. Its copy is rewound, and sent
-// again from the first byte. A 20 MiB message has lost its early chunks by then, so its copy cannot be
-// sent again, and a warning says so.
+// For example, a budget of 64 MiB streams a 10 MiB message, and the link breaks before its outcome.
+// Its copy is rewound, and sent again from the first byte. A 20 MiB message has lost its early chunks by
+// then, so its copy cannot be sent again, and a warning says so.
 
 // maxKeptChunks is the largest message that can be sent again: RabbitMQ 4's default maximum.
 const maxKeptChunks = 16 << 20

@@ -29,7 +29,7 @@ func (r *router) awaitPart(b *broker) (fail func(failure)) {
 func TestALargeBadMessageHurtsOnlyItself(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t, failsOnBad(endsSession(wire.CondInternalError)))
-	r := start(t, dataplane.Options{}, "JOBS --> "+b.url+"/q")
+	r := startStreaming(t, dataplane.Options{}, "JOBS --> "+b.url+"/q")
 	s := r.send("JOBS")
 	var sent []*dispatch
 	var messages []*wire.Message
@@ -68,7 +68,7 @@ func TestALargeMessageThatIsStillArrivingSurvivesABrokenLink(t *testing.T) {
 	} {
 		runSimulated(t, name, func(t *testing.T) {
 			b := startBroker(t, brokerScript{})
-			r := start(t, patient, "JOBS --> "+b.url+"/q")
+			r := startStreaming(t, patient, "JOBS --> "+b.url+"/q")
 			s, m := r.send("JOBS"), large("", c.size)
 			x := s.begin(m, false, 2*mib)
 			r.awaitPart(b)(endsLink(wire.CondInternalError))
@@ -92,7 +92,7 @@ func TestALargeMessageThatIsAbortedInQuarantineIsNotSentAgain(t *testing.T) {
 		return
 	}
 	b := startBroker(t, brokerScript{})
-	r := start(t, patient, "JOBS --> "+b.url+"/q")
+	r := startStreaming(t, patient, "JOBS --> "+b.url+"/q")
 	s := r.send("JOBS")
 	x := s.begin(large("", 3*mib), false, 2*mib)
 	r.awaitPart(b)(endsLink(wire.CondInternalError))
@@ -110,7 +110,7 @@ func TestALargeMessageThatIsAbortedInQuarantineIsNotSentAgain(t *testing.T) {
 func TestALargeMessageIsSentAgainAfterALostSocket(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t, brokerScript{})
-	r := start(t, patient, "JOBS --> "+b.url+"/q")
+	r := startStreaming(t, patient, "JOBS --> "+b.url+"/q")
 	s, m := r.send("JOBS"), large("", 3*mib)
 	x := s.begin(m, false, 2*mib)
 	r.awaitPart(b)

@@ -12,7 +12,7 @@ import (
 func TestAHeldStreamHoldsNoOtherLinkOfItsSession(t *testing.T) {
 	for _, attached := range []string{"before", "when the window is shut"} {
 		runSimulated(t, attached, func(t *testing.T) {
-			r := start(t, patient, "free --> null")
+			r := startStreaming(t, patient, "free --> null")
 			slow, s, m := r.recv("q"), r.send("q"), large("", 40*mib)
 			var free *engine.Link
 			if attached == "before" {
@@ -41,7 +41,7 @@ func TestAStreamLosesNothingWhereTheSpoolFails(t *testing.T) {
 			t.Setenv("TMPDIR", filepath.Join(t.TempDir(), c.dir))
 			o := patient
 			o.Spool = int64(c.room)
-			r := start(t, o, "free --> null")
+			r := startStreaming(t, o, "free --> null")
 			slow, s, m := r.recv("q"), r.send("q"), large("", 40*mib)
 			free := s.sibling()
 			x := s.begin(m, false, 41*mib)
@@ -69,7 +69,7 @@ func TestTheSpoolIsLeftHoweverAStreamEnds(t *testing.T) {
 		},
 	} {
 		runSimulated(t, name, func(t *testing.T) {
-			r := start(t, patient, "free --> null")
+			r := startStreaming(t, patient, "free --> null")
 			slow, s := r.recv("q"), r.send("q")
 			slow.credit(1)
 			s.sibling()

@@ -36,7 +36,7 @@ func TestACopyIsNotLateForTheTimeInTheSpool(t *testing.T) {
 	if rerunSimulated(t, TestACopyIsNotLateForTheTimeInTheSpool) {
 		return
 	}
-	r := start(t, dataplane.Options{DeliveryTimeout: time.Hour, StalledAfter: patient.StalledAfter}, "free --> null")
+	r := startStreaming(t, dataplane.Options{DeliveryTimeout: time.Hour, StalledAfter: patient.StalledAfter}, "free --> null")
 	quick, slow, s, m := r.recv("q"), r.recv("q"), r.send("q"), large("", 6*mib)
 	free := s.sibling()
 	x := s.begin(m, false, 7*mib)
@@ -54,7 +54,7 @@ func TestACopyIsNotLateForTheTimeInTheSpool(t *testing.T) {
 }
 
 func TestStreamsBehindOneInTheSpoolKeepOnlyTheirFirstPart(t *testing.T) {
-	r := start(t, patient, "free --> null")
+	r := startStreaming(t, patient, "free --> null")
 	slow, s, m := r.recv("q"), r.send("q"), large("", 4*mib)
 	free := s.sibling()
 	for range 4 {
@@ -82,7 +82,7 @@ func TestAStreamTakesTheRoomThatAnotherLeavesInTheSpool(t *testing.T) {
 	o := patient
 	var log journal.Journal
 	o.Spool, o.Log = 16*mib, slog.New(slog.NewTextHandler(&log, nil))
-	r := start(t, o, "free --> null")
+	r := startStreaming(t, o, "free --> null")
 	slow, first, second, m := r.recv("q"), r.send("q"), r.send("q"), large("", 8*mib)
 	first.sibling()
 	x := first.begin(m, false, 4*mib)
@@ -104,7 +104,7 @@ func TestAStreamTakesTheRoomThatAnotherLeavesInTheSpool(t *testing.T) {
 
 // A sender may use all of the window that it had before it was told of less.
 func TestAStreamThatCameUntoldHoldsNoOtherSession(t *testing.T) {
-	r := start(t, patient, "free --> null")
+	r := startStreaming(t, patient, "free --> null")
 	r.recv("q")
 	p := connectRaw(t, r, "sender")
 	put := func(channel uint16, performative func([]byte) []byte) {

@@ -51,6 +51,17 @@ func (q *sendQueue) outputMovedSince(since int64) bool {
 	return q.waitsForSocket() && q.conn.output.movedAt >= since
 }
 
+// observeUnsent reports whether a half-sent copy that is no stream has got further since the previous tick.
+// The caller holds the lock.
+func (q *sendQueue) observeUnsent(at int64) (hasMoved bool) {
+	before := q.pace.unsent
+	q.pace.unsent = 0
+	if q.link != nil && q.sending == nil {
+		q.pace.unsent = q.link.Unsent()
+	}
+	return q.pace.unsent != before || (before > 0 && q.outputMovedSince(at))
+}
+
 // patience returns how long a copy that has begun may make no progress. The time is shorter if
 // another required copy starves because of this one. The caller holds the stream's mutex.
 func (t *streamReader) patience() time.Duration {

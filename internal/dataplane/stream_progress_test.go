@@ -22,7 +22,7 @@ func pauseMidway(from, to *manualClient) *tale {
 func TestACopyThatHoldsUpNoOtherHasTheDeliveryTimeout(t *testing.T) {
 	for want, pause := range map[string]time.Duration{"accepted": 29 * time.Second, "modified failed": 31 * time.Second} {
 		runSimulated(t, want, func(t *testing.T) {
-			r := start(t, dataplane.Options{})
+			r := startStreaming(t, dataplane.Options{})
 			to := r.recv("q")
 			to.auto = func(a *arrival) { a.incoming.SettleAs(wire.Accepted) }
 			from := r.send("q")
@@ -40,8 +40,8 @@ func TestOnlyTheLastRouterJudgesAReceiversProgress(t *testing.T) {
 	if rerunSimulated(t, TestOnlyTheLastRouterJudgesAReceiversProgress) {
 		return
 	}
-	last := start(t, dataplane.Options{DeliveryTimeout: time.Minute})
-	first := start(t, dataplane.Options{}, "q --> amqp://"+last.hop+"/q")
+	last := startStreaming(t, dataplane.Options{DeliveryTimeout: time.Minute})
+	first := startStreaming(t, dataplane.Options{}, "q --> amqp://"+last.hop+"/q")
 	to := last.recv("q")
 	to.auto = func(a *arrival) { a.incoming.SettleAs(wire.Accepted) }
 	from := first.send("q")

@@ -16,7 +16,7 @@ func TestALargeMessageArrivesWhileItIsSent(t *testing.T) {
 	t.Parallel()
 	for _, settled := range []bool{false, true} {
 		t.Run(fmt.Sprint("settled ", settled), func(t *testing.T) {
-			r := start(t, dataplane.Options{})
+			r := startStreaming(t, dataplane.Options{})
 			a, b := r.recv("q"), r.recv("q")
 			for _, h := range []*manualClient{a, b} {
 				h.auto = func(a *arrival) {
@@ -57,7 +57,7 @@ func TestALargeMessageArrivesWhileItIsSent(t *testing.T) {
 // However the sender cuts its frames and the receivers take them, all get the same bytes, and messages before and behind keep their order.
 func TestALargeMessageIsTheSameForAll(t *testing.T) {
 	t.Parallel()
-	r := start(t, dataplane.Options{})
+	r := startStreaming(t, dataplane.Options{})
 	var hands []*manualClient
 	for i, cfg := range []engine.Config{{MaxFrameSize: 512, Window: 50}, {MaxFrameSize: 1 << 20}, {Window: 3}} {
 		h := r.connect(engine.AttachOptions{Name: fmt.Sprint(i), Role: engine.RoleReceiver, SenderMode: engine.SenderMixed,
@@ -92,7 +92,7 @@ func TestALargeMessageIsTheSameForAll(t *testing.T) {
 }
 
 func TestAnAbortReachesEveryCopy(t *testing.T) {
-	r := start(t, dataplane.Options{})
+	r := startStreaming(t, dataplane.Options{})
 	a, b, idle := r.recv("q"), r.recv("q"), r.recv("q")
 	a.credit(10)
 	b.credit(10)
@@ -126,7 +126,7 @@ func TestASenderThatIsLostAbortsItsCopies(t *testing.T) {
 			if how == "its data" {
 				o.DeliveryTimeout = 4 * time.Second
 			}
-			r := start(t, o)
+			r := startStreaming(t, o)
 			a := r.recv("q")
 			a.credit(10)
 			s := r.send("q")
@@ -151,7 +151,7 @@ func TestASenderThatIsLostAbortsItsCopies(t *testing.T) {
 }
 
 func TestAReceiverThatIsLostGetsOneAttempt(t *testing.T) {
-	r := start(t, dataplane.Options{})
+	r := startStreaming(t, dataplane.Options{})
 	a, b := r.recv("q"), r.recv("q")
 	a.credit(10)
 	b.credit(10)
@@ -179,7 +179,7 @@ func TestAReceiverThatIsLostGetsOneAttempt(t *testing.T) {
 }
 
 func TestACopyOfWhichNothingHasLeftGoesToAnotherRoute(t *testing.T) {
-	r := start(t, dataplane.Options{})
+	r := startStreaming(t, dataplane.Options{})
 	a := r.recv("q", asQueue)
 	s := r.send("q")
 	m := large("", 5*mib)
@@ -205,7 +205,7 @@ func TestAStalledCopyIsAborted(t *testing.T) {
 	if rerunSimulated(t, TestAStalledCopyIsAborted) {
 		return
 	}
-	r := start(t, dataplane.Options{StalledAfter: 4 * time.Second})
+	r := startStreaming(t, dataplane.Options{StalledAfter: 4 * time.Second})
 	quick, stuck, idle := r.recv("q"), r.recv("q"), r.recv("q")
 	quick.credit(10)
 	stuck.conn.Do(func() { stuck.link.Session().SetWindow(4) })
@@ -260,7 +260,7 @@ func TestAStalledCopyIsAborted(t *testing.T) {
 
 // An optional copy does not hold the others up: it is aborted when it lags too far.
 func TestAnOptionalCopyThatLagsIsAborted(t *testing.T) {
-	r := start(t, dataplane.Options{StalledAfter: time.Minute})
+	r := startStreaming(t, dataplane.Options{StalledAfter: time.Minute})
 	tap := r.recv("tap")
 	tap.conn.Do(func() { tap.link.Session().SetWindow(4) })
 	tap.credit(10)
@@ -295,7 +295,7 @@ func TestALargeMessageIsAnsweredBeforeItIsWhole(t *testing.T) {
 			{isRejected, "rejected x:no"}, {isModified, "modified failed"}, {isReleased, "released"}, {isAccepted, "modified failed"},
 		} {
 			runSimulated(t, mode+" "+c.want, func(t *testing.T) {
-				r := start(t, dataplane.Options{StalledAfter: time.Second})
+				r := startStreaming(t, dataplane.Options{StalledAfter: time.Second})
 				a := r.recv("q")
 				a.early = c.answer
 				a.credit(10)
@@ -321,7 +321,7 @@ func TestALargeMessageIsAnsweredBeforeItIsWhole(t *testing.T) {
 
 // Some clients look for an outcome only when they have sent all of a message, and wait for ever for one that came before.
 func TestTheOutcomeComesBehindTheLastOfALargeMessage(t *testing.T) {
-	r := start(t, dataplane.Options{StalledAfter: time.Minute})
+	r := startStreaming(t, dataplane.Options{StalledAfter: time.Minute})
 	a := r.recv("q")
 	a.early = isRejected
 	a.credit(10)
@@ -346,7 +346,7 @@ func TestTheOutcomeComesBehindTheLastOfALargeMessage(t *testing.T) {
 }
 
 func TestALargeMessageWaitsForARoute(t *testing.T) {
-	r := start(t, dataplane.Options{})
+	r := startStreaming(t, dataplane.Options{})
 	s := r.send("q")
 	m := large("", 7*mib)
 	x := s.begin(m, false, 7*mib+100)
@@ -365,8 +365,8 @@ func TestALargeMessageWaitsForARoute(t *testing.T) {
 
 // Over two nodes, with a time to live and the guard against loops in front of it.
 func TestALargeMessageCrossesNodes(t *testing.T) {
-	b := start(t, dataplane.Options{})
-	a := start(t, dataplane.Options{}, "q --> amqp://"+b.hop+"/q")
+	b := startStreaming(t, dataplane.Options{})
+	a := startStreaming(t, dataplane.Options{}, "q --> amqp://"+b.hop+"/q")
 	rcv := b.recv("q")
 	rcv.credit(10)
 	s := a.send("q")
@@ -398,7 +398,7 @@ func TestALargeMessageCrossesNodes(t *testing.T) {
 
 // A receiver that says how much it takes gets no more.
 func TestALargeMessageGrowsTooLargeForAReceiver(t *testing.T) {
-	r := start(t, dataplane.Options{})
+	r := startStreaming(t, dataplane.Options{})
 	a := r.connect(engine.AttachOptions{Role: engine.RoleReceiver, SenderMode: engine.SenderMixed,
 		Source: &wire.Source{Address: "q", HasAddress: true}, Target: &wire.Target{}}, engine.Config{MaxMessageSize: 3 * mib})
 	a.credit(10)
@@ -414,7 +414,7 @@ func TestALargeMessageGrowsTooLargeForAReceiver(t *testing.T) {
 
 // A sender whose message nobody takes is held; another session of its connection is not.
 func TestAHeldStreamHoldsItsSessionAlone(t *testing.T) {
-	r := start(t, dataplane.Options{DeliveryTimeout: time.Minute}, "free --> null")
+	r := startStreaming(t, dataplane.Options{DeliveryTimeout: time.Minute}, "free --> null")
 	r.recv("q")
 	s := r.send("q")
 	x := s.begin(large("", 20*mib), false, 2*mib)
@@ -471,7 +471,7 @@ func FuzzStreams(f *testing.F) {
 }
 
 func streams(t *testing.T, script []byte) {
-	r := start(t, dataplane.Options{DeliveryTimeout: 300 * time.Millisecond, StalledAfter: 300 * time.Millisecond})
+	r := startStreaming(t, dataplane.Options{DeliveryTimeout: 300 * time.Millisecond, StalledAfter: 300 * time.Millisecond})
 	receive := func(i int, queue bool) *witness {
 		w := &witness{t: t}
 		if queue {
@@ -548,7 +548,7 @@ func TestTheTimeoutOfACopyBeginsWhenALargeMessageHasLeft(t *testing.T) {
 	for _, how := range []string{"whole", "taken back"} {
 		runSimulated(t, how, func(t *testing.T) {
 			const timeout = 10 * time.Second
-			r := start(t, dataplane.Options{DeliveryTimeout: timeout, StalledAfter: time.Minute})
+			r := startStreaming(t, dataplane.Options{DeliveryTimeout: timeout, StalledAfter: time.Minute})
 			to := r.recv("q")
 			to.credit(1)
 			x := r.send("q").begin(large("", 3*mib), false, 2*mib)
@@ -581,7 +581,7 @@ func TestADrainEndsBehindALargeMessageThatIsTakenBack(t *testing.T) {
 	if rerunSimulated(t, TestADrainEndsBehindALargeMessageThatIsTakenBack) {
 		return
 	}
-	r := start(t, dataplane.Options{})
+	r := startStreaming(t, dataplane.Options{})
 	h := r.recv("q")
 	x := r.send("q").begin(large("", 4*mib), false, 2*mib)
 	r.until("it waits", func() bool { return r.queued() == 1 })
@@ -592,8 +592,8 @@ func TestADrainEndsBehindALargeMessageThatIsTakenBack(t *testing.T) {
 }
 
 func TestSendersOfOtherTargetsAreNotHeldUpOnTheWayToANode(t *testing.T) {
-	b := start(t, dataplane.Options{}, "free --> null")
-	a := start(t, dataplane.Options{}, "* --> "+b.url)
+	b := startStreaming(t, dataplane.Options{}, "free --> null")
+	a := startStreaming(t, dataplane.Options{}, "* --> "+b.url)
 	h := b.recv("q")
 	h.credit(1)
 	x := a.send("q").begin(large("q", 4*mib), false, 2*mib)

@@ -9,7 +9,7 @@ import (
 // Streaming lets a slow sender occupy a receiver's link for as long as its message takes. A hop or a
 // listener with WholeOnly therefore gets no part of a large message before all of it has arrived.
 //
-// For example, a 100 MiB message is looked up after its first MiB, and its plan has such a hop. No
+// For example, a 100 MiB message is looked up after its first 16 MiB, and its plan has such a hop. No
 // copy is made, for any hop, so the message holds up no send queue. It overflows into the spool, and
 // is looked up again after its last frame. If the spool refuses bytes before that, the sender's window
 // closes, and the clock's next check calls refuseUnspooled.

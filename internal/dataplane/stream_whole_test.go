@@ -58,7 +58,7 @@ func TestAListenerThatDoesNotStreamDeliversOnlyWholeMessages(t *testing.T) {
 }
 
 func deliversOnlyWholeMessages(t *testing.T, listen func(*router) *router) {
-	r := start(t, patient)
+	r := startStreaming(t, patient)
 	to, s, other := listen(r).recv("A"), r.send("A"), r.send("A")
 	to.credit(10)
 	m := large("", 6*mib)
@@ -80,7 +80,7 @@ func deliversOnlyWholeMessages(t *testing.T, listen func(*router) *router) {
 
 func TestAHopThatDoesNotStreamSeesNothingOfAMessageThatIsCutOff(t *testing.T) {
 	b := startBroker(t, brokerScript{})
-	r := start(t, b.settings(dataplane.Hop{WholeOnly: true}), "A --> "+b.url+"/q")
+	r := startStreaming(t, b.settings(dataplane.Hop{WholeOnly: true}), "A --> "+b.url+"/q")
 	s := r.send("A")
 	x := s.begin(large("", 3*mib), false, 2*mib)
 	r.until("it is a stream", func() bool { return r.counter("streamed") == 1 })
@@ -103,7 +103,7 @@ func TestAMessageThatCannotBeSpooledWholeIsRejected(t *testing.T) {
 	if rerunSimulated(t, TestAMessageThatCannotBeSpooledWholeIsRejected) {
 		return
 	}
-	r := start(t, dataplane.Options{Spool: 1})
+	r := startStreaming(t, dataplane.Options{Spool: 1})
 	r.wholeOnly().recv("A").credit(10)
 	s := r.send("A")
 	x := s.begin(large("", 6*mib), false, 5*mib)
@@ -115,7 +115,7 @@ func TestAMessageThatCannotBeSpooledWholeIsRejected(t *testing.T) {
 }
 
 func TestAReceiverThatDoesNotStreamIsDetachedRatherThanSentAnAbort(t *testing.T) {
-	r := start(t, dataplane.Options{StalledAfter: time.Minute})
+	r := startStreaming(t, dataplane.Options{StalledAfter: time.Minute})
 	link := engine.AttachOptions{Role: engine.RoleReceiver, Source: &wire.Source{Address: "A", HasAddress: true}, Target: &wire.Target{}}
 	to, s := r.wholeOnly().connect(link, engine.Config{Window: 2}), r.send("A") // so that its answer comes in mid-message
 	to.conn.Do(func() { to.early = isRejected })
@@ -125,7 +125,7 @@ func TestAReceiverThatDoesNotStreamIsDetachedRatherThanSentAnAbort(t *testing.T)
 }
 
 func TestACutBetweenTwoSectionsLeavesAReceiverNoValidMessage(t *testing.T) {
-	r := start(t, patient)
+	r := startStreaming(t, patient)
 	to, s := r.recv("A"), r.send("A")
 	to.credit(1)
 	const section = mib + 8 // with its descriptor and length

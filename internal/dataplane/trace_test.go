@@ -88,7 +88,7 @@ func TestATraceShowsRoutesCopiesAndOutcomes(t *testing.T) {
 	if m := trace.expect("hand | eu/2 | [{eu/* route:GOOD} {GOOD link}] | link accepted | accepted"); !m.PreSettled || m.To != "amqp://***@host/eu/2" {
 		t.Errorf("got %+v", m)
 	}
-	r.send("eu/target").put(body("", 2<<20), false)
+	r.send("eu/target").put(body("", 17*mib), false)
 	trace.expect("hand | eu/target | [{eu/* route:GOOD} {GOOD link}] | link accepted | accepted")
 }
 

@@ -7,5 +7,5 @@ const (
 	shapeChanges       = 8
 	partitionRounds    = 3
 	missedPublishes    = 3000
-	largeAcrossRouters = 5 << 20
+	largeAcrossRouters = 20 << 20 // above 16 MiB, so that it is streamed
 )

@@ -6,5 +6,5 @@ package mesh
 const (
 	shapeChanges       = 3
 	missedPublishes    = 1000
-	largeAcrossRouters = 5 << 18 // above 1 MiB, so that it is streamed
+	largeAcrossRouters = 5 << 18 // more than a component may get
 )

@@ -36,3 +36,11 @@ func (l *Link) IsReceiving() bool { return l.incoming != nil || l.skipping }
 
 // IsSending reports whether a delivery on the link is begun and not complete.
 func (l *Link) IsSending() bool { return l.out != nil }
+
+// Unsent returns how many bytes of a begun delivery are still to be encoded, without those of a Source.
+func (l *Link) Unsent() int {
+	if l.out == nil {
+		return 0
+	}
+	return len(l.run.left.parts[0]) + len(l.run.left.parts[1])
+}

@@ -221,7 +221,7 @@ func (x *caller) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 		return
 	}
 	c := x.world.calls.byID[reply.Properties.CorrelationID.(string)]
-	if x.abandons && c.size < streamedSize { // The router has not kept the bytes of a larger one.
+	if x.abandons && c.size < streamedSize { // The router may not have the bytes of a larger one.
 		x.world.log("%s abandons the reply to %s", x.name, c.id)
 		return
 	}
@@ -232,7 +232,7 @@ func (x *caller) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 	}
 }
 
-// streamedSize is the size from which a node streams a message.
+// streamedSize is the size from which a node may stream a message.
 const streamedSize = 1 << 20
 
 // kill lets the replies that are under way arrive first, so that it is known which the caller has had.

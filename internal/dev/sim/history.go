@@ -92,6 +92,7 @@ type message struct {
 	serial         int // increases in order of creation
 	id, to, colour string
 	head, bare     []byte // the header, and the bare message
+	streamedFrom   int    // the size in bytes beyond which a node of its world streams a message
 	settled        bool
 	ttl            time.Duration // 0 if it does not expire
 	// durable marks a publish. Only dialled hops count for it, and failed copies are sent again.
@@ -199,8 +200,8 @@ func (h *history) changes() (all []span) {
 
 func (h *history) hasChange(s span) bool { return slices.ContainsFunc(h.changes(), s.overlaps) }
 
-// isStreamed reports whether a node forwards the message while it arrives.
-func (m *message) isStreamed() bool { return len(m.bare) > 1<<20 }
+// isStreamed reports whether a node may forward the message while it arrives.
+func (m *message) isStreamed() bool { return len(m.bare) > m.streamedFrom }
 
 // isLarge reports whether a few such messages fill a socket.
 func (m *message) isLarge() bool { return len(m.bare) > socketBuffer/16 }

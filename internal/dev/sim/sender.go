@@ -62,6 +62,10 @@ func (w *world) newMessages(s Step) []*message {
 
 func (w *world) newMessage(to, colour string, size int) *message {
 	m := &message{serial: len(w.messages), id: fmt.Sprint("m", len(w.messages)), to: to, colour: colour}
+	m.streamedFrom = 16 << 20
+	for _, n := range w.nodes {
+		m.streamedFrom = min(m.streamedFrom, int(n.options.Memory/16))
+	}
 	m.bare = must((&wire.Message{
 		Properties:            &wire.Properties{MessageID: m.id, To: m.to, GroupID: m.colour},
 		ApplicationProperties: wire.Map{{Key: "colour", Value: m.colour}},
