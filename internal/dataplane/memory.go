@@ -23,6 +23,7 @@ import (
 //	                    read (memory_overrun.go)
 //
 // Until the budget is exhausted, a session that has a stream is left to that stream's own window.
+// If the stream occupies a receiver's link, that holds up to the limit itself.
 // A pause that stops other links ends if it frees nothing (memory_stuck.go).
 // Copies that no sender's credit covers are bounded by memory_hardlimit.go instead.
 

@@ -126,6 +126,8 @@ func (c *conn) mustPause(f *inboundSession, level pressure) bool {
 	switch {
 	case level < exhausted && c.reassembly.hasStream(f):
 		return false // The session's other messages may be queued behind the stream, which has its own window.
+	case c.node.budget.Used() < c.node.budget.Limit() && c.reassembly.hasStreamUnderWay(f):
+		return false // They are queued behind it, so only its end will free memory.
 	case f.overdrawn != nil:
 		return true // Its credit would let it take far more.
 	case level >= full && c.holdsTooMuch(f):

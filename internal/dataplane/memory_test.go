@@ -150,3 +150,23 @@ func TestASenderThatTheNextRouterPausesHoldsUpNoOther(t *testing.T) {
 		})
 	}
 }
+
+func TestAStreamFinishesWhileItsSessionsOtherMessagesWaitBehindIt(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		r := startStreaming(t, dataplane.Options{Memory: 256 * mib}, "free --> route:q")
+		to := r.accepting("q")
+		s := r.send("q")
+		other := s.sibling()
+		x := s.begin(large("", 3*mib), false, 2*mib)
+		to.awaitBytes(mib)
+		behind := &dispatch{}
+		behind.out.Context = behind
+		payload := encoded(t, body("", 500_000))
+		s.until("credit", func() bool { return other.Send(&behind.out, false, 0, nil, payload) != engine.Refused })
+		pass(tick)
+		r.occupy(13)
+		pass(time.Second)
+		x.rest()
+		s.wantAccepted(x.dispatch, behind)
+	})
+}

@@ -38,6 +38,11 @@ func (r *connReassembly) hasStream(session *inboundSession) bool {
 	return slices.ContainsFunc(r.streams, func(s *stream) bool { return s.session == session.engine })
 }
 
+// hasStreamUnderWay reports whether a stream that is arriving on a session occupies a receiver's link.
+func (r *connReassembly) hasStreamUnderWay(session *inboundSession) bool {
+	return slices.ContainsFunc(r.streams, func(s *stream) bool { return s.session == session.engine && s.hasBegunCopy() })
+}
+
 // handleFirstPart handles the first part of a message. The part stays in the reader's buffer until
 // the next flush. If the last part follows directly, the two are joined there, which saves a copy
 // for messages that are a little larger than a frame.

@@ -121,6 +121,13 @@ func (s *stream) lead() int {
 	return s.end - s.pace
 }
 
+// hasBegunCopy reports whether a part of the message has gone to a receiver.
+func (s *stream) hasBegunCopy() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.readers, func(t *streamReader) bool { return t.begun })
+}
+
 // isHeldBack reports whether the rest of the message waits at the sender or in the overflow.
 func (s *stream) isHeldBack() bool { return s.heldBackSince.Load() != 0 }
 
