@@ -5,7 +5,7 @@ go 1.27.0
 replace github.com/fingerpost/fingerpost => ../
 
 require (
-	github.com/Azure/go-amqp v1.7.0
+	github.com/Azure/go-amqp v1.8.0
 	github.com/fingerpost/fingerpost v0.0.0-00010101000000-000000000000
 	github.com/fxamacker/cbor/v2 v2.10.0
 	github.com/gobwas/ws v1.6.1
