@@ -147,7 +147,9 @@ func (w *world) checkAwaitedWorkers(a *attempt) {
 	for _, left := range receivers {
 		_, removed := w.lifeOf(left)
 		hadLeft := competes(left) && len(left.colours) == 0 && left.added.to < removed.from && removed.to < a.from
-		isWorkerSince := func(r *route) bool { return r != left && competes(r) && r.removed.to >= removed.from && r.added.from <= a.to }
+		isWorkerSince := func(r *route) bool {
+			return r != left && competes(r) && r.removed.to >= removed.from && r.added.from <= a.to
+		}
 		isWatching := func(r *route) bool { return !competes(r) && r.added.to < removed.from && m.isAcceptedAt(r.address) }
 		isEarly := a.to-removed.from < min(s.routeWait, s.timeout)
 		if hadLeft && isEarly && !slices.ContainsFunc(receivers, isWorkerSince) && slices.ContainsFunc(receivers, isWatching) {
