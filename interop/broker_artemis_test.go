@@ -22,11 +22,8 @@ func TestArtemis(t *testing.T) {
 	run("route/messages of every client arrive", artemisTakesFromAll)
 	run("route/capabilities choose the kind of address", artemisCapabilities)
 	run("route/a hop without a name", artemisAnonymousLink)
-	run("route/a new address is a queue", artemisMakesQueues)
-	run("route/a topic stays a topic", artemisKeepsTopics)
+	run("route/a deleted queue comes back", artemisQueueComesBack)
 	run("route/a job can be forwarded to a topic", artemisJobCanBeForwarded)
-	run("route/an address of both kinds", artemisServesBothKinds)
-	run("route/a target outranks an earlier kind", artemisGoesByTheTarget)
 	run("route/a JmsTemplate's jobs are stored", artemisStoresFromJMS)
 	run("route/dead letters are stored", artemisStoresDeadLetters)
 	run("route/refusals", artemisRefusals)
@@ -127,7 +124,13 @@ func artemisAnonymousLink(t *testing.T, b *artemis) {
 	b.wantHeld(t, "orders", "by to")
 
 	m.Properties.To = new("missing.queue")
-	wantRejected(t, sendAll(t, senderTo(t, r, "missing.queue"), m)()[0], "failed", "does not exist")
+	wantRejected(t, sendAll(t, senderTo(t, r, "missing.queue"), m)()[0], "amqp:not-found", "does not exist")
+
+	states := sendAll(t, senderTo(t, r, ""), messageTo("missing.other", "1"), messageTo("secret.plans", "2"), messageTo("orders", "3"))()
+	if got, want := inWords(states), []string{"rejected amqp:not-found", "rejected amqp:unauthorized-access", "accepted"}; !slices.Equal(got, want) {
+		t.Errorf("an anonymous sender gets %q, want %q", got, want)
+	}
+	b.wantHeld(t, "orders", "3")
 }
 
 func artemisRefusals(t *testing.T, b *artemis) {

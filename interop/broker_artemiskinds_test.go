@@ -3,6 +3,7 @@
 package interop
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -18,83 +19,54 @@ func (b *artemis) wantKinds(t *testing.T, address string, want ...string) {
 	}
 }
 
-// waysToArtemis send a message by a router with the routes of routerOfAllWays.
-var waysToArtemis = map[string]func(t *testing.T, r *router, address string){
-	"named": func(t *testing.T, r *router, address string) {
-		wantOutcome(t, senderTo(t, r, "to/"+address), messageWithID("x"), "accepted")
-	},
-	"named-jms-queue": func(t *testing.T, r *router, address string) { sendWithJMSKind(t, r, address, 0) },
-	"named-jms-topic": func(t *testing.T, r *router, address string) { sendWithJMSKind(t, r, address, 1) },
-	"bare-target": func(t *testing.T, r *router, address string) {
-		wantOutcome(t, senderTo(t, r, address), messageWithID("x"), "accepted")
-	},
-	"bare-to": func(t *testing.T, r *router, address string) {
-		m := messageWithID("x")
-		m.Properties.To = &address
-		wantOutcome(t, senderTo(t, r, ""), m, "accepted")
-	},
+// bareRouter runs a router that leads every address to the broker.
+func (b *artemis) bareRouter(t *testing.T) *router {
+	return b.router(t, "to/*", b.url("$1"), "*", "amqp://"+b.addr+" ; fallback")
 }
 
-func sendWithJMSKind(t *testing.T, r *router, address string, kind int8) {
-	m := messageWithID("x")
-	m.Annotations = amqp.Annotations{"x-opt-jms-dest": kind}
-	wantOutcome(t, senderTo(t, r, "to/"+address), m, "accepted")
+// messageTo returns a message with an address and an id.
+func messageTo(address, id string) *amqp.Message {
+	m := messageWithID(id)
+	m.Properties.To = &address
+	return m
 }
 
-func (b *artemis) routerOfAllWays(t *testing.T) *router {
-	return b.router(t, "to/*", b.url("$1"), "way.*", "amqp://"+b.addr)
+func artemisQueueComesBack(t *testing.T, b *artemis) {
+	const address = "way.deleted"
+	sender := senderTo(t, b.bareRouter(t), "")
+	wantOutcome(t, sender, messageTo(address, "before"), "accepted")
+	b.operate(t, "deleteAddress", address, true)
+	wantOutcome(t, sender, messageTo(address, "after"), "accepted")
+	b.wantKinds(t, address, "ANYCAST")
+	b.wantHeld(t, address, "after")
 }
 
-func artemisMakesQueues(t *testing.T, b *artemis) {
-	r := b.routerOfAllWays(t)
-	for way, send := range waysToArtemis {
-		address := "way.new." + way
-		send(t, r, address)
-		b.wantKinds(t, address, "ANYCAST")
-		b.wantHeld(t, address, "x")
-	}
-}
-
-func artemisKeepsTopics(t *testing.T, b *artemis) {
-	r := b.routerOfAllWays(t)
-	asksForTopic := &amqp.SenderOptions{TargetCapabilities: []string{"topic"}}
-	for way, send := range waysToArtemis {
-		address := "way.topic." + way
-		if _, err := b.session(t).NewSender(within(t), address, asksForTopic); err != nil {
-			t.Fatal(err)
+func TestThousandsOfAddressesAtArtemisKeepTheirOrder(t *testing.T) {
+	needsACore(t)
+	const addresses, rounds = 5000, 3
+	b := startArtemis(t)
+	var messages []*amqp.Message
+	for i := range addresses * rounds {
+		if i%10 == 0 {
+			messages = append(messages, messageTo("many.steady", fmt.Sprint(i/10)))
 		}
-		send(t, r, address) // The topic has no subscriber yet.
-		subscriber := attachReceiver(t, b.session(t), address)
-		send(t, r, address)
-		acceptNext(t, subscriber)
-		b.wantKinds(t, address, "MULTICAST")
+		messages = append(messages, messageTo(fmt.Sprint("many.", i%addresses), fmt.Sprint(i/addresses)))
 	}
-
-	// A sender by a bare host may ask for a topic that does not exist yet.
-	for address, to := range map[string]*string{"way.asked": nil, "way.asked.to": new("way.asked.to")} {
-		sender, err := dialGo(t, r.url()).NewSender(within(t), address, asksForTopic)
-		if err != nil {
-			t.Fatal(err)
-		}
-		m := messageWithID("x")
-		m.Properties.To = to
-		wantOutcome(t, sender, m, "accepted")
-		b.consumer(t, "topic", address) // Artemis drops a topic that it has created when its last subscriber leaves.
-		b.wantKinds(t, address, "MULTICAST")
+	wantAllOutcomes(t, "anonymous", inWords(sendAll(t, senderTo(t, b.bareRouter(t), ""), messages...)()), "accepted")
+	for i := 0; i < addresses; i += addresses / 10 {
+		b.wantHeld(t, fmt.Sprint("many.", i), "0", "1", "2")
 	}
-}
-
-// sendToTarget sends on a link with a target. Its message has that address as its to.
-func sendToTarget(t *testing.T, sender *amqp.Sender, m *amqp.Message) {
-	t.Helper()
-	m.Properties.To = new(sender.Address())
-	wantOutcome(t, sender, m, "accepted")
+	var steady []string
+	for i := range addresses * rounds / 10 {
+		steady = append(steady, fmt.Sprint(i))
+	}
+	b.wantHeld(t, "many.steady", steady...)
 }
 
 // A worker takes a job from a queue, and publishes that same message at the broker.
 func artemisJobCanBeForwarded(t *testing.T, b *artemis) {
 	subscriber := b.consumer(t, "topic", "way.results")
-	sendToTarget(t, senderTo(t, b.routerOfAllWays(t), "way.work"), messageWithID("job"))
+	wantOutcome(t, senderTo(t, b.bareRouter(t), "way.work"), messageTo("way.work", "job"), "accepted")
 	job := acceptNext(t, b.consumer(t, "queue", "way.work"))
 	anonymous, err := b.session(t).NewSender(within(t), "", nil)
 	if err != nil {
@@ -106,32 +78,8 @@ func artemisJobCanBeForwarded(t *testing.T, b *artemis) {
 	b.wantKinds(t, "way.results", "MULTICAST")
 }
 
-func artemisServesBothKinds(t *testing.T, b *artemis) {
-	const address = "way.both"
-	subscriber := b.consumer(t, "topic", address)
-	if _, err := b.session(t).NewSender(within(t), address, &amqp.SenderOptions{TargetCapabilities: []string{"queue"}}); err != nil {
-		t.Fatal(err)
-	}
-	b.wantKinds(t, address, "MULTICAST", "ANYCAST")
-	sendToTarget(t, senderTo(t, b.routerOfAllWays(t), address), messageWithID("x"))
-	acceptNext(t, subscriber)
-}
-
-// A bridge forwards what it has got from a JMS destination of the other kind.
-func artemisGoesByTheTarget(t *testing.T, b *artemis) {
-	r := b.routerOfAllWays(t)
-	for kind, earlier := range map[string]int8{"queue": 1, "topic": 0} {
-		address := "way.bridged." + kind
-		consumer := b.consumer(t, kind, address)
-		m := messageWithID("x")
-		m.Annotations = amqp.Annotations{"x-opt-jms-dest": earlier}
-		sendToTarget(t, senderTo(t, r, address), m)
-		acceptNext(t, consumer)
-	}
-}
-
 func artemisStoresFromJMS(t *testing.T, b *artemis) {
-	r := b.routerOfAllWays(t)
+	r := b.bareRouter(t)
 	for _, client := range []string{"plain", "anonymous-pool"} {
 		named, bare := "jms."+client, "way.jms."+client
 		sender := startJMSGuide(t, jmsGuideURL(t, r), client, "to/"+named, bare)

@@ -23,7 +23,7 @@ import (
 func (b *artemis) operate(t *testing.T, operation string, arguments ...any) {
 	t.Helper()
 	for i, argument := range arguments {
-		if _, isText := argument.(string); !isText {
+		if _, isMap := argument.(map[string]any); isMap {
 			text, _ := json.Marshal(argument)
 			arguments[i] = string(text)
 		}

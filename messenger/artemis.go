@@ -9,10 +9,12 @@ import (
 )
 
 // Artemis makes a topic of a new address, and then discards its messages, unless the link has the
-// capability queue. So a link without capabilities asks for a queue there. At an existing topic, a
-// receiver is refused and attaches again without. A sender would turn the topic into both kinds, so a
-// browser asks in its place. An anonymous link could not ask for each of its addresses, so its messages
-// take a link for each. The router has the same rules, and both take them from the package product.
+// capability queue. So a receiver without capabilities asks for a queue there. At an existing topic it is
+// refused, and attaches again without.
+//
+// A sender's capability would shut out the readers of the other kind, and so would a message's annotations.
+// So every message takes a link to its own address, with no capability but the route's, and loses those
+// annotations. A browser first creates a new address as a queue. The router has the same rule.
 
 // impliesQueue reports whether a link to the address means a queue, if it has no capabilities.
 func (c *conn) impliesQueue(address string) bool {
@@ -32,23 +34,19 @@ func (p kindProbe) detached(err error, _ bool) {
 		q.detached(err, false)
 		return
 	}
-	target := q.wireTarget()
-	if !product.IsWrongKindAtArtemis(err) {
-		target.Capabilities = product.KindCapability(false)
-	}
-	q.attachTo(target)
+	q.attachLink()
 }
 
 // needsLinkPerAddress reports whether the queue's copies must leave its anonymous link. The caller holds
 // the lock, as for the other methods.
 func (q *sendQueue) needsLinkPerAddress() bool {
-	return q.noName && q.capabilities == "" && q.conn != nil && q.conn.isAtArtemis
+	return q.noName && q.conn != nil && q.conn.isAtArtemis
 }
 
 // queueOfAddress returns the send queue whose link has a copy's address as its target.
 func (q *sendQueue) queueOfAddress(c *outCopy) *sendQueue {
 	to := c.encoded.sections.ToText(c.encoded.payload)
-	return q.endpoint.sendQueueLocked(queueKey{target: string(to), durability: q.durability})
+	return q.endpoint.sendQueueLocked(queueKey{target: string(to), capabilities: q.capabilities, durability: q.durability})
 }
 
 // spreadByAddress moves the copies that were queued before the peer was known to be Artemis.
@@ -66,7 +64,7 @@ func (q *sendQueue) spreadByAddress() {
 // forLink returns a copy's message as the queue's link carries it.
 func (q *sendQueue) forLink(e *encoded) *encoded {
 	span := e.sections.MessageAnnotations
-	if !q.conn.isAtArtemis || q.noName || !product.NamesKind(span.Of(e.payload)) {
+	if !q.conn.isAtArtemis || product.KindOfMessage(span.Of(e.payload)) == "" {
 		return e
 	}
 	payload, start := wire.BeginSection(slices.Clone(e.payload[:span.Start]), wire.CodeMessageAnnotations)

@@ -313,16 +313,16 @@ func (q *sendQueue) attach() {
 	if q.capabilities == "" && q.conn.impliesQueue(q.target) {
 		kindProbe{q}.attach()
 	} else {
-		q.attachTo(q.wireTarget())
+		q.attachLink()
 	}
 	q.isAttaching = true
 	q.since = time.Time{}
 	q.used = false
 }
 
-func (q *sendQueue) attachTo(target *wire.Target) {
+func (q *sendQueue) attachLink() {
 	source := wire.SendersSource(q.target, !q.noName)
-	q.conn.attach(engine.AttachOptions{Role: engine.RoleSender, Source: source, Target: target}, q)
+	q.conn.attach(engine.AttachOptions{Role: engine.RoleSender, Source: source, Target: q.wireTarget()}, q)
 }
 
 // attached handles the peer's acceptance of the link.

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -108,9 +107,10 @@ func TestAHeadCostsNoAllocation(t *testing.T) {
 	d.readMarks()
 	const node = "00000000000000dd"
 	head := make([]byte, 0, 1024)
-	q := &sendQueue{peer: &peer{product: product.Artemis}, outboundLink: &outboundLink{queueKey: queueKey{anonymous: true}}}
+	d.link = &inboundLink{}
+	to, _ := d.To()
 	if n := testing.AllocsPerRun(100, func() {
-		q.dropsKind(d)
+		d.kindAt(view(to))
 		head = d.appendAnnotations(head[:0], new(markerOf(node)), onward{dropsKind: true})
 		head = d.appendAnnotations(head[:0], new(markerOf(node)), onward{name: "given", need: needReceiver})
 	}); n != 0 {

@@ -14,7 +14,7 @@ import (
 //	*inboundLink    messages arrive on it
 //	*receiver       a client or a router receives on it
 //	*sendQueue      the node has attached it to send to a dialled hop
-//	*kindAnswer     the node has attached it to learn whether an address at Artemis is a topic
+//	addressBrowser  the node has attached it to create an address at Artemis
 //	*callerWatch, *watchedCaller         a router learns when a caller at an earlier one has left
 //	announcer, *memberConn, gapReport    members tell each other of their receivers and gaps
 //
@@ -61,7 +61,7 @@ func (c *conn) handleAttachReply(l *engine.Link) {
 		x.owner.handleAttached(l)
 	case *replyTopic:
 		x.handleAttached(l)
-	case *kindAnswer:
+	case addressBrowser:
 		l.Detach(nil)
 	case gapReport:
 		wake.Signal(x)
@@ -89,12 +89,10 @@ func (c *conn) Detached(l *engine.Link, err error) {
 		x.close()
 	case *sendQueue:
 		x.handleDetached(err)
-	case *kindAnswer:
-		x.noteAnswer(err)
+	case addressBrowser:
 		if c.transport.Engine.IsOpen() {
-			c.dialled.noteAssumedQueue(x)
+			c.dialled.noteAssumedQueue(x, err)
 		}
-		c.dialled.recovery.attachDue = true
 	case *replyTopic:
 		x.handleDetached(err)
 	case *callerWatch:

@@ -2,6 +2,7 @@ package dataplane_test
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"slices"
 	"sync"
@@ -23,17 +24,17 @@ type broker struct {
 
 	frozen atomic.Pointer[chan struct{}] // closed when the broker goes on; nil before whileFrozen
 
-	mu        sync.Mutex // also the lock of its connections
-	script    brokerScript
-	stored    []stored
-	targets   []wire.Target
-	questions int           // the browsers that have asked for the kind of an address
-	hosts     []string      // of the open frames
-	open      int           // connections
-	ids       []string      // the container ids of the open frames
-	links     []grant       // those that it has taken
-	partial   int           // bytes of the last message that is not whole
-	fail      func(failure) // ends the link of that message
+	mu       sync.Mutex // also the lock of its connections
+	script   brokerScript
+	stored   []stored
+	targets  []wire.Target
+	browsers []string      // the address and the capabilities of each
+	hosts    []string      // of the open frames
+	open     int           // connections
+	ids      []string      // the container ids of the open frames
+	links    []grant       // those that it has taken
+	partial  int           // bytes of the last message that is not whole
+	fail     func(failure) // ends the link of that message
 }
 
 type brokerScript struct {
@@ -67,6 +68,8 @@ func (b *broker) steer(f func(*engine.Link)) {
 type stored struct {
 	target  string
 	message *wire.Message // nil: truncated
+
+	capabilities []wire.Symbol // of its link
 }
 
 // failure is how a broker answers a message that it does not store.
@@ -179,6 +182,8 @@ type brokerLink struct {
 	conn   *brokerConn
 	target string
 	parts  []byte
+
+	capabilities []wire.Symbol
 }
 
 func (c *brokerConn) Opened() {
@@ -189,7 +194,7 @@ func (c *brokerConn) Opened() {
 func (c *brokerConn) Attached(l *engine.Link) {
 	target := l.Remote().Target
 	if source := l.Remote().Source; l.IsSender() && source.DistributionMode == "copy" {
-		c.b.questions++
+		c.b.browsers = append(c.b.browsers, fmt.Sprint(source.Address, source.Capabilities))
 		if kind, exists := c.b.script.kinds[source.Address]; exists && !slices.Contains(source.Capabilities, kind) {
 			l.Refuse(&engine.LinkError{Condition: wire.CondIllegalState})
 		} else {
@@ -206,7 +211,7 @@ func (c *brokerConn) Attached(l *engine.Link) {
 		}
 		return
 	}
-	l.Context = &brokerLink{conn: c, target: target.Address}
+	l.Context = &brokerLink{conn: c, target: target.Address, capabilities: target.Capabilities}
 	c.b.links = append(c.b.links, grant{c.c, l})
 	credit := uint32(1 << 20)
 	if target.HasAddress && target.Address == c.b.script.starves {
@@ -244,7 +249,7 @@ func (c *brokerConn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 			return
 		}
 	}
-	c.b.stored = append(c.b.stored, stored{l.target, m})
+	c.b.stored = append(c.b.stored, stored{l.target, m, l.capabilities})
 	if !d.Settled {
 		c.unconfirmed = append(c.unconfirmed, d)
 	}

@@ -151,7 +151,7 @@ func (q *sendQueue) appendHead(dst []byte, c *Copy, at int64) []byte {
 	case q.toSource && q.tellsFailures():
 		return q.appendOnwardAnnotations(dst, d, onward{need: q.onwardOf(c).need, isAwaited: true})
 	case isRemote:
-		return q.appendOnwardAnnotations(dst, d, onward{pass: c.passKind(), dropsKind: q.dropsKind(d)})
+		return q.appendOnwardAnnotations(dst, d, onward{pass: c.passKind(), dropsKind: q.dropsKind()})
 	}
 	return d.appendPlain(dst)
 }

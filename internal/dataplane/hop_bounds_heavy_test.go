@@ -22,3 +22,20 @@ func TestTheIdleLinksOfAHopAreBounded(t *testing.T) {
 	}
 	r.until("some are gone", func() bool { return r.node.SendQueues() < 300 })
 }
+
+func TestTheLinksToTheAddressesAtArtemisAreBounded(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		const addresses, burst, maxLinks = 40_000, 500, 32 << 10
+		r := start(t, dataplane.Options{IdleLink: time.Hour}, "* --> "+startArtemis(t).url)
+		s := r.send("")
+		for first := 0; first < addresses; first += burst {
+			var sent []*dispatch
+			for i := range burst {
+				sent = append(sent, s.put(text(fmt.Sprint("q", first+i), "x"), false))
+			}
+			s.wantAcceptedAtOnce(sent...)
+		}
+		r.until("the links are within the bound", func() bool { return r.node.SendQueues() <= maxLinks })
+		s.mustSend(text("q0", "x"), "accepted")
+	})
+}

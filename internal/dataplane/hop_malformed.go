@@ -10,13 +10,29 @@ import (
 // refused link. A target that the hop cannot parse will never work, so its copies do not wait. The
 // hop's answer is remembered for reattachAfter, and only a new copy makes the node ask again.
 //
+// Artemis would reject a message on an anonymous link if its address is missing or forbidden. The node uses a
+// link to that address instead (hop_artemis.go), whose refusal counts as malformed for such messages. If they
+// waited, they would hold up their sender's other addresses.
+//
 // The peer's lock guards everything here.
 
 // refusesAsMalformed reports whether an unused link ended because the hop finds its target
 // malformed. The end of a shared session does not prove that, since any of its links may be the
 // cause.
 func (q *sendQueue) refusesAsMalformed(why quarantine.Refusal, session *engine.Session) bool {
-	return why.IsMalformed() && !q.anonymous && (!session.Ended() || session == q.session)
+	isFinal := why.IsMalformed()
+	if q.peer.isArtemis.Load() && why.MayRefuseLink() && !q.conn.transport.Token().HasExpired() {
+		for i := range q.waiting.count {
+			isFinal = isFinal || q.waiting.at(i).goesByOwnAddress()
+		}
+	}
+	return isFinal && !q.anonymous && (!session.Ended() || session == q.session)
+}
+
+// goesByOwnAddress reports whether the copy would take an anonymous link at a hop with a relay.
+func (c *Copy) goesByOwnAddress() bool {
+	_, hasTo := c.delivery.routedTo()
+	return hasTo && !c.Hop().HasName && c.delivery.extras().naming.given == ""
 }
 
 // isMalformed reports whether the hop's latest answer is that the target is malformed.
@@ -32,6 +48,9 @@ func (q *sendQueue) endMalformed(over []*Copy) []*Copy {
 	}
 	why := q.attachment.refusal
 	return q.removeIf(over, func(cp *Copy) bool {
+		if !why.IsMalformed() && !cp.goesByOwnAddress() {
+			return false
+		}
 		cp.end(cause.Returned, nil)
 		if !cp.hasAlternative() {
 			cp.end(cause.Rejected, cause.Rejection(why.Condition, why.Text))

@@ -12,6 +12,7 @@ import (
 // A hop without a name is reached by anonymous links. Some peers, such as Service Bus, have no
 // anonymous terminus (relay). Others have one but do not advertise it, so the node tries first. A
 // peer that neither advertises nor accepts anonymous links gets one link for each address instead.
+// So does Artemis, where an address may have a further link for each kind: see hop_artemis.go.
 
 // offersRelay reports whether the peer has offered an anonymous terminus. The caller holds the lock.
 func (p *peer) offersRelay() bool {
@@ -37,35 +38,56 @@ func (q *sendQueue) lacksRelay(err error, unanswered bool) bool {
 
 // giveUpRelay switches the peer to one link for each address. The caller holds the lock.
 func (p *peer) giveUpRelay() {
-	if !p.noRelay.Swap(true) {
+	if !p.noRelay.Load() {
 		p.node.log.Info("hop does not support anonymous links: using one link per address", "hop", p.endpoint.Text)
-		p.node.hops.pruned.Add(1)
 	}
+	p.setNoRelay(true)
 	p.recovery.rerouteDue = true
 	p.recovery.attachDue = true
 }
 
-// rerouteShards moves the copies in shards to the queues of their addresses. The caller holds the
-// lock.
-func (p *peer) rerouteShards(c *conn) {
+func (p *peer) setNoRelay(noRelay bool) {
+	if p.noRelay.Swap(noRelay) != noRelay {
+		p.node.hops.pruned.Add(1)
+	}
+}
+
+// needsOtherLink reports whether a copy that a plan has led to this queue of a peer without a relay
+// belongs in another one. The caller holds the lock.
+func (q *sendQueue) needsOtherLink(cp *Copy) bool {
+	return q.anonymous || q.capabilitiesFor(cp, q.target) != q.capabilities
+}
+
+// reroute moves the waiting copies that need other links. The caller holds the lock.
+func (p *peer) reroute(c *conn) {
 	p.recovery.rerouteDue = false
-	for _, q := range p.shards() {
-		q.refused.Store(false)
-		for _, cp := range q.takeByAddress(q.takeAll(), nil) {
+	for _, q := range p.allQueues() {
+		copies := q.removeIf(nil, q.needsOtherLink)
+		if q.anonymous {
+			q.refused.Store(false)
+			copies = append(copies, q.takeDelayed()...)
+		}
+		q.publishCapacity()
+		for _, cp := range q.takeByAddress(copies, nil) {
 			c.deferSettle(cp)
 		}
 	}
 }
 
-// takeByAddress moves each copy to the queue for its own address, after any copies that the shard
+// takeByAddress adds each copy to the queue of the link that it needs, after any copies that a shard
 // still has. It appends the copies that end to over. The caller holds the lock.
 func (q *sendQueue) takeByAddress(copies, over []*Copy) []*Copy {
-	if q.waiting.count > 0 {
+	if q.anonymous && q.waiting.count > 0 {
 		copies = append(q.takeAll(), copies...)
 	}
-	for _, cp := range copies {
-		key := queueKey{target: cp.delivery.ownTarget(), depth: q.depth, terminus: q.terminus}
-		over = q.peer.queueFor(cp.Hop(), key).adopt([]*Copy{cp}, over) // The shard keeps the peer from being removed.
+	q.conn = q.peer.conn // The caller flushes the connection of q.
+	for i, cp := range copies {
+		key := queueKey{target: q.target, depth: q.depth, terminus: q.terminus}
+		if q.anonymous {
+			key.target = cp.delivery.ownTarget()
+		}
+		key.capabilities = q.capabilitiesFor(cp, key.target)
+		over = q.peer.queueFor(cp.Hop(), key).adopt(copies[i:i+1], over) // q keeps the peer from being removed.
 	}
 	return over
 }

@@ -175,21 +175,18 @@ func (q *sendQueue) attach() {
 		return
 	}
 	q.conn = c
-	if x, ok := q.linkQuestion(); ok && !q.peer.askKindForLink(x) {
-		return
-	}
 	q.sendAttach(s)
 }
 
 // sendAttach asks for the link in a session, or in a new one if that has no handle left.
 func (q *sendQueue) sendAttach(s *engine.Session) {
 	q.attachment.begin(q.sent)
-	l, err := s.Attach(q.attachOptions())
+	l, err := q.attachIn(s)
 	if isLimit(err) {
 		q.attachment.problem = tooManyLinks
 		if s, err = q.conn.transport.Engine.Begin(); err == nil {
 			q.peer.session = s
-			l, err = s.Attach(q.attachOptions())
+			l, err = q.attachIn(s)
 		}
 	}
 	if err != nil {
@@ -206,12 +203,19 @@ func (q *sendQueue) sendAttach(s *engine.Session) {
 	q.attachment.askedIn = s
 }
 
+func (q *sendQueue) attachIn(s *engine.Session) (*engine.Link, error) {
+	if err := q.createAddress(s); err != nil {
+		return nil, err
+	}
+	return s.Attach(q.attachOptions())
+}
+
 func (q *sendQueue) attachOptions() engine.AttachOptions {
 	address := q.target
 	if q.anonymous { // A member's shard has a target only to distinguish it from other shards.
 		address = ""
 	}
-	target := &wire.Target{Address: address, HasAddress: !q.anonymous, Durable: uint32(q.durability), Capabilities: q.impliedCapabilities()}
+	target := &wire.Target{Address: address, HasAddress: !q.anonymous, Durable: uint32(q.durability)}
 	for name := range strings.FieldsFuncSeq(q.capabilities, func(r rune) bool { return r == ',' }) {
 		target.Capabilities = append(target.Capabilities, wire.Symbol(name))
 	}
@@ -241,12 +245,12 @@ func (p *peer) attachHeld() {
 }
 
 // attachLost replaces the links that were lost since the last flush, and resumes the queues that waited
-// for a kindAnswer or a replyQueue. It cannot be done when the engine reports the loss, as the answer to the peer's
+// for a replyQueue. It cannot be done when the engine reports the loss, as the answer to the peer's
 // detach or end has to go out first. The caller holds the lock.
 func (p *peer) attachLost(c *conn) {
 	p.recovery.attachDue = false
 	if p.recovery.rerouteDue {
-		p.rerouteShards(c)
+		p.reroute(c)
 	}
 	for _, q := range p.allQueues() {
 		if q.Busy() > 0 {

@@ -27,11 +27,12 @@ type peer struct {
 	count    *hopCount
 	up       atomic.Bool // connected
 	down     atomic.Bool // the last dial failed, or the connection broke
-	noRelay  atomic.Bool // the peer has no anonymous terminus: see hop_norelay.go
+	noRelay  atomic.Bool // the peer gets a link for each address: see hop_norelay.go
 	named    atomic.Bool // a route names its host, so it is not just a sender's choice
 	isRouter atomic.Bool // nodeID is not empty
 
 	hasOpened atomic.Bool // it has been connected at some time
+	isArtemis atomic.Bool // product is Artemis
 
 	nodeIDs atomic.Pointer[[]string]      // nodeID, and the members of its cluster that are known: see loop_echo.go
 	router  atomic.Pointer[routerProcess] // that of the latest connection
@@ -60,9 +61,8 @@ type peer struct {
 	// served is set if the peer began a session on the last connection. An open frame proves
 	// nothing, since even a refusal sends one.
 	served        bool
-	product       product.Name                 // according to the open frame of its last connection
-	kinds         map[kindQuestion]*kindAnswer // what Artemis was asked on this connection
-	assumedQueues []string                     // sorted; see noteAssumedQueue
+	product       product.Name // according to the open frame of its last connection
+	assumedQueues []string     // sorted; see noteAssumedQueue
 	nodeID        string
 	containerID   string             // the id that its connections use; empty until it is first dialled
 	running       bool               // the goroutine that dials it is running
@@ -245,11 +245,11 @@ func (p *peer) use(c *conn, s *engine.Session) {
 	p.noteNodeID(c.peerID)
 	p.isRouter.Store(c.claimsRouter())
 	p.product = product.Of(c.transport.Engine.Remote())
-	p.kinds = nil
+	p.isArtemis.Store(p.product == product.Artemis)
 	p.failure = quarantine.Refusal{}
 	p.silence.verdict = silence.Verdict{}
-	if p.offersRelay() && p.noRelay.Swap(false) {
-		p.node.hops.pruned.Add(1)
+	if p.offersRelay() || p.isArtemis.Load() {
+		p.setNoRelay(p.isArtemis.Load())
 	}
 	p.up.Store(true)
 	p.hasOpened.Store(true)
@@ -270,8 +270,13 @@ func (p *peer) attach(c *conn) {
 	c.replies.broker = p.newBrokerReplies()
 	p.replies.retryAt = 0
 	p.attachReplyLink(now()) // The reply link must precede the first request.
+	if p.noRelay.Load() {
+		p.reroute(c)
+	}
 	for _, q := range p.allQueues() {
-		q.attach()
+		if q.Busy() > 0 || !p.isArtemis.Load() { // An unused link would create its address, perhaps as the wrong kind.
+			q.attach()
+		}
 	}
 }
 
@@ -299,9 +304,6 @@ func (p *peer) forgetConnection() {
 		q.refused.Store(false)
 	}
 }
-
-// isArtemis reports whether the peer was an Artemis at its last connection. The caller holds the lock.
-func (p *peer) isArtemis() bool { return p.product == product.Artemis }
 
 // isHop reports whether the peer is neither a mesh neighbour nor a member of the cluster.
 func (p *peer) isHop() bool { return p.neighbour == nil && p.member == nil }

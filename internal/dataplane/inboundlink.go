@@ -1,7 +1,6 @@
 package dataplane
 
 import (
-	"slices"
 	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -13,15 +12,14 @@ import (
 // inboundLink is a link on which messages arrive. The lock of its connection guards it, except for
 // the atomics.
 type inboundLink struct {
-	conn           *conn
-	link           *engine.Link // nil for an inlet, and after the detach
-	kind           linkKind
-	hasTarget      bool // false for an anonymous link, where each message has its own address
-	isDynamic      bool // the node generated the target
-	wantsTopic     bool // the sender's target has the capability topic
-	hasPlainTarget bool // the sender has a target without capabilities
-	target         string
-	gone           atomic.Bool // set by the detach
+	conn       *conn
+	link       *engine.Link // nil for an inlet, and after the detach
+	kind       linkKind
+	hasTarget  bool // false for an anonymous link, where each message has its own address
+	isDynamic  bool // the node generated the target
+	target     string
+	targetKind string      // "queue" or "topic" if the target's capabilities say so
+	gone       atomic.Bool // set by the detach
 
 	readsFailures bool // its sender takes released and modified for failures: see settle_rejection.go
 	hasStore      bool // see keeper.go; it never changes, so any goroutine may read it
@@ -83,9 +81,8 @@ func (c *conn) handleSenderAttach(l *engine.Link) *engine.LinkError {
 		target:     target,
 		hasTarget:  answer.HasAddress && answer.Address != "",
 		isDynamic:  t.Dynamic,
-		wantsTopic: slices.Contains(t.Capabilities, capTopic),
+		targetKind: product.KindOfTarget(t),
 	}
-	in.hasPlainTarget = in.hasTarget && len(t.Capabilities) == 0
 	in.readsFailures = c.readsFailures(l.Remote().Source)
 	in.hasStore = in.kind == senderLink && product.HasStore(c.transport.Engine.Remote())
 	if in.kind == neighbourLink {

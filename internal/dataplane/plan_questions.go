@@ -175,6 +175,7 @@ func (x *inquiry) askFirst(l *inboundLink, to string, hasTo bool) *routetable.Ma
 	flags := bit(hasTo) | bit(l.hasTarget)<<1 | bit(l.conn.client.direct)<<2 | bit(hasMore)<<3 |
 		bit(l.inlet.filter != nil)<<4 | bit(l.isCarrier())<<5 | bit(origin != nil)<<6
 	x.key = appendText(append(x.key[:0], firstQuestion, flags, l.handBack.depth), l.target)
+	x.key = appendText(x.key, l.targetKind)
 	if hasMore {
 		x.key = appendText(appendText(appendText(x.key, l.inlet.own), l.inlet.inside), written)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/internal/route/address"
@@ -261,13 +262,16 @@ func (b *planner) dialled(m *routetable.Match, wasBare bool) *sendQueue {
 		if key.capabilities == "" && b.from.isCarrier() { // A carrier's destination is a queue, whatever the broker has there.
 			key.capabilities = "queue"
 		}
+		if !m.Hop.HasName && target.peer.isArtemis.Load() && b.from.hasTarget { // The link's credit follows this queue.
+			key.capabilities = cmp.Or(b.from.kindAtTarget(key.target), key.capabilities)
+		}
 		if b.termini == nil {
 			b.termini = map[hopTarget]terminus{}
 		}
 		b.termini[target] = key.terminus
 	}
 	q := b.node.hops.queueFor(m.Hop, key)
-	if b.under.isTopic() || (b.from.wantsTopic && (wasBare || !m.Hop.HasName || m.Route.HasCaptures())) { // The sender names the topic.
+	if b.under.isTopic() || (b.from.targetKind == product.Topic && (wasBare || m.Route.HasCaptures())) { // The sender names the topic.
 		q.wantsTopic.Store(true)
 	}
 	return q

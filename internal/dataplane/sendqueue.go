@@ -3,6 +3,7 @@ package dataplane
 import (
 	"errors"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -158,10 +159,10 @@ func (q *sendQueue) add(copies, ended []*Copy) ([]*Copy, error) {
 		if q.retired {
 			return ended, errMoved
 		}
-		if q.anonymous && q.peer.noRelay.Load() {
+		q.used = true
+		if q.peer.noRelay.Load() && slices.ContainsFunc(copies, q.needsOtherLink) {
 			return q.takeByAddress(copies, ended), nil
 		}
-		q.used = true
 		if q.isDrained() {
 			return q.hold(copies, ended), nil
 		}

@@ -20,6 +20,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/internal/route/address"
+	routeaddress "github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/internal/route/predicate"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -229,7 +230,7 @@ func (s *source) terminus() *wire.Source {
 		from.Capabilities = append(from.Capabilities, wire.Symbol(name))
 	}
 	if s.impliesQueue() {
-		from.Capabilities = product.KindCapability(false)
+		from.Capabilities = []wire.Symbol{capQueue}
 	}
 	if s.selector != nil {
 		from.Filter = wire.Map{{
@@ -243,8 +244,9 @@ func (s *source) terminus() *wire.Source {
 // impliesQueue reports whether the source asks for a queue although it has no capabilities. Artemis
 // would make a topic of a new address, which keeps no messages while the source is detached.
 func (s *source) impliesQueue() bool {
-	x, ok := newKindQuestion(s.peer.endpoint.Name, false)
-	return ok && !x.wantsTopic && s.peer.isArtemis() && len(s.config.Capabilities) == 0 && !s.foundTopic
+	name := s.peer.endpoint.Name
+	mayBeQueue := product.IsPlainAtArtemis(name) && !routeaddress.IsTopic(name)
+	return mayBeQueue && s.peer.isArtemis.Load() && len(s.config.Capabilities) == 0 && !s.foundTopic
 }
 
 // readsTopic reports whether the source's messages are not the jobs of a queue, so that it may miss some.

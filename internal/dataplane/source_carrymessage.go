@@ -87,7 +87,7 @@ func (q *sendQueue) appendCarried(dst []byte, m *Message) []byte {
 	if hasAnnotation(annotations, ccKey) {
 		annotations = appendWith(nil, annotations, wire.CodeMessageAnnotations, ccKey, nil)
 	}
-	if !q.peer.isArtemis() {
+	if !q.peer.isArtemis.Load() {
 		return append(dst, annotations...)
 	}
 	routingType := anycast

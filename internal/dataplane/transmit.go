@@ -98,8 +98,6 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 		return false // The connection is about to be replaced.
 	case state.Is(health.Doubted) && cp.hasAlternative():
 		return false // The peer is silent, and an unsent copy can still take another route.
-	case q.isShard() && q.awaitsKind(cp.delivery):
-		return false
 	case q.competes && q.awaitsAnswers(cp):
 		return false
 	}

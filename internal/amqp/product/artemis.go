@@ -21,19 +21,37 @@ func IsWrongKindAtArtemis(refusal error) bool {
 	return ok && e.Condition == wire.CondIllegalState
 }
 
-// KindCapability returns the capability of a queue or a topic.
-func KindCapability(isTopic bool) []wire.Symbol {
-	if isTopic {
-		return []wire.Symbol{"topic"}
+// The kinds of an address, as the capabilities that ask for them.
+const (
+	Queue = "queue"
+	Topic = "topic"
+)
+
+// KindBrowser returns the options of a link by which Artemis creates a new address as a queue or a topic. It
+// changes no other address, and takes no message. At an address of both kinds it may leave a subscription,
+// which its selector keeps empty. The user needs no right for it, but Artemis may log the refusal.
+func KindBrowser(address string, isTopic bool) engine.AttachOptions {
+	source := &wire.Source{
+		Address: address, HasAddress: true, DistributionMode: "copy", Capabilities: []wire.Symbol{Queue},
+		Filter: wire.Map{{Key: wire.Symbol("jms-selector"), Value: wire.Described{Descriptor: wire.CodeSelectorFilter, Value: "FALSE"}}},
 	}
-	return []wire.Symbol{"queue"}
+	if isTopic {
+		source.Capabilities[0] = Topic
+	}
+	return engine.AttachOptions{Role: engine.RoleReceiver, Source: source, Target: &wire.Target{}}
 }
 
-// KindBrowser returns the options of a link that asks Artemis whether an address has a kind, and takes no
-// message. Artemis creates a new address as that kind; see [IsWrongKindAtArtemis] for the answer.
-func KindBrowser(address string, isTopic bool) engine.AttachOptions {
-	source := &wire.Source{Address: address, HasAddress: true, DistributionMode: "copy", Capabilities: KindCapability(isTopic)}
-	return engine.AttachOptions{Role: engine.RoleReceiver, Source: source, Target: &wire.Target{}}
+// KindOfTarget returns the kind that a target's capabilities name, or "".
+func KindOfTarget(t *wire.Target) string {
+	for _, capability := range t.Capabilities {
+		switch capability {
+		case Queue, "temporary-queue":
+			return Queue
+		case Topic, "temporary-topic":
+			return Topic
+		}
+	}
+	return ""
 }
 
 // These message annotations name a kind. Artemis gives such a message only to the queues of that kind, and
@@ -46,13 +64,18 @@ const (
 // IsKindKey reports whether a message annotation names a kind.
 func IsKindKey(key string) bool { return key == jmsDestKey || key == RoutingTypeKey }
 
-// NamesKind reports whether a section of message annotations, which may be empty, names a kind.
-func NamesKind(annotations []byte) bool {
+// KindOfMessage returns the kind that a section of message annotations names, or "". The routing type
+// of a topic is 0, and its JMS destination is 1, or 3 if it is temporary.
+func KindOfMessage(annotations []byte) (kind string) {
 	var entries wire.Entries
 	for entries.Reset(annotations); entries.Next(); {
-		if IsKindKey(string(entries.Key())) {
-			return true
+		switch key, value := entries.Key(), entries.Value(); {
+		case len(value) < 2:
+		case string(key) == RoutingTypeKey:
+			return [...]string{Topic, Queue}[value[len(value)-1]%2]
+		case string(key) == jmsDestKey:
+			kind = [...]string{Queue, Topic}[value[len(value)-1]%2]
 		}
 	}
-	return false
+	return kind
 }
