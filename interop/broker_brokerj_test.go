@@ -3,6 +3,7 @@
 package interop
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -89,5 +90,54 @@ func TestBrokerJRejectsSingleMessagesOfABurst(t *testing.T) {
 				wantNext("end")
 			})
 		}
+	}
+}
+
+// Broker-J keeps a temporary queue until its connection ends, unless the link asks for another lifetime.
+func TestAReplyQueueAtBrokerJEndsWithItsCaller(t *testing.T) {
+	t.Parallel()
+	addr := startEmbedded(t, brokers.BrokerJ)
+	conn, err := amqp.Dial(within(t), "amqp://"+addr, &amqp.ConnOptions{SASLType: amqp.SASLTypePlain("router", brokers.Password)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	direct, err := conn.NewSession(within(t), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	hop := fmt.Sprintf(`{url: "amqp://%s", user: router, password: {env: INTEROP_PASSWORD}, send: [], receive: []}`, addr)
+	r := startBrokerRouter(t, rows("service", "amqp://"+addr+"/service"), hop)
+	session := dialGo(t, r.url())
+	sender := attachSender(t, session, "service")
+	requests := attachReceiver(t, direct, "service")
+	replier := attachSender(t, direct, "")
+
+	for kind, annotations := range map[string]amqp.Annotations{"queue": nil, "topic": {"x-opt-jms-reply-to": int8(3)}} {
+		t.Run(kind, func(t *testing.T) {
+			caller, err := session.NewReceiver(within(t), "", &amqp.ReceiverOptions{DynamicAddress: true})
+			if err != nil {
+				t.Fatal(err)
+			}
+			request := &amqp.Message{Value: "request", Annotations: annotations, Properties: &amqp.MessageProperties{ReplyTo: new(caller.Address())}}
+			wantOutcome(t, sender, request, "accepted")
+			queue := *acceptNext(t, requests).Properties.ReplyTo
+			if queue == caller.Address() {
+				t.Fatalf("the request has no reply queue:\n%s", r.ctl(t, "hops"))
+			}
+			reply := &amqp.Message{Value: "reply", Properties: &amqp.MessageProperties{To: &queue}}
+			wantOutcome(t, replier, reply, "accepted")
+			acceptNext(t, caller)
+
+			caller.Close(within(t))
+			eventually(t, "the queue is gone", func() bool {
+				probe, err := direct.NewSender(within(t), queue, nil)
+				if err == nil {
+					probe.Close(within(t))
+				}
+				refusal, isRefused := errors.AsType[*amqp.Error](err)
+				return isRefused && refusal.Condition == amqp.ErrCondNotFound
+			})
+		})
 	}
 }

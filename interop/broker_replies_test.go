@@ -170,3 +170,22 @@ func TestWaitingLinksOfABrokerConnectionStopNoOther(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusWarnsThatRabbitMQ3ReturnsNoReply(t *testing.T) {
+	t.Parallel()
+	b := startRabbit(t, func(r *brokers.Rabbit) {
+		r.IsVersion3 = true
+		r.Queues = map[string]map[string]any{"service": {}}
+	})
+	q := &rabbitQueue{rabbit: b, vhost: "/", name: "service"}
+	r := b.router(t, "service", q.url())
+	session := dialGo(t, r.url())
+	caller, err := session.NewReceiver(within(t), "", &amqp.ReceiverOptions{DynamicAddress: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	request := messageWithID("request")
+	request.Properties.ReplyTo = new(caller.Address())
+	wantOutcome(t, attachSender(t, session, "service"), request, "accepted")
+	r.awaitStatus(t, "it gives no temporary queue")
+}

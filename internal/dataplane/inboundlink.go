@@ -71,7 +71,7 @@ func (c *conn) handleSenderAttach(l *engine.Link) *engine.LinkError {
 		answer.Address = c.node.newReplyAddress()
 		answer.HasAddress = true
 		answer.Dynamic = true
-		answer.DynamicNodeProperties = deleteOnClose()
+		answer.DynamicNodeProperties = wire.DeleteOnClose()
 	}
 	target, _ := c.node.replyQueues.aliases.resolve(answer.Address)
 	in := &inboundLink{

@@ -171,7 +171,7 @@ func answerTo(src *wire.Source, address string, applied wire.Map) *wire.Source {
 	if src.Dynamic {
 		answer.Address = address
 		answer.Dynamic = true
-		answer.DynamicNodeProperties = deleteOnClose()
+		answer.DynamicNodeProperties = wire.DeleteOnClose()
 	}
 	for _, s := range src.Capabilities {
 		switch s {

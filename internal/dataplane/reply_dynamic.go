@@ -81,11 +81,3 @@ func (x *dynamicAddresses) isTemporary(address string, capability wire.Symbol) b
 	a := x.find(address)
 	return a != nil && slices.Contains(a.capabilities, capability)
 }
-
-// deleteOnClose returns the properties of a dynamic node that ends with its link.
-func deleteOnClose() wire.Map {
-	return wire.Map{{
-		Key:   wire.Symbol("lifetime-policy"),
-		Value: wire.Described{Descriptor: uint64(wire.CodeDeleteOnClose), Value: wire.List{}},
-	}}
-}

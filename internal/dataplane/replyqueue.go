@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -64,9 +65,9 @@ const (
 )
 
 // newBrokerReplies returns nil unless the peer's new connection leads to a broker. A program that listens may
-// take any receiver for a fault, and does not offer an anonymous terminus.
+// take any receiver for a fault. It offers no anonymous terminus, and is no known product.
 func (p *peer) newBrokerReplies() *brokerReplies {
-	if !p.isHop() || p.conn.claimsRouter() || !p.offersRelay() {
+	if !p.isHop() || p.conn.claimsRouter() || (!p.offersRelay() && p.product == "") {
 		return nil
 	}
 	return &brokerReplies{byCaller: map[string]*replyQueue{}}
@@ -177,6 +178,9 @@ func (x *replyQueue) end(why *engine.LinkError) {
 
 // sessionFor returns a session with a free handle. A new session has the limit of q's, which has begun.
 func (b *brokerReplies) sessionFor(q *sendQueue) (*engine.Session, error) {
+	if !q.peer.offersRelay() { // RabbitMQ 3 has neither that nor temporary queues.
+		return nil, errors.New("it offers no ANONYMOUS-RELAY, so the router does not ask for one")
+	}
 	if len(b.byCaller) >= maxReplyQueues {
 		return nil, fmt.Errorf("the router has %d of them there, which is its limit", maxReplyQueues)
 	}

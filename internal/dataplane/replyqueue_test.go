@@ -219,6 +219,7 @@ func TestTheQueuesOfWaitingRequestsAreAskedForAtOnce(t *testing.T) {
 }
 
 func TestARequestGoesUnchangedIfItCanHaveNoReplyQueue(t *testing.T) {
+	rabbitMQ3 := engine.Config{Properties: wire.Map{{Key: wire.Symbol("product"), Value: "RabbitMQ"}}}
 	for name, c := range map[string]struct {
 		script   replyBrokerScript
 		table    string
@@ -227,6 +228,7 @@ func TestARequestGoesUnchangedIfItCanHaveNoReplyQueue(t *testing.T) {
 		warnedOf string
 	}{
 		"the hop is a program":               {script: replyBrokerScript{isApp: true}},
+		"a known broker offers no relay":     {script: replyBrokerScript{config: rabbitMQ3, isApp: true}, warnedOf: "no temporary queue"},
 		"the route is optional":              {table: "SVC --> %s/svc ; optional\nSVC --> null"},
 		"it is a dead letter":                {table: "SVC --> amqp://127.0.0.1:1/q ; timeout=1s ; dead-letter=DLQ\nDLQ --> %s/svc"},
 		"its reply-to is a name":             {replyTo: "answers"},

@@ -25,7 +25,7 @@ func (x *replyQueue) askForTopic(s *engine.Session) (err error) {
 		Name: fmt.Sprintf("%s/reply-topic/%d", n.name, n.nextID.Add(1)), Role: engine.RoleSender,
 		Source: wire.SendersSource("", false), Context: x.topic,
 		Target: &wire.Target{
-			Dynamic: true, ExpiryPolicy: wire.ExpireLinkDetach, DynamicNodeProperties: deleteOnClose(),
+			Dynamic: true, ExpiryPolicy: wire.ExpireLinkDetach, DynamicNodeProperties: wire.DeleteOnClose(),
 			Capabilities: []wire.Symbol{capTemporaryTopic},
 		},
 	})

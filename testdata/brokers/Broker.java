@@ -8,7 +8,8 @@ import org.apache.qpid.server.SystemLauncher;
  * Runs ActiveMQ Classic or Qpid Broker-J in memory until it is killed. The arguments are "classic" or "broker-j", a port
  * of loopback, the one password that Broker-J takes of the user "router", and an empty directory. Classic takes any login.
  * Broker-J makes a topic of an address that begins with "news" when a sender attaches, and a queue of any other
- * but "typo". A queue whose name begins with "small" rejects what exceeds ten messages.
+ * but "typo" and the name of a temporary queue that has ended. A queue whose name begins with "small" rejects what exceeds
+ * ten messages.
  */
 public final class Broker {
     private static final String BROKER_J = """
@@ -27,7 +28,7 @@ public final class Broker {
         {"pattern": "news.*", "nodeType": "Exchange", "createdOnPublish": true, "attributes": {"type": "fanout"}},\
         {"pattern": "small.*", "nodeType": "Queue", "createdOnPublish": true, "createdOnConsume": true,\
          "attributes": {"overflowPolicy": "REJECT", "maximumQueueDepthMessages": 10}},\
-        {"pattern": "(?!news|small|typo).*", "nodeType": "Queue", "createdOnPublish": true, "createdOnConsume": true}]}""";
+        {"pattern": "(?!news|small|typo|Temp).*", "nodeType": "Queue", "createdOnPublish": true, "createdOnConsume": true}]}""";
 
     private Broker() {}
 

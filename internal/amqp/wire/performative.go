@@ -106,9 +106,18 @@ func SendersSource(address string, hasAddress bool) *Source {
 	return &Source{Address: address, HasAddress: hasAddress, Outcomes: outcomes}
 }
 
-// TemporarySource returns the request for a temporary queue, in the form that RabbitMQ insists on.
+// TemporarySource returns the request for a temporary queue, in the form that RabbitMQ insists on. Without
+// the lifetime policy, Qpid Broker-J would keep the queue until the connection ends.
 func TemporarySource() *Source {
-	return &Source{Dynamic: true, ExpiryPolicy: ExpireLinkDetach, Capabilities: []Symbol{"temporary-queue"}}
+	return &Source{
+		Dynamic: true, ExpiryPolicy: ExpireLinkDetach, DynamicNodeProperties: DeleteOnClose(),
+		Capabilities: []Symbol{"temporary-queue"},
+	}
+}
+
+// DeleteOnClose returns the properties of a dynamic node that ends with its link.
+func DeleteOnClose() Map {
+	return Map{{Key: Symbol("lifetime-policy"), Value: Described{Descriptor: uint64(CodeDeleteOnClose), Value: List{}}}}
 }
 
 // Target is where a link puts messages (AMQP 1.0 part 3, 3.5.4).

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+	"uuid"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -164,7 +165,7 @@ func KindOfName(name string) Kind {
 	}
 	switch {
 	case begins("temp-queue://", "temp-topic://", "#P2P/QTMP/", "/queues/amq.gen-", "/queues/amq.dyn-", "/queues/amq.rabbitmq.reply-to"),
-		strings.Contains(name, "$reply/"):
+		strings.Contains(name, "$reply/"), isTemporaryAtBrokerJ(name):
 		return Temporary
 	case begins("/exchanges/", "/exchange/"):
 		return Exchange
@@ -174,6 +175,19 @@ func KindOfName(name string) Kind {
 		return Topic
 	}
 	return Unknown
+}
+
+// isTemporaryAtBrokerJ reports whether a name is TempQueue or TempTopic, followed by a UUID.
+func isTemporaryAtBrokerJ(name string) bool {
+	id, hasPrefix := strings.CutPrefix(name, "TempQueue")
+	if !hasPrefix {
+		id, hasPrefix = strings.CutPrefix(name, "TempTopic")
+	}
+	if !hasPrefix {
+		return false
+	}
+	_, err := uuid.Parse(id)
+	return err == nil
 }
 
 // IsRabbitMQ reports whether an address has a form that only RabbitMQ reads.
