@@ -17,10 +17,11 @@ import (
 // TestColossusBesideAnAudit runs the COLOSSUS example at three routers. The hub copies each job to an audit, and cannot
 // dial west, which pulls its names. The workers restart, and reject the jobs that say so.
 func TestColossusBesideAnAudit(t *testing.T) {
+	released := buildReleasedRouter(t, lastRelease)
 	for _, old := range []string{"", "hub", "east", "west"} {
 		t.Run(cmp.Or(old, "none")+" is of the last release", func(t *testing.T) {
 			needsACore(t)
-			n := startAuditedNetwork(t, old)
+			n := startAuditedNetwork(t, old, released)
 			for _, c := range []struct {
 				name, entry string
 				sites       []string // the last one's worker restarts
@@ -59,7 +60,8 @@ type auditedNetwork struct {
 	seen map[string]int // how often "NAME@site" has got a job, by both
 }
 
-func startAuditedNetwork(t *testing.T, old string) *auditedNetwork {
+// startAuditedNetwork runs the program released for the router old.
+func startAuditedNetwork(t *testing.T, old, released string) *auditedNetwork {
 	n := &auditedNetwork{t: t, routers: map[string]*router{}, workers: map[string]func(){}, seen: map[string]int{}}
 	for _, name := range []string{"hub", "east", "west"} {
 		n.routers[name] = &router{addr: steadyAddr()}
@@ -74,7 +76,7 @@ func startAuditedNetwork(t *testing.T, old string) *auditedNetwork {
 	for name, r := range n.routers {
 		program := routerProgram
 		if name == old {
-			program = buildReleasedRouter(t, lastRelease)
+			program = released
 		}
 		dir := t.TempDir()
 		writeTexts(t, dir, map[string]string{"table.routes": tables[name]})
