@@ -172,7 +172,8 @@ func (n *auditedNetwork) count(name, entry string, sites []string, receipts map[
 		}
 		n.mu.Lock()
 		for _, site := range sites {
-			if got := n.seen[name+"@"+site+" "+job]; got != 1 {
+			mayMiss := isRejected && len(sites) > 1 // One rejection ends a fan-out's message.
+			if got := n.seen[name+"@"+site+" "+job]; got > 1 || (got == 0 && !mayMiss) {
 				t.Errorf("%s at %s: the worker at %s got %s %d times", name, entry, site, job, got)
 			}
 		}
