@@ -7,7 +7,7 @@ import (
 	"github.com/Azure/go-amqp"
 )
 
-// Another router stands in for the broker. The worker's route has no dead letter.
+// Another router stands in for the broker, behind a link route, so that the source takes it for one. The worker's route has no dead letter.
 func TestStatusTellsAnOutageFromBadJobs(t *testing.T) {
 	t.Parallel()
 	const waits = `\(waiting\): it waits for a worker that does not fail; `
@@ -31,7 +31,8 @@ func TestStatusTellsAnOutageFromBadJobs(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			broker, r := startRouter(t, "broker", ""), startRouter(t, "router", "")
-			r.ctl(t, "source", "add", "jobs", broker.url()+"/jobs", "--to", "workers")
+			front := startRouter(t, "front", rows("jobs", broker.url()+"/jobs ; mode=link"))
+			r.ctl(t, "source", "add", "jobs", front.url()+"/jobs", "--to", "workers")
 			startFailingWorker(t, r)
 			sender := senderTo(t, broker, "jobs")
 			for _, job := range c.jobs {

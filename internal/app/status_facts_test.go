@@ -123,7 +123,9 @@ func TestASourcesProblemNamesWhatItLacks(t *testing.T) {
 	t.Parallel()
 	s, broker := openRouter(t, ""), openRouter(t, "")
 	s.ctl("add", "WORK", "route:workers")
-	s.ctl("source", "add", "jobs", "amqp://"+broker.at["amqp"]+"/jobs", "--to", "WORK")
+	front := openRouter(t, "") // Behind a link route, the source takes a router for a broker.
+	front.ctl("add", "jobs", "amqp://"+broker.at["amqp"]+"/jobs", "--mode", "link")
+	s.ctl("source", "add", "jobs", "amqp://"+front.at["amqp"]+"/jobs", "--to", "WORK")
 	s.awaitOutput("source jobs (waiting): workers has no receiver; since", "status")
 	if p := s.awaitProblem(problem.TypeSource, "waiting"); p.Advice != "" {
 		t.Errorf("got the advice %q", p.Advice)

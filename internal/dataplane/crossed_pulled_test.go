@@ -68,7 +68,28 @@ func TestAFailedJobReachesItsSenderWhoeverHasDialled(t *testing.T) {
 			if n.shape.name == "pulled-beside-audit" {
 				want.told[failedJob] = c.told[len(c.told)-1]
 			}
-			n.wantFate(want, 35*time.Second)
+			n.wantFate(want, soon)
+		})
+	}
+}
+
+// The site takes only a few jobs without a worker, so the others are queued at the hub when the source detaches.
+func TestAnAnonymousSendersJobsOutlastTheDetachOfASite(t *testing.T) {
+	for _, shape := range []networkShape{dialledOrPulled[1], dialledOrPulled[3]} {
+		eachSender(t, shape.name, []*senderKind{anonymousSender}, shape, "hub", func(n *network) {
+			n.near.accepting("audit")
+			worker := n.workAt("west")
+			pass(5 * time.Second)
+			worker.close()
+			n.sendFor(time.Second)
+			pass(3 * time.Second)
+			n.workAt("west")
+			want := allAccepted(len(n.sent), nil)
+			for job := range n.sent {
+				want.done["west"] = append(want.done["west"], job)
+			}
+			want.orderKey = noOrder
+			n.wantFate(want, 5*time.Second)
 		})
 	}
 }

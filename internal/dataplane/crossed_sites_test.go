@@ -91,22 +91,39 @@ func TestASiteWithoutAReceiverReachesTheHubsOtherSite(t *testing.T) {
 		"split":    {toWest + inTurn, toEast + inTurn},
 		"fallback": {toWest + inOrder + " ; fallback", toEast + inOrder + " ; fallback"},
 	} {
-		shape := networkShape{tables: hubWith(hub, upToHub)}
-		eachSender(t, name, append([]*senderKind{anonymousSender}, waitingSenders...), shape, "west", func(n *network) {
-			east := n.subscribeAt("east")
-			n.send(sixJobs...)
-			want := allAccepted(len(sixJobs), map[string][]int{"east": sixJobs})
-			want.orderKey = noOrder
-			n.wantFate(want, 10*time.Second)
+		for site, route := range map[string]string{"by-fallback": upToHub, "by-plain-default": "* --> @hub"} {
+			shape := networkShape{tables: map[string][]string{"hub": hub, "east": {upToHub}, "west": {route}}}
+			eachSender(t, name+"/"+site, append([]*senderKind{anonymousSender}, waitingSenders...), shape, "west", func(n *network) {
+				east := n.subscribeAt("east")
+				n.send(sixJobs...)
+				want := allAccepted(len(sixJobs), map[string][]int{"east": sixJobs})
+				want.orderKey = noOrder
+				n.wantFate(want, 10*time.Second)
 
-			pass(10 * time.Second)
-			n.near.send(jobAddress).putNumbers(6, true)
-			pass(time.Second)
-			if east.arrived() != 12 {
-				n.t.Errorf("east has %d of 6 pre-settled messages", east.arrived()-6)
-			}
-		})
+				pass(10 * time.Second)
+				n.near.send(jobAddress).putNumbers(6, true)
+				pass(time.Second)
+				if east.arrived() != 12 {
+					n.t.Errorf("east has %d of 6 pre-settled messages", east.arrived()-6)
+				}
+			})
+		}
 	}
+}
+
+func TestAnOptionalRouteDoesNotLeadBackToASiteWithoutASubscriber(t *testing.T) {
+	shape := networkShape{tables: hubWith([]string{toWest + " ; optional", toEast}, upToHub)}
+	eachSender(t, "mirror", waitingSenders, shape, "west", func(n *network) {
+		n.subscribeAt("east")
+		n.send(0)
+		pass(5 * time.Second) // The hub learns west's node id.
+		unrouted := n.near.counter("unrouted")
+		n.send(1, 2, 3)
+		n.wantAllAt(soon, "east")
+		if more := n.near.counter("unrouted") - unrouted; more > 0 {
+			n.t.Errorf("%d messages have come back", more)
+		}
+	})
 }
 
 func TestASitesSubscriberMayDeclineItsOwnSitesMessages(t *testing.T) {

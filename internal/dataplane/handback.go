@@ -188,6 +188,8 @@ func (d *delivery) reasonedRelease(o Outcome) *wire.State {
 	x := &d.link.handBack
 	why := d.extra.failure.cause
 	switch {
+	case why == cause.Released && d.isAwaitedByRouter() && d.hasCopyForWorkers():
+		// That router would offer the job again after a plain release, which a source gives before it detaches.
 	case !x.readsReasons, why.Rule().Upstream == 0, why.IsHandBack() && !x.takesBack:
 		return nil
 	case why == cause.Released && d.isPulled(): // Its source counts the releases.

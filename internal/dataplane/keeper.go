@@ -127,8 +127,9 @@ func (c *Copy) isOrphaned() bool {
 		return false // The sender wants no outcome, or has left too.
 	}
 	// A waiting message holds up its link, which on an anonymous link would stop other addresses. A
-	// message for a temporary queue holds up nothing, and neither does one that was cut off.
-	return l.rules().waitsAgain && (l.waitsInTurn() || l.isForTemporaryQueue(d) || !isUnseen || d.extras().unrouted.wasOrphaned())
+	// message for a temporary queue holds up nothing, and neither does one for a router's source.
+	isForSource := c.leadsToSource() || !isUnseen || d.extras().unrouted.wasOrphaned()
+	return l.rules().waitsAgain && (l.waitsInTurn() || l.isForTemporaryQueue(d) || isForSource)
 }
 
 // maxDoubts is how often a message is routed again although a hop may have it. A job that kills its

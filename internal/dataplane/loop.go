@@ -25,7 +25,8 @@ import (
 //	a fourth time  it is rejected whatever its address (loopmark.MaxPasses), which B counts as a failure
 //
 // A router that passes a message on only by fallbacks has served nobody, so that pass has a mark of its own.
-// Another router may send such a message back, for a receiver that was missing.
+// Another router may send such a message back, for a receiver that was missing. A lone route with the pattern *
+// has served nobody either. Its message is not sent back, but may take the standby of the route back.
 //
 // loop_echo.go and loop_mesh.go keep most messages from being sent back at all.
 
@@ -35,13 +36,16 @@ const (
 	markSize  = loopmark.Size
 )
 
-// passKind is what a mark covers after the address.
-type passKind string
+// passKind says what a router has done with a message.
+type passKind uint8
 
 const (
-	routedPass   passKind = ""
-	fallbackPass passKind = "\x00fallback"
+	routedPass   passKind = iota
+	fallbackPass          // only fallbacks have passed it on; its mark also covers fallbackSuffix
+	defaultPass           // only a plain * route has passed it on; it gets both marks
 )
+
+const fallbackSuffix = "\x00fallback"
 
 // loopState is what the node has concluded from the marks of a message.
 type loopState struct {
@@ -79,7 +83,11 @@ func (x *marker) append(dst []byte, l *inboundLink, address string, kind passKin
 	if s := l.source(); s != nil {
 		h = h.With(s.peer.endpoint.Text).With(" ")
 	}
-	return h.With(address).With(string(kind)).Append(dst)
+	h = h.With(address)
+	if kind == fallbackPass {
+		h = h.With(fallbackSuffix)
+	}
+	return h.Append(dst)
 }
 
 func appendPassMark(dst []byte, node, address string) []byte {
@@ -160,13 +168,16 @@ func (d *delivery) appendPasses(dst, encoded []byte, node *marker, kind passKind
 		l = nil
 	}
 	// Later routers do not know a source's URL, so they need the plain mark to see an echo.
-	own := markSize * (1 + int(bit(l.source() != nil)))
+	own := markSize * (1 + int(bit(l.source() != nil)) + int(bit(kind == defaultPass)))
 	dst = wire.AppendStringHead(dst, len(before)+len(x.pull.attempt.pullMark)+len(x.mesh.mark)+own)
 	if len(before) > 0 || d.extra != nil {
 		dst = append(append(append(dst, before...), x.pull.attempt.pullMark...), x.mesh.mark...)
 	}
 	address := d.plan.addressOf(&d.Message)
 	dst = node.append(dst, nil, address, kind)
+	if kind == defaultPass {
+		dst = node.append(dst, nil, address, fallbackPass)
+	}
 	if l.source() != nil {
 		dst = node.append(dst, l, address, routedPass)
 	}
@@ -175,8 +186,16 @@ func (d *delivery) appendPasses(dst, encoded []byte, node *marker, kind passKind
 
 // passKind returns the kind of pass that a copy for a dialled hop records. Any holder of the copy may call it.
 func (c *Copy) passKind() passKind {
-	if c.plan().isFallback && c.queue.peer != nil && c.queue.peer.isHop() && !c.plannedTarget().optional {
+	p := c.plan()
+	if !p.isFallback && !p.hasDefaultHop {
+		return routedPass
+	}
+	switch t := c.plannedTarget(); {
+	case t.optional, c.queue.peer == nil, !c.queue.peer.isHop():
+	case p.isFallback:
 		return fallbackPass
+	case t.isDefaultHop && p.whole == nil && !p.hasOwnReceivers && !p.fansOut():
+		return defaultPass
 	}
 	return routedPass
 }

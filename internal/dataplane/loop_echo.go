@@ -20,7 +20,7 @@ import (
 //
 // A message that was sent at west leaves by the fallback, which serves nobody. The hub's route back to west is then no
 // echo, so the message fares like one that was sent at the hub. Back at west, it takes neither a fallback nor an optional
-// route again. Only a fallback does not lead back to such a router, and neither does a message that cannot wait there.
+// route again. The hub's fallbacks and optional routes do not lead back to west, and no route of a pre-settled message does.
 //
 // The message's marks (loop.go) show most echoes, and the message then gets a plan without those hops. They
 // do not if the hop's node id is not known yet, or if the hop chooses between two names. Such a copy bounces,
@@ -50,10 +50,11 @@ func (l *inboundLink) withoutEchoes(d *delivery, p *plan) *plan {
 	var echoes, unserved [4]string
 	omitted := omissions{p.skipsOptional, p.hasFallback && l.isBackFromFallback(d, p), echoes[:0], unserved[:0]}
 	for _, to := range p.dialledHops {
+		isEcho := d.hasBounced(to.hop) || d.hasPassed(to, routedPass)
 		switch {
-		case d.avoidsFallbackPasses(p) && d.hasPassed(to, fallbackPass):
+		case (isEcho || d.avoidsFallbackPasses(p) || p.onlyMirrorsTo(to.hop)) && d.hasPassed(to, fallbackPass):
 			omitted.unserved = append(omitted.unserved, to.hop.Key)
-		case d.hasBounced(to.hop) || d.hasPassed(to, routedPass):
+		case isEcho:
 			omitted.echoes = append(omitted.echoes, to.hop.Key)
 		case !p.hasOwnReceivers && (l.handBack.takesBack || to.peer.mayBeUnknown()):
 			l.plans.mayFollowReceiver = true // See isAwaitedHere.
@@ -93,6 +94,11 @@ func (l *inboundLink) routedName(d *delivery, p *plan) string {
 func (d *delivery) hasBounced(hop *routetable.Hop) bool {
 	h := d.extras().pull.history
 	return h != nil && slices.Contains(h.bounced, hop.Key)
+}
+
+// onlyMirrorsTo reports whether all routes of the plan to a dialled hop are optional.
+func (p *plan) onlyMirrorsTo(hop *routetable.Hop) bool {
+	return p.hasOptional && !p.hasQueue(func(t *planTarget) bool { return !t.optional && t.hop.Key == hop.Key })
 }
 
 // isEchoAt reports whether a hop of the plan p gets no copy, since the message has been there.

@@ -62,6 +62,15 @@ func (d *delivery) isFailureForRouter() bool {
 	}
 }
 
+func (d *delivery) hasCopyForWorkers() bool {
+	for c := range d.countedCopies {
+		if c.plannedTarget().consumersPattern() != "" {
+			return true
+		}
+	}
+	return false
+}
+
 // isCutOff reports whether another router's source held the copy when its line broke, and it may be sent again. The
 // caller holds the lock of the sender's connection.
 func (c *Copy) isCutOff() bool {

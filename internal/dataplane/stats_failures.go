@@ -65,7 +65,7 @@ func (f *failures) note(why cause.Cause, state *wire.State, isRefused bool, n ui
 
 // isRefusal reports whether a failure counts in failures.refused.
 func isRefusal(why cause.Cause, state *wire.State, wasSent bool) bool {
-	return (wasSent || state.Kind != wire.Released) && why != cause.Withdrawn && !why.IsLackAhead(state)
+	return (wasSent || state.Kind != wire.Released) && why != cause.Withdrawn && !why.IsLackAhead(state) && !cause.IsLineBroken(state)
 }
 
 // takeLatest takes over the latest failure of other, if that is the later one.

@@ -41,6 +41,7 @@ type Step[R comparable] struct {
 	taken      routetable.Exit
 	isPulled   bool      // a source brings the copy, even if its router has had the message
 	byFallback bool      // see Answer.ByFallback
+	byDefault  bool      // its only copy takes a route with the pattern *
 	before     routerSet // the routers on the way to this step
 	after      routerSet // its own router, and those that its branches come to
 }
@@ -64,7 +65,7 @@ type Branch[R comparable] struct {
 	routetable.Exit
 	Kind Kind
 	Next *Step[R]
-	// IsUnserved reports that the router behind an echo has only passed the message on by a fallback.
+	// IsUnserved reports that the router behind an echo has only passed the message on, by a fallback or a * route.
 	IsUnserved bool
 }
 
@@ -125,12 +126,13 @@ func (w *walker[R]) visit(s *Step[R]) {
 	s.after = w.setOf(s.Router)
 	answer := w.network.Ask(s.Router, s.Name)
 	s.byFallback = answer.ByFallback
+	s.byDefault = answer.hasOnlyDefaultRoute()
 	s.Branches = make([]Branch[R], 0, len(answer.Exits))
 	for _, exit := range answer.Exits {
 		b := Branch[R]{Exit: exit, Kind: Skipped}
 		if !s.skips(exit) {
 			b.Kind, b.Next = w.take(s, exit)
-			b.IsUnserved = b.Kind == Echo && s.leftByFallback(b.Next, exit)
+			b.IsUnserved = b.Kind == Echo && (b.Next.byDefault || s.leftByFallback(b.Next, exit))
 		}
 		s.Branches = append(s.Branches, b)
 	}
@@ -177,7 +179,7 @@ func (w *walker[R]) take(from *Step[R], exit routetable.Exit) (Kind, *Step[R]) {
 	passes := from.countPasses(router)
 	w.chooseName(&next, passes > 0)
 	if earlier := from.findPass(router, next.Name); earlier != nil && (!next.isPulled || earlier.isPulled) {
-		if next.isPulled || from.byFallback || !from.leftByFallback(earlier, exit) {
+		if next.isPulled || from.byFallback || exit.Optional || !from.leftByFallback(earlier, exit) {
 			return Echo, earlier
 		}
 		next.IsBack = true
@@ -212,6 +214,11 @@ func (w *walker[R]) chooseName(s *Step[R], hasReturned bool) {
 	case !target.Decides && w.network.Ask(s.Router, s.own).hasRoute():
 		s.Name = s.own
 	}
+}
+
+func (a Answer) hasOnlyDefaultRoute() bool {
+	required := slices.DeleteFunc(slices.Clone(a.Exits), func(x routetable.Exit) bool { return x.Optional })
+	return !slices.ContainsFunc(required, func(x routetable.Exit) bool { return x.Pattern != "*" || (len(required) > 1 && !x.PicksOne) })
 }
 
 func (a Answer) hasRoute() bool {

@@ -154,7 +154,7 @@ var rules = [Count]Rule{
 	ConsumerSlow:  {State: released, Reroute: true, Outage: true, Drop: DropRefused, Member: "fingerpost:member:outpaced"},
 	Late: {
 		State: released, Outage: true, Drop: DropLate, Text: "the delivery timed out", Member: "fingerpost:member:late", Upstream: ReleasedAhead,
-		Letter: LetterTimeout,
+		Letter: LetterTimeout, LetterText: "the hop did not take the message",
 	},
 	InDoubt: {
 		State: failed, GivenBack: true, Outage: true, Drop: DropRefused, Text: "the link to the hop broke before the outcome",
