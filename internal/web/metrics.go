@@ -551,7 +551,7 @@ var (
 		"componentsRefused":     {"component_refused_total", "gRPC streams refused because the component failed to authenticate or did not register.", prometheus.CounterValue, nil},
 		"componentRequests":     {"component_requests_total", "HTTP requests received for components.", prometheus.CounterValue, nil},
 		"componentEvents":       {"component_events_total", "Events accepted by the component broker from HTTP, components and other brokers.", prometheus.CounterValue, nil},
-		"streamed":              {"messages_streamed_total", "Messages so large that they are forwarded while they are still arriving.", prometheus.CounterValue, nil},
+		"streamed":              {"messages_streamed_total", "Large messages that are forwarded while they are still arriving.", prometheus.CounterValue, nil},
 		"spoolBytes":            {"spool_bytes", "Space in temporary files reserved for messages, bounded by limits.spool.", prometheus.GaugeValue, nil},
 		"aborted":               {"streams_aborted_total", "Streamed messages that their sender aborted or did not finish.", prometheus.CounterValue, nil},
 		"stalled":               {"streams_stalled_total", "Copies of streamed messages that were abandoned because their receiver stopped reading.", prometheus.CounterValue, nil},
