@@ -147,6 +147,77 @@ func TestAShovelOfRabbitMQ3OutlastsItsOnlyWorker(t *testing.T) {
 	}
 }
 
+// A shovel that lacks credit for a prefetched message restarts every 20 s, and each restart counts as a redelivery.
+func TestAShovelsQueueDiscardsNothingWhileItsMessagesWait(t *testing.T) {
+	t.Parallel()
+	const (
+		prefetch = 1000
+		outage   = 130 * time.Second // enough restarts for the delivery limit
+	)
+	cases := []struct {
+		queue, protocol string
+		messages        int
+		hasDeadHop      bool
+	}{
+		{"late-worker", "amqp091", 10, false},
+		{"late-worker-by-amqp10", "amqp10", 10, false},
+		{"backlog", "amqp091", 1500, false},
+		{"dead-hop", "amqp091", 1500, true},
+	}
+	for _, version := range []int{3, 4} {
+		t.Run(fmt.Sprint("RabbitMQ ", version), func(t *testing.T) {
+			t.Parallel()
+			b := startRabbit(t, func(r *brokers.Rabbit) {
+				r.IsVersion3 = version == 3
+				r.Queues = map[string]map[string]any{}
+				for _, c := range cases {
+					r.Queues[c.queue] = map[string]any{"x-queue-type": "quorum", "x-delivery-limit": 3}
+				}
+			})
+			s := newPlainSite(t)
+			s.router = startRouter(t, "router", "")
+			for _, c := range cases {
+				q := &rabbitQueue{rabbit: b, vhost: "/", name: c.queue}
+				sender := attachSender(t, b.session(t, q.vhost), q.address())
+				for i := range c.messages {
+					wantOutcome(t, sender, messageWithID(fmt.Sprint(i)), "accepted")
+				}
+				if c.hasDeadHop {
+					s.ctl(t, "add", c.queue, "amqp://"+steadyAddr()+"/q")
+				}
+				b.shovel(t, c.protocol, q, s.router, c.queue)
+			}
+			pause(t.Context(), outage)
+
+			for _, c := range cases {
+				if got, want := s.inboundLink(c.queue).InFlight, min(c.messages, prefetch); got != want {
+					t.Errorf("%s: the router has %d messages, want %d", c.queue, got, want)
+				}
+				name := c.queue
+				if c.hasDeadHop {
+					name = "mended"
+				}
+				worker := attachReceiver(t, dialGo(t, s.url()), name)
+				if c.hasDeadHop {
+					s.ctl(t, "replace", c.queue, "route:mended")
+				}
+				got := map[string]bool{}
+				for range c.messages {
+					m, err := worker.Receive(within(t), nil)
+					if err != nil {
+						t.Fatalf("%s: after %d of %d messages: %v", c.queue, len(got), c.messages, err)
+					}
+					worker.AcceptMessage(within(t), m)
+					got[gotOf(m).id] = true
+				}
+				if len(got) != c.messages {
+					t.Errorf("%s: got %d different messages, want %d", c.queue, len(got), c.messages)
+				}
+			}
+		})
+	}
+}
+
 // connectShovels returns a function that gives each site a queue, and a shovel that reads it by a protocol.
 func connectShovels(protocol string) func(*testing.T, []*storeSite) func() int {
 	return func(t *testing.T, sites []*storeSite) func() int {

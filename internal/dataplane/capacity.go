@@ -13,6 +13,9 @@ import (
 // A link with a target gets no more credit than the send queues of that target have capacity for. A
 // queue publishes its level in atomics, so that other connections can read it without its lock, and
 // wakes the links that are blocked on it when it drains.
+//
+// A sender with a store needs no capacity (see getsWholeWindow), and its copies use none. Its backlog would
+// otherwise keep the queue full, and leave no credit for the other senders.
 
 // unlimited is the capacity of a hop that never limits its senders.
 const unlimited = math.MaxInt32
@@ -22,18 +25,42 @@ const unlimited = math.MaxInt32
 type queueLevel struct {
 	copies     atomic.Int32
 	hasBlocked atomic.Bool // blocked is not empty
-	bytes      atomic.Int64
+
+	// These count only the copies that use capacity.
+	usedCopies atomic.Int32
+	usedBytes  atomic.Uint32
 
 	mu      sync.Mutex // guards blocked; a leaf
 	blocked map[*inboundLink]struct{}
 }
 
+// exemptLoad is the part of a queue's waiting copies that uses no capacity.
+type exemptLoad struct{ copies, bytes int }
+
+// exemptLoadOf returns what a waiting copy adds to that part.
+func exemptLoadOf(cp *Copy) exemptLoad {
+	if d := cp.delivery; d.link.getsWholeWindow() {
+		return exemptLoad{copies: 1, bytes: len(d.Payload)}
+	}
+	return exemptLoad{}
+}
+
+func (x *exemptLoad) add(y exemptLoad) {
+	x.copies += y.copies
+	x.bytes += y.bytes
+}
+
+func (x *exemptLoad) subtract(y exemptLoad) {
+	x.copies -= y.copies
+	x.bytes -= y.bytes
+}
+
 // capacity returns how many messages of the given size fit below the soft limit. An empty queue
 // accepts one message of any size.
 func (v *queueLevel) capacity(o *Options, size int) int {
-	queued := int(v.copies.Load())
+	queued := int(v.usedCopies.Load())
 	capacity := o.SoftQueue - queued
-	if bytes := o.SoftQueueBytes - int(v.bytes.Load()); size > 0 && bytes/size < capacity {
+	if bytes := o.SoftQueueBytes - int(v.usedBytes.Load()); size > 0 && bytes/size < capacity {
 		capacity = bytes / size
 	}
 	if queued == 0 {
@@ -57,11 +84,11 @@ func (o *Options) creditThreshold(size int) int {
 
 // hasCapacity reports whether the queue has drained enough to unblock links, whatever they send.
 func (v *queueLevel) hasCapacity(o *Options) bool {
-	queued := int(v.copies.Load())
+	queued := int(v.usedCopies.Load())
 	if o.SoftQueue-queued < o.creditThreshold(0) {
 		return false
 	}
-	return queued == 0 || o.SoftQueueBytes-int(v.bytes.Load()) >= o.SoftQueueBytes/resumeDivisor
+	return queued == 0 || o.SoftQueueBytes-int(v.usedBytes.Load()) >= o.SoftQueueBytes/resumeDivisor
 }
 
 // capacityOf returns how many of the link's messages the queues of a plan can accept, up to most.
@@ -165,7 +192,7 @@ func (q *sendQueue) publish() (wake []*inboundLink) {
 	o := &q.node.options
 	if p := q.peer; p != nil {
 		copies := q.waiting.count - int(q.published)
-		bytes := q.bytes - int(q.level.bytes.Load())
+		bytes := q.bytes - q.publishedBytes
 		p.queued += copies
 		p.queuedBytes += bytes
 		if q.isShard() {
@@ -174,8 +201,10 @@ func (q *sendQueue) publish() (wake []*inboundLink) {
 		}
 	}
 	q.published = int32(q.waiting.count)
+	q.publishedBytes = q.bytes
 	q.level.copies.Store(int32(q.waiting.count))
-	q.level.bytes.Store(int64(q.bytes))
+	q.level.usedCopies.Store(int32(q.waiting.count - q.exempt.copies))
+	q.level.usedBytes.Store(uint32(min(int64(q.bytes-q.exempt.bytes), math.MaxUint32)))
 	switch f := &q.facts; {
 	case q.waiting.count >= o.SoftQueue || q.bytes >= o.SoftQueueBytes:
 		if f.FullSince == 0 {

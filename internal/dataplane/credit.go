@@ -23,7 +23,7 @@ type linkCredit struct {
 	promised   int64 // the memory that the sender may fill with its present credit
 
 	preSettled bool // the latest message was pre-settled
-	limited    bool // no route matches the target, so the window is 1
+	limited    bool // no route matches the target, so the window is 1, unless the sender has a store
 	scheduled  bool // the link is in conn.needCredit
 	blocked    bool // the link is in Node.blocked
 }
@@ -90,7 +90,7 @@ func (l *inboundLink) grantCredit() {
 // creditForSender returns the credit for an ordinary link, which has no linkOwner. have is the
 // link's present credit, and free is the unused part of its window. It never revokes credit.
 func (l *inboundLink) creditForSender(have, free int) int {
-	if l.credit.isWorthFlow(have, free) && l.hasRoutedTarget() {
+	if l.credit.isWorthFlow(have, free) && l.hasRoutedTarget() && !l.getsWholeWindow() {
 		free = l.limitToCapacity(free, have)
 	}
 	if l.credit.isWorthFlow(have, free) {
@@ -98,6 +98,11 @@ func (l *inboundLink) creditForSender(have, free int) int {
 	}
 	return have
 }
+
+// getsWholeWindow reports whether the link gets its window whatever the state of its target, as a sender with a
+// store does. A shovel restarts if it lacks credit for a message that it has taken, and its queue discards the
+// messages after some restarts. l may be nil. Any goroutine may call it.
+func (l *inboundLink) getsWholeWindow() bool { return l != nil && l.hasStore && l.kind == senderLink }
 
 // hasRoutedTarget reports whether the link's target leads to hops, whose queues can limit its credit.
 func (l *inboundLink) hasRoutedTarget() bool {
@@ -117,7 +122,7 @@ func (l *inboundLink) maxInFlight() int {
 	n := l.conn.node
 	o := &n.options
 	switch {
-	case l.credit.limited, l.credit.meanSize == 0 && n.budget.Tight():
+	case l.credit.limited && !l.getsWholeWindow(), l.credit.meanSize == 0 && n.budget.Tight():
 		return 1
 	case l.credit.meanSize == 0:
 		return max(1, min(firstCredit, o.LinkCredit, int(n.budget.Limit()/firstCreditBytes)))
@@ -201,7 +206,8 @@ func (l *inboundLink) scheduleCredit() {
 	}
 }
 
-// limitCredit shrinks the link's window to one message, because its target has no route.
+// limitCredit notes that the link's target has no route. Unless the sender has a store, that shrinks its
+// window to one message.
 func (l *inboundLink) limitCredit() {
 	l.credit.limited = true // Messages sent on earlier credit are still accepted, and wait too.
 	l.watch()

@@ -46,6 +46,10 @@ var stuckWays = []struct {
 		x.attachReceiver(x.stuck, name, &amqp.ReceiverOptions{SourceCapabilities: []string{"queue"}, Credit: 5})
 		return name
 	}},
+	{"missing name at a second router", func(x *neighbours, name string) string {
+		x.addRoute(name, start(x.t, dataplane.Options{Memory: 64 * mib}).url+"/"+name)
+		return name
+	}},
 	{"silent caller", func(x *neighbours, _ string) string {
 		return x.attachReceiver(x.stuck, "", &amqp.ReceiverOptions{DynamicAddress: true}).Address()
 	}},
@@ -89,6 +93,43 @@ func TestALinkThatWaitsHoldsUpNoOther(t *testing.T) {
 			}
 		}
 	}
+}
+
+// A shovel with a backlog keeps its whole window in the hop's queue, which alone reaches the soft limit.
+func TestAShovelWithABacklogStarvesNoOtherSender(t *testing.T) {
+	const pace, jobs = 40 * time.Millisecond, 300
+	runLayouts(t, "", func(t *testing.T, near, far *router) {
+		x := &neighbours{router: near, ctx: t.Context()}
+		worker := far.receiver("jobs", &amqp.ReceiverOptions{SourceCapabilities: []string{"queue"}, Credit: 10})
+		go func() {
+			for m, err := worker.Receive(x.ctx, nil); err == nil; m, err = worker.Receive(x.ctx, nil) {
+				x.sleep(pace)
+				worker.AcceptMessage(x.ctx, m)
+			}
+		}()
+		pass(time.Second)
+		for range 2 {
+			shovel := mustSender(t, near.sessionBy(asStore()), "jobs")
+			go func() {
+				for {
+					if _, err := shovel.SendWithReceipt(x.ctx, amqp.NewMessage([]byte("backlog")), nil); err != nil {
+						return
+					}
+				}
+			}()
+		}
+		pass(2 * time.Second)
+		application := near.send("jobs")
+		sent := application.putNumbers(jobs, false)
+
+		// The three senders take turns, behind what has already gone to another router.
+		turns := 3*jobs + 50
+		if near != far {
+			turns += 2 * shovelPrefetch
+		}
+		pass(time.Duration(turns) * pace)
+		application.wantOutcomes(sent, fmt.Sprint("accepted:", jobs))
+	})
 }
 
 // newNeighbours also returns the session for the healthy pair.

@@ -1,6 +1,7 @@
 package dataplane_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -289,5 +290,62 @@ func TestAShovelKeepsARejectedJobUntilItsDeadLetterIsAccepted(t *testing.T) {
 		pass(3 * time.Second)
 		s.wantOutcomes(sent, "accepted:1")
 		wantArrivals(t, keep, alert, 1, 1)
+	})
+}
+
+// shovelPrefetch is how many messages a shovel takes from its queue by default. It restarts if it lacks credit for one.
+const shovelPrefetch = 1000
+
+func TestAShovelGetsItsWholeWindow(t *testing.T) {
+	for name, begin := range map[string]func(far *router) (end func() *manualClient){
+		"a late worker": func(far *router) func() *manualClient {
+			return func() *manualClient { return far.recv("jobs", asQueue).accepts() }
+		},
+		"a hung worker": func(far *router) func() *manualClient {
+			return far.recv("jobs", asQueue).accepts
+		},
+		"a paused worker": func(far *router) func() *manualClient {
+			worker := far.recv("jobs", asQueue).accepts()
+			far.setDrain("route:jobs", true)
+			return func() *manualClient {
+				far.setDrain("route:jobs", false)
+				return worker
+			}
+		},
+	} {
+		runLayouts(t, name, func(t *testing.T, near, far *router) {
+			end := begin(far)
+			pass(time.Second)
+			shovels := []*manualClient{near.shovel("jobs"), near.shovel("jobs")}
+			var sent [2][]*dispatch
+			for i, s := range shovels {
+				for n := range shovelPrefetch {
+					sent[i] = append(sent[i], s.put(text("", fmt.Sprint(i, "/", n)), false))
+				}
+			}
+			pass(time.Minute)
+			for i, s := range shovels {
+				s.wantOutcomes(sent[i], "")
+				if credit := s.credits(); credit != 0 {
+					t.Errorf("a shovel has %d credits beyond its window", credit)
+				}
+			}
+			worker := end()
+			pass(time.Minute)
+			for i, s := range shovels {
+				s.wantOutcomes(sent[i], fmt.Sprint("accepted:", shovelPrefetch))
+			}
+			worker.wantEachOnce(2 * shovelPrefetch)
+		})
+	}
+}
+
+func TestAShovelGetsItsWholeWindowBeforeADeadHop(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		r := startWithTable(t, dataplane.Options{}, "jobs --> "+deadHop)
+		r.shovel("jobs").putNumbers(shovelPrefetch, false)
+		pass(time.Second)
+		s := r.shovel("jobs") // The hop's queue is full already.
+		s.wantOutcomes(s.putNumbers(shovelPrefetch, false), "")
 	})
 }

@@ -74,8 +74,8 @@ type Link struct {
 	InFlight int
 	// Messages counts the messages received, or the copies sent.
 	Messages uint64
-	// Limited reports that no route matches the link's target, so that it may send only one message
-	// at a time.
+	// Limited reports that no route matches the link's target. A sender without a store may then send
+	// only one message at a time.
 	Limited bool
 	// AwaitsRoute is how long a sender's oldest message has waited for a route. It is zero until that
 	// time exceeds 10 seconds, or the delivery timeout if that is shorter.

@@ -49,7 +49,7 @@ func (q *sendQueue) isFull() bool {
 	if p := q.peer; p != nil {
 		if q.anonymous && q.isLagging() && copies > 0 {
 			copies += p.inShards - int(q.published)
-			bytes += p.inShardsBytes - int(q.level.bytes.Load())
+			bytes += p.inShardsBytes - q.publishedBytes
 		}
 		if q.isLagging() || q.sent == 0 {
 			copies = max(copies, p.queued/peerQueues)

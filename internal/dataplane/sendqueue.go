@@ -65,6 +65,9 @@ type backlog struct {
 	toSettle int     // counts copies whose senders have settled since passSettled
 	scratch  []byte  // a buffer for replayed messages
 
+	publishedBytes int // bytes at the latest publish
+	exempt         exemptLoad
+
 	consumer  *receiver // the queue's receiver if that competes; it never changes
 	isolation isolation
 
@@ -286,6 +289,7 @@ func (q *sendQueue) push(cp *Copy) {
 // noteAdded updates the counts for a copy that was added to waiting.
 func (q *sendQueue) noteAdded(cp *Copy) {
 	q.bytes += len(cp.delivery.Payload)
+	q.exempt.add(exemptLoadOf(cp))
 	if q.waiting.count == 1 || cp.expires < q.earliest {
 		q.earliest = cp.expires
 	}
@@ -297,6 +301,7 @@ func (q *sendQueue) noteAdded(cp *Copy) {
 // noteRemoved updates the counts for a copy that was removed from waiting.
 func (q *sendQueue) noteRemoved(cp *Copy) {
 	q.bytes -= len(cp.delivery.Payload)
+	q.exempt.subtract(exemptLoadOf(cp))
 	if q.shares != nil {
 		q.shares[cp.delivery.link]--
 	}
@@ -335,6 +340,7 @@ func (q *sendQueue) close() {
 	}
 	q.delayed = nil
 	q.bytes = 0
+	q.exempt = exemptLoad{}
 	q.replay = nil
 	q.deferWake(q.publish())
 }

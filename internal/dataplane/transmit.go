@@ -34,11 +34,13 @@ func (q *sendQueue) sendWaiting() {
 		q.prefetchWaiting()
 		cp := q.waiting.front()
 		size := len(cp.delivery.Payload)
+		exempt := exemptLoadOf(cp)
 		if q.holds(cp) || !q.trySend(cp) {
 			break
 		}
 		q.waiting.pop()
 		q.bytes -= size
+		q.exempt.subtract(exempt)
 		// A hop that accepts a copy is not stuck, so its queue refuses no copy until the next tick.
 		if q.shares != nil {
 			q.shares = nil
