@@ -109,7 +109,7 @@ sources:                          # queues that the router pulls from; the login
     to: COLOSSUS                  # default: each message's own to
     selector: ""                  # a JMS selector for the broker to apply
     capabilities: []              # of the link's source; for a topic at Artemis: [topic]
-    member: ""                    # in a cluster, the only router that runs it
+    member: ""                    # in a cluster, the router that runs it; default: the members choose one
     prefetch: 0                   # the most unsettled messages; 0 is what the receivers can take
     detachWhenIdle: false         # leave the queue to other consumers while there is no receiver
     carry: false                  # take the messages to the broker that to has moved to

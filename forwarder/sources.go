@@ -21,9 +21,8 @@ type Source struct {
 	Selector string `json:"selector,omitempty"`
 	// Capabilities lists the capabilities of the link's source, such as "queue".
 	Capabilities []string `json:"capabilities,omitempty"`
-	// Member is the name of the one router of a cluster that runs the source. If it is empty, a source of
-	// [Node.SetSources] runs at each node that is given it, and the members choose one for a source of the
-	// table.
+	// Member is the name of the one router of a cluster that runs the source. If it is empty, the members
+	// that have the source choose one. Sources of [Node.SetSources] are the same if their Name and URL are.
 	Member string `json:"member,omitempty"`
 	// Prefetch limits the messages that the node has unsettled, including held messages. Zero means no
 	// limit.
@@ -47,7 +46,7 @@ type SourceState struct {
 	// or "elsewhere".
 	State        string
 	Origin       string        // "config", or "operator" for a source that is stored in the table
-	RunsAt       []string      // the one member of a cluster that runs a source of the table without a Member
+	RunsAt       []string      // the one member of a cluster that runs a source without a Member
 	WaitingFor   string        // what is missing, if State is "waiting" or "detached"
 	Warning      string        // a risk of losing messages although the source runs; usually empty
 	LastError    string        // the latest error, which remains after the source has recovered

@@ -2,7 +2,6 @@ package app
 
 import (
 	"cmp"
-	"fmt"
 	"net"
 	"net/netip"
 	"net/url"
@@ -20,7 +19,7 @@ func (c *Config) clusterMistakes() []mistake {
 	if !c.inCluster() {
 		return nil
 	}
-	return slices.Concat(c.advertiseMistakes(), c.natsMistakes(), c.sourceMistakes())
+	return slices.Concat(c.advertiseMistakes(), c.natsMistakes())
 }
 
 func (c *Config) advertiseMistakes() (all []mistake) {
@@ -114,20 +113,6 @@ func (c *Config) natsMistakes() []mistake {
 		"cluster is set, but nats names no other server to join: this router founds a cluster of its own",
 		"set nats.cluster and nats.routes, or name external servers in nats.url",
 	}}
-}
-
-// sourceMistakes finds the sources that read a topic at every member. It goes by their
-// capabilities, since an address alone does not show a topic.
-func (c *Config) sourceMistakes() (all []mistake) {
-	for _, s := range c.Sources {
-		if s.Member == "" && slices.Contains(s.Capabilities, "topic") && !slices.Contains(s.Capabilities, "shared") {
-			all = append(all, mistake{
-				fmt.Sprintf("the source %s reads a topic at every member that lists it: each of them delivers every message", s.Name),
-				"set its member, or read a queue that is bound to the topic",
-			})
-		}
-	}
-	return all
 }
 
 // localProtocols describes the configured protocols whose clients can reach only clients of the

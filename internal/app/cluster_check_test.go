@@ -74,8 +74,7 @@ func TestTheMistakesOfAMemberAreNamed(t *testing.T) {
 		{"external servers", at, externalNATS, ""},
 		{"the others use this server", at, "nats: {url: 'embedded://10.0.0.1:4222', tokenFile: t}", ""},
 
-		{"a source on a topic", at, joinsNATS + topic + "}]", "the source in reads a topic"},
-		{"at one member", at, joinsNATS + topic + ", member: a}]", ""},
+		{"a source on a topic", at, joinsNATS + topic + "}]", ""},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			c := memberConfig(t, x.advertise, x.more)

@@ -24,8 +24,8 @@ type Source struct {
 	// Capabilities are the capabilities of the link's source, such as `[topic]` for a topic at
 	// ActiveMQ Artemis.
 	Capabilities nameList `yaml:"capabilities"`
-	// Member is the `name` of the only router that runs the source, so that the members of a
-	// cluster can share this list. Default: every router that has the source.
+	// Member is the `name` of the only router that runs the source. Default: one of the members
+	// whose entries have this `name` and `url`.
 	Member string `yaml:"member"`
 	// Prefetch is the maximum number of unsettled messages that the router holds from the source.
 	// Default: as many as the receivers can take.

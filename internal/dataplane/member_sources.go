@@ -8,13 +8,16 @@ import (
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/interest"
 )
 
-// Several consumers would reorder a queue, so a source of the table that names no member runs at one.
-// Each member announces its claims with its receivers, and decides for itself:
+// Several consumers would reorder a queue, or repeat a topic's messages. So a source that names no member
+// runs at one. Each member announces its claims with its receivers, and decides for itself:
 //
 //	nobody runs it          the first in line takes it; the line is by name, and begins after one that has passed
 //	another member runs it  it stays there, since a move would repeat the jobs that are in progress
 //	it fails to attach      this member passes after passAfter, so the members take turns until one succeeds
 //	two members run it      as after a partition: one that works keeps it, and else the first by name
+//
+// All members share the table, so all are in the line for its sources. Their files may differ, so the line
+// for an entry of the configuration has only those that announce a claim to its name and URL.
 //
 // A member's claims count for as long as its routes do. A wrong decision can cost order, but no
 // message, since the broker keeps each until it is accepted.
@@ -26,6 +29,22 @@ const (
 	// turnTime is how long each member in the line has to take a source. One whose table lags does not.
 	turnTime = 5 * time.Second
 )
+
+// sourceKey identifies a source among the members.
+type sourceKey struct {
+	name string
+	url  string // empty if the table has the source
+}
+
+func (k sourceKey) isOfTable() bool { return k.url == "" }
+
+// String returns the key of the source in interest.Claims. No name has a space.
+func (k sourceKey) String() string {
+	if k.isOfTable() {
+		return k.name
+	}
+	return k.name + " " + k.url
+}
 
 // claimView is what this member knows of the others' claims at one time.
 type claimView struct {
@@ -61,10 +80,12 @@ func (m *member) setClaims(claims interest.Claims) {
 }
 
 // line returns the members in the order in which they may take a source, and their claims to it.
-func (v *claimView) line(source string, own interest.Claim) (names []string, claims map[string]interest.Claim) {
+func (v *claimView) line(source sourceKey, own interest.Claim) (names []string, claims map[string]interest.Claim) {
 	claims = map[string]interest.Claim{v.self: own}
 	for name, theirs := range v.others {
-		claims[name] = theirs[source]
+		if claim, ok := theirs[source.String()]; ok || source.isOfTable() {
+			claims[name] = claim
+		}
 	}
 	names = slices.Sorted(maps.Keys(claims))
 	first := 1 + slices.IndexFunc(names, func(name string) bool { return claims[name] == interest.Passed })
@@ -85,6 +106,7 @@ func runnerOf(claims map[string]interest.Claim) string {
 
 // placement is this member's part in placing one source. sourceSet.mu guards it.
 type placement struct {
+	key   sourceKey
 	claim interest.Claim
 	// since is when the source last worked here, or began to run. While it does not run here, it is
 	// when this member began to wait for its turn.
@@ -97,7 +119,7 @@ type placement struct {
 }
 
 // update decides whether this member runs the source. running is the source if it does so far, or nil.
-func (p *placement) update(v *claimView, name string, running *source, at int64) {
+func (p *placement) update(v *claimView, running *source, at int64) {
 	if p.claim.Runs() {
 		p.claim = interest.Trying
 		if running != nil && running.isWorking() {
@@ -105,7 +127,7 @@ func (p *placement) update(v *claimView, name string, running *source, at int64)
 			p.since = at
 		}
 	}
-	line, claims := v.line(name, p.claim)
+	line, claims := v.line(p.key, p.claim)
 	p.runner = runnerOf(claims)
 	if claims[p.runner] == interest.Working {
 		p.failure = nil
@@ -117,7 +139,7 @@ func (p *placement) update(v *claimView, name string, running *source, at int64)
 			p.claim = interest.Passed
 			p.failure = new(running.describe())
 			p.since = at
-			p.update(v, name, nil, at)
+			p.update(v, nil, at)
 		}
 	case p.runner != "" && p.claim == interest.Passed && waited < turnTime:
 		// Keep the claim until all members have heard who runs the source now. One that saw no claim at all would take it.

@@ -164,14 +164,98 @@ func TestASourceOfTheTableRunsAtOneMember(t *testing.T) {
 			t.Errorf("the broker had %d attaches, want none", n)
 		}
 	})
-	runSimulated(t, "a source of the configuration runs at each member that has it", func(t *testing.T) {
+}
+
+// configure puts the source into the configuration of some members, one after the other.
+func (c *sourceCluster) configure(members ...int) {
+	for _, i := range members {
+		c.cluster[i].pull(dataplane.Source{URL: c.broker.url, To: "jobs"})
+		pass(100 * time.Millisecond)
+	}
+}
+
+func TestASourceOfTheConfigurationRunsAtOneMember(t *testing.T) {
+	runSimulated(t, "its messages keep their order, and the next member takes over", func(t *testing.T) {
 		c := startSourceCluster(t)
-		for _, r := range c.cluster {
-			r.pull(dataplane.Source{URL: c.broker.url, To: "jobs"})
-		}
+		worker := c.cluster[2].recv("jobs", asQueue).accepts()
+		c.configure(0, 1, 2)
+		jobs := numberedTexts("", 100)
+		c.broker.put(jobs[:50]...)
 		pass(time.Minute)
-		if n := c.broker.attached(); n != 3 {
-			t.Errorf("the broker has %d consumers, want 3", n)
+		c.wantAt("a", 0, 1, 2)
+		stopAtOnce(c.cluster[0].node)
+		c.broker.put(jobs[50:]...)
+		pass(3 * time.Second)
+		c.wantAt("b", 1, 2)
+		worker.wantNumbers(t, 0, 100)
+		if n := c.broker.state().attaches; n != 2 {
+			t.Errorf("the broker had %d attaches, want 2", n)
 		}
+	})
+	runSimulated(t, "members that start together attach once", func(t *testing.T) {
+		c := startSourceMembers(t)
+		for _, r := range c.cluster {
+			r.node.AwaitMembers()
+		}
+		c.configure(2, 1, 0)
+		c.introduce()
+		pass(time.Minute)
+		c.wantAt("a", 0, 1, 2)
+		if n := c.broker.state().attaches; n != 1 {
+			t.Errorf("the broker had %d attaches, want 1", n)
+		}
+	})
+	runSimulated(t, "nobody waits for a member that lacks the entry", func(t *testing.T) {
+		c := startSourceCluster(t)
+		c.configure(1, 2)
+		c.wantAt("b", 1, 2)
+		stopAtOnce(c.cluster[1].node)
+		pass(3 * time.Second)
+		c.wantAt("c", 2)
+	})
+	runSimulated(t, "another takes over when the entry is removed", func(t *testing.T) {
+		c := startSourceCluster(t)
+		c.configure(0, 2)
+		if err := c.cluster[0].node.SetSources(nil); err != nil {
+			t.Fatal(err)
+		}
+		pass(time.Second)
+		c.wantAt("c", 2)
+	})
+	runSimulated(t, "a member that cannot attach passes, unless no other has the entry", func(t *testing.T) {
+		c := startSourceCluster(t)
+		c.cutOff(0)
+		c.configure(0)
+		pass(32 * time.Second)
+		if s := c.cluster[0].source(); !slices.Equal(s.RunsAt, []string{"a"}) {
+			t.Errorf("the source runs at %v", s.RunsAt)
+		}
+		c.configure(2)
+		pass(35 * time.Second)
+		c.wantAt("c", 0, 2)
+	})
+	runSimulated(t, "entries of one name whose URLs differ are each member's own", func(t *testing.T) {
+		c := startSourceCluster(t)
+		brokers := []*queueBroker{c.broker, startQueueBroker(t), startQueueBroker(t)}
+		c.store("", 0, 1, 2)
+		for i, r := range c.cluster {
+			r.pull(dataplane.Source{URL: brokers[i].url, To: "jobs"})
+		}
+		for _, wait := range []time.Duration{time.Second, time.Minute} {
+			pass(wait)
+			for i, b := range brokers {
+				if s := b.state(); b.attached() != 1 || s.attaches != 1 {
+					t.Errorf("the broker of %s has %d consumers after %d attaches", memberName(i), b.attached(), s.attaches)
+				}
+			}
+		}
+	})
+	runSimulated(t, "an entry and a source of the table with its name and URL are one", func(t *testing.T) {
+		c := startSourceCluster(t)
+		c.store("", 0, 1, 2)
+		pass(time.Second)
+		c.configure(2)
+		pass(time.Minute)
+		c.wantAt("a", 0, 1)
 	})
 }

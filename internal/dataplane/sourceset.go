@@ -43,7 +43,7 @@ type sourceSet struct {
 	configured []Source
 	active     map[string]*source    // keyed by name
 	unused     []SourceState         // sources that do not run here
-	placements map[string]*placement // of the table's sources that name no member, keyed by name
+	placements map[string]*placement // of the sources that name no member, keyed by name
 	view       *claimView            // what the latest sync went by
 }
 
@@ -180,9 +180,9 @@ func takeNamed[V any](byName map[string]V, names map[string]bool) map[string]V {
 // announceClaims tells the other members of the placements. The caller holds x.mu.
 func (x *sourceSet) announceClaims() {
 	claims := make(interest.Claims, len(x.placements))
-	for name, p := range x.placements {
-		if p.claim != interest.NoClaim {
-			claims[name] = p.claim
+	for _, p := range x.placements {
+		if p.claim != interest.NoClaim || !p.key.isOfTable() {
+			claims[p.key.String()] = cmp.Or(p.claim, interest.Ready)
 		}
 	}
 	x.hasPlacements.Store(len(x.placements) > 0)
@@ -196,11 +196,16 @@ func (x *sourceSet) wanted(names map[string]bool) (all []SourceState) {
 	x.unused = slices.DeleteFunc(x.unused, func(s SourceState) bool { return names[s.Name] })
 	x.view = x.node.cluster.viewClaims()
 	earlier := takeNamed(x.placements, names)
+	objects := x.node.table.Snapshot().Objects()
 	add := func(w SourceState) {
 		w.State = string(problem.SourceElsewhere)
 		runs := x.runsHere(w.Source) && !x.node.cluster.isRemoved.Load()
-		if runs && w.Member == "" && w.Origin != originConfig {
-			runs = x.place(&w, cmp.Or(earlier[w.Name], &placement{since: now()}))
+		if runs && w.Member == "" {
+			p := earlier[w.Name]
+			if key := keyOfSource(&w, objects); p == nil || p.key != key {
+				p = &placement{key: key, since: now()}
+			}
+			runs = x.place(&w, p)
 		}
 		if runs {
 			all = append(all, w)
@@ -213,7 +218,6 @@ func (x *sourceSet) wanted(names map[string]bool) (all []SourceState) {
 			add(SourceState{Source: s, Origin: originConfig})
 		}
 	}
-	objects := x.node.table.Snapshot().Objects()
 	for name := range names {
 		text, ok := objects[pull.ObjectPrefix+name]
 		if !ok {
@@ -240,11 +244,23 @@ func (x *sourceSet) wanted(names map[string]bool) (all []SourceState) {
 	return all
 }
 
+// keyOfSource returns a source's key, given the table's objects. An entry of the configuration with the name and
+// URL of a source of the table is that source, which the members without the entry may run.
+func keyOfSource(w *SourceState, objects map[string]string) sourceKey {
+	key := sourceKey{name: w.Name}
+	if w.Origin == originConfig {
+		if stored, err := pull.ParseObject(w.Name, objects[pull.ObjectPrefix+w.Name]); err != nil || stored.URL != w.URL {
+			key.url = w.URL
+		}
+	}
+	return key
+}
+
 // place updates a source's placement, and reports whether the source runs here. If not, it completes
 // the state w. The caller holds x.mu.
 func (x *sourceSet) place(w *SourceState, p *placement) bool {
 	ranHere := p.claim.Runs()
-	p.update(x.view, w.Name, x.active[w.Name], now())
+	p.update(x.view, x.active[w.Name], now())
 	x.placements[w.Name] = p
 	if x.view.isInCluster && p.claim.Runs() != ranHere {
 		x.node.log.Info("source placed", "source", w.Name, "member", p.runner)

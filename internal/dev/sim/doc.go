@@ -13,6 +13,7 @@
 //	cluster.go, generate_cluster.go    members, their faults, and their scenarios
 //	conn.go, sender.go, consumer.go, receiver.go, broker.go    the scripted peers
 //	tokens.go                 logins that expire, so that connections are renewed
+//	sources_members.go        sources that several members have
 //	topic.go                  sources that read a subscription
 //	carriers.go               sources that carry a queue to another broker
 //	poison.go                 brokers that end a source's link in place of sending a message
@@ -133,7 +134,7 @@
 //     makes a dead letter of one that only waits. A carrier's message leaves it only for another broker,
 //     without a loop mark, and the carrier has no link while its name leads to none.
 //     A source stops asking a broker that has ended three links in a row at their first credit.
-//     Restarts of the broker do not stop it.
+//     Restarts of the broker do not stop it. After the last fault, one of the members that have a source runs it.
 //   - Tokens are renewed: a broker that takes a new token gets it in time. At others, hops and sources on declared
 //     queues change connections when nothing is unsettled, unless they have keepConnections. Other sources stay.
 //     No sender sees the rejections of a broker that keeps a connection beyond its token.

@@ -12,7 +12,7 @@ func (g *generator) cluster() {
 	actions := []func(){g.send, g.send, g.sendEverywhere, g.trickle, g.partition}
 	for _, action := range []func(){
 		g.partition, g.block, g.amnesia, g.cutMembers, g.restartMember, g.restartMembers, g.replace, g.remove, g.jam,
-		g.memberReceiver, g.sender, g.source, g.pause, g.answer, g.detach, g.route, g.unroute, g.failover,
+		g.memberReceiver, g.sender, g.memberSource, g.pause, g.answer, g.detach, g.route, g.unroute, g.failover,
 	} {
 		if g.Float64() < g.share {
 			actions = append(actions, action)
@@ -61,6 +61,17 @@ const maxClusterReceivers = 7
 func (g *generator) memberReceiver() {
 	if len(g.receivers) < maxClusterReceivers {
 		g.attach(g.node())
+	}
+}
+
+// memberSource adds a source. All members get that of the queue in2, as they do from one configuration file.
+func (g *generator) memberSource() {
+	g.source()
+	s := g.sources[len(g.sources)-1]
+	for _, member := range g.members {
+		if s[3] == "in2" && member != s[1] {
+			g.add(slices.Concat([]string{"source", member}, s[2:])...)
+		}
 	}
 }
 

@@ -52,7 +52,7 @@ func (w *world) hasReasonToEnd(p *pull) bool {
 	// A carrier ends a link that it no longer needs only once the broker has answered the attach.
 	isAnsweredLate := lately.contains(p.from) && len(p.attempts) == 0 && w.hasChange(w.blur(p.from, p.node, p.broker))
 	isRerouted := p.source.Carry && (w.hasChange(lately) || isAnsweredLate)
-	return p.isForced || isSilent || isDeleted || isRerouted || w.hasStop(p.node, end) || slices.ContainsFunc(w.faults, isCause)
+	return p.isForced || isSilent || w.mayYield(p, lately) || isDeleted || isRerouted || w.hasStop(p.node, end) || slices.ContainsFunc(w.faults, isCause)
 }
 
 // checkNotDeleted checks that a source which asks for a link exists, or that its attach may be an old one.
@@ -79,6 +79,9 @@ func (w *world) checkSources(n *node) {
 		}
 		broker, _, _ := strings.Cut(source.Name, ".")
 		isAttached := len(pulls) > 0 && pulls[len(pulls)-1].to == never
+		if isAttached {
+			w.checkRunsOnce(pulls[len(pulls)-1])
+		}
 		leadsOn := true
 		isKnown := true
 		if source.Carry {
@@ -87,6 +90,7 @@ func (w *world) checkSources(n *node) {
 		w.checkPoisoned(pulls)
 		switch {
 		case w.actors[broker] == nil:
+		case !isAttached && w.runsElsewhere(n, source.Name): // That member's source has these checks.
 		case isKnown && !leadsOn:
 			if isAttached {
 				w.violate(queuesAreSafe, "carrier", nil, "the carrier %s at %s has a link, although its name leads to no other broker",
