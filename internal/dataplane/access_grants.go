@@ -28,9 +28,11 @@ import (
 // mayUse reports whether the client may send a message by a plan. The caller holds the lock.
 func (c *conn) mayUse(l *inboundLink, d *delivery, p *plan) bool {
 	switch {
-	// The first two answers are never cached in the plan.
+	// The first three answers are never cached in the plan.
 	case l.kind == neighbourLink && !c.mayPass(l, p.askedFor(l, d)):
 		return false
+	case p.hops.dialled && isBrokerCaller(p.addressOf(&d.Message)):
+		return c.mayAnswerAtBroker(d)
 	case p.hops.onward && c.isRestricted() && !c.mayCarry(d, p):
 		return false
 	case sendAlike(p.allowed.Load(), c.account):

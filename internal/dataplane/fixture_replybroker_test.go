@@ -176,7 +176,7 @@ func (c *replyBrokerConn) Detached(l *engine.Link, _ error) {
 	name, _ := l.Context.(string)
 	if q := c.b.queues[name]; q != nil && q.isTemporary {
 		delete(c.b.queues, name)
-	} else if q != nil {
+	} else if q != nil && q.consumer == l {
 		q.consumer = nil
 	}
 }

@@ -26,7 +26,7 @@ import (
 //
 // reply_link.go has the receiving end of such a link, and reply_path.go the paths. This file has the
 // answering end, which decides what link holds each node's route. reply_successor.go tells a router that has
-// restarted from its clone.
+// restarted from its clone. reply_broker.go adds paths to the callers at a source's broker.
 
 // replyPrefix begins the addresses of dynamic sources: $reply/<node id>/<random>.
 const replyPrefix = "$reply/"
@@ -69,12 +69,14 @@ func replyPattern(id string) string { return replyPrefix + id + "/*" }
 // replyRoutes tracks the table's routes for replies: which link holds each route, and which routes
 // were used last.
 type replyRoutes struct {
+	node   *Node
 	secret []byte // lasts as long as the node id: see reply_secret.go
 
 	// mu guards the fields below. It is taken under a connection's lock, and held to queue edits.
-	mu     sync.Mutex
-	nodes  map[string]*replyHolder
-	recent list.List // *replyPath values, most recently used first
+	mu      sync.Mutex
+	nodes   map[string]*replyHolder
+	callers map[string]*replyPath // the paths to brokers, by the names of their temporary queues
+	recent  list.List             // *replyPath values, most recently used first
 
 	containers      map[string]*conn // the clients whose container id has routes, keyed by that id
 	containerRoutes atomic.Int32     // the number of routes for container ids
@@ -84,7 +86,7 @@ type replyRoutes struct {
 // it.
 type connReplies struct {
 	link  *receiver             // the link on which another router receives replies, or nil
-	paths map[string]*replyPath // the learned paths that lead to that router, by node id
+	paths map[string]*replyPath // the learned paths that lead to the other end, by replyPath.id
 
 	awaitsEcho bool // another process has claimed the same replies: see reply_successor.go
 
@@ -108,8 +110,10 @@ type replyHolder struct {
 }
 
 func (x *replyRoutes) init(n *Node) {
+	x.node = n
 	x.secret = loadReplySecret(n.table, n.id, n.log)
 	x.nodes = map[string]*replyHolder{}
+	x.callers = map[string]*replyPath{}
 	x.containers = map[string]*conn{}
 }
 
@@ -180,6 +184,8 @@ func (c *conn) learnReplyRoute(d *delivery) {
 		if id, ok := replyNode(d.replyTo()); ok {
 			c.learnPath(id)
 		}
+	case d.link.kind == sourceLink && !c.claimsRouter():
+		d.link.source().learnBrokerPath(c, d.replyTo())
 	case c.client.accepted && !c.claimsRouter():
 		if to := d.replyTo(); to != nil {
 			c.learnContainerRoute(to)

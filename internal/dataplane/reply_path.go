@@ -22,16 +22,18 @@ const (
 	pathHold       = 10 * time.Second // no other connection gets a path this soon after a request
 )
 
-// replyPath is a learned route $reply/<id>/* → link:N.
+// replyPath is a learned route $reply/<id>/* → link:N, or one to a caller at a broker (reply_broker.go).
 type replyPath struct {
-	id     string
-	to     *receiver
+	id     string    // a node id, or the name of that caller's queue
+	to     *receiver // nil for a path to a broker
+	origin string    // of its route
 	usedAt atomic.Int64
 	gone   atomic.Bool
 
 	// replyRoutes.mu guards these.
+	siblings *list.List    // the paths of its link, or of its source
 	movedAt  int64         // usedAt when the path was last moved to the front
-	all, own *list.Element // the path's elements in replyRoutes.recent and to.paths
+	all, own *list.Element // the path's elements in replyRoutes.recent and siblings
 }
 
 // learnPath routes the replies for a node over this connection.
@@ -71,27 +73,32 @@ func (x *replyRoutes) movePaths(c *conn, from, to *receiver) {
 // addPath routes the replies for a node to a link, replacing any earlier path. The caller holds x.mu
 // and the lock of c, which is a connection of the same node as the link's.
 func (x *replyRoutes) addPath(c *conn, id string, r *receiver, usedAt int64) {
-	p := &replyPath{id: id, to: r, movedAt: usedAt}
-	p.usedAt.Store(usedAt)
-	if r.paths.Len() >= maxPathsOfConn {
-		x.drop(c, x.oldest(r.paths))
-	}
-	if x.recent.Len() >= maxPaths && x.nodes[id] == nil {
-		x.drop(c, x.oldest(&x.recent))
-	}
-	c.editTable(admin.Subscribe{Origin: p.origin(), Pattern: replyPattern(id), Address: r.origin(), Pick: routetable.PickAny}, nil)
+	p := &replyPath{id: id, to: r, origin: r.origin() + "/" + id, siblings: r.paths}
+	c.editTable(admin.Subscribe{Origin: p.origin, Pattern: replyPattern(id), Address: r.origin(), Pick: routetable.PickAny}, nil)
 	if h := x.nodes[id]; h != nil {
 		x.drop(c, h.path)
 	}
-	x.nodes[p.id] = &replyHolder{path: p}
+	x.enlist(c, p, usedAt)
+	x.nodes[id] = &replyHolder{path: p}
+}
+
+// enlist puts a new path on the lists, and drops the oldest of a list that is full. The caller holds x.mu and the
+// lock of c.
+func (x *replyRoutes) enlist(c *conn, p *replyPath, usedAt int64) {
+	if p.siblings.Len() >= maxPathsOfConn {
+		x.drop(c, x.oldest(p.siblings))
+	}
+	if x.recent.Len() >= maxPaths {
+		x.drop(c, x.oldest(&x.recent))
+	}
+	p.usedAt.Store(usedAt)
+	p.movedAt = usedAt
 	p.all = x.recent.PushFront(p)
-	p.own = r.paths.PushFront(p)
+	p.own = p.siblings.PushFront(p)
 	c.replies.keepPath(p)
 }
 
-func (p *replyPath) origin() string { return p.to.origin() + "/" + p.id }
-
-// keepPath remembers a path that leads to the node at the other end.
+// keepPath remembers a path that leads to the other end.
 func (r *connReplies) keepPath(p *replyPath) {
 	if len(r.paths) >= 2*maxPathsOfConn {
 		maps.DeleteFunc(r.paths, func(_ string, old *replyPath) bool { return old.gone.Load() })
@@ -113,7 +120,7 @@ func (x *replyRoutes) oldest(l *list.List) *replyPath {
 		}
 		p.movedAt = at
 		x.recent.MoveToFront(p.all)
-		p.to.paths.MoveToFront(p.own)
+		p.siblings.MoveToFront(p.own)
 	}
 	return nil
 }
@@ -122,7 +129,7 @@ func (x *replyRoutes) oldest(l *list.List) *replyPath {
 func (x *replyRoutes) drop(c *conn, p *replyPath) {
 	if p != nil && !p.gone.Load() {
 		x.forget(p)
-		c.withdraw(p.origin())
+		c.withdraw(p.origin)
 	}
 }
 
@@ -130,8 +137,12 @@ func (x *replyRoutes) drop(c *conn, p *replyPath) {
 func (x *replyRoutes) forget(p *replyPath) {
 	p.gone.Store(true)
 	x.recent.Remove(p.all)
-	p.to.paths.Remove(p.own)
-	delete(x.nodes, p.id)
+	p.siblings.Remove(p.own)
+	if p.to == nil {
+		x.forgetCaller(p.id)
+	} else {
+		delete(x.nodes, p.id)
+	}
 }
 
 // sweep removes the paths that have had no request for pathLife.

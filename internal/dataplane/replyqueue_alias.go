@@ -19,6 +19,9 @@ import (
 // Other members have no way to a caller at an earlier router. For them the name stands for $reply/<node id>/<name>,
 // which leads to the member that has.
 //
+// The name of a caller's own queue at a source's broker is an alias too (reply_broker.go). Each member that has
+// pulled a request of that caller announces one, and any of them will do.
+//
 // An alias outlasts its queue. A late reply then still reaches its caller, or is refused at once if that has left.
 
 // maxRetiredAliases bounds the aliases whose queues have ended. Each is kept for at most pathLife.
@@ -28,9 +31,9 @@ const maxRetiredAliases = 10_000
 type replyAliases struct {
 	node   *Node
 	count  atomic.Int32
-	byName sync.Map // Its values are of the type replyAlias.
+	byName sync.Map // Its values are of the type []replyAlias, oldest first, and immutable.
 
-	mu      sync.Mutex     // guards retired; a leaf lock
+	mu      sync.Mutex     // guards retired and the changes of byName; a leaf lock
 	retired []retiredAlias // oldest first
 }
 
@@ -46,16 +49,35 @@ type retiredAlias struct {
 
 // resolve returns the caller that an address stands for, or else the address.
 func (x *replyAliases) resolve(address string) (_ string, isAlias bool) {
-	if a, ok := x.byName.Load(address); ok {
-		return a.(replyAlias).caller, true
+	if all := x.of(address); len(all) > 0 {
+		a := all[0]
+		if len(all) > 1 {
+			a = all[max(slices.IndexFunc(all, x.isReachable), 0)]
+		}
+		if isBrokerCaller(a.caller) && x.node.hasOwnRoute(address) {
+			return address, false
+		}
+		return a.caller, true
 	}
 	if x.node.isOwnReplyAddress(address) {
-		name := address[len(replyPrefix)+nodeIDLen+1:]
-		if a, ok := x.byName.Load(name); ok && a.(replyAlias).member == "" {
-			return a.(replyAlias).caller, true
+		for _, a := range x.of(address[len(replyPrefix)+nodeIDLen+1:]) {
+			if a.member == "" {
+				return a.caller, true
+			}
 		}
 	}
 	return address, false
+}
+
+// of returns the aliases of a name. It has at most one of each member.
+func (x *replyAliases) of(name string) []replyAlias {
+	value, _ := x.byName.Load(name)
+	all, _ := value.([]replyAlias)
+	return all
+}
+
+func (x *replyAliases) isReachable(a replyAlias) bool {
+	return a.member == "" || x.node.replies.linkTo(a.caller) != nil
 }
 
 // resolveAlias lets a message for the name of a reply queue be routed by its caller's address.
@@ -74,7 +96,7 @@ func (x *replyAliases) add(c *conn, name, caller string) (change uint64, err err
 		return 0, errors.New("the answer has no address")
 	case !c.mayChooseAlias(name):
 		return 0, fmt.Errorf("the hop may not receive from %.100q, so that cannot be a reply's address", name)
-	case x.isInUse(name) || !x.store(name, replyAlias{caller: caller}):
+	case x.isInUse(name) || x.of(name) != nil || !x.store(name, replyAlias{caller: caller}):
 		return 0, fmt.Errorf("the address %.100q is in use at this router", name)
 	}
 	announced := caller
@@ -88,9 +110,13 @@ func (x *replyAliases) add(c *conn, name, caller string) (change uint64, err err
 // mayChooseAlias reports whether a hop may take the messages for a name. It may if it could receive from that name
 // anyway. Otherwise a route must name the hop, and the name must be of a form that brokers generate.
 func (c *conn) mayChooseAlias(name string) bool {
+	return c.account.Receive.Cover(name) || (isGeneratedName(name) && c.dialled.named.Load())
+}
+
+// isGeneratedName reports whether a name has a form that brokers give their temporary queues.
+func isGeneratedName(name string) bool {
 	_, notUUID := uuid.Parse(name)
-	isGenerated := notUUID == nil || survey.KindOfName(name) == survey.Temporary
-	return c.account.Receive.Cover(name) || (isGenerated && c.dialled.named.Load())
+	return notUUID == nil || survey.KindOfName(name) == survey.Temporary
 }
 
 // isInUse reports whether a name is reserved, or has a route of its own.
@@ -102,18 +128,37 @@ func (x *replyAliases) isInUse(name string) bool {
 	return name == managementAddress || slices.ContainsFunc(groups, func(g routetable.Group) bool { return g.Pattern == name })
 }
 
+// store adds an alias, unless its member has one of that name.
 func (x *replyAliases) store(name string, a replyAlias) (isNew bool) {
-	_, exists := x.byName.LoadOrStore(name, a)
-	if !exists {
-		x.count.Add(1)
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	all := x.of(name)
+	if slices.ContainsFunc(all, func(old replyAlias) bool { return old.member == a.member }) {
+		return false
 	}
-	return !exists
+	x.byName.Store(name, append(slices.Clip(all), a))
+	x.count.Add(1)
+	return true
 }
 
-func (x *replyAliases) delete(name any) {
-	if _, existed := x.byName.LoadAndDelete(name); existed {
-		x.count.Add(-1)
+// delete removes a member's alias of a name.
+func (x *replyAliases) delete(name, member string) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	all := x.of(name)
+	rest := slices.DeleteFunc(slices.Clone(all), func(a replyAlias) bool { return a.member == member })
+	x.count.Add(int32(len(rest) - len(all)))
+	if len(rest) == 0 {
+		x.byName.Delete(name)
+	} else {
+		x.byName.Store(name, rest)
 	}
+}
+
+// remove deletes an alias of this router, also at the other members.
+func (x *replyAliases) remove(name string) {
+	x.delete(name, "")
+	x.node.cluster.local.with(func(s *interestSet) { s.SetAlias(name, "") })
 }
 
 // hasSpread reports whether all members know an alias. Outside a cluster, its number is 0.
@@ -140,8 +185,7 @@ func (x *replyAliases) sweep(at int64) {
 	x.retired = x.retired[old:]
 	x.mu.Unlock()
 	for _, a := range over {
-		x.delete(a.name)
-		x.node.cluster.local.with(func(s *interestSet) { s.SetAlias(a.name, "") })
+		x.remove(a.name)
 	}
 }
 
@@ -149,7 +193,7 @@ func (x *replyAliases) sweep(at int64) {
 func (x *replyAliases) learn(member string, callers map[string]string) {
 	for name, caller := range callers {
 		if caller == "" {
-			x.delete(name)
+			x.delete(name, member)
 		} else {
 			x.store(name, replyAlias{caller, member})
 		}
@@ -158,9 +202,7 @@ func (x *replyAliases) learn(member string, callers map[string]string) {
 
 // forget removes a member's aliases.
 func (x *replyAliases) forget(member string) {
-	for name, a := range x.byName.Range {
-		if a.(replyAlias).member == member {
-			x.delete(name)
-		}
+	for name := range x.byName.Range {
+		x.delete(name.(string), member)
 	}
 }

@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"cmp"
+	"container/list"
 	"context"
 	"errors"
 	"fmt"
@@ -56,6 +57,7 @@ type source struct {
 	cancel   context.CancelFunc
 
 	origin    string       // guarded by sourceSet.mu
+	paths     *list.List   // to its broker's callers, or nil; guarded by replyRoutes.mu
 	retiredAt atomic.Int64 // when the source was deleted or replaced, or 0
 
 	// strandedAt is when the name of an attached carrier stopped leading to another broker, or 0.

@@ -80,6 +80,9 @@ func NewSet[R any]() *Set[R] {
 // NextID returns the id that the next new group will get. It is never 0.
 func (s *Set[R]) NextID() uint64 { return s.lastID + 1 }
 
+// SkipID uses up an id. A member that awaits the next one thereby awaits all changes so far.
+func (s *Set[R]) SkipID() { s.lastID++ }
+
 // Add adds the receiver of a route.
 func (s *Set[R]) Add(in Interest, route uint64, r R) {
 	g := s.byInterest[in]
