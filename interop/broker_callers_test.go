@@ -35,7 +35,7 @@ func startPullingCluster(t *testing.T, broker, source string) (x *addressSpace, 
 }
 
 // callAtBroker has callers at a broker call in turn, each with a temporary queue that ends when it has its reply.
-func callAtBroker(t *testing.T, session *amqp.Session, queue string, callers int) {
+func callAtBroker(t *testing.T, session *amqp.Session, queue string, callers int) (lastCaller string) {
 	sender := attachSender(t, session, queue)
 	for i := range callers {
 		replies, err := session.NewReceiver(within(t), "", &amqp.ReceiverOptions{
@@ -54,7 +54,9 @@ func callAtBroker(t *testing.T, session *amqp.Session, queue string, callers int
 		}
 		replies.AcceptMessage(within(t), reply)
 		replies.Close(within(t))
+		lastCaller = replies.Address()
 	}
+	return lastCaller
 }
 
 func TestAServiceBehindASourceAnswersCallersAtARealBroker(t *testing.T) {
@@ -68,7 +70,9 @@ func TestAServiceBehindASourceAnswersCallersAtARealBroker(t *testing.T) {
 				t.Run(place, func(t *testing.T) {
 					r := x.routers[member]
 					answerAll(t, attachReceiver(t, dialGo(t, r.url()), "WORK"), dialGo(t, r.url()))
-					callAtBroker(t, s.session(t), queue, 300) // RabbitMQ allows a session fewer links.
+					gone := callAtBroker(t, s.session(t), queue, 300) // RabbitMQ allows a session fewer links.
+					late := &amqp.Message{Value: "late", Properties: &amqp.MessageProperties{To: &gone}}
+					t.Log("LATE", sendOne(t, senderTo(t, r, ""), late))
 					if product == "RabbitMQ" {
 						python := filepath.Join(installed(t, "PIKA_VENV", "pika", "pika-tools"), "bin", "python")
 						for _, way := range []string{"exclusive", "direct"} {
@@ -92,9 +96,13 @@ func TestATopicsMessagesArriveOnceThroughASourceOfAllMembers(t *testing.T) {
 	x, runner := startPullingCluster(t, b.addr, fmt.Sprintf("url: %q, capabilities: [topic]", b.url("news")))
 	other := x.routers[(runner+1)%3]
 	subscriber := attachReceiver(t, dialGo(t, other.url()), "WORK")
+	publisher, err := b.session(t).NewSender(within(t), "news", &amqp.SenderOptions{TargetCapabilities: []string{"topic"}})
+	if err != nil {
+		t.Fatal(err)
+	}
 	publish := func() {
 		eventually(t, "the topic has one subscription", func() bool { return topic.subscriptions(t) == 1 })
-		b.put(t, "news", numberedMessages(20)...)
+		wantAllOutcomes(t, "to the topic", inWords(sendAll(t, publisher, numberedMessages(20)...)()), "accepted")
 		got := map[string]bool{}
 		for range 20 {
 			m, err := subscriber.Receive(within(t), nil)
@@ -102,10 +110,10 @@ func TestATopicsMessagesArriveOnceThroughASourceOfAllMembers(t *testing.T) {
 				t.Fatal(err)
 			}
 			subscriber.AcceptMessage(within(t), m)
-			got[fmt.Sprint(m.GetData(), m.Value)] = true
+			got[gotOf(m).id] = true
 		}
 		if len(got) != 20 {
-			t.Fatalf("the first 20 messages have %d different bodies", len(got))
+			t.Fatalf("the first 20 messages have %d different ids", len(got))
 		}
 	}
 	publish()
