@@ -5,7 +5,9 @@ package interop
 import (
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/Azure/go-amqp"
 
@@ -59,6 +61,17 @@ func callAtBroker(t *testing.T, session *amqp.Session, queue string, callers int
 	return lastCaller
 }
 
+// replyLate replies to a caller that has left. Brokers differ in their outcome, but it must not take a timeout.
+func replyLate(t *testing.T, sender *amqp.Sender, caller string) {
+	for range 3 { // The first may meet the link that the caller's reply has taken.
+		began := time.Now()
+		outcome := sendOne(t, sender, &amqp.Message{Value: "late", Properties: &amqp.MessageProperties{To: &caller}})
+		if took := time.Since(began); took > 10*time.Second {
+			t.Errorf("a late reply was %s only after %v", outcome, took)
+		}
+	}
+}
+
 func TestAServiceBehindASourceAnswersCallersAtARealBroker(t *testing.T) {
 	needsACore(t)
 	for product, open := range replySites {
@@ -71,8 +84,6 @@ func TestAServiceBehindASourceAnswersCallersAtARealBroker(t *testing.T) {
 					r := x.routers[member]
 					answerAll(t, attachReceiver(t, dialGo(t, r.url()), "WORK"), dialGo(t, r.url()))
 					gone := callAtBroker(t, s.session(t), queue, 300) // RabbitMQ allows a session fewer links.
-					late := &amqp.Message{Value: "late", Properties: &amqp.MessageProperties{To: &gone}}
-					t.Log("LATE", sendOne(t, senderTo(t, r, ""), late))
 					if product == "RabbitMQ" {
 						python := filepath.Join(installed(t, "PIKA_VENV", "pika", "pika-tools"), "bin", "python")
 						for _, way := range []string{"exclusive", "direct"} {
@@ -83,6 +94,10 @@ func TestAServiceBehindASourceAnswersCallersAtARealBroker(t *testing.T) {
 						start(t, "Proton", pythonProgram, "defaults/call.py", login, queue, "request").wantLine("delivered")
 					}
 					r.wantNoProblem(t)
+					replyLate(t, senderTo(t, r, ""), gone)
+					eventually(t, "the late replies leave no problem", func() bool {
+						return !strings.Contains(r.ctl(t, "status", "-o", "json"), `"severity"`)
+					})
 				})
 			}
 		})

@@ -69,7 +69,7 @@ func answerAll(t *testing.T, requests *amqp.Receiver, replies *amqp.Session) {
 	sender := attachSender(t, replies, "")
 	go func() {
 		for m, err := requests.Receive(t.Context(), nil); err == nil; m, err = requests.Receive(t.Context(), nil) {
-			reply := &amqp.Message{Value: m.Value, Properties: &amqp.MessageProperties{To: m.Properties.ReplyTo}}
+			reply := &amqp.Message{Value: m.Value, Data: m.Data, Properties: &amqp.MessageProperties{To: m.Properties.ReplyTo}}
 			if sender.Send(t.Context(), reply, nil) == nil {
 				requests.AcceptMessage(t.Context(), m)
 			}

@@ -32,6 +32,7 @@ type replyBrokerScript struct {
 	refuses bool   // it refuses dynamic links
 	isSlow  bool   // it answers them only in grantAll
 	name    string // the name of every temporary queue, in place of a new one
+	missing string // a queue to which it refuses senders
 }
 
 type brokerQueue struct {
@@ -156,6 +157,8 @@ func (c *replyBrokerConn) Attached(l *engine.Link) {
 	b := c.b
 	switch a := l.Remote(); {
 	case l.Local():
+	case !l.IsSender() && a.Target.HasAddress && a.Target.Address == b.script.missing:
+		l.Refuse(&engine.LinkError{Condition: wire.CondNotFound, Text: "no such queue"})
 	case !l.IsSender():
 		l.Context = b.queue(a.Target.Address)
 		l.Accept(a.Source, a.Target, 1<<20, engine.AttachOptions{})

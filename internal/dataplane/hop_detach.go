@@ -36,7 +36,7 @@ const (
 	detachPlain     detachKind = iota // nothing is known against the link; the usual pause applies
 	detachHarmless                    // a new link will work, and is attached at once
 	detachNoRelay                     // the peer has no anonymous terminus: see hop_norelay.go
-	detachMalformed                   // the peer cannot parse the target: see hop_malformed.go
+	detachMalformed                   // the target will never work: see hop_malformed.go
 	detachBroken                      // a message may have broken the link
 	detachRefused                     // the peer does not want the link now
 )
@@ -114,13 +114,15 @@ func (q *sendQueue) classifyDetach(end linkEnd, isOpen bool) detachKind {
 	switch {
 	case q.retired:
 		return detachPlain // The queue needs no link any more.
+	case q.isForCaller.Load() && end.why.Condition == wire.CondResourceDeleted && q.Busy() == 0:
+		return detachPlain // The caller has left with its replies.
 	case end.isDeliberate:
 		return detachHarmless
 	case end.why.Condition == wire.CondUnattachedHandle:
 		return detachHarmless // Our frames crossed the peer's detach.
 	case isUnused && q.lacksRelay(end.err, end.isUnanswered):
 		return detachNoRelay
-	case isUnused && isOpen && q.refusesAsMalformed(end.why, end.session):
+	case isUnused && isOpen && q.refusesAsMalformed(end.why, end.session), isOpen && q.hasLostCaller(end):
 		return detachMalformed
 	case isUnused && isOpen && end.why.IsMalformed() && q.peer.isFirstSharedSession(end.session):
 		return detachHarmless // Another link may be the malformed one. Each now gets its own session.

@@ -48,7 +48,7 @@ func (q *sendQueue) endMalformed(over []*Copy) []*Copy {
 	}
 	why := q.attachment.refusal
 	return q.removeIf(over, func(cp *Copy) bool {
-		if !why.IsMalformed() && !cp.goesByOwnAddress() {
+		if !why.IsMalformed() && !cp.goesByOwnAddress() && !q.isForCaller.Load() {
 			return false
 		}
 		cp.end(cause.Returned, nil)

@@ -31,14 +31,15 @@ type outboundLink struct {
 
 	// refused is set from when the peer refuses the link, or breaks it repeatedly, until it gives
 	// credit on a new one.
-	refused    atomic.Bool
-	wantsTopic atomic.Bool     // set by the planner if a new address is to be a topic: see hop_artemis.go
-	drain      atomic.Uint64   // identifies the drain in force, or is 0; written under Node.mu
-	session    *engine.Session // the link's own session, if the peer needs one for each link
-	attachment attachment
-	intake     linkIntake
-	offers     *offers      // nil unless the queue is health.HandedBack
-	outage     *outageAhead // nil until copies have waited: see handback_outage.go
+	refused     atomic.Bool
+	wantsTopic  atomic.Bool     // set by the planner if a new address is to be a topic: see hop_artemis.go
+	isForCaller atomic.Bool     // set by the planner if the target is a caller's temporary queue: see reply_broker.go
+	drain       atomic.Uint64   // identifies the drain in force, or is 0; written under Node.mu
+	session     *engine.Session // the link's own session, if the peer needs one for each link
+	attachment  attachment
+	intake      linkIntake
+	offers      *offers      // nil unless the queue is health.HandedBack
+	outage      *outageAhead // nil until copies have waited: see handback_outage.go
 
 	resend   []*Copy                    // the copies that were in flight on a link that is just ending
 	released []releasedCopy             // the copies that a broker has just released

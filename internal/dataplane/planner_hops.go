@@ -185,6 +185,9 @@ func (b *planner) resolveDialled(t *planTarget, m *routetable.Match, outer *plan
 	}
 	q := b.dialled(m, t.givesName)
 	t.outlet = q
+	if isBrokerCaller(m.Route.Pattern) {
+		q.isForCaller.Store(true)
+	}
 	if !m.Route.DynamicHost {
 		q.peer.named.Store(true)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/brokername"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -93,6 +94,14 @@ func (n *Node) hasOwnRoute(name string) bool {
 func (x *replyRoutes) forgetCaller(name string) {
 	delete(x.callers, name)
 	x.node.replyQueues.aliases.remove(name)
+}
+
+// hasLostCaller reports whether the end of a link shows that a caller's queue takes no replies. A temporary queue never
+// returns, so they do not wait for it (hop_malformed.go), which would hold up their service. The caller holds the lock.
+func (q *sendQueue) hasLostCaller(end linkEnd) bool {
+	isRefused := !end.hasCarried && end.why.MayRefuseLink() && !q.conn.transport.Token().HasExpired()
+	isOfThisLink := !end.session.Ended() || end.session == q.session
+	return q.isForCaller.Load() && isOfThisLink && (isRefused || end.why.Condition == wire.CondResourceDeleted)
 }
 
 // announceAhead announces an alias, which the members then know before they get any later message of this router:

@@ -214,3 +214,17 @@ func TestACallerAtABrokerIsAnsweredAfterItsSourceHasMoved(t *testing.T) {
 		})
 	}
 }
+
+func TestAReplyDoesNotWaitForACallerThatHasLeftItsBroker(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		b := startReplyBroker(t, replyBrokerScript{missing: callerAtBroker(1)})
+		r := start(t, dataplane.Options{})
+		r.recv("WORK").accepts()
+		r.pull(dataplane.Source{URL: b.url + "/q", To: "WORK"})
+		b.call(callerAtBroker(1))
+		s := r.send("")
+		sent := s.put(text(callerAtBroker(1), "late"), false)
+		pass(500 * time.Millisecond)
+		s.wantOutcomes([]*dispatch{sent}, "rejected amqp:not-found:1")
+	})
+}
