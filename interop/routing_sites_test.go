@@ -55,7 +55,7 @@ func TestColossusAcrossSites(t *testing.T) {
 			t.Log("SKYNET moves away from the senders' site")
 			skynet.stop()
 			waiting = n.send("SKYNET")
-			n.awaitLack(n.hub, "SKYNET")
+			n.awaitLack(n.east, "SKYNET")
 			skynet = startService(t, n.west, "SKYNET")
 			n.lead("SKYNET", n.west)
 			waiting.wantAt(skynet)

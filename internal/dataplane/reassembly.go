@@ -154,12 +154,18 @@ func (l *inboundLink) detachIfOverLimit() bool {
 // large enough to stream. The caller holds the lock.
 func (c *conn) appendPart(l *inboundLink, in *engine.InDelivery, payload []byte, last bool) {
 	l.reassembly.frame = max(l.reassembly.frame, len(payload))
+	size := len(l.reassembly.parts) + len(payload)
+	// A large buffer would double for the part that makes the message a stream, and stay for as long as that.
+	isStarted := !last && len(l.reassembly.parts) > minStreamFrom && c.startStream(l, in, size)
 	if s := l.reassembly.stream; s != nil {
 		s.frame = max(s.frame, len(payload))
 		s.handlePart(in, payload, last)
 		return
 	}
-	l.reserveParts(len(l.reassembly.parts) + len(payload))
+	if isStarted { // Its link has ended meanwhile.
+		return
+	}
+	l.reserveParts(size)
 	l.setParts(appendBig(l.reassembly.parts, payload))
 	switch {
 	case last:
@@ -170,7 +176,7 @@ func (c *conn) appendPart(l *inboundLink, in *engine.InDelivery, payload []byte,
 			putBig(large)
 		}
 		c.handleMessage(l, in, parts, true, nil)
-	case l.detachIfOverLimit(), c.startStream(l, in):
+	case l.detachIfOverLimit(), c.startStream(l, in, size):
 	case len(l.reassembly.parts) > maxWhole:
 		l.link.Detach(&engine.LinkError{
 			Condition: wire.CondMessageSizeExceeded,

@@ -113,10 +113,10 @@ func (l *inboundLink) streamFrom() int {
 	return c.node.largestWhole
 }
 
-// startStream turns the link's partial message into a stream, if it is large enough and its
-// properties are complete. The caller holds the lock.
-func (c *conn) startStream(l *inboundLink, in *engine.InDelivery) bool {
-	if !l.rules().isTraffic || len(l.reassembly.parts) <= l.streamFrom() {
+// startStream turns the link's partial message into a stream, if the size that has arrived is large enough
+// and its properties are complete. The caller holds the lock.
+func (c *conn) startStream(l *inboundLink, in *engine.InDelivery, size int) bool {
+	if !l.rules().isTraffic || size <= l.streamFrom() {
 		return false
 	}
 	var scan wire.Sections
