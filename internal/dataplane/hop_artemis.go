@@ -33,9 +33,9 @@ const maxAssumedQueues = 1000
 
 // createAddress attaches the browser of the queue's link, if that needs one. Artemis handles the attaches
 // of a session in order, so the link need not wait for the answer. The caller holds the lock, as for all
-// methods of a queue or a peer in this file.
+// methods of a queue or a peer in this file. A caller's temporary queue is not created again after it has ended.
 func (q *sendQueue) createAddress(s *engine.Session) error {
-	if !q.peer.isArtemis.Load() || q.capabilities != "" || !product.IsPlainAtArtemis(q.target) {
+	if !q.peer.isArtemis.Load() || q.capabilities != "" || q.isForCaller.Load() || !product.IsPlainAtArtemis(q.target) {
 		return nil
 	}
 	b := addressBrowser{q.target, q.wantsTopic.Load() || routeaddress.IsTopic(q.target)}

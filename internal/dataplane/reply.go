@@ -185,7 +185,7 @@ func (c *conn) learnReplyRoute(d *delivery) {
 			c.learnPath(id)
 		}
 	case d.link.kind == sourceLink && !c.claimsRouter():
-		d.link.source().learnBrokerPath(c, d.replyTo())
+		d.link.source().learnBrokerPath(c, d.replyTo(), d.extras().pull.attempt.beganAt == 0)
 	case c.client.accepted && !c.claimsRouter():
 		if to := d.replyTo(); to != nil {
 			c.learnContainerRoute(to)

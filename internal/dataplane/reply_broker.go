@@ -38,11 +38,12 @@ func isBrokerCaller(address string) bool {
 	return ok && isNodeID(hash)
 }
 
-// learnBrokerPath routes the replies to a pulled request to the source's broker. The caller holds the lock.
-func (s *source) learnBrokerPath(c *conn, replyTo []byte) {
+// learnBrokerPath routes the replies to a pulled request to the source's broker. It is called when the request
+// arrives, and again at each attempt to deliver it. The caller holds the lock.
+func (s *source) learnBrokerPath(c *conn, replyTo []byte, isArrival bool) {
 	at := c.clock()
 	if p := c.replies.paths[string(replyTo)]; p != nil && !p.gone.Load() {
-		p.usedAt.Store(at)
+		p.noteRequest(at, isArrival)
 		return
 	}
 	if s.config.Carry || !mayReturnTo(view(replyTo)) || s.node.hasOwnRoute(view(replyTo)) {
@@ -53,7 +54,7 @@ func (s *source) learnBrokerPath(c *conn, replyTo []byte) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if p := x.callers[name]; p != nil { // Another connection has learned it.
-		p.usedAt.Store(at)
+		p.noteRequest(at, isArrival)
 		c.replies.keepPath(p)
 		return
 	}
@@ -65,10 +66,29 @@ func (s *source) learnBrokerPath(c *conn, replyTo []byte) {
 		s.paths = list.New()
 	}
 	p := &replyPath{id: name, origin: fmt.Sprintf("link:%d/broker", s.node.nextID.Add(1)), siblings: s.paths}
+	p.unanswered.Store(1)
 	x.enlist(c, p, at)
 	x.callers[name] = p
 	s.node.cluster.local.announceAhead(name, address)
 	c.editTable(admin.Subscribe{Origin: p.origin, Pattern: address, Address: survey.WithoutPath(s.config.URL) + "/" + name}, nil)
+}
+
+func (p *replyPath) noteRequest(at int64, isArrival bool) {
+	p.usedAt.Store(at)
+	if isArrival {
+		p.unanswered.Add(1)
+	}
+}
+
+// noteReply takes a reply that was sent to a caller's queue. Once that caller has all its replies, its path is the first
+// that its source drops. Many callers of one request each would otherwise push out one that waits for a slow job.
+func (x *replyRoutes) noteReply(name string) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if p := x.callers[name]; p != nil && p.unanswered.Load() > 0 && p.unanswered.Add(-1) == 0 {
+		p.movedAt = p.usedAt.Load()
+		p.siblings.MoveToBack(p.own)
+	}
 }
 
 // mayReturnTo reports whether a reply-to names one temporary queue of a broker, and nothing else. A name with a dollar
@@ -82,10 +102,14 @@ func mayReturnTo(name string) bool {
 }
 
 // hasOwnRoute reports whether a name has a receiver or a required route, other than a default route or a fallback.
-// That outranks a path to a broker.
+// That outranks a path to a broker, and so does a receiver that has left, since it may be restarting.
 func (n *Node) hasOwnRoute(name string) bool {
+	table := n.table.Snapshot()
+	if _, hadReceiver := table.Emptied(name); hadReceiver {
+		return true
+	}
 	var found [4]routetable.Group
-	return slices.ContainsFunc(n.table.Snapshot().LookupInto(found[:0], name, nil), func(g routetable.Group) bool {
+	return slices.ContainsFunc(table.LookupInto(found[:0], name, nil), func(g routetable.Group) bool {
 		return !g.Fallback && g.Pattern != "*" && slices.ContainsFunc(g.Matches, func(m routetable.Match) bool { return !m.Route.Optional })
 	})
 }

@@ -61,7 +61,9 @@ func TestAServiceBehindASourceAnswersACallerAtTheBroker(t *testing.T) {
 			runSimulated(t, fmt.Sprintf("%d members, by %s", members, way), func(t *testing.T) {
 				b, c, _ := startService(t, members, "* --> "+deadHop+" ; fallback")
 				at := c[members-1]
-				for _, caller := range []string{callerAtBroker(1), "/queues/amq.gen-a%2Fb", "temp-queue://ID:host-1:1:1"} {
+				for _, caller := range []string{
+					callerAtBroker(1), "/queues/amq.gen-a%2Fb", "temp-queue://ID:host-1:1:1", "/queues/" + callerAtBroker(2), "/queues/spring.gen-a",
+				} {
 					b.call(caller)
 					target, to := caller, caller
 					switch way {
@@ -226,5 +228,41 @@ func TestAReplyDoesNotWaitForACallerThatHasLeftItsBroker(t *testing.T) {
 		sent := s.put(text(callerAtBroker(1), "late"), false)
 		pass(500 * time.Millisecond)
 		s.wantOutcomes([]*dispatch{sent}, "rejected amqp:not-found:1")
+	})
+}
+
+func TestNoReplyGoesToTheBrokerWhileItsReceiverAtTheRouterRestarts(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		b, c, _ := startService(t, 1)
+		name := callerAtBroker(1)
+		c[0].recv(name).close()
+		b.call(name)
+		service := c[0].send(name)
+		reply := service.put(text("", "reply"), false)
+		pass(time.Second)
+		receiver := c[0].accepting(name)
+		service.wantAccepted(reply)
+		if receiver.arrived() != 1 || c[0].countReturnRoutes(b) > 0 {
+			t.Errorf("the receiver has %d replies, and %d routes lead to the broker", receiver.arrived(), c[0].countReturnRoutes(b))
+		}
+	})
+}
+
+func TestCallersThatHaveTheirRepliesDoNotPushOutOneThatWaits(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		b, c, worker := startService(t, 1)
+		worker.credit(2000)
+		service := c[0].send("")
+		for n := range 1100 {
+			request := text("", "request")
+			request.Properties = &wire.Properties{ReplyTo: callerAtBroker(n)}
+			b.put("q", request)
+			worker.message(n)
+			pass(0)
+			if n > 0 {
+				service.mustSend(text(callerAtBroker(n), "quick"), "accepted")
+			}
+		}
+		service.mustSend(text(callerAtBroker(0), "slow"), "accepted")
 	})
 }

@@ -30,6 +30,8 @@ type replyPath struct {
 	usedAt atomic.Int64
 	gone   atomic.Bool
 
+	unanswered atomic.Int32 // the requests of a caller at a broker that have had no reply
+
 	// replyRoutes.mu guards these.
 	siblings *list.List    // the paths of its link, or of its source
 	movedAt  int64         // usedAt when the path was last moved to the front

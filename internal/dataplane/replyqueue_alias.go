@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"uuid"
@@ -113,10 +114,11 @@ func (c *conn) mayChooseAlias(name string) bool {
 	return c.account.Receive.Cover(name) || (isGeneratedName(name) && c.dialled.named.Load())
 }
 
-// isGeneratedName reports whether a name has a form that brokers give their temporary queues.
+// isGeneratedName reports whether a name has a form that brokers, or their clients, give temporary queues.
 func isGeneratedName(name string) bool {
-	_, notUUID := uuid.Parse(name)
-	return notUUID == nil || survey.KindOfName(name) == survey.Temporary
+	queue := strings.TrimPrefix(name, "/queues/") // RabbitMQ 4 writes a reply-to of AMQP 0-9-1 so.
+	_, notUUID := uuid.Parse(queue)
+	return notUUID == nil || strings.HasPrefix(queue, "spring.gen-") || survey.KindOfName(name) == survey.Temporary
 }
 
 // isInUse reports whether a name is reserved, or has a route of its own.

@@ -207,6 +207,9 @@ func (q *sendQueue) noteResult(cp *Copy, settled bool, r engine.SendResult) bool
 func (q *sendQueue) noteSent(cp *Copy, settled bool) {
 	cp.state = copySent
 	q.countCopy(cp)
+	if q.peer != nil && q.isForCaller.Load() {
+		q.node.replies.noteReply(q.target)
+	}
 	if settled {
 		return
 	}
