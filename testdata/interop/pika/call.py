@@ -12,7 +12,10 @@ import pika
 def call(address: str, user: str, password: str, queue: str, way: str) -> None:
     connection = pika.BlockingConnection(pika.URLParameters(f"amqp://{user}:{password}@{address}/%2F"))
     channel = connection.channel()
-    replies = "amq.rabbitmq.reply-to" if way == "direct" else channel.queue_declare("", exclusive=True).method.queue
+    if way == "direct":
+        replies = "amq.rabbitmq.reply-to"
+    else:
+        replies = channel.queue_declare("", exclusive=True).method.queue
     channel.basic_consume(replies, lambda *_: channel.stop_consuming(), auto_ack=True)
     channel.basic_publish("", queue, b"request", pika.BasicProperties(reply_to=replies))
     channel.start_consuming()
