@@ -20,7 +20,8 @@ import (
 //
 // A message that was sent at west leaves by the fallback, which serves nobody. The hub's route back to west is then no
 // echo, so the message fares like one that was sent at the hub. Back at west, it takes neither a fallback nor an optional
-// route again. The hub's fallbacks and optional routes do not lead back to west, and no route of a pre-settled message does.
+// route again. The hub's fallbacks and optional routes do not lead back to west, and neither does any route of a
+// pre-settled message.
 //
 // The message's marks (loop.go) show most echoes, and the message then gets a plan without those hops. They
 // do not if the hop's node id is not known yet, or if the hop chooses between two names. Such a copy bounces,

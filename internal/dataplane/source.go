@@ -21,7 +21,6 @@ import (
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/internal/route/address"
-	routeaddress "github.com/fingerpost/fingerpost/internal/route/address"
 	"github.com/fingerpost/fingerpost/internal/route/predicate"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -247,7 +246,7 @@ func (s *source) terminus() *wire.Source {
 // would make a topic of a new address, which keeps no messages while the source is detached.
 func (s *source) impliesQueue() bool {
 	name := s.peer.endpoint.Name
-	mayBeQueue := product.IsPlainAtArtemis(name) && !routeaddress.IsTopic(name)
+	mayBeQueue := product.IsPlainAtArtemis(name) && !address.IsTopic(name)
 	return mayBeQueue && s.peer.isArtemis.Load() && len(s.config.Capabilities) == 0 && !s.foundTopic
 }
 
