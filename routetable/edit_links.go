@@ -169,7 +169,7 @@ func (f *overlapFinder) overlapping(r *Route, found func(o *Route, addr string))
 		return
 	}
 	if p.IsLiteral() || f.reads < s.Len() {
-		for _, o := range s.routesFor(sample) {
+		for _, o := range s.RoutesFor(sample) {
 			found(o, sample)
 		}
 		return

@@ -145,6 +145,7 @@ func (s *Snapshot) Explain(addr, target string, property func(string) (string, b
 		}
 	}
 	s.explainUnused(x.Matches, routed, property)
+	s.explainJoin(x.Matches, routed, property)
 	if len(x.Matches) == 0 {
 		if e, ok := s.Emptied(routed); ok {
 			x.Emptied = &e
@@ -185,7 +186,7 @@ func (x *Explanation) reject(why error) {
 
 // explainRoutes appends every route whose pattern fits addr. Groups that are not used get the numbers after n.
 func (s *Snapshot) explainRoutes(dst []Explained, addr string, used map[uint64]int, n int) []Explained {
-	routes := s.withoutSpent(s.routesFor(addr), nil) // Routes that skip a renamed address stay, with their reason.
+	routes := s.withoutSpent(s.RoutesFor(addr), nil) // Routes that skip a renamed address stay, with their reason.
 	drafts := groupRoutes(make([]draftGroup, 0, len(routes)), routes, func(*Route) bool { return true })
 	for i := range drafts {
 		c := &drafts[i]

@@ -416,7 +416,7 @@ func (l *linter) mayShadow(p *pattern.Pattern) []*Route {
 	}
 	routes := k.routes
 	if p.IsLiteral() {
-		routes = withoutPlainRoutes(l.snapshot.routesFor(p.Literals[0]), p.Literals[0])
+		routes = withoutPlainRoutes(l.snapshot.RoutesFor(p.Literals[0]), p.Literals[0])
 	}
 	k.mayShadow = []*Route{}
 	for _, r := range routes {

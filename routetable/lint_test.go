@@ -98,7 +98,7 @@ func scanCovering(s *Snapshot, r *Route, is func(*Route) bool) *Route {
 	p := r.compiled.pattern
 	routes := slices.Collect(s.Routes())
 	if p.IsLiteral() {
-		routes = s.routesFor(p.Literals[0])
+		routes = s.RoutesFor(p.Literals[0])
 	}
 	for _, o := range routes {
 		if !o.alwaysCounts() || !is(o) {

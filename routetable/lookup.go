@@ -88,7 +88,7 @@ func (s *Snapshot) lookup(dst []Group, addr string, property func(string) (strin
 func (s *Snapshot) search(dst []Group, addr string, hash uint64, property func(string) (string, bool)) (out []Group, first, found, tested bool) {
 	m := s.caches.matchers.Get().(*Matcher)
 	m.find(s, addr, hash, property)
-	out, first, found = m.appendGroups(dst, s, addr, s.withoutHidden(addr, m.sortedRoutes(s)))
+	out, first, found = m.appendGroups(dst, s, addr, s.withJoin(addr, s.withoutHidden(addr, m.sortedRoutes(s))))
 	out = m.appendSideCopies(out, len(dst), s, addr, first, found)
 	tested = m.matched.Tested
 	s.caches.putMatcher(m)

@@ -90,7 +90,7 @@ func (r *Route) selective() Selective {
 	switch {
 	case r.Optional:
 		return 0
-	case !strings.HasPrefix(r.Origin, "link:") && !strings.HasPrefix(r.Origin, OriginMember):
+	case !r.isReceivers():
 		return SelectiveOther
 	case r.Pick == PickAll:
 		return SelectiveCopy

@@ -33,7 +33,7 @@ func (s *Snapshot) lookupForMessage(dst []Group, addr string, property func(stri
 	m := s.caches.matchers.Get().(*Matcher)
 	defer s.caches.putMatcher(m)
 	m.find(s, addr, index.Hash(addr), property)
-	routes := slices.DeleteFunc(m.sortedRoutes(s), func(r *Route) bool { return r.takesAsTopic(addr) })
+	routes := slices.DeleteFunc(m.sortedRoutes(s), func(r *Route) bool { return r.takesAsTopic(addr) || r.IsOfJoin() })
 	out = dst // The topic's optional routes stay.
 	for _, fallback := range [...]bool{false, true} {
 		failed := m.draft(s, addr, routes, fallback)

@@ -33,7 +33,7 @@ func (s *Snapshot) hasPredicateFor(addr string) bool {
 	if kinds := m.Match(s, addr, nil).Selective; kinds != SelectiveOther {
 		return kinds != 0 // A receiver's route is never a fallback.
 	}
-	return slices.ContainsFunc(s.routesFor(addr), func(r *Route) bool { return r.selective() != 0 && !r.Fallback })
+	return slices.ContainsFunc(s.RoutesFor(addr), func(r *Route) bool { return r.selective() != 0 && !r.Fallback })
 }
 
 // MayDecline reports whether a route of the kind [SelectiveOther] fits name, and is not spent. A route

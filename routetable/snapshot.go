@@ -321,8 +321,10 @@ func (s *Snapshot) fitting(addr string) iter.Seq[*Route] {
 	}
 }
 
-// routesFor returns the routes whose pattern fits addr, in table order.
-func (s *Snapshot) routesFor(addr string) []*Route {
+// RoutesFor returns the routes whose pattern fits addr, whatever their predicates, in table order.
+//
+// It serves the router itself.
+func (s *Snapshot) RoutesFor(addr string) []*Route {
 	return sortRoutes(slices.Collect(s.fitting(addr)))
 }
 

@@ -125,8 +125,13 @@ type Subscribe struct {
 	Pick     routetable.Pick
 	Order    int
 	Optional bool // the route is a tap: it gets copies, and does not affect the outcome
+	Fallback bool
 	Selector string
+	Note     string
 }
+
+// Resubscribe gives a route that Subscribe has added other columns, in one edit.
+type Resubscribe Subscribe
 
 // Unsubscribe deletes a route that Subscribe has added.
 type Unsubscribe struct {
@@ -152,6 +157,7 @@ func (Rollback) operation() string      { return "ROLLBACK" }
 func (LoadFiles) operation() string     { return "LOAD-FILES" }
 func (AddSystem) operation() string     { return "ADD-SYSTEM" }
 func (Subscribe) operation() string     { return "SUBSCRIBE" }
+func (Resubscribe) operation() string   { return "SUBSCRIBE" }
 func (Unsubscribe) operation() string   { return "UNSUBSCRIBE" }
 func (Withdraw) operation() string      { return "WITHDRAW" }
 
@@ -168,6 +174,7 @@ func (Rollback) role() access.Role      { return access.RoleOperator }
 func (LoadFiles) role() access.Role     { return access.RoleNone }
 func (AddSystem) role() access.Role     { return access.RoleNone }
 func (Subscribe) role() access.Role     { return access.RoleNone }
+func (Resubscribe) role() access.Role   { return access.RoleNone }
 func (Unsubscribe) role() access.Role   { return access.RoleNone }
 
 func (c Apply) role() access.Role {
@@ -322,8 +329,19 @@ func (c Subscribe) op() (routetable.Op, error) {
 	r.Pick = c.Pick
 	r.Order = c.Order
 	r.Optional = c.Optional
+	r.Fallback = c.Fallback
 	r.Selector = c.Selector
+	r.Note = c.Note
 	return routetable.Op{Verb: routetable.VerbAdd, Route: r, Columns: routetable.ColPick}, nil
+}
+
+func (c Resubscribe) plan(s *routetable.Snapshot) ([]routetable.Op, error) {
+	removal, err := Unsubscribe{Origin: c.Origin, Pattern: c.Pattern, Address: c.Address}.plan(s)
+	if err != nil {
+		return nil, err
+	}
+	addition, err := Subscribe(c).op()
+	return append(removal, addition), err
 }
 
 func (c Unsubscribe) plan(*routetable.Snapshot) ([]routetable.Op, error) {

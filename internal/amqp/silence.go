@@ -42,6 +42,14 @@ func (o *DialOptions) SpareHeartbeats() {
 	}
 }
 
+// AgreeIdleTimeout applies an idle time-out that both ends have agreed on after the open frames. Each then
+// sends heartbeats for it, and closes the connection after twice that time without a frame. The caller
+// holds the lock.
+func (c *Conn) AgreeIdleTimeout(idle time.Duration) {
+	c.Engine.AgreeIdleTimeout(idle)
+	c.scheduleTick(0)
+}
+
 // dialledPeer records how a connection was dialled.
 type dialledPeer struct {
 	address        string       // DialOptions.Address

@@ -205,6 +205,9 @@ func (c *conn) updateAccount(a *accessRules) {
 	c.account = account
 	c.caller.Role = account.Role
 	c.checkWatchRole()
+	if c.isOfSite() {
+		c.node.sites.setAccount(c.site, account)
+	}
 	if c.passed != nil {
 		c.passed.CheckRights()
 	}

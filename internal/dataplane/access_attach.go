@@ -82,7 +82,7 @@ func (c *conn) isInScope(r *receiver) bool {
 // mayTakeReplies reports whether the other end may receive the replies for the node id that it
 // claims. Any client can claim any id.
 func (c *conn) mayTakeReplies() bool {
-	return c.isToNeighbour() || c.account.Receive.Cover(replyPattern(c.peerID))
+	return c.isToNeighbour() || c.isToHub() || c.account.Receive.Cover(replyPattern(c.peerID))
 }
 
 // hasAllLinks reports whether the other end has reached its limit of links. The caller holds the

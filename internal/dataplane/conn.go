@@ -32,6 +32,7 @@ type conn struct {
 	// The connection's lock guards these.
 	dialled   *peer       // the hop at the other end, or nil for a client
 	member    *fromMember // nil unless the client has logged in as a member of the cluster
+	site      *siteLine   // nil unless the client has asked to join
 	peerID    string      // the node id of the other end, if that is a Fingerpost router
 	caller    admin.Caller
 	account   *access.Account

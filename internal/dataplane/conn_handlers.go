@@ -17,6 +17,7 @@ import (
 //	addressBrowser  the node has attached it to create an address at Artemis
 //	*callerWatch, *watchedCaller         a router learns when a caller at an earlier one has left
 //	announcer, *memberConn, gapReport    members tell each other of their receivers and gaps
+//	*siteLine, *hubJoin                  a hub sends its answers to a site
 //
 // The Context of a transfer is its *delivery if it arrives, and its *Copy or *replayed if it leaves.
 
@@ -63,6 +64,8 @@ func (c *conn) handleAttachReply(l *engine.Link) {
 		x.handleAttached(l)
 	case addressBrowser:
 		l.Detach(nil)
+	case *hubJoin:
+		x.handleAttached(c, l)
 	case gapReport:
 		wake.Signal(x)
 	}
@@ -103,6 +106,11 @@ func (c *conn) Detached(l *engine.Link, err error) {
 	case announcer:
 		c.links--
 		wake.Signal(x)
+	case *siteLine:
+		c.links--
+		wake.Signal(x.changed)
+	case *hubJoin:
+		x.handleDetached(c, l, err)
 	case *memberConn:
 		if c.transport.Engine.IsOpen() {
 			c.transport.CloseLocked(&engine.ConnectionError{
@@ -129,6 +137,8 @@ func (c *conn) Flow(l *engine.Link) {
 		x.publishCredit()
 	case announcer:
 		wake.Signal(x)
+	case *siteLine:
+		x.handleFlow(l)
 	case *callerWatch:
 		x.handleFlow(l)
 	case *sendQueue:
@@ -146,9 +156,12 @@ func (c *conn) Flow(l *engine.Link) {
 func (c *conn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 	l, ok := d.Link().Context.(*inboundLink)
 	if !ok {
-		if member, ok := d.Link().Context.(*memberConn); ok {
-			member.handleTransfer(payload, last)
-		} else {
+		switch x := d.Link().Context.(type) {
+		case *memberConn:
+			x.handleTransfer(payload, last)
+		case *hubJoin:
+			x.handleTransfer(c, d.Link(), payload, last)
+		default:
 			d.Link().Detach(&engine.LinkError{Condition: wire.CondNotAllowed, Text: "a watch carries no messages"})
 		}
 		return
@@ -281,6 +294,9 @@ func (c *conn) handleAnswer(cp *Copy, kind wire.StateKind, raw []byte) {
 	}
 	if cp.queue.peer != nil {
 		cp.queue.peer.noteLack(cp, why)
+	}
+	if cp.queue.toSite && why.Rule().Member != "" { // No receiver has seen it.
+		cp.state = copyQueued
 	}
 	if state != nil && cp.queue.peerKind() >= cause.Router {
 		state, cp.ensureExtras().rejectedAt = cause.TakeRejectedAt(state)

@@ -24,15 +24,22 @@ const (
 	sameRouter    place = "same"
 	anotherMember place = "member"
 	secondRouter  place = "second"
+
+	// In these places the table is at a hub.
+	toSite       place = "to-site"
+	fromSite     place = "from-site"
+	withinSite   place = "within-site"
+	betweenSites place = "between-sites"
 )
 
-var places = []place{sameRouter, anotherMember, secondRouter}
+var places = []place{sameRouter, anotherMember, secondRouter, toSite, fromSite, withinSite, betweenSites}
 
 // scene is the routers, the sender and the workers of one crossed case.
 type scene struct {
 	t         *testing.T
 	place     place
 	near, far *router // the sender's router and the workers'; they may be the same
+	table *router // has the routes: near, or the hub
 	network   *switchboard
 	kind      *senderKind
 	timeout   time.Duration         // the delivery timeout; 0 is the default
@@ -58,13 +65,26 @@ func newScene(t *testing.T, p place, kind *senderKind, o dataplane.Options) *sce
 		names: map[string]string{}, ways: map[string]string{}, brokers: map[string]*broker{}, done: map[string][]int{},
 	}
 	o.Network = s.network
+	plain := dataplane.Options{DeliveryTimeout: s.timeout, Network: s.network}
 	s.near = start(t, o)
 	s.far = s.near
-	if p != sameRouter {
-		s.far = start(t, dataplane.Options{DeliveryTimeout: s.timeout})
+	s.table = s.near
+	if p != sameRouter && p != withinSite {
+		s.far = start(t, plain)
 	}
-	if p == anotherMember {
+	switch p {
+	case anotherMember:
 		cluster{s.near, s.far}.introduce()
+	case fromSite:
+		s.table = s.far
+	case withinSite, betweenSites:
+		s.table = start(t, plain)
+	}
+	if p == toSite || p == betweenSites {
+		s.far.join(s.table, "*")
+	}
+	if s.table != s.near {
+		s.near.join(s.table, "*")
 	}
 	return s
 }
@@ -106,7 +126,7 @@ func (s *scene) wayTo(pool string) string {
 	return "route:" + s.nameOf(pool)
 }
 
-// load replaces the table of the sender's router, or of its cluster, in one edit.
+// load replaces the table of the sender's router, of its cluster or of its hub, in one edit.
 func (s *scene) load(routes ...string) {
 	ways := strings.NewReplacer("@audit", s.wayTo("audit"), "@a", s.wayTo("a"), "@b", s.wayTo("b"))
 	lines := []string{staleAddress + " --> null"}
@@ -119,7 +139,7 @@ func (s *scene) load(routes ...string) {
 	if s.place == anotherMember {
 		s.far.load(lines...)
 	}
-	s.near.load(lines...)
+	s.table.load(lines...)
 }
 
 // send sends some jobs to jobAddress.

@@ -59,6 +59,7 @@ func (n *Node) SetDeadLetter(name string) error {
 		return err
 	}
 	n.deadLetter.Store(&name)
+	n.sites.reviewAfter(n.sites.markAll)
 	return nil
 }
 

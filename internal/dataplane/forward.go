@@ -88,6 +88,8 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 		d.fail(cause.Unauthorized, c.refusalOf(d, whole))
 	case !c.node.cluster.hasFastPath(c) && l.holdForMembers(d, p):
 		// The table may lack a member's receivers, so holdForMembers has held or ended the message.
+	case p.awaitsJoin && l.holdForJoin(d, p):
+		// The message waits for a lost site, or for earlier ones that are coming back from the hub.
 	case l.owner != nil && l.owner.holdUndeliverable(d, p):
 		// A source keeps a message that cannot be delivered now.
 	case (isTableNew || c.node.observer.absentWorkers.HasAbsences()) && l.holdForWorkers(d, p):

@@ -21,7 +21,7 @@ const comeBackTime = 2 * time.Second
 // came back. It has taken a default route, or the previous router would offer its message again.
 func (c *Copy) standsInForReceiver() bool {
 	p := c.plan()
-	return !p.hasOwnReceivers && c.leadsToRouter() && (p.hasFallback || p.hasDefaultHop || c.mayGoBack())
+	return !p.hasOwnReceivers && c.leadsToRouter() && (p.hasFallback || p.hasDefaultHop || p.hops.hub || c.mayGoBack())
 }
 
 // isAwaitedHere reports whether a receiver has attached at this router, while the next one has none for the copy, or
@@ -31,7 +31,7 @@ func (c *Copy) isAwaitedHere() bool {
 		return false
 	}
 	if c.queue.peer.mayBeUnknown() {
-		return c.delivery.link.handBack.takesBack || c.plan().hasFallback || c.plan().hasDefaultHop
+		return c.delivery.link.handBack.takesBack || c.plan().hasFallback || c.plan().hasDefaultHop || c.plan().hops.hub
 	}
 	return c.standsInForReceiver() && (c.state != copySent || c.queue.is(health.HandedBack))
 }

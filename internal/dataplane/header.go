@@ -144,6 +144,8 @@ func (q *sendQueue) appendHead(dst []byte, c *Copy, at int64) []byte {
 	switch _, isRemote := q.remoteNode(); {
 	case q.leadsToMember():
 		return q.appendForMember(dst, c, at)
+	case q.toSite:
+		return q.appendForSite(dst, c, at)
 	case q.takesGivenNames():
 		return q.appendOnwardAnnotations(dst, d, q.onwardOf(c))
 	case q.peer != nil && d.isCarried():

@@ -62,6 +62,7 @@ const (
 	heldForRoute                      // see holdForReceiver
 	heldForWorkers                    // see unrouted_workers.go
 	heldForReceiver                   // a receiver for a temporary queue or a source's message, or at a lost router
+	heldForSite                       // the subscribers at a lost site: see join_lost.go
 	heldUntilClose                    // the end of its connection: see Node.Stop
 	heldForRetry                      // this and the reasons below are for sources: see source_outcome.go
 	heldForCapacity
@@ -160,7 +161,7 @@ func (l *inboundLink) dropHeld() {
 	isStuck := l.source() != nil // A source's broker has all its messages back.
 	for _, h := range l.held.takeAll() {
 		isStuck = isStuck || h.why == heldForRoute || h.why == heldForWorkers // No later message may pass one that had no route.
-		if (!isStuck && h.why.awaitsTurn()) || h.delivery.isAcceptedReply() {
+		if (!isStuck && h.why.awaitsTurn()) || h.why == heldForSite || h.delivery.isAcceptedReply() {
 			l.held.messages = append(l.held.messages, h)
 			continue
 		}

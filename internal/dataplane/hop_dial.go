@@ -63,6 +63,9 @@ func (p *peer) serveOnce(retry *backoff.Backoff) (again bool) {
 	if p.recovery.redial || time.Since(started) > stableAfter {
 		retry.Reset()
 	}
+	if p.isHub() { // The hub waits only a few seconds for its sites.
+		retry.Max = time.Second
+	}
 	p.failure = quarantine.RefusalOf(err)
 	p.dialBegan = now()
 	p.recovery.redial = false
@@ -104,7 +107,7 @@ func (p *peer) markDown(why outage) (wasDown bool) {
 
 // isNeeded reports whether the peer is to be dialled again. The caller holds the lock.
 func (p *peer) isNeeded() bool {
-	isWanted := p.neighbour != nil || now()-p.lastUse < int64(p.node.options.DeliveryTimeout)
+	isWanted := p.neighbour != nil || p.isHub() || now()-p.lastUse < int64(p.node.options.DeliveryTimeout)
 	return p.node.ctx.Err() == nil && ((isWanted && p.leaving == 0) || !p.isQuiet())
 }
 
@@ -144,7 +147,7 @@ func (p *peer) connectBy(ctx context.Context, addresses []amqp.DialOptions, i in
 		return false, err
 	}
 	var checkPrimary <-chan time.Time
-	if i > 0 && !p.settings().Spread {
+	if i > 0 && !p.settings().Spread && !p.isHub() { // A site that changes members may cost its subscribers a gap.
 		t := time.NewTicker(p.node.options.ReturnEvery)
 		defer t.Stop()
 		checkPrimary = t.C

@@ -43,6 +43,8 @@ type peer struct {
 	wake    chan struct{} // cuts the pause between two dials short; nil unless the peer is a hop
 	wokenAt atomic.Int64
 
+	hub atomic.Pointer[hubJoin] // nil unless the node has joined this peer
+
 	owner     peerOwner
 	neighbour *NeighbourOptions // nil unless the peer is a mesh neighbour
 	member    *memberConn       // nil unless the peer is a member of the cluster
@@ -56,6 +58,7 @@ type peer struct {
 	conn           *conn      // nil while not connected
 	session        *engine.Session
 	isRenewing     bool // no message is sent or pulled: see hop_renewal.go
+	isJoining      bool // no message is sent: see join_line.go
 	held           bool // queues wait for the peer to begin its session
 	sessionPerLink bool // each queue has its own session
 	// served is set if the peer began a session on the last connection. An open frame proves
@@ -206,7 +209,7 @@ func (p *peer) reinstate(q *sendQueue) *sendQueue {
 func (p *peer) removeIfUnused() {
 	p.queuesMu.Lock()
 	defer p.queuesMu.Unlock()
-	if len(p.queues) > 0 {
+	if len(p.queues) > 0 || p.isHub() {
 		return
 	}
 	p.removed = true
@@ -270,6 +273,9 @@ func (p *peer) attach(c *conn) {
 	c.replies.broker = p.newBrokerReplies()
 	p.replies.retryAt = 0
 	p.attachReplyLink(now()) // The reply link must precede the first request.
+	if hub := p.hub.Load(); hub != nil {
+		hub.attach(c)
+	}
 	if p.noRelay.Load() {
 		p.reroute(c)
 	}
@@ -307,6 +313,18 @@ func (p *peer) forgetConnection() {
 
 // isHop reports whether the peer is neither a mesh neighbour nor a member of the cluster.
 func (p *peer) isHop() bool { return p.neighbour == nil && p.member == nil }
+
+// isHub reports whether the node has joined the peer. It is then connected whether or not it has copies.
+func (p *peer) isHub() bool { return p.hub.Load() != nil }
+
+// unlock releases the lock, and flushes the connection if there is one.
+func (p *peer) unlock() {
+	if c := p.conn; c != nil {
+		c.release()
+	} else {
+		p.mu.Unlock()
+	}
+}
 
 // isLimit reports whether a link failed because there are too many.
 func isLimit(err error) bool {

@@ -218,11 +218,7 @@ func (p *peer) setPaused(isPaused bool) {
 	p.mu.Lock()
 	p.isRenewing = isPaused
 	p.owner.(renewer).followPause()
-	if c := p.conn; c != nil {
-		c.release()
-	} else {
-		p.mu.Unlock()
-	}
+	p.unlock()
 }
 
 // replaceReplyLink returns the link on which a router sends replies, or nil, and lets the peer

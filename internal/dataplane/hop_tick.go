@@ -32,7 +32,7 @@ func (p *peer) tick(at int64) {
 	}
 	c := p.conn
 	isLeaving := p.leaving != 0
-	isIdle := isHop && at-p.lastUse > int64(p.idleLimit())
+	isIdle := isHop && !p.isHub() && at-p.lastUse > int64(p.idleLimit())
 	if c != nil {
 		p.attachReplyLink(at)
 		c.release()

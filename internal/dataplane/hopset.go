@@ -92,6 +92,41 @@ func (hs *hopSet) peerFor(hop *routetable.Hop) *peer {
 	return p
 }
 
+// lockPeer returns the peer for a hop, with its lock held.
+func (hs *hopSet) lockPeer(hop *routetable.Hop) *peer {
+	for {
+		p := hs.peerFor(hop)
+		p.mu.Lock()
+		if !p.removed {
+			return p
+		}
+		p.mu.Unlock()
+	}
+}
+
+// routerIDs returns the node ids of the routers that the node has dialled as hops.
+func (hs *hopSet) routerIDs() map[string]bool {
+	ids := map[string]bool{}
+	for _, p := range hs.allPeers() {
+		if known := p.nodeIDs.Load(); known != nil && p.isHop() {
+			ids[(*known)[0]] = true
+		}
+	}
+	return ids
+}
+
+// isRouter reports whether a hop has answered with a node id.
+func (hs *hopSet) isRouter(hop *routetable.Hop, nodeID string) bool {
+	hs.node.mu.Lock()
+	p := hs.peers[peerKey(hop)]
+	hs.node.mu.Unlock()
+	if p == nil {
+		return false
+	}
+	known := p.nodeIDs.Load()
+	return known != nil && slices.Contains(*known, nodeID)
+}
+
 // maxChosen limits the peers that senders can create by a direct URL or a capture. Once the node
 // has this many peers, senders can add no more.
 const maxChosen = 1000

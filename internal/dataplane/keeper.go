@@ -102,9 +102,15 @@ func (c *Copy) sequel() sequel {
 // mayAwaitReceiver reports whether the copy's receiver has left without seeing it, or is cut off, and the message
 // may wait for another. A consumer that restarts should cost its senders nothing.
 func (c *Copy) mayAwaitReceiver() bool {
-	// Only workers are awaited beside other hops: see unrouted_workers.go.
 	d := c.delivery
-	return c.isOrphaned() && (d.isOnlyRequired(c) || (c.plannedTarget().consumersPattern() != "" && d.stream == nil))
+	return c.isOrphaned() && (c.isMissed() || (c.leadsToSite() && d.stream == nil))
+}
+
+// isMissed reports whether a message cannot do without the receiver of a copy. Only workers are awaited beside other
+// hops (unrouted_workers.go). If subscribers have left a site, the next lookup shows whether anything is missing.
+func (c *Copy) isMissed() bool {
+	d := c.delivery
+	return d.isOnlyRequired(c) || (c.plannedTarget().consumersPattern() != "" && d.stream == nil)
 }
 
 // isOrphaned is mayAwaitReceiver without regard to the message's other copies.
@@ -128,7 +134,7 @@ func (c *Copy) isOrphaned() bool {
 	}
 	// A waiting message holds up its link, which on an anonymous link would stop other addresses. A
 	// message for a temporary queue holds up nothing, and neither does one for a router's source.
-	isForSource := c.leadsToSource() || !isUnseen || d.extras().unrouted.wasOrphaned()
+	isForSource := c.leadsToSource() || c.leadsToSite() || !isUnseen || d.extras().unrouted.wasOrphaned()
 	return l.rules().waitsAgain && (l.waitsInTurn() || l.isForTemporaryQueue(d) || isForSource)
 }
 

@@ -11,7 +11,7 @@ const (
 	managementLink                 // a client that sends requests to $management
 	replyLink                      // a router that returns replies
 	neighbourLink                  // a router of the mesh
-	memberLink                     // a member of the cluster, which has routed the message
+	memberLink                     // a member of the cluster, or the hub of this site, which has routed the message
 	sourceLink                     // a broker that this node pulls from
 	replyQueueLink                 // a broker that has a temporary queue for a caller
 	inletLink                      // an adapter of another system

@@ -147,6 +147,7 @@ func (p *peer) noteNodeID(id string) {
 	case ids == nil || !slices.Contains(*ids, id):
 		p.nodeIDs.Store(&[]string{id})
 		p.stopEchoes()
+		p.node.sites.reviewAfter(p.node.sites.markDialledSites)
 	}
 }
 

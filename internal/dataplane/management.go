@@ -134,7 +134,12 @@ func (d *managementEndpoint) answer(from *conn, list []*Copy) {
 		messages[i] = c.delivery.Payload
 	}
 	caller := from.currentCaller()
+	revision := d.node.table.Snapshot().Revision()
 	d.node.core.AnswerAll(caller, messages, func(r admin.Reply) {
+		if latest := d.node.table.Snapshot().Revision(); latest != revision { // The sites obey an edit before it is confirmed.
+			revision = latest
+			d.node.sites.awaitAnswers()
+		}
 		c := list[0]
 		list = list[1:]
 		if r.Failure != nil {

@@ -9,29 +9,38 @@ import (
 
 // appendForMember appends the annotations of a copy for a member, which name its receivers there.
 func (q *sendQueue) appendForMember(dst []byte, cp *Copy, at int64) []byte {
-	const vbin8, vbin32 = 0xa0, 0xb0
-	m := &cp.delivery.Message
-	entries := cp.entries()
-	flags := cp.delivery.senderFlags(at) | memberwire.FlagNextID
+	flags := cp.delivery.senderFlags(at) | cp.jobFlags() | memberwire.FlagNextID
 	if cp.needsAllLegs() {
 		flags |= memberwire.FlagNeedsAll
 	}
-	if cp.isJob() {
+	head := append(make([]byte, 0, 1+binary.MaxVarintLen64), flags)
+	head = binary.AppendUvarint(head, q.node.cluster.local.nextID.Load())
+	m := &cp.delivery.Message
+	return m.appendAnnotationsForMember(m.appendReceivers(dst, head, cp.entries()))
+}
+
+// jobFlags returns the flags of the annotation that describe a source's job.
+func (c *Copy) jobFlags() (flags byte) {
+	if c.isJob() {
 		flags |= memberwire.FlagRecalls
 	}
-	if cp.goesAlone() {
+	if c.goesAlone() {
 		flags |= memberwire.FlagAlone
 	}
-	nextID := make([]byte, 0, binary.MaxVarintLen64)
-	nextID = binary.AppendUvarint(nextID, q.node.cluster.local.nextID.Load())
+	return flags
+}
+
+// appendReceivers appends the delivery annotations, in which the value of memberwire.Key is head and then entries.
+func (m *Message) appendReceivers(dst, head, entries []byte) []byte {
+	const vbin8, vbin32 = 0xa0, 0xb0
 	dst, start := wire.BeginSection(dst, wire.CodeDeliveryAnnotations)
 	dst = wire.AppendKey(dst, memberwire.Key)
-	if size := 1 + len(nextID) + len(entries); size < 256 {
-		dst = append(dst, vbin8, byte(size), flags)
+	if size := len(head) + len(entries); size < 256 {
+		dst = append(dst, vbin8, byte(size))
 	} else {
-		dst = append(binary.BigEndian.AppendUint32(append(dst, vbin32), uint32(size)), flags)
+		dst = binary.BigEndian.AppendUint32(append(dst, vbin32), uint32(size))
 	}
-	dst = append(dst, nextID...)
+	dst = append(dst, head...)
 	dst = append(dst, entries...)
 	n := 1
 	var others wire.Entries
@@ -42,7 +51,7 @@ func (q *sendQueue) appendForMember(dst []byte, cp *Copy, at int64) []byte {
 			n++
 		}
 	}
-	return m.appendAnnotationsForMember(wire.EndSection(dst, start, n))
+	return wire.EndSection(dst, start, n)
 }
 
 // senderFlags returns the first byte of the annotation.

@@ -28,7 +28,7 @@ const maxCatchUp = 2 * time.Second
 // mustCatchUp reports whether a member's message has to wait for the interests below nextID. The caller holds
 // the lock.
 func (c *conn) mustCatchUp(d *delivery, nextID uint64) bool {
-	if nextID <= c.member.caughtUpTo {
+	if nextID == 0 || nextID <= c.member.caughtUpTo {
 		return false
 	}
 	if c.clock()-d.receivedAt < int64(maxCatchUp) && c.node.cluster.expectsInterests(c.member.name, nextID) {

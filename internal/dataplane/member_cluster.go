@@ -131,7 +131,12 @@ func (x *cluster) isShared(pattern string) bool {
 // isSharedInterest is isShared for receivers. In a scheme with replay, every member gets each
 // message from its adapter, but only one of the cluster's competing consumers may get it, so
 // competing consumers are shared.
+//
+// A name in join.names is not shared, since each member joins the hub by itself.
 func (x *cluster) isSharedInterest(in interest.Interest) bool {
+	if x.node.isListed(in.Pattern) {
+		return false
+	}
 	scheme, _ := address.ReservedScheme(in.Pattern)
 	_, hasReplay := x.node.schemes[scheme].(Replayer)
 	return x.isShared(in.Pattern) || (hasReplay && in.Pick != routetable.PickAll)

@@ -41,6 +41,7 @@ type sharing struct {
 	places []int       // the index of each of them among the group's targets
 	sample []*receiver // up to pick.MaxSmall of the consumers here, if there are remote ones
 
+	hasHub       bool // a target is the hub of this site, which comes after a consumer with credit
 	hasOtherHops bool // a target is neither a consumer nor at a member
 }
 
@@ -53,6 +54,7 @@ func newSharing(targets []planTarget) *sharing {
 			s.places = append(s.places, i)
 		case t.consumer == nil:
 			s.hasOtherHops = true
+			s.hasHub = s.hasHub || t.isHub
 		case len(s.sample) < pick.MaxSmall:
 			s.sample = append(s.sample, t.consumer)
 		}
@@ -78,7 +80,7 @@ type scale struct {
 }
 
 func (s *sharing) scaleFor(d *delivery) scale {
-	x := scale{sharing: s, noCredit: noCreditCopies, prefersLocal: d.wantsNoOutcome()}
+	x := scale{sharing: s, noCredit: noCreditCopies, prefersLocal: d.wantsNoOutcome() || s.hasHub}
 	x.isEven = !x.prefersLocal && d.conn.node.cluster.sharesEvenly()
 	if len(s.sample) == 0 || x.prefersLocal {
 		return x

@@ -229,12 +229,7 @@ type gapReport chan struct{}
 // reportGap notifies the member if its receivers have missed messages, now that the node has their
 // routes again. It returns nil if they have not.
 func (x *memberConn) reportGap() gapReport {
-	// A message may have been looked up before the routes arrived. It is recorded before its
-	// connection's lock is released, so wait for each lock once.
-	for _, c := range x.node.connections() {
-		c.lock()
-		c.release()
-	}
+	x.node.awaitLookups() // A message may have been looked up before the routes arrived.
 	x.node.cluster.mu.Lock()
 	a := x.node.cluster.absent[x.name]
 	if a == nil || !a.isGap() {
@@ -319,35 +314,20 @@ func (x *cluster) assumeGapsOfFormer(list *membership) {
 // tellGap closes the connections that have receivers of copies, and that opened no later than
 // openBy.
 func (x *cluster) tellGap(member string, openBy int64) {
-	conns := x.connsOfCopies(openBy)
-	if len(conns) == 0 {
-		return
-	}
-	x.node.log.Warn("receivers may have missed messages that another member accepted: their connections are closed",
-		"member", member, "connections", len(conns))
-	x.node.clock.schedule(func() {
-		closeForGap(conns, fmt.Sprintf("the member %s may have accepted messages that this connection's receivers did not get", member))
-	})
+	x.node.scheduleGap(x.originsOfCopies(openBy), "the member "+member)
 }
 
-// connsOfCopies returns the connections that have receivers of copies, and that opened no later
-// than openBy.
-func (x *cluster) connsOfCopies(openBy int64) map[*conn]bool {
-	conns := map[*conn]bool{}
+// originsOfCopies returns the origins of the routes to receivers of copies, whose connections opened no later than
+// openBy.
+func (x *cluster) originsOfCopies(openBy int64) (origins []string) {
 	x.local.with(func(s *interestSet) {
 		for _, in := range s.Groups {
 			for _, r := range in.Receivers {
-				if c := r.receiver.conn; in.GetsCopies() && c.since <= openBy {
-					conns[c] = true
+				if in.GetsCopies() && (r.receiver == nil || r.receiver.conn.since <= openBy) {
+					origins = append(origins, r.route.Origin)
 				}
 			}
 		}
 	})
-	return conns
-}
-
-func closeForGap(conns map[*conn]bool, why string) {
-	for c := range conns {
-		c.transport.Close(&engine.ConnectionError{Condition: wire.CondConnectionForced, Text: "fingerpost:gap: " + why})
-	}
+	return origins
 }

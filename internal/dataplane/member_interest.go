@@ -30,7 +30,7 @@ type localInterest = interest.Group[interested]
 // interested is a receiver with its route.
 type interested struct {
 	route    *routetable.Route
-	receiver *receiver
+	receiver *receiver // nil if the route is that of a lost site
 }
 
 // localInterests tracks the routes of the receivers that are attached to this router.
@@ -38,6 +38,8 @@ type localInterests struct {
 	nextID atomic.Uint64 // the set's NextID, or 0 before its first receiver: see member_catchup.go
 
 	applied chan struct{} // signalled when a feed's member has applied an announcement, or has gone; set with set
+
+	takes func(interest.Interest, *receiver) bool // says which receivers belong to the set; set with set
 
 	// mu guards the fields below. It nests inside a connection's lock, and outside Node.mu.
 	mu         sync.Mutex
@@ -55,7 +57,7 @@ func (x *localInterests) with(f func(*interestSet)) {
 }
 
 // start begins tracking the table, unless it has already begun.
-func (x *localInterests) start(n *Node) {
+func (x *localInterests) start(n *Node, takes func(interest.Interest, *receiver) bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.set != nil {
@@ -65,6 +67,7 @@ func (x *localInterests) start(n *Node) {
 	// such a change, and a file has no routes to receivers.
 	context.AfterFunc(n.ctx, n.table.OnPackedChange(func(c routetable.Change) { x.noteChange(n, c) }))
 	s := n.table.Snapshot()
+	x.takes = takes
 	x.applied = make(chan struct{}, 1)
 	x.set = interest.NewSet[interested]()
 	x.set.SetClaims(*n.sources.claims.Load())
@@ -92,13 +95,19 @@ func (x *localInterests) noteChange(n *Node, c routetable.Change) {
 }
 
 func (x *localInterests) add(n *Node, r *routetable.Route) {
-	if in, ok := interest.Of(r); ok && n.cluster.isSharedInterest(in) {
-		if to := n.receiver(strings.TrimPrefix(r.Address, "link:")); to != nil {
-			x.set.Add(in, r.ID, interested{r, to})
-			x.nextID.Store(x.set.NextID())
-			to.share.route = r
-			to.setWindowIn(x.set)
-		}
+	in, ok := interest.Of(r)
+	if !ok {
+		return
+	}
+	to := n.receiver(strings.TrimPrefix(r.Address, "link:"))
+	if (to == nil && n.sites.lostAt(r.Address) == nil) || !x.takes(in, to) {
+		return
+	}
+	x.set.Add(in, r.ID, interested{r, to})
+	x.nextID.Store(x.set.NextID())
+	if to != nil && x == &n.cluster.local {
+		to.share.route = r
+		to.setWindowIn(x.set)
 	}
 }
 
@@ -109,7 +118,7 @@ func (x *localInterests) leave() { x.with((*interestSet).Leave) }
 // announceCredit tells the other members which competing consumers have credit. The node's clock calls it.
 func (x *localInterests) announceCredit() {
 	x.with(func(s *interestSet) {
-		s.UpdateCredit(func(r interested) bool { return r.receiver.spareCredit.Load() > 0 })
+		s.UpdateCredit(func(r interested) bool { return r.receiver != nil && r.receiver.spareCredit.Load() > 0 })
 	})
 }
 
@@ -135,7 +144,7 @@ func (x *localInterests) find(id uint64, orSuccessor bool) (in *localInterest, v
 			all = slices.Collect(maps.Values(in.Receivers))
 		}
 	})
-	slices.SortFunc(all, func(a, b interested) int { return cmp.Compare(a.receiver.id, b.receiver.id) })
+	slices.SortFunc(all, func(a, b interested) int { return cmp.Compare(a.route.ID, b.route.ID) })
 	return in, version, all
 }
 

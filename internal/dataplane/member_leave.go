@@ -71,7 +71,7 @@ func (c *conn) inspectLinks() (isBusy bool, idle []*engine.Link) {
 		case !ok:
 		case l.HasUnsettled() || (r.Busy() > 0 && !r.is(health.Stuck)):
 			isBusy = true
-		case c.node.cluster.isShared(r.pattern()):
+		case c.node.cluster.isShared(r.pattern()) && !r.toSite: // A site would detach its receivers.
 			idle = append(idle, l)
 		}
 	})

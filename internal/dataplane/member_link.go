@@ -24,13 +24,24 @@ import (
 //	have left                                          the reason no-receiver: see unseenCondition
 //	are about to be detached, as this router stops     nothing yet: the message is held (member_leave.go)
 
-// fromMember is the state of a connection that a member has opened. The connection's lock guards it.
+// fromMember is the state of a connection that a member has opened, or of a site's link at its hub. The
+// connection's lock guards it.
 type fromMember struct {
-	name    string
-	plans   map[string]*memberPlan // keyed by the encoded entries of the annotation
-	sweptAt int64
+	name      string
+	interests *localInterests        // those that the messages name
+	onlyID    uint64                 // the interest of a site's link, or 0
+	plans     map[string]*memberPlan // keyed by the encoded entries of the annotation
+	sweptAt   int64
 
 	caughtUpTo uint64 // messages with a next id up to this one need not wait: see member_catchup.go
+}
+
+// sender returns the state of the member or the hub that sends on a memberLink.
+func (l *inboundLink) sender() *fromMember {
+	if h, ok := l.owner.(*interestLink); ok {
+		return &h.from
+	}
+	return l.conn.member
 }
 
 // routeFromMember replaces the lookup in route, for a message from a member. It reports whether it
@@ -50,6 +61,7 @@ func (l *inboundLink) routeFromMember(d *delivery, b *batch) bool {
 	switch {
 	case p == nil:
 		d.reject(cause.Refused, wire.CondDecodeError, "the annotation "+memberwire.Key+" is malformed")
+	case p.awaitsJoin && l.holdForJoin(d, p):
 	case !p.isFound(), p.lacksLeg && flags&memberwire.FlagNeedsAll != 0:
 		d.fail(cause.NoReceiver, nil)
 	case !c.node.cluster.awaitsDetach(p):
@@ -92,8 +104,9 @@ func (l *inboundLink) screenFromMember(d *delivery) bool {
 	l.applySenderFlags(d, receivers[0])
 
 	// The sender's credit at the member covers an unsettled message. If the message held this
-	// link's credit too, a slow receiver would stop the other senders that share the link.
-	if !d.Settled && !l.conn.memory.throttled {
+	// link's credit too, a slow receiver would stop the other senders that share the link. A site's
+	// link has only one interest.
+	if !d.Settled && !l.conn.memory.throttled && l.owner == nil {
 		d.uncredit()
 	}
 	return true

@@ -11,6 +11,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/wake"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/interest"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/memberlogin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -97,7 +98,7 @@ func (n *Node) SetMembers(self string, key ed25519.PrivateKey, members []Member)
 			m.nodeIDs = append(m.nodeIDs, x.NodeID)
 		}
 	}
-	n.cluster.local.start(n)
+	n.cluster.local.start(n, func(in interest.Interest, _ *receiver) bool { return n.cluster.isSharedInterest(in) })
 	if n.cluster.applyMembership(m) {
 		n.cluster.closeFormerMembers()
 	}
@@ -149,7 +150,7 @@ func (x *cluster) addMember(name string, awaitedUntil int64) {
 // where their messages entered, so its account only has to cover the reply link. The caller holds the
 // lock.
 func (c *conn) admitMember() {
-	c.member = &fromMember{name: c.caller.User}
+	c.member = &fromMember{name: c.caller.User, interests: &c.node.cluster.local}
 	c.caller.User = memberOrigin(c.member.name)
 	c.account = &access.Account{Name: c.caller.User, Send: nobody()}
 	if c.checkMembership() {

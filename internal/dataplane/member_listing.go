@@ -146,7 +146,7 @@ func (x *cluster) dismissIfRemoved() {
 func (x *cluster) dismissForRemoval() {
 	why := fmt.Sprintf("the member %s is not on its cluster's list, and takes no messages: connect to another member",
 		x.membership.Load().Self)
-	closeForGap(x.connsOfCopies(now()), why)
+	x.node.tellGap(x.originsOfCopies(now()), why)
 	for _, c := range x.node.connections() {
 		c.transport.Do(func() {
 			if c.isOpenClient() && c.usesAddressSpace() {

@@ -37,7 +37,7 @@ func (p *memberPlan) isCurrent() bool {
 // A receiver may restart before the other member hears of it. An unsettled message is then handed back, and
 // keeps its order. A pre-settled one would be lost, so it goes to the new receiver, by a plan that is not cached.
 func (c *conn) planFromMember(l *inboundLink, encoded []byte, isPreSettled bool) *plan {
-	x := c.member
+	x := l.sender()
 	if p := x.plans[string(encoded)]; p != nil && p.isCurrent() && !(isPreSettled && p.isPartial) {
 		return p.plan
 	}
@@ -65,9 +65,11 @@ func (ps *planSet) makeMemberPlan(l *inboundLink, entries []memberwire.Entry, ta
 	ps.node.stats.count.plans.Add(1)
 	p := &memberPlan{plan: &plan{isMembers: true}}
 	b := planner{node: ps.node, plan: p.plan, from: l, all: map[Outlet]*planTarget{}}
+	from := l.sender()
 	isServed := map[uint64]bool{} // by leg
 	for _, e := range entries {
-		in, version, receivers := ps.node.cluster.local.find(e.ID, takesSuccessors)
+		e.ID = cmp.Or(from.onlyID, e.ID)
+		in, version, receivers := from.interests.find(e.ID, takesSuccessors)
 		p.isPartial = p.isPartial || in == nil || in.ID != e.ID
 		if in == nil {
 			continue

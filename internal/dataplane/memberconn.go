@@ -175,6 +175,12 @@ func (x *memberConn) follow(all *membership) (wasUp bool, err error) {
 			if !a.More {
 				x.noteCaughtUp(a.NextID)
 			}
+			if len(a.Gaps) > 0 {
+				n.sites.closeSubscribersOf(slices.Collect(maps.Keys(a.Gaps)), nil, "a site of the member "+x.name)
+			}
+			if len(a.Added) > 0 {
+				n.sites.awaitAnswers()
+			}
 			x.conn.Do(func() { x.link.Grant(1) })
 			if isComplete {
 				wasUp = true

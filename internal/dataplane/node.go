@@ -56,6 +56,7 @@ type Node struct {
 	passing     passing
 	sources     sourceSet
 	cluster     cluster
+	sites       siteSet
 	replyQueues replyQueueSet
 	replies     replyRoutes
 	dynamic     dynamicAddresses
@@ -69,6 +70,9 @@ type Node struct {
 	outbox      *outbox
 	management  *managementEndpoint
 	embedding   *embedding // nil unless NewNode has made the node
+
+	isSite atomic.Bool             // Join has been called
+	hub    atomic.Pointer[hubJoin] // nil until Join has prepared it
 
 	// These settings may change while the node runs.
 	access        atomic.Pointer[accessRules]
@@ -125,6 +129,7 @@ func New(core *admin.Core, o Options) *Node {
 	n.stats.init(n)
 	n.listeners.init(n)
 	n.cluster.init(n)
+	n.sites.init(n)
 	n.replies.init(n)
 	n.replyQueues.init(n)
 	n.sources.init(n)
@@ -144,9 +149,11 @@ func New(core *admin.Core, o Options) *Node {
 		n.observer.absentWorkers.NoteChange(&c, n.table.Snapshot())
 		n.hops.noteDrains(c)
 		n.hops.noteRemovals(c.Lists())
+		n.sites.noteChange(&c)
 		n.clock.scheduleRecheck()
 	})
 	n.hops.followDrains()
+	n.sites.restore()
 	for range managementWorkers {
 		n.start(n.management.work)
 	}
@@ -180,6 +187,15 @@ func (n *Node) engineConfig() engine.Config {
 		cfg.Properties = append(cfg.Properties, wire.KV{Key: wire.Symbol(protocolsProperty), Value: strings.Join(x.Protocols(), " ")})
 	}
 	return cfg
+}
+
+// awaitLookups returns when the messages that are being looked up have been routed. That happens before their
+// connection's lock is released, so it waits for each lock once. The caller holds no lock.
+func (n *Node) awaitLookups() {
+	for _, c := range n.connections() {
+		c.lock()
+		c.release()
+	}
 }
 
 // start runs f in a goroutine that Stop waits for, unless the node is stopping. It reports whether it did.

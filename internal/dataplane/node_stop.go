@@ -23,6 +23,10 @@ func (n *Node) Stop(ctx context.Context) {
 	n.StopListening()
 	n.cluster.local.leave()
 	n.draining.Store(true)
+	hub := n.hub.Load()
+	if hub != nil {
+		hub.beginLeaving()
+	}
 	n.hops.markUndialledDown()
 	n.passing.links.Stop()
 	n.finishWork(ctx)
@@ -41,8 +45,12 @@ func (n *Node) Stop(ctx context.Context) {
 		s.releaseUnseen()
 		release()
 	}
+	if hub != nil {
+		hub.leave()
+	}
 	n.cancel()
 	n.running.Wait()
+	n.sites.store()
 	n.embedding.releaseIfStopped()
 	n.edits.await()
 	if n.releaseTable != nil {

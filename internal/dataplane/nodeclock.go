@@ -88,6 +88,10 @@ func (cl *nodeClock) tick(at int64) {
 	n.replyQueues.tick(at)
 	n.cluster.local.announceCredit()
 	n.cluster.announceTemporaries()
+	n.sites.tick(at)
+	if hub := n.hub.Load(); hub != nil {
+		hub.tick(at)
+	}
 	for _, p := range peers {
 		p.tick(at)
 	}

@@ -225,7 +225,7 @@ func brokerKind(c *engine.Conn) cause.Peer {
 // peerKind returns the kind of the queue's hop. The caller holds the lock.
 func (q *sendQueue) peerKind() cause.Peer {
 	switch {
-	case q.leadsToMember():
+	case q.mayWaitAhead():
 		return cause.Member
 	case q.conn.claimsRouter():
 		return cause.Router

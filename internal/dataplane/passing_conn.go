@@ -95,9 +95,14 @@ func (c *conn) ClaimLink(l *engine.Link) bool {
 	if !c.mayPassLinks() || !c.node.passing.links.Claims(c.naming(), l.Remote()) {
 		return false
 	}
-	if c.hasAllLinks() {
+	switch source := l.Remote().Source; {
+	case l.IsSender() && c.claimsRouter() && source != nil && source.Address == joinAddress:
+		return false
+	case l.IsSender() && c.isOfSite() && source != nil:
+		l.Refuse(&engine.LinkError{Condition: wire.CondNotAllowed, Text: passedAtHub(source.Address)})
+	case c.hasAllLinks():
 		l.Refuse(c.tooManyLinks())
-	} else {
+	default:
 		c.passing().Pass(l)
 	}
 	return true

@@ -64,6 +64,7 @@ type plan struct {
 	hasOptional bool // an optional route takes part: see optional.go
 	hasFallback bool // a fallback route takes part
 	hasNames    bool // a configured route leads to a name: see stats_names.go
+	awaitsJoin  bool // see join
 	hasMissing  bool // a route of a fan-out leads to no receiver: see fanout.go
 
 	declined routetable.Selective // if no required route applies, the kinds of route whose predicates failed
@@ -115,6 +116,7 @@ type plan struct {
 
 	hidden *routetable.Snapshot // set only if a link route hides the plan's routes: see hiddenPlan
 
+	join    planJoin
 	problem planProblem
 	deps    planDeps
 }
@@ -150,6 +152,7 @@ type hopKinds struct {
 	replyLink bool // a router's link for replies
 	foreign   bool // an adapter's outlet, which takes only whole AMQP messages
 	member    bool // a member of the cluster, which is told the receivers
+	hub       bool // the hub of this site, by a route of the join
 	onward    bool // a hop that may look the message's address up again
 	byAddress bool // a dialled hop whose route has no name, so it gets the message's address
 	byOwnName bool // a dialled hop that may route by the message's own address

@@ -61,7 +61,7 @@ func (c *planCache) noteRouted(p *plan, m *Message) {
 	c.changed = p != c.last
 	if c.changed {
 		c.last = p
-		c.mayFollowReceiver = c.mayFollowReceiver || p.hasFallback || p.hasDefaultHop
+		c.mayFollowReceiver = c.mayFollowReceiver || p.hasFallback || p.hasDefaultHop || p.hops.hub
 	}
 	// If the plan is repeated and serves only one address, lastName already holds that address.
 	if !p.isByAnswers() || (!c.changed && !p.anyName && c.current) {

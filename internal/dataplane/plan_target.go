@@ -52,6 +52,8 @@ type planTarget struct {
 	hasNodesTimeout bool // no route has set timeout
 	givesName       bool // the route has a bare host, which is to route by hop.Name: see nameHost
 	isDefaultHop    bool // it is dialled, and only routes with the pattern * lead there
+	isHub           bool // its route is one of the join
+	isAnnounced     bool // it is a receiver that this site has attached at its hub
 	isFallback      bool // its route is a fallback, or lies behind one
 	standsInForName bool // it is dialled, as the fallback of a further name that lacks its receiver
 	inHashGroup     bool // it is a route of a hash group, or behind one

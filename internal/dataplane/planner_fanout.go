@@ -87,11 +87,14 @@ type legs struct {
 	hasAlias   bool
 }
 
+// isOwnRoute reports whether a route leads to a name's own receivers. A site's route to its hub does not.
+func isOwnRoute(r *routetable.Route) bool { return !routetable.Configured(r.Origin) && !r.IsOfJoin() }
+
 // addLeg adds a route, or the group that the route stands for.
 func (b *planner) addLeg(x *legs, m *routetable.Match, found reach) {
 	switch {
 	case m.Route.Optional:
-	case !routetable.Configured(m.Route.Origin):
+	case isOwnRoute(m.Route):
 		x.own.kind = max(x.own.kind, found.kind)
 	case m.Route.Pick == routetable.PickAll && pick.IsAlias(b.under.text, m.Hop):
 		x.hasAlias = true
@@ -104,9 +107,9 @@ func (b *planner) addLeg(x *legs, m *routetable.Match, found reach) {
 
 // addGroupAsLeg adds a group that picks one route. It is a leg if any of its routes is configured.
 func (b *planner) addGroupAsLeg(x *legs, g *routetable.Group, found reach) {
-	i := slices.IndexFunc(g.Matches, func(m routetable.Match) bool { return routetable.Configured(m.Route.Origin) })
+	i := slices.IndexFunc(g.Matches, func(m routetable.Match) bool { return !isOwnRoute(m.Route) })
 	b.addLeg(x, &g.Matches[max(i, 0)], found)
-	isOwn := func(m routetable.Match) bool { return !routetable.Configured(m.Route.Origin) && !m.Route.Optional }
+	isOwn := func(m routetable.Match) bool { return isOwnRoute(m.Route) && !m.Route.Optional }
 	if i >= 0 && found.kind == reachesHop && slices.ContainsFunc(g.Matches, isOwn) {
 		b.plan.hasOwnReceivers = true // They share their work with a configured route.
 	}

@@ -34,6 +34,9 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 	from := lookupContext{outer: outer, used: used, depth: depth}
 	name := b.under.text
 	via := b.under.via
+	if hub := b.node.hub.Load(); hub != nil && b.view == nil && !b.plan.isMembers && !outer.optional {
+		hub.noteLookup(b.plan, groups)
+	}
 	var places []int32
 	for i := range groups {
 		// The group takes its place first, since its names append further groups.
@@ -101,6 +104,9 @@ func (b *planner) fillGroup(place int32, g *routetable.Group, siblings []routeta
 	rule.PreferFirst = !slices.ContainsFunc(targets, func(t planTarget) bool { return !prefersFirst(t.outlet) })
 	b.plan.groups[place].targets = targets
 	b.plan.groups[place].rule = rule
+	if rule.ByLoad() && slices.ContainsFunc(targets, func(t planTarget) bool { return t.isHub }) {
+		b.plan.groups[place].sharing = newSharing(targets)
+	}
 }
 
 // applies reports whether a matching route takes part in the plan.
@@ -155,7 +161,7 @@ func (b *planner) addRoute(g *routetable.Group, m *routetable.Match, count *rout
 func newTarget(m *routetable.Match, outer *planTarget, picksOne bool) planTarget {
 	t := planTarget{
 		hop:            m.Hop,
-		isLearned:      !routetable.Configured(m.Route.Origin),
+		isLearned:      isOwnRoute(m.Route),
 		optional:       m.Route.Optional || outer.optional,
 		inPickOneGroup: picksOne || outer.inPickOneGroup,
 		timeout:        m.Route.Timeout,

@@ -41,6 +41,8 @@ func (b *planner) resolve(t *planTarget, g *routetable.Group, m *routetable.Matc
 			b.resolveReceiver(t, r, m)
 		} else if in := b.node.cluster.remoteInterest(m.Hop.Name); in != nil && b.memberTarget(t, in, m.Route) {
 			return atHop, true
+		} else {
+			b.noteLostRoute(t)
 		}
 	case scheme == "amqp" || scheme == "amqps":
 		named := b.nameHost(t, m)
@@ -155,6 +157,7 @@ func (b *planner) resolveInView(t *planTarget, m *routetable.Match, outer *planT
 func (b *planner) resolveReceiver(t *planTarget, r *receiver, m *routetable.Match) {
 	t.outlet = &r.sendQueue
 	t.interest = r.hashInterest()
+	t.isAnnounced = r.joined.Load() != nil
 	if r.competes {
 		t.consumer = r
 	}
@@ -169,7 +172,7 @@ func (b *planner) resolveReceiver(t *planTarget, r *receiver, m *routetable.Matc
 		hops.dynamic = hops.dynamic || isReplyPattern(r.address)
 	}
 	// The receiver's own route is removed with it, which ends the plan. Any other route stays.
-	if isOwnRoute := m.Route.Origin == "link:"+m.Hop.Name; !isOwnRoute {
+	if endsWithReceiver := m.Route.Origin == "link:"+m.Hop.Name; !endsWithReceiver {
 		b.plan.deps.queues = append(b.plan.deps.queues, &r.sendQueue)
 	}
 }
@@ -205,7 +208,9 @@ func (b *planner) resolveDialled(t *planTarget, m *routetable.Match, outer *plan
 
 // noteDefaultHop records what decides whether the copy for a dialled hop is excused: see Copy.isExcused.
 func (b *planner) noteDefaultHop(t *planTarget, m *routetable.Match, outer *planTarget) {
-	t.isDefaultHop = m.Route.Pattern == "*"
+	t.isHub = m.Route.IsOfJoin()
+	b.plan.hops.hub = b.plan.hops.hub || t.isHub
+	t.isDefaultHop = m.Route.Pattern == "*" && !t.isHub
 	b.plan.hasDefaultHop = b.plan.hasDefaultHop || t.isDefaultHop
 	if m.Route.Fallback && len(b.path) > 0 && b.under.selective&ownSelectors == 0 {
 		t.standsInForName = !pick.IsAlias(b.way()[len(b.path)-1], outer.hop)

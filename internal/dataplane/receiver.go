@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"slices"
 	"strconv"
+	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -32,7 +33,10 @@ type receiver struct {
 	ready           readySignal
 	share           consumerShare
 	asked           askedAttach
-	defaultState    *wire.State // the source's default outcome, or nil
+	defaultState    *wire.State                // the source's default outcome, or nil
+	answer          atomic.Pointer[func()]     // accepts an attach that waits: see join_attach.go
+	joined          atomic.Pointer[joinedName] // nil unless a site announces the receiver
+	ofSite          *subscription              // nil unless the receiver is a site's link
 	// paths lists the *replyPath values that use this link. replyRoutes.mu guards it.
 	paths *list.List
 }
@@ -149,11 +153,19 @@ func (r *receiver) close() {
 		r.conn.containerLinkEnded(r)
 	case r.isDynamic:
 		r.node.dynamic.remove(r.address)
+	case r.toSite:
+		r.node.sites.unsubscribe(r)
 	}
 	// Unregister the receiver only after its route is gone, so that no route lacks its receiver.
 	r.conn.editTable(admin.Withdraw{Origin: r.origin()}, func(error) {
 		r.node.mu.Lock()
 		delete(r.node.receivers, r.id)
 		r.node.mu.Unlock()
+		if r.toSite {
+			r.node.sites.forgetOrigin(r.origin())
+		}
 	})
+	if r.joined.Load() != nil {
+		r.node.hub.Load().removeName(r)
+	}
 }

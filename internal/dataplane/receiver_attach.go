@@ -36,6 +36,8 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 		return c.handleAnnouncerAttach(l)
 	case c.member != nil && address == gapAddress:
 		return c.handleGapAttach(l)
+	case c.claimsRouter() && address == joinAddress:
+		return c.handleJoinAttach(l)
 	case c.claimsRouter() && address == replyPattern(c.peerID):
 		return c.handleReplyAttach(l)
 	}
@@ -68,9 +70,18 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 	if refusal != nil {
 		return refusal
 	}
+	r.selector = filters.selector
+	isOfSite := c.isOfSite() && namedBySource
+	if err := c.checkNoLocal(r, src); err != nil {
+		return err
+	}
+	if isOfSite {
+		if err := c.checkInterest(r); err != nil {
+			return err
+		}
+	}
 
 	// Make its send queue.
-	r.selector = filters.selector
 	if c.client.wholeOnly {
 		l.NeverAbort()
 	}
@@ -83,7 +94,8 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 		mu:       c.transport.Mutex(),
 		conn:     c,
 		link:     l,
-		toSource: c.claimsRouter(),
+		toSource: c.claimsRouter() && !isOfSite,
+		toSite:   isOfSite,
 		competes: r.pick != routetable.PickAll,
 	}
 	var replay *pendingReplay
@@ -105,7 +117,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 	if src.Dynamic {
 		c.node.dynamic.add(address, &dynamicAddress{})
 	}
-	if namedBySource && !r.private {
+	if namedBySource && !r.private && !isOfSite {
 		r.asked = c.rememberAttach(l)
 	}
 	c.node.stats.count.by.links[linkReceiver].Add(1)
@@ -121,8 +133,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 		c.node.clock.schedule(replay.begin)
 		return nil
 	}
-	r.addRoute(r.subscription())
-	accept()
+	r.subscribe(accept)
 	return nil
 }
 

@@ -65,10 +65,10 @@ type committedRun struct {
 }
 
 type tableEdit struct {
-	conn    *conn
+	conn    *conn // nil for an edit of the node itself
 	caller  admin.Caller
 	command admin.Command   // nil for an edit that only waits for the earlier edits
-	done    func(err error) // called under the lock of c; may be nil
+	done    func(err error) // called under the lock of conn, if there is one; may be nil
 }
 
 // editTable queues a command to be committed. The caller holds the lock.
@@ -80,6 +80,11 @@ func (c *conn) editTable(command admin.Command, done func(err error)) {
 	}
 	x := &c.node.edits
 	x.waiting.add(tableEdit{c, c.caller.WithoutRights(), command, done}, x.commitAll)
+}
+
+// add queues an edit that no connection waits for. The caller may hold any lock.
+func (x *editQueue) add(command admin.Command, done func(err error)) {
+	x.waiting.add(tableEdit{command: command, done: done}, x.commitAll)
 }
 
 // withdraw queues the removal of an origin's routes. The caller holds the lock.
@@ -114,9 +119,7 @@ func (c *conn) runAfterEdits(f func()) {
 // await returns when the edits that were asked for so far are committed. The caller holds no lock.
 func (x *editQueue) await() {
 	done := make(chan struct{})
-	x.node.self.lock()
-	x.node.self.editTable(nil, func(error) { close(done) })
-	x.node.self.release()
+	x.add(nil, func(error) { close(done) })
 	<-done
 }
 
@@ -130,6 +133,9 @@ func (x *editQueue) commitAll(all []tableEdit) {
 			k++
 		}
 		run := x.commitRun(all[:k])
+		if hub := x.node.hub.Load(); hub != nil { // The hub hears of a receiver before that connection's next message.
+			hub.follow()
+		}
 		if !x.unfinished.isRunning.Load() && interests.isKnown(interests.nextID.Load()) {
 			x.finish(run)
 		} else {
@@ -167,19 +173,25 @@ func (x *editQueue) finishAll(all []committedRun) {
 // finish runs the callbacks of a run.
 func (x *editQueue) finish(run committedRun) {
 	c := run.edits[0].conn
-	c.lock()
+	if c != nil {
+		c.lock()
+	}
 	for _, e := range run.edits {
 		var err error
 		if e.command != nil {
 			err = run.errs[0]
 			run.errs = run.errs[1:]
 		}
-		c.editsDone++
+		if c != nil {
+			c.editsDone++
+		}
 		if e.done != nil {
 			e.done(err)
 		}
 	}
-	wake.Signal(c.memory.wakeReader)
-	c.release()
+	if c != nil {
+		wake.Signal(c.memory.wakeReader)
+		c.release()
+	}
 	x.node.clock.scheduleRecheck()
 }

@@ -78,6 +78,11 @@ func selectorText(value any) (text string, err error) {
 	return text, err
 }
 
+// selectorFilter returns the filter set by which the node asks another end for a selector.
+func selectorFilter(selector string) wire.Map {
+	return wire.Map{{Key: wire.Symbol("jms-selector"), Value: wire.Described{Descriptor: wire.CodeSelectorFilter, Value: selector}}}
+}
+
 func badFilter(text string) *engine.LinkError {
 	return &engine.LinkError{Condition: wire.CondInvalidField, Text: text}
 }

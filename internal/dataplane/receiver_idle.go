@@ -22,6 +22,7 @@ type reassignment struct {
 	why         cause.Cause
 	left        int    // how many more may move
 	elsewhere   bool   // a competitor at another member may have credit
+	atHub       bool   // the hub of this site may have a competitor
 	newConsumer uint64 // see findNewConsumer
 }
 
@@ -33,6 +34,7 @@ func (q *sendQueue) planReassignment(at int64, idle *idleConsumers) reassignment
 	}
 	pool := idle.poolOf(q)
 	r := reassignment{idle: idle, why: cause.ConsumerStuck, left: (q.waiting.count + 1) / 2, elsewhere: pool.elsewhere}
+	r.atHub = q.competes && q.consumer.hasWorkersAtHub()
 	r.newConsumer = q.findNewConsumer(q.waiting.front(), pool)
 	if isStuck {
 		return r
@@ -52,6 +54,8 @@ func (r *reassignment) takes(c *Copy, at int64) bool {
 	case r.why == cause.ConsumerSlow && !c.hasWaitedLong(at):
 		return false
 	case c.lacksRoute(r.newConsumer), r.elsewhere && c.plan().hasCompetitors && c.mayHandBack():
+		return true
+	case r.atHub && c.mayHandBack():
 		return true
 	}
 	g := &c.plan().groups[c.group]
@@ -73,7 +77,7 @@ func (t *planTarget) copiesPerConsumer() int {
 // wouldTakeSooner reports whether an idle target has credit for the copy, and at most the given load.
 func (c *Copy) wouldTakeSooner(t *planTarget, load int) bool {
 	hasCredit := t.consumer != nil && t.consumer.spareCredit.Load() > 0
-	mayCross := t.member != nil && !c.delivery.wantsNoOutcome()
+	mayCross := (t.member != nil || t.isHub) && !c.delivery.wantsNoOutcome()
 	return (hasCredit || mayCross) && t.copiesPerConsumer() <= load
 }
 

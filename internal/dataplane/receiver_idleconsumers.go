@@ -18,6 +18,7 @@ type idleConsumers struct {
 // poolCredit describes the consumers of a pattern in the present table.
 type poolCredit struct {
 	withCredit []*routetable.Route // in table order
+	hubRoute   uint64              // the id of the route by which the hub of this site competes, or 0
 	elsewhere  bool                // another member may have a consumer with credit
 }
 
@@ -39,6 +40,9 @@ func (s *idleConsumers) poolOf(q *sendQueue) poolCredit {
 	for _, r := range routes {
 		if t := q.consumerAt(r); t.isIdleWithCredit() {
 			pool.withCredit = append(pool.withCredit, r)
+		}
+		if r.IsOfJoin() && r.Pick == routetable.PickAny {
+			pool.hubRoute = r.ID
 		}
 		if name, isRemote := strings.CutPrefix(r.Origin, routetable.OriginMember); isRemote {
 			in := q.node.cluster.remoteInterest(name)

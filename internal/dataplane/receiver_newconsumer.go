@@ -26,6 +26,9 @@ import (
 // findNewConsumer returns the route id of an idle competitor that the plan of a waiting copy lacks, or 0.
 // The competitor takes every message that this consumer does. The caller holds the lock.
 func (q *sendQueue) findNewConsumer(c *Copy, pool poolCredit) uint64 {
+	if !c.plan().isMembers && c.lacksRoute(pool.hubRoute) {
+		return pool.hubRoute
+	}
 	if len(pool.withCredit) == 0 {
 		return 0
 	}

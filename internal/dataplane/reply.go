@@ -225,15 +225,18 @@ func (c *conn) handleReplyAttach(l *engine.Link) *engine.LinkError {
 func (c *conn) claimsOtherNode() bool { return c.claimsRouter() && c.peerID != c.node.id }
 
 // isRouter reports whether a peer that claims a node id is treated as a router. If the node has
-// logins, the peer must be logged in, a neighbour, local, or one that a source pulls from.
+// logins, the peer must be logged in, a neighbour, local, its hub, or one that a source pulls from.
 func (c *conn) isRouter() bool {
 	a := c.node.access.Load()
 	if !c.claimsOtherNode() {
 		return false
 	}
-	isKnown := c.isToNeighbour() || c.isOfSource() || c.caller.User != ""
+	isKnown := c.isToNeighbour() || c.isOfSource() || c.isToHub() || c.caller.User != ""
 	return isKnown || !a.hasLogins() || a.trust.Local(c.arrival())
 }
+
+// isToHub reports whether the node has dialled the connection to join the other end.
+func (c *conn) isToHub() bool { return c.dialled != nil && c.dialled.isHub() }
 
 // isOfSource reports whether the node has dialled the connection for a source.
 func (c *conn) isOfSource() bool {

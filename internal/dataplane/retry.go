@@ -77,7 +77,7 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 		// No sender would send an accepted reply again. A router's source releases only before it detaches,
 		// and the copy then waits for a receiver like one that was only queued.
 		mayRepeatHop := !isInPickOneGroup || d.isAcceptedReply() || c.leadsToSource()
-		if mayRepeatHop && d.retry(c) {
+		if mayRepeatHop && !c.isRetriedAtSite() && d.retry(c) {
 			return retryResend
 		}
 	case cause.HandedBack, cause.Behind:

@@ -50,7 +50,7 @@ func (d *delivery) routeAgain() bool {
 		isInDoubt = isInDoubt || c.mayHaveArrived()
 		failed = c
 	}
-	isOrphaned := failed.mayAwaitReceiver()
+	isOrphaned := failed.mayAwaitReceiver() && failed.isMissed()
 	history := cmp.Or(d.extras().pull.history, &pullHistory{}) // The queue of a demoted copy may be reading d.extra.
 	history.noteCopies(d)
 	if isInDoubt {

@@ -63,7 +63,7 @@ func (q *sendQueue) follow(table *routetable.Snapshot, since uint64, leaving []*
 		mayLeave = mayLeave || c.hasBetterPlace() || c.mayComeBackFirst(at)
 		if c.needsLookup(table, since, at) {
 			stale = append(stale, refTo(c))
-			isTaken[c] = c.isJob() && c.state == copySent && !q.leadsToMember()
+			isTaken[c] = c.isJob() && c.state == copySent && !q.mayWaitAhead()
 		}
 	})
 	if len(stale) == 0 && !mayLeave {
@@ -83,7 +83,7 @@ func (c *Copy) needsLookup(table *routetable.Snapshot, since uint64, at int64) b
 	d := c.delivery
 	x := c.outlook()
 	p := cmp.Or(x.plan, c.plan())
-	mayComeBack := c.queue.leadsToMember() || c.standsInForReceiver()
+	mayComeBack := c.queue.mayWaitAhead() || c.standsInForReceiver()
 	isBeingAnswered := c.state == copySent && !mayComeBack && at-d.receivedAt < int64(health.SlowAfter)
 	switch {
 	case c.droppable, !d.followsTable():
@@ -180,7 +180,7 @@ func (q *sendQueue) withdrawIf(out []*Copy, mustLeave func(*Copy) bool) []*Copy 
 		out = q.removeIf(out, withdraw)
 	}
 	q.delayed, out = q.removeAsideIf(q.delayed, out, withdraw)
-	if q.leadsToMember() && q.link != nil {
+	if q.mayWaitAhead() && q.link != nil {
 		q.link.Unsettled(func(sent *engine.OutDelivery) {
 			if c, ok := sent.Context.(*Copy); ok && mustLeave(c) && sent.Recall() && c.hasBetterPlace() {
 				recalled = append(recalled, refTo(c))
@@ -229,7 +229,7 @@ func (d *delivery) findSuccessor(c *Copy) (to targetRef, ok bool) {
 	switch {
 	case len(x.successors) == 0, !x.isDisplaced && c.queue.Present(), c.isShared, c.role != roleRequired:
 		return to, false
-	case p.hasMissing, p.hops.neighbour, p.addressOf(&d.Message) != d.plan.addressOf(&d.Message):
+	case p.hasMissing, p.awaitsJoin, p.hops.neighbour, p.addressOf(&d.Message) != d.plan.addressOf(&d.Message):
 		return to, false
 	case d.link.source() != nil && (p.hasHashGroup || c.isKeyed()): // The source keeps the order of each key.
 		return to, false

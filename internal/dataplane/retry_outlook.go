@@ -47,7 +47,8 @@ func (c *Copy) newOutlook(later *plan) *outlook {
 	d := c.delivery
 	old := c.plan()
 	x := &outlook{from: c.plannedTarget(), plan: later}
-	x.isDisplaced = !later.requires(x.from)
+	isReachedByHub := x.from.isAnnounced && later.hops.hub // The hub would only send the copy back.
+	x.isDisplaced = !later.requires(x.from) && !isReachedByHub
 	x.beside = c.servedBeside()
 
 	// An adapter's own message, and a copy that an adapter takes over, are retried by that adapter.

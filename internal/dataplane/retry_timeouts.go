@@ -41,7 +41,7 @@ func (q *sendQueue) check(at int64, idle *idleConsumers) {
 			d.releaseCredit()
 		}
 	})
-	if len(q.node.sources.all()) > 0 && (q.isPulledFor.Load() || q.leadsToMember()) {
+	if len(q.node.sources.all()) > 0 && (q.isPulledFor.Load() || q.mayWaitAhead()) {
 		q.withdrawCopies(at)
 	}
 	switch {
@@ -192,7 +192,7 @@ func (q *sendQueue) sweepSent(at int64) (unanswered []copyRef) {
 				abandoned = append(abandoned, cp)
 				return
 			}
-			if q.leadsToMember() && cp.mustLeaveMember(at) {
+			if q.mayWaitAhead() && cp.mustLeaveMember(at) {
 				d.Recall()
 			}
 			q.reportTaken(cp)

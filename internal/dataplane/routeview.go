@@ -270,7 +270,7 @@ func (v *routeView) readReceivers(h *hopView, id string) {
 			h.consumes = in.Pattern
 		}
 	} else {
-		h.isMissing = true
+		h.isMissing = n.sites.lostAt("link:"+id) == nil // Messages wait for a lost site.
 	}
 	if !isPresent {
 		h.downReason = pick.DownNoReceiver

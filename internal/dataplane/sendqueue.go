@@ -35,6 +35,7 @@ type sendQueue struct {
 	// toSource is set if the receiver is another router's source, which needs the annotations that
 	// detect loops.
 	toSource bool
+	toSite   bool        // the receiver is a site's link: see join_copy.go
 	competes bool        // the receiver is a competing consumer
 	behind   bool        // the queue refused an event, so its link is to be detached
 	active   atomic.Bool // the queue is a receiver's and is in nodeClock.active

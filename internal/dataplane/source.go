@@ -234,10 +234,7 @@ func (s *source) terminus() *wire.Source {
 		from.Capabilities = []wire.Symbol{capQueue}
 	}
 	if s.selector != nil {
-		from.Filter = wire.Map{{
-			Key:   wire.Symbol("jms-selector"),
-			Value: wire.Described{Descriptor: wire.CodeSelectorFilter, Value: s.config.Selector},
-		}}
+		from.Filter = selectorFilter(s.config.Selector)
 	}
 	return from
 }

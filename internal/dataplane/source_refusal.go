@@ -50,9 +50,17 @@ func (d *delivery) noteRelease(c *Copy) {
 		d.countRelease(c, t.hop.Text)
 	default:
 		for _, link := range links {
-			d.countRelease(c, fmt.Sprint(t.member.first.conn.name, " ", link))
+			d.countRelease(c, fmt.Sprint(t.routerOfLinks(), " ", link))
 		}
 	}
+}
+
+// routerOfLinks tells the member or the site of a target from others, whose links may have the same numbers.
+func (t *planTarget) routerOfLinks() string {
+	if t.member != nil {
+		return t.member.first.conn.name
+	}
+	return t.hop.Text
 }
 
 // maxReleasingLinks bounds what a job remembers of workers that keep attaching and releasing it.

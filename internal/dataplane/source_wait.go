@@ -47,7 +47,7 @@ func (c *Copy) reviewWait(at int64) (mustLeave bool) {
 		return false
 	}
 	c.expires = d.expiry(at, t)
-	isWorking := !c.queue.leadsToMember() && at-c.queue.pace.tookAt < int64(t.timeout)
+	isWorking := !c.queue.mayWaitAhead() && at-c.queue.pace.tookAt < int64(t.timeout)
 	return !isWorking && c.hasIdleAlternative()
 }
 

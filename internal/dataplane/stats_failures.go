@@ -187,7 +187,7 @@ func (c *conn) countFailedCopy(r *routeCount, cp *Copy) {
 	// A route to a member's workers outlasts one that stops, and that member reports on those that fail.
 	mayHaveStopped := state.Kind == wire.Released || (why == cause.Lost && cp.isJob())
 	isRefused := isRefusal(why, state, cp.state == copySent || cp.extras().acquired)
-	c.countRouteFailure(r, why, state, isRefused && !(mayHaveStopped && cp.queue != nil && cp.queue.leadsToMember()), 1)
+	c.countRouteFailure(r, why, state, isRefused && !(mayHaveStopped && cp.queue != nil && cp.queue.mayWaitAhead()), 1)
 	// A pre-settled message may have lost its payload, which has its address.
 	if d := cp.delivery; r != nil && c.counters.failures.ofRoute.state == state && !(d.Settled && cp.plan().byOwnName) {
 		c.counters.failures.ofRoute.address = maphash.String(planSeed, cp.plan().addressOf(&d.Message))

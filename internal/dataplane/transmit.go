@@ -96,11 +96,11 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 		return false
 	case state.Is(health.HandedBack) && !q.mayOffer(cp):
 		return false
-	case q.peer != nil && q.peer.isRenewing:
-		return false // The connection is about to be replaced.
+	case q.peer != nil && (q.peer.isRenewing || q.peer.isJoining):
+		return false // The connection is about to be replaced, or the hub does not know the site's receivers yet.
 	case state.Is(health.Doubted) && cp.hasAlternative():
 		return false // The peer is silent, and an unsent copy can still take another route.
-	case q.competes && q.awaitsAnswers(cp):
+	case q.competes && !q.toSite && q.awaitsAnswers(cp):
 		return false
 	}
 
@@ -286,6 +286,8 @@ func (q *sendQueue) handleLostCopy(cp *Copy) {
 	switch said := q.defaultOutcome(); {
 	case cp.delivery.Settled:
 		q.finish(cp, cause.Gone, nil)
+	case q.toSite:
+		q.endCopyAtSite(cp)
 	case q.toSource:
 		q.finish(cp, cause.Lost, cause.LineBroken())
 	case q.competes && cp.isJob() && (said == nil || said.Kind == wire.Modified || said.Kind == wire.Released):

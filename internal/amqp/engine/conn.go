@@ -513,6 +513,13 @@ func (c *Conn) Done() bool { return c.phase == phaseClosed }
 // Heard restarts the idle time-out. It is for an owner that has stopped reading, and so cannot hear the peer.
 func (c *Conn) Heard() { c.heard = true }
 
+// AgreeIdleTimeout replaces the idle timeouts of both open frames, for two ends that have agreed on another.
+func (c *Conn) AgreeIdleTimeout(idle time.Duration) {
+	c.cfg.IdleTimeout = idle
+	c.cfg.MaxSilence = 0
+	c.remote.IdleTimeout = uint32(idle.Milliseconds())
+}
+
 // EarlyTickDivisor says which part of its time a call of Tick may come early, and still send the heartbeat.
 const EarlyTickDivisor = 8
 

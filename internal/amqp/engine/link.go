@@ -34,22 +34,23 @@ type Link struct {
 	deliveryCount uint32
 	handle        uint32 // ours
 
-	role      wire.Role // ours
-	isLocal   bool      // we attached first
-	answered  bool      // our attach was sent
-	decided   bool      // our attach was sent, or is queued in Conn.owed
-	drainHeld bool      // see HoldDrain
-	gone      bool      // reported Detached; frames are thrown away
-	closing   bool      // our detach was sent, and the peer's has not arrived
-	hasRemote bool
-	sndMode   uint8
-	rcvMode   uint8
-	drain     bool // sender: the receiver wants its credit used up; receiver: we asked for that
-	wantFlow  bool
-	isStalled bool
-	skipping  bool // receiver: in the middle of a delivery that is ignored
-	isDry     bool // sender: the next bytes of the streamed delivery out have not arrived yet
-	abortDue  bool // sender: an abort must be sent as soon as the session window opens
+	role          wire.Role // ours
+	isLocal       bool      // we attached first
+	answered      bool      // our attach was sent
+	decided       bool      // our attach was sent, or is queued in Conn.owed
+	drainHeld     bool      // see HoldDrain
+	gone          bool      // reported Detached; frames are thrown away
+	closing       bool      // our detach was sent, and the peer's has not arrived
+	hasRemote     bool
+	sndMode       uint8
+	rcvMode       uint8
+	drain         bool // sender: the receiver wants its credit used up; receiver: we asked for that
+	wantFlow      bool
+	isStalled     bool
+	isLeftInOrder bool // see IsLeftInOrder
+	skipping      bool // receiver: in the middle of a delivery that is ignored
+	isDry         bool // sender: the next bytes of the streamed delivery out have not arrived yet
+	abortDue      bool // sender: an abort must be sent as soon as the session window opens
 
 	neverAborts bool // sender: see NeverAbort
 	isTruncated bool // sender: it ends in a partial delivery, and can only be detached
@@ -290,6 +291,9 @@ func (c *Conn) attachAnswered(s *Session, l *Link, a *wire.Attach) error {
 	return nil
 }
 
+// IsLeftInOrder reports whether the link has ended because the peer has detached it without an error.
+func (l *Link) IsLeftInOrder() bool { return l.isLeftInOrder }
+
 // Accept answers a peer's attach with the effective source and target, and echoes the requested
 // settle modes. If the peer is the sender, credit is its initial credit.
 func (l *Link) Accept(source *wire.Source, target *wire.Target, credit uint32, o AttachOptions) {
@@ -428,6 +432,7 @@ func (c *Conn) handleDetach(ch uint16, body []byte) error {
 		if !l.decided {
 			l.answerAttach(nil, nil, AttachOptions{})
 		}
+		l.isLeftInOrder = why == nil
 		l.drop(why)
 	}
 	c.answer(func() {

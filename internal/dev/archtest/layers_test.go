@@ -54,7 +54,7 @@ var packagesByLayer = [][]string{
 		"internal/dataplane", "internal/example",
 	},
 	6: {
-		"internal/dataplane/internal/downroute", "internal/dataplane/internal/standby",
+		"internal/dataplane/internal/downroute", "internal/dataplane/internal/standby", "internal/dataplane/internal/join",
 		"internal/dataplane/internal/hopconfig", "internal/dataplane/internal/pull",
 		"internal/dataplane/internal/missedroute", "internal/dataplane/internal/absentworkers", "internal/dataplane/internal/refusedlinks",
 		"internal/admin/backup", "internal/access/tokenlogin", "internal/access/users", "internal/amqp/oauthclient",

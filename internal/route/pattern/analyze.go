@@ -182,3 +182,13 @@ func (f *Form) Walk(literal func(string), wildcard func(takesSlash bool)) {
 		}
 	}
 }
+
+// Includes reports whether p, of any form, certainly matches all that b matches.
+func (p *Pattern) Includes(b *Pattern) bool {
+	if _, isStar := p.StarPrefix(); isStar || len(b.Forms) == 0 {
+		return p.Covers(b)
+	}
+	topics, takesRest := strings.CutSuffix(p.Text, "#")
+	isTopicTree := takesRest && strings.HasPrefix(topics, TopicPrefix) && !strings.ContainsAny(topics, "*#")
+	return p.Text == b.Text || (isTopicTree && strings.HasPrefix(b.Text, topics))
+}

@@ -34,6 +34,9 @@ type Announcement struct {
 	// Aliases holds the changes made by Set.SetAlias.
 	Aliases map[string]string `json:"aliases,omitempty"`
 
+	// Gaps has, as its keys, the patterns that were given to Set.AnnounceGaps.
+	Gaps map[string]string `json:"gaps,omitempty"`
+
 	// Claims replaces the member's claims, unless it is nil. A feed's first announcement has them.
 	Claims Claims `json:"claims,omitzero"`
 }
@@ -82,6 +85,7 @@ type Feed[R any] struct {
 
 	temporaries changes // the next Announcement.Temporaries
 	aliases     changes // the next Announcement.Aliases
+	gaps        changes // the next Announcement.Gaps
 	claims      Claims  // the next Announcement.Claims
 
 	aliasesSent, aliasesApplied uint64 // numbers of changes: see Set.SetAlias
@@ -134,11 +138,26 @@ func (s *Set[R]) announce(g *Group[R], isNew bool) {
 	}
 }
 
+// AnnounceGaps tells the members that the subscribers of some patterns may have missed messages.
+func (s *Set[R]) AnnounceGaps(patterns []string) {
+	for f := range s.feeds {
+		for _, pattern := range patterns {
+			f.gaps.set(pattern, "")
+		}
+		f.changed()
+	}
+}
+
+// HasChanges reports whether Next would return an announcement.
+func (f *Feed[R]) HasChanges() bool {
+	return !f.upToDate || len(f.pending)+len(f.temporaries)+len(f.aliases)+len(f.gaps) > 0 || f.claims != nil
+}
+
 // Next returns the pending changes, oldest groups first, until the announcement is full. It returns
 // nil if the member is up to date. A member that waits for the end of the list gets an announcement
 // even if it is empty.
 func (f *Feed[R]) Next() *Announcement {
-	if f.upToDate && len(f.pending)+len(f.temporaries)+len(f.aliases) == 0 && f.claims == nil {
+	if !f.HasChanges() {
 		return nil
 	}
 	a := &Announcement{Claims: f.claims}
@@ -173,7 +192,8 @@ func (f *Feed[R]) Next() *Announcement {
 	space := announcementBytes - size
 	a.Temporaries = f.temporaries.take(&space)
 	a.Aliases = f.aliases.take(&space)
-	a.More = a.More || len(f.temporaries)+len(f.aliases) > 0
+	a.Gaps = f.gaps.take(&space)
+	a.More = a.More || len(f.temporaries)+len(f.aliases)+len(f.gaps) > 0
 	if len(f.aliases) == 0 {
 		f.aliasesSent = f.set.aliasChanges
 	}
