@@ -31,19 +31,29 @@ func (c *conn) mustCatchUp(d *delivery, nextID uint64) bool {
 	if nextID <= c.member.caughtUpTo {
 		return false
 	}
-	if c.clock()-d.receivedAt < int64(maxCatchUp) && c.node.cluster.expectsInterests(c.member.name, nextID) {
+	isFirst := c.member.caughtUpTo == 0
+	if c.clock()-d.receivedAt < int64(maxCatchUp) && c.node.cluster.expectsInterests(c.member.name, nextID, isFirst) {
 		return true
 	}
 	c.member.caughtUpTo = nextID
 	return false
 }
 
-// expectsInterests reports whether a connected member has yet to announce an interest below nextID.
-func (x *cluster) expectsInterests(name string, nextID uint64) bool {
+// expectsInterests reports whether a member has yet to announce an interest below nextID.
+//
+// A member that is not connected is awaited only by the first message of its own connection. After a
+// start or a reset both members dial, and the connection for announcements may be the slower one.
+func (x *cluster) expectsInterests(name string, nextID uint64, isFirstMessage bool) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	m := x.members[name]
-	return m != nil && m.connected && m.nextID < nextID
+	switch {
+	case m == nil:
+		return false
+	case m.connected:
+		return m.nextID < nextID
+	}
+	return isFirstMessage
 }
 
 // noteCaughtUp takes the NextID of a complete announcement, after its routes were added.

@@ -99,6 +99,28 @@ func TestNoQuickReplyOvertakesItsRouteToABroker(t *testing.T) {
 	}
 }
 
+// The first member reaches the second at once, and the second gets the first one's announcements late.
+func TestAReplyFindsItsRouteToABrokerAtAMemberThatHasJustStarted(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		const delay = 80 * time.Millisecond
+		b := startReplyBroker(t, replyBrokerScript{})
+		late := &lateNetwork{Network: networkOf(t)}
+		late.delay.Store(int64(delay))
+		c := cluster{start(t, dataplane.Options{}), start(t, dataplane.Options{Network: late})}
+		c.introduce()
+		service, replies := c[1].accepting("WORK"), c[1].send("")
+		request := text("", "request")
+		request.Properties = &wire.Properties{ReplyTo: callerAtBroker(1)}
+		b.put("q", request)
+		c[0].pull(dataplane.Source{URL: b.url + "/q", To: "WORK"})
+		service.message(0)
+		replies.mustSend(text(callerAtBroker(1), "reply"), "accepted")
+		b.wantReplies(callerAtBroker(1), 1)
+		late.delay.Store(0)
+		pass(delay)
+	})
+}
+
 func TestOnlyANameThatABrokerGeneratesGetsAReturnRoute(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		b, c, service := startService(t, 1)
