@@ -13,10 +13,11 @@ import (
 // a budget of 1 GiB:
 //
 //	used     pressure   what begins
-//	0        relaxed    a link gets credit for its share, judged by the size of its messages (memoryShare)
+//	0        relaxed    a link gets credit for its share, judged by the size of its messages (memoryShare);
+//	                    once the node's own messages use 128 MiB, those over 1 MiB are streamed (streamFrom)
 //	512 MiB  tight      the fair share starts to fall, from 4 MiB to 256 KiB at 640 MiB; a link that
 //	                    uses its credit for far larger messages has its window closed (memory_pause.go);
-//	                    messages over 1 MiB are streamed (streamFrom)
+//	                    messages over 1 MiB are streamed, whoever uses the memory
 //	768 MiB  full       a session that holds more than the fair share has its window closed; partial
 //	                    messages that would only queue take turns (memory_partial.go)
 //	832 MiB  exhausted  all partial messages take turns; a sender that ignores its closed window is not

@@ -101,16 +101,28 @@ func largestWhole(budget *memory.Budget) int {
 // caller holds the lock.
 //
 // Only a whole message can be handed back, sent again or made a dead letter, so a message stays whole while
-// there is memory for it. But any number of senders may begin one at once. Their messages therefore get
-// only half of the budget, and half of what their connection may leave unfinished. A link to a broker's
-// queue is exempt: the node has attached it, and so bounds how many there are.
+// there is memory for it. But any number of senders may begin one at once. A link to a broker's queue is
+// exempt from that limit: the node has attached it, and so bounds how many there are.
 func (l *inboundLink) streamFrom() int {
-	c := l.conn
-	isShort := c.node.budget.Tight() || c.unfinishedBytes() > c.maxUnfinishedBytes()/2
-	if isShort && l.kind != sourceLink && l.kind != replyQueueLink {
-		return minStreamFrom
+	if l.kind == sourceLink || l.kind == replyQueueLink || l.hasMemoryForWhole() {
+		return l.conn.node.largestWhole
 	}
-	return c.node.largestWhole
+	return minStreamFrom
+}
+
+// wholeShare is the part of the budget, as a divisor, up to which large messages stay whole. The process
+// needs several times what the budget counts for them: a message leaves behind each buffer that it has
+// outgrown, and the collector lets the heap double.
+const wholeShare = 8
+
+// hasMemoryForWhole reports whether the link's unfinished message may go on growing in one buffer. The
+// caller holds the lock.
+func (l *inboundLink) hasMemoryForWhole() bool {
+	c := l.conn
+	n := c.node
+	otherMessages := n.account.Used() + c.memory.uncounted - int64(cap(l.reassembly.parts))
+	isShort := n.budget.Tight() || c.unfinishedBytes() > c.maxUnfinishedBytes()/2
+	return !isShort && otherMessages < n.budget.Limit()/wholeShare
 }
 
 // startStream turns the link's partial message into a stream, if the size that has arrived is large enough

@@ -39,6 +39,29 @@ func TestAMessageStaysWholeWhileThereIsMemoryForIt(t *testing.T) {
 	}
 }
 
+func TestManySendersKeepOnlyAnEighthOfTheBudgetWhole(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		r := start(t, dataplane.Options{Memory: 128 * mib})
+		to := r.recv("q").accepts()
+		var tales []*tale
+		for range 4 { // Each has a buffer of 4 MiB.
+			tales = append(tales, r.send("q").begin(large("", 4*mib-1000), false, 3*mib))
+			pass(tick)
+		}
+		to.conn.Do(func() {
+			if len(to.parts) > 0 {
+				t.Error("a message is streamed too early")
+			}
+		})
+		last := r.send("q").begin(large("", 4*mib-1000), false, 2*mib)
+		to.awaitBytes(mib)
+		for _, x := range append([]*tale{last}, tales...) {
+			x.rest()
+			x.client.wantAccepted(x.dispatch)
+		}
+	})
+}
+
 // Together the messages are larger than the budget, and than what a connection may leave unfinished.
 func TestLinksOfOneSessionSendLargeMessagesAtOnce(t *testing.T) {
 	if rerunSimulated(t, TestLinksOfOneSessionSendLargeMessagesAtOnce) {
