@@ -83,8 +83,10 @@ func (x *Explanation) Exits(names []string) (exits []Exit) {
 	follow := x.chooseUpTo(names, func(m Match) { add(exitOf(m.Route, m.Hop.Text)) })
 	firstHops := map[uint64]string{} // by the Route.ID of a standby
 	choose := func(g *Group) []Match {
-		for i := 1; g.IsFailover() && g.Matches[0].Hop != nil && i < len(g.Matches); i++ {
-			firstHops[g.Matches[i].Route.ID] = g.Matches[0].Hop.Text
+		if g.IsFailover() && g.Matches[0].Hop != nil {
+			for _, standby := range g.Matches[1:] {
+				firstHops[standby.Route.ID] = g.Matches[0].Hop.Text
+			}
 		}
 		return follow(g)
 	}

@@ -17,16 +17,26 @@ import (
 // The peer's lock guards everything here.
 
 // refusesAsMalformed reports whether an unused link ended because the hop finds its target
-// malformed. The end of a shared session does not prove that, since any of its links may be the
-// cause.
+// malformed.
 func (q *sendQueue) refusesAsMalformed(why quarantine.Refusal, session *engine.Session) bool {
 	isFinal := why.IsMalformed()
-	if q.peer.isArtemis.Load() && why.MayRefuseLink() && !q.conn.transport.Token().HasExpired() {
+	if q.peer.isArtemis.Load() && q.mayRefuseTarget(why) {
 		for i := range q.waiting.count {
 			isFinal = isFinal || q.waiting.at(i).goesByOwnAddress()
 		}
 	}
-	return isFinal && !q.anonymous && (!session.Ended() || session == q.session)
+	return isFinal && !q.anonymous && q.isOwnEnd(session)
+}
+
+// mayRefuseTarget reports whether a refusal may concern the link's target, and not an expired token.
+func (q *sendQueue) mayRefuseTarget(why quarantine.Refusal) bool {
+	return why.MayRefuseLink() && !q.conn.transport.Token().HasExpired()
+}
+
+// isOwnEnd reports whether the queue's link is the cause of its own end. The end of a shared session does
+// not prove that, since any of its links may be the cause.
+func (q *sendQueue) isOwnEnd(session *engine.Session) bool {
+	return !session.Ended() || session == q.session
 }
 
 // goesByOwnAddress reports whether the copy would take an anonymous link at a hop with a relay.

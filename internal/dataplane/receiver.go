@@ -7,6 +7,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -40,10 +41,10 @@ type receiver struct {
 func (r *receiver) origin() string { return "link:" + strconv.FormatUint(r.id, 10) }
 
 // capQueue is the source capability of competing consumers.
-const capQueue = wire.Symbol("queue")
+const capQueue = wire.Symbol(product.Queue)
 
 // capTopic is the source capability of receivers that each get a copy, which is the default.
-const capTopic = wire.Symbol("topic")
+const capTopic = wire.Symbol(product.Topic)
 
 // capPattern is the source capability of a receiver whose address is a pattern.
 const capPattern = wire.Symbol("fingerpost:pattern")

@@ -123,9 +123,9 @@ func (x *replyRoutes) forgetCaller(name string) {
 // hasLostCaller reports whether the end of a link shows that a caller's queue takes no replies. A temporary queue never
 // returns, so they do not wait for it (hop_malformed.go), which would hold up their service. The caller holds the lock.
 func (q *sendQueue) hasLostCaller(end linkEnd) bool {
-	isRefused := !end.hasCarried && end.why.MayRefuseLink() && !q.conn.transport.Token().HasExpired()
-	isOfThisLink := !end.session.Ended() || end.session == q.session
-	return q.isForCaller.Load() && isOfThisLink && (isRefused || end.why.Condition == wire.CondResourceDeleted)
+	isRefused := !end.hasCarried && q.mayRefuseTarget(end.why)
+	isDeleted := end.why.Condition == wire.CondResourceDeleted
+	return q.isForCaller.Load() && q.isOwnEnd(end.session) && (isRefused || isDeleted)
 }
 
 // announceAhead announces an alias, which the members then know before they get any later message of this router:

@@ -148,8 +148,12 @@ func (x *replyAliases) delete(name, member string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	all := x.of(name)
-	rest := slices.DeleteFunc(slices.Clone(all), func(a replyAlias) bool { return a.member == member })
-	x.count.Add(int32(len(rest) - len(all)))
+	i := slices.IndexFunc(all, func(a replyAlias) bool { return a.member == member })
+	if i < 0 {
+		return
+	}
+	rest := slices.Concat(all[:i], all[i+1:])
+	x.count.Add(-1)
 	if len(rest) == 0 {
 		x.byName.Delete(name)
 	} else {

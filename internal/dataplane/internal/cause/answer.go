@@ -91,7 +91,7 @@ func take(m *wire.Map, key wire.Symbol) (text string, ok bool) {
 	if !ok {
 		return "", false
 	}
-	*m = slices.DeleteFunc(slices.Clone(*m), func(e wire.KV) bool { return fmt.Sprint(e.Key) == string(key) })
+	*m = without(*m, key)
 	if len(*m) == 0 {
 		*m = nil
 	}
@@ -105,10 +105,12 @@ func takeCause(m *wire.Map) (_ Cause, ok bool) {
 	return Cause(max(i, 0)), i > 0
 }
 
-func withoutCause(m wire.Map) wire.Map {
+func withoutCause(m wire.Map) wire.Map { return without(m, causeKey, releasedByKey) }
+
+// without returns a copy of a map that lacks some keys.
+func without(m wire.Map, keys ...wire.Symbol) wire.Map {
 	return slices.DeleteFunc(slices.Clone(m), func(e wire.KV) bool {
-		key := wire.Symbol(fmt.Sprint(e.Key))
-		return key == causeKey || key == releasedByKey
+		return slices.Contains(keys, wire.Symbol(fmt.Sprint(e.Key)))
 	})
 }
 
