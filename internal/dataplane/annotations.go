@@ -88,7 +88,11 @@ func (m *Message) readMarks() (via []byte, isStamped bool) {
 
 // isForNextRouter reports whether a delivery annotation is one that each router writes anew.
 func isForNextRouter(key string) bool {
-	return key == routeByKey || key == needKey || key == resumeKey || key == excusedKey || key == keptKey || key == awaitedKey
+	switch key {
+	case routeByKey, needKey, resumeKey, excusedKey, keptKey, awaitedKey, ticketKey:
+		return true
+	}
+	return false
 }
 
 func hasAnnotation(section []byte, key string) bool {
@@ -165,6 +169,8 @@ type onward struct {
 	name string // only for a router: see routeBy
 	need need   // only for a router
 
+	ticket string // only for the hub of this site
+
 	dropsKind bool // only for Artemis
 
 	resumes, isExcused, isKept bool // only for a router: see resumeKey, excusedKey and keptKey
@@ -199,6 +205,7 @@ func (m *Message) appendDeliveryAnnotations(dst []byte, o onward, toward string,
 		dst, n = appendTextEntry(dst, n, needKey, o.need.String())
 		dst, n = appendTextEntry(dst, n, routeByKey, o.name)
 		dst, n = appendTextEntry(dst, n, towardKey, toward)
+		dst, n = appendTextEntry(dst, n, ticketKey, o.ticket)
 		dst, n = appendFlag(dst, n, resumeKey, o.resumes)
 		dst, n = appendFlag(dst, n, excusedKey, o.isExcused)
 		dst, n = appendFlag(dst, n, keptKey, o.isKept)

@@ -48,7 +48,7 @@ var senderDifferences = []senderDifference{
 		why:     "A publish does not wait for its subscribers.",
 		senders: []*senderKind{outboxSender},
 		replace: func(c crossedCase, f *fate) bool {
-			if c.place == secondRouter || c.table.broker != "" {
+			if c.passesDialledRouter() || c.table.broker != "" {
 				return false
 			}
 			var missed []int
@@ -103,6 +103,12 @@ var senderDifferences = []senderDifference{
 		senders: outlastOutages,
 		replace: func(crossedCase, *fate) bool { return false }, // No trouble lasts that long.
 	},
+}
+
+// passesDialledRouter reports whether the sender's router gives the jobs to a router that it has dialled.
+func (c crossedCase) passesDialledRouter() bool {
+	skipsHub := c.table.isDirect && len(c.table.routes) == 1 && c.trouble != editFromHungWorker && c.trouble != restart
+	return c.place == secondRouter || c.place == fromSite || c.place == betweenSites || (c.place == withinSite && !skipsHub)
 }
 
 var outlastOutages = []*senderKind{storeSender, sourceSender, outboxSender}

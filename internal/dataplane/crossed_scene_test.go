@@ -39,7 +39,7 @@ type scene struct {
 	t         *testing.T
 	place     place
 	near, far *router // the sender's router and the workers'; they may be the same
-	table *router // has the routes: near, or the hub
+	table     *router // has the routes: near, or the hub
 	network   *switchboard
 	kind      *senderKind
 	timeout   time.Duration         // the delivery timeout; 0 is the default

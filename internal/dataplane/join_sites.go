@@ -11,6 +11,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/access"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/dedup"
 	"github.com/fingerpost/fingerpost/internal/base/wake"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/interest"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/join"
@@ -38,6 +39,7 @@ type siteSet struct {
 	byName     map[string]map[*subscription]bool // by the pattern, unless that has wildcards
 	awaited    map[*site]bool                    // those whose lost routes are in the table
 	remembered []*site                           // those that have been lost, oldest first; some may have returned
+	tickets    dedup.Map[string, served]         // see join_retry.go
 	answerState
 }
 
@@ -84,6 +86,7 @@ func (x *siteSet) init(n *Node) {
 	x.byOrigin = map[string]*site{}
 	x.byName = map[string]map[*subscription]bool{}
 	x.awaited = map[*site]bool{}
+	x.tickets.Size = maxTickets
 	x.answerState = newAnswerState()
 }
 

@@ -78,7 +78,7 @@ func (q *sendQueue) onwardOf(c *Copy) onward {
 	}
 	x := d.extras()
 	o := onward{
-		pass: c.passKind(), name: x.naming.onward, need: x.need,
+		pass: c.passKind(), name: x.naming.onward, need: x.need, ticket: c.ticket(),
 		resumes: q.resumes(), isExcused: c.isExcused(), isKept: c.isKeptForRetries(),
 	}
 	if t.givesName && (o.name != "" || d.scan.HasTo) { // Otherwise the link's target is its only name.

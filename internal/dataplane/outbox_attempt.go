@@ -154,6 +154,9 @@ func (in *Inlet) resend(r *Receipt) {
 		d.ensureHistory().add(picks)
 	}
 	p := c.node.plans.find(l, &d.Message)
+	if !p.hasTarget(r.mayNeed) && p.hasTarget(func(t *planTarget) bool { return t.isAnnounced }) {
+		p = l.planForHub(d, p.addressOf(&d.Message))
+	}
 	switch {
 	case p.hasTarget(r.mayNeed) && !p.isRefused() && c.mayUse(l, d, p):
 		if c.node.traces.Any() {

@@ -20,7 +20,8 @@ type Receipt struct {
 	retry      Retry
 	isStored   bool // the message belongs in the outbox's journal
 
-	picks atomic.Pointer[served] // see notePicks; they are not persisted
+	picks  atomic.Pointer[served] // see notePicks; they are not persisted
+	ticket atomic.Pointer[string] // see join_retry.go
 
 	// outbox.mu guards the rest. Invariant: the message has ended if open == 0 && !isHeld.
 	// open counts the unfinished attempts and deposits, plus one while the message is being routed.

@@ -259,6 +259,10 @@ func (b *planner) dialled(m *routetable.Match, wasBare bool) *sendQueue {
 			}
 		}
 	}
+	if key.anonymous && m.Route.IsOfJoin() && (b.from.kind == sourceLink || b.from.kind == inletLink) {
+		// These messages outlast a receiver's restart. They keep their order only on a link that may wait.
+		key = b.from.targetKey(b.plan.address)
+	}
 	target := hopTarget{b.node.hops.peerFor(m.Hop), key}
 	if !m.Hop.HasName && !key.anonymous { // The address is the target.
 		b.depends.bind()

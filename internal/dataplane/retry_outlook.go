@@ -74,8 +74,9 @@ func (c *Copy) newOutlook(later *plan) *outlook {
 func (x *outlook) addSuccessors(c *Copy, ownGroup *planGroup, own *planTarget) {
 	type route struct{ pattern, hop string }
 	isOld := map[route]bool{}
-	lastLearned := uint64(0)                // A receiver that attaches gets a route with a higher id.
-	hadOthers := c.keeper() == keptByOutbox // The subscribers of a publish do not stand for its broker.
+	lastLearned := uint64(0) // A receiver that attaches gets a route with a higher id.
+	// The subscribers of a publish do not stand for its broker.
+	hadOthers := c.keeper() == keptByOutbox && !own.isHub
 	for g, t := range c.plan().targets {
 		if g.id.via != ownGroup.id.via || t.optional {
 			continue

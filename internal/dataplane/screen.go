@@ -103,6 +103,9 @@ func (l *inboundLink) readFlags(d *delivery) {
 	if l.handBack.takesBack && hasAnnotation(section, keptKey) {
 		d.ensureExtras().keeper = keptByEarlierStore
 	}
+	if l.conn.isOfSite() {
+		l.readTicket(d, section)
+	}
 	if s := l.source(); s != nil {
 		s.readAwaited(d, section)
 	}

@@ -154,6 +154,7 @@ func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 		c.end(cause.Bounced, nil)
 	}
 	d.readAnswer(c)
+	d.keepTicket(c)
 
 	step := retryEnded
 	switch {

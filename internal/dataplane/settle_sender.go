@@ -125,7 +125,7 @@ func (d *delivery) tellRouter(state *wire.State) {
 			break
 		}
 	}
-	d.incoming.Settle(why.Tell(cause.WithRejectedAt(state, rejectedAt)))
+	d.incoming.Settle(why.Tell(d.withTicket(cause.WithRejectedAt(state, rejectedAt))))
 }
 
 // outcomeCallback passes the outcome of a message to a sender inside the process, such as an inlet.

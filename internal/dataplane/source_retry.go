@@ -36,6 +36,8 @@ type pullHistory struct {
 	releasedBy map[string]bool // the links that have released it
 	releases   int             // its releases by receivers of copies that had released it before
 
+	ticket string // see join_retry.go
+
 	mirrors []string // the optional hops that have the message for certain
 }
 
