@@ -239,11 +239,16 @@ func (q *sendQueue) publishCredit() {
 	if q.backlog != nil {
 		spare -= int32(len(q.delayed))
 	}
-	if spare > q.spareCredit.Swap(spare) {
+	before := q.spareCredit.Swap(spare)
+	if spare > before {
 		q.deferWake(q.takeBlocked())
 	}
 	if q.competes {
-		q.link.Context.(*receiver).signalCredit()
+		r := q.link.Context.(*receiver)
+		r.signalCredit()
+		if spare <= 0 && before > 0 && r.hasWorkersAtHub() { // The site takes back the credit that it has given the hub.
+			q.deferWake(q.takeBlocked())
+		}
 	}
 	if q.isPulledFor.Load() && !q.tracksCredit.Load() {
 		q.tracksCredit.Store(true)

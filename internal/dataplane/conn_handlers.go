@@ -295,8 +295,8 @@ func (c *conn) handleAnswer(cp *Copy, kind wire.StateKind, raw []byte) {
 	if cp.queue.peer != nil {
 		cp.queue.peer.noteLack(cp, why)
 	}
-	if cp.queue.toSite && why.Rule().Member != "" { // No receiver has seen it.
-		cp.state = copyQueued
+	if cp.queue.toSite && why.Rule().Member != "" && cp.queue.takeBackFromSite(cp, why) {
+		return
 	}
 	if state != nil && cp.queue.peerKind() >= cause.Router {
 		state, cp.ensureExtras().rejectedAt = cause.TakeRejectedAt(state)

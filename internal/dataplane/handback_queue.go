@@ -71,6 +71,9 @@ func (q *sendQueue) noteAnswer(c *Copy, why cause.Cause, state *wire.State) (isK
 	x := q.offers
 	switch {
 	case why.IsHandBack():
+	case x.step >= offering && q.waiting.count > 0 && q.waiting.front().hasBetterPlace():
+		x.step = trusting // The next sweep takes the others away.
+		return false
 	case x.step >= offering && !why.IsLackAhead(state):
 		q.offers = nil
 		q.setState(health.HandedBack, 0)

@@ -42,3 +42,25 @@ func (q *sendQueue) endCopyAtSite(cp *Copy) {
 		q.finish(cp, cause.Lost, nil)
 	}
 }
+
+// isDrainedSite reports whether the queue is a site's link for a name that the hub has drained. The site knows nothing of
+// that, so the hub recalls the copies that wait there.
+func (q *sendQueue) isDrainedSite() bool { return q.toSite && q.isDrained() }
+
+// takeBackFromSite handles a copy that a site has returned unseen. If a drain has recalled it, it waits here in its old
+// place, and the result is true. The caller holds the lock.
+func (q *sendQueue) takeBackFromSite(cp *Copy, why cause.Cause) (isKept bool) {
+	cp.state = copyQueued
+	if why != cause.Withdrawn || cp.isWithdrawn() || cp.hasBetterPlace() || !cp.isWhole() || !q.isDrainedSite() {
+		return false
+	}
+	var first []*Copy
+	for q.waiting.count > 0 && compareArrivals(q.waiting.front(), cp) < 0 {
+		earlier := q.waiting.pop()
+		q.noteRemoved(earlier)
+		first = append(first, earlier)
+	}
+	q.requeue(append(first, cp))
+	q.publishCapacity()
+	return true
+}

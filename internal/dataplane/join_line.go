@@ -63,6 +63,15 @@ func (x *hubJoin) ask(c *conn) {
 	}
 }
 
+// timeToAttachAtHub returns how long a new receiver may wait for its first message from the peer, if that is
+// the hub, and otherwise 0.
+func (p *peer) timeToAttachAtHub() int64 {
+	if x := p.hub.Load(); x != nil {
+		return 3 * x.line.roundTrip
+	}
+	return 0
+}
+
 func (x *hubJoin) hasFailover() bool { return len(x.peer.settings().Failover) > 0 }
 
 // handleAttached goes on when the hub has accepted the site. From here on, no message skips the hub until the

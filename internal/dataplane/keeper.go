@@ -102,15 +102,11 @@ func (c *Copy) sequel() sequel {
 // mayAwaitReceiver reports whether the copy's receiver has left without seeing it, or is cut off, and the message
 // may wait for another. A consumer that restarts should cost its senders nothing.
 func (c *Copy) mayAwaitReceiver() bool {
+	// Only workers are awaited beside other hops: see unrouted_workers.go. If a site's subscribers have left, the next
+	// lookup shows whether anything is missing.
 	d := c.delivery
-	return c.isOrphaned() && (c.isMissed() || (c.leadsToSite() && d.stream == nil))
-}
-
-// isMissed reports whether a message cannot do without the receiver of a copy. Only workers are awaited beside other
-// hops (unrouted_workers.go). If subscribers have left a site, the next lookup shows whether anything is missing.
-func (c *Copy) isMissed() bool {
-	d := c.delivery
-	return d.isOnlyRequired(c) || (c.plannedTarget().consumersPattern() != "" && d.stream == nil)
+	mayBeMissed := c.plannedTarget().consumersPattern() != "" || c.leadsToSite()
+	return c.isOrphaned() && (d.isOnlyRequired(c) || (mayBeMissed && d.stream == nil))
 }
 
 // isOrphaned is mayAwaitReceiver without regard to the message's other copies.

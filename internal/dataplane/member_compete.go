@@ -68,9 +68,10 @@ func newSharing(targets []planTarget) *sharing {
 // scale weighs the targets of a group for one message.
 type scale struct {
 	*sharing
-	fromMembers int // the copies that a consumer elsewhere is taken to have from other members
-	allowance   int // how many more copies the consumers here may hold, because they keep up
-	noCredit    int // the copies that are added for a consumer without credit
+	from        *conn // the connection on which the message has arrived
+	fromMembers int   // the copies that a consumer elsewhere is taken to have from other members
+	allowance   int   // how many more copies the consumers here may hold, because they keep up
+	noCredit    int   // the copies that are added for a consumer without credit
 
 	// prefersLocal puts the consumers here that have credit before all others. A pre-settled message
 	// needs that too: no outcome shows that it waits at a slow consumer, and it could not move on.
@@ -80,7 +81,7 @@ type scale struct {
 }
 
 func (s *sharing) scaleFor(d *delivery) scale {
-	x := scale{sharing: s, noCredit: noCreditCopies, prefersLocal: d.wantsNoOutcome() || s.hasHub}
+	x := scale{sharing: s, from: d.conn, noCredit: noCreditCopies, prefersLocal: d.wantsNoOutcome() || s.hasHub}
 	x.isEven = !x.prefersLocal && d.conn.node.cluster.sharesEvenly()
 	if len(s.sample) == 0 || x.prefersLocal {
 		return x
@@ -104,7 +105,8 @@ func (x *scale) load(t *planTarget, coming int) int {
 	switch {
 	case t.consumer != nil:
 		copies = t.consumer.Busy() + coming
-		hasCredit = int(t.consumer.spareCredit.Load()) > coming
+		isSendersSite := t.consumer.toSite && t.consumer.conn == x.from // It has found no free worker there.
+		hasCredit = int(t.consumer.spareCredit.Load()) > coming && !isSendersSite
 	case t.member != nil:
 		copies, hasCredit = x.estimate(t.member.first)
 		rank = x.rankOf(t.member.first)

@@ -104,7 +104,8 @@ func (b *planner) fillGroup(place int32, g *routetable.Group, siblings []routeta
 	rule.PreferFirst = !slices.ContainsFunc(targets, func(t planTarget) bool { return !prefersFirst(t.outlet) })
 	b.plan.groups[place].targets = targets
 	b.plan.groups[place].rule = rule
-	if rule.ByLoad() && slices.ContainsFunc(targets, func(t planTarget) bool { return t.isHub }) {
+	crossesJoin := func(t planTarget) bool { return t.isHub || (t.consumer != nil && t.consumer.toSite) }
+	if rule.ByLoad() && slices.ContainsFunc(targets, crossesJoin) { // Only credit shows how busy the other end is.
 		b.plan.groups[place].sharing = newSharing(targets)
 	}
 }

@@ -50,9 +50,12 @@ func (d *delivery) routeAgain() bool {
 		isInDoubt = isInDoubt || c.mayHaveArrived()
 		failed = c
 	}
-	isOrphaned := failed.mayAwaitReceiver() && failed.isMissed()
+	isOrphaned := failed.mayAwaitReceiver()
 	history := cmp.Or(d.extras().pull.history, &pullHistory{}) // The queue of a demoted copy may be reading d.extra.
 	history.noteCopies(d)
+	if failed.leadsToSite() { // The receiver may have left before the message came, which then fares like a new one.
+		isOrphaned = isOrphaned && d.link.waitsInTurn() && (failed.queue.competes || !history.taken)
+	}
 	if isInDoubt {
 		history.doubts++
 	}

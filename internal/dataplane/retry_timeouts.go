@@ -192,7 +192,7 @@ func (q *sendQueue) sweepSent(at int64) (unanswered []copyRef) {
 				abandoned = append(abandoned, cp)
 				return
 			}
-			if q.mayWaitAhead() && cp.mustLeaveMember(at) {
+			if q.mayWaitAhead() && (cp.mustLeaveMember(at) || q.isDrainedSite()) {
 				d.Recall()
 			}
 			q.reportTaken(cp)

@@ -188,7 +188,7 @@ func (p *Pattern) Includes(b *Pattern) bool {
 	if _, isStar := p.StarPrefix(); isStar || len(b.Forms) == 0 {
 		return p.Covers(b)
 	}
-	topics, takesRest := strings.CutSuffix(p.Text, "#")
-	isTopicTree := takesRest && strings.HasPrefix(topics, TopicPrefix) && !strings.ContainsAny(topics, "*#")
+	topics, takesRest := strings.CutSuffix(p.Text, "**")
+	isTopicTree := takesRest && strings.HasPrefix(topics, TopicPrefix) && !strings.Contains(topics, "*")
 	return p.Text == b.Text || (isTopicTree && strings.HasPrefix(b.Text, topics))
 }
