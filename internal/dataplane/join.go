@@ -31,6 +31,7 @@ import (
 //	join_copy.go      a copy goes to a site
 //	join_lost.go      a lost site's subscribers are awaited, also after a restart of the hub
 //	join_gap.go       subscribers are told that they may have missed a message
+//	join_retry.go     a site's source or outbox repeats a message only for the hops that have failed
 //
 // A site's connection begins like this:
 //

@@ -20,6 +20,8 @@ func ParseHub(url string) (*routetable.Hop, error) {
 		return nil, fmt.Errorf("the hub's URL %q: %w", shown, err)
 	case !hop.IsDialled():
 		return nil, fmt.Errorf("the hub's URL %q must begin with amqp:// or amqps://", shown)
+	case shown != url:
+		return nil, fmt.Errorf("the hub's URL %q has a login: give user and password in the hub's entry in hops", shown)
 	case hop.HasName:
 		return nil, fmt.Errorf("the hub's URL %q must end after its host and port: list the names separately", shown)
 	}
@@ -61,6 +63,9 @@ func ParseNames(entries []string) (*Names, error) {
 }
 
 func compileEntry(entry string) (*pattern.Pattern, error) {
+	if entry == "" {
+		return nil, errors.New("it is empty: remove it, or the stray comma that has made it")
+	}
 	if err := routetable.ValidatePattern(entry); err != nil {
 		return nil, err
 	}
