@@ -103,6 +103,11 @@ hops:
     insecureSkipVerify: false
     allowInsecurePlain: false
 
+# Makes the router a site of a hub. The login and TLS come from the hub's entry in hops.
+join:
+  url: ""                         # the hub, such as "amqps://hub.example"
+  names: []                       # what the site shares with it, such as [NEWS, "orders/*"]
+
 sources:                          # queues that the router pulls from; the login comes from hops
   - name: in
     url: "amqps://broker.example//queues/in"

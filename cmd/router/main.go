@@ -35,6 +35,8 @@ type flags struct {
 	state, relayKeys    string
 	advertise, fanOut   string
 	listen, tables      []string
+	join                string
+	joinNames           []string
 	logLevel, logFormat string
 	check, example      bool
 }
@@ -88,6 +90,7 @@ func command(name string, status *int) *cobra.Command {
 		Use: name, Short: "run an AMQP 1.0 message router", Long: help, Version: app.Version,
 		Example: fmt.Sprintf(`  %[1]s --example
   %[1]s --listen amqp://127.0.0.1:5673 --table tables/router.yaml --state ./state
+  %[1]s --name west --join amqp://hub.example --join-names COLOSSUS --join-names 'orders/*'
   %[1]s --config router.example.yaml --check`, name),
 		Args: noArguments, SilenceUsage: true, SilenceErrors: true,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
@@ -122,6 +125,10 @@ func command(name string, status *int) *cobra.Command {
 		"persist the route table, its history and the node id in `DIR`, or off (default: fingerpost-state/PORT)")
 	fl.StringVar(&f.advertise, "advertise", "",
 		"the `URL` at which the other members of the cluster reach this router, in place of cluster.advertise")
+	fl.StringVar(&f.join, "join", "",
+		"make this router a site of the hub at `URL`, such as amqps://hub.example; needs --join-names")
+	fl.StringArrayVar(&f.joinNames, "join-names", nil,
+		"share the names that match this `PATTERN` with the hub of --join, such as 'orders/*'; may be repeated")
 	fl.StringVar(&f.fanOut, "fan-out", "",
 		"`MODE` for a fan-out of which one name has no receiver: strict holds the message, lenient skips that name (default: strict)")
 	fl.StringVar(&f.relayKeys, "relay-keys", "",
@@ -165,7 +172,10 @@ func noneEmpty(flags *pflag.FlagSet) (err error) {
 // environment fills the flags that were not given from FINGERPOST_ variables. An empty variable
 // counts as unset.
 func (f *flags) environment(cmd *cobra.Command) {
-	for _, name := range []string{"config", "name", "http", "state", "advertise", "fan-out", "relay-keys", "log-level", "log-format", "listen", "table"} {
+	for _, name := range []string{
+		"config", "name", "http", "state", "advertise", "fan-out", "relay-keys", "log-level", "log-format",
+		"listen", "table", "join", "join-names",
+	} {
 		v, ok := os.LookupEnv(variableOf(name))
 		if !ok || v == "" || cmd.Flags().Changed(name) {
 			continue
@@ -183,10 +193,32 @@ func variableOf(flag string) string {
 
 // split returns the values of one variable. Lists are separated by commas.
 func split(name, v string) []string {
-	if name == "listen" || name == "table" {
+	switch name {
+	case "listen", "table":
 		return strings.Split(v, ",")
+	case "join-names":
+		return splitPatterns(v)
 	}
 	return []string{v}
+}
+
+// splitPatterns splits a list of patterns at its commas, and drops the spaces around each. A comma
+// between braces belongs to its pattern, as in glob:eu/{a,b}.
+func splitPatterns(list string) (patterns []string) {
+	depth := 0
+	start := 0
+	for i, c := range list {
+		switch {
+		case c == '{':
+			depth++
+		case c == '}' && depth > 0:
+			depth--
+		case c == ',' && depth == 0:
+			patterns = append(patterns, strings.TrimSpace(list[start:i]))
+			start = i + 1
+		}
+	}
+	return append(patterns, strings.TrimSpace(list[start:]))
 }
 
 // load reads the configuration file and overrides it with the flags.
@@ -225,6 +257,12 @@ func (f *flags) override(c *app.Config) {
 	}
 	if f.advertise != "" {
 		c.Advertise(f.advertise)
+	}
+	if f.join != "" {
+		c.SetJoin(f.join)
+	}
+	if len(f.joinNames) > 0 {
+		c.SetJoinNames(f.joinNames)
 	}
 	if f.fanOut != "" {
 		c.SetFanOut(f.fanOut)

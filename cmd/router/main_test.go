@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"reflect"
 	"strings"
 	"syscall"
 	"testing"
@@ -133,5 +134,67 @@ func TestMembersShareAFileAndAdvertiseByFlag(t *testing.T) {
 				t.Errorf("got %v, want %q", err, c.want)
 			}
 		})
+	}
+}
+
+func TestTheFlagsAndVariablesOfAJoin(t *testing.T) {
+	const file = "join: {url: 'amqp://file.example', names: [A, B]}\n"
+	for _, c := range []struct {
+		name, config  string
+		flags         []string
+		url, patterns string // the variables
+		want          app.Join
+	}{
+		{name: "the file alone", config: file, want: app.Join{URL: "amqp://file.example", Names: []string{"A", "B"}}},
+		{
+			name: "a variable replaces only its own key", config: file, url: "amqp://env.example",
+			want: app.Join{URL: "amqp://env.example", Names: []string{"A", "B"}},
+		},
+		{
+			name: "commas separate the names, except between braces", url: "amqp://env.example", patterns: "C, glob:{eu,uk}/*,D",
+			want: app.Join{URL: "amqp://env.example", Names: []string{"C", "glob:{eu,uk}/*", "D"}},
+		},
+		{
+			name: "flags replace the variables and the file", config: file, url: "amqp://env.example", patterns: "C",
+			flags: []string{"--join", "amqp://flag.example", "--join-names", "E", "--join-names", "F"},
+			want:  app.Join{URL: "amqp://flag.example", Names: []string{"E", "F"}},
+		},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			if err := os.WriteFile("router.yaml", []byte(c.config), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			t.Setenv("FINGERPOST_JOIN", c.url)
+			t.Setenv("FINGERPOST_JOIN_NAMES", c.patterns)
+			cmd := command("router", new(int))
+			cmd.SetArgs(append(c.flags, "--config", "router.yaml", "--check"))
+			if err := cmd.Execute(); err != nil {
+				t.Fatal(err)
+			}
+			f := flags{config: "router.yaml"}
+			f.join, _ = cmd.Flags().GetString("join")
+			f.joinNames, _ = cmd.Flags().GetStringArray("join-names")
+			if got, err := f.load(); err != nil || !reflect.DeepEqual(got.Join, c.want) {
+				t.Errorf("got %q and %v, want %q", got.Join, err, c.want)
+			}
+		})
+	}
+}
+
+func TestAMistakeInAJoinNamesItsFlag(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for line, want := range map[string]string{
+		"--check --join amqp://hub":                            "--join: the site shares no name",
+		"--check --join-names NEWS":                            "--join-names: there is no hub",
+		"--check --join amqp://hub --join-names rpc:add":       "--join-names: ",
+		"--check --join amqp://localhost --join-names NEWS":    "--join: amqp://localhost is this router",
+		"--example --join amqp://127.0.0.1:1 --join-names pay": "leave out --join",
+	} {
+		cmd := command("router", new(int))
+		cmd.SetArgs(strings.Fields(line))
+		if err := cmd.Execute(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", line, err, want)
+		}
 	}
 }

@@ -80,6 +80,9 @@ type Config struct {
 	// change. A change applies to new connections. If open connections use a different `dial`,
 	// `proxy`, `virtualHost`, `user` or `login`, the log and `routectl hops` report them.
 	Hops []Hop `yaml:"hops"`
+	// Join makes the router a [site of a hub](../guides/joining-a-hub.md). Senders at the hub and at its
+	// other sites then reach this router's receivers of the listed names, without routes.
+	Join Join `yaml:"join"`
 	// Sources are the queues of brokers that the router pulls messages from.
 	Sources []Source `yaml:"sources"`
 	// Events configures the EDRI event router. Its components connect by WebSocket at

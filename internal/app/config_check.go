@@ -94,6 +94,7 @@ func (c *Config) validate() (access.Role, error) {
 			all.add(c.at(fmt.Sprintf("http.origins[%d]", i), fmt.Errorf("%q: write https://HOST[:PORT], as browsers do, or *", o)))
 		}
 	}
+	all.add(c.checkJoin())
 	all.add(c.checkSources())
 	_, err = c.addressRules()
 	all.add(err)

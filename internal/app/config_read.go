@@ -149,7 +149,9 @@ func checkKeys(n *yaml.Node, t reflect.Type, path string, rules valueRules) erro
 
 // neverEmpty lists the settings for which {} is refused, because it would look like "on" and mean
 // "off".
-var neverEmpty = []reflect.Type{reflect.TypeFor[ProxyProtocol](), reflect.TypeFor[OAuth](), reflect.TypeFor[HopOAuth]()}
+var neverEmpty = []reflect.Type{
+	reflect.TypeFor[ProxyProtocol](), reflect.TypeFor[OAuth](), reflect.TypeFor[HopOAuth](), reflect.TypeFor[Join](),
+}
 
 // kinds names the kinds of YAML nodes, for errors.
 var kinds = map[yaml.Kind]string{yaml.ScalarNode: "one value", yaml.SequenceNode: "a list", yaml.MappingNode: "a map"}

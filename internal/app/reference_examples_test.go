@@ -48,6 +48,13 @@ hops:
     user: fingerpost
     passwordFile: password
 `,
+	"join": `
+join:
+  url: amqps://hub.example
+  names: [NEWS, "orders/*", "topic:prices"]
+hops:
+  - {url: "amqps://hub.example", user: east, passwordFile: password}
+`,
 	"sources": `
 sources:
   - name: jobs

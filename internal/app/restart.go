@@ -48,6 +48,7 @@ func needRestart(old, now *Config) (keys []string) {
 	add("components", x, y)
 	// Setting the file turns the component broker on.
 	add("components.file", old.Components.File == "", now.Components.File == "")
+	add("join", old.Join, now.Join)
 	add("cluster", old.Cluster, now.Cluster)
 	add("nats", old.NATS, now.NATS)
 	a := old.Limits
