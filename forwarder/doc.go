@@ -23,6 +23,7 @@
 //   - Authorise them: an [Account] has a [Role], [EditLists], and [Grants] from [NewGrants].
 //   - Dial brokers: [Hops] has a [Hop] for each [HopKey], and [Node.SetHops] replaces them. A
 //     [TokenSource] supplies a [Token] in place of a password.
+//   - Share names with a hub: [Node.Join].
 //   - Pull from a queue: [Source] and [Node.SetSources].
 //   - Decide what becomes of messages: [Node.SetDeadLetter], [Node.SetLenientFanOut], and
 //     [Node.SetAddressRules] with an [AddressRule] from [NewAddressRule].

@@ -58,6 +58,22 @@ func (n *Node) Reauthenticate(user, password string) *Account {
 // if the new settings lead elsewhere.
 func (n *Node) SetHops(h Hops) { n.core.SetHops(h.forCore()) }
 
+// Join makes the node a site of the hub at url, which is amqp://HOST:PORT or the same with amqps. The
+// node's receivers of the given names then count as the hub's own, so senders at the hub and at its other
+// sites reach them without a route. The node's senders reach the hub's receivers of those names likewise.
+// Every other name stays within the node, unless a route leads it elsewhere.
+//
+// Each name is a pattern, as for [NewGrants], so "*" is every plain name. The only scheme that may be listed
+// is "topic:". Replies need no entry. Whoever the hub allows to use a listed name can send to the node's
+// receivers of it, and read its messages.
+//
+// Call Join once, before the node listens. The hub's entry in [Options.Hops], or in an earlier call of
+// [Node.SetHops], gives the login and the settings of TLS. Join does not wait for the hub: the node dials it
+// in the background until [Node.Stop], and [Node.Hops] shows the state of that connection.
+//
+// Join returns an error if url or a name is invalid, if there are no names, or if the node has joined before.
+func (n *Node) Join(url string, names ...string) error { return n.core.Join(url, names...) }
+
 // SetSources replaces the sources of the node's configuration. An unchanged source keeps its connection.
 // If any source is invalid, SetSources returns an error and changes nothing.
 func (n *Node) SetSources(sources []Source) error {
