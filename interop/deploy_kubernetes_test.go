@@ -184,7 +184,7 @@ func TestDeployedByHelm(t *testing.T) {
 		"tokens.yaml": "[{name: apps, token: a-long-secret}]", "keys.json": `{"keys": {"app": {"token": "a-long-secret", "domain": "acme", "relay": true}}}`,
 	})
 	outputIn(t, dir, "sh", "-c", `"$0" user add alice < password`, routectlProgram)
-	for _, secret := range []string{"tls", "users", "nats", "events", "broker", "relay"} {
+	for _, secret := range []string{"tls", "users", "nats", "events", "broker", "relay", "hub"} {
 		k.run("create", "secret", "generic", secret, "--from-file", dir)
 	}
 
@@ -194,6 +194,7 @@ func TestDeployedByHelm(t *testing.T) {
 	}{
 		{"2024", "relay.yaml", []string{"keys: /etc/fingerpost-relay/keys.json"}},
 		{"placed", "placed.yaml", []string{"shutdownSpread: 1m", "spool: 20GiB"}},
+		{"site", "site.yaml", []string{"topic:prices", "passwordFile: /etc/fingerpost-join/password", "hub2.example"}},
 		{"east.example", "home.yaml", []string{"home: MAIN", "routes: []"}},
 		{strings.Repeat("a", 53), "secure.yaml", []string{"trustLoopback: true", "memory: 1024MiB", "connections: 1000000", "login: client\n  passwordFile", "new.example"}},
 	} {

@@ -28,6 +28,14 @@ refuses home.url=amqps://broker:5671 'in clear'
 refuses home.url=amqp://broker:5672,tls.secretName=tls 'in clear'
 refuses 'home.url=amqp://broker:5672,config.hops[0].url=amqp://other,config.hops[0].allowInsecurePlain=true' 'in clear'
 refuses relay.secretName=keys,tls.secretName=tls 'speaks no TLS'
+refuses join.url=hub:5671 url
+refuses join.url=amqps://hub join.names
+refuses 'join.names={NEWS}' join.url
+refuses 'join.url=amqps://hub,join.names={NEWS},join.user=east' join.secretName
+refuses 'join.url=amqps://hub,join.names={NEWS},join.secretName=hub' join.user
+refuses 'join.url=amqp://hub,join.names={NEWS},join.ca=/ca.pem' join.ca
+refuses 'join.url=amqps://hub,join.names={NEWS},home.url=amqps://hub,tls.secretName=tls' 'the same'
+refuses 'join.url=amqps://hub,join.names={topic:prices}' rembus.enabled
 refuses enabled=yes enabled
 refuses tolerations=all tolerations
 refuses podAnnotations.scrape=true podAnnotations

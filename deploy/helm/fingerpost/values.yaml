@@ -36,6 +36,17 @@ home:
   url: "" # the broker that applications see, such as amqps://broker:5671
   ca: "" # the file of its CAs; by default the system's
 
+# Makes each router a site of a hub.
+join:
+  url: "" # the hub, such as amqps://hub.example:5671
+  names: [] # what the site shares with it, such as [NEWS, "orders/*"]
+  user: "" # the site's login at the hub
+  secretName: "" # with that user's password
+  ca: "" # the file of the hub's CAs; by default the system's
+
+rembus:
+  enabled: true # A site that lists a topic: must turn it off.
+
 nats:
   secretName: "" # with password; by default the chart makes NAME-nats
 
@@ -45,7 +56,7 @@ events:
 # Further keys of router.yaml. Maps are merged, hops are added, and other lists replace the chart's.
 config: {}
 
-# Secrets whose files home.ca and config name, as /etc/fingerpost-secrets/SECRET/KEY.
+# Secrets whose files home.ca, join.ca and config name, as /etc/fingerpost-secrets/SECRET/KEY.
 extraSecrets: []
 
 relay:

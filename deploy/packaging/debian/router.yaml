@@ -10,3 +10,12 @@ http:
 
 state: /var/lib/fingerpost/state
 tables: [routes.yaml]
+
+# To make this router a site of a hub, remove the # from the lines below, and restart the service.
+# The user fingerpost must be able to read the password's file.
+# See /usr/share/doc/fingerpost/docs/guides/joining-a-hub.md.
+#join:
+#  url: "amqps://hub.example"
+#  names: [NEWS, "orders/*"]
+#hops:
+#  - {url: "amqps://hub.example", user: east, passwordFile: hub.password}

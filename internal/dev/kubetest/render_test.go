@@ -196,6 +196,34 @@ func TestTheChartCanBeAnOptionalDependency(t *testing.T) {
 	}
 }
 
+func TestTheChartMakesASite(t *testing.T) {
+	t.Parallel()
+	resources := render(t, chartDir, "-f", valuesDir+"site.yaml")
+	pod := at(resources["StatefulSet/fingerpost"], "spec.template")
+	text := at(pod, "metadata.annotations").(map[string]any)["router.yaml"].(string)
+	config := parseYAML[app.Config](t, text)
+	const hub = "amqps://hub.example:5671"
+	if want := (app.Join{URL: hub, Names: []string{"NEWS", "orders/*", "topic:prices"}}); !reflect.DeepEqual(config.Join, want) {
+		t.Errorf("got the join %v, want %v", config.Join, want)
+	}
+	wantHops := []app.Hop{
+		{URL: "amqps://broker.example:5671", Login: "client"},
+		{
+			URL: hub, User: "east", PasswordFile: "/etc/fingerpost-join/password", CA: "/etc/fingerpost-join/ca.crt",
+			Failover: []string{"amqps://hub2.example:5671"},
+		},
+	}
+	if !reflect.DeepEqual(config.Hops, wantHops) {
+		t.Errorf("got the hops %+v, want %+v", config.Hops, wantHops)
+	}
+	if spec := fmt.Sprint(at(pod, "spec")); !strings.Contains(spec, "/etc/fingerpost-join") || !strings.Contains(spec, "secretName:hub") {
+		t.Errorf("the pod does not mount the hub's secret: %s", spec)
+	}
+	if all := fmt.Sprint(resources); strings.Contains(all, "8338") || strings.Contains(all, "port:rembus") {
+		t.Errorf("Rembus is off, and its port remains: %s", all)
+	}
+}
+
 // An upgrade fails if it changes a selector or a volume's claim, and a changed pod restarts.
 func TestTheFirstChartsValuesStillUpgrade(t *testing.T) {
 	t.Parallel()

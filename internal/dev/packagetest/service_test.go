@@ -75,6 +75,40 @@ func TestReloadListsWhatNeedsARestart(t *testing.T) {
 	m.want("no problems", "env", "ROUTECTL_URL=amqps://127.0.0.1:5671", "ROUTECTL_CA=/etc/fingerpost/cert.pem", "routectl", "status")
 }
 
+// The hub is a second router on the machine, with TLS and a login for the site.
+func TestTheCommentedLinesMakeASite(t *testing.T) {
+	const hub = "amqps://127.0.0.1:5681"
+	atHub := func(args ...string) []string {
+		return append([]string{
+			"routectl", "--url", hub, "--ca", "/srv/hub/cert.pem", "--user", "admin", "--password-file", "/srv/hub/password",
+		}, args...)
+	}
+	m := bootAndInstall(t)
+	m.run("mkdir", "-p", "/srv/hub")
+	m.in("/srv/hub").shell(`
+		umask 077
+		openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost \
+			-addext subjectAltName=IP:127.0.0.1 -keyout key.pem -out cert.pem
+		echo a-long-password >password
+		routectl user add admin --role admin <password
+		routectl user add east --send NEWS --send 'orders/*' --receive NEWS --receive 'orders/*' --receive '$reply/*' <password
+		echo '{users: users.yaml, listeners: [{url: "` + hub + `", tls: {cert: cert.pem, key: key.pem}}]}' >hub.yaml
+		systemd-run --unit hub --service-type notify fingerpost-router --config /srv/hub/hub.yaml
+		install -o fingerpost -m 600 password /etc/fingerpost/hub.password
+		install -m 644 cert.pem /etc/fingerpost/hub-ca.pem
+		sed -i -e '/^#join:/,$s/^#//' -e 's|amqps://hub.example|` + hub + `|' \
+			-e 's|user: east|ca: hub-ca.pem, &|' /etc/fingerpost/router.yaml`)
+	m.run("systemctl", "reload", "fingerpost")
+	m.await("a reload cannot change join", "routectl", "status")
+
+	m.run("systemctl", "restart", "fingerpost")
+	receiver := m.start("routectl", "recv", "orders/eu", "--count", "0")
+	m.await("orders/eu", atHub("list")...)
+	m.want("accepted", atHub("send", "orders/eu", "for the site")...)
+	awaitText(t, "for the site", receiver.output)
+	m.want("no problems", "routectl", "status")
+}
+
 func TestUserRemovedByRootCannotLogIn(t *testing.T) {
 	const users = "/var/lib/fingerpost/users.yaml"
 	sendAs := func(user string) []string {

@@ -4,16 +4,20 @@
 {{- $own := include "fingerpost.ownConfig" . | fromYaml }}
 {{- $config := mergeOverwrite (deepCopy $own) (deepCopy .Values.config) }}
 {{- if and $own.hops (hasKey .Values.config "hops") }}
-{{- $home := first $own.hops }}
-{{- $others := list }}
+{{- /* An entry with the url of one of the chart's hops is merged with that hop. */}}
+{{- $hops := $own.hops }}
+{{- $ownByURL := dict }}
+{{- range $own.hops }}
+{{- $_ := set $ownByURL .url . }}
+{{- end }}
 {{- range .Values.config.hops }}
-{{- if eq .url $home.url }}
-{{- $home = mergeOverwrite $home . }}
+{{- if hasKey $ownByURL .url }}
+{{- $_ := mergeOverwrite (get $ownByURL .url) . }}
 {{- else }}
-{{- $others = append $others . }}
+{{- $hops = append $hops . }}
 {{- end }}
 {{- end }}
-{{- $_ := set $config "hops" (prepend $others $home) }}
+{{- $_ := set $config "hops" $hops }}
 {{- end }}
 {{- toYaml $config }}
 {{- else }}
@@ -39,6 +43,8 @@
 {{- fail "the passwords for home.url would cross the network in clear: set tls.secretName and an amqps:// home.url, or accept that with an entry in config.hops that has the home's url and allowInsecurePlain: true" }}
 {{- end }}
 {{- end }}
+{{- include "fingerpost.checkJoin" . }}
+{{- $join := .Values.join | default dict }}
 {{- $certificate := "cert: /etc/fingerpost-tls/tls.crt, key: /etc/fingerpost-tls/tls.key" }}
 {{- $logins := ternary "[SCRAM-SHA-256]" "[SCRAM-SHA-256, PLAIN]" (empty $tls) -}}
 # The StatefulSet gives each pod its name and advertised address in the environment.
@@ -72,10 +78,12 @@ listeners:
     sasl: {{ $logins }}
     {{- end }}
   {{- end }}
+  {{- if include "fingerpost.rembusPort" . }}
   - url: "rembus+ws{{ if $tls }}s{{ end }}://0.0.0.0:8338"
     {{- if $tls }}
     tls: { {{- $certificate -}} }
     {{- end }}
+  {{- end }}
 http:
   listen: "0.0.0.0:8080"
   {{- if $tls }}
@@ -95,11 +103,28 @@ events:
 relay:
   keys: /etc/fingerpost-relay/keys.json
 {{- end }}
-{{- if $home.url }}
+{{- if $join.url }}
+join:
+  url: {{ quote $join.url }}
+  names: {{ toJson $join.names }}
+{{- end }}
+{{- if or $home.url $join.url }}
 hops:
+{{- end }}
+{{- if $home.url }}
   - url: {{ quote $home.url }} # your broker
     login: client
     {{- with $home.ca }}
+    ca: {{ . }}
+    {{- end }}
+{{- end }}
+{{- if $join.url }}
+  - url: {{ quote $join.url }} # the hub
+    {{- with $join.user }}
+    user: {{ quote . }}
+    passwordFile: /etc/fingerpost-join/password
+    {{- end }}
+    {{- with $join.ca }}
     ca: {{ . }}
     {{- end }}
 {{- end }}
@@ -124,4 +149,32 @@ nats:
   {{- if $tls }}
   tls: {ca: /etc/fingerpost-tls/ca.crt, {{ $certificate -}} }
   {{- end }}
+{{- end }}
+
+{{/* Refuses the mistakes in the value join, which would otherwise show only in a pod's log. */}}
+{{- define "fingerpost.checkJoin" -}}
+{{- $join := .Values.join | default dict }}
+{{- if and (not $join.url) (or $join.names $join.user $join.secretName $join.ca) }}
+{{- fail "join has no hub: set join.url to amqps://HOST:PORT" }}
+{{- end }}
+{{- if $join.url }}
+{{- if not $join.names }}
+{{- fail "the site shares no name with its hub: list the names in join.names" }}
+{{- end }}
+{{- if ne (empty $join.user) (empty $join.secretName) }}
+{{- fail "the login at the hub needs both join.user and join.secretName, the secret with that user's password" }}
+{{- end }}
+{{- if and $join.ca (not (hasPrefix "amqps:" $join.url)) }}
+{{- fail "join.ca verifies a hub with TLS: set join.url to amqps://HOST:PORT, or remove join.ca" }}
+{{- end }}
+{{- if eq $join.url .Values.home.url }}
+{{- fail "join.url and home.url are the same: the hub is another router, and the home is a broker" }}
+{{- end }}
+{{- $hasOwnListeners := hasKey (.Values.config | default dict) "listeners" }}
+{{- range $join.names }}
+{{- if and (hasPrefix "topic:" (lower .)) (include "fingerpost.rembusPort" $) (not $hasOwnListeners) }}
+{{- fail (printf "join.names has %s, and a site with a Rembus listener cannot share topics: set rembus.enabled to false" .) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- end }}

@@ -76,6 +76,14 @@ it can get a home later without a change of its members' addresses.
 {{ if or .Values.home.url .Values.tls.secretName }}5673{{ end }}
 {{- end }}
 
+{{/*
+The port for Rembus, or nothing if that is off. After an upgrade with --reuse-values, the value rembus
+may be missing.
+*/}}
+{{- define "fingerpost.rembusPort" -}}
+{{ if dig "enabled" true (.Values.rembus | default dict) }}8338{{ end }}
+{{- end }}
+
 {{/* The memory limit of a router's container, in MiB. */}}
 {{- define "fingerpost.memory" -}}
 {{- $limit := .Values.resources.limits.memory }}

@@ -28,4 +28,4 @@ spec:
       ports: [{port: nats}]
     - from:
         {{- include "fingerpost.clients" . | nindent 8 }}
-      ports: [{port: amqp}, {port: rembus}, {port: http}{{ if include "fingerpost.managePort" . }}, {port: manage}{{ end }}]
+      ports: [{port: amqp}, {{ if include "fingerpost.rembusPort" . }}{port: rembus}, {{ end }}{port: http}{{ if include "fingerpost.managePort" . }}, {port: manage}{{ end }}]

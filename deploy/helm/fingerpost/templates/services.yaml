@@ -14,7 +14,9 @@ spec:
     {{- with $managePort }}
     - {name: manage, port: {{ . }}, targetPort: manage}
     {{- end }}
-    - {name: rembus, port: 8338, targetPort: rembus}
+    {{- with include "fingerpost.rembusPort" . }}
+    - {name: rembus, port: {{ . }}, targetPort: rembus}
+    {{- end }}
     {{- /* A service mesh would take the port's name for plain HTTP. */}}
     - {name: http, port: 8080, targetPort: http{{ if .Values.tls.secretName }}, appProtocol: https{{ end }}}
 ---

@@ -19,8 +19,8 @@
 {{- $secrets := dict
   "nats" (.Values.nats.secretName | default (print $name "-nats"))
   "events" (.Values.events.secretName | default (print $name "-events")) }}
-{{- range $key := list "tls" "users" "relay" }}
-{{- with (index $.Values $key).secretName }}
+{{- range $key := list "tls" "users" "relay" "join" }}
+{{- with (index $.Values $key | default dict).secretName }}
 {{- $_ := set $secrets $key . }}
 {{- end }}
 {{- end -}}
@@ -108,7 +108,9 @@ spec:
             {{- with $managePort }}
             - {name: manage, containerPort: {{ . }}}
             {{- end }}
-            - {name: rembus, containerPort: 8338}
+            {{- with include "fingerpost.rembusPort" . }}
+            - {name: rembus, containerPort: {{ . }}}
+            {{- end }}
             - {name: http, containerPort: 8080}
             - {name: nats, containerPort: 6222}
           startupProbe: # a large table takes a while to load
