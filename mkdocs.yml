@@ -71,6 +71,7 @@ nav:
       - guides/table-in-git.md
       - guides/security.md
       - guides/three-routers.md
+      - guides/joining-a-hub.md
       - guides/several-sites.md
       - guides/load-balancer.md
       - guides/upgrading.md
@@ -91,6 +92,7 @@ nav:
       - reference/selectors.md
       - reference/delivery.md
       - reference/networks.md
+      - reference/join.md
       - reference/message-loss.md
       - reference/failures.md
       - reference/amqp.md

@@ -33,6 +33,12 @@ var guides = []struct {
 	{page: "three-routers.md", until: "## A secured member", want: []string{"hello"}},
 	{page: "several-sites.md",
 		times: map[string]int{"for west": 1, "for east": 1, "for everybody": 2, "through the firewall": 1, "after the load": 2}},
+	{page: "joining-a-hub.md",
+		times: map[string]int{"for west": 1, "for east": 1, "for the service and the queue": 2},
+		before: map[int]string{ // A fourth router stands in for the broker.
+			5: "router --listen amqp://127.0.0.1:5672 &\nuntil routectl --url amqp://127.0.0.1:5672 status; do sleep 0.2; done\n" +
+				"routectl --url amqp://127.0.0.1:5672 recv ledger --count 0 &\n",
+		}},
 	{page: "operating.md", until: "## Traces"},
 	{page: "monitoring.md"},
 	{page: "troubleshooting.md", before: map[int]string{
