@@ -102,7 +102,7 @@ func compileJMSFor(t testing.TB) []string {
 	}
 	classes := t.TempDir()
 	path := classes + ":" + filepath.Join(jars, "*")
-	compileIn(t, "jms", "javac", "-J-XX:TieredStopAtLevel=1", "-cp", path, "-d", classes, "Batches.java", "Cases.java", "Defaults.java", "Destinations.java", "Estate.java", "Failing.java", "Numbers.java", "Parties.java", "Renewals.java", "Replies.java", "Retiring.java", "Subscribers.java")
+	compileIn(t, "jms", "javac", "-J-XX:TieredStopAtLevel=1", "-cp", path, "-d", classes, "Batches.java", "Cases.java", "Defaults.java", "Destinations.java", "Estate.java", "Failing.java", "Numbers.java", "Parties.java", "Renewals.java", "Replies.java", "Retiring.java", "Sites.java", "Subscribers.java")
 	return []string{"java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-XX:TieredStopAtLevel=1",
 		"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", path}
 }
