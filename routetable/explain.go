@@ -44,6 +44,10 @@ type Explanation struct {
 	// listener has a home.
 	Links *LinkExplanation `json:"links,omitempty"`
 
+	// Sites has the name of the site behind each hop that leads to a site's receivers. A running hub
+	// fills it. It serves the router itself.
+	Sites map[string]string `json:"-"`
+
 	// Echoes lists the hops that have routed the message already. A running router leaves them out
 	// of its prediction.
 	Echoes []string `json:"-"`
@@ -98,6 +102,8 @@ type Explained struct {
 	StandsIn bool `json:"standsIn,omitempty"`
 	// Why says why the route is not used, in plain words and without credentials.
 	Why string `json:"why,omitempty"`
+	// JoinEffect says whether a site's join is the reason. It serves the router itself.
+	JoinEffect JoinEffect `json:"-"`
 	// Nowhere says why a used route reaches no hop: its name leads to none, or the message is rejected.
 	Nowhere string `json:"nowhere,omitempty"`
 	// Depth is the number of nested names through which a used route leads. It is MaxDepth+1 if

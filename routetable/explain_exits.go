@@ -32,6 +32,8 @@ type Exit struct {
 	// StandbyOf is the first hop of a failover, if the exit is a later, dialled hop of it, and no other route
 	// leads there.
 	StandbyOf string `json:"standbyOf,omitempty"`
+	// Site is the name of a site, if the hop leads to its receivers. That site does not route the copy again.
+	Site string `json:"site,omitempty"`
 }
 
 // Passage is what decides a message's fate at one router of its way, besides [Explanation.Echoes].
@@ -114,6 +116,7 @@ func (x *Explanation) Exits(names []string) (exits []Exit) {
 			}
 		default:
 			e.Hop = c.Hop.Text
+			e.Site = x.Sites[e.Hop]
 			if c.Hop.Host != "" {
 				e.Name = c.Hop.Name
 			}

@@ -49,9 +49,11 @@ func (l *linter) check(dst []Warning, r *Route) []Warning {
 		dst = s.warnLonePick(dst, same.routes)
 		dst = s.warnReceiverOutsideSplit(dst, same.routes)
 	}
-	if r.Mode == ModeMessage {
+	switch {
+	case r.IsOfJoin(): // It is meant to give way to the site's receivers and routes.
+	case r.Mode == ModeMessage:
 		dst = l.warnShadowed(dst, r)
-	} else {
+	default:
 		dst = l.overlaps.warn(dst, r)
 	}
 	dst = s.warnDuplicates(dst, r, same)

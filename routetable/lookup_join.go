@@ -131,6 +131,7 @@ func (s *Snapshot) explainJoin(explained []Explained, addr string, property func
 	for i := 0; ok && i < len(explained); i++ {
 		if why := x.whyUnused(explained[i].Route); why != "" && applies(explained[i].Route) {
 			explained[i].Why = why
+			explained[i].JoinEffect = x.effectOn(explained[i].Route)
 		}
 	}
 }

@@ -269,8 +269,11 @@ func (v *routeView) readReceivers(h *hopView, id string) {
 		if in.Pick == routetable.PickAny {
 			h.consumes = in.Pattern
 		}
+	} else if n.sites.lostAt("link:"+id) != nil {
+		h.downReason = pick.DownSiteLost
+		return
 	} else {
-		h.isMissing = n.sites.lostAt("link:"+id) == nil // Messages wait for a lost site.
+		h.isMissing = true
 	}
 	if !isPresent {
 		h.downReason = pick.DownNoReceiver

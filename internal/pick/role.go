@@ -21,6 +21,7 @@ const (
 	RoleStandby  RoleKind = "standby"  // The route gets them if the routes before it are down.
 	RoleFallback RoleKind = "fallback" // The route gets what no other route matches.
 	RoleOptional RoleKind = "optional" // The route's copies do not affect the sender.
+	RoleViaHub   RoleKind = "via hub"  // The route's receiver gets the messages that the site's hub sends back.
 	RoleDown     RoleKind = "down"     // The route's hop takes nothing now.
 )
 
@@ -30,6 +31,7 @@ const (
 	DownUnreachable = "unreachable"
 	DownNotTaking   = "not taking messages"
 	DownNoReceiver  = "no receiver"
+	DownSiteLost    = "its site is lost"
 	DownUnusable    = "unusable address" // the router ignores the route, or will never dial its hop
 )
 
@@ -178,6 +180,34 @@ func (x *Roles) addPattern(pattern string) {
 	if name, isLiteral := routepattern.LiteralOf(pattern); isLiteral {
 		x.applyLookup(name, groups)
 	}
+	x.applyJoin(groups)
+}
+
+// applyJoin corrects the roles of the routes that a site's join leaves out of the lookup.
+func (x *Roles) applyJoin(groups []PatternGroup) {
+	var routes []*routetable.Route
+	for _, g := range groups {
+		for _, m := range g.Matches {
+			if g.Owns(m.Route) {
+				routes = append(routes, m.Route)
+			}
+		}
+	}
+	for id, effect := range x.table.JoinEffects(routes) {
+		if effect == routetable.JoinViaHub {
+			x.roles[id] = roleViaHub(x.reasons[id])
+		} else {
+			x.roles[id] = Role{Kind: RoleShare}
+		}
+	}
+}
+
+// roleViaHub returns the role of a receiver that gets its messages by way of the hub.
+func roleViaHub(downReason string) Role {
+	if downReason != "" {
+		return Role{Kind: RoleDown, DownReason: downReason}
+	}
+	return Role{Kind: RoleViaHub}
 }
 
 // applyLookup corrects the roles of a name's routes where other routes outrank them.
@@ -211,6 +241,10 @@ func (x *Roles) OfExplanation(e *routetable.Explanation) []Role {
 		case m.Problem != "":
 		case m.Used:
 			roles[i] = used[m.Route.ID]
+		case m.JoinEffect == routetable.JoinViaHub:
+			own := routetable.Group{Pattern: m.Pattern, Pick: m.Pick, Matches: []routetable.Match{WrittenMatch(m.Route)}}
+			roles[i] = roleViaHub(x.downReason(&own, &own.Matches[0]))
+		case m.JoinEffect == routetable.JoinLeavesOut:
 		case m.Fallback || m.Mode == routetable.ModeLinkStandby:
 			roles[i] = x.Of(m.Route)
 		}

@@ -175,7 +175,9 @@ func (l *Look) Degraded() []Verdict {
 
 // IsInUse reports whether a route gets messages, or will as soon as its worker is back. The past faults of
 // any other route, such as a drained one, are no problem.
-func IsInUse(role pick.Role) bool { return role.Share > 0 || role.DownReason == pick.DownNoReceiver }
+func IsInUse(role pick.Role) bool {
+	return role.Share > 0 || role.Kind == pick.RoleViaHub || role.DownReason == pick.DownNoReceiver
+}
 
 func (l *Look) verdicts(isWanted func(Verdict) bool) (all []Verdict) {
 	l.watch.mu.Lock()

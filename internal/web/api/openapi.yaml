@@ -516,9 +516,9 @@ components:
         failing: {type: boolean, description: Most of its recent copies were refused.}
         lastError: *text
         lastErrorAt: *time
-        role: &role {type: string, description: "copy, a share such as 95%, active, standby, fallback, optional or down."}
+        role: &role {type: string, description: "copy, a share such as 95%, active, standby, fallback, optional, via hub or down."}
         share: &share {type: number, description: "The part of its group's messages that the route gets now, from 0 to 1."}
-        downReason: &downReason {type: string, enum: [drained, unreachable, not taking messages, no receiver, unusable address]}
+        downReason: &downReason {type: string, enum: [drained, unreachable, not taking messages, no receiver, its site is lost, unusable address]}
         failedShare: &failedShare {type: number, description: "The part of its recent copies that were not accepted, from 0 to 1."}
         outlier: &outlier {type: boolean, description: It fails far more than the other routes of its group.}
         outcomeMillis: &outcomeMillis {type: number, description: "The mean time that its dialled hop has lately taken to give an outcome, sampled."}

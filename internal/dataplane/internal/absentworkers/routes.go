@@ -39,6 +39,9 @@ func copyingRoutes(table *routetable.Snapshot, name string) (routes []*routetabl
 			routes = append(routes, r)
 		}
 	}
+	if len(routes) > 0 && table.PassesHub(name) { // The hub holds the jobs for the consumers.
+		return nil
+	}
 	return routes
 }
 
