@@ -50,7 +50,7 @@ func addExits(body map[string]any, x *routetable.Explanation) {
 		exits = append(exits, map[string]any{
 			"pattern": e.Pattern, "address": e.Address, "after": validText(e.After), "hop": e.Hop, "name": e.Name,
 			"replacesAddress": e.ReplacesAddress, "optional": e.Optional, "fallback": e.Fallback, "picksOne": e.PicksOne,
-			"standbyOf": e.StandbyOf,
+			"standbyOf": e.StandbyOf, "site": validText(e.Site),
 		})
 	}
 	table, _, _ := x.Lookup()

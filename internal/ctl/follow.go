@@ -142,10 +142,13 @@ func (f *follower) explain(router *liveRouter, name string, p passage) *liveAnsw
 func (f *follower) Follow(from *liveStep, exit routetable.Exit) (*liveRouter, string, bool) {
 	key := liveQuestion{from.Router, exit.Hop}
 	end, isKnown := f.behind[key]
-	if !isKnown {
+	switch {
+	case exit.Site != "":
+		end = hopEnd{receiver: "receivers at the site " + exit.Site}
+	case !isKnown:
 		end = f.routers.findEnd(f.ctx, from.Router, exit.Hop)
-		f.behind[key] = end
 	}
+	f.behind[key] = end
 	if end.source != nil {
 		return end.router, cmp.Or(end.source.text("to"), from.Name), true
 	}

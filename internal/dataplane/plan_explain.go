@@ -25,6 +25,7 @@ func (n *Node) Choose(x *routetable.Explanation) pick.Prediction {
 		}
 	}
 	n.hops.explainDrains(x)
+	n.sites.explain(x)
 	if isStrict := !n.lenientFanOut.Load(); len(f.missing) > 0 && (isStrict || len(n.Sources()) > 0) {
 		explainWait(x, f.missing[0], isStrict)
 	}

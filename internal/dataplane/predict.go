@@ -92,6 +92,9 @@ func (v *routeView) predict(m supposedMessage) *forecast {
 	default:
 		f.Prediction = v.predictWithoutReceiver(d, p)
 	}
+	if f.Fate != pick.Passed && m.group == nil {
+		v.addWaitForJoin(f, m)
+	}
 	return f
 }
 
