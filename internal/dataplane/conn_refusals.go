@@ -45,6 +45,15 @@ func (c *conn) NoteRefusal(asked *wire.Attach, condition wire.Symbol, text strin
 	from := c.transport.RemoteAddr().String()
 	r := refusedlinks.Refusal{Client: c.container() + " at " + from, Text: shownText(text)}
 	r.Kind = refusedlinks.Kind{IsReceiver: isReceiver, Address: shownText(masked(address)), Condition: string(condition)}
+	switch {
+	case isReceiver && address == joinAddress && c.claimsRouter():
+		r.IsOfSite = true
+		r.Site = shownText(c.container())
+		r.Client = from
+	case c.isOfSite():
+		r.IsOfSite = true
+		r.Client = c.site.site.Name
+	}
 	if n.refusals.Note(r, time.Now()) {
 		n.log.Warn("link refused", "role", role, "address", r.Address, "container", c.container(), "user", c.caller.User, "from", from,
 			"condition", r.Condition, "reason", r.Text)

@@ -123,7 +123,7 @@ func speakingOrder(p problem.Problem) int {
 	return slices.Index([]bool{
 		orderUnreachableMember: p.Type == problem.TypeMember && problem.MemberState(p.State).IsAbsent(),
 		orderMemberError:       p.Type == problem.TypeMember && isError,
-		orderHopError:          p.Type == problem.TypeHop && isError && !isWayToMember,
+		orderHopError:          (p.Type == problem.TypeHop || p.Type == problem.TypeHub) && isError && !isWayToMember,
 		orderOtherError:        p.Type != problem.TypeRoute && isError && !isWayToMember,
 		orderOutlier:           p.State == problem.StateOutlier,
 		orderOwnRouteError:     p.Type == problem.TypeRoute && isError && p.Holder() == "",

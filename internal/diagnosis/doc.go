@@ -8,6 +8,7 @@
 // another entity is a problem. split.go watches the survey for split addresses, and waiting.go
 // watches for moves that no routectl is running. recent.go judges the counters of the last minute.
 // typo.go finds the name that an unrouted sender may have meant. cluster.go joins the lists of all members.
+// join.go describes a site's hub, and a hub's sites.
 //
 // # What a line says
 //

@@ -169,7 +169,7 @@ func (f *Finder) find(memberEntities []admin.Entity) []*cause {
 	others = withoutUnroutedOfDown(f.explainUnrouted(others))
 	members := foldMembers(judgeAll(problem.TypeMember, memberEntities, judgeMember))
 	members = withoutRepeats(members, others)
-	others = foldWithCarriers(withoutHopsOf(members, others), sources)
+	others = f.withJoin(foldWithCarriers(withoutHopsOf(members, others), sources))
 	all := slices.Concat(notInForce, admin.HomeProblems(f.core, f.core.Table().Snapshot()),
 		f.tightMemory(), pausedSessions(links), members, orphanedCarriers(sources, memberEntities), orphanedSources(sources, memberEntities),
 		judgeAll(problem.TypeSource, sources, judgeSetAside), others)

@@ -60,6 +60,8 @@ func originOf(table *routetable.Snapshot, p problem.Problem) origin {
 	switch {
 	case p.Type == problem.TypeHop:
 		return originOfHop(p, own)
+	case p.Type == problem.TypeHub:
+		return origin{Key: keyHop + p.Name}
 	case p.Type == problem.TypeSource:
 		return originOfSource(table, p)
 	case p.Type == problem.TypeMember && (p.State == string(memberWarning) || p.State == string(problem.MemberNoQuorum)):

@@ -90,7 +90,7 @@ func (p Problem) FurtherClauses() []string {
 		return p.Details
 	case p.Type == TypeUnrouted, p.Type == TypeAddress:
 		return append([]string{"the sender is " + p.Client}, p.Details...)
-	case p.Type == TypePeer:
+	case p.Type == TypePeer, p.Type == TypeSite:
 		return append([]string{"its address is " + p.Client}, p.Details...)
 	}
 	return append([]string{"the receiver is " + p.Client}, p.Details...)
@@ -120,6 +120,13 @@ const (
 	StateStandbyDown = "standby-down"
 )
 
+// These are the states of the problems of a join.
+const (
+	StateAlone   = "alone"   // a site has stopped waiting for its hub
+	StateLost    = "lost"    // a site's line has broken, as its hub sees it
+	StateRefused = "refused" // a site or a receiver is not taken
+)
+
 // ReasonShutDown is why a member that has announced its shutdown is not connected.
 const ReasonShutDown = "it was shut down"
 
@@ -127,6 +134,17 @@ const ReasonShutDown = "it was shut down"
 func OfRoute(pattern, address string) Problem {
 	address = routetable.MaskUserinfo(address)
 	return Problem{Type: TypeRoute, Name: pattern + " --> " + address, Pattern: pattern, Address: address}
+}
+
+// AdviceForRefusedName is the advice when a site's receiver was refused.
+const AdviceForRefusedName = "remove the cause of that error, and attach the receiver again"
+
+// OfRefusedAtHub returns the problem of a hub that has refused a site's receivers of a name.
+func OfRefusedAtHub(name, site, why string, at time.Time) Problem {
+	return Problem{
+		Severity: SeverityWarning, Type: TypeReceiver, Name: name, State: StateRefused, Since: at, Client: "at the site " + site,
+		Reason: "this hub has refused it, so its site has detached it", Error: why, Advice: AdviceForRefusedName,
+	}
 }
 
 // MayBeDegraded reports whether a route's faults are a problem. Those of taps and reply addresses are not.
@@ -190,6 +208,7 @@ const (
 	TypeExchange    = "exchange"
 	TypeFile        = "file"
 	TypeHop         = "hop"
+	TypeHub         = "hub"
 	TypeLog         = "log"
 	TypeMember      = "member"
 	TypeMemory      = "memory"
@@ -199,6 +218,7 @@ const (
 	TypeReceiver    = "receiver"
 	TypeRelayServer = "relay-server"
 	TypeRoute       = "route"
+	TypeSite        = "site"
 	TypeSource      = "source"
 	TypeTransaction = "transaction"
 	TypeUnrouted    = "unrouted"
@@ -208,8 +228,9 @@ const (
 func Types() []string {
 	return []string{
 		TypeConfiguration, TypeCredentials, TypeHome, TypeAddress, TypeCertificate, TypeClients, TypeDisk,
-		TypeEventLink, TypeExchange, TypeFile, TypeHop, TypeLog, TypeMember, TypeMemory, TypeMessages,
-		TypeMove, TypePeer, TypeReceiver, TypeRelayServer, TypeRoute, TypeSource, TypeTransaction, TypeUnrouted,
+		TypeEventLink, TypeExchange, TypeFile, TypeHop, TypeHub, TypeLog, TypeMember, TypeMemory, TypeMessages,
+		TypeMove, TypePeer, TypeReceiver, TypeRelayServer, TypeRoute, TypeSite, TypeSource, TypeTransaction,
+		TypeUnrouted,
 	}
 }
 

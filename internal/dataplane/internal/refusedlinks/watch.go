@@ -26,12 +26,14 @@ const (
 type Kind struct {
 	IsReceiver         bool // the client wanted to receive
 	Address, Condition string
+	Site               string // the router's name, if the link asked to join
 }
 
 // Refusal is one refused link.
 type Refusal struct {
 	Kind
 	Client, Text string
+	IsOfSite     bool // a site has asked, for its own receivers or to join
 }
 
 type history struct {
@@ -43,7 +45,8 @@ type history struct {
 
 // isOngoing reports whether a receiver keeps being refused. That ends when it has missed two tries.
 func (h *history) isOngoing(now time.Time) bool {
-	return h.latest.IsReceiver && h.count > tolerated && now.Sub(h.last) <= max(window, 2*h.pause)
+	isRepeated := h.count > tolerated || h.latest.IsOfSite
+	return h.latest.IsReceiver && isRepeated && now.Sub(h.last) <= max(window, 2*h.pause)
 }
 
 // Watch remembers refusals. The zero value is ready for use.
@@ -104,9 +107,19 @@ func (w *Watch) Problems(now time.Time) (all []problem.Problem) {
 	defer w.mu.Unlock()
 	w.forgetOld(now)
 	for kind, h := range w.kinds {
-		if h.isOngoing(now) {
+		switch {
+		case !h.isOngoing(now):
+		case kind.Site != "":
 			all = append(all, problem.Problem{
-				Severity: problem.SeverityWarning, Type: problem.TypeReceiver, Name: cmp.Or(kind.Address, "(no address)"), State: "refused", Since: h.first,
+				Severity: problem.SeverityWarning, Type: problem.TypeSite, Name: kind.Site, State: problem.StateRefused, Since: h.first,
+				Reason: "this router has refused its join", Error: h.latest.Text, Client: h.latest.Client,
+				Advice: "remove the cause of that error, or the key join at that router",
+			})
+		case h.latest.IsOfSite:
+			all = append(all, problem.OfRefusedAtHub(kind.Address, h.latest.Client, h.latest.Text, h.first))
+		default:
+			all = append(all, problem.Problem{
+				Severity: problem.SeverityWarning, Type: problem.TypeReceiver, Name: cmp.Or(kind.Address, "(no address)"), State: problem.StateRefused, Since: h.first,
 				Reason: fmt.Sprintf("its link was refused %d times", h.count),
 				Error:  kind.Condition + ": " + h.latest.Text, Client: h.latest.Client,
 			})

@@ -18,7 +18,7 @@ const TONES = [
   ["warning", ["warning", "draining", "drained", "degraded", "waiting", "unrouted", "released", "modified", "unknown", "held"]],
   ["warning", ["joining", "stopping", "removed", "attaching", "moving", "skipped", "copied"]],
   ["error", ["down", "failing", "unreachable", "shut-down", "no-quorum", "diverged", "stalled", "silent", "blocked"]],
-  ["error", ["error", "refused", "failed", "paused", "reconnecting", "unused", "rejected", "dropped"]],
+  ["error", ["error", "refused", "failed", "paused", "reconnecting", "unused", "rejected", "dropped", "alone", "lost"]],
 ];
 
 /** @param {string} word the state of a hop, a source, a member or a message @returns {Tone} */
