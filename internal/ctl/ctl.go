@@ -149,6 +149,7 @@ func (r *run) root() *cobra.Command {
 	})
 	root.SetUsageTemplate(withoutGlobalFlags(root.UsageTemplate()))
 	root.SetHelpTemplate("{{if .HasParent}}" + root.HelpTemplate() + "{{else}}" + rootHelp + "{{end}}")
+	showPlainFlags(root)
 	edits := editCommands(r.edit)
 	for _, c := range edits {
 		completeColumns(c)
