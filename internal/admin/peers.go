@@ -54,7 +54,7 @@ type peers struct {
 
 func (peers) Type() string { return "peer" }
 func (peers) Attributes() []string {
-	return []string{"class", "hop", "state", "remote", "nodeId", "waiting"}
+	return []string{"class", "hop", "state", "remote", "nodeId", "waiting", "user", "version", "since", "names"}
 }
 func (peers) Operations() []string { return []string{"FORGET"} }
 
@@ -113,5 +113,5 @@ func (p peers) Operate(caller Caller, operation string, arguments Arguments) (ma
 	case isReachable || slices.ContainsFunc(p.list(), func(e Entity) bool { return e["name"] == name && e["state"] == "connected" }):
 		return nil, refuse(StatusConflict, "%q is reachable: only an unreachable router can be forgotten", name)
 	}
-	return nil, refuse(StatusNotFound, "no messages wait for a router named %q: give the name of a peer whose state is unreachable", name)
+	return nil, refuse(StatusNotFound, "no messages wait for a router named %q: give the name of a peer whose state is unreachable or lost", name)
 }

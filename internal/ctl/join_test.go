@@ -155,6 +155,32 @@ func TestTheViewsOfABrokenLine(t *testing.T) {
 	west.awaitOutput("no problems", "status")
 }
 
+func TestPeersListsALostSiteUntilItIsForgotten(t *testing.T) {
+	t.Parallel()
+	hub := startWatched(t, "hub")
+	line, url := hub.lineTo()
+	west := startJoined(t, "west", url, "A", "B")
+	west.receive("A")
+	west.receive("B")
+	west.attach("B", asWorker())
+	hub.awaitOutput("NAMES SINCE | west site connected 127.0.0.1: | 0 2 20", "peers")
+	west.awaitOutput("hub hub "+url+" connected", "peers")
+	if _, errs, status := routectl(t, "--url", hub.url, "peers", "forget", "west"); status != exitNo || !strings.Contains(errs, "reachable") {
+		t.Errorf("forget of a connected site: exit status %d: %s", status, errs)
+	}
+
+	line.Shut(true)
+	hub.awaitOutput("west site lost", "peers")
+	west.awaitOutput(url+" hub "+url, "peers")
+	hub.awaitProblem("site west (lost) | routectl peers forget west")
+	hub.awaitOutput("forgotten", "peers", "forget", "west")
+	hub.awaitOutput("no problems", "status")
+	hub.awaitOutput("no route matches", "explain", "A")
+
+	line.Shut(false)
+	hub.awaitOutput("west site connected", "peers")
+}
+
 func TestASiteThatStopsInOrderIsNoProblem(t *testing.T) {
 	t.Parallel()
 	hub := startWatched(t, "hub")

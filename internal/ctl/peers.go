@@ -11,8 +11,10 @@ func peersCommand(r *run) *cobra.Command {
 		verb: "peers", kind: "peer", short: "list neighbouring routers and Rembus components",
 		columns: []viewColumn{
 			{"NAME", "name", false}, {"CLASS", "class", false}, {"HOP", "hop", false}, {"STATE", "state", false}, {"REMOTE", "remote", false},
-			{"WAITING", "waiting", false}, {"NODE-ID", "nodeId", true},
+			{"WAITING", "waiting", false}, {"USER", "user", false}, {"VERSION", "version", false}, {"NAMES", "names", false},
+			{"SINCE", "since", false}, {"NODE-ID", "nodeId", true},
 		},
+		sparse: []string{"user", "version", "names", "since"},
 	})
 	c.AddCommand(peersForgetCommand(r))
 	return c

@@ -213,7 +213,7 @@ func (n *Node) registerEntities() {
 		CheckTable:   n.passing.checkOtherProtocols, WarnOfLinkHop: n.passing.warnOfLinkHop,
 	})
 	admin.SetLoginCheck(n.core, func(hop *routetable.Hop) string { return n.hops.settings.Load().LoginWarning(hop) })
-	n.core.Register(admin.Peers(n.peerEntities))
+	n.core.Register(admin.Peers(n.peerEntities, n.LostSites()))
 	n.core.Register(admin.UnroutedAddresses(n.stats.unroutedEntities))
 	n.core.Register(admin.Listing("link", n.linkEntities,
 		"connection", "container", "class", "address", "credit", "inFlight", "messages", "limited",
@@ -232,17 +232,6 @@ func (n *Node) connectionEntities() (list []admin.Entity) {
 			NodeID: c.NodeID, Since: c.Since, Links: c.Links, PassedLinks: c.PassedLinks, Received: c.Received, Sent: c.Sent, Hop: c.Hop, PassedTo: c.PassedTo,
 			BrokerUser: c.brokerUser,
 		}.Entity())
-	}
-	return list
-}
-
-// peerEntities lists the other routers among the connections.
-func (n *Node) peerEntities() (list []admin.Entity) {
-	for _, c := range n.Connections() {
-		if c.NodeID != "" {
-			id := strconv.FormatUint(c.ID, 10)
-			list = append(list, admin.PeerEntity(id, c.Container, "router", c.Hop, "connected", c.Remote, c.NodeID, 0))
-		}
 	}
 	return list
 }

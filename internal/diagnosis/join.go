@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/base/shellword"
 	"github.com/fingerpost/fingerpost/internal/dataplane"
 	"github.com/fingerpost/fingerpost/internal/problem"
 )
@@ -58,7 +59,7 @@ func describeAlone(hub dataplane.HubState, outage problem.Problem) problem.Probl
 	p.State = problem.StateRefused
 	p.Reason = "the join is refused, so no other router reaches this site's receivers"
 	p.Error = hub.Refusal
-	p.Advice = "remove the cause of that error, or the key join: the site keeps asking"
+	p.Advice = "remove the cause of that error: the site keeps asking"
 	if outage.Reason != "" && outage.Error != "" && outage.Error != hub.Refusal {
 		p.AddDetail("its connection has ended too: " + outage.Error)
 	}
@@ -93,7 +94,7 @@ func describeLost(s dataplane.SiteState) problem.Problem {
 	p := problem.Problem{
 		Severity: problem.SeverityError, Type: problem.TypeSite, Name: s.Name, State: problem.StateLost, Since: s.Since,
 		Reason: "its line has broken, so its receivers get no messages from here",
-		Advice: "check that router and its network: it joins again by itself",
+		Advice: "check that router and its network; if it is gone for good: routectl peers forget " + shellword.Quote(s.Name),
 	}
 	if s.IsAwaited {
 		p.Severity = problem.SeverityWarning

@@ -451,10 +451,10 @@ paths:
         "200": {description: The sums cover all addresses., headers: *paging, content: {application/json: {schema: {$ref: "#/components/schemas/AddressMap"}}}}
         default: *error
   /api/v1/peers:
-    get: {<<: *list, summary: List linked routers and the components of the mesh}
+    get: {<<: *list, summary: "List linked routers, sites and the components of the mesh"}
   /api/v1/peers/{name}/forget:
     post:
-      summary: Discard the messages that wait for an unreachable router
+      summary: Discard the messages that wait for an unreachable router, or forget a lost site
       x-role: operator
       parameters: *named
       requestBody: {content: {application/json: {schema: {type: object}}}}

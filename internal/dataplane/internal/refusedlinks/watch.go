@@ -113,7 +113,7 @@ func (w *Watch) Problems(now time.Time) (all []problem.Problem) {
 			all = append(all, problem.Problem{
 				Severity: problem.SeverityWarning, Type: problem.TypeSite, Name: kind.Site, State: problem.StateRefused, Since: h.first,
 				Reason: "this router has refused its join", Error: h.latest.Text, Client: h.latest.Client,
-				Advice: "remove the cause of that error, or the key join at that router",
+				Advice: "remove the cause of that error, or run that router without a join",
 			})
 		case h.latest.IsOfSite:
 			all = append(all, problem.OfRefusedAtHub(kind.Address, h.latest.Client, h.latest.Text, h.first))
