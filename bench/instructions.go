@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -29,8 +30,28 @@ const (
 type countedCase struct {
 	name    string // for -counted, and for the files of the counts
 	what    string
-	isChain bool
+	layout  layout
 	options load.Options
+}
+
+// layout starts the routers of a workload, and returns those of the sender and of the receiver.
+type layout func(s settings, start func(args ...string) countedRouter) (from, to countedRouter)
+
+func oneRouter(_ settings, start func(...string) countedRouter) (from, to countedRouter) {
+	only := start()
+	return only, only
+}
+
+// chainOf returns the layout in which each of n routers has a route to the next.
+func chainOf(n int) layout {
+	return func(s settings, start func(...string) countedRouter) (from, to countedRouter) {
+		to = start()
+		from = to
+		for range n - 1 {
+			from = start("--table", writeFile(s, "*.routes", fmt.Sprintf("%s --> amqp://%s/%[1]s\n", countedAddress, from.address)))
+		}
+		return from, to
+	}
 }
 
 func countedCases() (cases []countedCase) {
@@ -38,9 +59,9 @@ func countedCases() (cases []countedCase) {
 	anonymous := single
 	anonymous.Anonymous = true
 	for _, c := range []countedCase{
-		{"receiver", "One receiver", false, single},
-		{"chain", "A chain of two, at both routers", true, single},
-		{"pool", "A pool of 100", false, toConsumers(100)},
+		{"receiver", "One receiver", oneRouter, single},
+		{"chain", "A chain of two, at both routers", chainOf(2), single},
+		{"pool", "A pool of 100", oneRouter, toConsumers(100)},
 	} {
 		preSettled := c
 		preSettled.options.Settled = true
@@ -49,7 +70,7 @@ func countedCases() (cases []countedCase) {
 		c.what += ", unsettled"
 		cases = append(cases, preSettled, c)
 	}
-	return append(cases, countedCase{"chain-anonymous", "A chain of two, at both routers, from an anonymous link", true, anonymous})
+	return append(cases, countedCase{"chain-anonymous", "A chain of two, at both routers, from an anonymous link", chainOf(2), anonymous})
 }
 
 // measureInstructions counts the instructions for a message of 100 bytes, beside those of another build.
@@ -75,16 +96,15 @@ func (c countedCase) perMessage(s settings, program, label string) float64 {
 
 // count returns the instructions of the routers in their whole lives, and the messages that they have passed.
 func (c countedCase) count(s settings, program string, d time.Duration, file string) (instructions, messages float64) {
-	last := startCounted(s, program, file)
-	routers := []countedRouter{last}
-	if c.isChain {
-		table := writeFile(s, "*.routes", fmt.Sprintf("%s --> amqp://%s/%[1]s\n", countedAddress, last.address))
-		routers = []countedRouter{startCounted(s, program, file+".first", "--table", table), last}
-	}
+	var routers []countedRouter
+	from, to := c.layout(s, func(args ...string) countedRouter {
+		routers = append(routers, startCounted(s, program, fmt.Sprint(file, ".", len(routers)), args...))
+		return routers[len(routers)-1]
+	})
 	o := c.options
 	o.Patience = time.Minute
-	f := must(load.Across(routers[0].address, last.address, 0).Turn(context.Background(), o, d)())
-	for _, r := range routers {
+	f := must(load.Across(from.address, to.address, 0).Turn(context.Background(), o, d)())
+	for _, r := range slices.Backward(routers) {
 		instructions += r.stop()
 	}
 	return instructions, float64(f.Sent - f.Lost)

@@ -69,6 +69,7 @@ var suites = []suite{
 	{"clients", measureClients},
 	{"release", measureRelease},
 	{"release-instructions", measureInstructions},
+	{"join", measureJoin},
 	{"release-colossus", measureReleaseColossus},
 	{"release-cluster", measureReleaseCluster},
 	{"release-sharing", measureReleaseSharing},
