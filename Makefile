@@ -54,7 +54,7 @@ CONSOLE_LIBS = preact/dist/preact.mjs=preact.js preact/hooks/dist/hooks.mjs=prea
 	htm/dist/htm.mjs=htm.js htm/LICENSE=htm.LICENSE \
 	uplot/dist/uPlot.esm.js=uplot.js uplot/dist/uPlot.min.css=uplot.css uplot/LICENSE=uplot.LICENSE
 
-.PHONY: docs check test smoke interop compare soak fuzz lint help build cluster demo sim sim-workers sim-mutants vulncheck vet-platforms lint-clients lint-python lint-console console-libs
+.PHONY: docs check test smoke interop compare soak fuzz lint help build cluster demo sim sim-workers sim-joins sim-mutants vulncheck vet-platforms lint-clients lint-python lint-console console-libs
 
 ##@ Build and try
 
@@ -115,17 +115,20 @@ soak: parts broker ## long runs, for SOAK=10m each: all, or SOAKRUN=regexp (Test
 # The simulator uses one core. Without SEED it begins at a seed that the clock gives.
 SIMULATE = go test -vet=off -count=1 -timeout 0 -v ./internal/dev/sim
 
-sim: ## the simulator: new seeds for SIM=10m, or one by SEED=n, or a workload by SEED=wn, or SCENARIO=file
+sim: ## the simulator: new seeds for SIM=10m, or one by SEED=n, a workload by SEED=wn, a join by SEED=jn, or SCENARIO=file
 ifdef SCENARIO
 	@$(SIMULATE) -run TestKeptScenarios -scenarios '$(abspath $(SCENARIO))'
 else ifdef SEED
-	@$(SIMULATE) -run $(if $(filter w%,$(SEED)),TestWorkloads,TestSeeds) -seed $(SEED:w%=%) -seeds 1 $(SIMFLAGS)
+	@$(SIMULATE) -run $(if $(filter w%,$(SEED)),TestWorkloads,$(if $(filter j%,$(SEED)),TestJoins,TestSeeds)) -seed $(patsubst j%,%,$(SEED:w%=%)) -seeds 1 $(SIMFLAGS)
 else
 	@$(SIMULATE) -run TestSeeds -seed $$(date +%s)000 -for $(SIM) $(SIMFLAGS)
 endif
 
 sim-workers: ## only the simulator's workloads, of workers behind a source: new seeds for SIM=10m
 	@$(SIMULATE) -run TestWorkloads -seed $$(date +%s)000 -for $(SIM) $(SIMFLAGS)
+
+sim-joins: ## only the simulator's hubs and sites: new seeds for SIM=10m
+	@$(SIMULATE) -run TestJoins -seed $$(date +%s)000 -for $(SIM) $(SIMFLAGS)
 
 sim-mutants: ## whether the simulator finds each fault of internal/dev/sim/testdata/mutants: all, or MUTANT=regexp
 	@$(SIMULATE) -tags mutants -run 'TestMutants/($(MUTANT))'

@@ -68,6 +68,9 @@ func (w *world) check() {
 	for _, g := range w.gaps {
 		w.checkGap(g)
 	}
+	for _, l := range w.lostLinks {
+		w.checkLostLink(l)
+	}
 	for _, p := range w.pulls {
 		w.checkPrefetch(p)
 		w.checkEnd(p)

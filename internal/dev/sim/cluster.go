@@ -14,16 +14,19 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// The nodes that the verb "member" starts form one cluster. The world replaces the cluster's log,
-// by giving them the list of members. The scenario gives each member its table.
+// The nodes that the verb "member" starts form one cluster, and sites may form others. The world
+// replaces a cluster's log, by giving it the list of members. The scenario gives each member its table.
 
 // addMember starts a node with a state directory, and lists it. "forgetAfter" is as in the configuration.
 func (w *world) addMember(s Step) {
-	n := w.newNode(s)
-	if n == nil {
-		return
+	if n := w.newNode(s); n != nil {
+		n.startMember(s)
 	}
+}
+
+func (n *node) startMember(s Step) {
 	n.isMember = true
+	n.cluster = s.text("of")
 	n.forgetAfter = s.duration("forgetAfter", 30*time.Second)
 	if s.has("forgetAfter") {
 		n.options.ForgetAfter = cmp.Or(n.forgetAfter, -1)
@@ -77,17 +80,23 @@ func (n *node) key() ed25519.PrivateKey {
 // notifies all members.
 func (n *node) enlist() {
 	w := n.world
-	w.members = append(slices.DeleteFunc(w.members, func(m dataplane.Member) bool { return m.Name == n.name }), dataplane.Member{
+	n.unlist()
+	w.members[n.cluster] = append(w.members[n.cluster], dataplane.Member{
 		Name: n.name, URL: "amqp://" + n.name, Key: n.key().Public().(ed25519.PublicKey), NodeID: n.options.ID,
 	})
 	n.publishList()
+}
+
+func (n *node) unlist() {
+	lists := n.world.members
+	lists[n.cluster] = slices.DeleteFunc(lists[n.cluster], func(m dataplane.Member) bool { return m.Name == n.name })
 }
 
 // publishList gives the list to all members. This node gets it last, so that no other member
 // refuses it as unlisted.
 func (n *node) publishList() {
 	for _, other := range n.world.nodes {
-		if other != n {
+		if other != n && other.cluster == n.cluster {
 			other.applyMembers()
 		}
 	}
@@ -102,12 +111,12 @@ func (n *node) applyMembers() {
 	case n.isRemoved:
 		must(n, n.router.SetMembers(n.name, n.key(), nil))
 	case n.isListed():
-		must(n, n.router.SetMembers(n.name, n.key(), n.world.members))
+		must(n, n.router.SetMembers(n.name, n.key(), n.world.members[n.cluster]))
 	}
 }
 
 func (n *node) isListed() bool {
-	return slices.ContainsFunc(n.world.members, func(m dataplane.Member) bool { return m.NodeID == n.options.ID })
+	return slices.ContainsFunc(n.world.members[n.cluster], func(m dataplane.Member) bool { return m.NodeID == n.options.ID })
 }
 
 // remove takes a running member off the list. It joins again when the fault ends.
@@ -118,7 +127,7 @@ func (n *node) remove(s Step) {
 	w := n.world
 	f := w.beginFault(removed, between{first: n.name})
 	n.isRemoved = true
-	w.members = slices.DeleteFunc(w.members, func(m dataplane.Member) bool { return m.Name == n.name })
+	n.unlist()
 	n.publishList()
 	w.undoLater(s, func() {
 		n.isRemoved = false

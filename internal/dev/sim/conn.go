@@ -126,6 +126,7 @@ func (c *client) Detached(_ *engine.Link, err error) {
 	c.world.log("%s is detached: %v", c.name, err)
 	c.link = nil
 	if conn := c.conn; !c.left {
+		c.world.lostLinks = append(c.world.lostLinks, lostLink{c.name, c.node, c.world.now()})
 		c.world.after(0, func() { conn.end(io.EOF) })
 	}
 }

@@ -29,6 +29,8 @@
 //	echo.go, onewait.go, generate_network.go    routes that lead back, the wait in a network, and its scenarios
 //	newconsumer.go            when a new competing consumer may take a waiting copy
 //	gaps.go                   what a member may not know of another's receivers
+//	join.go, generate_join.go    a hub and its sites, and their scenarios
+//	join_gaps.go              what they may not know of each other, and whom an outage may close
 //	path.go                   the connections on a copy's way, and their faults
 //	check.go, outcomes.go, duplicates.go, sources.go, recovery.go    the promises
 //	tally.go                  how often an excuse switches each check off
@@ -92,6 +94,11 @@
 // with several sessions. Edits, rollbacks, drains and renewals of tokens move their links. Brokers refuse links,
 // declares and commits, keep durable subscriptions, and end logins. Clients' own logins and filters are not played.
 //
+// Joins have seeds of their own, which are written j1, j2 and so on. The clients of one router are spread over
+// a hub and up to four sites, each of which may be a cluster of two. The hub has the table and the sources, and
+// the sites list every name. Bytes take up to 300 ms on a line. The even seeds also cut and freeze lines, and
+// freeze, stop and kill nodes. A site's own routes, unlisted names, logins and the match mode "first" are not played.
+//
 // Workloads have seeds of their own, which are written w1, w2 and so on. One router or three members, with default
 // settings, pull jobs of a millisecond to an hour for one to five workers. Those stop, crash, are replaced, and scale
 // from zero. Some have threads, or answer late as Proton does. In an outage they answer every job with modified, release it, or
@@ -141,6 +148,10 @@
 //   - Gaps are told: in a cluster, a receiver of copies that misses an accepted message loses its link once the
 //     members have met again. The gap is reported only if the named member may have routed a message without that
 //     receiver, or was replaced or removed. A removed router accepts nothing.
+//   - A join is like one router: all these promises hold, wherever a client is. After an outage, a subscriber has each
+//     accepted message or is told of a gap, unless a site has restarted while it was alone. Such a site may skip the
+//     hub's other routes. No gap is told to a worker, a tap, or a subscriber of a plain name that only its site has.
+//     A fault of up to 3 s closes nobody whom the hub has known, unless the hub crashes or one of its members restarts.
 //   - Work is shared: where a scenario says so with "got", a competing consumer has had its share, at whichever member.
 //   - Optional routes change nothing: every sixteenth seed is played with and without its optional routes and taps.
 //     Senders are told the same, at the same time.
@@ -194,7 +205,7 @@
 // sim-mutants" builds each mutant with "go test -overlay". It fails if the search does not find the
 // bug within two minutes or 1,200 scenarios, whichever takes longer. A mutant that only passed
 // links can reveal has a name that begins with "link-". One whose name begins with "workers-" is
-// searched for in workloads, and one with "network-" in networks.
+// searched for in workloads, one with "network-" in networks, and one with "join-" in joins.
 // When you change the text that a mutant replaces, put the same bug into
 // the new code.
 package sim

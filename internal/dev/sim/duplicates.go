@@ -115,8 +115,8 @@ func countHopsInTurn(m *message, f fate, ways paths) int {
 }
 
 // countPasses returns how often a message may have been sent along some paths: once for each
-// delivery by its broker, and once more for each break between two routers. A break between members
-// counts only for a pulled message, because members do not resend but sources do.
+// delivery by its broker, and once more for each break between two routers. A break between members,
+// or on the way to a site, counts only for a pulled message, because only sources resend there.
 func (w *world) countPasses(m *message, ps paths, during span) (n int) {
 	for _, a := range m.attempts {
 		if a.from <= during.to {
@@ -125,7 +125,7 @@ func (w *world) countPasses(m *message, ps paths, during span) (n int) {
 	}
 	for _, b := range w.breaksOn(ps, during) {
 		next := w.settings[b.second]
-		if next != nil && (!w.areMembers(b.first, b.second) || m.isPulled() || m.stored) {
+		if next != nil && ((!w.areMembers(b.first, b.second) && !next.isSite()) || m.isPulled() || m.stored) {
 			n++
 		}
 	}

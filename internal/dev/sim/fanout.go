@@ -135,15 +135,16 @@ func (w *world) checkMissingRoutes(a *attempt, f fate) {
 }
 
 // checkAwaitedWorkers checks that no subscriber has accepted a job in place of its last worker, which had left less than
-// the route wait before. It looks only at a single node that has not restarted.
+// the route wait before. It looks only at a single node or a single hub that has not restarted.
 func (w *world) checkAwaitedWorkers(a *attempt) {
 	m := a.message
 	s := w.settings[a.node]
 	name := cmp.Or(a.target, m.to)
-	if a.isExemptFromStrictness() || m.expires() || s.isMember || len(s.stops) > 0 || s.routeBy != "" || strings.HasPrefix(name, "topic:") {
+	table := w.settings[w.tableOf(a.node)]
+	if a.isExemptFromStrictness() || m.expires() || table.isMember || len(table.stops) > 0 || s.routeBy != "" || strings.HasPrefix(name, "topic:") {
 		return
 	}
-	receivers := slices.DeleteFunc(slices.Clone(w.routes), func(r *route) bool { return !isOwnReceiver(r) || r.node != a.node || r.pattern != name })
+	receivers := slices.DeleteFunc(slices.Clone(w.routes), func(r *route) bool { return !isOwnReceiver(r) || !w.hasRoute(a.node, r) || r.pattern != name })
 	for _, left := range receivers {
 		_, removed := w.lifeOf(left)
 		hadLeft := competes(left) && len(left.colours) == 0 && left.added.to < removed.from && removed.to < a.from
@@ -152,6 +153,10 @@ func (w *world) checkAwaitedWorkers(a *attempt) {
 		}
 		isWatching := func(r *route) bool { return !competes(r) && r.added.to < removed.from && m.isAcceptedAt(r.address) }
 		isEarly := a.to-removed.from < min(s.routeWait, s.timeout)
+		sinceLeft := span{removed.from, a.to}
+		if w.isCutOffFromHub(a.node, sinceLeft) || w.isCutOffFromHub(left.node, sinceLeft) {
+			continue
+		}
 		if hadLeft && isEarly && !slices.ContainsFunc(receivers, isWorkerSince) && slices.ContainsFunc(receivers, isWatching) {
 			w.violate(everyMatchCounts, "workers", m, "was accepted by a subscriber %v after the worker %s had left", a.to-removed.to, left.address)
 		}

@@ -50,7 +50,7 @@ type gapNotice struct {
 
 // separations returns the periods in which one member may be unable to reach another, in order.
 // Faults that leave no time to redial between them are merged.
-func (h *history) separations(from, to string) (all []fault) {
+func (h *history) separations(from, to string) []fault {
 	var faults []fault
 	for _, f := range h.faults {
 		if f.affects(from, to, f.isOneWay) && (f.kind != replaced || f.first == from) {
@@ -65,9 +65,14 @@ func (h *history) separations(from, to string) (all []fault) {
 	for _, s := range slices.Concat(h.settings[from].stops, h.settings[to].stops) {
 		faults = append(faults, fault{kind: stopped, span: s})
 	}
+	return mergeFaults(faults, redialTakes)
+}
+
+// mergeFaults sorts faults, and merges those that are no further apart than a pause.
+func mergeFaults(faults []fault, pause time.Duration) (all []fault) {
 	slices.SortFunc(faults, func(a, b fault) int { return cmp.Compare(a.from, b.from) })
 	for _, f := range faults {
-		if last := len(all) - 1; last >= 0 && f.from <= all[last].to+redialTakes {
+		if last := len(all) - 1; last >= 0 && f.from <= all[last].to+pause {
 			all[last].kind |= f.kind
 			all[last].to = max(all[last].to, f.to)
 		} else {
@@ -81,7 +86,7 @@ func (h *history) separations(from, to string) (all []fault) {
 func (f fault) untilRedial() span { return span{f.from, f.to + redialTakes} }
 
 // mayLackRoutes reports whether a node is a member that is separated from another member at any
-// time during a period.
+// time during a period, or a site that is separated from its hub.
 func (h *history) mayLackRoutes(node string, during span) bool {
 	isDuring := func(s fault) bool { return s.untilRedial().overlaps(during) }
 	for name := range h.settings {
@@ -89,7 +94,7 @@ func (h *history) mayLackRoutes(node string, during span) bool {
 			return true
 		}
 	}
-	return false
+	return h.isCutOffFromHub(node, during)
 }
 
 // toldBy returns the time by which a member has learned of the gaps that another member caused up
@@ -108,11 +113,19 @@ func (h *history) toldBy(a, b string, t time.Duration) time.Duration {
 
 // hasRoute reports whether a route belongs to a node's table at some time.
 func (h *history) hasRoute(node string, r *route) bool {
-	return r.node == node || (r.receiver != "" && h.areMembers(node, r.node))
+	if r.receiver == "" {
+		return r.node == h.tableOf(node)
+	}
+	return r.node == node || h.shareReceivers(node, r.node)
+}
+
+// shareReceivers reports whether two nodes are of one cluster, or of one join.
+func (h *history) shareReceivers(a, b string) bool {
+	return h.areMembers(a, b) || (h.isInJoin(a) && h.isInJoin(b))
 }
 
 func (h *history) areMembers(a, b string) bool {
-	return h.settings[a].isMember && h.settings[b].isMember
+	return h.settings[a].isMember && h.settings[b].isMember && h.settings[a].cluster == h.settings[b].cluster
 }
 
 // lifeAt is lifeOf for the table of a given node. While a receiver's member is unreachable, the
@@ -120,6 +133,9 @@ func (h *history) areMembers(a, b string) bool {
 // exception: a known receiver of copies counts as present if its link outlasts the time by which it
 // would have been told of a gap.
 func (f *flight) lifeAt(node string, r *route) (added, removed span) {
+	if f.isInJoin(node) {
+		return f.lifeInJoin(node, r)
+	}
 	added, removed = f.lifeOf(r)
 	if r.node == node {
 		return added, removed
@@ -168,6 +184,10 @@ func (w *world) checkRemoved(a *attempt) {
 // checkGap checks that a gap is no false alarm.
 func (w *world) checkGap(g gapNotice) {
 	r := g.route
+	if w.isInJoin(r.node) {
+		w.checkJoinGap(g)
+		return
+	}
 	if !r.getsCopies() || w.settings[g.member] == nil {
 		w.violate(gapsAreTold, "to others", nil, "%s, which competes or is a tap, was told of a gap at %q", r.address, g.member)
 		return

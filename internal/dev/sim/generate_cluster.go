@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// clusterSize is the number of members, each of which has one of the first senders.
+const clusterSize = 3
+
 // cluster writes a scenario of three members with one table.
 func (g *generator) cluster() {
 	g.setUpCluster()
@@ -30,7 +33,7 @@ func (g *generator) setUpCluster() {
 	for range 1 + g.IntN(2) {
 		g.addresses = append(g.addresses, oneOf(g, oneOf(g, addresses...), oneOf(g, addresses...), "topic:news"))
 	}
-	g.addMembers(3)
+	g.addMembers(clusterSize)
 	g.add("broker", name(&g.brokers, "b"))
 	g.setUpLetters()
 	g.setUpTable()
@@ -81,7 +84,7 @@ func (g *generator) attach(node string) {
 }
 
 func (g *generator) sendEverywhere() {
-	for _, s := range g.senders[:len(g.nodes)] {
+	for _, s := range g.senders[:min(len(g.senders), clusterSize)] {
 		to := ""
 		if g.targets[s] == "" {
 			to = "to=" + g.address()
@@ -92,8 +95,9 @@ func (g *generator) sendEverywhere() {
 
 // trickle sends steadily, so that messages are in flight while members disconnect, forget each
 // other or reconnect.
-func (g *generator) trickle() {
-	pause := oneOf(g, "300ms", "1100ms", "1700ms")
+func (g *generator) trickle() { g.trickleEvery(oneOf(g, "300ms", "1100ms", "1700ms")) }
+
+func (g *generator) trickleEvery(pause string) {
 	for range 8 {
 		g.sendEverywhere()
 		g.add("wait", pause)

@@ -44,6 +44,11 @@ func (g *generator) setUpFanOut() {
 		g.features["ring"] = false
 		g.linkNodes()
 	}
+	g.setUpNames()
+}
+
+// setUpNames writes the table of the fan-out, and its clients.
+func (g *generator) setUpNames() {
 	g.add("broker", name(&g.brokers, "b"), g.appetite())
 	g.setUpLetters()
 	top := fanOutAddress

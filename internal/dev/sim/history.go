@@ -15,6 +15,7 @@ import (
 // saw. Times count from the start of the run. Events with the same time have no known order.
 type history struct {
 	settings   map[string]*settings // keyed by node
+	hubs       []string             // the node that sites have joined, or its members
 	routes     []*route
 	messages   []*message
 	arrivals   []*arrival // oldest first
@@ -22,6 +23,7 @@ type history struct {
 	silences   []*silence
 	faults     []*fault // faults other than silences and stops
 	gaps       []gapNotice
+	lostLinks  []lostLink
 	breaks     []linkBreak
 	handshakes []linkBreak // see network.handshakes
 	bounces    []span
@@ -58,10 +60,14 @@ type settings struct {
 	drains             []span                     // periods in which it drains a hop
 	deletions          map[string][]time.Duration // when each source was deleted
 	stops              []span                     // each runs from a stop or crash to the next start
+	crashes            []time.Duration            // when it was killed
 	jams               []span                     // periods in which the record of gaps cannot be written
 	isStrict           bool                       // the node lacks Options.LenientFanOut
 	isMember           bool
-	boundsStores       bool // its listener has a routeWait
+	cluster            string        // the name of a member's cluster, if that is a site
+	dials              []string      // the hub of a site, and then its failover addresses
+	startedAt          time.Duration // when a site first started
+	boundsStores       bool          // its listener has a routeWait
 	forgetAfter        time.Duration
 }
 

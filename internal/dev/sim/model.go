@@ -259,7 +259,7 @@ func (h *history) laterConsumers(a *attempt, x *arrival) (places string) {
 // message, or has left it since. They count as one hop, which a retry spares (servedHops in internal/dataplane/retry_served.go).
 func (h *history) fellowSubscribers(a *attempt, x *arrival) (places string) {
 	own := h.routeOf(x.place)
-	if !a.message.isTriedAgain() || x.isLetter() || own == nil || competes(own) || !h.areMembers(a.node, own.node) || own.node == a.node {
+	if !a.message.isTriedAgain() || x.isLetter() || own == nil || competes(own) || !h.shareReceivers(a.node, own.node) || own.node == a.node {
 		return ""
 	}
 	for _, r := range h.routes {
@@ -293,12 +293,13 @@ func (f *flight) enter(at position) fate {
 	result = result.concludeEchoes(at)
 	if f.mayReturn || f.mayExpire {
 		for _, r := range f.routes { // The whole message then goes to the dead letter of one of its routes.
-			if r.node == at.node {
+			if r.node == f.tableOf(at.node) {
 				result = result.or(f.deadLetter(at, r.deadLetter))
 			}
 		}
 	}
 	result = result.or(f.deadLetter(at, f.settings[at.node].deadLetter))
+	result.relayed = result.relayed || f.isInJoin(at.node)
 	f.fates[question{*f, at}] = result
 	return result
 }
@@ -521,7 +522,7 @@ func (f *flight) tables(at position, name string, fallback bool) (all [][]*route
 			continue
 		}
 		added, removed := f.lifeAt(node, r)
-		if isFixed := at.last == nil && !at.isLetter && r.node == node; isFixed {
+		if isFixed := at.last == nil && !at.isLetter && r.node == node && !f.settings[node].isSite(); isFixed {
 			if added.from > f.routedBy && !f.mayTakeOver(r) {
 				continue
 			}
@@ -674,6 +675,7 @@ func (f *flight) hop(at position, name string, r *route) fate {
 	case at.fallback.isBack && r.fallback:
 		result = at.echoOf(r)
 	case r.receiver != "":
+		at = f.passHub(at)
 		if r.node != at.node {
 			at.last = f.extend(at.last, at.node, r.node, "")
 		}
@@ -681,6 +683,7 @@ func (f *flight) hop(at position, name string, r *route) fate {
 		result = f.place(at, address)
 		result.remote = f.pulled && r.node != at.node // To a source, another member is one hop.
 	case address == "null":
+		at = f.passHub(at)
 		result = fate{done: true, discards: true, dropsLetters: at.isLetter}
 		if at.last != nil {
 			result.nulls = paths{{address, at.last}}
@@ -698,7 +701,7 @@ func (f *flight) hop(at position, name string, r *route) fate {
 			}
 		}
 		at.excuse.passesOn = f.passesExcuse(at, name, r)
-		result = f.readEcho(at, r, host, f.dial(at, name, host, target))
+		result = f.readEcho(at, r, host, f.dial(f.passHub(at), name, host, target))
 	}
 	return result
 }

@@ -30,6 +30,9 @@ func TestMutants(t *testing.T) {
 				if strings.HasPrefix(filepath.Base(file), "workers-") {
 					sc = GenerateWorkload(seed)
 				}
+				if strings.HasPrefix(filepath.Base(file), "join-") {
+					sc = GenerateJoin(seed)
+				}
 				if strings.HasPrefix(filepath.Base(file), "link-") && sc[0][0] != "store" {
 					continue // Only the scenarios of link routes pass links.
 				}

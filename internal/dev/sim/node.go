@@ -31,9 +31,11 @@ type node struct {
 
 	listenerWait time.Duration // ListenOptions.RouteWait
 
+	joinNames []string // what a site lists
+
 	publisher publisher
 
-	stateDir    string // set for a cluster member
+	stateDir    string // set for a cluster member and for a hub
 	isRemoved   bool   // the node is not in the cluster's member list
 	isJammed    bool   // the state directory refuses the record of gaps
 	beforeStart func() // if not nil, runs before the next start
@@ -128,6 +130,7 @@ func (n *node) start() {
 	if n.isMember {
 		n.router.AwaitMembers()
 	}
+	n.join()
 	must(n.router.ListenWith(dataplane.ListenOptions{Address: n.name + ":5672", Home: n.home, RouteWait: n.listenerWait, RouteBy: n.routeBy}))
 	n.applyMembers()
 	n.applySources()
@@ -172,6 +175,7 @@ func (n *node) shutDown(grace time.Duration) <-chan struct{} {
 
 // kill is a crash: no further byte leaves the node, for the network or for its state directory.
 func (n *node) kill(s Step) {
+	n.crashes = append(n.crashes, n.world.now())
 	n.powerOff()
 	n.host.Close()
 	n.world.net.cut(between{first: n.name}, 0)

@@ -16,11 +16,7 @@ const offersTake = 2 * time.Second
 // roundTrips bounds what the delays of a network add to a wait. A hop's first copy waits for a connection, a
 // session and a link.
 func (h *history) roundTrips() time.Duration {
-	var delay time.Duration
-	for _, s := range h.settings {
-		delay = max(delay, s.delay)
-	}
-	return 8 * delay * time.Duration(len(h.settings)-1)
+	return 8 * h.lineDelay() * time.Duration(len(h.settings)-1)
 }
 
 func (h *history) hasDeadLetters() bool {

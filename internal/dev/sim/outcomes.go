@@ -87,7 +87,7 @@ func (w *world) checkFailedCopies(a *attempt, f fate) {
 		}
 	}
 	needed := len(failed)
-	if f.remote || w.settings[a.node].isMember || a.hasExpiredWithoutCopies() {
+	if f.remote || w.settings[a.node].isMember || w.hasJoin() || a.hasExpiredWithoutCopies() {
 		needed = min(needed, 1)
 	}
 	letters := a.message.countAcceptedLetters()
@@ -137,7 +137,7 @@ func (w *world) checkRejected(a *attempt) {
 	})
 	switch a.condition {
 	case wire.CondNotFound:
-		hasCause = hasCause || f.mayFail() || w.mayLackRoutes(a.node, a.span) || w.mayShareEcho(f, a.span)
+		hasCause = hasCause || f.mayFail() || w.mayLackRoutes(a.node, a.span) || w.mayLackSite(f.paths, a.span) || w.mayShareEcho(f, a.span)
 	case "fingerpost:loop":
 		hasCause = f.mayLoop
 	case "fingerpost:expired":
@@ -219,7 +219,7 @@ func (w *world) mayBeReleased(a *attempt, f fate, ps paths) bool {
 		w.noteCheck("the cause of a release, of released copies", a.message, false)
 		return true
 	}
-	isOff := ps.areRemote() || f.isExcusedAhead || w.hasLargeMessages(a.span)
+	isOff := (ps.areRemote() && !w.hasJoin()) || f.isExcusedAhead || w.hasLargeMessages(a.span)
 	w.noteCheck("the cause of a release, of released copies", a.message, isOff)
 	return isOff
 }

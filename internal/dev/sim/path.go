@@ -124,9 +124,13 @@ type linkBreak struct {
 // breaksOn returns the breaks on some paths during a period.
 func (h *history) breaksOn(ps paths, during span) (all []linkBreak) {
 	for _, b := range h.breaks {
-		isOnPath := func(p path) bool { return p.dials(b.between) }
-		if b.overlaps(during) && slices.ContainsFunc(ps, isOnPath) {
-			all = append(all, b)
+		if !b.overlaps(during) {
+			continue
+		}
+		for _, l := range h.legsUsing(b.between) {
+			if slices.ContainsFunc(ps, func(p path) bool { return p.dials(l) }) {
+				all = append(all, linkBreak{l, b.span})
+			}
 		}
 	}
 	return all
@@ -135,7 +139,7 @@ func (h *history) breaksOn(ps paths, during span) (all []linkBreak) {
 // hasSilenceOn reports whether a connection of some paths was silent during a period.
 func (h *history) hasSilenceOn(ps paths, during span) bool {
 	return slices.ContainsFunc(h.silences, func(x *silence) bool {
-		return x.overlaps(during) && slices.ContainsFunc(ps, func(p path) bool { return p.uses(x.between) })
+		return x.overlaps(during) && slices.ContainsFunc(ps, func(p path) bool { return slices.ContainsFunc(h.legsUsing(x.between), p.uses) })
 	})
 }
 
@@ -175,6 +179,10 @@ func (h *history) mayCutOff(p path, during span) bool {
 // its disk, and on reaching the others.
 func (h *history) isUnsteady(node string, during span) bool {
 	s := h.settings[node]
+	drains := func(hub string) bool { return slices.ContainsFunc(h.settings[hub].drains, during.overlaps) }
+	if h.isHub(node) && slices.ContainsFunc(h.hubs, drains) { // A site's copy may pass any member.
+		return true
+	}
 	return slices.ContainsFunc(slices.Concat(s.stops, s.drains, s.jams), during.overlaps) || h.mayLackRoutes(node, during)
 }
 

@@ -16,10 +16,13 @@ const (
 	// for any run of manySeeds. In a shorter run, one scenario can decide the share.
 	maxUncheckedPercent = 10
 	manySeeds           = 200
+
+	// A run without flags plays one join for so many other seeds.
+	seedsPerJoin = 8
 )
 
 var (
-	firstSeed = flag.Uint64("seed", 1, "the first seed of TestSeeds or TestWorkloads")
+	firstSeed = flag.Uint64("seed", 1, "the first seed of TestSeeds, TestWorkloads or TestJoins")
 	seeds     = flag.Uint64("seeds", defaultSeeds, "how many seeds TestSeeds runs")
 	stride    = flag.Uint64("stride", 1, "the distance between two seeds: 4 gives only clusters from seed 0, and only link routes from seed 2")
 	searchFor = flag.Duration("for", 0, "how long TestSeeds runs, in place of -seeds")
@@ -100,12 +103,29 @@ func TestSeeds(t *testing.T) {
 		s.play(fmt.Sprint(seed), Generate(seed))
 		if *searchFor > 0 && *stride == 1 && seed%workloadEvery == 0 {
 			s.playWorkload(seed)
+			s.playJoin(seed / workloadEvery)
 		}
 	})
 	if c := s.tally[duplicateCheck]; n >= manySeeds && 100*c.Off >= maxUncheckedPercent*c.All && c.Off > 0 {
 		t.Errorf("%d of %d arrivals were not checked for duplicates, want less than %d %%: narrow the excuses", c.Off, c.All, maxUncheckedPercent)
 	}
 }
+
+// TestJoins plays the scenarios of a hub and its sites: a few, unless a flag asks for others.
+func TestJoins(t *testing.T) {
+	s := newSearch(t)
+	if asksForSeeds() {
+		s.eachSeed(s.playJoin)
+		return
+	}
+	for seed := uint64(1); seed <= defaultSeeds/seedsPerJoin; seed++ {
+		s.playJoin(seed)
+	}
+}
+
+func asksForSeeds() bool { return *firstSeed != 1 || *seeds != defaultSeeds || *searchFor != 0 }
+
+func (s *search) playJoin(seed uint64) { s.play(fmt.Sprint("j", seed), GenerateJoin(seed)) }
 
 func TestMutantsAreUpToDate(t *testing.T) {
 	for _, file := range must(filepath.Glob("testdata/mutants/*.txt")) {

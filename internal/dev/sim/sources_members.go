@@ -8,9 +8,9 @@ import (
 
 // Of the members that have a source, one runs it. Here a source's name gives its URL.
 
-// areMembers reports whether two different nodes are both members.
+// areMembers reports whether two different nodes are members of one cluster.
 func (w *world) areMembers(first, second string) bool {
-	return first != second && w.actors[first].(*node).isMember && w.actors[second].(*node).isMember
+	return first != second && w.history.areMembers(first, second)
 }
 
 // isRival reports whether two links are those of one source at two members.

@@ -38,6 +38,8 @@ func init() {
 		// Who takes part.
 		"node":     {"NODE", "delay credit queue memory frame timeout routeWait routeBy deadLetter lenient", (*world).addNode},
 		"member":   {"NODE", "credit queue memory frame timeout routeWait routeBy deadLetter lenient forgetAfter", (*world).addMember},
+		"hub":      {"NODE", "credit queue memory frame timeout routeWait deadLetter lenient", (*world).addHub},
+		"site":     {"NODE HUB", "delay credit queue memory frame timeout routeWait names failover of", (*world).addSite},
 		"broker":   {"BROKER", "credit delay limit relay known", (*world).addBroker},
 		"sender":   {"CLIENT NODE", "target store", (*world).addSender},
 		"receiver": {"CLIENT NODE ADDRESS", "share tap selector credit delay default-released", (*world).addReceiver},

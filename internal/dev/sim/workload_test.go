@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// A timed TestSeeds plays one workload after so many of its own seeds.
+// A timed TestSeeds plays one workload and one join after so many of its own seeds.
 const workloadEvery = 4
 
 var logsAll = flag.Bool("log", false, "print all events of each workload, unshrunk, with all that the routers log")
@@ -29,7 +29,7 @@ var quickWorkloads = []uint64{
 
 func TestWorkloads(t *testing.T) {
 	s := newSearch(t)
-	if *firstSeed != 1 || *seeds != defaultSeeds || *searchFor != 0 {
+	if asksForSeeds() {
 		s.eachSeed(s.playWorkload)
 		return
 	}

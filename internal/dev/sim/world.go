@@ -22,11 +22,11 @@ type world struct {
 	brokers   []*broker
 	senders   []*sender
 	receivers []*receiver
-	members   []dataplane.Member // the cluster's list
-	links     *linkWorld         // nil unless the scenario is one of link routes
-	workload  *workload          // nil unless the scenario is a workload
-	calls     *calls             // nil unless the scenario is one of requests and replies
-	isPulling bool               // the scenario is one of sites that pull from a hub
+	members   map[string][]dataplane.Member // the list of each cluster
+	links     *linkWorld                    // nil unless the scenario is one of link routes
+	workload  *workload                     // nil unless the scenario is a workload
+	calls     *calls                        // nil unless the scenario is one of requests and replies
+	isPulling bool                          // the scenario is one of sites that pull from a hub
 
 	conns      []*conn
 	timers     []timer  // sorted by time
@@ -69,6 +69,7 @@ func Run(sc Scenario) Result {
 func play(sc Scenario) *world {
 	w := &world{began: time.Now(), actors: map[string]any{}, tally: Tally{}, goroutines: countGoroutines()}
 	w.settings = map[string]*settings{}
+	w.members = map[string][]dataplane.Member{}
 	w.fates = map[question]fate{}
 	w.legs = map[leg]*leg{}
 	w.net = newNetwork(w.now, w.log)
@@ -88,6 +89,7 @@ func play(sc Scenario) *world {
 	} else {
 		w.scripted = len(w.messages)
 		w.endFaults()
+		w.checkJoined()
 		w.probe()
 		w.check()
 	}

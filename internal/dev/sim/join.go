@@ -1,0 +1,161 @@
+package sim
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/dataplane"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// The model treats a hub and its sites as one router, which has the hub's table and the receivers
+// of all nodes. A site lists every name that its scenario uses. This file starts those nodes, and
+// says which connections a copy depends on. join_gaps.go says what a node may not know.
+
+// addHub starts a node with a state directory, in which it keeps its sites' subscriptions across a
+// restart. Sites may also join a member.
+func (w *world) addHub(s Step) {
+	if n := w.newNode(s); n != nil {
+		n.openState()
+		n.startFirst()
+	}
+}
+
+// addSite starts a node that joins a hub. It lists "names", or else every name and topic. With
+// "failover" it may also dial the hub's other members. With "of" it is a member of that cluster.
+func (w *world) addSite(s Step) {
+	hub, ok := w.actors[s[2]].(*node)
+	if !ok || hub.isSite() {
+		return
+	}
+	n := w.newNode(s)
+	if n == nil {
+		return
+	}
+	w.hubs = nil
+	for _, other := range w.nodes {
+		if other == hub || w.areMembers(hub.name, other.name) {
+			w.hubs = append(w.hubs, other.name)
+		}
+	}
+	n.dials = []string{hub.name}
+	if s.has("failover") {
+		n.addFailover(hub.name)
+	}
+	n.joinNames = strings.Split(cmp.Or(s.text("names"), "*,topic:*"), ",")
+	n.startedAt = w.now()
+	// The model expects the hub's settings to decide, whatever the site's own options say.
+	n.deadLetter = hub.deadLetter
+	n.isStrict = hub.isStrict
+	if s.has("of") {
+		n.startMember(s)
+	} else {
+		n.startFirst()
+	}
+}
+
+// addFailover gives the hop of a hub's member the addresses of the other members.
+func (n *node) addFailover(hub string) {
+	var hop dataplane.Hop
+	for _, other := range n.world.hubs {
+		if other != hub {
+			n.dials = append(n.dials, other)
+			hop.Failover = append(hop.Failover, must(routetable.ParseHop("amqp://"+other)))
+		}
+	}
+	n.setHop(hub, &hop)
+}
+
+// join lets a site's router join its hub.
+func (n *node) join() {
+	if n.isSite() {
+		must(n, n.router.Join("amqp://"+n.dials[0], n.joinNames...))
+	}
+}
+
+// checkJoined checks that each site has joined again after the faults, and that the hub says so too.
+func (w *world) checkJoined() {
+	sites := 0
+	listed := 0
+	for _, n := range w.nodes {
+		listed += len(n.router.Sites())
+		if !n.isSite() {
+			continue
+		}
+		sites++
+		if hub, _ := n.router.Hub(); !hub.IsJoined {
+			w.violate(noTrace, "join", nil, "%s has not joined its hub: %+v", n.name, hub)
+		}
+	}
+	if listed != sites {
+		w.violate(noTrace, "sites", nil, "the hub lists %d sites, and there are %d", listed, sites)
+	}
+}
+
+func (s *settings) isSite() bool { return len(s.dials) > 0 }
+
+func (h *history) hasJoin() bool { return len(h.hubs) > 0 }
+
+func (h *history) isHub(node string) bool { return slices.Contains(h.hubs, node) }
+
+// isInJoin reports whether a node is the hub, one of its members, or a site.
+func (h *history) isInJoin(node string) bool { return h.isHub(node) || h.settings[node].isSite() }
+
+// tableOf returns the node whose configured routes apply to the messages that enter at a node.
+func (h *history) tableOf(node string) string {
+	if s := h.settings[node]; s.isSite() {
+		return s.dials[0]
+	}
+	return node
+}
+
+// passHub returns the position of a copy that leaves the table. An outsider cannot tell whether a
+// site's own message has skipped the hub, so its path always leads through the hub.
+func (f *flight) passHub(at position) position {
+	if hub := f.tableOf(at.node); hub != at.node {
+		at.last = f.extend(at.last, at.node, hub, "")
+		at.node = hub
+	}
+	return at
+}
+
+// lineDelay returns the longest time that a byte takes between two nodes.
+func (h *history) lineDelay() (delay time.Duration) {
+	for _, s := range h.settings {
+		delay = max(delay, s.delay)
+	}
+	return delay
+}
+
+// legsUsing returns the legs whose copies may use the selected connections. A site's one connection
+// carries both directions. A path names one member of the hub, but its copy may pass any of them.
+func (h *history) legsUsing(x between) (legs []between) {
+	if !h.hasJoin() {
+		return []between{x}
+	}
+	alike := func(node string) []string {
+		if h.isHub(node) {
+			return h.hubs
+		}
+		return []string{node}
+	}
+	if h.isHub(x.first) && h.isHub(x.second) {
+		for name, s := range h.settings {
+			if s.isSite() {
+				legs = append(legs, h.legsUsing(between{name, x.first})...)
+			}
+		}
+		return append(legs, x)
+	}
+	for _, first := range alike(x.first) {
+		for _, second := range alike(x.second) {
+			legs = append(legs, between{first, second})
+			if h.isHub(second) {
+				legs = append(legs, between{second, first})
+			}
+		}
+	}
+	return legs
+}
