@@ -316,6 +316,6 @@ func (w *world) mayBeOvertaken(x *arrival) bool {
 		return true
 	}
 	// A source or a router resends a copy that has timed out, or that the next router has released.
-	mayBeSentAgain := a.message.isTriedAgain() || ways.areRemote()
+	mayBeSentAgain := a.message.isTriedAgain() || (ways.areRemote() && (!w.hasJoin() || w.hasFailedOnLine(x)))
 	return mayBeSentAgain && (f.mayMiss || w.mayHaveFailed(x, f.countingPaths()))
 }

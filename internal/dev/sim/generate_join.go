@@ -71,7 +71,7 @@ func (j *joinGenerator) addNodes() {
 			g.add("site", name(&j.sites, "e"), g.node(), limits, line, cluster, failover)
 		}
 	}
-	g.add("wait", oneOf(g, "1ms", "8s", "8s", "8s"))
+	g.add("wait", oneOf(g, "1ms", "15s", "15s", "15s"))
 }
 
 func (j *joinGenerator) setUpClients() {

@@ -80,7 +80,11 @@ func (w *world) checkJoined() {
 	sites := 0
 	listed := 0
 	for _, n := range w.nodes {
-		listed += len(n.router.Sites())
+		for _, s := range n.router.Sites() {
+			if !s.IsLost || s.IsAwaited { // A member remembers a site that has moved to another.
+				listed++
+			}
+		}
 		if !n.isSite() {
 			continue
 		}
@@ -90,7 +94,7 @@ func (w *world) checkJoined() {
 		}
 	}
 	if listed != sites {
-		w.violate(noTrace, "sites", nil, "the hub lists %d sites, and there are %d", listed, sites)
+		w.violate(noTrace, "sites", nil, "the hub has or awaits %d sites, and there are %d", listed, sites)
 	}
 }
 
@@ -119,6 +123,18 @@ func (f *flight) passHub(at position) position {
 		at.node = hub
 	}
 	return at
+}
+
+// mayBeLostOnLine reports whether a site's message may have been on its line when that broke. It is
+// then in doubt, even if the hub has no route for it.
+func (h *history) mayBeLostOnLine(a *attempt) bool {
+	hub := h.tableOf(a.node)
+	return hub != a.node && len(h.breaksOn(paths{{last: h.extend(nil, a.node, hub, "")}}, a.span)) > 0
+}
+
+// hasFailedOnLine reports whether a transfer of a message between nodes may have failed before an arrival.
+func (w *world) hasFailedOnLine(x *arrival) bool {
+	return slices.ContainsFunc(w.net.crossingsOf(x.message), func(c crossing) bool { return c.mayHaveFailedBy(x.from) })
 }
 
 // lineDelay returns the longest time that a byte takes between two nodes.

@@ -230,6 +230,9 @@ func (w *world) checkWaited(a *attempt) {
 	if !w.onlyAwaitsReceivers(a, f, a.span) {
 		return
 	}
+	if w.hasJoin() && f.changed && f.mayBeUnwanted { // One router does not wait either, while the name has other subscribers.
+		return
+	}
 	wait := w.shortestLimit()
 	// Once a wait for a receiver that has left was in vain, later messages do not wait.
 	followsFailure := slices.ContainsFunc(w.messages[:m.serial], func(earlier *message) bool {

@@ -166,6 +166,7 @@ func (w *world) checkModified(a *attempt) {
 	}
 	hasLeft := func(p path) bool { return w.hasLeft(p.place, a.span) }
 	isInDoubt := slices.ContainsFunc(m.arrivals, isLost) || slices.ContainsFunc(ways, hasLeft) || w.isInterrupted(ways, a.span)
+	isInDoubt = isInDoubt || w.mayBeLostOnLine(a)
 	isOpen := func(p path) bool { return p.isRemote() || m.countAcceptedAt(p.place) < len(ways.to(p.place)) }
 	mayBeMixed := f.copies[inAll] > 1 || f.discards || f.isExcusedAhead || (f.remote && f.mayFail())
 	open := slices.DeleteFunc(slices.Clone(ways), func(p path) bool { return !isOpen(p) })
