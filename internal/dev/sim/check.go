@@ -297,6 +297,7 @@ func (w *world) mayBeOvertaken(x *arrival) bool {
 	f := w.fateUntil(x.message, x.from)
 	ways := f.paths.to(x.place)
 	isRetry := slices.ContainsFunc(x.message.arrivals, func(e *arrival) bool { return e != x && (e.answer != accept || e.place == x.place) })
+	mayBeHeld := f.mayBeHeld || w.mayLackSite(f.paths, since)
 	switch {
 	case x.isLetter(), len(ways) > 1, isRetry, len(x.message.attempts) > 1, w.mayHaveBounced(x.message, f, since), w.mayComeBackLate(x):
 		return true
@@ -312,7 +313,7 @@ func (w *world) mayBeOvertaken(x *arrival) bool {
 		return true
 	case w.mayHaveWaitedAgain(x, f, since), w.mayBeWithdrawn(x, f, since), w.mayJoinLate(x, since):
 		return true
-	case f.mayBeHeld && (f.dropsLetters || x.message.countAcceptedLetters() > 0): // It has waited for a missing route's letter.
+	case mayBeHeld && (f.dropsLetters || x.message.countAcceptedLetters() > 0): // It has waited for a missing route's letter.
 		return true
 	}
 	// A source or a router resends a copy that has timed out, or that the next router has released.
