@@ -153,6 +153,9 @@ func (l *inboundLink) applyFanOutRule(d *delivery, p *plan) *plan {
 	}
 	x := &d.ensureExtras().fanOut
 	x.begin(d, p)
+	if len(x.missing) > 0 && !x.isStrict && !d.Settled {
+		l.conn.node.sites.noteSkipped(x.missing)
+	}
 	awaited := x.awaited()
 	if len(awaited) == 0 || d.isUnreadableFor(p) {
 		return p

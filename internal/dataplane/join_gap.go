@@ -16,7 +16,8 @@ import (
 //
 //	the subscriber is           and is closed if
 //	at the site                 the hub remembers its subscription, and that has a gap
-//	                            the hub does not remember it, and the name has or had other takers
+//	                            the hub does not remember it, and the name has or had other takers,
+//	                            or a message for it has been accepted without its receivers
 //	anywhere else               the site has served its name alone
 
 // gapDoubt says whether a new link's subscribers have a gap, before the hub has looked at their name.
@@ -33,12 +34,15 @@ func (x *siteSet) judgeReturn(sub, earlier *subscription, attach *wire.Attach) {
 	wasSole := hasTrueProperty(attach, soleProperty)
 	_, isLiteral := pattern.LiteralOf(sub.Pattern)
 	hasRoutedNothing := x.node.stats.count.plans.Load() == 0 && x.node.cluster.membership.Load() == nil
+	servedBy, wasMissed := x.missed.Get(sub.Pattern)
 	switch {
 	case !sub.GetsCopies() || !hasTrueProperty(attach, resumesProperty):
 	case earlier != nil:
 		if earlier.hasGap.Load() {
 			x.tellGap(sub)
 		}
+	case wasMissed && servedBy != sub.site.NodeID:
+		x.tellGap(sub)
 	case wasSole && hasRoutedNothing: // The site has started before its hub.
 	case wasSole && isLiteral:
 		sub.doubt = gapUnlessSole
@@ -99,17 +103,42 @@ func (x *siteSet) closeSubscribersOf(patterns []string, except *site, who string
 		}
 	}
 	x.mu.Lock()
-	for name := range missed.names { // A subscription that is only remembered has no route.
-		own, _ := routetable.QuotePattern(name)
-		for sub := range x.byName[own] {
-			if sub.origin == "" && sub.site != except {
-				sub.hasGap.Store(true)
-			}
-		}
+	for name := range missed.names {
+		x.noteMissed(name, except)
 	}
 	origins := slices.DeleteFunc(missed.origins, func(origin string) bool { return except != nil && x.byOrigin[origin] == except })
 	x.mu.Unlock()
 	x.node.scheduleGap(origins, who)
+}
+
+// maxMissedNames bounds the names that noteMissed records. The oldest are forgotten first.
+const maxMissedNames = 10_000
+
+// noteMissed records that a message for a name was accepted without the subscribers that have no route
+// here. Even a name without other takers can be missed, if a route leads to it. by is the site that has
+// served the message alone, or nil. The caller holds x.mu.
+func (x *siteSet) noteMissed(name string, by *site) {
+	own, _ := routetable.QuotePattern(name)
+	for sub := range x.byName[own] {
+		if sub.origin == "" && sub.site != by {
+			sub.hasGap.Store(true)
+		}
+	}
+	// The hub may not know of a site yet, as after a crash. The record spares only the name's one server.
+	servedBy := ""
+	if earlier, wasMissed := x.missed.Get(own); by != nil && (!wasMissed || earlier == by.NodeID) {
+		servedBy = by.NodeID
+	}
+	x.missed.Put(strings.Clone(own), servedBy)
+}
+
+// noteSkipped is noteMissed for the names that a lenient fan-out leaves out.
+func (x *siteSet) noteSkipped(routes []missingRoute) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, m := range routes {
+		x.noteMissed(m.hop.LookupName(), nil)
+	}
 }
 
 // subscribers collects the subscribers that some names lead to.

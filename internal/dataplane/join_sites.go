@@ -40,6 +40,7 @@ type siteSet struct {
 	awaited    map[*site]bool                    // those whose lost routes are in the table
 	remembered []*site                           // those that have been lost, oldest first; some may have returned
 	tickets    dedup.Map[string, served]         // see join_retry.go
+	missed     dedup.Map[string, string]         // see noteMissed
 	answerState
 }
 
@@ -87,6 +88,7 @@ func (x *siteSet) init(n *Node) {
 	x.byName = map[string]map[*subscription]bool{}
 	x.awaited = map[*site]bool{}
 	x.tickets.Size = maxTickets
+	x.missed.Size = maxMissedNames
 	x.answerState = newAnswerState()
 }
 
