@@ -115,7 +115,9 @@ func (f *flight) mayBeSkipped(node string, r *route, o joinOutage) bool {
 		return !f.isPromised(node, r, o)
 	}
 	isBehind := func(s *route) bool {
-		return strings.TrimPrefix(r.address, "route:") == s.pattern && f.holds(s) && s.added.to < o.from && f.isPromised(node, s, o)
+		mayBeTold := func(x joinOutage) bool { return x.overlaps(o.span) && !f.isPromised(node, s, x) }
+		isKnown := strings.TrimPrefix(r.address, "route:") == s.pattern && f.holds(s) && s.added.to < o.from
+		return isKnown && !slices.ContainsFunc(f.outages(node, s.node), mayBeTold)
 	}
 	leadsToSubscriber := r.getsCopies() && !r.fallback && slices.ContainsFunc(f.routes, isBehind)
 	return !o.isBrief && !leadsToSubscriber

@@ -73,7 +73,7 @@ func init() {
 		"detach":  {"PEER", "", on(detacher.detach)},
 		"kill":    {"ANYBODY", "for", on(mortal.kill)},
 		"stop":    {"NODE", "grace for", on((*node).stop)},
-		"cut":     {"ANYBODY", "with after", (*world).cut},
+		"cut":     {"ANYBODY", "with after for", (*world).cut},
 		"silence": {"ANYBODY", "with dialled dead for", (*world).silence},
 		"block":   {"NODE", "with hangup for", on((*node).block)},
 		"replace": {"NODE", "unlisted for", on((*node).replace)},
