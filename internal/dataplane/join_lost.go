@@ -125,6 +125,22 @@ func (x *siteSet) endReturn(s *site) {
 		}
 	}
 	delete(x.awaited, s)
+	x.forgetLostProcesses(s)
+	x.node.edits.add(nil, func(error) { // The members hear of the site's routes first.
+		x.node.cluster.local.with(func(set *interestSet) { set.AnnounceSite(s.NodeID, s.Login) })
+	})
+}
+
+// forgetMoved forgets a lost site that has joined another member. Its routes here would hold up the
+// messages that it gets there. The caller holds no lock.
+func (x *siteSet) forgetMoved(who join.Identity) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.forgetLostProcesses(&site{Identity: who})
+}
+
+// forgetLostProcesses forgets the processes of a site's router that have no line. The caller holds x.mu.
+func (x *siteSet) forgetLostProcesses(s *site) {
 	x.remembered = slices.DeleteFunc(x.remembered, func(other *site) bool {
 		if other.line == nil && other.isProcessOf(s) {
 			x.forget(other)

@@ -18,6 +18,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/interest"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/join"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -174,6 +175,9 @@ func (x *memberConn) follow(all *membership) (wasUp bool, err error) {
 			x.apply(a)
 			if !a.More {
 				x.noteCaughtUp(a.NextID)
+			}
+			for nodeID, login := range a.Sites {
+				n.sites.forgetMoved(join.Identity{NodeID: nodeID, Login: login})
 			}
 			if len(a.Gaps) > 0 {
 				n.sites.closeSubscribersOf(slices.Collect(maps.Keys(a.Gaps)), nil, "a site of the member "+x.name)

@@ -37,6 +37,9 @@ type Announcement struct {
 	// Gaps has, as its keys, the patterns that were given to Set.AnnounceGaps.
 	Gaps map[string]string `json:"gaps,omitempty"`
 
+	// Sites maps the node id of each site that was given to Set.AnnounceSite to its login.
+	Sites map[string]string `json:"sites,omitempty"`
+
 	// Claims replaces the member's claims, unless it is nil. A feed's first announcement has them.
 	Claims Claims `json:"claims,omitzero"`
 }
@@ -86,6 +89,7 @@ type Feed[R any] struct {
 	temporaries changes // the next Announcement.Temporaries
 	aliases     changes // the next Announcement.Aliases
 	gaps        changes // the next Announcement.Gaps
+	sites       changes // the next Announcement.Sites
 	claims      Claims  // the next Announcement.Claims
 
 	aliasesSent, aliasesApplied uint64 // numbers of changes: see Set.SetAlias
@@ -148,9 +152,17 @@ func (s *Set[R]) AnnounceGaps(patterns []string) {
 	}
 }
 
+// AnnounceSite tells the members that a site has joined this one, so that they stop waiting for it.
+func (s *Set[R]) AnnounceSite(nodeID, login string) {
+	for f := range s.feeds {
+		f.sites.set(nodeID, login)
+		f.changed()
+	}
+}
+
 // HasChanges reports whether Next would return an announcement.
 func (f *Feed[R]) HasChanges() bool {
-	return !f.upToDate || len(f.pending)+len(f.temporaries)+len(f.aliases)+len(f.gaps) > 0 || f.claims != nil
+	return !f.upToDate || len(f.pending)+len(f.temporaries)+len(f.aliases)+len(f.gaps)+len(f.sites) > 0 || f.claims != nil
 }
 
 // Next returns the pending changes, oldest groups first, until the announcement is full. It returns
@@ -193,7 +205,8 @@ func (f *Feed[R]) Next() *Announcement {
 	a.Temporaries = f.temporaries.take(&space)
 	a.Aliases = f.aliases.take(&space)
 	a.Gaps = f.gaps.take(&space)
-	a.More = a.More || len(f.temporaries)+len(f.aliases)+len(f.gaps) > 0
+	a.Sites = f.sites.take(&space)
+	a.More = a.More || len(f.temporaries)+len(f.aliases)+len(f.gaps)+len(f.sites) > 0
 	if len(f.aliases) == 0 {
 		f.aliasesSent = f.set.aliasChanges
 	}
