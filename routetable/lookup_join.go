@@ -14,7 +14,7 @@ import (
 //	another required, configured route    the configured routes and the receivers
 //	a learned route that picks any        one of the workers, or the hub
 //	another learned route                 the hub
-//	receivers                             the receivers
+//	receivers other than taps             the receivers
 //	none of these                         the hub, and not to the site's own fallbacks
 
 // The origins of a site's routes to its hub.
@@ -56,7 +56,7 @@ func (s *Snapshot) findListedName(addr string, routes []*Route) (x listedName, o
 	if len(x.entries) == 0 {
 		return x, false
 	}
-	var copiesAtHub, hasRouteToHub, hasSubscriber bool
+	var copiesAtHub, hasRouteToHub, hasSubscriber, hasTaker bool
 	for _, r := range routes {
 		switch {
 		case r.Origin == OriginJoin:
@@ -64,12 +64,13 @@ func (s *Snapshot) findListedName(addr string, routes []*Route) (x listedName, o
 			copiesAtHub = copiesAtHub || r.Pick == PickAll
 		case r.isReceivers():
 			hasSubscriber = hasSubscriber || (r.Pick == PickAll && x.announces(r))
+			hasTaker = hasTaker || (!r.Optional && x.announces(r))
 		case Configured(r.Origin) && !r.Fallback && r.Mode == ModeMessage && r.takesAsTopic(addr):
 			x.hasOwnRoute = x.hasOwnRoute || !r.Optional
 			hasRouteToHub = hasRouteToHub || s.leadsToHub(r, addr, x.entries[0].compiled.match[0].Hop)
 		}
 	}
-	x.needsHub = hasRouteToHub || (!x.hasOwnRoute && (copiesAtHub || (x.competes && hasSubscriber)))
+	x.needsHub = hasRouteToHub || (!x.hasOwnRoute && (copiesAtHub || !hasTaker || (x.competes && hasSubscriber)))
 	return x, true
 }
 
