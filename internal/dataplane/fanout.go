@@ -22,7 +22,10 @@ import (
 // planner_fanout.go finds those routes.
 
 // SetLenientFanOut changes [Options.LenientFanOut] for the messages that are routed from now on.
-func (n *Node) SetLenientFanOut(isLenient bool) { n.lenientFanOut.Store(isLenient) }
+func (n *Node) SetLenientFanOut(isLenient bool) {
+	n.lenientFanOut.Store(isLenient)
+	n.sites.reviewAfter(n.sites.markAll)
+}
 
 // fanOutState is what a message notes about the missing routes of its latest plan.
 type fanOutState struct {

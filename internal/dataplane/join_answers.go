@@ -184,6 +184,7 @@ func (x *siteSet) reviewName(table *routetable.Snapshot, own string, hops map[st
 		IsDrained:     n.hops.drains()[pick.ReceiversOf(own, false)],
 		AwaitsWorkers: n.observer.absentWorkers.WaitLeft(name, n.options.RouteWait, time.Now()) > 0,
 		HasDeadLetter: n.deadLetterName("") != "",
+		MayBeSkipped:  n.lenientFanOut.Load() && n.cluster.membership.Load() != nil,
 	}
 	delete(x.timed, own)
 	if facts.AwaitsWorkers {

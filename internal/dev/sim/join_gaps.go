@@ -186,7 +186,9 @@ func (w *world) isOnlyAtItsSite(r *route) bool {
 		isElsewhere := other.node != r.node && captures(other.pattern, r.pattern) != nil
 		return isElsewhere || other.address == "route:"+r.pattern
 	}
-	return s.isSite() && !strings.HasPrefix(r.pattern, "topic:") && !w.hasDeadLetters() && !slices.ContainsFunc(w.routes, hasName)
+	mayBeSkipped := len(w.hubs) > 1 && !s.isStrict // One member does not know what another has skipped.
+	isPlain := !strings.HasPrefix(r.pattern, "topic:")
+	return s.isSite() && isPlain && !mayBeSkipped && !slices.ContainsFunc(w.routes, hasName)
 }
 
 // mayCauseGap reports whether a subscriber may have missed what another node has accepted in an

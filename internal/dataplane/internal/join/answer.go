@@ -63,13 +63,14 @@ type Facts struct {
 	IsDrained     bool
 	AwaitsWorkers bool // jobs are held for workers that have left
 	HasDeadLetter bool // a message that fails goes to another address
+	MayBeSkipped  bool // another member's lenient fan-out may leave the name out, and not say so
 }
 
 // Decide returns the hub's answer. A message may skip the hub only if the hub would do nothing else with it.
 func Decide(f Facts) Answer {
 	a := Answer{
 		HasOtherWorkers: f.Others.Workers > 0,
-		IsSole:          !f.IsTopic && f.Others.Workers+f.Others.Required+f.Others.Fallbacks == 0,
+		IsSole:          !f.IsTopic && !f.MayBeSkipped && f.Others.Workers+f.Others.Required+f.Others.Fallbacks == 0,
 	}
 	switch {
 	case !f.MaySend:
