@@ -217,7 +217,9 @@ func (w *world) checkOrder() {
 // mayFailOver reports whether a group may first have given a copy to another hop that is down or
 // accepts nothing. The copy then moves, or is released and retried.
 func (w *world) mayFailOver(x *arrival, f fate, during span) bool {
-	isOtherHeldUp := func(p path) bool { return p.place != x.place && w.mayHoldUp(p, during) }
+	isOtherHeldUp := func(p path) bool {
+		return p.place != x.place && (w.mayHoldUp(p, during) || w.mayWaitForLine(p, during))
+	}
 	return f.hasChoice && slices.ContainsFunc(f.countingPaths(), isOtherHeldUp)
 }
 

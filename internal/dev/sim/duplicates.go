@@ -161,9 +161,9 @@ func (w *world) countRetries(x *arrival, earlier []*arrival, f fate) (n int) {
 			// A required place has no copy of a released transfer, and later routers retry nothing
 			// else.
 			if f.requires(x.place) {
-				return p.first().between == c.between && c.outcome != wire.Released
+				return slices.Contains(w.legsUsing(c.between), p.first().between) && c.outcome != wire.Released
 			}
-			return p.dials(c.between)
+			return slices.ContainsFunc(w.legsUsing(c.between), p.dials)
 		}
 		mayHaveBrought := func(e *arrival) bool {
 			mayBeLate := c.outcome == wire.StateNone || w.hasSilenceOn(ways, span{c.from, x.from})

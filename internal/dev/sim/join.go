@@ -132,6 +132,13 @@ func (h *history) mayBeLostOnLine(a *attempt) bool {
 	return hub != a.node && len(h.breaksOn(paths{{last: h.extend(nil, a.node, hub, "")}}, a.span)) > 0
 }
 
+// mayWaitForLine reports whether a copy may have waited for a distant site until it moved to another
+// worker. The delay of its line makes a site's receiver a slow one.
+func (h *history) mayWaitForLine(p path, during span) bool {
+	s := h.settings[p.last.first]
+	return s.isSite() && s.delay > 0 && during.to-during.from >= reassignAfter
+}
+
 // hasFailedOnLine reports whether a transfer of a message between nodes may have failed before an arrival.
 func (w *world) hasFailedOnLine(x *arrival) bool {
 	return slices.ContainsFunc(w.net.crossingsOf(x.message), func(c crossing) bool { return c.mayHaveFailedBy(x.from) })

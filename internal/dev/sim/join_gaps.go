@@ -78,6 +78,9 @@ func (f *flight) lifeInJoin(node string, r *route) (added, removed span) {
 	case len(f.hubs) > 1:
 		added.to += lag + knownAfter
 	}
+	if f.settings[r.node].isSite() { // A new subscriber shares the copies that are on their way to its site.
+		added.from -= lag
+	}
 	if r.receiver != "" && removed.to != never {
 		removed = span{removed.from - lag, removed.to + lag}
 	}
