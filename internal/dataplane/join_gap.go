@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -90,11 +91,13 @@ func (x *siteSet) closeOtherSubscribers(line *siteLine, served []string) {
 	x.closeSubscribersOf(served, line.site, "the site "+line.site.Name)
 }
 
-// closeSubscribersOf tells this router's subscribers of some patterns of a gap, except those at one site. who has
+// closeSubscribersOf tells this router's subscribers of some patterns of a gap, except those at the site that
+// has served them. That site has skipped the hub's routes, so its own subscribers behind those are told too. who has
 // accepted the messages. The caller holds no lock.
 func (x *siteSet) closeSubscribersOf(patterns []string, except *site, who string) {
 	table := x.node.table.Snapshot()
-	missed := subscribers{names: map[string]bool{}}
+	behind := subscribers{names: map[string]bool{}}
+	missed := subscribers{names: map[string]bool{}, behind: &behind}
 	for _, text := range patterns {
 		if name, isLiteral := pattern.LiteralOf(text); isLiteral {
 			missed.addName(table, name, 0)
@@ -106,9 +109,12 @@ func (x *siteSet) closeSubscribersOf(patterns []string, except *site, who string
 	for name := range missed.names {
 		x.noteMissed(name, except)
 	}
+	for name := range behind.names {
+		x.noteMissed(name, nil)
+	}
 	origins := slices.DeleteFunc(missed.origins, func(origin string) bool { return except != nil && x.byOrigin[origin] == except })
 	x.mu.Unlock()
-	x.node.scheduleGap(origins, who)
+	x.node.scheduleGap(append(origins, behind.origins...), who)
 }
 
 // maxMissedNames bounds the names that noteMissed records. The oldest are forgotten first.
@@ -144,7 +150,8 @@ func (x *siteSet) noteSkipped(routes []missingRoute) {
 // subscribers collects the subscribers that some names lead to.
 type subscribers struct {
 	names   map[string]bool
-	origins []string // of their routes
+	origins []string     // of their routes
+	behind  *subscribers // if not nil, it collects those that are reached by a configured route
 }
 
 func (x *subscribers) addRoute(r *routetable.Route) {
@@ -169,7 +176,7 @@ func (x *subscribers) addName(table *routetable.Snapshot, name string, depth int
 	}
 	for _, m := range table.Explain(name, "", nil).Matches {
 		if hop, err := routetable.ParseHop(m.Result); err == nil && hop.IsName() && !m.Optional && !m.Fallback {
-			x.addName(table, hop.LookupName(), depth+1)
+			cmp.Or(x.behind, x).addName(table, hop.LookupName(), depth+1)
 		}
 	}
 }
