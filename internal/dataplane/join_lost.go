@@ -239,17 +239,18 @@ func (x *siteSet) boundRemembered() {
 // their subscribers have a gap. The caller holds the lock.
 func (l *inboundLink) holdForLostSite(d *delivery, p *plan) bool {
 	isInTime := time.Duration(l.conn.clock()-d.receivedAt) < l.conn.node.options.DeliveryTimeout
+	isOfMember := l.kind == memberLink // That member would take a failure for a subscriber that has left, and go on.
 	switch {
-	case !l.mayHold(d) || d.isUnthrottled() || !(isInTime || l.hasStore || l.kind == sourceLink):
+	case !l.mayHold(d) || d.isUnthrottled() || !(isInTime || l.hasStore || l.kind == sourceLink || isOfMember):
 		for _, sub := range p.join.lost {
-			if p.hasReceiver() || l.needsNoReceiver(d) {
+			if p.hasReceiver() || l.needsNoReceiver(d) || isOfMember {
 				sub.hasGap.Store(true)
 			}
 		}
 		return false
 	case l.kind == sourceLink:
 		l.source().hold(heldMessage{delivery: d, why: heldForReceiver})
-	case l.waitsInTurn() || l.kind == memberLink:
+	case l.waitsInTurn() || isOfMember:
 		l.hold(heldMessage{delivery: d, why: heldForMembers})
 	case !d.hasArrived(): // A held stream would close its session's window.
 		d.stream.deferUntilWhole()
