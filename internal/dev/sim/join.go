@@ -139,6 +139,17 @@ func (h *history) mayWaitForLine(p path, during span) bool {
 	return s.isSite() && s.delay > 0 && during.to-during.from >= reassignAfter
 }
 
+// mayOverlapAtHub reports whether a subscriber may have attached before the hub knew that another had
+// left its site. It then gets later messages ahead of those that wait again, as at one router.
+func (h *history) mayOverlapAtHub(leftPlace, place string) bool {
+	left := h.routeOf(leftPlace)
+	later := h.routeOf(place)
+	if later == nil || !later.getsCopies() || later.node == left.node || !h.settings[left.node].isSite() {
+		return false
+	}
+	return later.added.from <= left.removed.to+2*h.settings[left.node].delay
+}
+
 // hasFailedOnLine reports whether a transfer of a message between nodes may have failed before an arrival.
 func (w *world) hasFailedOnLine(x *arrival) bool {
 	return slices.ContainsFunc(w.net.crossingsOf(x.message), func(c crossing) bool { return c.mayHaveFailedBy(x.from) })

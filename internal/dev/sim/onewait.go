@@ -159,9 +159,9 @@ func (w *world) keepsItsPlace(x *arrival, f fate, during span) bool {
 	}
 	return !slices.ContainsFunc(ways, func(left path) bool {
 		isBeside := func(p path) bool {
-			return p.place != left.place && p.place != x.place && p.leaves(left.last.first)
+			return p.place != left.place && p.place != x.place && (p.leaves(left.last.first) || w.hasJoin())
 		}
-		return w.hasLeft(left.place, during) && slices.ContainsFunc(ways, isBeside)
+		return w.hasLeft(left.place, during) && (slices.ContainsFunc(ways, isBeside) || w.mayOverlapAtHub(left.place, x.place))
 	})
 }
 
