@@ -106,15 +106,30 @@ func (x *siteSet) closeSubscribersOf(patterns []string, except *site, who string
 		}
 	}
 	x.mu.Lock()
+	origins := append(x.tellSites(&missed, except), x.tellSites(&behind, nil)...)
+	x.mu.Unlock()
+	x.node.scheduleGap(origins, who)
+}
+
+// tellSites tells the sites' subscribers of some names of a gap, and returns the origins of the other subscribers.
+// It goes by the names, because a site that is just returning replaces its routes. The caller holds x.mu.
+func (x *siteSet) tellSites(missed *subscribers, except *site) (origins []string) {
 	for name := range missed.names {
 		x.noteMissed(name, except)
+		own, _ := routetable.QuotePattern(name)
+		for sub := range x.byName[own] {
+			if sub.GetsCopies() && sub.site != except {
+				x.tellGap(sub)
+			}
+		}
 	}
-	for name := range behind.names {
-		x.noteMissed(name, nil)
+	for _, r := range missed.routes {
+		_, isLiteral := pattern.LiteralOf(r.Pattern)
+		if s := x.byOrigin[r.Origin]; s == nil || (s != except && !isLiteral) {
+			origins = append(origins, strings.Clone(r.Origin))
+		}
 	}
-	origins := slices.DeleteFunc(missed.origins, func(origin string) bool { return except != nil && x.byOrigin[origin] == except })
-	x.mu.Unlock()
-	x.node.scheduleGap(append(origins, behind.origins...), who)
+	return origins
 }
 
 // maxMissedNames bounds the names that noteMissed records. The oldest are forgotten first.
@@ -149,14 +164,14 @@ func (x *siteSet) noteSkipped(routes []missingRoute) {
 
 // subscribers collects the subscribers that some names lead to.
 type subscribers struct {
-	names   map[string]bool
-	origins []string     // of their routes
-	behind  *subscribers // if not nil, it collects those that are reached by a configured route
+	names  map[string]bool
+	routes []*routetable.Route
+	behind *subscribers // if not nil, it collects those that are reached by a configured route
 }
 
 func (x *subscribers) addRoute(r *routetable.Route) {
 	if in, isReceivers := interest.Of(r); isReceivers && in.GetsCopies() {
-		x.origins = append(x.origins, strings.Clone(r.Origin))
+		x.routes = append(x.routes, r)
 	}
 }
 
