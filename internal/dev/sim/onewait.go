@@ -16,11 +16,7 @@ const offersTake = 2 * time.Second
 // roundTrips bounds what the delays of a network add to a wait. A hop's first copy waits for a connection, a
 // session and a link.
 func (h *history) roundTrips() time.Duration {
-	var delay time.Duration
-	for _, s := range h.settings {
-		delay = max(delay, s.delay)
-	}
-	return 8 * delay * time.Duration(len(h.settings)-1)
+	return 8 * h.lineDelay() * time.Duration(len(h.settings)-1)
 }
 
 func (h *history) hasDeadLetters() bool {
@@ -163,9 +159,9 @@ func (w *world) keepsItsPlace(x *arrival, f fate, during span) bool {
 	}
 	return !slices.ContainsFunc(ways, func(left path) bool {
 		isBeside := func(p path) bool {
-			return p.place != left.place && p.place != x.place && p.leaves(left.last.first)
+			return p.place != left.place && p.place != x.place && (p.leaves(left.last.first) || w.hasJoin())
 		}
-		return w.hasLeft(left.place, during) && slices.ContainsFunc(ways, isBeside)
+		return w.hasLeft(left.place, during) && (slices.ContainsFunc(ways, isBeside) || w.mayOverlapAtHub(left.place, x.place))
 	})
 }
 
@@ -232,6 +228,9 @@ func (w *world) checkWaited(a *attempt) {
 	}
 	f := w.fateOf(a, a.to)
 	if !w.onlyAwaitsReceivers(a, f, a.span) {
+		return
+	}
+	if w.hasJoin() && f.changed && f.mayBeUnwanted { // One router does not wait either, while the name has other subscribers.
 		return
 	}
 	wait := w.shortestLimit()
