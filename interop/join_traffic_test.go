@@ -56,8 +56,8 @@ type joinAllowance struct {
 }
 
 const (
-	joinBurst    = 10 // the messages that a sender of go-amqp has in flight
-	joinProgress = 20 // the accepted messages that show that a stream flows
+	joinBurst    = 10                    // the messages that a sender of go-amqp has in flight
+	joinProgress = 20                    // the accepted messages that show that a stream flows
 	joinPause    = 20 * time.Millisecond // for each message, so a stream has at most 50 a second
 )
 
