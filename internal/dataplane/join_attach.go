@@ -141,13 +141,12 @@ func (x *hubJoin) noteNameRefused(name, why string) {
 
 // withRefusal returns a list of the latest refusals, one for each name.
 func withRefusal(list []NameRefusal, name, why string) []NameRefusal {
-	name = label(masked(name))
-	list = append(withoutRefusal(list, name), NameRefusal{Name: name, Reason: why, At: time.Now()})
+	list = append(withoutRefusal(list, name), NameRefusal{Name: label(masked(name)), Reason: why, At: time.Now()})
 	return list[max(len(list)-maxRefusals, 0):]
 }
 
 func withoutRefusal(list []NameRefusal, name string) []NameRefusal {
-	return slices.DeleteFunc(list, func(x NameRefusal) bool { return x.Name == name })
+	return slices.DeleteFunc(list, func(x NameRefusal) bool { return x.Name == label(masked(name)) })
 }
 
 func recentRefusals(list []NameRefusal) []NameRefusal {

@@ -188,6 +188,7 @@ func (x *siteSet) subscribe(r *receiver) {
 	route := r.subscription()
 	route.Note = "site " + s.Name
 	r.ofSite = sub
+	s.refused = withoutRefusal(s.refused, r.address)
 	r.addRoute(route)
 	if earlier != nil {
 		x.remove(earlier)
