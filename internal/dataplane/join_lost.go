@@ -125,6 +125,22 @@ func (x *siteSet) endReturn(s *site) {
 		}
 	}
 	delete(x.awaited, s)
+	x.forgetLostProcesses(s)
+	x.node.edits.add(nil, func(error) { // The members hear of the site's routes first.
+		x.node.cluster.local.with(func(set *interestSet) { set.AnnounceSite(s.NodeID, s.Login) })
+	})
+}
+
+// forgetMoved forgets a lost site that has joined another member. Its routes here would hold up the
+// messages that it gets there. The caller holds no lock.
+func (x *siteSet) forgetMoved(who join.Identity) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.forgetLostProcesses(&site{Identity: who})
+}
+
+// forgetLostProcesses forgets the processes of a site's router that have no line. The caller holds x.mu.
+func (x *siteSet) forgetLostProcesses(s *site) {
 	x.remembered = slices.DeleteFunc(x.remembered, func(other *site) bool {
 		if other.line == nil && other.isProcessOf(s) {
 			x.forget(other)
@@ -223,17 +239,18 @@ func (x *siteSet) boundRemembered() {
 // their subscribers have a gap. The caller holds the lock.
 func (l *inboundLink) holdForLostSite(d *delivery, p *plan) bool {
 	isInTime := time.Duration(l.conn.clock()-d.receivedAt) < l.conn.node.options.DeliveryTimeout
+	isOfMember := l.kind == memberLink // That member would take a failure for a subscriber that has left, and go on.
 	switch {
-	case !l.mayHold(d) || d.isUnthrottled() || !(isInTime || l.hasStore || l.kind == sourceLink):
+	case !l.mayHold(d) || d.isUnthrottled() || !(isInTime || l.hasStore || l.kind == sourceLink || isOfMember):
 		for _, sub := range p.join.lost {
-			if p.hasReceiver() || l.needsNoReceiver(d) {
+			if p.hasReceiver() || l.needsNoReceiver(d) || isOfMember {
 				sub.hasGap.Store(true)
 			}
 		}
 		return false
 	case l.kind == sourceLink:
 		l.source().hold(heldMessage{delivery: d, why: heldForReceiver})
-	case l.waitsInTurn() || l.kind == memberLink:
+	case l.waitsInTurn() || isOfMember:
 		l.hold(heldMessage{delivery: d, why: heldForMembers})
 	case !d.hasArrived(): // A held stream would close its session's window.
 		d.stream.deferUntilWhole()

@@ -38,6 +38,8 @@ func init() {
 		// Who takes part.
 		"node":     {"NODE", "delay credit queue memory frame timeout routeWait routeBy deadLetter lenient", (*world).addNode},
 		"member":   {"NODE", "credit queue memory frame timeout routeWait routeBy deadLetter lenient forgetAfter", (*world).addMember},
+		"hub":      {"NODE", "credit queue memory frame timeout routeWait deadLetter lenient", (*world).addHub},
+		"site":     {"NODE HUB", "delay credit queue memory frame timeout routeWait names failover of", (*world).addSite},
 		"broker":   {"BROKER", "credit delay limit relay known", (*world).addBroker},
 		"sender":   {"CLIENT NODE", "target store", (*world).addSender},
 		"receiver": {"CLIENT NODE ADDRESS", "share tap selector credit delay default-released", (*world).addReceiver},
@@ -71,7 +73,7 @@ func init() {
 		"detach":  {"PEER", "", on(detacher.detach)},
 		"kill":    {"ANYBODY", "for", on(mortal.kill)},
 		"stop":    {"NODE", "grace for", on((*node).stop)},
-		"cut":     {"ANYBODY", "with after", (*world).cut},
+		"cut":     {"ANYBODY", "with after for", (*world).cut},
 		"silence": {"ANYBODY", "with dialled dead for", (*world).silence},
 		"block":   {"NODE", "with hangup for", on((*node).block)},
 		"replace": {"NODE", "unlisted for", on((*node).replace)},
