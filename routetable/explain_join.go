@@ -103,12 +103,13 @@ func byPredicate(routes []*Route) map[predicateTexts][]*Route {
 	return found
 }
 
-// PassesHub reports whether the receivers of a name get all its messages by way of this site's hub.
+// PassesHub reports whether the configured routes of a site lead all messages of a name to its hub, which then
+// serves the receivers here.
 //
 // It serves the router itself.
 func (s *Snapshot) PassesHub(name string) bool {
 	x, isListed := s.findListedName(name, byPredicate(s.RoutesFor(name))[predicateTexts{}])
-	return isListed && x.needsHub
+	return isListed && x.hasOwnRoute && x.needsHub
 }
 
 // Without returns a copy of the table that lacks some of its routes.
