@@ -162,6 +162,7 @@ func (x *joinTraffic) sendBurst(link *amqp.Sender, s joinStream) (failure error)
 // addSpringSender adds one Spring application, which sends to the names in turn.
 func (x *joinTraffic) addSpringSender(at *joinRouter, names ...string) {
 	spring := at.startSpring()
+	spring.wantLine("ready")
 	var turn sync.Mutex
 	for _, name := range names {
 		s := joinStream{name, "spring@" + at.name}
@@ -282,7 +283,8 @@ func (x *joinTraffic) awaitProgress(when string) {
 	for s := range x.senders {
 		for x.acceptedCounts()[s] < before[s]+joinProgress {
 			if time.Now().After(deadline) {
-				x.t.Fatalf("%s: %s does not get through to %s: %s", when, s.sender, s.name, x.summary())
+				x.t.Fatalf("%s: %s does not get through to %s: %s; by stream: %v",
+					when, s.sender, s.name, x.summary(), x.acceptedCounts())
 			}
 			pause(x.t.Context(), joinPause)
 		}

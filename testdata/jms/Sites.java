@@ -1,3 +1,4 @@
+import jakarta.jms.JMSException;
 import jakarta.jms.Message;
 import jakarta.jms.Session;
 import java.nio.charset.StandardCharsets;
@@ -18,8 +19,9 @@ import org.springframework.jms.listener.SessionAwareMessageListener;
  * A Spring application at a site, with TLS and a login. Usage: Sites URL CA USER PASSWORD [QUEUE].
  *
  * <p>With a queue it is a worker, which prints the body of each job before it acknowledges it. Without
- * one it is a sender. Each line of its input is then a body, whose first word is the address. The
- * answer is "accepted", or the failure. Both end when their input does.
+ * one it is a sender, which prints "ready" once it is connected. Each line of its input is then a body,
+ * whose first word is the address. The answer is "accepted", or the failure. Both end when their input
+ * does.
  */
 public final class Sites {
     private Sites() {}
@@ -62,8 +64,21 @@ public final class Sites {
         container.shutdown();
     }
 
-    private static void send(JmsConnectionFactory factory) {
-        var template = new JmsTemplate(new CachingConnectionFactory(factory));
+    /** On a busy machine, a new JVM's first handshake can take longer than the router allows. */
+    private static void connect(CachingConnectionFactory factory) throws JMSException {
+        try {
+            factory.createConnection().start();
+        } catch (JMSException _) {
+            factory.resetConnection();
+            factory.createConnection().start();
+        }
+    }
+
+    private static void send(JmsConnectionFactory factory) throws JMSException {
+        var caching = new CachingConnectionFactory(factory);
+        connect(caching);
+        IO.println("ready");
+        var template = new JmsTemplate(caching);
         for (String body; (body = IO.readln()) != null; ) {
             try {
                 template.convertAndSend(body.split(" ")[0], body.getBytes(StandardCharsets.UTF_8));
