@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -16,7 +17,8 @@ import (
 //
 //	the subscriber is           and is closed if
 //	at the site                 the hub remembers its subscription, and that has a gap
-//	                            the hub does not remember it, and the name has or had other takers
+//	                            the hub does not remember it, and the name has or had other takers,
+//	                            or a message for it has been accepted without its receivers
 //	anywhere else               the site has served its name alone
 
 // gapDoubt says whether a new link's subscribers have a gap, before the hub has looked at their name.
@@ -33,12 +35,15 @@ func (x *siteSet) judgeReturn(sub, earlier *subscription, attach *wire.Attach) {
 	wasSole := hasTrueProperty(attach, soleProperty)
 	_, isLiteral := pattern.LiteralOf(sub.Pattern)
 	hasRoutedNothing := x.node.stats.count.plans.Load() == 0 && x.node.cluster.membership.Load() == nil
+	servedBy, wasMissed := x.missed.Get(sub.Pattern)
 	switch {
 	case !sub.GetsCopies() || !hasTrueProperty(attach, resumesProperty):
 	case earlier != nil:
 		if earlier.hasGap.Load() {
 			x.tellGap(sub)
 		}
+	case wasMissed && servedBy != sub.site.NodeID:
+		x.tellGap(sub)
 	case wasSole && hasRoutedNothing: // The site has started before its hub.
 	case wasSole && isLiteral:
 		sub.doubt = gapUnlessSole
@@ -86,11 +91,13 @@ func (x *siteSet) closeOtherSubscribers(line *siteLine, served []string) {
 	x.closeSubscribersOf(served, line.site, "the site "+line.site.Name)
 }
 
-// closeSubscribersOf tells this router's subscribers of some patterns of a gap, except those at one site. who has
+// closeSubscribersOf tells this router's subscribers of some patterns of a gap, except those at the site that
+// has served them. That site has skipped the hub's routes, so its own subscribers behind those are told too. who has
 // accepted the messages. The caller holds no lock.
 func (x *siteSet) closeSubscribersOf(patterns []string, except *site, who string) {
 	table := x.node.table.Snapshot()
-	missed := subscribers{names: map[string]bool{}}
+	behind := subscribers{names: map[string]bool{}}
+	missed := subscribers{names: map[string]bool{}, behind: &behind}
 	for _, text := range patterns {
 		if name, isLiteral := pattern.LiteralOf(text); isLiteral {
 			missed.addName(table, name, 0)
@@ -99,28 +106,72 @@ func (x *siteSet) closeSubscribersOf(patterns []string, except *site, who string
 		}
 	}
 	x.mu.Lock()
-	for name := range missed.names { // A subscription that is only remembered has no route.
-		own, _ := routetable.QuotePattern(name)
-		for sub := range x.byName[own] {
-			if sub.origin == "" && sub.site != except {
-				sub.hasGap.Store(true)
-			}
-		}
-	}
-	origins := slices.DeleteFunc(missed.origins, func(origin string) bool { return except != nil && x.byOrigin[origin] == except })
+	origins := append(x.tellSites(&missed, except), x.tellSites(&behind, nil)...)
 	x.mu.Unlock()
 	x.node.scheduleGap(origins, who)
 }
 
+// tellSites tells the sites' subscribers of some names of a gap, and returns the origins of the other subscribers.
+// It goes by the names, because a site that is just returning replaces its routes. The caller holds x.mu.
+func (x *siteSet) tellSites(missed *subscribers, except *site) (origins []string) {
+	for name := range missed.names {
+		x.noteMissed(name, except)
+		own, _ := routetable.QuotePattern(name)
+		for sub := range x.byName[own] {
+			if sub.GetsCopies() && sub.site != except {
+				x.tellGap(sub)
+			}
+		}
+	}
+	for _, r := range missed.routes {
+		_, isLiteral := pattern.LiteralOf(r.Pattern)
+		if s := x.byOrigin[r.Origin]; s == nil || (s != except && !isLiteral) {
+			origins = append(origins, strings.Clone(r.Origin))
+		}
+	}
+	return origins
+}
+
+// maxMissedNames bounds the names that noteMissed records. The oldest are forgotten first.
+const maxMissedNames = 10_000
+
+// noteMissed records that a message for a name was accepted without the subscribers that have no route
+// here. Even a name without other takers can be missed, if a route leads to it. by is the site that has
+// served the message alone, or nil. The caller holds x.mu.
+func (x *siteSet) noteMissed(name string, by *site) {
+	own, _ := routetable.QuotePattern(name)
+	for sub := range x.byName[own] {
+		if sub.origin == "" && sub.site != by {
+			sub.hasGap.Store(true)
+		}
+	}
+	// The hub may not know of a site yet, as after a crash. The record spares only the name's one server.
+	servedBy := ""
+	if earlier, wasMissed := x.missed.Get(own); by != nil && (!wasMissed || earlier == by.NodeID) {
+		servedBy = by.NodeID
+	}
+	x.missed.Put(strings.Clone(own), servedBy)
+}
+
+// noteSkipped is noteMissed for the names that a lenient fan-out leaves out.
+func (x *siteSet) noteSkipped(routes []missingRoute) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, m := range routes {
+		x.noteMissed(m.hop.LookupName(), nil)
+	}
+}
+
 // subscribers collects the subscribers that some names lead to.
 type subscribers struct {
-	names   map[string]bool
-	origins []string // of their routes
+	names  map[string]bool
+	routes []*routetable.Route
+	behind *subscribers // if not nil, it collects those that are reached by a configured route
 }
 
 func (x *subscribers) addRoute(r *routetable.Route) {
 	if in, isReceivers := interest.Of(r); isReceivers && in.GetsCopies() {
-		x.origins = append(x.origins, strings.Clone(r.Origin))
+		x.routes = append(x.routes, r)
 	}
 }
 
@@ -140,7 +191,7 @@ func (x *subscribers) addName(table *routetable.Snapshot, name string, depth int
 	}
 	for _, m := range table.Explain(name, "", nil).Matches {
 		if hop, err := routetable.ParseHop(m.Result); err == nil && hop.IsName() && !m.Optional && !m.Fallback {
-			x.addName(table, hop.LookupName(), depth+1)
+			cmp.Or(x.behind, x).addName(table, hop.LookupName(), depth+1)
 		}
 	}
 }

@@ -68,6 +68,9 @@ func (w *world) check() {
 	for _, g := range w.gaps {
 		w.checkGap(g)
 	}
+	for _, l := range w.lostLinks {
+		w.checkLostLink(l)
+	}
 	for _, p := range w.pulls {
 		w.checkPrefetch(p)
 		w.checkEnd(p)
@@ -214,7 +217,9 @@ func (w *world) checkOrder() {
 // mayFailOver reports whether a group may first have given a copy to another hop that is down or
 // accepts nothing. The copy then moves, or is released and retried.
 func (w *world) mayFailOver(x *arrival, f fate, during span) bool {
-	isOtherHeldUp := func(p path) bool { return p.place != x.place && w.mayHoldUp(p, during) }
+	isOtherHeldUp := func(p path) bool {
+		return p.place != x.place && (w.mayHoldUp(p, during) || w.mayWaitForLine(p, during))
+	}
 	return f.hasChoice && slices.ContainsFunc(f.countingPaths(), isOtherHeldUp)
 }
 
@@ -294,6 +299,7 @@ func (w *world) mayBeOvertaken(x *arrival) bool {
 	f := w.fateUntil(x.message, x.from)
 	ways := f.paths.to(x.place)
 	isRetry := slices.ContainsFunc(x.message.arrivals, func(e *arrival) bool { return e != x && (e.answer != accept || e.place == x.place) })
+	mayBeHeld := f.mayBeHeld || w.mayLackSite(f.paths, since)
 	switch {
 	case x.isLetter(), len(ways) > 1, isRetry, len(x.message.attempts) > 1, w.mayHaveBounced(x.message, f, since), w.mayComeBackLate(x):
 		return true
@@ -309,10 +315,10 @@ func (w *world) mayBeOvertaken(x *arrival) bool {
 		return true
 	case w.mayHaveWaitedAgain(x, f, since), w.mayBeWithdrawn(x, f, since), w.mayJoinLate(x, since):
 		return true
-	case f.mayBeHeld && (f.dropsLetters || x.message.countAcceptedLetters() > 0): // It has waited for a missing route's letter.
+	case mayBeHeld && (f.dropsLetters || x.message.countAcceptedLetters() > 0): // It has waited for a missing route's letter.
 		return true
 	}
 	// A source or a router resends a copy that has timed out, or that the next router has released.
-	mayBeSentAgain := a.message.isTriedAgain() || ways.areRemote()
+	mayBeSentAgain := a.message.isTriedAgain() || (ways.areRemote() && (!w.hasJoin() || w.hasFailedOnLine(x)))
 	return mayBeSentAgain && (f.mayMiss || w.mayHaveFailed(x, f.countingPaths()))
 }
