@@ -139,15 +139,15 @@ func (h *history) mayWaitForLine(p path, during span) bool {
 	return s.isSite() && s.delay > 0 && during.to-during.from >= reassignAfter
 }
 
-// mayOverlapAtHub reports whether a subscriber may have attached before the hub knew that another had
-// left its site. It then gets later messages ahead of those that wait again, as at one router.
-func (h *history) mayOverlapAtHub(leftPlace, place string) bool {
-	left := h.routeOf(leftPlace)
-	later := h.routeOf(place)
-	if later == nil || !later.getsCopies() || later.node == left.node || !h.settings[left.node].isSite() {
+// mayAwaitFirstCredit reports whether the hub has had the route of a site's receiver, but no credit,
+// for so long that the hop was stuck. A site gives credit only when its attach is answered.
+func (h *history) mayAwaitFirstCredit(p path, during span) bool {
+	r := h.routeOf(p.place)
+	if r == nil || !h.settings[r.node].isSite() {
 		return false
 	}
-	return later.added.from <= left.removed.to+2*h.settings[left.node].delay
+	wait := span{r.added.from, r.added.to + h.settings[r.node].delay}
+	return wait.to-wait.from >= stuckAfter && wait.overlaps(during)
 }
 
 // hasFailedOnLine reports whether a transfer of a message between nodes may have failed before an arrival.

@@ -78,8 +78,8 @@ func (f *flight) lifeInJoin(node string, r *route) (added, removed span) {
 	case len(f.hubs) > 1:
 		added.to += lag + knownAfter
 	}
-	if f.settings[r.node].isSite() { // A new subscriber shares the copies that are on their way to its site.
-		added.from -= lag
+	if added.from <= f.to && f.sharesLinkAtHub(r) { // It also gets the copies that already wait for that link.
+		added.from = min(added.from, f.from)
 	}
 	if r.receiver != "" && removed.to != never {
 		removed = span{removed.from - lag, removed.to + lag}
@@ -100,6 +100,14 @@ func (f *flight) lifeInJoin(node string, r *route) (added, removed span) {
 	}
 	added.to = min(added.to, removed.to)
 	return added, removed
+}
+
+// sharesLinkAtHub reports whether a receiver has attached at a site that already had one like it.
+func (h *history) sharesLinkAtHub(r *route) bool {
+	return h.settings[r.node].isSite() && slices.ContainsFunc(h.routes, func(other *route) bool {
+		isAlike := other.pattern == r.pattern && other.pick == r.pick && other.optional == r.optional && slices.Equal(other.colours, r.colours)
+		return other != r && other.node == r.node && isAlike && span{other.added.from, other.removed.to}.contains(r.added.from)
+	})
 }
 
 // knownAfterOutage returns from when a route counts that was added during an outage. A subscriber

@@ -161,7 +161,7 @@ func (w *world) keepsItsPlace(x *arrival, f fate, during span) bool {
 		isBeside := func(p path) bool {
 			return p.place != left.place && p.place != x.place && (p.leaves(left.last.first) || w.hasJoin())
 		}
-		return w.hasLeft(left.place, during) && (slices.ContainsFunc(ways, isBeside) || w.mayOverlapAtHub(left.place, x.place))
+		return w.hasLeft(left.place, during) && slices.ContainsFunc(ways, isBeside)
 	})
 }
 

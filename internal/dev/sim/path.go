@@ -162,7 +162,7 @@ func (w *world) mayHoldUp(p path, during span) bool {
 	end, exists := w.actors[p.last.second].(consuming)
 	isRefusal := func(x *arrival) bool { return x.consumer == p.last.second && x.answer != accept && x.overlaps(during) }
 	return !exists || end.mayHoldUp(during) || w.hasLeft(p.place, during) || w.isInterrupted(paths{p}, during) ||
-		slices.ContainsFunc(w.arrivals, isRefusal)
+		slices.ContainsFunc(w.arrivals, isRefusal) || w.mayAwaitFirstCredit(p, during)
 }
 
 // mayCutOff reports whether the node at the end of a path may have been out of reach during a period.
