@@ -150,7 +150,8 @@
 //     receiver, or was replaced or removed. A removed router accepts nothing.
 //   - A join is like one router: all these promises hold, wherever a client is. After an outage, a subscriber has each
 //     accepted message or is told of a gap, unless a site has restarted while it was alone. Such a site may skip the
-//     hub's other routes. No gap is told to a worker, a tap, or a subscriber of a plain name that only its site has.
+//     hub's other routes. No gap is told to a worker, a tap, or a subscriber of a plain name that only its site has,
+//     unless a route leads to that name or the hub is a lenient cluster.
 //     A fault of up to 3 s closes nobody whom the hub has known, unless the hub crashes or one of its members restarts.
 //   - Work is shared: where a scenario says so with "got", a competing consumer has had its share, at whichever member.
 //   - Optional routes change nothing: every sixteenth seed is played with and without its optional routes and taps.
