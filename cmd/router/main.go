@@ -113,6 +113,7 @@ func command(name string, status *int) *cobra.Command {
 		},
 	}
 	cmd.SetFlagErrorFunc(badFlag)
+	showPlainFlags(cmd)
 	fl := cmd.Flags()
 	fl.StringVar(&f.config, "config", "", "read the configuration from this YAML `FILE`")
 	fl.StringVar(&f.name, "name", "", "`NAME` of this router in logs and status pages")
@@ -138,6 +139,22 @@ func command(name string, status *int) *cobra.Command {
 	fl.BoolVar(&f.check, "check", false, "validate the configuration and the table files, and exit")
 	fl.BoolVar(&f.example, "example", false, "run a built-in table with senders and hops of its own, to try the console and routectl")
 	return cmd
+}
+
+// plainValue hides the method IsBoolFlag of a flag's value, for which pflag prints --NAME[=true|false].
+type plainValue struct{ pflag.Value }
+
+// showPlainFlags has the help print a boolean flag as --NAME.
+func showPlainFlags(cmd *cobra.Command) {
+	help := cmd.HelpFunc()
+	cmd.SetHelpFunc(func(c *cobra.Command, args []string) {
+		c.Flags().VisitAll(func(f *pflag.Flag) {
+			if f.Value.Type() == "bool" {
+				f.Value = plainValue{f.Value}
+			}
+		})
+		help(c, args)
+	})
 }
 
 // noArguments rejects positional arguments, and names the flags that take files.

@@ -25,7 +25,7 @@ func registerAdapters(core *admin.Core, n *dataplane.Node, r *relay.Broker, ev *
 			return n.CloseConnection(name) || r.CloseConnection(name) || ev.CloseConnection(name) || m.CloseConnection(name) || (b != nil && b.CloseStream(name))
 		},
 	))
-	core.Register(admin.Peers(func() []admin.Entity { return listPeers(m, peers.List(), ev) }, ev, m))
+	core.Register(admin.Peers(func() []admin.Entity { return listPeers(m, peers.List(), ev) }, ev, m, n.LostSites()))
 	core.Register(admin.UnroutedAddresses(func() []admin.Entity { return listUnrouted(n, ev) }))
 }
 
