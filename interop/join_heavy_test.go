@@ -174,9 +174,8 @@ func TestANetworkOfRoutesIsUpgradedToAJoinUnderLoad(t *testing.T) {
 	x.addGoSender(north, n.names...)
 	x.step("a new site has an old hub", joinAllowance{}, func() {
 		eventually(t, "north reports that its hub takes no sites", func() bool {
-			return strings.Contains(north.log.String(), "the hub takes no sites")
+			return strings.Contains(north.status(), "the hub takes no sites")
 		})
-		t.Log(north.status())
 	})
 
 	x.step("the hub is upgraded", joinAllowance{failures: true, repeats: true}, func() {
