@@ -94,10 +94,11 @@
 // with several sessions. Edits, rollbacks, drains and renewals of tokens move their links. Brokers refuse links,
 // declares and commits, keep durable subscriptions, and end logins. Clients' own logins and filters are not played.
 //
-// Joins have seeds of their own, which are written j1, j2 and so on. The clients of one router are spread over
-// a hub and up to four sites, each of which may be a cluster of two. The hub has the table and the sources, and
-// the sites list every name. Bytes take up to 300 ms on a line. The even seeds also cut and freeze lines, and
-// freeze, stop and kill nodes. A site's own routes, unlisted names, logins and the match mode "first" are not played.
+// Joins have seeds of their own, which are written j1, j2 and so on. The clients of one router are
+// spread over a hub and up to four sites, each of which may be a cluster of two. The hub has the table
+// and the sources, and the sites list every name. Bytes take up to 300 ms on a line. The even seeds
+// also cut and freeze lines, and freeze, stop and kill nodes. A site's own routes, unlisted names,
+// logins and the match mode "first" are not played.
 //
 // Workloads have seeds of their own, which are written w1, w2 and so on. One router or three members, with default
 // settings, pull jobs of a millisecond to an hour for one to five workers. Those stop, crash, are replaced, and scale
@@ -148,11 +149,12 @@
 //   - Gaps are told: in a cluster, a receiver of copies that misses an accepted message loses its link once the
 //     members have met again. The gap is reported only if the named member may have routed a message without that
 //     receiver, or was replaced or removed. A removed router accepts nothing.
-//   - A join is like one router: all these promises hold, wherever a client is. After an outage, a subscriber has each
-//     accepted message or is told of a gap, unless a site has restarted while it was alone. Such a site may skip the
-//     hub's other routes. No gap is told to a worker, a tap, or a subscriber of a plain name that only its site has,
-//     unless a route leads to that name or the hub is a lenient cluster.
-//     A fault of up to 3 s closes nobody whom the hub has known, unless the hub crashes or one of its members restarts.
+//   - A join is like one router: all these promises hold, wherever a client is. After an outage, a
+//     subscriber has each accepted message or is told of a gap, unless a site has restarted while it
+//     was alone. Such a site may skip the hub's other routes. No gap is told to a worker, a tap, or a
+//     subscriber of a plain name that only its site has, unless a route leads to that name or the hub
+//     is a lenient cluster. A fault of up to 3 s closes nobody whom the hub has known, unless the hub
+//     crashes or one of its members restarts.
 //   - Work is shared: where a scenario says so with "got", a competing consumer has had its share, at whichever member.
 //   - Optional routes change nothing: every sixteenth seed is played with and without its optional routes and taps.
 //     Senders are told the same, at the same time.
