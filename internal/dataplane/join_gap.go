@@ -91,9 +91,9 @@ func (x *siteSet) closeOtherSubscribers(line *siteLine, served []string) {
 	x.closeSubscribersOf(served, line.site, "the site "+line.site.Name)
 }
 
-// closeSubscribersOf tells this router's subscribers of some patterns of a gap, except those at the site that
-// has served them. That site has skipped the hub's routes, so its own subscribers behind those are told too. who has
-// accepted the messages. The caller holds no lock.
+// closeSubscribersOf tells this router's subscribers of some patterns of a gap, except those at the
+// site that has served them. That site has skipped the hub's routes, so its own subscribers behind
+// those are told too. who has accepted the messages. The caller holds no lock.
 func (x *siteSet) closeSubscribersOf(patterns []string, except *site, who string) {
 	table := x.node.table.Snapshot()
 	behind := subscribers{names: map[string]bool{}}
@@ -111,8 +111,9 @@ func (x *siteSet) closeSubscribersOf(patterns []string, except *site, who string
 	x.node.scheduleGap(origins, who)
 }
 
-// tellSites tells the sites' subscribers of some names of a gap, and returns the origins of the other subscribers.
-// It goes by the names, because a site that is just returning replaces its routes. The caller holds x.mu.
+// tellSites tells the sites' subscribers of some names of a gap, and returns the origins of the other
+// subscribers. It goes by the names, because a site that is just returning replaces its routes. The
+// caller holds x.mu.
 func (x *siteSet) tellSites(missed *subscribers, except *site) (origins []string) {
 	for name := range missed.names {
 		x.noteMissed(name, except)
