@@ -309,6 +309,8 @@ func (w *world) mayBeOvertaken(x *arrival) bool {
 		return true // Its hop was stuck for as long as it took to dial, so its copy was refused and made again.
 	case a.message.isTriedAgain() && w.mayMeetFullLink(x, ways):
 		return true
+	case w.mayOverlapAtHub(x, f):
+		return true
 	case w.keepsItsPlace(x, f, since):
 		return false
 	case len(w.breaksOn(ways, since)) > 0, (a.pull != nil || a.message.stored) && f.mayFail(), w.mayFailOver(x, f, since), w.mayBeRoutedAgain(x, f, since):

@@ -150,6 +150,20 @@ func (h *history) mayAwaitFirstCredit(p path, during span) bool {
 	return wait.to-wait.from >= stuckAfter && wait.overlaps(during)
 }
 
+// mayOverlapAtHub reports whether a subscriber has attached before the hub knew that another had left
+// its site. It then gets later messages ahead of those that come back from there.
+func (w *world) mayOverlapAtHub(x *arrival, f fate) bool {
+	later := w.routeOf(x.place)
+	if later == nil || !later.getsCopies() || !w.hasJoin() {
+		return false
+	}
+	return slices.ContainsFunc(w.routes, func(left *route) bool {
+		unknown := span{left.removed.to, left.removed.to + 2*w.lineDelay()}
+		hasMoved := w.settings[left.node].isSite() && left.node != later.node && f.reaches(left.address)
+		return hasMoved && unknown.contains(later.added.from) && x.message.attempts[0].from <= later.added.to
+	})
+}
+
 // hasFailedOnLine reports whether a transfer of a message between nodes may have failed before an arrival.
 func (w *world) hasFailedOnLine(x *arrival) bool {
 	return slices.ContainsFunc(w.net.crossingsOf(x.message), func(c crossing) bool { return c.mayHaveFailedBy(x.from) })

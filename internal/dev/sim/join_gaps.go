@@ -175,7 +175,7 @@ func (w *world) checkJoinGap(g gapNotice) {
 	switch {
 	case !r.getsCopies():
 		w.violate(gapsAreTold, "to others", nil, "%s, which competes or is a tap, was told of a gap", r.address)
-	case w.hasMemberGap(g, told):
+	case w.hasMemberGap(g, told), w.mayHaveMoved(r.node, told):
 	case w.isOnlyAtItsSite(r):
 		w.violate(gapsAreTold, "own name", nil, "%s was told of a gap at %v, but only %s has its name", r.address, g.at, r.node)
 	case !slices.ContainsFunc(w.nodes, func(n *node) bool { return w.mayCauseGap(n.name, r, told) }):
@@ -188,6 +188,11 @@ func (w *world) hasMemberGap(g gapNotice, told span) bool {
 	isRecent := func(s fault) bool { return s.untilRedial().overlaps(told) }
 	own := g.route.node
 	return w.settings[g.member] != nil && w.areMembers(g.member, own) && slices.ContainsFunc(w.separations(g.member, own), isRecent)
+}
+
+// mayHaveMoved reports whether a site may just have joined another member, which does not know its past.
+func (w *world) mayHaveMoved(site string, told span) bool {
+	return len(w.settings[site].dials) > 1 && w.isCutOffFromHub(site, told)
 }
 
 // isOnlyAtItsSite reports whether no message for a subscriber's name can be accepted without its site.
