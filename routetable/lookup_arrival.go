@@ -23,6 +23,9 @@ import (
 // It serves the router itself.
 func (s *Snapshot) NameAtHost(r *Route, way []string, property func(string) (string, bool)) int {
 	last := len(way) - 1
+	if r.IsOfJoin() { // Only a listed name may cross.
+		return last
+	}
 	_, isLiteral := pattern.LiteralOf(r.Pattern)
 	if !isLiteral && !r.HasCaptures() { // A capture chooses the host, so that name stands for a site too.
 		isRoute := func(m Match) bool { return m.Route.ID == r.ID }

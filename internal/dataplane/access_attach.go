@@ -60,7 +60,7 @@ func (c *conn) mayReceive(r *receiver, isSource bool) *engine.LinkError {
 // anticipates.
 func (c *conn) isGranted(r *receiver) bool {
 	switch {
-	case r.toRouter:
+	case r.toRouter():
 		return c.mayTakeReplies()
 	case r.isContainerReply:
 		return allowsNameIn(c.account.Receive, r.address)

@@ -275,7 +275,7 @@ func (q *sendQueue) remoteNode() (id string, ok bool) {
 	if q.peer != nil {
 		return q.peer.nodeID, true
 	}
-	if !q.toRouter && !q.toSource && !q.toSite {
+	if !q.toRouter() && !q.toSource() && !q.toSite() {
 		return "", false
 	}
 	return q.conn.peerID, true

@@ -295,7 +295,7 @@ func (c *conn) handleAnswer(cp *Copy, kind wire.StateKind, raw []byte) {
 	if cp.queue.peer != nil {
 		cp.queue.peer.noteLack(cp, why)
 	}
-	if cp.queue.toSite && why.Rule().Member != "" && cp.queue.takeBackFromSite(cp, why) {
+	if cp.queue.toSite() && why.Rule().Member != "" && cp.queue.takeBackFromSite(cp, why) {
 		return
 	}
 	if state != nil && cp.queue.peerKind() >= cause.Router {
@@ -307,7 +307,7 @@ func (c *conn) handleAnswer(cp *Copy, kind wire.StateKind, raw []byte) {
 	}
 	if why == cause.LoopAhead && cp.queue.peer != nil {
 		why = cp.queue.readEcho(cp, state)
-	} else if why == cause.LoopAhead && cp.queue.toSource { // Only a dialled hop's echo may be left out.
+	} else if why == cause.LoopAhead && cp.queue.toSource() { // Only a dialled hop's echo may be left out.
 		why = cause.NoRouteAhead
 	}
 	if (isOffering || (why.IsHandBack() && cp.queue.peer != nil)) && cp.queue.noteAnswer(cp, why, state) {

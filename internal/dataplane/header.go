@@ -144,13 +144,13 @@ func (q *sendQueue) appendHead(dst []byte, c *Copy, at int64) []byte {
 	switch _, isRemote := q.remoteNode(); {
 	case q.leadsToMember():
 		return q.appendForMember(dst, c, at)
-	case q.toSite:
+	case q.toSite():
 		return q.appendForSite(dst, c, at)
 	case q.takesGivenNames():
 		return q.appendOnwardAnnotations(dst, d, q.onwardOf(c))
 	case q.peer != nil && d.isCarried():
 		return q.appendCarried(dst, &d.Message)
-	case q.toSource && q.tellsFailures():
+	case q.toSource() && q.tellsFailures():
 		return q.appendOnwardAnnotations(dst, d, onward{need: q.onwardOf(c).need, isAwaited: true})
 	case isRemote:
 		return q.appendOnwardAnnotations(dst, d, onward{pass: c.passKind(), dropsKind: q.dropsKind()})

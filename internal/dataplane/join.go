@@ -55,7 +55,8 @@ const (
 	failoverProperty = wire.Symbol("fingerpost-failover")
 	// siteNameProperty is the site's name, in that attach.
 	siteNameProperty = wire.Symbol("fingerpost-site")
-	// servedProperty is a pattern, in a flow of that link, whose messages the site has kept from the hub.
+	// servedProperty is a pattern, in a flow of that link, whose messages the site has kept from the
+	// hub: while it was alone or, after the first update, with the hub's leave.
 	servedProperty = wire.Symbol("fingerpost-served")
 	// resumesProperty is true in the attach of an interest whose receivers have been attached for a while.
 	resumesProperty = wire.Symbol("fingerpost-resumes")
@@ -92,6 +93,8 @@ type hubJoin struct {
 	waiting  []waitingAttach            // oldest first
 	refused  []NameRefusal              // the latest ones
 	served   servedNames
+
+	answeredAt int64 // when the hub last answered an interest's attach
 }
 
 // joinState says how a site stands with its hub.
@@ -131,7 +134,7 @@ func (n *Node) Join(url string, names ...string) error {
 		return errors.New("this node has joined a hub already, and a site has only one")
 	}
 	x.local.start(n, func(_ interest.Interest, r *receiver) bool { return r != nil && x.announces(r) })
-	x.local.with(func(s *interestSet) { x.feed = s.Subscribe(func() {}) })
+	x.local.with(func(s *interestSet) { x.feed = s.Subscribe("", func() {}) })
 	x.peer = n.hops.lockPeer(hop)
 	x.peer.hub.Store(x)
 	x.peer.named.Store(true)

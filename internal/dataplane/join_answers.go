@@ -28,7 +28,7 @@ type answerState struct {
 	generation uint64          // of the latest change that was noted
 	revision   uint64          // likewise
 	stale      map[string]bool // the patterns to answer again
-	timed      map[string]bool // the patterns whose answers last only while workers are awaited
+	timed      map[string]bool // the patterns to answer again when no workers are awaited
 	behind     map[*site]bool  // the sites that have an update to get or to confirm, unless they are late
 }
 
@@ -205,7 +205,7 @@ func (x *siteSet) reviewName(table *routetable.Snapshot, own string, hops map[st
 			x.refuse(sub, passedAtHub(name))
 		case hops[sub.site.NodeID] && x.refuseIfRouted(table, sub, name):
 		default:
-			x.resolveDoubt(sub, a.IsSole)
+			x.resolveDoubt(sub, a.IsSole, sub.doubt != noDoubt && isSoleWithoutTwins(table, facts, sub))
 			if a != sub.answer {
 				sub.answer = a
 				line.updates.pending.AddAnswer(own, a)
@@ -262,7 +262,7 @@ func (x *siteSet) findRouteTo(table *routetable.Snapshot, name, nodeID string) *
 // refuse ends a site's link with an error. The caller holds x.mu.
 func (x *siteSet) refuse(sub *subscription, why string) {
 	r := sub.receiver
-	r.answer.Store(nil)
+	r.join.Load().answer.Store(nil)
 	sub.site.refused = withRefusal(sub.site.refused, r.address, why)
 	x.node.clock.schedule(func() { r.lockAndRefuse(&engine.LinkError{Condition: wire.CondNotAllowed, Text: why}) })
 }
@@ -279,6 +279,7 @@ func (x *siteSet) notePending(s *site) {
 func (x *siteSet) sendUpdates(line *siteLine, l *engine.Link) {
 	c := line.conn
 	var unsent []byte
+	hasAnswered := false
 	for x.node.ctx.Err() == nil {
 		var isGone, isReady bool
 		var served []string
@@ -288,12 +289,17 @@ func (x *siteSet) sendUpdates(line *siteLine, l *engine.Link) {
 			served = line.served
 			line.served = nil
 		})
-		x.closeOtherSubscribers(line, served)
+		if hasAnswered {
+			x.closeUnproven(line, served)
+		} else {
+			x.closeOtherSubscribers(line, served)
+		}
 		if isGone {
 			return
 		}
 		if isReady && unsent == nil {
 			unsent = x.nextUpdate(line.site)
+			hasAnswered = true
 		}
 		if isReady && unsent != nil {
 			c.transport.Do(func() {

@@ -3,6 +3,7 @@ package dataplane
 import (
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -17,6 +18,30 @@ import (
 //	at a hub     until the sites that have the name have applied their new answers
 //
 // Only that one frame waits. The connection's other links and messages go on.
+
+// receiverJoin is what a receiver needs only at a site or a hub.
+type receiverJoin struct {
+	answer       atomic.Pointer[func()]     // accepts an attach that waits
+	name         atomic.Pointer[joinedName] // nil unless a site announces the receiver
+	mayHaveGap   atomic.Bool                // the attach was answered while the hub was silent
+	subscription *subscription              // nil unless the receiver is a site's link
+}
+
+// ensureJoin returns the receiver's part for the join. The caller holds the lock.
+func (r *receiver) ensureJoin() *receiverJoin {
+	if r.join.Load() == nil {
+		r.join.Store(&receiverJoin{})
+	}
+	return r.join.Load()
+}
+
+// joinedName returns nil unless the node is a site that announces the receiver.
+func (r *receiver) joinedName() *joinedName {
+	if x := r.join.Load(); x != nil {
+		return x.name.Load()
+	}
+	return nil
+}
 
 // waitingAttach is a receiver at a site whose attach may still be unanswered.
 type waitingAttach struct {
@@ -35,7 +60,7 @@ func (r *receiver) subscribe(accept func()) {
 		r.addRoute(r.subscription())
 		r.answerLater(accept, func() bool { return hub.awaitHub(r) })
 	case n.sites.hasAny.Load() && !r.private:
-		if r.toSite {
+		if r.toSite() {
 			n.sites.subscribe(r)
 		} else {
 			r.addRoute(r.subscription())
@@ -49,7 +74,7 @@ func (r *receiver) subscribe(accept func()) {
 
 // answerLater answers the attach when the receiver's route is in the table, unless await then takes that over.
 func (r *receiver) answerLater(accept func(), await func() bool) {
-	r.answer.Store(&accept)
+	r.ensureJoin().answer.Store(&accept)
 	r.conn.runAfterEdits(func() {
 		if !await() {
 			r.answerAttach()
@@ -59,12 +84,15 @@ func (r *receiver) answerLater(accept func(), await func() bool) {
 
 // answerAttach answers an attach that still waits. The caller holds the lock.
 func (r *receiver) answerAttach() {
-	if accept := r.answer.Swap(nil); accept != nil {
+	if accept := r.ensureJoin().answer.Swap(nil); accept != nil {
 		(*accept)() // It does nothing if the link has ended.
 	}
 }
 
-func (r *receiver) isUnanswered() bool { return r.answer.Load() != nil }
+func (r *receiver) isUnanswered() bool {
+	x := r.join.Load()
+	return x != nil && x.answer.Load() != nil
+}
 
 func (r *receiver) lockAndAnswer() {
 	if r.isUnanswered() {
@@ -78,6 +106,9 @@ func (r *receiver) interest() interest.Interest {
 
 // awaitHub reports whether a receiver's attach has to wait for the hub, and then lists it.
 func (x *hubJoin) awaitHub(r *receiver) bool {
+	if r.competes {
+		x.node.clock.schedule(func() { x.noteNewWorker(r.interest()) })
+	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.state == joinAlone || x.attached[r.interest()] {
@@ -85,6 +116,15 @@ func (x *hubJoin) awaitHub(r *receiver) bool {
 	}
 	x.waiting = append(x.waiting, waitingAttach{r, now() + int64(maxCatchUp)})
 	return true
+}
+
+// noteNewWorker lets the link of an interest count one more worker's credit. The caller holds no lock.
+func (x *hubJoin) noteNewWorker(in interest.Interest) {
+	x.peer.mu.Lock()
+	defer x.peer.unlock()
+	if h := x.links[in]; h != nil && h.link != nil {
+		h.link.scheduleCredit()
+	}
 }
 
 // answerOverdue answers the attaches that have waited long enough. The caller holds no lock.
@@ -96,8 +136,12 @@ func (x *hubJoin) answerOverdue(at int64) {
 	}
 	overdue := slices.Clone(x.waiting[:count])
 	x.waiting = slices.Delete(x.waiting, 0, count)
+	answeredAt := x.answeredAt
 	x.mu.Unlock()
 	for _, w := range overdue {
+		if isSilent := answeredAt < w.due-int64(maxCatchUp); isSilent && w.receiver.isUnanswered() {
+			w.receiver.ensureJoin().mayHaveGap.Store(true)
+		}
 		w.receiver.lockAndAnswer()
 	}
 }
@@ -110,7 +154,7 @@ func (x *hubJoin) adoptReceivers() {
 	x.node.mu.Unlock()
 	for _, r := range all {
 		r.conn.lock()
-		if r.link != nil && r.joined.Load() == nil && x.announces(r) {
+		if r.link != nil && r.joinedName() == nil && x.announces(r) {
 			x.addName(r)
 		}
 		r.conn.release()

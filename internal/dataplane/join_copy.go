@@ -10,9 +10,9 @@ import (
 // receiver has seen it.
 
 // mayWaitAhead reports whether a sent copy may wait for its receiver at a member or a site, which would give it back.
-func (q *sendQueue) mayWaitAhead() bool { return q.toSite || q.leadsToMember() }
+func (q *sendQueue) mayWaitAhead() bool { return q.toSite() || q.leadsToMember() }
 
-func (c *Copy) leadsToSite() bool { return c.queue != nil && c.queue.toSite }
+func (c *Copy) leadsToSite() bool { return c.queue != nil && c.queue.toSite() }
 
 // isRetriedAtSite reports whether the site offers a released copy again. Only the site knows which of its subscribers
 // have accepted it.
@@ -45,7 +45,7 @@ func (q *sendQueue) endCopyAtSite(cp *Copy) {
 
 // isDrainedSite reports whether the queue is a site's link for a name that the hub has drained. The site knows nothing of
 // that, so the hub recalls the copies that wait there.
-func (q *sendQueue) isDrainedSite() bool { return q.toSite && q.isDrained() }
+func (q *sendQueue) isDrainedSite() bool { return q.toSite() && q.isDrained() }
 
 // takeBackFromSite handles a copy that a site has returned unseen. If a drain has recalled it, it waits here in its old
 // place, and the result is true. The caller holds the lock.

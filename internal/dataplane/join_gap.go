@@ -2,12 +2,14 @@ package dataplane
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/interest"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/join"
 	"github.com/fingerpost/fingerpost/internal/route/pattern"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -44,20 +46,43 @@ func (x *siteSet) judgeReturn(sub, earlier *subscription, attach *wire.Attach) {
 		}
 	case wasMissed && servedBy != sub.site.NodeID:
 		x.tellGap(sub)
-	case wasSole && hasRoutedNothing: // The site has started before its hub.
+	case wasSole && hasRoutedNothing && (isLiteral || len(x.byProcess) == 1): // It has started before its hub.
+		sub.doubtUntil = now() + int64(joinWait) // See closeUnproven.
 	case wasSole && isLiteral:
 		sub.doubt = gapUnlessSole
+		sub.doubtUntil = now() + int64(joinWait)
 	default:
 		x.tellGap(sub)
 	}
 }
 
-// resolveDoubt ends a subscription's doubt with the first answer for its name. The caller holds x.mu.
-func (x *siteSet) resolveDoubt(sub *subscription, isSole bool) {
-	if sub.doubt == gapUnlessSole && !isSole {
+// resolveDoubt ends a subscription's doubt with the first answer for its name. But a site that has
+// come from another member may have left a route there, which is about to go. isSoleHere is isSole without
+// one such route. The caller holds x.mu.
+func (x *siteSet) resolveDoubt(sub *subscription, isSole, isSoleHere bool) {
+	switch {
+	case sub.doubt == noDoubt, isSole:
+	case isSoleHere && now() < sub.doubtUntil:
+		x.timed[sub.Pattern] = true
+		return
+	default:
 		x.tellGap(sub)
 	}
 	sub.doubt = noDoubt
+}
+
+// isSoleWithoutTwins reports whether a name would have no other takers without the members' routes that are
+// like one of the site's own.
+func isSoleWithoutTwins(table *routetable.Snapshot, facts join.Facts, sub *subscription) bool {
+	var twins join.Takers
+	routes, _ := table.RowsOf(sub.Pattern, unlimited)
+	for _, r := range routes {
+		if in, _ := interest.Of(r); strings.HasPrefix(r.Origin, routetable.OriginMember) && sub.site.subscriptions[in] != nil {
+			twins.Add(r, sub.Pattern)
+		}
+	}
+	facts.Others = facts.Others.Without(twins)
+	return join.Decide(facts).IsSole
 }
 
 // tellGap has the subscribers behind a subscription closed, now or when their site returns. The caller holds x.mu.
@@ -75,6 +100,35 @@ func (x *siteSet) tellGap(sub *subscription) {
 // mayOweGap reports whether the site has not confirmed the update with a subscription's latest gap.
 func (u *siteUpdates) mayOweGap(sub *subscription) bool { return sub.gapRound > u.confirmedRounds }
 
+// closeUnproven handles the names that a site has served with the hub's leave, until its latest answer. Only
+// the subscribers that the hub has just heard of can have missed those messages. The caller holds no lock.
+func (x *siteSet) closeUnproven(line *siteLine, served []string) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, own := range served {
+		for sub := range x.byName[own] {
+			if sub.site != line.site && now() < sub.doubtUntil {
+				x.tellGap(sub)
+			}
+		}
+	}
+}
+
+// noteLeaving records that a receiver may have had messages, which a subscriber that the hub does not know
+// yet has missed. The caller holds the receiver's lock.
+func (x *siteSet) noteLeaving(r *receiver) {
+	if !x.hasAny.Load() || r.private || r.isTap || r.isPattern {
+		return
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if r.toSite() {
+		x.noteMissed(r.address, r.join.Load().subscription.site)
+	} else {
+		x.noteMissed(r.address, nil)
+	}
+}
+
 // closeOtherSubscribers handles the patterns that a site has served alone. The caller holds no lock.
 func (x *siteSet) closeOtherSubscribers(line *siteLine, served []string) {
 	if len(served) == 0 {
@@ -87,7 +141,9 @@ func (x *siteSet) closeOtherSubscribers(line *siteLine, served []string) {
 		name, isLiteral := pattern.LiteralOf(text)
 		return isLiteral && !account.Send.Allow(name) // The hub would have refused those messages.
 	})
-	x.node.cluster.local.with(func(s *interestSet) { s.AnnounceGaps(served) })
+	if list := x.node.cluster.membership.Load(); list != nil {
+		x.node.cluster.local.with(func(s *interestSet) { s.AnnounceGaps(maps.Keys(list.Others), served) })
+	}
 	x.closeSubscribersOf(served, line.site, "the site "+line.site.Name)
 }
 
@@ -229,10 +285,10 @@ func (n *Node) tellGap(origins []string, why string) {
 	n.sites.mu.Lock()
 	for _, origin := range origins {
 		switch r := n.receiver(strings.TrimPrefix(origin, "link:")); {
-		case r != nil && !r.toSite:
+		case r != nil && !r.toSite():
 			conns[r.conn] = true
 		case r != nil:
-			n.sites.tellGapOf(r.ofSite)
+			n.sites.tellGapOf(r.join.Load().subscription)
 		default:
 			n.sites.tellGapOf(n.sites.lostAt(origin))
 		}

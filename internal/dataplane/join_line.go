@@ -110,7 +110,7 @@ func (x *hubJoin) announceAll(c *conn, l *engine.Link) {
 	x.refusal = ""
 	x.mu.Unlock()
 	for _, pattern := range served {
-		l.SendFlow(&wire.Flow{Properties: wire.Map{{Key: servedProperty, Value: pattern}}})
+		x.reportServed(pattern)
 	}
 	x.line.isReady = true
 	x.readFeed()
@@ -120,6 +120,10 @@ func (x *hubJoin) announceAll(c *conn, l *engine.Link) {
 	l.Grant(1)
 	x.resumeSending()
 	x.node.log.Info("joined the hub", "hub", endpointText(&x.peer.endpoint), "interests", len(x.links))
+}
+
+func (x *hubJoin) reportServed(pattern string) {
+	x.line.link.SendFlow(&wire.Flow{Properties: wire.Map{{Key: servedProperty, Value: pattern}}})
 }
 
 func (x *hubJoin) resumeSending() {

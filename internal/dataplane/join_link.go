@@ -33,10 +33,13 @@ type interestLink struct {
 		receivers []interested
 	}
 
+	resumes      bool // see resumesProperty
 	isEnding     bool
 	isDetachDue  bool // the clock is about to call detachIfAnswered
 	carriesPlain bool // the latest message was not a source's job
 }
+
+func (l *inboundLink) isFromHub() bool { return l.kind == memberLink && l.owner != nil }
 
 // follow attaches and ends links after the table has gained or lost receivers. The caller holds no lock.
 func (x *hubJoin) follow() {
@@ -127,7 +130,7 @@ func (h *interestLink) attach() error {
 	if err != nil {
 		return err
 	}
-	resumes := slices.ContainsFunc(h.receivers(), func(r interested) bool { return !r.receiver.isUnanswered() })
+	h.resumes = slices.ContainsFunc(h.receivers(), func(r interested) bool { return !r.receiver.isUnanswered() })
 	x.mu.Lock()
 	name := x.byName[h.Pattern]
 	isSole := name == nil || name.isSole
@@ -136,7 +139,7 @@ func (h *interestLink) attach() error {
 	in.link, err = s.Attach(engine.AttachOptions{
 		Name: fmt.Sprintf("%s/join/%d", x.node.name, x.node.nextID.Add(1)), Role: engine.RoleReceiver,
 		Source: sourceOf(h.Interest), Target: &wire.Target{}, SenderMode: engine.SenderMixed, ReceiverMode: engine.ReceiverFirst,
-		Properties: wire.Map{{Key: resumesProperty, Value: resumes}, {Key: soleProperty, Value: isSole}},
+		Properties: wire.Map{{Key: resumesProperty, Value: h.resumes}, {Key: soleProperty, Value: isSole}},
 		Desired:    []wire.Symbol{capReturnsReplies}, Context: in,
 	})
 	if err != nil {
@@ -180,11 +183,21 @@ func (h *interestLink) handleAttached(*engine.Link) {
 		x.mu.Lock()
 		x.attached[h.Interest] = true
 		x.refused = withoutRefusal(x.refused, h.Pattern)
+		x.answeredAt = now()
+		_, isLiteral := pattern.LiteralOf(h.Pattern)
+		name := x.byName[h.Pattern]
+		isSole := isLiteral && name != nil && name.isSole
 		x.mu.Unlock()
+		mayMiss := h.GetsCopies() && !h.resumes && !isSole // The hub judges a link that resumes.
 		x.node.clock.schedule(func() {
+			var origins []string
 			for _, r := range h.receivers() {
+				if part := r.receiver.join.Load(); part != nil && part.mayHaveGap.Swap(false) && mayMiss {
+					origins = append(origins, r.receiver.origin())
+				}
 				r.receiver.lockAndAnswer()
 			}
+			x.node.scheduleGap(origins, "the hub or another site")
 		})
 	})
 }
@@ -342,6 +355,6 @@ func (h *interestLink) limitCredit(have, free int) int {
 
 // hasWorkersAtHub reports whether the receiver is announced, and the hub may have other workers for its name.
 func (r *receiver) hasWorkersAtHub() bool {
-	name := r.joined.Load()
+	name := r.joinedName()
 	return name != nil && name.hasOtherWorkers.Load()
 }

@@ -48,14 +48,14 @@ func (x *hubJoin) addName(r *receiver) {
 		}
 	}
 	name.receivers++
-	r.joined.Store(name)
+	r.ensureJoin().name.Store(name)
 }
 
 // removeName undoes addName, after the withdrawal of the receiver's route was queued.
 func (x *hubJoin) removeName(r *receiver) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	name := r.joined.Load()
+	name := r.joinedName()
 	name.receivers--
 	if name.receivers > 0 {
 		return
@@ -107,6 +107,9 @@ func (x *hubJoin) applyAnswers(c *conn, answers map[string]join.Answer) {
 		name.isSole = a.IsSole
 		name.hasOtherWorkers.Store(a.HasOtherWorkers)
 		if a.Way == join.ThroughHub {
+			if x.served.latest[pattern] {
+				x.reportServed(pattern)
+			}
 			delete(x.served.latest, pattern) // The hub answers a new subscriber only after this update.
 		} else if name.hasUsedHub {
 			name.hasUsedHub = false

@@ -74,9 +74,10 @@ type subscription struct {
 	receiver *receiver // nil while the site is lost
 	origin   string    // of its route; empty once a lost site is no longer awaited
 
-	hasGap   atomic.Bool // a message may have been accepted without it, while it had no link
-	doubt    gapDoubt
-	gapRound uint64 // the round of updates that tells the site of its latest gap
+	hasGap     atomic.Bool // a message may have been accepted without it, while it had no link
+	doubt      gapDoubt
+	doubtUntil int64  // when the doubt is decided
+	gapRound   uint64 // the round of updates that tells the site of its latest gap
 
 	answer join.Answer // the latest one on this link; zero before the first
 }
@@ -187,7 +188,7 @@ func (x *siteSet) subscribe(r *receiver) {
 	earlier := s.subscriptions[sub.Interest]
 	route := r.subscription()
 	route.Note = "site " + s.Name
-	r.ofSite = sub
+	r.ensureJoin().subscription = sub
 	s.refused = withoutRefusal(s.refused, r.address)
 	r.addRoute(route)
 	if earlier != nil {
@@ -239,7 +240,7 @@ func (x *siteSet) remove(sub *subscription) {
 func (x *siteSet) unsubscribe(r *receiver) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	sub := r.ofSite
+	sub := r.join.Load().subscription
 	x.remove(sub)
 	if !r.conn.transport.Engine.IsOpen() {
 		x.keepLost(r.conn, sub)

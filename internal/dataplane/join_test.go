@@ -175,6 +175,37 @@ func TestASitesOwnMessagesKeepTheirOrderWhenTheirWayChanges(t *testing.T) {
 	}
 }
 
+func TestABacklogAtASlowReceiverKeepsItsOrderWhenTheWayChanges(t *testing.T) {
+	for _, toHub := range []bool{false, true} {
+		runSimulated(t, fmt.Sprint("to the hub ", toHub), func(t *testing.T) {
+			hub := start(t, dataplane.Options{DeliveryTimeout: time.Hour})
+			west := hub.addSite("west", 0)
+			slow := west.recv("N")
+			var tap *manualClient
+			if !toHub {
+				tap = hub.recv("N", withCapability("fingerpost:tap")).accepts()
+			}
+			s := west.send("N")
+			const count = 3000
+			sent := 0
+			for i := range count {
+				for sent < count && s.try(text("", fmt.Sprint(sent)), false) != nil {
+					sent++
+				}
+				if i == 10 && toHub {
+					hub.recv("N", withCapability("fingerpost:tap")).accepts()
+				} else if i == 10 {
+					tap.close()
+				}
+				slow.credit(1)
+				pass(20 * time.Millisecond)
+				slow.accept(slow.message(i))
+			}
+			slow.wantTexts(counting(count)...)
+		})
+	}
+}
+
 func TestASubscriberThatLeavesASiteFailsNoMessage(t *testing.T) {
 	withHub(t, func(t *testing.T, hub *router) {
 		west := hub.addSite("west", farAway)
@@ -231,6 +262,106 @@ func TestOtherSitesDoTheJobsOfWorkersThatTakeNone(t *testing.T) {
 				})
 			}
 		}
+	}
+}
+
+func TestANewWorkerGetsTheJobsThatItsSitesOtherWorkersLeave(t *testing.T) {
+	withHub(t, func(t *testing.T, hub *router) {
+		west := hub.addSite("west", 0)
+		west.recv("N", asQueue)
+		hub.recv("N", asQueue)
+		s := hub.send("N")
+		sent := s.putNumbers(4, false)
+		pass(3 * time.Second)
+		worker := west.recv("N", asQueue).accepts()
+		pass(5 * time.Second)
+		s.wantAcceptedAtOnce(sent...)
+		worker.wantEachOnce(4)
+	})
+}
+
+func TestAJobThatNoSelectorTakesIsReleasedAtOnce(t *testing.T) {
+	withHub(t, func(t *testing.T, hub *router) {
+		hub.recv("N", asQueue, selecting("n = 1"))
+		s := hub.addSite("west", 0).send("N")
+		began := time.Now()
+		s.mustSend(text("", "x"), "released")
+		if waited := time.Since(began); waited > time.Second {
+			t.Errorf("the sender has waited %v", waited)
+		}
+	})
+}
+
+func TestAnAliasAtASiteSendsTheListedName(t *testing.T) {
+	withHub(t, func(t *testing.T, hub *router) {
+		west := hub.addSite("west", 0, "A")
+		west.load("private --> route:A")
+		wanted, other := hub.accepting("A"), hub.accepting("private")
+		west.send("").mustSend(text("private", "first"), "accepted")
+		own := west.accepting("A")
+		west.send("private").mustSend(text("private", "second"), "accepted")
+		wanted.wantTexts("first", "second")
+		own.wantTexts("second")
+		other.wantTexts()
+	})
+}
+
+func TestASiteThatStopsServesItsSubscribersToTheEnd(t *testing.T) {
+	withHub(t, func(t *testing.T, hub *router) {
+		west := hub.addSite("west", 0)
+		own, slow := west.accepting("N"), west.recv("slow")
+		hub.accepting("N")
+		slow.credit(1)
+		west.send("slow").put(text("", "in flight"), false)
+		slow.message(0)
+		go west.node.Stop(within(t))
+		pass(time.Second)
+		s := hub.send("N")
+		sent := s.putNumbers(3, false)
+		pass(tick)
+		s.wantAcceptedAtOnce(sent...)
+		own.wantTexts(counting(3)...)
+		slow.accept(slow.message(0))
+		pass(time.Second)
+	})
+}
+
+func TestASubscriberThatAttachesWhileTheLineIsSilentIsToldOfItsGap(t *testing.T) {
+	withHub(t, func(t *testing.T, hub *router) {
+		west := hub.addSite("west", 0)
+		hub.accepting("N")
+		restore := west.cutLine()
+		shared, sole := west.accepting("N"), west.accepting("OWN")
+		hub.send("N").mustSend(text("", "missed"), "accepted")
+		restore()
+		pass(3 * time.Second)
+		if !strings.Contains(shared.ending(), "fingerpost:gap") {
+			t.Errorf("the subscriber got %v, and its end is %q", shared.texts(), shared.ending())
+		}
+		sole.wantTexts()
+	})
+}
+
+func TestASubscriberThatTheHubHearsOfLateIsToldWhatAnotherSiteHasServed(t *testing.T) {
+	for _, c := range []struct{ sends, leaves bool }{{false, false}, {true, false}, {true, true}} {
+		runSimulated(t, fmt.Sprintf("%+v", c), func(t *testing.T) {
+			hub := start(t, dataplane.Options{})
+			west, east := hub.addSite("west", 0), hub.addSite("east", 0)
+			other := east.accepting("N")
+			restore := west.breakLine()
+			late := west.accepting("N")
+			if c.sends {
+				east.send("N").mustSend(text("", "missed"), "accepted")
+			}
+			if c.leaves {
+				other.close()
+			}
+			restore()
+			pass(5 * time.Second)
+			if isTold := strings.Contains(late.ending(), "fingerpost:gap"); isTold != c.sends {
+				t.Errorf("the subscriber's end is %q", late.ending())
+			}
+		})
 	}
 }
 

@@ -105,7 +105,7 @@ func (x *scale) load(t *planTarget, coming int) int {
 	switch {
 	case t.consumer != nil:
 		copies = t.consumer.Busy() + coming
-		isSendersSite := t.consumer.toSite && t.consumer.conn == x.from // It has found no free worker there.
+		isSendersSite := t.consumer.toSite() && t.consumer.conn == x.from // It has found no free worker there.
 		hasCredit = int(t.consumer.spareCredit.Load()) > coming && !isSendersSite
 	case t.member != nil:
 		copies, hasCredit = x.estimate(t.member.first)

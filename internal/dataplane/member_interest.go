@@ -167,7 +167,7 @@ func (c *conn) handleAnnouncerAttach(l *engine.Link) *engine.LinkError {
 func (c *conn) announce(l *engine.Link, changed announcer) {
 	x := &c.node.cluster.local
 	var feed *interest.Feed[interested]
-	x.with(func(s *interestSet) { feed = s.Subscribe(func() { wake.Signal(changed) }) })
+	x.with(func(s *interestSet) { feed = s.Subscribe(c.member.name, func() { wake.Signal(changed) }) })
 	defer wake.Signal(x.applied)
 	defer x.with(func(s *interestSet) { s.Unsubscribe(feed) })
 	var unsent *interest.Announcement

@@ -28,7 +28,8 @@ const shuttingDown = "this router is shutting down: connect to another member of
 
 // awaitsDetach reports whether a member's message is for a receiver of copies that is about to be detached.
 func (x *cluster) awaitsDetach(p *plan) bool {
-	return x.node.draining.Load() && p.hasQueue(func(t *planTarget) bool { return !t.optional && !t.queue.competes && !t.queue.gone.Load() })
+	isDismissing := x.node.draining.Load() && x.membership.Load() != nil // A single site serves its receivers to the end.
+	return isDismissing && p.hasQueue(func(t *planTarget) bool { return !t.optional && !t.queue.competes && !t.queue.gone.Load() })
 }
 
 // hasTimeLeft reports whether a message that has waited this long is still within the timeout of a
@@ -71,7 +72,7 @@ func (c *conn) inspectLinks() (isBusy bool, idle []*engine.Link) {
 		case !ok:
 		case l.HasUnsettled() || (r.Busy() > 0 && !r.is(health.Stuck)):
 			isBusy = true
-		case c.node.cluster.isShared(r.pattern()) && !r.toSite: // A site would detach its receivers.
+		case c.node.cluster.isShared(r.pattern()) && !r.toSite(): // A site would detach its receivers.
 			idle = append(idle, l)
 		}
 	})

@@ -104,7 +104,7 @@ func (b *planner) fillGroup(place int32, g *routetable.Group, siblings []routeta
 	rule.PreferFirst = !slices.ContainsFunc(targets, func(t planTarget) bool { return !prefersFirst(t.outlet) })
 	b.plan.groups[place].targets = targets
 	b.plan.groups[place].rule = rule
-	crossesJoin := func(t planTarget) bool { return t.isHub || (t.consumer != nil && t.consumer.toSite) }
+	crossesJoin := func(t planTarget) bool { return t.isHub || (t.consumer != nil && t.consumer.toSite()) }
 	if rule.ByLoad() && slices.ContainsFunc(targets, crossesJoin) { // Only credit shows how busy the other end is.
 		b.plan.groups[place].sharing = newSharing(targets)
 	}

@@ -157,15 +157,15 @@ func (b *planner) resolveInView(t *planTarget, m *routetable.Match, outer *planT
 func (b *planner) resolveReceiver(t *planTarget, r *receiver, m *routetable.Match) {
 	t.outlet = &r.sendQueue
 	t.interest = r.hashInterest()
-	t.isAnnounced = r.joined.Load() != nil
+	t.isAnnounced = r.joinedName() != nil
 	if r.competes {
 		t.consumer = r
 	}
 	switch hops := &b.plan.hops; {
-	case r.toRouter:
+	case r.toRouter():
 		hops.dialled = true
 		hops.replyLink = true
-	case r.toSource:
+	case r.toSource():
 		hops.dialled = true
 	default:
 		hops.receiver = true

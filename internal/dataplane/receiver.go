@@ -34,10 +34,8 @@ type receiver struct {
 	ready           readySignal
 	share           consumerShare
 	asked           askedAttach
-	defaultState    *wire.State                // the source's default outcome, or nil
-	answer          atomic.Pointer[func()]     // accepts an attach that waits: see join_attach.go
-	joined          atomic.Pointer[joinedName] // nil unless a site announces the receiver
-	ofSite          *subscription              // nil unless the receiver is a site's link
+	defaultState    *wire.State                  // the source's default outcome, or nil
+	join            atomic.Pointer[receiverJoin] // nil unless the node is a site or a hub
 	// paths lists the *replyPath values that use this link. replyRoutes.mu guards it.
 	paths *list.List
 }
@@ -148,25 +146,26 @@ func (r *receiver) close() {
 	}
 	r.sendQueue.close()
 	switch {
-	case r.toRouter:
+	case r.toRouter():
 		r.node.replies.release(r)
 	case r.isContainerReply:
 		r.conn.containerLinkEnded(r)
 	case r.isDynamic:
 		r.node.dynamic.remove(r.address)
-	case r.toSite:
+	case r.toSite():
 		r.node.sites.unsubscribe(r)
 	}
+	r.node.sites.noteLeaving(r)
 	// Unregister the receiver only after its route is gone, so that no route lacks its receiver.
 	r.conn.editTable(admin.Withdraw{Origin: r.origin()}, func(error) {
 		r.node.mu.Lock()
 		delete(r.node.receivers, r.id)
 		r.node.mu.Unlock()
-		if r.toSite {
+		if r.toSite() {
 			r.node.sites.forgetOrigin(r.origin())
 		}
 	})
-	if r.joined.Load() != nil {
+	if r.joinedName() != nil {
 		r.node.hub.Load().removeName(r)
 	}
 }

@@ -94,9 +94,12 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 		mu:       c.transport.Mutex(),
 		conn:     c,
 		link:     l,
-		toSource: c.claimsRouter() && !isOfSite,
-		toSite:   isOfSite,
 		competes: r.pick != routetable.PickAll,
+	}
+	if isOfSite {
+		r.farEnd = endsAtSite
+	} else if c.claimsRouter() {
+		r.farEnd = endsAtSource
 	}
 	var replay *pendingReplay
 	if scheme, name := c.node.replayer(address); scheme != nil {

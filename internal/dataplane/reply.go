@@ -209,7 +209,7 @@ func (c *conn) handleReplyAttach(l *engine.Link) *engine.LinkError {
 		return badFilter("the link for a router's replies takes no filter")
 	}
 	r := c.newReceiver(l, replyPattern(c.peerID))
-	r.toRouter = true
+	r.farEnd = endsAtRouter
 	r.paths = list.New()
 	if err := c.node.replies.claim(r, text); err != nil {
 		return err

@@ -163,7 +163,7 @@ func (d *delivery) leaveCopies() *delivery {
 	next.Settled = d.Settled
 	next.settledBy.Store(d.settledBy.Load())
 	for i := range d.copies {
-		next.extra.reroute.hasOptionalCopies = next.extra.reroute.hasOptionalCopies || !d.copies[i].counts()
+		next.extra.reroute.hasOptionalCopies = next.extra.reroute.hasOptionalCopies || d.copies[i].servesOptional()
 	}
 	d.traced = false
 	if d.stream != nil {
@@ -174,6 +174,18 @@ func (d *delivery) leaveCopies() *delivery {
 		d.recycle()
 	}
 	return next
+}
+
+// servesOptional reports whether the copy is optional, or a member has accepted it for optional receivers too.
+func (c *Copy) servesOptional() bool {
+	if to := c.plannedTarget().member; to != nil && c.counts() && c.outcome.Kind == wire.Accepted {
+		for _, e := range to.entries {
+			if e.Optional {
+				return true
+			}
+		}
+	}
+	return !c.counts()
 }
 
 // share makes m the same message as from, whose payload must be owned. Either may outlive the

@@ -36,10 +36,15 @@ func (l *inboundLink) awaitRecall(c *Copy, limit time.Duration) {
 }
 
 // keepPlace holds the link's later messages if a copy's receiver has left, while the required copy of a default route
-// has no answer. That one may only lead back, and the message is then routed again. The caller holds the lock.
+// has no answer. That one may only lead back, and the message is then routed again. So is one whose route to a
+// name has lost its subscribers at a site, once its other copies have ended. The caller holds the lock.
 func (d *delivery) keepPlace(c *Copy) {
-	if d.counting <= 1 || !d.plan.hasDefaultHop || !c.isOrphaned() {
+	mayLackLeg := d.plan.hasNames && c.leadsToSite()
+	if d.counting <= 1 || !(d.plan.hasDefaultHop || mayLackLeg) || !c.isOrphaned() {
 		return
+	}
+	if mayLackLeg {
+		d.link.awaitRecall(c, comeBackTime)
 	}
 	for i := range d.copies {
 		if other := &d.copies[i]; other.role == roleRequired && other.plannedTarget().isDefaultHop {

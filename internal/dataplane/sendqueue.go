@@ -31,11 +31,7 @@ type sendQueue struct {
 	cursor   *cursor // the position of a receiver of events: see Replayer
 	gone     atomic.Bool
 	health   atomic.Uint32 // a health.State: see hop_health.go
-	toRouter bool          // the receiver is another router
-	// toSource is set if the receiver is another router's source, which needs the annotations that
-	// detect loops.
-	toSource bool
-	toSite   bool        // the receiver is a site's link: see join_copy.go
+	farEnd   farEnd
 	competes bool        // the receiver is a competing consumer
 	behind   bool        // the queue refused an event, so its link is to be detached
 	active   atomic.Bool // the queue is a receiver's and is in nodeClock.active
@@ -57,6 +53,20 @@ type sendQueue struct {
 	node  *Node
 	level queueLevel
 }
+
+// farEnd says who has attached a receiver.
+type farEnd uint8
+
+const (
+	endsAtClient farEnd = iota
+	endsAtRouter        // another router, for its replies
+	endsAtSource        // another router's source, which needs the annotations that detect loops
+	endsAtSite          // a site, for one of its interests: see join_copy.go
+)
+
+func (q *sendQueue) toRouter() bool { return q.farEnd == endsAtRouter }
+func (q *sendQueue) toSource() bool { return q.farEnd == endsAtSource }
+func (q *sendQueue) toSite() bool   { return q.farEnd == endsAtSite }
 
 // backlog is the state of a send queue that only matters once copies have to wait.
 type backlog struct {
@@ -348,4 +358,4 @@ func (q *sendQueue) close() {
 
 // isClientReceiver reports whether a client attached the queue's link. Such a receiver can be told of
 // a gap, whatever its route and address.
-func (q *sendQueue) isClientReceiver() bool { return q.peer == nil && !q.toRouter }
+func (q *sendQueue) isClientReceiver() bool { return q.peer == nil && !q.toRouter() }

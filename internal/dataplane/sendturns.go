@@ -97,13 +97,17 @@ func turnTakerOf(c *Copy) turnTaker {
 }
 
 // interleave lets the senders take turns. Each sender keeps the order that pushByPriority has given it,
-// and the copies that may not overtake stay behind all that were before them.
+// and the copies that may not overtake stay behind all that were before them. A copy from the hub may be
+// of a sender at this site too, so it suspends the turns.
 func (r *ring) interleave() {
 	turns := make([]turn, r.count)
 	previous := map[turnTaker]turn{}
 	last := turn{priority: math.MaxInt}
 	for i := range turns {
 		c := r.at(i)
+		if l := c.delivery.link; l != nil && l.isFromHub() {
+			return
+		}
 		t := turn{priority: int(c.delivery.priority)}
 		if before, ok := previous[turnTakerOf(c)]; ok {
 			t = turn{priority: min(t.priority, before.priority), round: before.round + 1}

@@ -105,7 +105,7 @@ func (w *pullWindow) demandOfHop(t *planTarget) demand {
 	switch q := t.queue; {
 	case t.isNull:
 		return demand{unlimited, unlimited}
-	case q == nil || q.peer != nil || (q.toSite && !q.competes): // A site does not pass on its subscribers' credit.
+	case q == nil || q.peer != nil || (q.toSite() && !q.competes): // A site does not pass on its subscribers' credit.
 		width := max(w.pace.Width(), 2*w.taken)
 		if t.member != nil && t.member.first.window.Load() > 0 {
 			width = min(width, int(t.member.first.window.Load())+w.pace.Headroom())

@@ -183,4 +183,4 @@ func (s *source) noteSettled(d *delivery) {
 func (c *Copy) leadsToRouter() bool { return c.isDialled() && c.queue.peer.isRouter.Load() }
 
 // leadsToSource reports whether the copy's receiver is another router's source.
-func (c *Copy) leadsToSource() bool { return c.queue != nil && c.queue.toSource }
+func (c *Copy) leadsToSource() bool { return c.queue != nil && c.queue.toSource() }

@@ -100,7 +100,7 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 		return false // The connection is about to be replaced, or the hub does not know the site's receivers yet.
 	case state.Is(health.Doubted) && cp.hasAlternative():
 		return false // The peer is silent, and an unsent copy can still take another route.
-	case q.competes && !q.toSite && q.awaitsAnswers(cp):
+	case q.competes && !q.toSite() && q.awaitsAnswers(cp):
 		return false
 	}
 
@@ -286,9 +286,9 @@ func (q *sendQueue) handleLostCopy(cp *Copy) {
 	switch said := q.defaultOutcome(); {
 	case cp.delivery.Settled:
 		q.finish(cp, cause.Gone, nil)
-	case q.toSite:
+	case q.toSite():
 		q.endCopyAtSite(cp)
-	case q.toSource:
+	case q.toSource():
 		q.finish(cp, cause.Lost, cause.LineBroken())
 	case q.competes && cp.isJob() && (said == nil || said.Kind == wire.Modified || said.Kind == wire.Released):
 		q.loseJob(cp)

@@ -27,9 +27,12 @@ func (c *conn) decline(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 	c.countLookup(p)
 	c.countDeclined(l, d)
 	d.plan = p // A source that pauses for this message reads the plan to report why, and so does noteAccepted.
-	if why, state := d.declinedOutcome(p); why == cause.Accepted {
+	switch why, state := d.declinedOutcome(p); {
+	case why == cause.Accepted:
 		d.accept()
-	} else {
+	case why == cause.Unselected && c.isOfSite() && d.keeper() == keptBySender: // The site would retry a plain release.
+		d.fail(cause.ReceiverLeft, &wire.State{Kind: wire.Released, Error: &wire.Error{Condition: wire.CondNotFound, Description: why.Rule().Text}})
+	default:
 		d.fail(why, state)
 	}
 	return false

@@ -155,7 +155,7 @@
 //     subscriber of a plain name that only its site has, unless a route leads to that name or the hub
 //     is a lenient cluster. A fault of up to 3 s closes nobody whom the hub has known, unless the hub
 //     crashes or one of its members restarts.
-//     A site that moves to another member may have a gap for any name. A subscriber that changes site
+//     A site that moves to another member may have a gap for any other name. A subscriber that changes site
 //     faster than the line's delay may get its first messages out of order.
 //   - Work is shared: where a scenario says so with "got", a competing consumer has had its share, at whichever member.
 //   - Optional routes change nothing: every sixteenth seed is played with and without its optional routes and taps.

@@ -175,7 +175,7 @@ func (w *world) checkJoinGap(g gapNotice) {
 	switch {
 	case !r.getsCopies():
 		w.violate(gapsAreTold, "to others", nil, "%s, which competes or is a tap, was told of a gap", r.address)
-	case w.hasMemberGap(g, told), w.mayHaveMoved(r.node, told):
+	case w.hasMemberGap(g, told), w.mayHaveMoved(r.node, told) && !w.isOnlyAtItsSite(r):
 	case w.isOnlyAtItsSite(r):
 		w.violate(gapsAreTold, "own name", nil, "%s was told of a gap at %v, but only %s has its name", r.address, g.at, r.node)
 	case !slices.ContainsFunc(w.nodes, func(n *node) bool { return w.mayCauseGap(n.name, r, told) }):

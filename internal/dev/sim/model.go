@@ -256,7 +256,7 @@ func (h *history) laterConsumers(a *attempt, x *arrival) (places string) {
 }
 
 // fellowSubscribers returns "PLACE," for each subscriber that has joined another one at a member after that got the
-// message, or has left it since. They count as one hop, which a retry spares (servedHops in internal/dataplane/retry_served.go).
+// message, or has left it since the message was sent. They count as one hop, which a retry spares (servedHops in internal/dataplane/retry_served.go).
 func (h *history) fellowSubscribers(a *attempt, x *arrival) (places string) {
 	own := h.routeOf(x.place)
 	if !a.message.isTriedAgain() || x.isLetter() || own == nil || competes(own) || !h.shareReceivers(a.node, own.node) || own.node == a.node {
@@ -264,7 +264,7 @@ func (h *history) fellowSubscribers(a *attempt, x *arrival) (places string) {
 	}
 	for _, r := range h.routes {
 		isAlike := r.receiver != "" && !competes(r) && r.node == own.node && r.pattern == own.pattern && slices.Equal(r.colours, own.colours)
-		hasLeft := r.removed.to != never && span{x.from, a.to}.contains(r.removed.to)
+		hasLeft := r.removed.to != never && span{a.from, a.to}.contains(r.removed.to)
 		if isAlike && (r.added.to >= x.from || hasLeft) {
 			places += r.address + ","
 		}

@@ -32,6 +32,7 @@ func (f *Feed[R]) NoteApplied() bool {
 	isNews := f.aliasesApplied < f.aliasesSent
 	f.aliasesApplied = f.aliasesSent
 	f.appliedID = f.nextID
+	clear(f.gaps.unapplied)
 	f.isLate = f.nextID == 0
 	return isNews
 }

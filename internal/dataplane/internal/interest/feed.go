@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"iter"
 	"maps"
 	"slices"
 
@@ -88,17 +89,35 @@ type Feed[R any] struct {
 
 	temporaries changes // the next Announcement.Temporaries
 	aliases     changes // the next Announcement.Aliases
-	gaps        changes // the next Announcement.Gaps
 	sites       changes // the next Announcement.Sites
 	claims      Claims  // the next Announcement.Claims
 
 	aliasesSent, aliasesApplied uint64 // numbers of changes: see Set.SetAlias
+
+	gaps *owedGaps
 }
 
-// Subscribe returns a feed that begins with all groups. The set calls changed when it adds to the feed.
-func (s *Set[R]) Subscribe(changed func()) *Feed[R] {
+// owedGaps holds the gaps that one member has yet to apply. It outlasts that member's feeds.
+type owedGaps struct {
+	unsent, unapplied changes
+}
+
+func (s *Set[R]) gapsOf(member string) *owedGaps {
+	if s.gaps[member] == nil {
+		s.gaps[member] = &owedGaps{unsent: changes{}, unapplied: changes{}}
+	}
+	return s.gaps[member]
+}
+
+// Subscribe returns a member's feed, which begins with all groups. The set calls changed when it adds to it.
+func (s *Set[R]) Subscribe(member string, changed func()) *Feed[R] {
 	f := &Feed[R]{pending: map[*Group[R]]bool{}, changed: changed, set: s, claims: s.claims, isLate: true}
 	s.feeds[f] = true
+	earlier := s.gapsOf(member)
+	delete(s.gaps, member) // An earlier feed may live on for a moment, and must not take the new gaps.
+	f.gaps = s.gapsOf(member)
+	maps.Copy(f.gaps.unsent, earlier.unsent)
+	maps.Copy(f.gaps.unsent, earlier.unapplied)
 	f.temporaries = maps.Clone(s.temporaries)
 	f.aliases = maps.Clone(s.aliases)
 	for _, g := range s.Groups {
@@ -142,12 +161,15 @@ func (s *Set[R]) announce(g *Group[R], isNew bool) {
 	}
 }
 
-// AnnounceGaps tells the members that the subscribers of some patterns may have missed messages.
-func (s *Set[R]) AnnounceGaps(patterns []string) {
-	for f := range s.feeds {
+// AnnounceGaps tells some members that the subscribers of some patterns may have missed messages. A member
+// that is away is told when it returns.
+func (s *Set[R]) AnnounceGaps(members iter.Seq[string], patterns []string) {
+	for member := range members {
 		for _, pattern := range patterns {
-			f.gaps.set(pattern, "")
+			s.gapsOf(member).unsent.set(pattern, "")
 		}
+	}
+	for f := range s.feeds {
 		f.changed()
 	}
 }
@@ -162,7 +184,7 @@ func (s *Set[R]) AnnounceSite(nodeID, login string) {
 
 // HasChanges reports whether Next would return an announcement.
 func (f *Feed[R]) HasChanges() bool {
-	return !f.upToDate || len(f.pending)+len(f.temporaries)+len(f.aliases)+len(f.gaps)+len(f.sites) > 0 || f.claims != nil
+	return !f.upToDate || len(f.pending)+len(f.temporaries)+len(f.aliases)+len(f.gaps.unsent)+len(f.sites) > 0 || f.claims != nil
 }
 
 // Next returns the pending changes, oldest groups first, until the announcement is full. It returns
@@ -204,9 +226,10 @@ func (f *Feed[R]) Next() *Announcement {
 	space := announcementBytes - size
 	a.Temporaries = f.temporaries.take(&space)
 	a.Aliases = f.aliases.take(&space)
-	a.Gaps = f.gaps.take(&space)
+	a.Gaps = f.gaps.unsent.take(&space)
+	maps.Copy(f.gaps.unapplied, a.Gaps)
 	a.Sites = f.sites.take(&space)
-	a.More = a.More || len(f.temporaries)+len(f.aliases)+len(f.gaps)+len(f.sites) > 0
+	a.More = a.More || len(f.temporaries)+len(f.aliases)+len(f.gaps.unsent)+len(f.sites) > 0
 	if len(f.aliases) == 0 {
 		f.aliasesSent = f.set.aliasChanges
 	}

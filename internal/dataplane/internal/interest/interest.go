@@ -55,7 +55,8 @@ type Set[R any] struct {
 	byInterest map[Interest]*Group[R]
 	competing  map[*Group[R]]bool
 	feeds      map[*Feed[R]]bool
-	ended      map[uint64]Interest // of the latest groups that have ended, keyed by id
+	gaps       map[string]*owedGaps // by the name of the member
+	ended      map[uint64]Interest  // of the latest groups that have ended, keyed by id
 	lastID     uint64
 	leaving    bool
 
@@ -73,6 +74,7 @@ func NewSet[R any]() *Set[R] {
 		byInterest: map[Interest]*Group[R]{},
 		competing:  map[*Group[R]]bool{},
 		feeds:      map[*Feed[R]]bool{},
+		gaps:       map[string]*owedGaps{},
 		ended:      map[uint64]Interest{},
 	}
 }

@@ -29,7 +29,7 @@ func TestAMemberHearsOfWhatHasChanged(t *testing.T) {
 		"and announces nothing new":         {". leave +c", `null`},
 	} {
 		s, attached := NewSet[bool](), map[byte]uint64{}
-		f := s.Subscribe(func() {})
+		f := s.Subscribe("m", func() {})
 		for step := range strings.FieldsSeq(c.script) {
 			switch kind := step[len(step)-1]; step[0] {
 			case '+':
@@ -59,7 +59,7 @@ func TestALongListComesInParts(t *testing.T) {
 	for _, letter := range "abc" {
 		s.Add(Interest{Pattern: strings.Repeat(string(letter), announcementBytes)}, 1, false)
 	}
-	f := s.Subscribe(func() {})
+	f := s.Subscribe("m", func() {})
 	for id := uint64(1); id <= 3; id++ {
 		a, err := Decode(f.Next().Encode())
 		if err != nil {

@@ -9,7 +9,7 @@ import (
 func TestAMemberHearsOfTheTemporaryAddressesThatHaveChanged(t *testing.T) {
 	s := NewSet[bool]()
 	s.SetTemporaries(map[string]string{"kept": "amqp://old", "ended": "amqp://old"})
-	f := s.Subscribe(func() {})
+	f := s.Subscribe("m", func() {})
 	if got := f.Next().Temporaries; len(got) != 2 {
 		t.Fatalf("a new member hears of %v", got)
 	}
@@ -29,7 +29,7 @@ func TestManyTemporaryAddressesComeInParts(t *testing.T) {
 	}
 	s := NewSet[bool]()
 	s.SetTemporaries(all)
-	f := s.Subscribe(func() {})
+	f := s.Subscribe("m", func() {})
 	for a := f.Next(); a != nil; a = f.Next() {
 		maps.Copy(heard, a.Temporaries)
 		if len(a.Encode()) > announcementBytes || a.More != (len(heard) < len(all)) {
