@@ -235,7 +235,8 @@ func (x *joinTraffic) receive(ctx context.Context, link *amqp.Receiver, destinat
 	return ctx.Err()
 }
 
-// startSpringWorker starts a Spring application that takes the jobs of a name. It does not wait for the attach.
+// startSpringWorker starts a Spring application that takes the jobs of a name. It does not wait for
+// the attach.
 func (x *joinTraffic) startSpringWorker(at *joinRouter, name string) (stop func()) {
 	spring := at.startSpring(name)
 	return runUntilStopped(x.t, func(ctx context.Context) {

@@ -103,8 +103,8 @@ func byPredicate(routes []*Route) map[predicateTexts][]*Route {
 	return found
 }
 
-// PassesHub reports whether the configured routes of a site lead all messages of a name to its hub, which then
-// serves the receivers here.
+// PassesHub reports whether the configured routes of a site lead all messages of a name to its hub,
+// which then serves the receivers here.
 //
 // It serves the router itself.
 func (s *Snapshot) PassesHub(name string) bool {

@@ -16,7 +16,8 @@ import (
 // defaultURL is where the example listens, and where routectl looks, unless they are told otherwise.
 const defaultURL = "amqp://127.0.0.1:5672"
 
-// checkExampleFlags refuses the flags with which the example would read or write files, or reach another router.
+// checkExampleFlags refuses the flags with which the example would read or write files, or reach
+// another router.
 func checkExampleFlags(flags *pflag.FlagSet) error {
 	for _, name := range []string{"config", "table", "state", "relay-keys", "advertise", "join", "join-names"} {
 		isStateOff := name == "state" && flags.Lookup(name).Value.String() == app.StateOff

@@ -49,7 +49,8 @@ const joinAddress = "$join"
 
 // These are the properties by which a site and its hub talk.
 const (
-	// joinedProperty is true in the hub's answer to the attach of joinAddress. A broker might accept that too.
+	// joinedProperty is true in the hub's answer to the attach of joinAddress. A broker might
+	// accept that too.
 	joinedProperty = wire.Symbol("fingerpost-joined")
 	// failoverProperty is true in that attach if the site has several addresses for its hub.
 	failoverProperty = wire.Symbol("fingerpost-failover")

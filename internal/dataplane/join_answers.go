@@ -19,9 +19,10 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// For each name that a site has, the hub says what else it has: see join.Decide. A change of the table makes only the
-// names stale that its routes match. They are answered again in the table's callback, where the table and the list of
-// absent workers agree. A pattern with wildcards gets no answer, so its messages always pass the hub.
+// For each name that a site has, the hub says what else it has: see join.Decide. A change of the
+// table makes only the names stale that its routes match. They are answered again in the table's
+// callback, where the table and the list of absent workers agree. A pattern with wildcards gets no
+// answer, so its messages always pass the hub.
 
 // answerState is the part of siteSet that this file writes.
 type answerState struct {
@@ -58,7 +59,8 @@ type countdown struct {
 	done func()
 }
 
-// maxWildChanges is how many changed patterns with wildcards are tried against each name. After more, all are stale.
+// maxWildChanges is how many changed patterns with wildcards are tried against each name. After
+// more, all are stale.
 const maxWildChanges = 16
 
 // noteChange answers the names again that a change of the table concerns. The table calls it.
@@ -79,7 +81,8 @@ func (x *siteSet) noteChange(c *routetable.Change) {
 	x.review()
 }
 
-// markChanged makes the names stale that some changed route matches. It returns false if any name may have changed.
+// markChanged makes the names stale that some changed route matches. It returns false if any name
+// may have changed.
 func (x *siteSet) markChanged(c *routetable.Change) bool {
 	isDrain := func(o routetable.ObjectChange) bool { return strings.HasPrefix(o.Name, pick.DrainPrefix) }
 	lists := c.Lists()
@@ -141,7 +144,8 @@ func (x *siteSet) markDialledSites() {
 	}
 }
 
-// reviewAfter calls mark under x.mu, and answers the names that it has made stale. It is for changes outside the table.
+// reviewAfter calls mark under x.mu, and answers the names that it has made stale. It is for
+// changes outside the table.
 func (x *siteSet) reviewAfter(mark func()) {
 	if x.hasAny.Load() {
 		x.mu.Lock()
@@ -175,7 +179,8 @@ func (x *siteSet) review() {
 	}
 }
 
-// reviewName answers the sites that have the literal pattern own. hops has the node ids of the dialled routers.
+// reviewName answers the sites that have the literal pattern own. hops has the node ids of the
+// dialled routers.
 func (x *siteSet) reviewName(table *routetable.Snapshot, own string, hops map[string]bool) {
 	n := x.node
 	name, _ := pattern.LiteralOf(own)
@@ -205,7 +210,7 @@ func (x *siteSet) reviewName(table *routetable.Snapshot, own string, hops map[st
 			x.refuse(sub, passedAtHub(name))
 		case hops[sub.site.NodeID] && x.refuseIfRouted(table, sub, name):
 		default:
-			x.resolveDoubt(sub, a.IsSole, sub.doubt != noDoubt && isSoleWithoutTwins(table, facts, sub))
+			x.resolveDoubt(table, sub, facts)
 			if a != sub.answer {
 				sub.answer = a
 				line.updates.pending.AddAnswer(own, a)
@@ -235,7 +240,8 @@ func passedAtHub(name string) string {
 		"receivers cannot follow: take the name out of join.names", name)
 }
 
-// refuseIfRouted refuses a site's link if a required route leads the same name to that site, and reports whether it did.
+// refuseIfRouted refuses a site's link if a required route leads the same name to that site, and
+// reports whether it did.
 func (x *siteSet) refuseIfRouted(table *routetable.Snapshot, sub *subscription, name string) bool {
 	r := x.findRouteTo(table, name, sub.site.NodeID)
 	if r != nil {
@@ -315,8 +321,8 @@ func (x *siteSet) sendUpdates(line *siteLine, l *engine.Link) {
 	}
 }
 
-// nextUpdate takes a site's credit as the confirmation of its earlier updates, and returns the next one, or nil. The
-// first credit says that the site has attached all its interests.
+// nextUpdate takes a site's credit as the confirmation of its earlier updates, and returns the next
+// one, or nil. The first credit says that the site has attached all its interests.
 func (x *siteSet) nextUpdate(s *site) []byte {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -354,15 +360,16 @@ func (x *siteSet) endWaits(u *siteUpdates, isOver func(answerWait) bool) {
 	}
 }
 
-// stopAwaiting ends all waits for a site. It is awaited again once it has confirmed an update. The caller holds x.mu.
+// stopAwaiting ends all waits for a site. It is awaited again once it has confirmed an update. The
+// caller holds x.mu.
 func (x *siteSet) stopAwaiting(s *site) {
 	s.line.updates.isPrompt = false
 	delete(x.behind, s)
 	x.endWaits(&s.line.updates, func(answerWait) bool { return true })
 }
 
-// afterAnswers has the clock call done when the sites have applied their present answers for a pattern, or after
-// maxCatchUp. If there is nothing to wait for, it returns false instead.
+// afterAnswers has the clock call done when the sites have applied their present answers for a pattern,
+// or after maxCatchUp. If there is nothing to wait for, it returns false instead.
 func (x *siteSet) afterAnswers(own string, done func()) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -385,7 +392,8 @@ func (x *siteSet) afterAnswers(own string, done func()) bool {
 	return all.left > 0
 }
 
-// awaitAnswers returns when the sites have applied all present answers, or after maxCatchUp. The caller holds no lock.
+// awaitAnswers returns when the sites have applied all present answers, or after maxCatchUp. The
+// caller holds no lock.
 func (x *siteSet) awaitAnswers() {
 	applied := make(chan struct{})
 	if x.hasAny.Load() && x.afterAnswers("*", func() { close(applied) }) {

@@ -49,8 +49,8 @@ type waitingAttach struct {
 	due      int64
 }
 
-// subscribe adds the route of a receiver that has just attached, and answers it by accept, now or later. The caller
-// holds the lock.
+// subscribe adds the route of a receiver that has just attached, and answers it by accept, now or
+// later. The caller holds the lock.
 func (r *receiver) subscribe(accept func()) {
 	n := r.node
 	hub := n.hub.Load()
@@ -72,7 +72,8 @@ func (r *receiver) subscribe(accept func()) {
 	}
 }
 
-// answerLater answers the attach when the receiver's route is in the table, unless await then takes that over.
+// answerLater answers the attach when the receiver's route is in the table, unless await then takes
+// that over.
 func (r *receiver) answerLater(accept func(), await func() bool) {
 	r.ensureJoin().answer.Store(&accept)
 	r.conn.runAfterEdits(func() {
@@ -146,7 +147,8 @@ func (x *hubJoin) answerOverdue(at int64) {
 	}
 }
 
-// adoptReceivers counts the receivers that have attached before the node became a site. The caller holds no lock.
+// adoptReceivers counts the receivers that have attached before the node became a site. The caller
+// holds no lock.
 func (x *hubJoin) adoptReceivers() {
 	x.node.awaitLookups() // An attach that has not seen the join is complete after this.
 	x.node.mu.Lock()
@@ -161,7 +163,8 @@ func (x *hubJoin) adoptReceivers() {
 	}
 }
 
-// checkNoLocal refuses the no-local filter on a listed name. The hub cannot tell which client has sent a message.
+// checkNoLocal refuses the no-local filter on a listed name. The hub cannot tell which client has
+// sent a message.
 func (c *conn) checkNoLocal(r *receiver, src *wire.Source) *engine.LinkError {
 	hub := c.node.hub.Load()
 	if hub == nil || !slices.ContainsFunc(src.Filter, wire.IsNoLocalFilter) || !hub.announces(r) {

@@ -5,22 +5,24 @@ import (
 	"github.com/fingerpost/fingerpost/internal/dataplane/internal/memberwire"
 )
 
-// At the hub, a site's link is an ordinary receiver. But a copy that was sent on it may still wait at the site, as one
-// may at a member. So it carries a member's annotation, may be recalled, and may come back with the reason why no
-// receiver has seen it.
+// At the hub, a site's link is an ordinary receiver. But a copy that was sent on it may still wait at
+// the site, as one may at a member. So it carries a member's annotation, may be recalled, and may come
+// back with the reason why no receiver has seen it.
 
-// mayWaitAhead reports whether a sent copy may wait for its receiver at a member or a site, which would give it back.
+// mayWaitAhead reports whether a sent copy may wait for its receiver at a member or a site, which
+// would give it back.
 func (q *sendQueue) mayWaitAhead() bool { return q.toSite() || q.leadsToMember() }
 
 func (c *Copy) leadsToSite() bool { return c.queue != nil && c.queue.toSite() }
 
-// isRetriedAtSite reports whether the site offers a released copy again. Only the site knows which of its subscribers
-// have accepted it.
+// isRetriedAtSite reports whether the site offers a released copy again. Only the site knows which of
+// its subscribers have accepted it.
 func (c *Copy) isRetriedAtSite() bool {
 	return c.leadsToSite() && !c.queue.competes && !c.plannedTarget().inPickOneGroup
 }
 
-// appendForSite appends the annotations of a copy for a site. They have one entry, whose interest is that of the link.
+// appendForSite appends the annotations of a copy for a site. They have one entry, whose interest
+// is that of the link.
 func (q *sendQueue) appendForSite(dst []byte, cp *Copy, at int64) []byte {
 	t := cp.plannedTarget()
 	e := memberwire.Entry{Optional: t.optional, Timeout: t.timeout, HasNodesTimeout: t.hasNodesTimeout, MayGetCompetitors: q.competes}
@@ -43,12 +45,12 @@ func (q *sendQueue) endCopyAtSite(cp *Copy) {
 	}
 }
 
-// isDrainedSite reports whether the queue is a site's link for a name that the hub has drained. The site knows nothing of
-// that, so the hub recalls the copies that wait there.
+// isDrainedSite reports whether the queue is a site's link for a name that the hub has drained. The
+// site knows nothing of that, so the hub recalls the copies that wait there.
 func (q *sendQueue) isDrainedSite() bool { return q.toSite() && q.isDrained() }
 
-// takeBackFromSite handles a copy that a site has returned unseen. If a drain has recalled it, it waits here in its old
-// place, and the result is true. The caller holds the lock.
+// takeBackFromSite handles a copy that a site has returned unseen. If a drain has recalled it, it waits
+// here in its old place, and the result is true. The caller holds the lock.
 func (q *sendQueue) takeBackFromSite(cp *Copy, why cause.Cause) (isKept bool) {
 	cp.state = copyQueued
 	if why != cause.Withdrawn || cp.isWithdrawn() || cp.hasBetterPlace() || !cp.isWhole() || !q.isDrainedSite() {

@@ -14,8 +14,8 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// When a site and its hub meet again, the subscribers that may have missed an accepted message are closed, as between
-// members (member_gap.go):
+// When a site and its hub meet again, the subscribers that may have missed an accepted message are
+// closed, as between members (member_gap.go):
 //
 //	the subscriber is           and is closed if
 //	at the site                 the hub remembers its subscription, and that has a gap
@@ -31,8 +31,8 @@ const (
 	gapUnlessSole          // they have one unless the name has no other takers
 )
 
-// judgeReturn decides whether the subscribers behind a site's new link have a gap. earlier is what the hub remembers of
-// their interest, or nil. The caller holds x.mu.
+// judgeReturn decides whether the subscribers behind a site's new link have a gap. earlier is what the
+// hub remembers of their interest, or nil. The caller holds x.mu.
 func (x *siteSet) judgeReturn(sub, earlier *subscription, attach *wire.Attach) {
 	wasSole := hasTrueProperty(attach, soleProperty)
 	_, isLiteral := pattern.LiteralOf(sub.Pattern)
@@ -57,12 +57,11 @@ func (x *siteSet) judgeReturn(sub, earlier *subscription, attach *wire.Attach) {
 }
 
 // resolveDoubt ends a subscription's doubt with the first answer for its name. But a site that has
-// come from another member may have left a route there, which is about to go. isSoleHere is isSole without
-// one such route. The caller holds x.mu.
-func (x *siteSet) resolveDoubt(sub *subscription, isSole, isSoleHere bool) {
+// come from another member may have left a route there, which is about to go. The caller holds x.mu.
+func (x *siteSet) resolveDoubt(table *routetable.Snapshot, sub *subscription, facts join.Facts) {
 	switch {
-	case sub.doubt == noDoubt, isSole:
-	case isSoleHere && now() < sub.doubtUntil:
+	case sub.doubt == noDoubt, join.Decide(facts).IsSole:
+	case join.Decide(x.withoutTwins(table, sub, facts)).IsSole && now() < sub.doubtUntil:
 		x.timed[sub.Pattern] = true
 		return
 	default:
@@ -71,21 +70,25 @@ func (x *siteSet) resolveDoubt(sub *subscription, isSole, isSoleHere bool) {
 	sub.doubt = noDoubt
 }
 
-// isSoleWithoutTwins reports whether a name would have no other takers without the members' routes that are
-// like one of the site's own.
-func isSoleWithoutTwins(table *routetable.Snapshot, facts join.Facts, sub *subscription) bool {
+// withoutTwins takes the members' routes that are like one of the site's own out of a name's facts. A member
+// that is not connected cannot withdraw its route, so the doubt then lasts longer.
+func (x *siteSet) withoutTwins(table *routetable.Snapshot, sub *subscription, facts join.Facts) join.Facts {
 	var twins join.Takers
 	routes, _ := table.RowsOf(sub.Pattern, unlimited)
 	for _, r := range routes {
 		if in, _ := interest.Of(r); strings.HasPrefix(r.Origin, routetable.OriginMember) && sub.site.subscriptions[in] != nil {
 			twins.Add(r, sub.Pattern)
+			if x.node.cluster.isApart(strings.TrimPrefix(r.Address, "link:")) {
+				sub.doubtUntil = now() + int64(joinWait)
+			}
 		}
 	}
 	facts.Others = facts.Others.Without(twins)
-	return join.Decide(facts).IsSole
+	return facts
 }
 
-// tellGap has the subscribers behind a subscription closed, now or when their site returns. The caller holds x.mu.
+// tellGap has the subscribers behind a subscription closed, now or when their site returns. The
+// caller holds x.mu.
 func (x *siteSet) tellGap(sub *subscription) {
 	if sub.receiver == nil {
 		sub.hasGap.Store(true)
@@ -122,10 +125,10 @@ func (x *siteSet) noteLeaving(r *receiver) {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if r.toSite() {
-		x.noteMissed(r.address, r.join.Load().subscription.site)
-	} else {
+	if !r.toSite() {
 		x.noteMissed(r.address, nil)
+	} else if r.conn.transport.Engine.IsOpen() { // Otherwise its lost route shows that.
+		x.noteMissed(r.address, r.join.Load().subscription.site)
 	}
 }
 
@@ -278,8 +281,8 @@ func (n *Node) scheduleGap(origins []string, who string) {
 	})
 }
 
-// tellGap tells the subscribers behind some routes of a gap. A client's connection is closed, and a site is asked to
-// close its own. The caller holds no lock.
+// tellGap tells the subscribers behind some routes of a gap. A client's connection is closed, and a
+// site is asked to close its own. The caller holds no lock.
 func (n *Node) tellGap(origins []string, why string) {
 	conns := map[*conn]bool{}
 	n.sites.mu.Lock()
@@ -299,15 +302,16 @@ func (n *Node) tellGap(origins []string, why string) {
 	}
 }
 
-// tellGapOf is tellGap for the subscription that has taken the place of another, which may be that one itself, or nil.
+// tellGapOf is tellGap for the subscription that has taken the place of another, which may be that
+// one itself, or nil.
 func (x *siteSet) tellGapOf(sub *subscription) {
 	if sub != nil && sub.site.subscriptions[sub.Interest] != nil {
 		x.tellGap(sub.site.subscriptions[sub.Interest])
 	}
 }
 
-// closeSubscribers closes a site's subscribers of the patterns in which the hub has found a gap. The caller holds the
-// peer's lock.
+// closeSubscribers closes a site's subscribers of the patterns in which the hub has found a gap. The
+// caller holds the peer's lock.
 func (x *hubJoin) closeSubscribers(patterns []string) {
 	var origins []string
 	table := x.node.table.Snapshot()

@@ -93,8 +93,8 @@ func (x *hubJoin) updateLink(in interest.Interest) {
 }
 
 const (
-	// ownSessions is how many sessions a site begins before its interests share them. A large message for a slow
-	// receiver holds up its whole session.
+	// ownSessions is how many sessions a site begins before its interests share them. A large message
+	// for a slow receiver holds up its whole session.
 	ownSessions = 256
 	// linksPerSession is how many interests then share one.
 	linksPerSession = 1024
@@ -252,8 +252,8 @@ func (h *interestLink) replace(c *conn, s *engine.Session) {
 	})
 }
 
-// handleDetached passes an error of the hub on to the receivers. Without a link, they would keep the site's own
-// messages from the hub.
+// handleDetached passes an error of the hub on to the receivers. Without a link, they would keep the
+// site's own messages from the hub.
 func (h *interestLink) handleDetached(err error) {
 	isOurs := h.isEnding && err == nil
 	h.end()
@@ -311,8 +311,8 @@ func (h *interestLink) admit(d *delivery) bool {
 
 func (*interestLink) holdUndeliverable(*delivery, *plan) bool { return false }
 
-// handleOutcome ends the link at the first message that comes back because all receivers have left. The table learns
-// of their leaving only later.
+// handleOutcome ends the link at the first message that comes back because all receivers have left. The
+// table learns of their leaving only later.
 func (h *interestLink) handleOutcome(d *delivery, o Outcome) {
 	isAttached := func(r interested) bool { return !r.receiver.gone.Load() }
 	if o.Kind == wire.Released && !slices.ContainsFunc(h.cachedReceivers(), isAttached) {
@@ -321,8 +321,8 @@ func (h *interestLink) handleOutcome(d *delivery, o Outcome) {
 	}
 }
 
-// limitCredit lets a backlog come to the site, except for jobs that a worker elsewhere could do, or that a source has
-// taken from a queue.
+// limitCredit lets a backlog come to the site, except for jobs that a worker elsewhere could do, or
+// that a source has taken from a queue.
 func (h *interestLink) limitCredit(have, free int) int {
 	l := h.link
 	if h.isEnding {

@@ -14,16 +14,18 @@ import (
 	"github.com/fingerpost/fingerpost/internal/route/pattern"
 )
 
-// When a site's line breaks, its subscribers are still attached there. So each of their links leaves a lost route, which
-// has no receiver. A message whose plan has such a route is held, without copies, until one of these happens:
+// When a site's line breaks, its subscribers are still attached there. So each of their links
+// leaves a lost route, which has no receiver. A message whose plan has such a route is held,
+// without copies, until one of these happens:
 //
 //	the site attaches the interest again    the message goes to the new link
 //	joinWait has passed                     the route is removed, and the message goes on without it
 //
-// The hub then remembers the subscription, and whether anything else could have accepted its messages. That decides
-// whether the subscribers are told of a gap when the site returns (join_gap.go).
+// The hub then remembers the subscription, and whether anything else could have accepted its messages.
+// That decides whether the subscribers are told of a gap when the site returns (join_gap.go).
 //
-// A single hub that stops in order stores its sites' subscribers and workers, and begins with lost routes for them.
+// A single hub that stops in order stores its sites' subscribers and workers, and begins with lost
+// routes for them.
 
 // These bound what the hub remembers of sites that are no longer awaited. The oldest is forgotten first.
 const (
@@ -31,7 +33,8 @@ const (
 	maxRememberedInterests = 500_000
 )
 
-// keepLost leaves a lost route in place of a link whose connection has ended. The caller holds x.mu and the lock of c.
+// keepLost leaves a lost route in place of a link whose connection has ended. The caller holds x.mu
+// and the lock of c.
 func (x *siteSet) keepLost(c *conn, ended *subscription) {
 	n := x.node
 	isStopping := n.draining.Load()
@@ -99,7 +102,8 @@ func (x *siteSet) release(s *site, hasLeft bool, heardAt int64) {
 	x.beginWait(s, heardAt)
 }
 
-// beginWait counts a site as lost. A site that has not finished its return gets no more time. The caller holds x.mu.
+// beginWait counts a site as lost. A site that has not finished its return gets no more time. The
+// caller holds x.mu.
 func (x *siteSet) beginWait(s *site, heardAt int64) {
 	s.since = heardAt
 	if !x.awaited[s] {
@@ -183,8 +187,8 @@ func (x *siteSet) expireLost(at int64) {
 	}
 }
 
-// hasSuccessor reports whether a site is lost, and a later process of its router has joined. After a power loss, that
-// may come before the hub notices the loss.
+// hasSuccessor reports whether a site is lost, and a later process of its router has joined. After a
+// power loss, that may come before the hub notices the loss.
 func (x *siteSet) hasSuccessor(s *site) bool {
 	for _, other := range x.byProcess {
 		if s.line == nil && other.line != nil && other.isProcessOf(s) {
@@ -235,8 +239,8 @@ func (x *siteSet) boundRemembered() {
 	}
 }
 
-// holdForLostSite holds a message whose plan has lost routes, and reports whether it did. If the message cannot wait,
-// their subscribers have a gap. The caller holds the lock.
+// holdForLostSite holds a message whose plan has lost routes, and reports whether it did. If the
+// message cannot wait, their subscribers have a gap. The caller holds the lock.
 func (l *inboundLink) holdForLostSite(d *delivery, p *plan) bool {
 	isInTime := time.Duration(l.conn.clock()-d.receivedAt) < l.conn.node.options.DeliveryTimeout
 	isOfMember := l.kind == memberLink // That member would take a failure for a subscriber that has left, and go on.
@@ -269,7 +273,8 @@ func (b *planner) noteLostRoute(t *planTarget) {
 	}
 }
 
-// store writes the awaited subscriptions to the state directory. The node has stopped, and accepts no more messages.
+// store writes the awaited subscriptions to the state directory. The node has stopped, and accepts
+// no more messages.
 func (x *siteSet) store() {
 	n := x.node
 	var sites []join.StoredSite
@@ -296,7 +301,8 @@ func (x *siteSet) store() {
 	}
 }
 
-// restore adds lost routes for what store has written. It erases the record first, since that holds for this start alone.
+// restore adds lost routes for what store has written. It erases the record first, since that holds
+// for this start alone.
 func (x *siteSet) restore() {
 	n := x.node
 	data, err := n.table.ReadValue(join.StoredValue)

@@ -18,8 +18,8 @@ import (
 //	join.Competing     pick=any, in one group with the site's workers
 //	join.AtSite        none
 //
-// A new pattern goes through the hub, and that route enters the table before its receiver's. While the site is
-// alone, every way is join.AtSite.
+// A new pattern goes through the hub, and that route enters the table before its receiver's. While the
+// site is alone, every way is join.AtSite.
 
 // joinedName is a pattern that has announced receivers. hubJoin.mu guards it.
 type joinedName struct {
@@ -68,7 +68,8 @@ func (x *hubJoin) removeName(r *receiver) {
 	}
 }
 
-// setWay queues the edit that gives a pattern a way. The caller holds x.mu, and the lock of c unless that is nil.
+// setWay queues the edit that gives a pattern a way. The caller holds x.mu, and the lock of c
+// unless that is nil.
 func (x *hubJoin) setWay(c *conn, pattern string, way join.Way) {
 	name := x.byName[pattern]
 	route := admin.Subscribe{Origin: routetable.OriginJoin, Pattern: pattern, Address: x.address}
@@ -119,7 +120,8 @@ func (x *hubJoin) applyAnswers(c *conn, answers map[string]join.Answer) {
 	}
 }
 
-// resetAnswers leads all names through the hub, which has just accepted the site. The caller holds the peer's lock.
+// resetAnswers leads all names through the hub, which has just accepted the site. The caller holds
+// the peer's lock.
 func (x *hubJoin) resetAnswers(c *conn) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -137,8 +139,8 @@ func (x *hubJoin) goAlone() {
 	}
 }
 
-// servedNames holds the patterns whose receivers have had messages that the hub has not seen. The hub may have got
-// other subscribers for them while the line was down.
+// servedNames holds the patterns whose receivers have had messages that the hub has not seen. The hub
+// may have got other subscribers for them while the line was down.
 type servedNames struct {
 	latest      map[string]bool
 	unconfirmed map[string]bool // reported, but no update has followed
@@ -157,8 +159,8 @@ func (x *servedNames) report() []string {
 	return slices.Sorted(maps.Keys(x.unconfirmed))
 }
 
-// noteLookup records where the groups of one lookup lead a name's messages. It is called once for each plan, so a
-// message costs nothing.
+// noteLookup records where the groups of one lookup lead a name's messages. It is called once for each
+// plan, so a message costs nothing.
 func (x *hubJoin) noteLookup(p *plan, groups []routetable.Group) {
 	var patterns []string // of the receivers and of the learned routes
 	var hasReceiver, hasHub bool
@@ -206,7 +208,8 @@ func (x *hubJoin) noteServed(pattern string) {
 	}
 }
 
-// settlingTime is added to two round trips, after which a pre-settled message is taken to be back from the hub.
+// settlingTime is added to two round trips, after which a pre-settled message is taken to be back
+// from the hub.
 const settlingTime = 100 * time.Millisecond
 
 // planJoin is what the messages of a plan may have to wait for, at a site or at a hub.
@@ -215,8 +218,9 @@ type planJoin struct {
 	lost      []*subscription // the subscribers at lost sites: see join_lost.go
 }
 
-// holdForJoin holds a message whose plan has awaitsJoin set, if it has to wait, and reports whether it did. No outcome
-// shows when a pre-settled message is back from the hub, so later ones wait a moment, and do not pass it.
+// holdForJoin holds a message whose plan has awaitsJoin set, if it has to wait, and reports whether
+// it did. No outcome shows when a pre-settled message is back from the hub, so later ones wait a
+// moment, and do not pass it.
 func (l *inboundLink) holdForJoin(d *delivery, p *plan) bool {
 	if len(p.join.lost) > 0 {
 		return l.holdForLostSite(d, p)

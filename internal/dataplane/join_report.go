@@ -43,7 +43,8 @@ func (x *siteSet) report() (all []siteReport) {
 	return all
 }
 
-// peerEntities lists the other routers among the connections, the lost sites, and a hub that is not connected.
+// peerEntities lists the other routers among the connections, the lost sites, and a hub that is not
+// connected.
 func (n *Node) peerEntities() (list []admin.Entity) {
 	sites := n.sites.report()
 	byConnection := map[uint64]*siteReport{}
@@ -122,7 +123,8 @@ type lostSites struct{ *siteSet }
 // Awaited lists no site, since peerEntities has them, and no acknowledged message waits for one.
 func (lostSites) Awaited() []admin.AwaitedRouter { return nil }
 
-// Forget removes the lost sites of a name. One that returns all the same is treated as after a crash of the hub.
+// Forget removes the lost sites of a name. One that returns all the same is treated as after a
+// crash of the hub.
 func (x lostSites) Forget(name string) (discarded int, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 )
 
 // A source or the outbox sends a failed message again, but only to the hops that have not accepted it
-// (retry_served.go). At a site, all those hops may lie behind the hub. So the hub remembers them, and gives the site a
-// ticket with the failure. The next attempt brings the ticket back.
+// (retry_served.go). At a site, all those hops may lie behind the hub. So the hub remembers them, and
+// gives the site a ticket with the failure. The next attempt brings the ticket back.
 
 // ticketKey is the annotation of that failure, and the delivery annotation of that attempt.
 const ticketKey = "x-opt-fingerpost-ticket"
@@ -59,7 +59,8 @@ func (l *inboundLink) readTicket(d *delivery, section []byte) {
 	}
 }
 
-// keepTicket keeps the ticket in the hub's answer to a copy, if there is one. The caller holds the lock of d.conn.
+// keepTicket keeps the ticket in the hub's answer to a copy, if there is one. The caller holds the
+// lock of d.conn.
 func (d *delivery) keepTicket(c *Copy) {
 	value, _ := c.outcome.State.Annotations.Get(ticketKey)
 	ticket, _ := value.(string)
@@ -86,8 +87,9 @@ func (c *Copy) ticket() string {
 	return ""
 }
 
-// planForHub returns a plan that leads a name to the hub, although the site's receivers now get its messages directly.
-// The outbox sends a message again only to a hop, and the hub sends it back to them. The caller holds the lock.
+// planForHub returns a plan that leads a name to the hub, although the site's receivers now get its
+// messages directly. The outbox sends a message again only to a hop, and the hub sends it back to
+// them. The caller holds the lock.
 func (l *inboundLink) planForHub(d *delivery, name string) *plan {
 	n := l.conn.node
 	table := n.table.Snapshot()

@@ -24,15 +24,15 @@ const condJoinRefused = wire.Symbol("fingerpost:join-refused")
 
 // siteSet is the state of a node that is a hub.
 //
-// A site is connected, then lost and awaited for joinWait, and then only remembered. One that stops in order is
-// forgotten at once.
+// A site is connected, then lost and awaited for joinWait, and then only remembered. One that stops in
+// order is forgotten at once.
 type siteSet struct {
 	node   *Node
 	hasAny atomic.Bool // a site has joined, or was restored
 	lost   sync.Map    // the subscriptions that have a route and no link, by the name of that route's hop
 
-	// mu guards the fields below, and those of each site and subscription. It is taken under a connection's lock,
-	// and in the table's callback. Node.mu may be taken under it.
+	// mu guards the fields below, and those of each site and subscription. It is taken under a
+	// connection's lock, and in the table's callback. Node.mu may be taken under it.
 	mu         sync.Mutex
 	byProcess  map[string]*site
 	byOrigin   map[string]*site                  // the owners of routes
@@ -163,8 +163,8 @@ func (x *siteSet) admit(line *siteLine, l *engine.Link, who join.Identity) (earl
 	return nil
 }
 
-// siteOf returns the site of a process, which is new unless it has joined with the same login before. The caller
-// holds x.mu.
+// siteOf returns the site of a process, which is new unless it has joined with the same login before.
+// The caller holds x.mu.
 func (x *siteSet) siteOf(who join.Identity) *site {
 	s := x.byProcess[keyOfSite(who)]
 	if s == nil {
@@ -198,7 +198,8 @@ func (x *siteSet) subscribe(r *receiver) {
 	x.judgeReturn(sub, earlier, r.link.Remote())
 }
 
-// checkInterest returns an error unless the site of a connection may attach a receiver as one of its interests.
+// checkInterest returns an error unless the site of a connection may attach a receiver as one of
+// its interests.
 func (c *conn) checkInterest(r *receiver) *engine.LinkError {
 	x := &c.node.sites
 	x.mu.Lock()
@@ -236,7 +237,8 @@ func (x *siteSet) remove(sub *subscription) {
 	}
 }
 
-// unsubscribe handles the end of a site's link, before its route is withdrawn. The caller holds the link's lock.
+// unsubscribe handles the end of a site's link, before its route is withdrawn. The caller holds the
+// link's lock.
 func (x *siteSet) unsubscribe(r *receiver) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -102,8 +102,8 @@ func (c *Copy) sequel() sequel {
 // mayAwaitReceiver reports whether the copy's receiver has left without seeing it, or is cut off, and the message
 // may wait for another. A consumer that restarts should cost its senders nothing.
 func (c *Copy) mayAwaitReceiver() bool {
-	// Only workers are awaited beside other hops: see unrouted_workers.go. If a site's subscribers have left, the next
-	// lookup shows whether anything is missing.
+	// Only workers are awaited beside other hops: see unrouted_workers.go. If a site's subscribers have
+	// left, the next lookup shows whether anything is missing.
 	d := c.delivery
 	mayBeMissed := c.plannedTarget().consumersPattern() != "" || c.leadsToSite()
 	return c.isOrphaned() && (d.isOnlyRequired(c) || (mayBeMissed && d.stream == nil))

@@ -30,7 +30,8 @@ func (c *Copy) jobFlags() (flags byte) {
 	return flags
 }
 
-// appendReceivers appends the delivery annotations, in which the value of memberwire.Key is head and then entries.
+// appendReceivers appends the delivery annotations, in which the value of memberwire.Key is head
+// and then entries.
 func (m *Message) appendReceivers(dst, head, entries []byte) []byte {
 	const vbin8, vbin32 = 0xa0, 0xb0
 	dst, start := wire.BeginSection(dst, wire.CodeDeliveryAnnotations)

@@ -148,3 +148,11 @@ func (x *cluster) remoteInterest(name string) *remoteInterest {
 	defer x.mu.Unlock()
 	return x.remote[name]
 }
+
+// isApart reports whether the name of a hop is that of a remote interest whose member is not connected.
+func (x *cluster) isApart(name string) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	in := x.remote[name]
+	return in != nil && !in.conn.connected
+}

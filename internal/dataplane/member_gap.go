@@ -317,8 +317,8 @@ func (x *cluster) tellGap(member string, openBy int64) {
 	x.node.scheduleGap(x.originsOfCopies(openBy), "the member "+member)
 }
 
-// originsOfCopies returns the origins of the routes to receivers of copies, whose connections opened no later than
-// openBy.
+// originsOfCopies returns the origins of the routes to receivers of copies, whose connections opened no
+// later than openBy.
 func (x *cluster) originsOfCopies(openBy int64) (origins []string) {
 	x.local.with(func(s *interestSet) {
 		for _, in := range s.Groups {

@@ -320,9 +320,9 @@ func (in *remoteInterest) noteAccepted(at int64) {
 	}
 }
 
-// hasOtherSubscriberFor reports whether a job's receiver has left, and another receiver of its interest has a
-// required copy. The job must not fail then, or the other member's source would send it to both again. The same
-// holds for any message whose subscribers had left a site before it arrived there.
+// hasOtherSubscriberFor reports whether a job's receiver has left, and another receiver of its interest
+// has a required copy. The job must not fail then, or the other member's source would send it to both
+// again. The same holds for any message whose subscribers had left a site before it arrived there.
 func (d *delivery) hasOtherSubscriberFor(c *Copy) bool {
 	hasLeft := c.cause == cause.Gone || c.cause == cause.Lost
 	hasLeftSite := c.cause == cause.NoReceiver && c.leadsToSite()

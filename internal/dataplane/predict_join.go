@@ -9,8 +9,9 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Both ends of a broken line keep its routes for joinWait, and their messages wait. The routes then leave the
-// table, and the messages are routed again. So their fate is the one that the table without those routes gives.
+// Both ends of a broken line keep its routes for joinWait, and their messages wait. The routes then
+// leave the table, and the messages are routed again. So their fate is the one that the table
+// without those routes gives.
 
 // joinOutage describes the routes of a broken line that a message waits for.
 type joinOutage struct {

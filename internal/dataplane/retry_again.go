@@ -26,8 +26,9 @@ import (
 //	after     delivery 1: the tap's copy alone; it ends with that copy
 //	          delivery 2: the sender, and no copy; it is routed without optional routes (optional.go)
 
-// routeAgain holds a message whose failed copies are all to be routed again, and reports whether it did. If
-// so, the caller must no longer use d. The caller holds the lock.
+// routeAgain holds a message whose failed copies are all to be routed again, or accepts it if
+// nobody has missed it. It reports whether it did either. If so, the caller must no longer use d.
+// The caller holds the lock.
 func (d *delivery) routeAgain() bool {
 	isAbandoned := d.keeper() == keptByStore && !d.senderWaits() // Its sender will send it again.
 	if isAbandoned || d.plan.declined != 0 {
@@ -36,6 +37,7 @@ func (d *delivery) routeAgain() bool {
 	h := heldMessage{why: heldInOrder}
 	isInDoubt := d.leavesOutCopyInDoubt()
 	var failed *Copy
+	lacksOnlySubscribers := !d.plan.hasNames // They have left a site, perhaps before the message came.
 	for c := range d.countedCopies {
 		if c.outcome.Kind == wire.Accepted {
 			continue
@@ -48,11 +50,16 @@ func (d *delivery) routeAgain() bool {
 			h = heldMessage{why: heldForRetry, due: now() + int64(lastBackOff)}
 		}
 		isInDoubt = isInDoubt || c.mayHaveArrived()
+		lacksOnlySubscribers = lacksOnlySubscribers && c.leadsToSite() && !c.queue.competes && c.cause == cause.NoReceiver
 		failed = c
 	}
 	isOrphaned := failed.mayAwaitReceiver()
 	history := cmp.Or(d.extras().pull.history, &pullHistory{}) // The queue of a demoted copy may be reading d.extra.
 	history.noteCopies(d)
+	if lacksOnlySubscribers && history.taken {
+		d.accept()
+		return true
+	}
 	if failed.leadsToSite() { // The receiver may have left before the message came, which then fares like a new one.
 		isOrphaned = isOrphaned && d.link.waitsInTurn() && (failed.queue.competes || !history.taken)
 	}
@@ -176,7 +183,8 @@ func (d *delivery) leaveCopies() *delivery {
 	return next
 }
 
-// servesOptional reports whether the copy is optional, or a member has accepted it for optional receivers too.
+// servesOptional reports whether the copy is optional, or a member has accepted it for optional
+// receivers too.
 func (c *Copy) servesOptional() bool {
 	if to := c.plannedTarget().member; to != nil && c.counts() && c.outcome.Kind == wire.Accepted {
 		for _, e := range to.entries {

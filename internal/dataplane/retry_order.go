@@ -35,9 +35,10 @@ func (l *inboundLink) awaitRecall(c *Copy, limit time.Duration) {
 	l.watch()
 }
 
-// keepPlace holds the link's later messages if a copy's receiver has left, while the required copy of a default route
-// has no answer. That one may only lead back, and the message is then routed again. So is one whose route to a
-// name has lost its subscribers at a site, once its other copies have ended. The caller holds the lock.
+// keepPlace holds the link's later messages if a copy's receiver has left, while the required copy
+// of a default route has no answer. That one may only lead back, and the message is then routed
+// again. So is one whose route to a name has lost its subscribers at a site, once its other copies
+// have ended. The caller holds the lock.
 func (d *delivery) keepPlace(c *Copy) {
 	mayLackLeg := d.plan.hasNames && c.leadsToSite()
 	if d.counting <= 1 || !(d.plan.hasDefaultHop || mayLackLeg) || !c.isOrphaned() {

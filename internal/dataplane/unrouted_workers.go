@@ -82,8 +82,8 @@ func (n *Node) awaitedWorkers(p *plan, m *Message, wait time.Duration, at time.T
 	return awaited, left
 }
 
-// hasConsumerOf reports whether a competing consumer of a name takes the plan's messages, or the hub of this site
-// does. Only the hub knows where else the name has workers.
+// hasConsumerOf reports whether a competing consumer of a name takes the plan's messages, or the hub of
+// this site does. Only the hub knows where else the name has workers.
 func (p *plan) hasConsumerOf(name string) bool {
 	for _, t := range p.targets {
 		if consumed, _ := pattern.LiteralOf(t.consumersPattern()); consumed == name || t.isHub {

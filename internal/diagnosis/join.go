@@ -41,7 +41,8 @@ func withHub(all []problem.Problem, hub dataplane.HubState) []problem.Problem {
 	return append(slices.DeleteFunc(all, isOfLine), describeAlone(hub, outage))
 }
 
-// describeAlone returns the problem of a site that serves its own receivers. outage is that of the hub's hop, or zero.
+// describeAlone returns the problem of a site that serves its own receivers. outage is that of the
+// hub's hop, or zero.
 func describeAlone(hub dataplane.HubState, outage problem.Problem) problem.Problem {
 	p := outage
 	p.Severity = problem.SeverityError

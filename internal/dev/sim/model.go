@@ -255,8 +255,9 @@ func (h *history) laterConsumers(a *attempt, x *arrival) (places string) {
 	return places
 }
 
-// fellowSubscribers returns "PLACE," for each subscriber that has joined another one at a member after that got the
-// message, or has left it since the message was sent. They count as one hop, which a retry spares (servedHops in internal/dataplane/retry_served.go).
+// fellowSubscribers returns "PLACE," for each subscriber that has joined another one at a member
+// after that got the message, or has left it since the message was sent. They count as one hop,
+// which a retry spares (servedHops in internal/dataplane/retry_served.go).
 func (h *history) fellowSubscribers(a *attempt, x *arrival) (places string) {
 	own := h.routeOf(x.place)
 	if !a.message.isTriedAgain() || x.isLetter() || own == nil || competes(own) || !h.shareReceivers(a.node, own.node) || own.node == a.node {
