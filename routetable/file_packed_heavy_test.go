@@ -89,7 +89,7 @@ func TestPackedLoadsDoWhatOthersDo(t *testing.T) {
 		}
 		checkAccounts(t, step.name, packed)
 		for _, address := range []string{"a/8", "b/1101/x", "c/2202/y", "shared"} {
-			if a, b := len(packed.Snapshot().RoutesFor(address)), len(plain.Snapshot().routesFor(address)); a != b {
+			if a, b := len(packed.Snapshot().RoutesFor(address)), len(plain.Snapshot().RoutesFor(address)); a != b {
 				t.Errorf("%s: %s finds %d routes, want %d", step.name, address, a, b)
 			}
 		}

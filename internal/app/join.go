@@ -80,8 +80,8 @@ func (c *Config) checkHubURL() error {
 		return err
 	}
 	hub, err := parsePeer(c.Join.URL)
-	if err != nil { // The node has refused all else that parsePeer refuses.
-		return errors.New("it has a login: remove that, and give user and password in the hub's entry in hops")
+	if err != nil {
+		return err
 	}
 	for _, at := range c.hubAddresses(hub) {
 		if c.isOwnAddress(at) {
@@ -92,9 +92,6 @@ func (c *Config) checkHubURL() error {
 }
 
 func (c *Config) checkJoinName(name string) error {
-	if name == "" {
-		return errors.New("one of the names is empty: remove it, or the stray comma that has made it")
-	}
 	if err := dataplane.CheckJoin(validHub, []string{name}); err != nil {
 		return err
 	}

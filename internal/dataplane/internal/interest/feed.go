@@ -57,20 +57,26 @@ const (
 )
 
 // Encode returns the announcement as an AMQP message.
-func (a *Announcement) Encode() []byte {
-	data, _ := json.Marshal(a) // Marshal cannot fail for these types.
+func (a *Announcement) Encode() []byte { return EncodeJSON(a) }
+
+// Decode undoes Encode.
+func Decode(payload []byte) (*Announcement, error) { return DecodeJSON[Announcement](payload) }
+
+// EncodeJSON returns an AMQP message whose one data section holds a value as JSON.
+func EncodeJSON(value any) []byte {
+	data, _ := json.Marshal(value) // Marshal cannot fail for these types.
 	payload, _ := wire.AppendValue(nil, wire.Described{Descriptor: uint64(wire.CodeData), Value: data})
 	return payload
 }
 
-// Decode undoes Encode.
-func Decode(payload []byte) (*Announcement, error) {
+// DecodeJSON undoes EncodeJSON.
+func DecodeJSON[T any](payload []byte) (*T, error) {
 	data, ok := wire.OneData(payload)
 	if !ok {
 		return nil, errors.New("the body is not one data section")
 	}
-	a := &Announcement{}
-	return a, json.Unmarshal(data, a)
+	value := new(T)
+	return value, json.Unmarshal(data, value)
 }
 
 // Feed collects the changes of a set that have not yet been announced to one member.

@@ -21,7 +21,7 @@ func ParseHub(url string) (*routetable.Hop, error) {
 	case !hop.IsDialled():
 		return nil, fmt.Errorf("the hub's URL %q must begin with amqp:// or amqps://", shown)
 	case shown != url:
-		return nil, fmt.Errorf("the hub's URL %q has a login: give user and password in the hub's entry in hops", shown)
+		return nil, fmt.Errorf("the hub's URL %q has a login: remove that, and give user and password in the hub's entry in hops", shown)
 	case hop.HasName:
 		return nil, fmt.Errorf("the hub's URL %q must end after its host and port: list the names separately", shown)
 	}

@@ -1,11 +1,9 @@
 package join
 
 import (
-	"encoding/json"
-	"errors"
 	"fmt"
 
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/dataplane/internal/interest"
 )
 
 // Update is the body of one message from the hub to a site, as JSON. Its texts are receivers' patterns.
@@ -85,20 +83,12 @@ func (p *Pending) Take() *Update {
 }
 
 // Encode returns the update as an AMQP message.
-func (u *Update) Encode() []byte {
-	data, _ := json.Marshal(u) // Marshal cannot fail for these types.
-	payload, _ := wire.AppendValue(nil, wire.Described{Descriptor: uint64(wire.CodeData), Value: data})
-	return payload
-}
+func (u *Update) Encode() []byte { return interest.EncodeJSON(u) }
 
 // DecodeUpdate undoes Encode. A way that only a later release knows becomes ThroughHub, which is always safe.
 func DecodeUpdate(payload []byte) (*Update, error) {
-	data, ok := wire.OneData(payload)
-	if !ok {
-		return nil, errors.New("the hub's answer is not one data section")
-	}
-	u := &Update{}
-	if err := json.Unmarshal(data, u); err != nil {
+	u, err := interest.DecodeJSON[Update](payload)
+	if err != nil {
 		return nil, fmt.Errorf("read the hub's answer: %w", err)
 	}
 	for pattern, a := range u.Answers {
