@@ -40,7 +40,7 @@ func (c *Copy) isAwaitedHere() bool {
 // caller holds the queue's lock.
 func (c *Copy) mayComeBackFirst(at int64) bool {
 	isAwaited := c.state == copySent && c.outlook().gainsReceiver && c.standsInForReceiver()
-	return isAwaited && at-c.extra.displacedAt < int64(comeBackTime)+c.queue.peer.timeToAttachAtHub()
+	return isAwaited && at-c.extra.displacedAt < int64(comeBackTime)+c.queue.peer.timeThroughHub(len(c.delivery.Payload))
 }
 
 // awaitedBeforeLeaving reports whether the waiting copies have to stay, since earlier ones may be handed back. It then

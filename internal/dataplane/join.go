@@ -94,8 +94,6 @@ type hubJoin struct {
 	waiting  []waitingAttach            // oldest first
 	refused  []NameRefusal              // the latest ones
 	served   servedNames
-
-	answeredAt int64 // when the hub last answered an interest's attach
 }
 
 // joinState says how a site stands with its hub.

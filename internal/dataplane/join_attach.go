@@ -128,8 +128,9 @@ func (x *hubJoin) noteNewWorker(in interest.Interest) {
 	}
 }
 
-// answerOverdue answers the attaches that have waited long enough. The caller holds no lock.
-func (x *hubJoin) answerOverdue(at int64) {
+// answerOverdue answers the attaches that have waited long enough. heardAt is the latest tick
+// before which the hub has sent something. The caller holds no lock.
+func (x *hubJoin) answerOverdue(at, heardAt int64) {
 	x.mu.Lock()
 	count := 0
 	for count < len(x.waiting) && (x.waiting[count].due <= at || x.state == joinAlone) {
@@ -137,10 +138,9 @@ func (x *hubJoin) answerOverdue(at int64) {
 	}
 	overdue := slices.Clone(x.waiting[:count])
 	x.waiting = slices.Delete(x.waiting, 0, count)
-	answeredAt := x.answeredAt
 	x.mu.Unlock()
 	for _, w := range overdue {
-		if isSilent := answeredAt < w.due-int64(maxCatchUp); isSilent && w.receiver.isUnanswered() {
+		if isSilent := heardAt < w.due-int64(maxCatchUp)*3/4; isSilent && w.receiver.isUnanswered() {
 			w.receiver.ensureJoin().mayHaveGap.Store(true)
 		}
 		w.receiver.lockAndAnswer()

@@ -27,6 +27,8 @@ type joinLine struct {
 	isLeaving  bool         // the node stops
 	retryAt    int64        // when a refused site asks again, or 0
 	askedAt    int64
+	inputs     uint32          // the engine's count at the latest tick
+	heardAt    int64           // the latest tick at which that had changed
 	roundTrip  int64           // of the attach to joinAddress
 	shared     *engine.Session // see sessionForInterest
 }
@@ -63,11 +65,12 @@ func (x *hubJoin) ask(c *conn) {
 	}
 }
 
-// timeToAttachAtHub returns how long a new receiver may wait for its first message from the peer, if that is
-// the hub, and otherwise 0.
-func (p *peer) timeToAttachAtHub() int64 {
+// timeThroughHub returns how long a message of some size may take to come back from the peer, if that is
+// the hub, and otherwise 0. A new receiver's link takes three round trips, and a large message takes more.
+func (p *peer) timeThroughHub(size int) int64 {
+	const bytesPerRoundTrip = 64 << 10
 	if x := p.hub.Load(); x != nil {
-		return 3 * x.line.roundTrip
+		return int64(3+size/bytesPerRoundTrip) * x.line.roundTrip
 	}
 	return 0
 }
@@ -235,6 +238,11 @@ func (x *hubJoin) tick(at int64) {
 	if c := x.peer.conn; c != nil && x.line.retryAt != 0 && at >= x.line.retryAt && c.transport.Engine.IsOpen() {
 		x.ask(c)
 	}
+	if c := x.peer.conn; c != nil && c.transport.Engine.Inputs() != x.line.inputs {
+		x.line.inputs = c.transport.Engine.Inputs()
+		x.line.heardAt = at
+	}
+	heardAt := x.line.heardAt
 	x.mu.Lock()
 	isOver := x.state == joinWaits && at-x.since >= int64(joinWait) && !x.line.isAccepted
 	if isOver {
@@ -246,7 +254,7 @@ func (x *hubJoin) tick(at int64) {
 	if isOver {
 		x.node.log.Warn("the hub is away: the site serves its own receivers", "hub", endpointText(&x.peer.endpoint), "reason", reason)
 	}
-	x.answerOverdue(at)
+	x.answerOverdue(at, heardAt)
 }
 
 // beginLeaving takes the site's workers from the hub when the node stops, so that others get their jobs. The

@@ -183,7 +183,6 @@ func (h *interestLink) handleAttached(*engine.Link) {
 		x.mu.Lock()
 		x.attached[h.Interest] = true
 		x.refused = withoutRefusal(x.refused, h.Pattern)
-		x.answeredAt = now()
 		_, isLiteral := pattern.LiteralOf(h.Pattern)
 		name := x.byName[h.Pattern]
 		isSole := isLiteral && name != nil && name.isSole

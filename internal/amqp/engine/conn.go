@@ -64,6 +64,7 @@ type Conn struct {
 
 	heard, spoke bool // whether there was input, and output, since the last Tick
 	lastHeard    time.Time
+	inputs       uint32 // see Inputs
 	lastSpoke    time.Time
 	terminated   bool
 	owed         owedAnswers
@@ -128,6 +129,7 @@ func (c *Conn) Input(p []byte) (used int, err error) { return c.InputSome(p, len
 // handled all whole frames.
 func (c *Conn) InputSome(p []byte, some int) (used int, err error) {
 	c.heard = true
+	c.inputs++
 	used, err = c.handleFrames(p, some)
 	c.endTransfers()
 	if err != nil {
@@ -512,6 +514,9 @@ func (c *Conn) Done() bool { return c.phase == phaseClosed }
 
 // Heard restarts the idle time-out. It is for an owner that has stopped reading, and so cannot hear the peer.
 func (c *Conn) Heard() { c.heard = true }
+
+// Inputs returns a number that changes whenever bytes arrive.
+func (c *Conn) Inputs() uint32 { return c.inputs }
 
 // AgreeIdleTimeout replaces the idle timeouts of both open frames, for two ends that have agreed on another.
 func (c *Conn) AgreeIdleTimeout(idle time.Duration) {
